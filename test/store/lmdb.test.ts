@@ -3,12 +3,17 @@ import { EventEmitter } from 'node:events';
 import fs, { writeFileSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
 import { StorageError } from '../../lib/kit/errors.ts';
 import { openDatabase } from '../../lib/store/database/database.ts';
+import { DRAFTS, KeyValues } from '../../lib/store/database/key-values.ts';
+import { Span } from '../../lib/store/database/span.ts';
 import type { Table } from '../../lib/store/database/tables.ts';
 import { LmdbTables } from '../../lib/store/database/tables-lmdb.ts';
+import { StagedTables } from '../../lib/store/database/tables-staged.ts';
 import { readOnlyDisk } from '../../lib/store/disk/disk-real.ts';
 import { generatedEntries } from './generated.ts';
 import { LIMITS } from './machine-world.ts';
@@ -286,3 +291,34 @@ test('what was removed takes no room in a copy', async (t) => {
   t.true(full > 4000 * 500);
   t.true(empty <= 4 * PAGE_BYTES, `${empty} bytes`);
 });
+
+for (const behind of [0, 1, 3000]) {
+  test(`keys that count up fill their pages, with ${behind} others behind them`, async (t) => {
+    const file = open(t);
+    const tables = new StagedTables(file);
+    const table = tables.open('short', DRAFTS);
+    const values = new KeyValues(table);
+    const value = new Span(Buffer.alloc(100, 'v'));
+    let rev = 0;
+    const put = async (prefix: string, from: number, to: number): Promise<void> => {
+      tables.transaction(() => {
+        for (let i = from; i < to; i += 1) {
+          const key = new Span(Buffer.from(`${prefix}/${String(i).padStart(6, '0')}`));
+          values.put(key, value, ++rev, 0, true);
+        }
+      });
+      await tables.whole(() => {}, setImmediate);
+    };
+    await put('z', 0, behind);
+    const before = [...table.rows(null, null)];
+    await put('a', 0, 5000);
+    await put('a', 5000, 10_000);
+    const rows = [...file.open('short').rows(null, null)];
+    t.true(isDeepStrictEqual(rows.slice(10_000), before));
+    t.like(values.get(Buffer.from('a/009999')), { created: behind + 10_000, version: 1 });
+    const used = rows.reduce((sum, row) => sum + row.key.length + row.value.length, 0);
+    const { length } = await copyOf(file);
+    await tables.close();
+    t.true(length < 1.4 * used, `${length} bytes for ${used}`);
+  });
+}

@@ -1,7 +1,7 @@
 import { Journal } from './journal.ts';
 import { type Done, LayeredTable, type Stage } from './layered-table.ts';
 import { type Blocks, Rows } from './rows.ts';
-import type { Drafts, Table } from './tables.ts';
+import type { Drafts, Row, Table } from './tables.ts';
 
 /** Rows in memory, and what of the journal they need until they are in the table. */
 type Generation = {
@@ -119,20 +119,31 @@ export class SpreadTable extends LayeredTable {
     this.#fold ??= { order: rows.inOrder, done: 0, first: this.#journal.next, bytes };
     const fold = this.#fold;
     const next = fold.order.subarray(fold.done, fold.done + rowsMax);
-    rows.load(next);
-    for (const row of next) {
-      const owed = rows.owedOf(row);
-      if (owed === undefined) continue;
-      const key = rows.keyOf(row);
-      if (owed) this.below.put(key, this.finished(key, owed) as Buffer);
-      else this.below.remove(key);
-    }
+    if (next.length > 0) this.#pay(rows, next);
     return () => {
       removed();
       for (const row of next) rows.paid(row);
       fold.done += next.length;
       if (fold.done === fold.order.length) this.#end(fold);
     };
+  }
+
+  /** Brings these rows, which are in the order of their keys, into the table. */
+  #pay(rows: Rows, some: Int32Array): void {
+    const { below, drafts } = this;
+    const [first, last] = [some[0], some.at(-1)] as [number, number];
+    const behind = behindGap(below, rows.keyOf(first), rows.keyOf(last));
+    for (const { key } of behind ?? []) below.remove(key);
+    rows.load(some);
+    for (const row of some) {
+      const owed = rows.owedOf(row);
+      if (owed === undefined) continue;
+      const key = rows.keyOf(row);
+      if (owed && drafts?.isDraft(owed, 0)) drafts.finish(owed, behind ? null : below.get(key));
+      if (owed) below.put(key, owed);
+      else below.remove(key);
+    }
+    for (const { key, value } of behind ?? []) below.put(key, value);
   }
 
   #end({ first, bytes }: Fold): void {
@@ -159,4 +170,25 @@ export class SpreadTable extends LayeredTable {
   get #oldest(): Generation {
     return this.#generations.at(-1) as Generation;
   }
+}
+
+/** Half a page of LMDB, which has 4 KiB on most machines. */
+const BEHIND_BYTES = 2048;
+
+/**
+ * The rows that come next in a table that has no key from `first` to `last`; null if it has one. LMDB fills a page
+ * that grows at its end, and cuts any other in halves: so keys that count up would leave half of each page empty,
+ * unless the rows behind them are out of the way meanwhile.
+ */
+function behindGap(table: Table, first: Buffer, last: Buffer): readonly Row[] | null {
+  const [next] = table.keys(first, null);
+  if (next && next.compare(last) <= 0) return null;
+  const behind: Row[] = [];
+  let bytes = 0;
+  for (const row of table.rows(first, null)) {
+    bytes += row.key.length + row.value.length;
+    if (bytes > BEHIND_BYTES) break;
+    behind.push(row);
+  }
+  return behind;
 }

@@ -115,8 +115,21 @@ export class Rows {
 
   /** `load` for keys with these hashes, of which there may be none. */
   expect(hashes: Int32Array): void {
-    const last = this.#slots.length - 1;
-    this.load(hashes.map((hash) => (this.#slots[((2 * hash) & last) + 1] as number) - 1));
+    const slots = this.#slots;
+    const last = slots.length - 1;
+    const rows = new Int32Array(hashes.length);
+    // the first slot of each before anything depends on it, so that these come together too
+    for (let i = 0; i < rows.length; i += 1) {
+      rows[i] = (slots[((2 * (hashes[i] as number)) & last) + 1] as number) - 1;
+    }
+    for (let i = 0; i < rows.length; i += 1) {
+      if (rows[i] === NONE) continue;
+      const hash = hashes[i] as number;
+      let slot = (2 * hash) & last;
+      while (slots[slot] !== hash && slots[slot + 1] !== 0) slot = (slot + 2) & last;
+      rows[i] = (slots[slot + 1] as number) - 1;
+    }
+    this.load(rows);
   }
 
   /**

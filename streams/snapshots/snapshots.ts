@@ -96,6 +96,7 @@ export class Snapshots {
   }
 
   #stop(): void {
+    this.#taker.stop();
     for (const to of [...this.#sending.keys()]) this.#forget(to);
   }
 }

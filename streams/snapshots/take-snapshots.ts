@@ -1,6 +1,6 @@
 import type { Snapshot } from '../../lib/core/log/snapshot.ts';
 import { configurationAt } from '../../lib/core/state/configurations.ts';
-import type { Index } from '../../lib/core/types.ts';
+import type { Index, Millis } from '../../lib/core/types.ts';
 import { StorageError } from '../../lib/kit/errors.ts';
 import { InTurn } from '../in-turn.ts';
 import { outgrownBefore } from './compact-log.ts';
@@ -12,6 +12,8 @@ const SMALL_BYTES = 4 << 20;
 const WORTH = 4;
 /** So much is enough, or a quarter of the snapshot: after a power cut all of it is applied again. */
 const ENOUGH_BYTES = 64 << 20;
+/** After a larger one a node rests so many times as long as that took, so that they take a tenth of its time. */
+const REST = 9;
 
 /** Takes snapshots of this node's own state machine: one at a time, when enough has happened. */
 export class TakeSnapshots {
@@ -21,6 +23,9 @@ export class TakeSnapshots {
   #underWay: Promise<Snapshot | null> | null = null;
   /** Where the last one was not taken: it is tried again when as much has happened once more. */
   #failedAt: Index = 0;
+  #restsUntil: Millis = Number.NEGATIVE_INFINITY;
+  /** Calls off the one that waits for the end of the rest. */
+  #callOff: (() => void) | null = null;
 
   constructor(site: SnapshotSite) {
     this.#site = site;
@@ -37,10 +42,11 @@ export class TakeSnapshots {
   /**
    * Takes one if so much was applied since the newest, and no other node is sending us one. All of the
    * database is copied, however little of it has changed: so the larger the newest one is, the more must
-   * have been written since, or a large database would do nothing else.
+   * have been written since, or a large database would do nothing else. Where so much is written within
+   * seconds it waits a while, but not beyond `everyBytes`.
    */
   takeIfDue(): void {
-    const { machine, log, store, traffic, everyEntries, everyBytes } = this.#site;
+    const { clock, machine, log, store, traffic, everyEntries, everyBytes } = this.#site;
     if (this.#underWay || traffic.incoming) return;
     const past = Math.max(store.newest?.index ?? 0, this.#failedAt);
     const entries = machine.applied - past;
@@ -48,8 +54,22 @@ export class TakeSnapshots {
     const bytes = log.bytesAfter(past);
     const size = store.newest?.bytes ?? 0;
     const worth = Math.min(WORTH * (size - SMALL_BYTES), Math.max(ENOUGH_BYTES, size / 4));
-    const isDue = bytes >= everyBytes || (entries >= everyEntries && bytes >= worth);
-    if (isDue) this.take().catch(() => undefined);
+    const isFull = bytes >= everyBytes;
+    if (!isFull && (entries < everyEntries || bytes < worth)) return;
+    const restMs = isFull ? 0 : this.#restsUntil - clock.now();
+    if (restMs <= 0) this.take().catch(() => undefined);
+    else this.#callOff ??= clock.after(restMs, this.#wake);
+  }
+
+  /** Nothing may be applied any more by then, and a start after a power cut shall be as quick as ever. */
+  readonly #wake = (): void => {
+    this.#callOff = null;
+    this.takeIfDue();
+  };
+
+  stop(): void {
+    this.#callOff?.();
+    this.#callOff = null;
   }
 
   /** Takes one now, or waits for the one that is under way. @returns the newest then; null if there is none. */
@@ -63,11 +83,13 @@ export class TakeSnapshots {
   }
 
   async #copy(): Promise<Snapshot | null> {
-    const { machine, log, store, keepBytes, view, news } = this.#site;
+    const { clock, machine, log, store, keepBytes, view, news } = this.#site;
     const past = store.newest;
     if (machine.applied === 0 || machine.applied === past?.index) return past;
+    const begunAt = clock.now();
     try {
       const snapshot = await store.take((index) => configurationAt(view(), index));
+      this.#rest(snapshot, begunAt);
       if (snapshot === null) this.#failedAt = machine.applied;
       else if (snapshot !== past) {
         const outgrown = outgrownBefore(snapshot.index, log, keepBytes);
@@ -82,5 +104,12 @@ export class TakeSnapshots {
       else news.error(reason);
       return null;
     }
+  }
+
+  #rest(after: Snapshot | null, begunAt: Millis): void {
+    this.stop();
+    const now = this.#site.clock.now();
+    const isLarge = after !== null && after.bytes > SMALL_BYTES;
+    this.#restsUntil = isLarge ? now + REST * (now - begunAt) : now;
   }
 }

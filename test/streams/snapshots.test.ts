@@ -213,19 +213,23 @@ function ask(snapshot: Snapshot): Message<'InstallSnapshot'> {
 }
 
 const MEBIBYTE = 1 << 20;
+const TAKES_MS = 1000;
 
 /** A node that has applied what is in its newest snapshot, of `bytes`; its entries have `entryBytes`. */
 function taking(bytes: number, entryBytes: number) {
   const taken: number[] = [];
+  const clock = manualClock();
   const machine = { applied: 1000 };
   const store = {
     newest: { index: 1000, bytes },
     take: async () => {
       taken.push(machine.applied - 1000);
+      clock.advance(TAKES_MS);
       return store.newest;
     },
   };
   const site = {
+    clock,
     machine,
     log: { bytesAfter: (index: number) => (machine.applied - index) * entryBytes },
     store,
@@ -240,7 +244,7 @@ function taking(bytes: number, entryBytes: number) {
     takes.takeIfDue();
     await new Promise((resolve) => setImmediate(resolve));
   };
-  return { taken, site, apply };
+  return { taken, site, apply, takes };
 }
 
 /** After how many entries a snapshot is taken. */
@@ -262,6 +266,41 @@ test('a snapshot is taken when enough has happened; the larger it is, the more t
   t.is(await entriesUntilTaken(1e12, MEBIBYTE), 300);
 });
 
+test('after a large snapshot the next waits nine times as long as that took, and comes without another write', async (t) => {
+  const { taken, site, apply } = taking(100 * MEBIBYTE, MEBIBYTE / 10);
+  await apply(700);
+  await apply(700);
+  site.clock.advance(9 * TAKES_MS - 1);
+  await apply(1);
+  t.deepEqual(taken, [700]);
+  site.clock.advance(1);
+  await breathe();
+  t.deepEqual(taken, [700, 1401]);
+});
+
+test('no snapshot waits that is small, that the log needs, or that an operator asks for', async (t) => {
+  const small = taking(4 * MEBIBYTE, 10);
+  await small.apply(100);
+  await small.apply(100);
+  t.deepEqual(small.taken, [100, 200]);
+  const large = taking(100 * MEBIBYTE, MEBIBYTE / 10);
+  await large.apply(700);
+  await large.apply(1);
+  await large.takes.take();
+  await large.apply(2000);
+  t.deepEqual(large.taken, [700, 701, 2701]);
+});
+
+test('a node that has stopped takes no snapshot that waited', async (t) => {
+  const { taken, site, apply, takes } = taking(100 * MEBIBYTE, MEBIBYTE / 10);
+  await apply(700);
+  await apply(700);
+  takes.stop();
+  site.clock.advance(100 * TAKES_MS);
+  await breathe();
+  t.deepEqual(taken, [700]);
+});
+
 test('none is taken of a database that is behind the newest one, which came from a leader', async (t) => {
   const { taken, site, apply } = taking(0, 10);
   site.log.bytesAfter = () => 1e12;
@@ -280,6 +319,7 @@ test('a node that catches up by its log gives up the snapshot that was on its wa
   const world = {
     snapshots,
     machine,
+    clock: manualClock(),
     network: new FakeNetwork(),
     identity: { cluster: 'test', node: 2, incarnation: 1 },
     log: { bytesAfter: () => 0 },

@@ -48,9 +48,9 @@ export async function compareByTurns(frame: Frame, sides: readonly [Side, Side])
     const ratios = turns[0].map((turn, i) => (turns[1][i] as Turn).ops_per_s / turn.ops_per_s);
     const figures = turns.map((its, i) => figuresOf(names[i] as string, its));
     const ratio = median(ratios);
-    const quartiles = [0.25, 0.75].map((part) => {
-      return ratios.toSorted((a, b) => a - b)[Math.floor((rounds - 1) * part)] ?? Number.NaN;
-    });
+    const sorted = ratios.toSorted((a, b) => a - b);
+    const outside = Math.floor((rounds - 1) / 4);
+    const quartiles = [outside, -1 - outside].map((place) => sorted.at(place) ?? Number.NaN);
     const spread = quartiles.map((quartile) => quartile.toFixed(2)).join(' to ');
     const record = {
       op,

@@ -170,11 +170,13 @@ test.serial('the same load goes through the client library', async (t) => {
 
 test('two take the load by turns, and each is told in what it did and took', async (t) => {
   const turns: string[] = [];
+  // the first one warms up
+  const fastTurns = [2000, 2200, 1800];
   const load = async (cluster: Cluster, { timed }: Job): Promise<Report & { endpoint: string }> => {
     const endpoint = await cluster.leader();
     turns.push(endpoint);
     const elapsedMs = timed?.measureMs ?? 0;
-    const operations = endpoint === 'slow' ? 1000 : 2000;
+    const operations = endpoint === 'slow' ? 1000 : (fastTurns.shift() ?? 0);
     const times = { p50_ms: 1, p99_ms: 2, p999_ms: 3, max_ms: 4 };
     const figures = { ...times, failures: {}, driver_cpu: 0.5 };
     const watched = [operations * 7];
@@ -197,7 +199,7 @@ test('two take the load by turns, and each is told in what it did and took', asy
     const [slow, fast] = (record as { sides: object[] }).sides;
     t.like(slow, { side: 'slow', ops_per_s: 500, p50_ms: 1, p999_ms: 3, load_us: 1000 });
     t.like(fast, { side: 'fast', ops_per_s: 1000, load_us: 500, leader_us: 7 });
-    t.regex(text, /fast against slow: 2\.00 times as much \(half from 2\.00 to 2\.00\)/);
+    t.regex(text, /fast against slow: 2\.00 times as much \(half from 1\.80 to 2\.20\)/);
   };
   await compareByTurns(frame, [sideOf('slow'), sideOf('fast')]);
   t.deepEqual(turns, ['slow', 'fast', 'slow', 'fast', 'fast', 'slow']);

@@ -87,14 +87,14 @@ const TABLE: Readonly<Record<string, Omit<Command, 'name'>>> = {
     summary: 'carry out commands from standard input, one a line',
     options: { ...ASK, json: jsonOf('each reply') },
     manual: LINES_MANUAL,
-    load: () => import('../../examples/client.ts'),
+    load: () => import('./commands/client.ts'),
   },
   events: {
     synopsis: '[TOPIC...]',
     summary:
       'show who leads, who came and went, what was written; or topics that start so (raft. kv.a)',
     options: { ...REACH, json: jsonOf('each event') },
-    load: () => import('../../examples/events.ts'),
+    load: () => import('./commands/events.ts'),
   },
   watch: {
     synopsis: '[PREFIX]',
@@ -108,7 +108,7 @@ const TABLE: Readonly<Record<string, Omit<Command, 'name'>>> = {
       ],
       json: jsonOf('each change'),
     },
-    load: () => import('../../examples/watch.ts'),
+    load: () => import('./commands/watch.ts'),
   },
   shell: {
     synopsis: '',

@@ -1,9 +1,9 @@
-import type { Arguments } from '../lib/cli/arguments.ts';
-import { hearEvents, News, showEvent } from '../lib/cli/events.ts';
-import { accessOf, endpointsOf } from '../lib/cli/reach.ts';
-import { paintFor, warn } from '../lib/cli/terminal.ts';
-import { Access } from '../lib/client/access.ts';
-import { toJson } from '../lib/wire/value-text.ts';
+import { Access } from '../../client/access.ts';
+import { toJson } from '../../wire/value-text.ts';
+import type { Arguments } from '../arguments.ts';
+import { hearEvents, News, showEvent } from '../events.ts';
+import { accessOf, endpointsOf } from '../reach.ts';
+import { paintFor, warn } from '../terminal.ts';
 
 /**
  * The SUB script: prints what the nodes of a cluster publish, one event a line, until Ctrl-C.

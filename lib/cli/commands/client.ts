@@ -1,11 +1,11 @@
-import { answerLines, showAnswer } from '../lib/cli/answers.ts';
-import type { Arguments } from '../lib/cli/arguments.ts';
-import { accessOf, endpointsOf, timeoutOf } from '../lib/cli/reach.ts';
-import { onOneLine } from '../lib/cli/show/show-reply.ts';
-import { paintFor, warn } from '../lib/cli/terminal.ts';
-import { connect } from '../lib/client/client.ts';
-import { linesOf } from '../lib/kit/decode.ts';
-import { toJson } from '../lib/wire/value-text.ts';
+import { connect } from '../../client/client.ts';
+import { linesOf } from '../../kit/decode.ts';
+import { toJson } from '../../wire/value-text.ts';
+import { answerLines, showAnswer } from '../answers.ts';
+import type { Arguments } from '../arguments.ts';
+import { accessOf, endpointsOf, timeoutOf } from '../reach.ts';
+import { onOneLine } from '../show/show-reply.ts';
+import { paintFor, warn } from '../terminal.ts';
 
 /**
  * The DEALER script: carries out commands from standard input, one a line, and prints one reply a

@@ -1,11 +1,11 @@
-import type { Arguments } from '../lib/cli/arguments.ts';
-import { stopWith } from '../lib/cli/processes.ts';
-import { accessOf, endpointsOf } from '../lib/cli/reach.ts';
-import { showItem } from '../lib/cli/show/show-reply.ts';
-import { Output, paintFor, warn } from '../lib/cli/terminal.ts';
-import { connect, RaftmqError, type WatchOptions } from '../lib/client/client.ts';
-import { refuse } from '../lib/kit/refuse.ts';
-import { toJson } from '../lib/wire/value-text.ts';
+import { connect, RaftmqError, type WatchOptions } from '../../client/client.ts';
+import { refuse } from '../../kit/refuse.ts';
+import { toJson } from '../../wire/value-text.ts';
+import type { Arguments } from '../arguments.ts';
+import { stopWith } from '../processes.ts';
+import { accessOf, endpointsOf } from '../reach.ts';
+import { showItem } from '../show/show-reply.ts';
+import { Output, paintFor, warn } from '../terminal.ts';
 
 /**
  * Prints every change of some keys, once and in order, one a line, until Ctrl-C.

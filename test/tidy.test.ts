@@ -28,9 +28,9 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
   'lib/page': ['lib/wire', 'lib/kit'],
   config: ['lib/core', 'lib/kit'],
   streams: BELOW_STREAMS,
-  // the table of commands names two programs that are examples, and they read a command line
-  'lib/cli': ['streams', 'examples', ...BELOW_STREAMS],
-  examples: ['streams', 'lib/cli', ...BELOW_STREAMS],
+  'lib/cli': ['streams', ...BELOW_STREAMS],
+  // Examples import the package by its name, so that users can copy them.
+  examples: [],
   bench: ['streams', 'lib/cli', ...BELOW_STREAMS],
   test: ['streams', 'lib/cli', 'lib/page', 'examples', 'bench', ...BELOW_STREAMS],
 };

@@ -83,7 +83,7 @@ async function useCluster(path: string, node: string): Promise<void> {
     const { stdout } = await asked;
     if (!stdout.includes('two')) throw new Error(`the client printed ${stdout}`);
     const env = { ...process.env, RAFTMQ_ENDPOINTS: nodes.map(({ client }) => client).join(',') };
-    for (const name of ['hello', 'settings', 'lock', 'elect', 'queue', 'embed']) {
+    for (const name of ['hello', 'watch', 'settings', 'lock', 'elect', 'queue', 'embed']) {
       await run(node, [`node_modules/raftmq/dist/examples/${name}.js`], { ...options, env });
     }
     if (spawnSync(PYTHON, ['-c', 'import zmq, msgpack']).status !== 0) return;

@@ -1,5 +1,6 @@
 import { types } from 'node:util';
 import { Raw } from './raw.ts';
+import { originalTimestamp } from './timestamp.ts';
 import { DEPTH_MAX, valueEnd } from './walk.ts';
 
 /**
@@ -195,6 +196,8 @@ function putRaw({ bytes }: Raw): void {
 function putDate(date: Date): void {
   const millis = date.getTime();
   if (Number.isNaN(millis)) return refuse('an invalid date');
+  const original = originalTimestamp(date);
+  if (original !== null) return putBytes(original);
   const seconds = Math.floor(millis / 1000);
   const nanos = (millis - seconds * 1000) * 1e6;
   need(15);

@@ -1,4 +1,5 @@
 import { Raw } from './raw.ts';
+import { decodeTimestamp } from './timestamp.ts';
 import {
   asBuffer,
   DEPTH_MAX_AROUND,
@@ -70,7 +71,7 @@ function take(): unknown {
     return tag < 0xde ? takeArray(count, header) : takeMap(count, header);
   }
   if (tag >= 0xd9) return takeText(lengthAt(at + 1, tag - 0xd9), 1 + (1 << (tag - 0xd9)));
-  if (tag >= 0xd4 || (tag >= 0xc7 && tag <= 0xc9)) return takeExtension(tag);
+  if (tag >= 0xd4 || (tag >= 0xc7 && tag <= 0xc9)) return takeExtension();
   if (tag >= 0xca) return takeNumber(tag < 0xcc ? (tag === 0xca ? 5 : 9) : 1 + (1 << (tag & 3)));
   if (tag >= 0xc4) return takeText(lengthAt(at + 1, tag - 0xc4), 1 + (1 << (tag - 0xc4)), true);
   at++;
@@ -140,26 +141,8 @@ function define(object: object, name: string, value: unknown): void {
   Object.defineProperty(object, name, { value, ...options });
 }
 
-const TIMESTAMP = 0xff;
-
-function takeExtension(tag: number): unknown {
+function takeExtension(): unknown {
   const begin = at;
   at = valueEnd(source, at);
-  const header = tag >= 0xd4 ? 2 : tag === 0xc7 ? 3 : tag === 0xc8 ? 4 : 6;
-  const raw = rawFrom(begin);
-  if (!reviveDates || source[begin + header - 1] !== TIMESTAMP) return raw;
-  return dateAt(begin + header, at - begin - header) ?? raw;
-}
-
-function dateAt(begin: number, bytes: number): Date | null {
-  if (bytes === 4) return new Date(u32(source, begin) * 1000);
-  if (bytes === 8) {
-    const nanos = u32(source, begin) >>> 2;
-    const seconds = (u32(source, begin) & 3) * 0x1_0000_0000 + u32(source, begin + 4);
-    return new Date(seconds * 1000 + Math.floor(nanos / 1e6));
-  }
-  if (bytes !== 12) return null;
-  const seconds = Number(source.readBigInt64BE(begin + 4));
-  const date = new Date(seconds * 1000 + Math.floor(u32(source, begin) / 1e6));
-  return Number.isNaN(date.getTime()) ? null : date;
+  return (reviveDates ? decodeTimestamp(source.subarray(begin, at)) : null) ?? rawFrom(begin);
 }

@@ -1,0 +1,98 @@
+import { asBuffer, u32 } from './walk.ts';
+
+/**
+ * The msgpack timestamp extension. A Date holds milliseconds and a timestamp holds nanoseconds, so
+ * a decoded Date keeps its original bytes whenever encoding its time would give different ones.
+ * @see https://github.com/msgpack/msgpack/blob/master/spec.md#timestamp-extension-type
+ */
+
+/** Whole seconds since 1970, rounded down, and the nanoseconds after them (0 to 999,999,999). */
+export type ExactTime = { readonly seconds: number; readonly nanoseconds: number };
+
+const TIMESTAMP_TYPE = 0xff;
+const TWO_32 = 0x1_0000_0000;
+
+/** Decodes one complete extension. Returns null unless it is a timestamp that a Date can hold. */
+export function decodeTimestamp(extension: Buffer): Date | null {
+  const time = readTime(extension);
+  if (time === null) return null;
+  const date = new Date(time.seconds * 1000 + Math.floor(time.nanoseconds / 1e6));
+  if (Number.isNaN(date.getTime())) return null;
+  if (!isDefaultEncoding(extension, time)) DecodedDate.attach(date, extension);
+  return date;
+}
+
+/** Returns the bytes that `date` must be written back as, or null if its time is all there is. */
+export function originalTimestamp(date: Date): Uint8Array | null {
+  return DecodedDate.bytesOf(date);
+}
+
+/** Returns the time of a valid Date, with the full precision of the timestamp it was decoded from. */
+export function exactTime(date: Date): ExactTime {
+  const original = originalTimestamp(date);
+  const time = original && readTime(asBuffer(original));
+  if (time) {
+    // The format has room for more than a second of nanoseconds, although the spec forbids it.
+    const carry = Math.floor(time.nanoseconds / 1e9);
+    return { seconds: time.seconds + carry, nanoseconds: time.nanoseconds % 1e9 };
+  }
+  const seconds = Math.floor(date.getTime() / 1000);
+  return { seconds, nanoseconds: (date.getTime() - seconds * 1000) * 1e6 };
+}
+
+function readTime(extension: Buffer): ExactTime | null {
+  const tag = extension[0] as number;
+  const at = tag >= 0xd4 ? 2 : 2 + (1 << (tag - 0xc7));
+  if (extension[at - 1] !== TIMESTAMP_TYPE) return null;
+  const first = u32(extension, at);
+  switch (extension.length - at) {
+    case 4:
+      return { seconds: first, nanoseconds: 0 };
+    case 8:
+      return { seconds: (first & 3) * TWO_32 + u32(extension, at + 4), nanoseconds: first >>> 2 };
+    case 12:
+      return { seconds: Number(extension.readBigInt64BE(at + 4)), nanoseconds: first };
+    default:
+      return null;
+  }
+}
+
+/** Whether `pack` writes these same bytes for a new Date of this time. */
+function isDefaultEncoding(extension: Buffer, { seconds, nanoseconds }: ExactTime): boolean {
+  if (nanoseconds % 1e6 !== 0 || nanoseconds >= 1e9) return false;
+  if (seconds < 0 || seconds >= TWO_32) return extension[0] === 0xc7 && extension[1] === 12;
+  return extension[0] === (nanoseconds === 0 ? 0xd6 : 0xd7);
+}
+
+/** A base class that returns its argument, so a subclass adds its private fields to that object. */
+class ExistingObject {
+  constructor(object: object) {
+    // biome-ignore lint/correctness/noConstructorReturn: this is the purpose of the class
+    return object;
+  }
+}
+
+/**
+ * Private fields on an ordinary Date. Its prototype and properties stay as they are, so equality
+ * checks see a plain Date. A WeakMap would do the same, but slows down with millions of entries.
+ */
+class DecodedDate extends ExistingObject {
+  readonly #millis: number;
+  /** Latin-1 text, because a small Buffer would keep a whole allocation pool alive. */
+  readonly #bytes: string;
+
+  private constructor(date: Date, extension: Buffer) {
+    super(date);
+    this.#millis = date.getTime();
+    this.#bytes = extension.toString('latin1');
+  }
+
+  static attach(date: Date, extension: Buffer): void {
+    new DecodedDate(date, extension);
+  }
+
+  static bytesOf(date: Date): Buffer | null {
+    const isUnchanged = #millis in date && date.#millis === date.getTime();
+    return isUnchanged ? Buffer.from(date.#bytes, 'latin1') : null;
+  }
+}

@@ -7,9 +7,9 @@ import { type LogFields, type Logger, rateLimited } from '../lib/kit/logger.ts';
 import type { Link } from '../lib/net/network.ts';
 import { versionNews } from './about.ts';
 import { effect } from './effect.ts';
+import type { PauseDetector } from './pause-detector.ts';
 import { ATTEMPTS_TOLD } from './snapshot-traffic.ts';
 import { otherEnd, type SnapshotNews } from './snapshots/snapshot-news.ts';
-import type { Pauses } from './wake-ups.ts';
 import type { LoopWorld } from './world.ts';
 
 /**
@@ -21,7 +21,7 @@ export function narrate(
   decided$: Observable<Outcome>,
   link$: Observable<Link>,
   news$: Observable<SnapshotNews>,
-  pauses: Pick<Pauses, 'latestMs'>,
+  pauses: Pick<PauseDetector, 'recentPauseMs'>,
 ): Observable<never> {
   const { now } = clock;
   // a few, or the log would end with a link that is down although it came back at once
@@ -42,7 +42,7 @@ export function narrate(
     const former = past?.leader ?? null;
     const isNews = leader !== former;
     if (past && isNews && leader === null) {
-      const why = whyLost(past, outcome, reached, pauses.latestMs(clock.now()));
+      const why = whyLost(past, outcome, reached, pauses.recentPauseMs(clock.now()));
       // where somebody else stands already, others have told why
       const level = why['why'] === 'term' ? 'info' : 'warn';
       if (former === identity.node) logger[level]('leader.left', { term: past.term, ...why });

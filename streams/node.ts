@@ -15,7 +15,6 @@ import type { RaftState } from '../lib/core/state/state.ts';
 import { step } from '../lib/core/step.ts';
 import type { Input, Turn } from '../lib/core/turn/input.ts';
 import type { Outcome } from '../lib/core/turn/outcome.ts';
-import { isUrgent } from '../lib/core/urgency.ts';
 import { MARK } from '../lib/wire/event.ts';
 import { eventful } from './decided.ts';
 import { groupCommit, receipts } from './durable.ts';
@@ -26,6 +25,7 @@ import { introduceNodes } from './members/introductions.ts';
 import { Peers } from './members/peers.ts';
 import { narrate } from './narrate.ts';
 import { post } from './outbox.ts';
+import { PauseDetector } from './pause-detector.ts';
 import { readAll } from './read-all.ts';
 import { readBack } from './read-back.ts';
 import { type Fold, recording } from './record.ts';
@@ -33,7 +33,8 @@ import { type Service, serviceHere } from './service.ts';
 import { tellSlowLinks } from './slow-links.ts';
 import { Snapshots } from './snapshots/snapshots.ts';
 import { takeTurns } from './take-turns.ts';
-import { Pauses, SignsOfLife, wakeUps } from './wake-ups.ts';
+import { TurnFilter } from './turn-filter.ts';
+import { wakeUps } from './wake-ups.ts';
 import type { LoopWorld, World } from './world.ts';
 
 /** Inputs in one turn at most; the sockets pause before there are more. */
@@ -67,33 +68,37 @@ export function raftNode(boot: RaftState, world: World): Observable<Outcome> {
 export function raftLoop(boot: RaftState, world: LoopWorld, service: Service): Observable<Outcome> {
   const { clock, log, network } = world;
   const echo$ = new Subject<Input>();
-  const peers = new Peers(world, boot.view);
+  // The fold takes ownership of `boot`. All other stages get the state from its output.
+  const { view: initialView } = boot;
+  const peers = new Peers(world, initialView);
   const mail$ = mailFromPeers(world, peers).pipe(share());
   const anyLink$ = readAll(network.links, clock).pipe(share());
   const link$ = linksToPeers(anyLink$);
 
-  const signs = new SignsOfLife(boot, clock);
+  const turnFilter = new TurnFilter(clock);
   const beat$ = beatsFromPeers(world, peers).pipe(
-    // whoever watches marks is told them in turns
-    filter((beat) => signs.isMore(beat) || network.subscribed(MARK).length > 0),
+    // Progress notifications are published during turns, so no heartbeat is skipped while watched.
+    filter((beat) => turnFilter.acceptHeartbeat(beat) || network.subscribed(MARK).length > 0),
   );
 
   const decided$ = merge(of(AWAKE), received(mail$), beat$, echo$).pipe(
-    // between two turns the state rests, and may be looked at
-    takeTurns(clock, TURN_INPUTS_MAX, (input) => isUrgent(boot, input)),
+    takeTurns(clock, TURN_INPUTS_MAX, turnFilter.isUrgent),
     scan<Turn, Outcome, Fold>(recording(step, world.recorder), { state: boot }),
-    // before any mail of this turn leaves: it may be for somebody new
-    tap(({ view }) => peers.follow(view)),
+    // These two run before the effects, which feed inputs back and may send to a new member.
+    tap((output) => {
+      turnFilter.onOutput(output);
+      peers.follow(output.view);
+    }),
     share(),
   );
   const durable$ = decided$.pipe(filter(needsDisk), groupCommit(log, world), share());
   // most turns of a node that nobody asks anything are for the mail and the clock alone
   const eventful$ = decided$.pipe(filter(eventful()), share());
-  const snapshots = world.snapshots ? new Snapshots(world, world.snapshots, boot.view) : null;
+  const snapshots = world.snapshots ? new Snapshots(world, world.snapshots, initialView) : null;
   const { applied$, served$ } = service(mail$, link$, eventful$, snapshots);
   const news$ = snapshots ? snapshots.run(eventful$, applied$).pipe(share()) : NEVER;
   const feed = new Feed(world);
-  const pauses = new Pauses();
+  const pauses = new PauseDetector();
 
   const effects$ = merge(
     post(world, feed, decided$, durable$),
@@ -101,7 +106,7 @@ export function raftLoop(boot: RaftState, world: LoopWorld, service: Service): O
     log.failed ? from(log.failed) : NEVER,
     served$,
     readBack(log, eventful$),
-    wakeUps(clock, decided$, pauses, signs),
+    wakeUps(clock, decided$, pauses, turnFilter),
     news$.pipe(mergeMap(({ inputs }) => inputs)),
     lostLinks(link$),
     introduceNodes(world, peers, mail$, anyLink$, eventful$),

@@ -7,8 +7,8 @@ import type { Link } from '../../lib/net/network.ts';
 import type { Mail } from '../../lib/wire/peer.ts';
 import { versionNews } from '../../streams/about.ts';
 import { narrate } from '../../streams/narrate.ts';
+import { PauseDetector } from '../../streams/pause-detector.ts';
 import { tellSlowLinks } from '../../streams/slow-links.ts';
-import { Pauses } from '../../streams/wake-ups.ts';
 import { manualClock } from './manual-clock.ts';
 import { quietOutcome } from './quiet-outcome.ts';
 
@@ -31,7 +31,7 @@ for (const [what, [leader, { gone = [], lateMs = 0, term = 8 }, event, why]] of 
     const told: [string, LogFields | undefined][] = [];
     const tell = (...said: [string, LogFields?]): void => void told.push([said[0], said[1]]);
     const [decided$, link$] = [new Subject<Outcome>(), new Subject<Link>()];
-    const pauses = new Pauses();
+    const pauses = new PauseDetector();
     const world = {
       clock,
       logger: { ...SILENT, info: tell, warn: tell },
@@ -43,7 +43,7 @@ for (const [what, [leader, { gone = [], lateMs = 0, term = 8 }, event, why]] of 
     decided$.next(quietOutcome({ leader, term: 8 }));
     for (const peer of gone) link$.next({ peer, up: false });
     clock.advance(5000);
-    pauses.rang(lateMs, clock.now());
+    pauses.onTimerFired(lateMs, clock.now());
     decided$.next(quietOutcome({ leader: null, term }));
     t.is(new Map(told).get(event)?.['why'], why);
   });

@@ -15,12 +15,15 @@ import { Ring } from '../../lib/store/flight/ring.ts';
 import { segmentName } from '../../lib/store/flight/segment.ts';
 import { batchMap } from '../../streams/batch-map.ts';
 import { type Decided, decidedOf, isUrgent, mergeDecided } from '../../streams/decided.ts';
+import { PauseDetector } from '../../streams/pause-detector.ts';
 import { bytesIn, readAll } from '../../streams/read-all.ts';
 import { realClock } from '../../streams/real-clock.ts';
 import { recording } from '../../streams/record.ts';
 import { MemoryDisk } from '../../streams/simulator/doubles/disk-memory.ts';
 import { takeTurns } from '../../streams/take-turns.ts';
-import { Pauses, SignsOfLife, wakeUps } from '../../streams/wake-ups.ts';
+import { Timer } from '../../streams/timer.ts';
+import { TurnFilter } from '../../streams/turn-filter.ts';
+import { wakeUps } from '../../streams/wake-ups.ts';
 import { from, heartbeat, SETTINGS, server } from '../core/servers.ts';
 import { manualClock } from './manual-clock.ts';
 import { quietOutcome } from './quiet-outcome.ts';
@@ -230,16 +233,35 @@ test('a timer that is called off does not ring', async (t) => {
   t.is(rung, 1);
 });
 
+test('Timer keeps one timeout pending: start replaces it and startIfIdle keeps it', (t) => {
+  const clock = manualClock(0);
+  const firedAt: number[] = [];
+  const timer = new Timer(clock, () => firedAt.push(clock.now()));
+  timer.start(10);
+  timer.start(20);
+  timer.startIfIdle(5);
+  clock.advance(20);
+  timer.startIfIdle(5);
+  clock.advance(5);
+  timer.start(5);
+  timer.stop();
+  clock.advance(100);
+  t.deepEqual(firedAt, [20, 25]);
+});
+
 test('a repeated beat takes no turn, and puts off the election by as much as it came later', (t) => {
   const clock = manualClock();
   const state = server(1);
-  const signs = new SignsOfLife(state, clock);
+  const turnFilter = new TurnFilter(clock);
   const decided$ = new Subject<Outcome>();
+  decided$.subscribe((output) => turnFilter.onOutput(output));
   const ticks: number[] = [];
-  wakeUps(clock, decided$, new Pauses(), signs).subscribe(() => ticks.push(clock.now()));
+  wakeUps(clock, decided$, new PauseDetector(), turnFilter).subscribe(() =>
+    ticks.push(clock.now()),
+  );
   const isTaken = (term: number, round: number, by = 2): boolean => {
     const beat = from(by, heartbeat(term, round));
-    if (!signs.isMore(beat)) return false;
+    if (!turnFilter.acceptHeartbeat(beat)) return false;
     decided$.next(step(state, { now: clock.now(), inputs: [beat] }));
     return true;
   };
@@ -260,8 +282,8 @@ test('a repeated beat takes no turn, and puts off the election by as much as it 
   t.false(isTaken(2, 2, 3));
   step(state, { now: clock.now() + 1000, inputs: [] });
   const refusal = from(2, { kind: 'PreVoteReply', term: 3, granted: false });
-  step(state, { now: clock.now(), inputs: [refusal] });
-  t.is(signs.lead, 0, 'the sign of a leader that is none any more');
+  decided$.next(step(state, { now: clock.now(), inputs: [refusal] }));
+  t.is(turnFilter.electionDelayMs, 0, 'the sign of a leader that is none any more');
 });
 
 test('an input that is fed back from inside a turn waits for the next one', (t) => {

@@ -17,9 +17,10 @@ import type { CatchUp, Progress } from './progress.ts';
 import type { View } from './view.ts';
 
 /**
- * Everything a server knows. Owned by the fold over turns: `step` consumes a state and hands back
- * the same object, so nobody else may keep one. Small facts (`hard`, `configuration`) are replaced
- * whole and compared by identity; the log and the leader's table are edited in place.
+ * The complete Raft state of a node. The fold over turns owns it: `step` mutates it and returns it
+ * as `Outcome.state`, which other code may read, but not change, until the next turn.
+ * Small values (`hard`, `configuration`) are replaced whole and compared by identity; the log and
+ * the leader's progress table are edited in place.
  */
 export type RaftState = {
   readonly id: NodeId;

@@ -12,7 +12,7 @@ import { type Envelope, type Message, SWORN } from './message.ts';
  * stays true however late it is carried out.
  */
 export class Draft {
-  /** For the next turn only; everybody else reads `view`. */
+  /** The live state, valid only until the next turn. Use `view` for a value that stays valid. */
   readonly state: RaftState;
   view: View;
   /** Null when nothing that must survive a crash has changed. */

@@ -8,7 +8,7 @@ import type { NodeId } from '../lib/core/types.ts';
 import { ConfigError, IdentityError } from '../lib/kit/errors.ts';
 import { type Logger, rateLimited } from '../lib/kit/logger.ts';
 import { identityIn } from '../lib/store/directory/data-directory.ts';
-import { whyOutdated } from './members/introductions.ts';
+import { describeUnsupportedVersion } from './members/exit-messages.ts';
 import { isThere } from './members/peers.ts';
 import { FOUNDER, type Standing, unknownNode } from './members/standing.ts';
 import { type RunningNode, runNode } from './run-node.ts';
@@ -89,7 +89,7 @@ async function findStanding(joining: Joining): Promise<Standing> {
     ]);
   }
   if (clusterVersion > config.clusterVersion) {
-    throw new IdentityError(whyOutdated(clusterVersion, config.clusterVersion));
+    throw new IdentityError(describeUnsupportedVersion(clusterVersion, config.clusterVersion));
   }
   if (stored && stored.history !== null && history !== null && stored.history !== history) {
     throw new IdentityError(

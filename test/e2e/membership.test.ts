@@ -78,7 +78,7 @@ test.serial(
       if (id === 3) {
         cluster.boot(3, '--nodes', JSON.stringify(cluster.addresses.slice(0, 3)));
         t.is(await cluster.ended(3), 1);
-        t.regex(cluster.log(3), /refuses this node: the member 3 of the cluster has other data/);
+        t.regex(cluster.log(3), /incarnation mismatch: node \d knows member 3 with a different/);
         t.regex(cluster.log(3), /remove 3/);
         cluster.join(3, 1);
         t.is(await cluster.ended(3), 1, 'not even with --join, while the member of old is there');

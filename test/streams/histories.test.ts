@@ -143,7 +143,7 @@ test('a node of an old history ends once it has been without a leader for a whil
   t.deepEqual(errors, [], 'its own cluster may go on');
   clock.advance(SECOND);
   mail$.next(refused('history'));
-  ends(t, errors, /founded anew, restored or recovered, .* move the data directory of node 1 away/);
+  ends(t, errors, /cluster ID mismatch: .* move the data directory of node 1 aside/);
 });
 
 test('a stranger at the address of one member does not end a node whose cluster may go on', (t) => {
@@ -156,7 +156,7 @@ test('a stranger at the address of one member does not end a node whose cluster 
   mail$.next(refused('history'));
   t.deepEqual(errors, []);
   mail$.next(refused('history', { from: 3 }));
-  ends(t, errors, /founded anew, restored or recovered/);
+  ends(t, errors, /cluster ID mismatch/);
 });
 
 test('a node whose members had changed ends as well, once no majority of them comes', (t) => {
@@ -181,7 +181,7 @@ test('a node whose members had changed ends as well, once no majority of them co
     clock.advance(SECOND);
     mail$.next(refused('history'));
     if (isThere) t.deepEqual(errors, [], 'they will elect a leader');
-    else ends(t, errors, /move the data directory of node 1 away/);
+    else ends(t, errors, /move the data directory of node 1 aside/);
   }
 });
 
@@ -195,7 +195,7 @@ test('a member in office is not sent away by who comes back with data of before 
   t.deepEqual(errors, []);
   clock.advance(5 * SECOND);
   mail$.next(refused('wiped', { from: 3 }));
-  ends(t, errors, /the member 1 of the cluster has other data/);
+  ends(t, errors, /incarnation mismatch: .* member 1 /);
 });
 
 test('a member believes another that it knows, and no single stranger, while it has no leader', (t) => {
@@ -206,7 +206,7 @@ test('a member believes another that it knows, and no single stranger, while it 
   mail$.next(refused('wiped', { incarnation: 23 }));
   t.deepEqual(errors, []);
   mail$.next(refused('wiped'));
-  ends(t, errors, /the member 1 of the cluster has other data/);
+  ends(t, errors, /incarnation mismatch: .* member 1 /);
 });
 
 test('a node is not removed by the word of another history', (t) => {
@@ -223,7 +223,7 @@ test('a node is not removed by the word of another history', (t) => {
 test('a member believes the leader that it follows', (t) => {
   const { mail$, errors } = setUp({ members: [member(1, 11), member(2), member(3)] });
   mail$.next(refused('wiped'));
-  ends(t, errors, /the member 1 of the cluster has other data/);
+  ends(t, errors, /incarnation mismatch: .* member 1 /);
 });
 
 test('a node whose majority goes on with other data ends, and not while they wait for it', (t) => {
@@ -239,7 +239,7 @@ test('a node whose majority goes on with other data ends, and not while they wai
   hears(2, true);
   t.deepEqual(errors, []);
   hears(3, true);
-  ends(t, errors, /most members go on with other data .* recover them first/);
+  ends(t, errors, /stale data directory: .* recover it first/);
 });
 
 test('a node stays whose majority was replaced, member by member, while it was away', (t) => {
@@ -399,5 +399,5 @@ test('only the run that is refused as a twin ends, and says what to do', (t) => 
   for (const run of [0, 110, 112]) mail$.next(refused('twin', { run }));
   t.deepEqual(errors, []);
   mail$.next(refused('twin', { run: 111 }));
-  t.regex(String(errors[0]), /another process runs as node 1 with the same data.*Stop one of them/);
+  t.regex(String(errors[0]), /duplicate process: .* as node 1 with the same data.*Stop one/);
 });

@@ -107,7 +107,7 @@ test('a node that is refused as wiped ends with the reason and what to do', (t) 
   const { mail$, errors } = setUp({ members: [member(1, 4), member(2)] });
   mail$.next(refused('wiped'));
   t.true(errors[0] instanceof IdentityError);
-  t.regex(String(errors[0]), /node 2 refuses this node: the member 1 .* remove 1 from the cluster/);
+  t.regex(String(errors[0]), /incarnation mismatch: node 2 knows member 1 .*raftmq remove 1/);
 });
 
 test('what is about another process under its name does not concern it', (t) => {
@@ -151,7 +151,7 @@ test('a node that never was a member is told how to become one', (t) => {
   const { mail$, decide, errors } = setUp();
   decide({ commit: 0, last: 0 });
   mail$.next(refused('removed'));
-  t.regex(String(errors[0]), /was started without a node 1, .* Start it with --join/);
+  t.regex(String(errors[0]), /not a cluster member: .* node 1 is not an initial .* --join/);
 });
 
 test('a node that asks to be added is not told that it is no member, until it has been', (t) => {
@@ -169,7 +169,7 @@ test('of two clusters only a node that has nothing yet gives way', (t) => {
   t.deepEqual(errors, []);
   decide({ commit: 0, last: 0 });
   mail$.next(refused('foreign', { cluster: 'other' }));
-  t.regex(String(errors[0]), /it belongs to the cluster "other"/);
+  t.regex(String(errors[0]), /cluster name mismatch: .* belongs to the cluster "other"/);
 });
 
 test('the leader tells a member that its disk has forgotten something, if its program understands', (t) => {
@@ -189,7 +189,7 @@ test('who has forgotten what it had acknowledged ends with the remedy; who has i
   t.deepEqual(errors, []);
   decide({ last: 6 });
   mail$.next(refused('forgetful', { index: 7 }));
-  t.regex(String(errors[0]), /had acknowledged entry 7, .* Bring the directory back as it was/);
+  t.regex(String(errors[0]), /acknowledged entry 7 .* Put the current directory back/);
 });
 
 /** What is switched on, in a configuration that is committed. */
@@ -247,7 +247,7 @@ test('N04: a program that is refused for what it speaks ends, if that is true', 
   mail$.next(refused('outdated', { version: 4 }));
   t.regex(
     String(errors[0]),
-    /switched to version 4, and this node speaks version 2 .* newer program/,
+    /switched to version 4, but this node supports at most version 2; .* newer program/,
   );
 });
 

@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { count } from '../config/values.ts';
+import { integer } from '../config/values.ts';
 import { BENCH } from '../lib/cli/options.ts';
 import { connect } from '../lib/client/client.ts';
 import { refuse } from '../lib/kit/refuse.ts';
@@ -35,8 +35,8 @@ await program(
     measures: 'how long no write is acknowledged when the leader goes',
     options: {
       nodes: ['K', 'nodes of the cluster (5)'],
-      kills: ['N', 'how often the leader is killed (10)', count(1, 1000)],
-      rate: ['N', 'writes begun each second (500)', count(1, 100_000)],
+      kills: ['N', 'how often the leader is killed (10)', integer(1, 1000)],
+      rate: ['N', 'writes begun each second (500)', integer(1, 100_000)],
       clean: [null, 'ask the leader to stop (SIGTERM) instead of killing it'],
       data,
       json,

@@ -1,154 +1,85 @@
-import { readFileSync, statSync } from 'node:fs';
-import { distinct } from '../lib/kit/characters.ts';
-import { decodeText } from '../lib/kit/decode.ts';
-import { readJson } from '../lib/kit/json.ts';
-import { nearest, suggestion } from '../lib/kit/nearest.ts';
-import { refuse, refuseUnreadable } from '../lib/kit/refuse.ts';
-import { KINDS, PATHS, SECTIONS } from './schema.ts';
-import { isPlainObject, show } from './values.ts';
+import type { Provider } from 'nconf';
+import { nearest } from '../lib/kit/nearest.ts';
+import { PATHS } from './schema.ts';
+import { type SettingError, type StoreEntry, toTree, Validator } from './validator.ts';
 
-/** What one place says: a tree of known settings with sound values, and what was wrong with the rest. */
-export type Reading = { readonly tree: Tree; readonly problems: readonly string[] };
+/** A flag or variable as nconf passes it to a store's `transform`. */
+type RawEntry = { readonly key: string; readonly value: string };
 
-type Tree = { [name: string]: unknown };
+/**
+ * Adds an argv store for the flags and returns their errors. The store receives the flags that the CLI
+ * has already tokenized, because its own parser would turn `--cluster 007` into a number and accept
+ * repeated or unknown flags.
+ */
+export function addFlags(
+  provider: Provider,
+  flags: Readonly<Record<string, string>>,
+): readonly SettingError[] {
+  const validator = new Validator();
+  const transform = ({ key, value }: RawEntry): StoreEntry | null =>
+    validator.string(key, value, `--${key}`);
+  provider.add('flags', { type: 'argv', argv: flags, transform });
+  return validator.errors;
+}
 
-/** A setting with its value, or what is wrong. */
-type Found = readonly [path: string, value: unknown] | string;
-
-const ENVIRONMENT_PREFIX = 'RAFTMQ_';
-/** What commands take from there (lib/cli/reach.ts, lib/cli/arguments.ts): no settings of nodes. */
-const OF_COMMANDS: readonly string[] = ['RAFTMQ_CONFIG', 'RAFTMQ_ENDPOINTS', 'RAFTMQ_KEYS'];
-
-export function readFlags(flags: Readonly<Record<string, string>>): Reading {
-  return collected(
-    Object.entries(flags).flatMap(([path, written]) => readText(path, written, `--${path}`)),
+/** Adds the settings of an embedding program, given by path or by section, and returns their errors. */
+export function addProgramSettings(
+  provider: Provider,
+  settings: Readonly<Record<string, unknown>>,
+): readonly SettingError[] {
+  const validator = new Validator();
+  const origin = 'passed by the program';
+  const entries = Object.entries(settings).flatMap(([path, value]) =>
+    typeof value === 'string' && PATHS.includes(path)
+      ? (validator.string(path, value, origin) ?? [])
+      : validator.tree({ [path]: value }, origin),
   );
+  provider.add('program', { type: 'literal', store: toTree(entries) });
+  return validator.errors;
 }
 
-/** What a program says that runs nodes itself: by path, or by section as in a file. */
-export function readSettings(settings: Readonly<Record<string, unknown>>): Reading {
-  const where = 'given by the program';
-  return collected(
-    Object.entries(settings).flatMap(([path, value]) => {
-      if (typeof value === 'string' && PATHS.includes(path)) return readText(path, value, where);
-      return readTree({ [path]: value }, '', where);
-    }),
-  );
-}
+const VARIABLE_PREFIX = 'RAFTMQ_';
 
-/** `RAFTMQ_raft__heartbeat=40`, in upper case too: many tools pass on nothing else. */
-export function readEnvironment(
-  environment: Readonly<Record<string, string | undefined>>,
-): Reading {
-  const named = new Map<string, string>();
-  const found = Object.entries(environment).flatMap(([name, written]): readonly Found[] => {
-    if (!name.toUpperCase().startsWith(ENVIRONMENT_PREFIX) || written === undefined) return [];
-    if (OF_COMMANDS.includes(name) || OF_SERVICE.test(`${name}=${written}`)) return [];
-    const spelled = name.slice(ENVIRONMENT_PREFIX.length).replaceAll('__', '.').toLowerCase();
-    const path = PATHS.find((known) => known.toLowerCase() === spelled);
-    if (path === undefined) {
-      const near = nearest(spelled, PATHS);
-      const hint = near === null ? '' : `; did you mean ${variableOf(near)}?`;
-      return [`${name} in the environment is no setting${hint}`];
-    }
-    const before = named.get(path);
-    if (before !== undefined) {
-      return [`${path} is in the environment twice, as ${before} and ${name}; unset one`];
-    }
-    named.set(path, name);
-    return readText(path, written, `${name} in the environment`);
-  });
-  return collected(found);
-}
+/** Variables that configure CLI commands and are not node settings. */
+const CLI_VARIABLES: readonly string[] = ['RAFTMQ_CONFIG', 'RAFTMQ_ENDPOINTS', 'RAFTMQ_KEYS'];
 
-/** What Kubernetes and Docker tell containers about a service that is called raftmq, too. */
-const OF_SERVICE =
+/** Matches the `NAME=value` pairs that Kubernetes and Docker inject for a service named raftmq. */
+const SERVICE_VARIABLE =
   /^\w*(?:_SERVICE_(?:HOST|PORT)(?:_\w+)?=|_PORT_\d+_\w+=|_PORT=\w+:\/\/|_ENV_\w+=|_NAME=\/)/;
 
-function variableOf(path: string): string {
-  return ENVIRONMENT_PREFIX + path.replaceAll('.', '__');
+/**
+ * Adds an env store for variables such as `RAFTMQ_raft__heartbeat` and returns their errors. Names are
+ * case-insensitive, because many tools pass only uppercase names.
+ */
+export function addEnvironment(provider: Provider): readonly SettingError[] {
+  const validator = new Validator();
+  const variablesByPath = new Map<string, string>();
+  const transform = ({ key: name, value }: RawEntry): StoreEntry | null => {
+    if (!isSettingVariable(name, value)) return null;
+    const spelling = name.slice(VARIABLE_PREFIX.length).replaceAll('__', '.').toLowerCase();
+    const path = PATHS.find((known) => known.toLowerCase() === spelling);
+    if (path === undefined) {
+      const intended = nearest(spelling, PATHS);
+      const hint = intended === null ? '' : `; did you mean ${variableName(intended)}?`;
+      return validator.reject(intended, `unknown setting ${name} in the environment${hint}`);
+    }
+    const first = variablesByPath.get(path);
+    if (first !== undefined) {
+      const message = `${path} is set twice in the environment, as ${first} and ${name}; unset one`;
+      return validator.reject(path, message);
+    }
+    variablesByPath.set(path, name);
+    return validator.string(path, value, `${name} in the environment`);
+  };
+  provider.add('environment', { type: 'env', transform });
+  return validator.errors;
 }
 
-/** @throws {ConfigError} if it cannot be read, or is not JSON: then nothing else can be said about it. */
-export function readFile(file: string): Reading {
-  return collected(readTree(parse(file), '', `in ${file}`));
+function isSettingVariable(name: string, value: string): boolean {
+  if (!name.toUpperCase().startsWith(VARIABLE_PREFIX)) return false;
+  return !CLI_VARIABLES.includes(name) && !SERVICE_VARIABLE.test(`${name}=${value}`);
 }
 
-function parse(file: string): unknown {
-  const decoded = decodeText(bytesOf(file));
-  if ('problem' in decoded) refuse(`the config file ${file}: ${decoded.problem}`);
-  const read = readJson(decoded.text);
-  if ('value' in read) return read.value;
-  return refuse(`the config file ${file} is not JSON: ${read.problem}`);
-}
-
-/** What came through pipes, as `--config <(…)` makes one: they can be read only once. */
-const PIPED = new Map<string, Buffer>();
-
-/** True for a pipe, standard input and the like: other processes, and later ones, cannot read it. */
-export function isPipe(file: string): boolean {
-  if (PIPED.has(file) || /^\/(?:dev|proc)\//.test(file)) return true;
-  return statSync(file, { throwIfNoEntry: false })?.isFile() === false;
-}
-
-function bytesOf(file: string): Buffer {
-  const piped = PIPED.get(file);
-  if (piped) return piped;
-  try {
-    const hasToBeKept = isPipe(file);
-    const bytes = readFileSync(file);
-    if (hasToBeKept) PIPED.set(file, bytes);
-    return bytes;
-  } catch (reason) {
-    return refuseUnreadable(`the config file ${file}`, reason);
-  }
-}
-
-function collected(found: readonly Found[]): Reading {
-  const tree: Tree = {};
-  for (const one of found) if (typeof one !== 'string') put(tree, ...one);
-  return { tree, problems: found.filter((one) => typeof one === 'string') };
-}
-
-function readText(path: string, written: string, where: string): readonly Found[] {
-  return readValue(path, KINDS.get(path)?.read(written), where);
-}
-
-/** Goes down the sections of a file. `prefix` is '' or ends with a point. */
-function readTree(tree: unknown, prefix: string, where: string): readonly Found[] {
-  if (!isPlainObject(tree)) {
-    const what = prefix === '' ? 'the configuration' : prefix.slice(0, -1);
-    return [`${what} ${where}: found ${show(tree)}, allowed is a map of settings`];
-  }
-  return Object.entries(tree).flatMap(([name, value]) => {
-    const path = prefix + name;
-    if (SECTIONS.includes(path)) return readTree(value, `${path}.`, where);
-    if (PATHS.includes(path)) return readValue(path, value, where);
-    const hint = suggestion(path, [...PATHS, ...SECTIONS], `there are ${namesIn(prefix)}`);
-    return [`${distinct(path)} ${where} is no setting; ${hint}`];
-  });
-}
-
-function readValue(path: string, value: unknown, where: string): readonly Found[] {
-  const faults = KINDS.get(path)?.check(value) ?? [];
-  if (faults.length === 0) return [[path, value]];
-  return faults.map(({ at, problem }) => `${path}${at} (${where}): ${problem}`);
-}
-
-function put(tree: Tree, path: string, value: unknown): void {
-  const names = path.split('.');
-  const leaf = names.pop() as string;
-  let section = tree;
-  for (const name of names) {
-    section[name] ??= {};
-    section = section[name] as Tree;
-  }
-  section[leaf] = value;
-}
-
-function namesIn(prefix: string): string {
-  const names = PATHS.filter((path) => path.startsWith(prefix)).map(
-    (path) => prefix + (path.slice(prefix.length).split('.')[0] ?? ''),
-  );
-  return [...new Set(names)].join(', ');
+function variableName(path: string): string {
+  return VARIABLE_PREFIX + path.replaceAll('.', '__');
 }

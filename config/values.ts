@@ -6,109 +6,118 @@ import { endpointProblem } from '../lib/kit/endpoint.ts';
 import { readJson } from '../lib/kit/json.ts';
 import { suggestion } from '../lib/kit/nearest.ts';
 
-/** A kind of value: how it is written where only text can be written, and what it must be. */
-export type ValueKind<Value = unknown> = {
-  /** For the compiler: what a value is that was checked. */
+/** The type of a setting or option: how to parse it from a string and how to validate it. */
+export type ValueType<Value = unknown> = {
+  /** Never set. It carries the type of a valid value for the compiler. */
   readonly sample?: Value;
-  /** Completes the sentence "allowed is …". */
-  readonly allowed: string;
-  /** Reads the text of a flag or an environment variable; what cannot be read is kept as text. */
-  read(text: string): unknown;
-  /** All that is wrong with a value; none if it is of this kind. */
-  check(value: unknown): readonly Fault[];
+  /** Describes the valid values. It completes the phrase "expected …". */
+  readonly expected: string;
+  /** Parses a flag or an environment variable. Unparsable input is returned as is, for `validate` to report. */
+  parse(input: string): unknown;
+  /** Returns every error in the value, or an empty array if the value is valid. */
+  validate(value: unknown): readonly ValueError[];
 };
 
-/** `at` says which part of the value is wrong: '' for the whole, `[2].peer` for a part. */
-export type Fault = { readonly at: string; readonly problem: string };
+/** `location` is '' for the whole value, or names a part of it, such as `[2].peer`. */
+export type ValueError = { readonly location: string; readonly message: string };
 
-/** @param judge true if a value is of the kind; or what is wrong with it, if there is more to say than what is allowed. */
-function kindOf<Value>(
-  allowed: string,
-  judge: (value: unknown) => boolean | string,
-  read: ValueKind['read'] = (written) => written,
-): ValueKind<Value> {
-  const check = (value: unknown): readonly Fault[] => {
-    const verdict = judge(value);
-    if (verdict === true) return [];
-    return [verdict === false ? fault(value, allowed) : { at: '', problem: verdict }];
+/** @param test returns true for a valid value, and false or a more specific message for an invalid one. */
+function defineType<Value>(
+  expected: string,
+  test: (value: unknown) => boolean | string,
+  parse: ValueType['parse'] = (input) => input,
+): ValueType<Value> {
+  const validate = (value: unknown): readonly ValueError[] => {
+    const result = test(value);
+    if (result === true) return [];
+    return [result === false ? mismatch(value, expected) : { location: '', message: result }];
   };
-  return { allowed, read, check };
+  return { expected, parse, validate };
 }
 
-export function text(allowed: string, pattern: RegExp): ValueKind<string> {
-  return kindOf(allowed, (value) => typeof value === 'string' && pattern.test(value));
+export function matching(expected: string, pattern: RegExp): ValueType<string> {
+  return defineType(expected, (value) => typeof value === 'string' && pattern.test(value));
 }
 
-export function choice<const One extends string>(options: readonly One[]): ValueKind<One> {
-  return kindOf(`one of ${options.join(', ')}`, (value) => options.includes(value as One));
+export function choice<const Option extends string>(options: readonly Option[]): ValueType<Option> {
+  return defineType(`one of ${options.join(', ')}`, (value) => options.includes(value as Option));
 }
 
-export function count(min: number, max: number, unit = ''): ValueKind<number> {
-  const allowed = `a whole number from ${min} to ${max}${unit === '' ? '' : ` (${unit})`}`;
-  return kindOf(allowed, isCount(min, max), readNumber);
+export function integer(min: number, max: number, unit = ''): ValueType<number> {
+  const expected = `an integer from ${min} to ${max}${unit === '' ? '' : ` (${unit})`}`;
+  return defineType(expected, (value) => isIntegerBetween(value, min, max), parseNumber);
 }
 
-export function decimal(min: number, max: number): ValueKind<number> {
-  const holds = (value: unknown): boolean => Number(value) >= min && Number(value) <= max;
-  return kindOf(`a number from ${min} to ${max}`, holds, Number);
+export function decimal(min: number, max: number): ValueType<number> {
+  const isValid = (value: unknown): boolean => Number(value) >= min && Number(value) <= max;
+  return defineType(`a number from ${min} to ${max}`, isValid, Number);
 }
 
-/** Whole numbers, written `300,600` in text. @param lengths the least and the most of them. */
-export function counts<Numbers extends readonly number[]>(
-  allowed: string,
-  lengths: readonly [number, number],
-  kind: ValueKind<number>,
-): ValueKind<Numbers> {
-  const holds = (value: unknown): boolean =>
+/** An array of integers. Its string form is `300,600` or `[300,600]`. */
+export function integerList<List extends readonly number[]>(
+  expected: string,
+  [minLength, maxLength]: readonly [number, number],
+  element: ValueType<number>,
+): ValueType<List> {
+  const isValid = (value: unknown): boolean =>
     Array.isArray(value) &&
-    isCount(...lengths)(value.length) &&
-    value.every((one) => kind.check(one).length === 0);
-  return kindOf(allowed, holds, (written) => {
-    const parts = written.replace(/^\[(.*)\]$/s, '$1').split(',');
-    const numbers = parts.map(readNumber);
-    return numbers.every((number) => typeof number === 'number') ? numbers : written;
+    isIntegerBetween(value.length, minLength, maxLength) &&
+    value.every((item) => element.validate(item).length === 0);
+  return defineType(expected, isValid, (input) => {
+    const parts = input.replace(/^\[(.*)\]$/s, '$1').split(',');
+    const numbers = parts.map(parseNumber);
+    return numbers.every((number) => typeof number === 'number') ? numbers : input;
   });
 }
 
-export function range(min: number, max: number, unit: string) {
-  const allowed = `two whole numbers from ${min} to ${max} (${unit}), such as [300, 600]`;
-  return counts<readonly [number, number]>(allowed, [2, 2], count(min, max));
+export function range(
+  min: number,
+  max: number,
+  unit: string,
+): ValueType<readonly [number, number]> {
+  const expected = `two integers from ${min} to ${max} (${unit}), such as [300, 600]`;
+  return integerList(expected, [2, 2], integer(min, max));
 }
 
-/** What shells would have replaced is refused, or a node would begin anew in a directory that nobody meant. */
-export const DIRECTORY = kindOf<string>('the path of a directory', (value) => {
+/**
+ * A directory path. Paths that look unexpanded (`~`, `$HOME`) or badly quoted are rejected, because a node
+ * would otherwise start with empty state in an unintended directory.
+ */
+export const DIRECTORY: ValueType<string> = defineType('a directory path', (value) => {
   if (typeof value !== 'string' || /^$|\0/.test(value)) return false;
-  const problem = pathProblem(value);
-  return problem === null || holdsNodes(value) || `found ${show(value)}, but ${problem}`;
+  const error = findPathError(value);
+  return error === null || containsNodeData(value) || `found ${formatValue(value)}, but ${error}`;
 });
 
-export function orNone(kind: ValueKind<string>): ValueKind<string> {
-  const check = (value: unknown): readonly Fault[] => (value === '' ? [] : kind.check(value));
-  return { ...kind, allowed: `${kind.allowed}, or nothing at all`, check };
+export function orEmpty(type: ValueType<string>): ValueType<string> {
+  return {
+    ...type,
+    expected: `${type.expected}, or an empty string`,
+    validate: (value) => (value === '' ? [] : type.validate(value)),
+  };
 }
 
-function pathProblem(path: string): string | null {
+function findPathError(path: string): string | null {
   const stray = strayIn(path);
-  // what is left of "C:\new" in JSON, where \n is a line end
-  const remedy = /[\b\f\n\r\t]./.test(path) ? ': write a backslash as \\\\, or / in its place' : '';
+  // JSON reads the \n of "C:\new" as a newline.
+  const remedy = /[\b\f\n\r\t]./.test(path) ? ': write a backslash as \\\\, or use / instead' : '';
   if (stray !== null) return `it ${stray}${remedy}`;
-  const home = /^~(?=\/|$)/.test(path);
-  if (home) return `~ is not expanded here: write ${join(homedir(), path.slice(1))}`;
+  if (/^~(?=\/|$)/.test(path)) return `~ is not expanded: use ${join(homedir(), path.slice(1))}`;
   const variable = /^~[^/]*(?=\/)|\$\w+|\$\{\w+\}|%\w+%/.exec(path)?.[0];
-  if (variable !== undefined) return `${variable} is not replaced here: write what it stands for`;
-  return /^\w+:(?:\/\/|\\)/.test(path) ? 'that is no path of this system' : null;
+  if (variable !== undefined) return `${variable} is not expanded: replace it with its value`;
+  return /^\w+:(?:\/\/|\\)/.test(path) ? 'it is a URL or a Windows path: use a POSIX path' : null;
 }
 
-/** True if there is a node's directory in it already, so that it is what it says. */
-function holdsNodes(path: string): boolean {
+/** Returns true if the directory already holds a node's data, which proves that its odd name is intended. */
+function containsNodeData(path: string): boolean {
   try {
     return readdirSync(path).some((name) => existsSync(join(path, name, 'identity.json')));
   } catch {
-    return false; // it is not there, is no directory, or may not be read
+    return false; // The path is missing, unreadable or not a directory.
   }
 }
 
-/** One node and where it listens; without `http` it does not listen there. */
+/** A node's ID and the endpoints it listens on. Without `http`, the node runs no HTTP server. */
 export type NodeAddress = {
   readonly id: number;
   readonly peer: string;
@@ -117,62 +126,61 @@ export type NodeAddress = {
   readonly http?: string;
 };
 
-export const NODES: ValueKind<readonly NodeAddress[]> = {
-  allowed:
+export const NODES: ValueType<readonly NodeAddress[]> = {
+  expected:
     'a list of nodes such as {"id": 1, "peer": "tcp://10.0.0.1:7101", "client": "tcp://10.0.0.1:7201", "events": "tcp://10.0.0.1:7301"}',
-  read: (written) => {
-    const read = readJson(written);
-    return 'value' in read ? read.value : written; // the check says what is wrong with text
+  parse: (input) => {
+    const parsed = readJson(input);
+    return 'value' in parsed ? parsed.value : input;
   },
-  check: (value) => {
-    const read = typeof value === 'string' ? readJson(value) : null;
-    if (read !== null && 'problem' in read && /^\s*[[{]/.test(value as string)) {
-      return [{ at: '', problem: `that is not JSON: ${read.problem}` }];
+  validate: (value) => {
+    const parsed = typeof value === 'string' && /^\s*[[{]/.test(value) ? readJson(value) : null;
+    if (parsed !== null && 'problem' in parsed) {
+      return [{ location: '', message: `invalid JSON: ${parsed.problem}` }];
     }
-    if (!Array.isArray(value) || value.length === 0) return [fault(value, NODES.allowed)];
-    return value.flatMap((node: unknown, place) =>
-      checkNode(node).map((found) => ({ ...found, at: `[${place}]${found.at}` })),
+    if (!Array.isArray(value) || value.length === 0) return [mismatch(value, NODES.expected)];
+    return value.flatMap((node: unknown, index) =>
+      validateNode(node).map((error) => ({ ...error, location: `[${index}]${error.location}` })),
     );
   },
 };
 
-/** Ids travel as msgpack integers and as names of directories; this many is plenty for both. */
-const ID_MAX = 2 ** 31 - 1;
+const MAX_NODE_ID = 2 ** 31 - 1;
 
-const ENDPOINT = kindOf<string>('an endpoint such as tcp://10.0.0.1:7101', (value) => {
+const ENDPOINT = defineType<string>('an endpoint such as tcp://10.0.0.1:7101', (value) => {
   return typeof value === 'string' && (endpointProblem(value) ?? true);
 });
 
-const NODE_FIELDS: Readonly<Record<string, ValueKind>> = {
-  id: count(1, ID_MAX),
+const NODE_FIELDS: Readonly<Record<string, ValueType>> = {
+  id: integer(1, MAX_NODE_ID),
   peer: ENDPOINT,
   client: ENDPOINT,
   events: ENDPOINT,
-  http: kindOf(
+  http: defineType(
     'an address such as http://127.0.0.1:7401',
-    (value) => value === undefined || isHttp(value),
+    (value) => value === undefined || isHttpAddress(value),
   ),
 };
 
-function checkNode(node: unknown): readonly Fault[] {
-  if (!isPlainObject(node)) return [fault(node, 'a map with id, peer, client, events and http')];
-  const faults = Object.entries(NODE_FIELDS).flatMap(([name, kind]) => {
-    return kind.check(node[name]).map(({ problem }) => ({ at: `.${name}`, problem }));
-  });
-  const unknown = Object.keys(node).filter((name) => !Object.hasOwn(NODE_FIELDS, name));
-  return faults.concat(
-    unknown.map((name) => {
-      const all = 'allowed are id, peer, client, events and http';
-      const hint = suggestion(name, Object.keys(NODE_FIELDS), all);
-      return { at: '', problem: `${JSON.stringify(name)} is no field of a node; ${hint}` };
-    }),
+function validateNode(node: unknown): readonly ValueError[] {
+  const fields = 'id, peer, client, events and http';
+  if (!isPlainObject(node)) return [mismatch(node, `an object with ${fields}`)];
+  const invalid = Object.entries(NODE_FIELDS).flatMap(([name, type]) =>
+    type.validate(node[name]).map(({ message }) => ({ location: `.${name}`, message })),
   );
+  const unknown = Object.keys(node)
+    .filter((name) => !Object.hasOwn(NODE_FIELDS, name))
+    .map((name) => {
+      const hint = suggestion(name, Object.keys(NODE_FIELDS), `valid fields are ${fields}`);
+      return { location: '', message: `unknown field ${JSON.stringify(name)}; ${hint}` };
+    });
+  return [...invalid, ...unknown];
 }
 
-function isHttp(value: unknown): boolean {
+function isHttpAddress(value: unknown): boolean {
   if (typeof value !== 'string' || !URL.canParse(value)) return false;
   const { protocol, port, pathname, search, hash, username } = new URL(value);
-  // a URL drops the port that is usual for http
+  // URL reports the default port 80 as ''.
   const hasPort = port !== '' || /:80\/?$/.test(value);
   return protocol === 'http:' && hasPort && pathname + search + hash + username === '/';
 }
@@ -181,27 +189,26 @@ export function isPlainObject(value: unknown): value is Readonly<Record<string, 
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** A value as a message shows it: short, and with quotes where it is text. */
-export function show(value: unknown): string {
+/** Formats a value for an error message, as JSON of at most 80 characters. */
+export function formatValue(value: unknown): string {
   if (value === undefined) return 'nothing';
   if (typeof value === 'bigint') return `${value}`;
-  const plain = (_: string, part: unknown) => (typeof part === 'bigint' ? `${part}` : part);
-  const json = distinct(JSON.stringify(value, plain));
+  const replacer = (_: string, part: unknown) => (typeof part === 'bigint' ? `${part}` : part);
+  const json = distinct(JSON.stringify(value, replacer));
   return json.length <= 80 ? json : `${json.slice(0, 77)}...`;
 }
 
-function fault(value: unknown, allowed: string): Fault {
+function mismatch(value: unknown, expected: string): ValueError {
   const stray = typeof value === 'string' ? strayIn(value) : null;
-  const hint = stray === null ? '' : `; it ${stray}`;
-  return { at: '', problem: `found ${show(value)}, allowed is ${allowed}${hint}` };
+  const hint = stray === null ? '' : `; the value ${stray}`;
+  return { location: '', message: `found ${formatValue(value)}, expected ${expected}${hint}` };
 }
 
-function isCount(min: number, max: number) {
-  return (value: unknown): boolean =>
-    Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max;
+function isIntegerBetween(value: unknown, min: number, max: number): boolean {
+  return Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max;
 }
 
-/** Numbers as people write them; `1_000`, `0x10`, `1e3` and '' are kept as text, so they are faults. */
-function readNumber(written: string): unknown {
-  return /^\s*-?\d+(\.\d+)?\s*$/.test(written) ? Number(written) : written;
+/** Parses plain decimal notation only. `1_000`, `0x10`, `1e3` and '' stay strings and fail validation. */
+function parseNumber(input: string): unknown {
+  return /^\s*-?\d+(\.\d+)?\s*$/.test(input) ? Number(input) : input;
 }

@@ -29,5 +29,5 @@ export { type OpenMachine, type RunningNode, runNode } from './run-node.ts';
  * @throws {ConfigError} with all that is wrong.
  */
 export function configured(settings: Readonly<Record<string, unknown>>): Config {
-  return loadConfig({ flags: {}, settings, environment: {}, file: null });
+  return loadConfig({ settings });
 }

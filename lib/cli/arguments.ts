@@ -1,7 +1,7 @@
 import { parseArgs } from 'node:util';
+import { isPipe, readConfigFile } from '../../config/file.ts';
 import { loadConfig } from '../../config/load.ts';
 import { type Config, PATHS, valueAt } from '../../config/schema.ts';
-import { isPipe, readFile } from '../../config/sources.ts';
 import { nameOf, REPLACEMENT, strayIn } from '../kit/characters.ts';
 import { nearest } from '../kit/nearest.ts';
 import { refuse } from '../kit/refuse.ts';
@@ -120,7 +120,7 @@ function unknownOption(rawName: string, names: readonly string[]): string {
 export function withoutPipe(given: Arguments, config: Config): Arguments {
   const { configFile } = given;
   if (configFile === null || !isPipe(configFile)) return given;
-  const { tree } = readFile(configFile);
+  const tree = readConfigFile(configFile);
   const settings = { ...given.settings };
   for (const path of PATHS) {
     const value = valueAt(config, path);
@@ -152,7 +152,7 @@ export function configOf(given: Arguments): Config {
   const isCount = nodes !== undefined && !/^\s*[[{]/.test(nodes);
   const flags = isCount ? others : given.settings;
   const file = given.configFile;
-  const config = loadConfig({ flags, environment: process.env, file });
+  const config = loadConfig({ flags, useEnvironment: true, file });
   if (!isCount) return config;
   const count = /^\d+$/.test(nodes) ? Number(nodes) : 0;
   if (count > 0 && count <= config.nodes.length) {

@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs';
+import { describeSettings } from '../../config/descriptions.ts';
 import type { Arguments } from './arguments.ts';
 import { LINE_COMMANDS, type LineCommand, usage, WATCH } from './command-line.ts';
 import {
@@ -270,17 +270,15 @@ function linesOf(commands: readonly Command[]): string {
   return listing(commands.map(({ name, synopsis, summary }) => [`${name} ${synopsis}`, summary]));
 }
 
-/** The table of the manual, row by row. */
+/** Returns the output of `raftmq help settings`. */
 export function settingsHelp(): string {
-  const manual = readFileSync(new URL('../../../docs/settings.md', import.meta.url), 'utf8');
-  const rows = [...manual.matchAll(/^\| `(\S+)` \| (.+?) \| (.+) (Allowed: .+) \|$/gm)];
-  const blocks = rows.map(([, path, usual, means, allowed]) => {
-    return `${path} = ${usual}\n    ${means}\n    ${allowed}\n`;
+  const blocks = describeSettings().map(({ path, defaultValue, description, expected }) => {
+    return `${path} = ${defaultValue}\n    ${description}\n    Allowed: ${expected}.\n`;
   });
   return `All settings and their defaults.
 
-Where the same setting is given more than once, the command line (--raft.heartbeat 40) beats the
-environment (RAFTMQ_raft__heartbeat=40), which beats the file of --config, which beats the default.
+A flag (--raft.heartbeat 40) overrides the environment (RAFTMQ_raft__heartbeat=40), which overrides
+the --config file, which overrides the default.
 
 ${blocks.join('\n')}`;
 }

@@ -1,5 +1,12 @@
 import { VALUE_BYTES_MAX } from '../../config/schema.ts';
-import { choice, count, counts, decimal, text, type ValueKind } from '../../config/values.ts';
+import {
+  choice,
+  decimal,
+  integer,
+  integerList,
+  matching,
+  type ValueType,
+} from '../../config/values.ts';
 import { refuse } from '../kit/refuse.ts';
 import { operationOf } from '../wire/operations.ts';
 import { type LineCommand, takesValue } from './command-line.ts';
@@ -12,13 +19,13 @@ export type OptionTable = Readonly<Record<string, Option>>;
  * A switch takes no `value`. What may stand alone has the last text for its value then, and takes another only as
  * --name=VALUE. Of others the last says what they must be.
  */
-export type Option = readonly [value: string | null, means: string, more?: string | ValueKind];
+export type Option = readonly [value: string | null, means: string, more?: string | ValueType];
 
 /** What was given of them: a switch is true, the others are text or what their kind makes of it. */
 export type Values<Table> = {
   readonly [Name in keyof Table]?: Table[Name] extends readonly [null, ...unknown[]]
     ? true
-    : Table[Name] extends readonly [string, string, ValueKind<infer Value>]
+    : Table[Name] extends readonly [string, string, ValueType<infer Value>]
       ? Value
       : string;
 };
@@ -33,9 +40,9 @@ export function valuesOf<Table extends OptionTable>(
     const written = given[name];
     if (written === undefined) return [];
     if (typeof kind !== 'object') return [[name, value === null || written]];
-    const read = kind.read(written);
-    if (kind.check(read).length > 0) {
-      problems.push(`--${name} ${written}: allowed is ${kind.allowed}`);
+    const read = kind.parse(written);
+    if (kind.validate(read).length > 0) {
+      problems.push(`--${name} ${written}: allowed is ${kind.expected}`);
     }
     return [[name, read]];
   });
@@ -77,7 +84,7 @@ export function jsonOf(what: string) {
 export const ASK = { ...REACH, json: jsonOf('the reply'), timeout: TIMEOUT };
 
 /** Of entries, turns, terms and the like. */
-const NUMBER = count(1, Number.MAX_SAFE_INTEGER);
+const NUMBER = integer(1, Number.MAX_SAFE_INTEGER);
 export const TTL = ['MS', 'let the key end after so long (it stays)', NUMBER] as const;
 
 export const REPLAY = {
@@ -104,31 +111,35 @@ export const BENCH = {
   outstanding: [
     'LIST',
     'requests on their way at a time, a level each (1,64,256,1000)',
-    counts('up to 20 whole numbers from 1 to 10000, such as 1,64', [1, 20], count(1, 10_000)),
+    integerList(
+      'up to 20 whole numbers from 1 to 10000, such as 1,64',
+      [1, 20],
+      integer(1, 10_000),
+    ),
   ],
   seconds: ['S', 'how long each level is measured, after a warm-up (5)', decimal(0.1, 3600)],
-  size: ['BYTES', 'length of a value (100)', count(1, VALUE_BYTES_MAX)],
+  size: ['BYTES', 'length of a value (100)', integer(1, VALUE_BYTES_MAX)],
   keys: [
     'COUNT',
     'keys that requests are spread over; 10000,1000000 compares two numbers by turns (100000)',
-    counts(
+    integerList(
       'a whole number from 1 to 10000000, or two to compare: 10000,1000000',
       [1, 2],
-      count(1, 10_000_000),
+      integer(1, 10_000_000),
     ),
   ],
-  nodes: ['K', 'nodes of the cluster (3)', count(1, 15)],
+  nodes: ['K', 'nodes of the cluster (3)', integer(1, 15)],
   runtime: [
     'NAME',
     'async or threaded; async,threaded compares them by turns (as the settings say)',
-    text(
+    matching(
       'async, threaded, or both: async,threaded',
       /^(?:async|threaded|async,threaded|threaded,async)$/,
     ),
   ],
   library: [null, 'ask through the client library (the bare protocol)'],
   curve: [null, 'what keys cost: compares a cluster with them to one without'],
-  rounds: ['N', 'pairs at each level, of two that are compared (5)', count(1, 999)],
+  rounds: ['N', 'pairs at each level, of two that are compared (5)', integer(1, 999)],
   data: ['DIR', 'where the data goes, in a directory that is removed again (.)'],
   json: jsonOf('each level'),
 } as const satisfies OptionTable;
@@ -136,31 +147,31 @@ export const BENCH = {
 export const SEED_MAX = 2 ** 32 - 1;
 
 export const SIMULATE = {
-  seed: ['N', 'the first seed (1); alone: just this run', count(0, SEED_MAX)],
-  seeds: ['N', 'how many seeds', count(1, SEED_MAX)],
-  seconds: ['S', 'for how long (20, unless seeds are given)', count(1, 86_400)],
-  nodes: ['K', 'servers of each cluster (as the seed has it)', count(1, 9)],
+  seed: ['N', 'the first seed (1); alone: just this run', integer(0, SEED_MAX)],
+  seeds: ['N', 'how many seeds', integer(1, SEED_MAX)],
+  seconds: ['S', 'for how long (20, unless seeds are given)', integer(1, 86_400)],
+  nodes: ['K', 'servers of each cluster (as the seed has it)', integer(1, 9)],
   faults: ['LIST', 'only these classes of faults; none for none (as the seed)'],
   keep: [
     'LIST',
     'only these actions of the script, by place; none for none',
-    text('none, or places such as 0,3,4', /^(?:none|\d+(?:,\d+)*)$/),
+    matching('none, or places such as 0,3,4', /^(?:none|\d+(?:,\d+)*)$/),
   ],
   trouble: [
     'MS',
     'how long there is trouble, in simulated time (as the seed)',
-    count(1, 3_600_000),
+    integer(1, 3_600_000),
   ],
-  connections: ['N', 'connections of clients (as the seed)', count(1, 9)],
-  calm: ['X', 'clients pause so many times as long (1)', count(1, 10_000)],
+  connections: ['N', 'connections of clients (as the seed)', integer(1, 9)],
+  calm: ['X', 'clients pause so many times as long (1)', integer(1, 10_000)],
   twice: [null, 'play every seed twice: both runs must be the same'],
   watch: [
     'HOW',
     'show one run as a transcript, story, diagram or svg',
     choice(['diagram', 'svg', 'transcript', 'story']),
   ],
-  from: ['MS', 'where the diagram begins (shortly before the end)', count(0, 1e9)],
-  to: ['MS', 'where it ends (at the end)', count(0, 1e9)],
+  from: ['MS', 'where the diagram begins (shortly before the end)', integer(0, 1e9)],
+  to: ['MS', 'where it ends (at the end)', integer(0, 1e9)],
   json: jsonOf('the outcome'),
 } as const satisfies OptionTable;
 

@@ -267,7 +267,7 @@ test(
 );
 test(refuses, '--seconds 0', /--seconds 0: allowed is a number from 0.1/);
 test(refuses, '--seconds soon', /--seconds soon: allowed is a number/);
-test(refuses, '--size 100000000', /--size 100000000: .* whole number from 1 to/);
+test(refuses, '--size 100000000', /--size 100000000: .* integer from 1 to/);
 test(refuses, '--keys 0', /--keys 0: /);
 test(refuses, '--keys 10,20,30', /--keys 10,20,30: allowed is .*, or two to compare/);
 test(refuses, '--keys 10,10', /--keys 10,10: there is nothing to compare/);

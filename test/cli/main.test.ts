@@ -71,12 +71,12 @@ test(
 test(
   refuses,
   'start --raft.heartbeat 0 --log x',
-  /raft\.heartbeat \(--\S+\): found .*, allowed is /,
-  /log\.level \(--\S+\): found .*, allowed is /,
+  /raft\.heartbeat \(--\S+\): found .*, expected /,
+  /log\.level \(--\S+\): found .*, expected /,
 );
 test(refuses, 'node --data x', /--id is missing: which of the nodes 1, 2, 3, 4, 5 is this\?/);
 test(refuses, 'node --id 9', /--id 9: there is no such node; .* To add one .*: --join and/);
-test(refuses, 'node --id 1 --runtime green', /found "green", allowed is one of async, threaded/);
+test(refuses, 'node --id 1 --runtime green', /found "green", expected one of async, threaded/);
 test(refuses, 'node --id 6 --join h:1', /found "h:1", allowed is tcp:\/\/HOST:PORT, such as/);
 test(refuses, 'node --id 6 --join tcp://h:1 --peer tcp://h:2', /--client and --events: missing/);
 test(refuses, 'node --id six --join tcp://h:1', /--id six: an id is a whole number from 1 to/);
@@ -102,7 +102,7 @@ test(
   refuses,
   'log docs --from 0',
   /docs holds no data/,
-  /--from 0: allowed is a whole number from 1 to/,
+  /--from 0: allowed is an integer from 1 to/,
 );
 test(refuses, 'log docs --limit 5', /docs holds no data/, /--limit: of what\?/);
 test(refuses, 'log docs --raft.heartbeat 3', /--raft.heartbeat is no option/);
@@ -110,7 +110,7 @@ test(refuses, 'replay', /which recording\?/);
 test(refuses, 'replay /no/where', /there is no such file/);
 test(refuses, 'replay docs docs', /one recording at a time/);
 test(refuses, 'replay docs --raft.heartbeat 3', /--raft.heartbeat is no option/);
-test(refuses, 'replay docs --turn 0', /--turn 0: allowed is a whole number from 1/);
+test(refuses, 'replay docs --turn 0', /--turn 0: allowed is an integer from 1/);
 test(refuses, 'replay docs --at noon', /--at noon: allowed are ms/);
 test(refuses, 'replay docs --turn 1 --at 1', /one at a time/);
 test(refuses, 'backup', /--out is missing/, /of which node\?/);

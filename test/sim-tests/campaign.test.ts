@@ -151,12 +151,12 @@ test('faults are left by the names that earlier versions gave them, too', (t) =>
 
 const WRONG: readonly (readonly [line: string, problem: RegExp])[] = [
   ['--bogus', /^--bogus is no option/],
-  ['--seed x', /^--seed x: allowed is a whole number from 0/],
+  ['--seed x', /^--seed x: allowed is an integer from 0/],
   ['--seed -1', /--seed/],
-  ['--seeds 0', /^--seeds 0: allowed is a whole number from 1/],
-  ['--seeds 1.5', /^--seeds 1.5: allowed is a whole number/],
+  ['--seeds 0', /^--seeds 0: allowed is an integer from 1/],
+  ['--seeds 1.5', /^--seeds 1.5: allowed is an integer/],
   ['--seed 4294967295 --seeds 2', /^--seeds 2: the last seed is 4294967295/],
-  ['--nodes 10', /^--nodes 10: allowed is a whole number from 1 to 9/],
+  ['--nodes 10', /^--nodes 10: allowed is an integer from 1 to 9/],
   ['--faults dorp', /^--faults dorp: did you mean drop\?/],
   ['--seed 1 --keep 1,x', /^--keep 1,x: allowed is none, or places/],
   ['--seed 1 --keep 9999', /^--keep 9999: the script of seed 1 has places 0 to \d+$/],

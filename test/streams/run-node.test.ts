@@ -30,7 +30,7 @@ import { openMachine } from './counting-machine.ts';
 async function aloneIn(data: string) {
   const [peer, client, events] = (await freePorts(3)).map((free) => `tcp://127.0.0.1:${free}`);
   const nodes = JSON.stringify([{ id: 1, peer, client, events }]);
-  return loadConfig({ flags: { data, nodes }, environment: {}, file: null });
+  return loadConfig({ flags: { data, nodes } });
 }
 
 test('a node that dies tells why, and lets go of everything, though its state machine cannot be closed', async (t) => {
@@ -61,7 +61,7 @@ test('a node whose HTTP address is taken never begins its loop', async (t) => {
   const [peer, client, events] = (await freePorts(3)).map((free) => `tcp://127.0.0.1:${free}`);
   const node = { id: 1, peer, client, events, http: `http://127.0.0.1:${port}` };
   const settings = { data: temporaryDirectory(t), nodes: JSON.stringify([node]) };
-  const config = loadConfig({ flags: settings, environment: {}, file: null });
+  const config = loadConfig({ flags: settings });
   const said: string[] = [];
   const logger = { ...SILENT, info: (event: string) => said.push(event) };
   await t.throwsAsync(runNode(config, 1, logger), {
@@ -107,7 +107,7 @@ async function threaded(t: ExecutionContext): Promise<Config> {
     'raft.heartbeat': '20',
     'raft.election': '60,120',
   };
-  return loadConfig({ flags, environment: {}, file: null });
+  return loadConfig({ flags });
 }
 
 test('it serves clients and watchers, stops when told to, and finds its data again', async (t) => {
@@ -260,7 +260,7 @@ for (const { name, lease, session, onceAt } of WRITTEN) {
     const nodes = JSON.stringify([{ id: 1, peer, client: endpoint, events }]);
     const flags = { cluster: 'kept', data, nodes, 'wal.segmentBytes': '1048576' };
     const limits = { 'client.valueBytes': '32768' };
-    const config = loadConfig({ flags: { ...flags, ...limits }, environment: {}, file: null });
+    const config = loadConfig({ flags: { ...flags, ...limits } });
     const node = await runNode(config, 1, SILENT);
     const client = new Client({ endpoints: [endpoint] });
     try {
@@ -353,7 +353,7 @@ test('a server that has run before may have promised its loyalty, also if it has
 
 test('a follower takes the largest value that any node may be set to take, whatever its own settings', (t) => {
   const flags = { 'client.valueBytes': '1024' };
-  const limits = limitsOf(loadConfig({ flags, environment: {}, file: null }));
+  const limits = limitsOf(loadConfig({ flags }));
   const entries = [makeEntry(1, 1, 'command', Buffer.alloc(64 << 20))];
   const prev = { index: 0, term: 0 };
   const message = { kind: 'AppendEntries', term: 1, prev, entries, commit: 0 } as const;

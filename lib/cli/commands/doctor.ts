@@ -47,9 +47,7 @@ function show({ level, part, says }: Finding, paint: Paint): string {
 
 function readQuestion(given: Arguments) {
   const isCompared = given.configFile !== null || Object.keys(given.settings).length > 0;
-  const config = isCompared
-    ? configOf(given)
-    : loadConfig({ flags: {}, environment: {}, file: null });
+  const config = isCompared ? configOf(given) : loadConfig({});
   const words = given.words.length === 0 && isCompared ? [config.data] : given.words;
   const paths = nodesAt(onlyOf(words, 'which directory? Name one such as data or data/1'));
   const cluster = { name: config.cluster, nodes: foundersOf(config.nodes) };

@@ -1,0 +1,85 @@
+import { loadConfig } from './load.ts';
+import { SETTING_TYPES, type SettingPath, valueAt } from './schema.ts';
+
+/** The description of every setting. `raftmq help settings` prints them, and docs/settings.md repeats them. */
+const DESCRIPTIONS: Readonly<Record<SettingPath, string>> = {
+  cluster:
+    'The name of the cluster. A node rejects peers and data from a cluster with another name.',
+  nodes: 'The nodes and the endpoints they listen on. A list replaces the default list entirely.',
+  data: 'The data directory. Node N stores its files in DATA/N.',
+  runtime:
+    'The threading model. async runs a node on one thread; threaded moves client requests and the database to a second thread.',
+  clusterVersion:
+    'The highest cluster version to enable. Set it below the default during an upgrade to keep a rollback to the older release possible.',
+  'raft.heartbeat': "The interval between the leader's heartbeats.",
+  'raft.election':
+    'The election timeout. A follower starts an election when it has not heard from a leader for a random time in this range.',
+  'raft.inflightMessages':
+    'The maximum number of unacknowledged append messages from the leader to one follower.',
+  'raft.inflightBytes':
+    'The maximum total size of unacknowledged entries from the leader to one follower.',
+  'raft.messageBytes': 'The maximum total size of the entries in one append message.',
+  'raft.windowBytes':
+    'The size of the in-memory cache of recent entries. The leader reads older entries from disk when a follower needs them.',
+  'raft.uncommittedBytes':
+    'The maximum total size of uncommitted entries on the leader. Above it, writes are rejected with BUSY.',
+  'raft.diskStall': 'The leader steps down when a disk write takes longer than this.',
+  'raft.clockDrift':
+    "How much faster one node's clock may run than another's. Lease reads depend on this bound.",
+  'wal.segmentBytes': 'The size of one write-ahead log segment. Segments are preallocated.',
+  'db.historyRevs':
+    'The number of changes retained for `changes` requests and for watchers that reconnect.',
+  'db.historyBytes': 'The maximum total size of the keys and values in the retained changes.',
+  'snapshot.everyEntries':
+    'A node takes a snapshot after this many log entries, or less often if its database exceeds 4 MiB.',
+  'snapshot.everyBytes':
+    'A node takes a snapshot after this many bytes of log entries, if that comes before snapshot.everyEntries.',
+  'snapshot.keepEntries':
+    'The number of entries before a snapshot that stay in the log, so that a lagging follower can catch up without the snapshot.',
+  'snapshot.keepBytes': 'The maximum total size of the entries that snapshot.keepEntries retains.',
+  'snapshot.chunkBytes':
+    'The size of the chunks in which the leader sends a snapshot. Up to eight chunks are in flight.',
+  'client.valueBytes':
+    'The maximum size of a value: the length of a string or binary value, or the msgpack size of any other value.',
+  'client.pendingRequests':
+    'The maximum number of pending requests on a node. Above it, requests are rejected with BUSY.',
+  'client.pendingBytes':
+    'The maximum total size of pending requests on a node. Above it, requests are rejected with BUSY.',
+  'client.sessions':
+    'The maximum number of client sessions. Above it, new sessions are rejected with BUSY.',
+  'client.leases': 'The maximum number of leases. Above it, new leases are rejected with BUSY.',
+  'access.keys':
+    'The directory of CURVE keys, identical on every node (docs/keys.md). If empty, authentication is off and any client that can reach a node has full access.',
+  'access.plain':
+    'Plaintext connections while a running cluster migrates to CURVE. listen accepts them, and opens them to nodes that have no keys yet; dial only opens them; never does neither.',
+  'record.bytes':
+    'The size of the flight recording in DATA/N/flight. New turns overwrite the oldest ones. 0 disables recording.',
+  'log.level': 'The minimum level of the events to log.',
+  'log.format':
+    'The log format. pretty is human-readable; auto selects pretty on a terminal and json elsewhere.',
+};
+
+/** One setting as the help and the manual present it. */
+export type SettingDescription = {
+  readonly path: string;
+  readonly defaultValue: string;
+  readonly description: string;
+  /** The valid values. */
+  readonly expected: string;
+};
+
+/** Describes all settings, in schema order. */
+export function describeSettings(): readonly SettingDescription[] {
+  const defaults = loadConfig({});
+  return [...SETTING_TYPES].map(([path, { expected }]) => ({
+    path,
+    defaultValue: formatDefault(path, valueAt(defaults, path)),
+    description: DESCRIPTIONS[path as SettingPath],
+    expected,
+  }));
+}
+
+function formatDefault(path: string, value: unknown): string {
+  if (!Array.isArray(value)) return value === '' ? 'none' : String(value);
+  return path === 'nodes' ? `${value.length} nodes on loopback` : `[${value.join(', ')}]`;
+}

@@ -67,6 +67,7 @@ export const CODES = {
   NOT_A_MEMBER: 'rejected',
   NOT_READY: 'rejected',
   OTHER_HISTORY: 'rejected',
+  INTERNAL_ERROR: 'rejected',
   TIMEOUT: 'unknown',
   LEADERSHIP_LOST: 'unknown',
 } as const satisfies Record<string, Outcome>;
@@ -90,6 +91,8 @@ export type RequestLimits = {
 export const REQUEST_OVERHEAD_BYTES = 4096 - RECORD_HEADER_BYTES;
 export const TIMEOUT_MS_DEFAULT = 5_000;
 export const TIMEOUT_MS_MAX = 600_000;
+/** The largest session ID, lease ID or `seq`. The database stores them in 48 bits. */
+export const STORED_NUMBER_MAX = 2 ** 48 - 1;
 
 /**
  * Reads a frame from a client, or from the log, where no `limits` are given: applying depends on no
@@ -131,6 +134,12 @@ export function decodeRequest(frame: Uint8Array, limits?: RequestLimits): Reques
   for (const read of ['id', 'op', 'timeout']) members.delete(read);
   if (isBound) members.delete('history');
   return { id, op: name, timeoutMs, history, ...place, frame, args: members };
+}
+
+/** Returns only the ID of a request, or null if it has no valid one. */
+export function readRequestId(frame: Uint8Array): RequestId | null {
+  const members = scanMap(frame);
+  return typeof members === 'string' ? null : requestId(members.get('id'));
 }
 
 type InSession = Pick<Request, 'session' | 'seq' | 'acked'>;
@@ -221,7 +230,7 @@ export function decodeReplies(frame: Buffer): readonly (DecodedReply | string)[]
   // an empty frame is no reply either, and is told as such
   for (let at = 0, end = 0; at < frame.length || replies.length === 0; at = end) {
     end = readWritten(frame, at, WRITTEN);
-    if (end > 0) {
+    if (end > 0 && Number.isSafeInteger(WRITTEN.id)) {
       const { id, rev, index } = WRITTEN;
       replies.push({ id, reply: { ok: true, rev, index } });
       continue;

@@ -1,7 +1,7 @@
 import { KEY_BYTES_MAX } from './arguments.ts';
-import { NOWHERE, type Place, TIMEOUT_MS_MAX } from './client.ts';
+import { NOWHERE, type Place, STORED_NUMBER_MAX, TIMEOUT_MS_MAX } from './client.ts';
 import { pack, packBehind } from './pack.ts';
-import { numberAt, valueEnd } from './walk.ts';
+import { DEPTH_MAX, numberAt, u16, valueEnd } from './walk.ts';
 
 /** A put or a get with nothing unusual about it, as numbers. Filled again for each. */
 export class PlainRequest {
@@ -34,6 +34,7 @@ const NEEDED = ID | OP | KEY;
 const IN_SESSION = SESSION | SEQ | ACKED;
 
 const NAMES = ['id', 'timeout', 'history', 'session', 'seq', 'acked', 'op', 'key', 'value'];
+const NAME_LENGTH_MAX = 7;
 /** Each in eight bytes, the rest of them zeros. */
 const CODES = Buffer.from(NAMES.map((name) => name.padEnd(8, '\0')).join(''));
 /** By `slotOf`, the place in `NAMES` and one. */
@@ -57,7 +58,14 @@ export function readPlainPut(
   return readPlain(bytes, start, end, put) === end && !put.isGet;
 }
 
-/** The same of the request that begins at `start`, put or get. @returns where it ends, or -1. */
+/**
+ * Parses the put or get at `start` on the fast path, reading no byte at or after `limit`.
+ *
+ * This also runs when entries are applied, so for any bytes it must either decline or give exactly the
+ * result of `decodeRequest` and `parseCommand`. Otherwise replicas could diverge.
+ *
+ * @returns the end of the request, or -1 to leave it to the general parser.
+ */
 export function readPlain(bytes: Buffer, start: number, limit: number, put: PlainRequest): number {
   const tag = bytes[start] as number;
   if (limit > bytes.length || limit - start < 2 || (tag & 0xf0) !== 0x80) return -1;
@@ -65,12 +73,15 @@ export function readPlain(bytes: Buffer, start: number, limit: number, put: Plai
   let seen = 0;
   let at = start + 1;
   for (let left = tag & 0x0f; left > 0; left -= 1) {
+    if (at >= limit) return -1;
     const length = (bytes[at] as number) - 0xa0;
+    // The name must be a short string, and at least one byte of the value must follow it.
+    if (length < 1 || length > NAME_LENGTH_MAX || at + 1 + length >= limit) return -1;
     const bit = memberAt(bytes, at + 1, length);
     if (bit === 0 || (seen & bit) !== 0) return -1;
     seen |= bit;
-    at = readMember(bytes, at + 1 + length, bit, put);
-    if (at < 0 || at > limit) return -1;
+    at = readMember(bytes, at + 1 + length, limit, bit, put);
+    if (at < 0) return -1;
   }
   if ((seen & NEEDED) !== NEEDED || put.isGet === ((seen & VALUE) !== 0)) return -1;
   if (put.timeoutMs > TIMEOUT_MS_MAX) return -1;
@@ -81,35 +92,41 @@ export function readPlain(bytes: Buffer, start: number, limit: number, put: Plai
 /** The bit of the member whose name of `length` bytes is at `at`, or 0. */
 function memberAt(bytes: Buffer, at: number, length: number): number {
   const place = (PLACES[slotOf(bytes, at, length)] as number) - 1;
-  if (place < 0 || length > 7) return 0;
+  if (place < 0) return 0;
   const code = 8 * place;
   for (let i = 0; i < length; i += 1) if (CODES[code + i] !== bytes[at + i]) return 0;
   return 1 << place;
 }
 
-function isNameAt(name: Buffer, bytes: Buffer, at: number, length: number): boolean {
-  if (name.length !== length) return false;
-  for (let i = 0; i < length; i += 1) if (name[i] !== bytes[at + i]) return false;
+function isNameAt(name: Buffer, bytes: Buffer, at: number): boolean {
+  for (let i = 0; i < name.length; i += 1) if (name[i] !== bytes[at + i]) return false;
   return true;
 }
 
 /** @returns where the member ends, or -1 if it is not plain. */
-function readMember(bytes: Buffer, at: number, bit: number, put: PlainRequest): number {
+function readMember(
+  bytes: Buffer,
+  at: number,
+  limit: number,
+  bit: number,
+  put: PlainRequest,
+): number {
   if (bit === VALUE) {
     put.valueStart = at;
-    put.valueEnd = valueEnd(bytes, at);
+    put.valueEnd = valueEnd(bytes, at, DEPTH_MAX, limit);
     return put.valueEnd;
   }
-  if (bit === KEY) return readKey(bytes, at, put);
-  if (bit === OP) return readOp(bytes, at, put);
+  if (bit === KEY) return readKey(bytes, at, limit, put);
+  if (bit === OP) return readOp(bytes, at, limit, put);
   const tag = bytes[at] as number;
   const isSmall = tag < 0x80;
   if (!isSmall && (tag < 0xcb || tag > 0xcf)) return -1;
   const next = isSmall ? at + 1 : at + 1 + (tag === 0xcb ? 8 : 1 << (tag - 0xcc));
-  if (next > bytes.length) return -1;
+  if (next > limit) return -1;
   const value = isSmall ? tag : numberAt(bytes, at);
   if (!Number.isSafeInteger(value)) return -1;
-  return setNumber(put, bit, value as number) ? next : -1;
+  // Adding 0 turns the float -0 into 0, as the general parser does.
+  return setNumber(put, bit, (value as number) + 0) ? next : -1;
 }
 
 function setNumber(put: PlainRequest, bit: number, value: number): boolean {
@@ -125,25 +142,31 @@ function setNumber(put: PlainRequest, bit: number, value: number): boolean {
   else if (bit === HISTORY) put.history = value;
   else if (bit === SESSION) put.session = value;
   else put.seq = value;
-  return value > 0;
+  return value > 0 && (bit === HISTORY || value <= STORED_NUMBER_MAX);
 }
 
-function readOp(bytes: Buffer, at: number, put: PlainRequest): number {
-  put.isGet = isNameAt(GET, bytes, at, GET.length);
-  return put.isGet || isNameAt(PUT, bytes, at, PUT.length) ? at + GET.length : -1;
+function readOp(bytes: Buffer, at: number, limit: number, put: PlainRequest): number {
+  if (at + GET.length > limit) return -1;
+  put.isGet = isNameAt(GET, bytes, at);
+  return put.isGet || isNameAt(PUT, bytes, at) ? at + GET.length : -1;
 }
 
 const GET = Buffer.from('\xa3get', 'latin1');
 const PUT = Buffer.from('\xa3put', 'latin1');
 
-function readKey(bytes: Buffer, at: number, put: PlainRequest): number {
+function readKey(bytes: Buffer, at: number, limit: number, put: PlainRequest): number {
   const tag = bytes[at] as number;
   const isShort = tag >= 0xa0 && tag < 0xc0;
   if (!isShort && tag !== 0xd9 && tag !== 0xda) return -1;
   const start = isShort ? at + 1 : tag === 0xd9 ? at + 2 : at + 3;
-  const length = isShort ? tag & 0x1f : tag === 0xd9 ? (bytes[at + 1] as number) : -1;
-  const end = start + (length >= 0 ? length : bytes.readUInt16BE(at + 1));
-  if (end > bytes.length || end === start || end - start > KEY_BYTES_MAX) return -1;
+  if (start > limit) return -1;
+  const length = isShort
+    ? tag & 0x1f
+    : tag === 0xd9
+      ? (bytes[at + 1] as number)
+      : u16(bytes, at + 1);
+  const end = start + length;
+  if (end > limit || length === 0 || length > KEY_BYTES_MAX) return -1;
   for (let i = start; i < end; i += 1) if ((bytes[i] as number) > 0x7f) return -1;
   put.keyStart = start;
   put.keyEnd = end;

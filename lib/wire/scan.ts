@@ -1,6 +1,7 @@
 import { Raw } from './raw.ts';
 import {
   asBuffer,
+  DEPTH_MAX,
   NOT_TEXT,
   nameAt,
   numberAt,
@@ -24,7 +25,7 @@ const MEMBERS_MAX = 64;
 export const NAME_BYTES_MAX = 64;
 
 /** Reads a map whose keys are names, or says why `bytes` are none. The values are views. */
-export function scanMap(bytes: Uint8Array): Map<string, Raw> | string {
+export function scanMap(bytes: Uint8Array, depthMax = DEPTH_MAX): Map<string, Raw> | string {
   const source = asBuffer(bytes);
   const count = itemCount(source, 0x80);
   if (typeof count === 'string') return count;
@@ -40,7 +41,7 @@ export function scanMap(bytes: Uint8Array): Map<string, Raw> | string {
     }
     const name = nameAt(source, start, end);
     if (name === null) return `the name of member ${i} is not UTF-8`;
-    at = valueEnd(source, end);
+    at = valueEnd(source, end, depthMax);
     if (at < 0) return why(at);
     members.set(name, new Raw(source.subarray(end, at)));
     if (members.size !== i + 1) return `two members have the same name as member ${i}`;

@@ -15,9 +15,16 @@ export const TOO_DEEP = -2;
 export const RESERVED = -3;
 export const NOT_TEXT = -4;
 
-/** Where the value that starts at `start` ends, or SHORT, TOO_DEEP or RESERVED. Constant memory. */
-export function valueEnd(bytes: Uint8Array, start: number, depthMax = DEPTH_MAX): number {
-  const size = bytes.length;
+/**
+ * Returns the end of the value that starts at `start`, or SHORT, TOO_DEEP or RESERVED. It uses constant
+ * memory and reads only the first `size` bytes.
+ */
+export function valueEnd(
+  bytes: Uint8Array,
+  start: number,
+  depthMax = DEPTH_MAX,
+  size = bytes.length,
+): number {
   let at = start;
   let depth = 0;
   let left = 1;

@@ -7,6 +7,7 @@ import {
   type Reply,
   type Request,
   refuse,
+  STORED_NUMBER_MAX,
 } from '../../wire/client.ts';
 import { isWrite, parseCommand } from '../../wire/command.ts';
 import type { Applied } from '../state-machine.ts';
@@ -81,6 +82,9 @@ function applyOnce(
   const session = expiring.sessions.find(id);
   if (!session) return sessionExpired(id);
   prolong(session, expiring.now);
+  // Only an older leader proposes a seq that the reply window cannot store. Older nodes apply such a
+  // write without deduplicating it, so this node does the same.
+  if (seq > STORED_NUMBER_MAX) return applyRequest(expiring, request, index);
   session.replies.forget(request.acked);
   if (seq <= session.replies.floor) return forgotten(id, seq);
   const first = firstReply(session, seq);

@@ -148,7 +148,7 @@ function leaseObjection(state: KeyValueState, writes: readonly (Write | Step)[])
   return null;
 }
 
-function leaseExpired(lease: number): Refusal {
+export function leaseExpired(lease: number): Refusal {
   return refuse('LEASE_EXPIRED', `there is no lease ${lease}: it has ended, or never was`);
 }
 

@@ -8,6 +8,7 @@ import { operationOf } from '../../wire/operations.ts';
 import type { Applied, Digesting, Keys, LogTime, Sizes, StateMachine } from '../state-machine.ts';
 import { answerRead } from './answer-read.ts';
 import { applyEntries } from './apply-entry.ts';
+import { checkStoredNumbers } from './check-numbers.ts';
 import { Deadlines } from './deadlines.ts';
 import { Digests } from './digests.ts';
 import type { Expiring } from './expiry.ts';
@@ -126,7 +127,8 @@ export class KeyValueMachine implements StateMachine {
 
   check(request: Request, version?: number): Refusal | null {
     const command = parseCommand(request, this.open.limits, version);
-    return 'ok' in command ? command : this.#objection(command);
+    if ('ok' in command) return command;
+    return checkStoredNumbers(request, command) ?? this.#objection(command);
   }
 
   apply(entries: readonly Entry[]): readonly Applied[] {

@@ -1,7 +1,8 @@
-import type { Refusal, Reply } from '../../wire/client.ts';
+import { type Refusal, type Reply, STORED_NUMBER_MAX } from '../../wire/client.ts';
 import { packForAll } from '../../wire/pack.ts';
 import { scanMap } from '../../wire/scan.ts';
 import { unpackMap } from '../../wire/unpack.ts';
+import { DEPTH_MAX_AROUND } from '../../wire/walk.ts';
 import type { Deadlines } from './deadlines.ts';
 import { ReplyWindow } from './reply-window.ts';
 import type { Row, Table } from './tables.ts';
@@ -57,6 +58,8 @@ export class Sessions {
   find(id: number): Session | null {
     let session = this.#known.get(id);
     if (session === undefined) {
+      // A larger ID would be truncated to the key of another session.
+      if (id > STORED_NUMBER_MAX) return null;
       const row = this.#table.get(u48(id));
       if (row === null) return null;
       session = readRow(id, row);
@@ -117,7 +120,8 @@ export function firstReply({ replies }: Session, seq: number): Reply | Refusal |
   const found = replies.find(seq);
   if (found === null) return null;
   const kept = Buffer.from(found);
-  const [reply, written] = [unpackMap(kept), scanMap(kept)];
+  // The reply to a txn nests values more deeply than a request may.
+  const [reply, written] = [unpackMap(kept), scanMap(kept, DEPTH_MAX_AROUND)];
   if (typeof reply === 'string' || typeof written === 'string') {
     throw new TypeError(`a kept reply cannot be read: ${reply}`);
   }

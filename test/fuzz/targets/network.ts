@@ -1,14 +1,23 @@
-import { pack } from '../../../lib/wire/pack.ts';
-import { unpack } from '../../../lib/wire/unpack.ts';
+import { clientPort } from '../network/client-port.ts';
+import { http } from '../network/http.ts';
+import { forwardedBatches, heartbeats, peerMessages } from '../network/peers.ts';
+import { events, replies, subscriptions, values } from '../network/replies.ts';
+import { fastPath, frames, logEntries } from '../network/requests.ts';
 import type { FuzzTarget } from '../target.ts';
 
-const values: FuzzTarget = {
-  name: 'msgpack-values',
-  start: () => ({
-    samples: [pack({ a: [1, -200, 1.5, 'text', null, Buffer.alloc(3), new Date(1)] })],
-    check: (input) => void unpack(input),
-  }),
-};
-
 /** Parsers of data that arrives over a socket. */
-export const NETWORK_TARGETS: readonly FuzzTarget[] = [values];
+export const NETWORK_TARGETS: readonly FuzzTarget[] = [
+  values,
+  fastPath,
+  frames,
+  logEntries,
+  peerMessages,
+  forwardedBatches,
+  heartbeats,
+  replies,
+  events,
+  subscriptions,
+  clientPort('async'),
+  clientPort('threaded'),
+  http,
+];

@@ -29,6 +29,14 @@ test('every file that the package names is built', (t) => {
   for (const file of named) t.true(existsSync(file), file);
 });
 
+test('package.json pins the exact lmdb version whose page layout is parsed', (t) => {
+  // Before changing this version, check lib/store/database against the mdb.c of the new one.
+  const parsedVersion = '3.5.9';
+  t.is(manifest.dependencies['lmdb'], parsedVersion);
+  t.is(locked['node_modules/lmdb']?.version, parsedVersion);
+  t.is(read('node_modules/lmdb/package.json').version, parsedVersion);
+});
+
 test('the binary says what runs it', (t) => {
   t.true(readFileSync('dist/lib/cli/main.js', 'utf8').startsWith('#!/usr/bin/env node\n'));
 });

@@ -13,7 +13,11 @@ export function encodeConfiguration(configuration: Configuration): Uint8Array {
 
 /** Total: any bytes are a configuration, or a sentence saying what is wrong with them. */
 export function readConfiguration(payload: Uint8Array): Configuration | string {
-  const value = parse(payload);
+  return toConfiguration(parse(payload));
+}
+
+/** Validates parsed JSON. Returns the configuration, or a description of what is wrong with it. */
+export function toConfiguration(value: unknown): Configuration | string {
   if (typeof value !== 'object' || value === null)
     return 'a configuration that is not a JSON object';
   const { voters, outgoing, learners, promoting, members, version, history } = value as Record<
@@ -27,8 +31,9 @@ export function readConfiguration(payload: Uint8Array): Configuration | string {
     return 'a configuration with a member that is none';
   }
   if (!isIds(members.map(({ id }) => id))) return 'a configuration that names a member twice';
-  if (learners.some((id) => voters.includes(id))) return 'a configuration with a voter that learns';
-  if (!promoting.every((id) => learners.includes(id))) {
+  const learning = new Set(learners);
+  if (voters.some((id) => learning.has(id))) return 'a configuration with a voter that learns';
+  if (!promoting.every((id) => learning.has(id))) {
     return 'a configuration that promotes who is no learner';
   }
   if (!isVersion(version)) return 'a configuration whose version is none';

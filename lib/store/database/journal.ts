@@ -1,7 +1,8 @@
+import { StorageError } from '../../kit/errors.ts';
 import type { Done } from './layered-table.ts';
 import type { Blocks, Rows } from './rows.ts';
-import type { Table } from './tables.ts';
-import { readU48, u48, writeU48 } from './u48.ts';
+import { KEY_BYTES_MAX, type Table } from './tables.ts';
+import { readU48, U48_BYTES, u48, writeU48 } from './u48.ts';
 
 const HEADER_BYTES = 6;
 const REMOVED = 0xffff_ffff;
@@ -38,14 +39,20 @@ export class Journal {
     return this.#runs.reduce((sum, run) => sum + run.bytes, 0);
   }
 
-  /** Reads what an earlier process left. @returns how many bytes. */
+  /**
+   * Reads the runs that an earlier process left, and returns their size in bytes.
+   *
+   * @throws {StorageError} CORRUPT if a run is malformed or missing. LMDB has no checksums.
+   */
   read(into: Rows): number {
     let bytes = 0;
     for (const { key, value } of this.#table.rows(null, null)) {
+      if (key.length !== U48_BYTES) throw corrupt(`a run has a key of ${key.length} bytes`);
       const number = readU48(key, 0);
       if (bytes === 0) this.first = number;
+      else if (number !== this.next) throw corrupt(`run ${this.next} is missing`);
       this.next = number + 1;
-      readRun(value, into);
+      readRun(number, value, into);
       bytes += value.length;
     }
     return bytes;
@@ -97,14 +104,23 @@ export class Journal {
 /** Runs removed in one transaction, so that none takes long. */
 const RUNS_MAX = 4;
 
-function readRun(run: Buffer, into: Rows): void {
+function readRun(number: number, run: Buffer, into: Rows): void {
   for (let at = 0; at < run.length; ) {
     const keyAt = at + HEADER_BYTES;
+    if (keyAt > run.length) throw corrupt(`run ${number} ends inside a row header`);
     const keyEnd = keyAt + run.readUInt16BE(at);
     const bytes = run.readUInt32BE(at + 2);
     const key = run.subarray(keyAt, keyEnd);
     at = bytes >= PASSED ? keyEnd : keyEnd + bytes;
+    if (at > run.length) throw corrupt(`run ${number} ends inside a row`);
+    if (key.length < 1 || key.length > KEY_BYTES_MAX) {
+      throw corrupt(`run ${number} has a row with a key of ${key.length} bytes`);
+    }
     if (bytes === PASSED) into.pass(key);
     else into.write(key, bytes === REMOVED ? null : run.subarray(keyEnd, at));
   }
+}
+
+function corrupt(problem: string): StorageError {
+  return new StorageError('CORRUPT', `the journal of the database is damaged: ${problem}`);
 }

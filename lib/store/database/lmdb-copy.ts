@@ -9,6 +9,7 @@ import {
   lengthOf,
   metasFor,
   newestMeta,
+  PageError,
   refer,
   renumber,
   type Tree,
@@ -38,7 +39,7 @@ type Write = (bytes: Uint8Array) => Promise<void>;
  * Hands over an LMDB file with the same content and without the free pages: where keys came and went,
  * these may be nearly all of it. The trees of the file are followed to know their pages, which then are
  * copied in the order in which they lie, under new numbers. A file whose layout is not known here is
- * copied as it is. LMDB can make such a copy itself (`mdb_env_copy2`), but lmdb 3.5.6 ends the process when
+ * copied as it is. LMDB can make such a copy itself (`mdb_env_copy2`), but lmdb 3.5.9 ends the process when
  * one of these is written to (see `FIRST` in lmdb-pages.ts), and all pages would become resident.
  *
  * The first two pages, which say which of the others count, are read before this returns.
@@ -53,7 +54,11 @@ export async function copyFile(source: Source, write: Write): Promise<void> {
   }
   await withFile(readOnlyDisk(dirname(source.path)), basename(source.path), async (file) => {
     const copy = new LmdbCopy(file, source, write);
-    await (isKnown(head) ? copy.trees(newestMeta(head)) : copy.all(head));
+    try {
+      await (isKnown(head) ? copy.trees(newestMeta(head)) : copy.all(head));
+    } catch (reason) {
+      throw reason instanceof PageError ? source.damaged(reason.message) : reason;
+    }
   });
 }
 
@@ -95,8 +100,9 @@ class LmdbCopy {
   /** Marks all pages of a tree, and of those below it. */
   async #survey(top: Tree): Promise<void> {
     const trees = [top];
+    if (top.root !== null) this.#use(top.root, 1);
     for (let tree = trees.pop(); tree; tree = trees.pop()) {
-      let level = tree.root === null ? [] : [this.#use(tree.root, 1)];
+      let level = tree.root === null ? [] : [tree.root];
       for (let depth = 1; level.length > 0; depth += 1) {
         // most leaves name no other pages, and need not be read for that
         if (depth === tree.depth && !tree.hasMore) break;
@@ -109,7 +115,8 @@ class LmdbCopy {
           value: (number: number, count: number) => this.#use(number, count),
           tree: (found: Tree) => {
             trees.push(found);
-            return found.root ?? 0;
+            // The root is marked here, so that an invalid number is rejected before it is written.
+            return this.#use(found.root ?? 0, 1);
           },
         };
         await this.#eachOf(level, (page) => refer(page, references));
@@ -122,7 +129,9 @@ class LmdbCopy {
     const end = number + count;
     if (number < FIRST_PAGE || end > this.#numbers.length || count < 1)
       throw this.#source.damaged(`page ${number} is beyond its end`);
-    if (this.#numbers[number]) throw this.#source.damaged(`page ${number} is in use twice`);
+    for (let page = number; page < end; page += 1) {
+      if (this.#numbers[page]) throw this.#source.damaged(`page ${page} is in use twice`);
+    }
     this.#numbers.fill(1, number, end);
     return number;
   }
@@ -164,7 +173,7 @@ class LmdbCopy {
         if (rest === 0) {
           if (!renumber(page, number, this.#numberOf(number)))
             throw this.#source.damaged(`page ${number} is another one`);
-          rest = lengthOf(page);
+          rest = this.#checkedLength(page, number);
           refer(page, references);
         }
         rest -= 1;
@@ -174,6 +183,15 @@ class LmdbCopy {
       await this.#write(bytes.subarray(0, filled));
       first = this.#nextUsed(end);
     }
+  }
+
+  /** Returns the number of pages that belong to page `number`, all of which must be in use. */
+  #checkedLength(page: Buffer, number: number): number {
+    const length = lengthOf(page);
+    if (length === 1) return length;
+    const used = this.#numbers.subarray(number, number + length);
+    if (length > 0 && used.length === length && !used.includes(0)) return length;
+    throw this.#source.damaged(`page ${number} has an invalid length of ${length} pages`);
   }
 
   #numberOf(page: number): number {

@@ -7,11 +7,11 @@ import {
   statSync,
   truncateSync,
 } from 'node:fs';
+import { isKnown, pageCountOf } from './lmdb-pages.ts';
 
 /**
- * What must be known about an LMDB file before LMDB touches it, because LMDB would not answer with
- * an error: opening a file that is not one of its own ends the process with SIGSEGV (its binding
- * frees twice when an open fails), and so does reading pages that are missing, with SIGBUS.
+ * Checks an LMDB file before LMDB maps it. LMDB trusts the page size and the page count in the header,
+ * and reading a page that is missing from the file ends the process with SIGBUS instead of an error.
  *
  * The first two pages of a file describe it, in turns:
  *
@@ -22,7 +22,9 @@ const MAGIC = 0xbeef_c0de;
 const VERSION_AT = 28;
 const PAGE_BYTES_AT = 48;
 const PAGE_BYTES = [4096, 8192, 16_384, 32_768, 65_536];
-const HEADER_BYTES = 64;
+const HEADER_BYTES = 168;
+/** The most that may be missing at the end of a file: far more than one transaction leaves unwritten. */
+const UNWRITTEN_BYTES_MAX = 2 ** 32;
 
 /** @returns a sentence if the file is not LMDB's; null if it is, is empty, or does not exist. */
 export function faultOfHeader(path: string): string | null {
@@ -40,7 +42,12 @@ export function faultOfHeader(path: string): string | null {
       first.readUInt32LE(MAGIC_AT) === MAGIC &&
       second.readUInt32LE(MAGIC_AT) === MAGIC &&
       second.readUInt32LE(VERSION_AT) === first.readUInt32LE(VERSION_AT);
-    return isPair ? null : 'its first two pages do not describe an LMDB file';
+    if (!isPair || !isKnown(first) || second.readUInt32LE(PAGE_BYTES_AT) !== pageBytes) {
+      return 'its first two pages do not describe an LMDB file';
+    }
+    const pages = Math.max(pageCountOf(first), pageCountOf(second));
+    const isPlausible = pages * pageBytes <= stats.size + UNWRITTEN_BYTES_MAX;
+    return isPlausible ? null : `it has ${stats.size} bytes, but its header claims ${pages} pages`;
   } finally {
     closeSync(fd);
   }

@@ -26,6 +26,8 @@ const WRITTEN_AT = 8;
 const NODE_BYTES = 8;
 const IS_LONG = 1;
 const IS_TREE = 2;
+/** A leaf refers to a long value by its first page, its transaction and its page count. */
+const LONG_REFERENCE_BYTES = 24;
 
 const TREE_BYTES = 48;
 const DEPTH_AT = 6;
@@ -41,10 +43,13 @@ const LAST_PAGE_AT = 144;
 const TRANSACTION_AT = 152;
 
 /**
- * The only transaction of a copy. With a later one lmdb 3.5.6 looks for pages that earlier ones gave back,
+ * The only transaction of a copy. With a later one lmdb 3.5.9 looks for pages that earlier ones gave back,
  * and ends the process if there never were any (`mdb_page_alloc`).
  */
 const FIRST = 1n;
+
+/** A page contains an offset or a count that points outside the page. */
+export class PageError extends Error {}
 
 /** A tree of pages: the one of all tables, or a table. */
 export type Tree = {
@@ -78,6 +83,11 @@ export function newestMeta(head: Buffer): Buffer {
 
 function transactionOf(meta: Buffer): bigint {
   return meta.readBigUInt64LE(TRANSACTION_AT);
+}
+
+/** Returns the number of pages that a meta page claims for its file, including free pages. */
+export function pageCountOf(meta: Buffer): number {
+  return Number(meta.readBigUInt64LE(LAST_PAGE_AT)) + 1;
 }
 
 /** The tree whose leaves name all tables. */
@@ -119,13 +129,19 @@ export function lengthOf(page: Buffer): number {
   return page.readUInt16LE(KIND_AT) & LONG ? page.readUInt32LE(COUNT_AT) : 1;
 }
 
-/** Puts into a page what `references` says of each of the pages that it names. */
+/**
+ * Replaces each page number in `page` with the number that `references` returns for it.
+ *
+ * @throws {PageError} if the page is malformed.
+ */
 export function refer(page: Buffer, references: References): void {
   const kind = page.readUInt16LE(KIND_AT);
   if (!(kind & (BRANCH | LEAF))) return;
   const count = page.readUInt16LE(COUNT_AT) >> 1;
+  checkInside(page, HEADER_BYTES + 2 * count);
   for (let i = 0; i < count; i += 1) {
     const node = HEADER_BYTES + page.readUInt16LE(HEADER_BYTES + 2 * i);
+    checkInside(page, node + NODE_BYTES);
     if (kind & BRANCH) page.writeUIntLE(references.page(page.readUIntLE(node, 6)), node, 6);
     else if (page[node + 4] !== 0) referLeaf(page, node, references);
   }
@@ -135,13 +151,20 @@ function referLeaf(page: Buffer, node: number, references: References): void {
   const kind = page.readUInt16LE(node + 4);
   const value = node + NODE_BYTES + page.readUInt16LE(node + 6);
   if (kind === IS_LONG) {
+    checkInside(page, value + LONG_REFERENCE_BYTES);
     const [number, count] = [page.readUIntLE(value, 6), page.readUIntLE(value + 16, 6)];
     page.writeUIntLE(references.value(number, count), value, 6);
     page.writeBigUInt64LE(FIRST, value + WRITTEN_AT);
   } else if (kind === IS_TREE) {
+    checkInside(page, value + TREE_BYTES);
     const tree = treeAt(page, value);
     if (tree.root !== null) page.writeUIntLE(references.tree(tree), value + ROOT_AT, 6);
   }
+}
+
+function checkInside(page: Buffer, end: number): void {
+  if (end > page.length)
+    throw new PageError(`a node ends at offset ${end} of a ${page.length}-byte page`);
 }
 
 function treeAt(page: Buffer, at: number): Tree {

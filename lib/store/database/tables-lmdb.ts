@@ -68,6 +68,8 @@ export class LmdbTables implements Tables {
     assert(!this.#writing, 'a table is opened outside of transactions');
     try {
       const store = this.#env.openDB<Buffer, Buffer>({ name, ...BYTES });
+      // A read-only environment cannot create a table, and returns undefined for a missing one.
+      if (!store) throw this.#damaged(`table ${name} is missing`);
       return new LmdbTable(store, () => this.#writing, this.#explain);
     } catch (fault) {
       throw this.#explain(fault);
@@ -241,7 +243,7 @@ function damaged(path: string, what: string, onDamage: () => void): StorageError
 }
 
 /**
- * Saving its list of free pages at a commit, lmdb 3.5.6 looks at the size of a record before it looks
+ * Saving its list of free pages at a commit, lmdb 3.5.9 looks at the size of a record before it looks
  * whether there is one (`mdb_freelist_save` in its mdb.c). With none, the size is what happens to be
  * in memory; if that is zero, it gives the transaction up as invalid, although nothing is wrong.
  */

@@ -137,8 +137,8 @@ function readIdentityIn(value: unknown): Identity | null {
   const known = [removed, history, origin].filter((one) => one !== null);
   const numbers = [format, node, incarnation, identity.version, ...known];
   const isSound =
-    format >= 1 &&
     numbers.every((one) => Number.isSafeInteger(one)) &&
+    format >= 1 &&
     typeof cluster === 'string' &&
     typeof identity.hasLog === 'boolean' &&
     (listens === null || isPlaces(listens));

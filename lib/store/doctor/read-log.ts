@@ -91,7 +91,7 @@ async function examineQuietly(root: string, disk: Disk, owner: number, cluster: 
 /** How many entries of a batch were not replaced by a later one: always the first of them. */
 export function keptOf({ header, segment, bytes }: ReplayedBatch, { positions }: Scan): number {
   const isKept = (index: Index): boolean => {
-    if (index > positions.last.index) return false;
+    if (index <= positions.base.index || index > positions.last.index) return false;
     const { segment: id, offsets } = positions.stretch(index, 1);
     const inside = (offsets[0] as number) - header.place.offset;
     return id === segment.id && inside >= 0 && inside < bytes.length;

@@ -14,7 +14,8 @@ import * as is from '../../wire/fields.ts';
  * written down: this takes milliseconds, where as many msgpack integers would take a heartbeat.
  */
 
-const ENTRIES_MAX = 1 << 24;
+/** The most entries accepted in one state or one turn. Runs are compressed, so the input size is no bound. */
+export const ENTRIES_MAX = 1 << 24;
 const RECORD_BYTES_MAX = 1 << 28;
 
 /** What the three numbers of a run take at most. */
@@ -76,6 +77,9 @@ function takeEntries(fields: is.Fields): readonly Entry[] {
     const isSound = kind && count >= 1 && term >= 1 && bytes >= RECORD_HEADER_BYTES;
     if (!isSound || bytes > RECORD_BYTES_MAX || entries.length + count > ENTRIES_MAX)
       throw new TypeError('a run of entries that cannot be');
+    if (kind === 'config' && (count > 1 || payload.length < bytes - RECORD_HEADER_BYTES)) {
+      throw new TypeError(`configuration entry ${index} is truncated or repeated`);
+    }
     const run = kind === 'config' ? makeEntry(index, term, kind, payload).run : blank(bytes);
     for (const end = index + count; index < end; index += 1) {
       entries.push(new Entry(index, term, kind, run));

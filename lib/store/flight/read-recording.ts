@@ -12,7 +12,7 @@ import {
   segmentId,
   unpackStart,
 } from './segment.ts';
-import { takeTurn } from './shapes.ts';
+import { countEntries, takeTurn } from './shapes.ts';
 
 export class RecordingFault extends Error {
   override readonly name = 'RecordingFault';
@@ -84,7 +84,8 @@ function turnsIn(bytes: Buffer, start: Block, format: number) {
   let at = start.end;
   for (let block = readBlock(bytes, at); block; block = readBlock(bytes, at)) {
     if (block.kind === 'E') end = { kind: block.body[0] === FULL ? 'full' : 'closed' };
-    else takeTurns(block.body, format, turns);
+    else if (block.kind === 'T') takeTurns(block.body, format, turns);
+    else throw new TypeError(`the block at offset ${at} has an unexpected kind`);
     at = block.end;
   }
   if (at < bytes.length) end = { kind: 'torn', bytes: bytes.length - at };
@@ -94,14 +95,35 @@ function turnsIn(bytes: Buffer, start: Block, format: number) {
 const FULL = 'f'.charCodeAt(0);
 
 /** Adds the turns of a block to `into`. A digest belongs to the turn before it. */
-function takeTurns(body: Buffer, format: number, into: RecordedTurn[]): void {
+function takeTurns(body: Buffer, format: number, into: OpenTurn[]): void {
   for (let at = 0; at < body.length; ) {
     const unpacked = unpackAt(body, at);
     if (typeof unpacked === 'string')
       throw new TypeError(`turn ${into.length + 1} in it: ${unpacked}`);
     const { value, end } = unpacked;
+    const last = into.at(-1);
+    if (typeof value !== 'number') into.push(recordedTurn(value, format, end - at));
+    else if (last?.digest === null) last.digest = value;
+    else throw new TypeError(`the digest after turn ${into.length} belongs to no turn`);
     at = end;
-    if (typeof value !== 'number') into.push({ turn: takeTurn(value, format), digest: null });
-    else into.push({ ...(into.pop() as RecordedTurn), digest: value });
   }
+}
+
+/** A turn whose digest may still follow. */
+type OpenTurn = { readonly turn: Turn; digest: number | null };
+
+/**
+ * Validates a turn that takes `bytes` in the file. A few bytes can stand for millions of entries, so
+ * such a turn is decoded again on each use. That keeps the memory of a segment proportional to its size.
+ */
+function recordedTurn(value: unknown, format: number, bytes: number): OpenTurn {
+  const turn = takeTurn(value, format);
+  const entries = turn.inputs.reduce((sum, input) => sum + countEntries(input), 0);
+  if (entries <= bytes) return { turn, digest: null };
+  return {
+    get turn(): Turn {
+      return takeTurn(value, format);
+    },
+    digest: null,
+  };
 }

@@ -109,12 +109,28 @@ export function unpackStart(
 ): { readonly start: Start; readonly image: StateImage } {
   const map = unpackMap(body);
   if (typeof map === 'string') throw new TypeError(map);
-  const { state, ...start } = map;
+  const { state } = map;
+  if (!Array.isArray(state)) throw new TypeError('its start block has no state');
+  const fields = Object.keys(START_FIELDS).map((name) => map[name]);
   return {
-    start: start as Start,
-    image: is.valueIn(STATE, new is.Fields(state as unknown[], format)),
+    start: is.valueIn(START, new is.Fields(fields)),
+    image: is.valueIn(STATE, new is.Fields(state, format)),
   };
 }
+
+const TEXT = is.text(1 << 16);
+const START_FIELDS = {
+  cluster: TEXT,
+  node: is.number,
+  incarnation: is.number,
+  version: TEXT,
+  began: is.number,
+  wall: is.number,
+  now: is.number,
+  turnsBefore: is.number,
+  lost: is.number,
+};
+const START = is.record<Start>(START_FIELDS);
 
 /** Turns are written when there are so many bytes of them, and usually before. */
 export const BLOCK_BYTES = 1 << 16;

@@ -1,5 +1,6 @@
 import type { Snapshot } from '../../core/log/snapshot.ts';
 import type { Change } from '../../core/members/change.ts';
+import { isMember } from '../../core/members/configuration-code.ts';
 import { proposedTokens } from '../../core/proposals.ts';
 import type { StateImage } from '../../core/state/begin.ts';
 import type { Leader, Role } from '../../core/state/state.ts';
@@ -14,7 +15,7 @@ import {
   withConfigurationIndex,
 } from '../../wire/message.ts';
 import { OPCODES } from '../../wire/peer.ts';
-import { blank, ENTRIES } from './entry-runs.ts';
+import { blank, ENTRIES, ENTRIES_MAX } from './entry-runs.ts';
 
 /** A snapshot that is there; one on its way has the fields of the wire. */
 const SNAPSHOT: is.Shape<Snapshot> = {
@@ -153,13 +154,25 @@ export function itemsOfTurn({ now, inputs }: Turn): readonly unknown[] {
   return items;
 }
 
-/** @throws {TypeError} if that is none. */
+/** @throws {TypeError} if `value` is not a valid turn. */
 export function takeTurn(value: unknown, format: number): Turn {
-  const [now, ...items] = value as [number, ...unknown[]];
-  return {
-    now,
-    inputs: items.map((item) => is.valueIn(INPUT, new is.Fields(item as unknown[], format))),
-  };
+  const [now, ...items] = Array.isArray(value) ? value : [];
+  if (!Number.isFinite(now)) throw new TypeError('a turn does not begin with its time');
+  let entries = 0;
+  const inputs = items.map((item) => {
+    if (!Array.isArray(item)) throw new TypeError('an input of a turn is not a list');
+    const input = is.valueIn(INPUT, new is.Fields(item, format));
+    entries += countEntries(input);
+    if (entries > ENTRIES_MAX) throw new TypeError(`a turn has more than ${ENTRIES_MAX} entries`);
+    return input;
+  });
+  return { now, inputs };
+}
+
+/** Returns the number of log entries that an input carries. */
+export function countEntries(input: Input): number {
+  const carrier = input.kind === 'Received' ? input.message : input;
+  return 'entries' in carrier ? carrier.entries.length : 0;
 }
 
 /** Tokens count up, mostly by one: each is written as what it is more than the one before. */
@@ -208,8 +221,19 @@ const PROPOSALS: is.Shape<Proposal[]> = {
 /** The JSON of their list: there are few of them. */
 const CHANGES: is.Shape<readonly Change[]> = {
   put: (fields, changes) => void fields.push(Buffer.from(JSON.stringify(changes))),
-  take: (fields) => JSON.parse(Buffer.from(is.bytes.take(fields)).toString()),
+  take(fields) {
+    const changes: unknown = JSON.parse(Buffer.from(is.bytes.take(fields)).toString());
+    if (Array.isArray(changes) && changes.every(isChange)) return changes;
+    throw new is.FieldFault('a membership change is malformed');
+  },
 };
+
+function isChange(value: unknown): value is Change {
+  const { kind, id, member, as } = Object(value) as Record<string, unknown>;
+  if (kind === 'add') return isMember(member) && (as === 'voter' || as === 'learner');
+  if (kind === 'update') return isMember(member);
+  return (kind === 'promote' || kind === 'demote' || kind === 'remove') && is.isUint(id);
+}
 
 /** The fields that it has on the wire. Of a part of a snapshot the length is kept, of entries what the core reads. */
 const MESSAGE = is.variant<Message, 'kind'>(

@@ -68,7 +68,8 @@ async function readBatches(
     if (header === null) return;
     scan.check(header);
     const bytes = window.at(offset, header.bytes) ?? (await window.read(offset, header.bytes));
-    const checksum = verifyBatch(bytes);
+    // The read is short if the file was truncated after it was opened.
+    const checksum = bytes.length === header.bytes ? verifyBatch(bytes) : null;
     if (checksum === null) return;
     scan.add(header, bytes, checksum);
     if (!watch || (await watch({ header, bytes, segment, isMark: scan.hasMark }))) continue;
@@ -108,6 +109,26 @@ class Window {
   }
 }
 
+/** Describes a contradiction between the fields of a batch header, or returns null. */
+function headerProblem({
+  place,
+  sequence,
+  first,
+  count,
+  before,
+  next,
+}: BatchHeader): string | null {
+  if (sequence === 0) return 'a batch has sequence number 0, but numbering starts at 1';
+  if (first === 0) return `batch ${sequence} starts at entry 0, but the first entry is 1`;
+  if (count === 0 && first !== before.index + 1) {
+    return `batch ${sequence} is empty, but starts at entry ${first} instead of ${before.index + 1}`;
+  }
+  if (next !== 0 && next <= place.segment) {
+    return `batch ${sequence} continues in segment ${next}, which does not follow segment ${place.segment}`;
+  }
+  return null;
+}
+
 /** What a log holds from its first batch up to the first place where no intact batch follows. */
 export class Scan extends Chain {
   /** The entries that carry a configuration, rising by index. */
@@ -120,11 +141,15 @@ export class Scan extends Chain {
   next = 0;
 
   /** The header is intact and was written to this very place: anything odd is not a torn write. */
-  check({ place: { offset }, bytes, sequence, chain }: BatchHeader): void {
+  check(header: BatchHeader): void {
+    const { place, bytes, sequence, chain } = header;
+    const { offset } = place;
     const { path, bytes: bytesMax } = this.segment;
     if (bytes < SECTOR_BYTES || bytes > bytesMax - offset || bytes % SECTOR_BYTES !== 0) {
       throw corrupt(path, offset, `a batch claims ${bytes} bytes, which cannot be`);
     }
+    const problem = headerProblem(header);
+    if (problem !== null) throw corrupt(path, offset, problem);
     const follows = sequence === this.sequence + 1 && chain === this.checksum;
     if (this.sequence === 0 || follows) return;
     throw corrupt(path, offset, `batch ${sequence} does not follow batch ${this.sequence}`);
@@ -153,7 +178,7 @@ export class Scan extends Chain {
       while ((this.configurations.at(-1)?.index ?? 0) >= first) this.configurations.pop();
     }
     if (isBehind) this.positions = new Positions({ index: first - 1, term: 0 }, segment.id);
-    else this.configurations.push(...configurations);
+    else for (const configuration of configurations) this.configurations.push(configuration);
     this.settle({ hard, first, count, bytes, checksum });
     if (isBehind) this.positions = new Positions(this.positions.last, segment.id);
     if (this.hasMark) this.empty += 1;

@@ -1,5 +1,5 @@
 import type { Snapshot } from '../../core/log/snapshot.ts';
-import { encodeConfiguration, readConfiguration } from '../../core/members/configuration-code.ts';
+import { encodeConfiguration, toConfiguration } from '../../core/members/configuration-code.ts';
 import { checksum } from '../../kit/checksum.ts';
 import type { DiskFile } from '../ports.ts';
 
@@ -97,13 +97,42 @@ export async function readLabel(file: DiskFile): Promise<Label | string> {
   const sum = checksum(bytes);
   if (sum !== end.readUInt32LE(12)) return 'its description is damaged';
   const sums = Array.from({ length: chunks }, (_, i) => bytes.readUInt32LE(4 * i));
-  // as it was written, and so by this program
-  const described = JSON.parse(bytes.toString('utf8', 4 * chunks));
-  const { cluster, configuration: encoded, ...about } = described;
-  const configuration = readConfiguration(Buffer.from(JSON.stringify(encoded)));
+  const described = parseDescription(bytes.toString('utf8', 4 * chunks), contentBytes);
+  if (typeof described === 'string') return described;
+  const snapshot = { ...described.snapshot, checksum: sum };
+  return { cluster: described.cluster, snapshot, sums, isReceived: end[26] === 1 };
+}
+
+/** Validates the description. A matching checksum does not prove that this program wrote it. */
+function parseDescription(
+  text: string,
+  contentBytes: number,
+): Pick<Unsummed, 'cluster' | 'snapshot'> | string {
+  let described: Record<string, unknown>;
+  try {
+    described = Object(JSON.parse(text));
+  } catch {
+    return 'its description is not valid JSON';
+  }
+  const { cluster, index, term, rev, bytes, configurationIndex } = described;
+  if (typeof cluster !== 'string') return 'its description has no cluster name';
+  if (!isU48(index) || !isU48(term) || !isU48(rev)) {
+    return 'its description has an invalid index, term or rev';
+  }
+  if (bytes !== contentBytes) {
+    return `its description does not match the ${contentBytes} bytes of its content`;
+  }
+  if (configurationIndex !== undefined && !isU48(configurationIndex)) {
+    return 'its description has an invalid configuration index';
+  }
+  const configuration = toConfiguration(described['configuration']);
   if (typeof configuration === 'string') return `it is of ${configuration}`;
-  const snapshot = { ...about, configuration, checksum: sum };
-  return { cluster, snapshot, sums, isReceived: end[26] === 1 };
+  const optional = configurationIndex === undefined ? {} : { configurationIndex };
+  return { cluster, snapshot: { index, term, rev, bytes, ...optional, configuration } };
+}
+
+function isU48(value: unknown): value is number {
+  return typeof value === 'number' && Number.isInteger(value) && value >= 0 && value < 2 ** 48;
 }
 
 export const TAKING = 'taking.tmp';

@@ -239,7 +239,8 @@ const ELSEWHERE: Readonly<Record<string, string>> = {
 
 /** The one of `names` that goes by this word elsewhere, or is spelled nearly so; or null. */
 export function meantBy(word: string, names: readonly string[]): string | null {
-  return ELSEWHERE[word.toLowerCase()] ?? nearest(word, names);
+  const name = word.toLowerCase();
+  return Object.hasOwn(ELSEWHERE, name) ? (ELSEWHERE[name] as string) : nearest(word, names);
 }
 
 function refuseUnknown(word: string): never {

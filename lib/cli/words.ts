@@ -81,18 +81,25 @@ function placeOf(pattern: RegExp, line: string, from: number): number {
 /** They may be in any order and need not be JSON: whoever uses the word finds out. */
 function bracketsEnd(line: string, start: number): number {
   let depth = 0;
-  for (const { 0: found, index } of line.slice(start).matchAll(/"(?:\\.|[^"\\])*"|["{}[\]]/g)) {
-    if (found === '"') refuse('a double quote is not closed');
-    if ('{['.includes(found)) depth++;
-    else if ('}]'.includes(found) && --depth === 0) return start + index + 1;
+  for (let at = start; at < line.length; at++) {
+    const char = line[at];
+    if (char === '"') at = (stringEnd(line, at) ?? refuse('a double quote is not closed')) - 1;
+    else if (char === '{' || char === '[') depth++;
+    else if ((char === '}' || char === ']') && --depth === 0) return at + 1;
   }
   return refuse('a bracket is not closed');
 }
 
-/** Null if it is not closed. */
+/**
+ * Returns the offset after the closing quote, or null if there is none. A regular expression would
+ * overflow its backtracking stack on a string of several megabytes.
+ */
 function stringEnd(line: string, start: number): number | null {
-  const { length = 0 } = /^"(?:\\.|[^"\\])*"/.exec(line.slice(start))?.[0] ?? '';
-  return length === 0 ? null : start + length;
+  for (let at = start + 1; at < line.length; at++) {
+    if (line[at] === '"') return at + 1;
+    if (line[at] === '\\') at++;
+  }
+  return null;
 }
 
 /** JSON where it is JSON, else text. What was meant as JSON and is none would be stored as text in silence. */

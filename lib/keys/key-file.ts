@@ -3,7 +3,7 @@ import {
   existsSync,
   fstatSync,
   openSync,
-  readFileSync,
+  readSync,
   type Stats,
   writeFileSync,
 } from 'node:fs';
@@ -49,7 +49,11 @@ function bytesOf(path: string): Buffer {
     const stats = fstatSync(file);
     const isLarge = stats.isFile() && stats.size > BYTES_MAX;
     refuseIf(isLarge && `${path} is no key file: it has ${stats.size} bytes`);
-    const bytes = readFileSync(file);
+    const bytes = readAtMost(file, BYTES_MAX + 1);
+    // A pipe or a device does not report its size.
+    refuseIf(
+      bytes.length > BYTES_MAX && `${path} is not a key file: it has more than ${BYTES_MAX} bytes`,
+    );
     refuseIf(stats.isFile() && rightsProblem(path, stats, holdsSecret(bytes)));
     return bytes;
   } catch (reason) {
@@ -58,6 +62,17 @@ function bytesOf(path: string): Buffer {
   } finally {
     if (file !== null) closeSync(file);
   }
+}
+
+function readAtMost(file: number, length: number): Buffer {
+  const bytes = Buffer.alloc(length);
+  let filled = 0;
+  while (filled < length) {
+    const count = readSync(file, bytes, filled, length - filled, null);
+    if (count === 0) break;
+    filled += count;
+  }
+  return bytes.subarray(0, filled);
 }
 
 /** By its content, whatever it is called and however it is encoded. */
@@ -82,16 +97,32 @@ export function inShell(path: string): string {
 }
 
 /** Quotes of any kind; keys, names and roles have none. */
-const QUOTES = /^["'`\u2018-\u201f\u00ab\u00bb]+|["'`\u2018-\u201f\u00ab\u00bb]+$/g;
-const ENTRY = /^\s*([\w-]+)\s*=\s*(?:"([^"]*)"\s*(?:#.*)?|(.*?)\s*)$/;
+const QUOTE = /["'`\u2018-\u201f\u00ab\u00bb]/;
+const NAME = /^\s*([\w-]+)\s*=/;
+const QUOTED = /^"([^"]*)"\s*(?:#|$)/;
+
+/**
+ * Parses `name = "value"`, or returns null for any other line. The steps are separate because one
+ * pattern for the whole line backtracks for minutes on long runs of blanks or quotes.
+ */
+function parseEntry(line: string): { readonly name: string; readonly value: string } | null {
+  const [prefix = '', name] = NAME.exec(line) ?? [];
+  if (name === undefined) return null;
+  const written = line.slice(prefix.length).trim();
+  const value = QUOTED.exec(written)?.[1] ?? written;
+  let [start, end] = [0, value.length];
+  while (start < end && QUOTE.test(value.charAt(start))) start += 1;
+  while (start < end && QUOTE.test(value.charAt(end - 1))) end -= 1;
+  return { name, value: value.slice(start, end).trim() };
+}
 
 /** All `name = "value"`, in whatever section, and however it is indented. */
 function read(path: string, text: string): { readonly [name: string]: string } {
   const found = new Map<string, string>();
   for (const [index, line] of text.split(/\r\n|\n|\r/).entries()) {
-    const [, name, quoted, bare = ''] = /^\s*#/.test(line) ? [] : (ENTRY.exec(line) ?? []);
-    if (name === undefined) continue;
-    const value = (quoted ?? bare).replace(QUOTES, '').trim();
+    const entry = parseEntry(line);
+    if (entry === null) continue;
+    const { name, value } = entry;
     const place = `${path}, line ${index + 1}: ${name}`;
     if (name.endsWith('-key') && !isKey(value)) {
       const why = value.length === 40 ? 'characters that no key has' : `${value.length} characters`;

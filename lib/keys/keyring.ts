@@ -4,7 +4,7 @@ import { readdir, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { ConfigError } from '../kit/errors.ts';
-import { readAll, refuse, refuseIf } from '../kit/refuse.ts';
+import { readAll, refuse, refuseIf, refuseUnreadable } from '../kit/refuse.ts';
 import { ROLES, type Role } from '../wire/operations.ts';
 import type { KeyPair } from './curve.ts';
 import { readKeyFile, readSecretFile, rightsProblem } from './key-file.ts';
@@ -82,11 +82,32 @@ function readCluster(directory: string): KeyPair {
   const path = join(directory, `${CLUSTER}.key_secret`);
   const remedy = 'raftmq keys new makes it, or copy it from another node';
   refuseIf(!existsSync(directory) && `there is no directory ${directory}: ${remedy}`);
-  refuseIf(rightsProblem(directory, statSync(directory), false));
-  const isHalf = !existsSync(path) && readdirSync(directory).includes(`${CLUSTER}.key`);
+  checkDirectory(directory);
+  const isHalf = !existsSync(path) && listDirectory(directory).includes(`${CLUSTER}.key`);
   const place = 'copy it from where cluster.key was made';
   refuseIf(isHalf && `${path} is missing, and every node needs it: ${place}`);
   return pairIn(path);
+}
+
+function checkDirectory(path: string): void {
+  const stats = readOrRefuse(path, () => statSync(path));
+  refuseIf(
+    !stats.isDirectory() && `${path} is not a directory: move it away, or correct access.keys`,
+  );
+  refuseIf(rightsProblem(path, stats, false));
+}
+
+function listDirectory(path: string): readonly string[] {
+  return readOrRefuse(path, () => readdirSync(path));
+}
+
+/** Reports a system error as a ConfigError, which a running node logs instead of stopping. */
+function readOrRefuse<T>(path: string, read: () => T): T {
+  try {
+    return read();
+  } catch (reason) {
+    return refuseUnreadable(path, reason);
+  }
 }
 
 function pairIn(path: string): KeyPair {
@@ -98,8 +119,8 @@ function pairIn(path: string): KeyPair {
 export function clientNames(directory: string): readonly string[] {
   const path = join(directory, CLIENTS);
   if (!existsSync(path)) return [];
-  refuseIf(rightsProblem(path, statSync(path), false));
-  return readdirSync(path)
+  checkDirectory(path);
+  return listDirectory(path)
     .filter((file) => /^[^.].*\.key$/s.test(file))
     .map((file) => file.slice(0, -'.key'.length))
     .sort();

@@ -62,7 +62,8 @@ function seal(secret: Uint8Array, { kind, client, until, node, name }: Said): st
 }
 
 function open(secret: Uint8Array, pass: string, wanted: Said['kind']): Said | null {
-  const [body = '', sum = ''] = pass.split('.');
+  const [body = '', sum = '', extra] = pass.split('.', 3);
+  if (extra !== undefined) return null;
   const [given, due] = [Buffer.from(sum), Buffer.from(sumOf(secret, body))];
   if (given.length !== due.length || !timingSafeEqual(given, due)) return null;
   const [kind, client, until, node, name] = JSON.parse(Buffer.from(body, 'base64url').toString());

@@ -42,9 +42,10 @@ export async function* linesOf(
   let held: Uint8Array[] = [];
   let count = 0;
   for await (const chunk of input) {
-    encoding ??= encodingOf(chunk);
     held.push(chunk);
-    if (encoding !== 'UTF-8' || !chunk.includes(LINE_END)) continue;
+    const wasKnown = encoding !== null;
+    encoding ??= detectEncoding(Buffer.concat(held));
+    if (encoding !== 'UTF-8' || (wasKnown && !chunk.includes(LINE_END))) continue;
     const bytes = Buffer.concat(held);
     const end = bytes.lastIndexOf(LINE_END) + 1;
     held = [bytes.subarray(end)];
@@ -53,10 +54,16 @@ export async function* linesOf(
     yield* lines;
   }
   const rest = Buffer.concat(held);
-  if (encoding === 'UTF-8') return yield* linesIn(rest, count);
+  if ((encoding ?? encodingOf(rest)) === 'UTF-8') return yield* linesIn(rest, count);
   const decoded = decodeText(rest);
   if ('problem' in decoded) yield decoded;
   else yield* split(decoded.text);
+}
+
+/** Returns null until the start of a stream is long enough to tell. A short, complete line is enough. */
+function detectEncoding(start: Buffer): string | null {
+  const isEnough = start.length >= 4 || (start.length >= 2 && start.includes(LINE_END));
+  return isEnough ? encodingOf(start) : null;
 }
 
 /** @param before how many lines there were before `bytes`. */
@@ -66,7 +73,7 @@ function linesIn(bytes: Uint8Array, before: number): (string | Undecodable)[] {
   for (let start = 0, end = 0; start < bytes.length; start = end) {
     end = bytes.indexOf(LINE_END, start) + 1 || bytes.length;
     const line = bytes.subarray(start, end);
-    if (isUtf8(line)) lines.push(...split(textOf(line)));
+    if (isUtf8(line)) for (const part of split(textOf(line))) lines.push(part);
     else lines.push({ problem: faultIn(line, before + lines.length + 1) });
   }
   return lines;

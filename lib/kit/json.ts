@@ -1,9 +1,13 @@
 import { nameOf, TYPOGRAPHIC_QUOTE } from './characters.ts';
 import type { Undecodable } from './decode.ts';
 
-/** One token. What does not match is no token. */
+/** Matches any token except a string, which `stringEnd` scans. */
 const TOKEN =
-  /(?<mark>[{}[\],:])|(?<text>"(?:[^"\\\p{Cc}]|[\x7f-\x9f]|\\(?:["\\/bfnrt]|u[\da-fA-F]{4}))*")|(?<number>-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?(?![\w.+-]))|(?<word>(?:true|false|null)(?!\w))/uy;
+  /(?<mark>[{}[\],:])|(?<number>-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?(?![\w.+-]))|(?<word>(?:true|false|null)(?!\w))/y;
+const ESCAPE = /\\(?:["\\/bfnrt]|u[\da-fA-F]{4})/y;
+
+/** The deepest nesting accepted. It keeps this parser, and code that walks its result, within the stack. */
+const DEPTH_MAX = 1000;
 
 type Token = Partial<Record<'mark' | 'text' | 'number' | 'word', string>>;
 
@@ -58,11 +62,13 @@ function placeIn(text: string, at: number, before: number) {
   return { line: lines.length, column: lines.length === 1 ? before + column : column };
 }
 
-function countNames(value: unknown): number {
+/** Counts the names in all maps of a value. Returns NaN if the value is nested too deeply. */
+function countNames(value: unknown, depth = 1): number {
   if (typeof value !== 'object' || value === null) return 0;
+  if (depth > DEPTH_MAX) return Number.NaN;
   const parts = Object.values(value);
   let count = Array.isArray(value) ? 0 : parts.length;
-  for (const part of parts) count += countNames(part);
+  for (const part of parts) count += countNames(part, depth + 1);
   return count;
 }
 
@@ -72,6 +78,7 @@ class Reader {
   /** Where the token begins that was taken last, and where it ends. */
   #start = 0;
   #end = 0;
+  #depth = 0;
 
   constructor(text: string, before: number) {
     this.#text = text;
@@ -93,6 +100,12 @@ class Reader {
   /** @param allowed what may come next, for a message. */
   #next(allowed: string): Token {
     this.#skip();
+    if (this.#text[this.#start] === '"') {
+      const end = stringEnd(this.#text, this.#start);
+      if (end instanceof Fault) throw end;
+      this.#end = end;
+      return { text: this.#text.slice(this.#start, end) };
+    }
     TOKEN.lastIndex = this.#start;
     const token: Token | undefined = TOKEN.exec(this.#text)?.groups;
     this.#end = TOKEN.lastIndex;
@@ -104,12 +117,21 @@ class Reader {
   }
 
   #value(allowed: string, { mark, text, number, word } = this.#next(allowed)): unknown {
-    if (mark === '[') return this.#list();
-    if (mark === '{') return this.#map();
+    if (mark === '[' || mark === '{') return this.#nested(mark);
     if (mark !== undefined) return this.#refuse(allowed);
     if (number === undefined) return JSON.parse(text ?? word ?? 'null');
     const value = exactly(number);
     if (typeof value === 'string') throw new Fault(this.#start, value);
+    return value;
+  }
+
+  #nested(mark: '[' | '{'): unknown {
+    if (this.#depth === DEPTH_MAX) {
+      throw new Fault(this.#start, `lists and maps are nested more than ${DEPTH_MAX} levels deep`);
+    }
+    this.#depth += 1;
+    const value = mark === '[' ? this.#list() : this.#map();
+    this.#depth -= 1;
     return value;
   }
 
@@ -186,8 +208,8 @@ function diagnose(text: string, at: number, allowed: string): Fault {
   const wanted = `where ${allowed} is expected`;
   const say = (found: string, remedy = ''): Fault =>
     new Fault(at, `found ${found} ${wanted}${remedy && `: ${remedy}`}`);
-  TOKEN.lastIndex = at;
-  if (first === '"' && !TOKEN.test(text)) return diagnoseText(text, at);
+  const end = first === '"' ? stringEnd(text, at) : null;
+  if (end instanceof Fault) return end;
   if (first === '') return say('the end of the text');
   if (TYPOGRAPHIC_QUOTE.test(first)) return say(nameOf(first), 'write "');
   if (first === "'") return say(first, 'JSON has double quotes only');
@@ -204,7 +226,7 @@ function diagnose(text: string, at: number, allowed: string): Fault {
     return say(nameOf([...rest][0] ?? ''), 'leave it out');
   }
   if (allowed === NAME || allowed === NAME_OR_END) return say(word, `write "${word}"`);
-  const meant = WORDS[word];
+  const meant = Object.hasOwn(WORDS, word) ? WORDS[word] : undefined;
   return say(word, meant === undefined ? '' : `write ${meant}`);
 }
 
@@ -216,17 +238,22 @@ const WORDS: Readonly<Record<string, string>> = {
   undefined: 'null',
 };
 
-/** What keeps the text in quotes that begins at `start` from being one. */
-function diagnoseText(text: string, start: number): Fault {
+/**
+ * Returns the offset after the string that begins at `start`, or the reason why the string is invalid.
+ * A regular expression would overflow its backtracking stack on a string of several megabytes.
+ */
+function stringEnd(text: string, start: number): number | Fault {
   for (let at = start + 1; at < text.length; at++) {
     const char = text[at] ?? '';
+    if (char === '"') return at + 1;
     if (char === '\\') {
-      if (/^\\(?:["\\/bfnrt]|u[\da-fA-F]{4})/.test(text.slice(at, at + 6))) at++;
+      ESCAPE.lastIndex = at;
+      if (ESCAPE.test(text)) at++;
       else {
         const problem = `the backslash before ${nameOf(text[at + 1] ?? '"')} means nothing in JSON: write \\\\, or / in a path`;
         return new Fault(at, problem);
       }
-    } else if (char === '\n' || char === '"') break;
+    } else if (char === '\n') break;
     else if (char < ' ') {
       const spelled = JSON.stringify(char).slice(1, -1);
       return new Fault(at, `found ${nameOf(char)} inside of quotes: write ${spelled}`);

@@ -3,8 +3,11 @@ export function nearest(word: string, names: Iterable<string>): string | null {
   let best: string | null = null;
   let bestDistance = Number.POSITIVE_INFINITY;
   for (const name of names) {
+    const allowed = Math.max(1, Math.ceil(name.length / 3));
+    // A much longer word cannot match, and comparing it would take seconds if it is a pasted file.
+    if (word.length > name.length + allowed) continue;
     const distance = editDistance(word.toLowerCase(), name.toLowerCase());
-    if (distance < bestDistance && distance <= Math.max(1, Math.ceil(name.length / 3))) {
+    if (distance < bestDistance && distance <= allowed) {
       best = name;
       bestDistance = distance;
     }

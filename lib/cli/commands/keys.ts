@@ -18,15 +18,21 @@ const DIRECTORY = 'keys';
 /** It works on files only: nodes look at theirs every other second. */
 export async function run(given: Arguments): Promise<number> {
   const [action = '', ...names] = given.words;
-  const act = ACTIONS[action];
+  const act = Object.hasOwn(ACTIONS, action) ? ACTIONS[action] : undefined;
   if (act === undefined) {
     const hint = suggestion(action, Object.keys(ACTIONS));
     refuse(action === '' ? `keys: what? ${hint}` : `keys ${action}: ${hint}`);
   }
   const { access } = configOf(given);
   const named = access.keys;
-  for (const line of act({ directory: named || DIRECTORY, isNamed: named !== '', names, given })) {
-    say(line);
+  const asked = { directory: named || DIRECTORY, isNamed: named !== '', names, given };
+  try {
+    for (const line of act(asked)) say(line);
+  } catch (reason) {
+    // A system error already names the operation and the path.
+    if (reason instanceof Error && 'syscall' in reason)
+      refuse(`keys ${action} failed: ${reason.message}`);
+    throw reason;
   }
   if (action !== 'list' || given.options['endpoints'] === undefined) return 0;
   const own = { ...access, keys: named || DIRECTORY };

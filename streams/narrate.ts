@@ -7,6 +7,7 @@ import { type LogFields, type Logger, rateLimited } from '../lib/kit/logger.ts';
 import type { Link } from '../lib/net/network.ts';
 import { versionNews } from './about.ts';
 import { effect } from './effect.ts';
+import { fromShutdown } from './from-shutdown.ts';
 import type { PauseDetector } from './pause-detector.ts';
 import { ATTEMPTS_TOLD } from './snapshot-traffic.ts';
 import { otherEnd, type SnapshotNews } from './snapshots/snapshot-news.ts';
@@ -17,7 +18,7 @@ import type { LoopWorld } from './world.ts';
  * what repeats is counted. The metrics of the loop are counted here, too.
  */
 export function narrate(
-  { logger, clock, identity, leaving$, raftCounts }: LoopWorld,
+  { logger, clock, identity, shutdown, raftCounts }: LoopWorld,
   decided$: Observable<Outcome>,
   link$: Observable<Link>,
   news$: Observable<SnapshotNews>,
@@ -78,7 +79,7 @@ export function narrate(
     news$.pipe(effect(onNews)),
     link$.pipe(effect(onLink)),
     // while a cluster stops its links go down one after the other, and nobody needs to see to it
-    link$.pipe(takeUntil(leaving$), effect(tellLink)),
+    link$.pipe(takeUntil(fromShutdown(shutdown)), effect(tellLink)),
   );
 }
 

@@ -20,6 +20,7 @@ import { eventful } from './decided.ts';
 import { groupCommit, receipts } from './durable.ts';
 import { effect, untilComplete } from './effect.ts';
 import { Feed, publishEvents } from './feed/feed.ts';
+import { fromShutdown } from './from-shutdown.ts';
 import { beatsFromPeers, linksToPeers, lostLinks, mailFromPeers, received } from './inbox.ts';
 import { introduceNodes } from './members/introductions.ts';
 import { Peers } from './members/peers.ts';
@@ -110,7 +111,7 @@ export function raftLoop(boot: RaftState, world: LoopWorld, service: Service): O
     news$.pipe(mergeMap(({ inputs }) => inputs)),
     lostLinks(link$),
     introduceNodes(world, peers, mail$, anyLink$, eventful$),
-    publishEvents(feed, decided$, applied$, link$, news$, world.leaving$),
+    publishEvents(feed, decided$, applied$, link$, news$, fromShutdown(world.shutdown)),
     narrate(world, eventful$, link$, news$, pauses),
     tellSlowLinks(world, decided$, mail$),
   );

@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
-import { type Observable, Subject } from 'rxjs';
+import type { Observable } from 'rxjs';
 import type { Config } from '../config/schema.ts';
 import { versionOf } from '../lib/core/members/features.ts';
 import type { View } from '../lib/core/state/view.ts';
@@ -35,6 +35,7 @@ import { pageDoor } from './page/entrance.ts';
 import { Reporter } from './page/reporter.ts';
 import { realClock } from './real-clock.ts';
 import { type Ground, runtimeOf } from './runtimes.ts';
+import { ShutdownSignal } from './shutdown-signal.ts';
 import type { LoopWorld, Places } from './world.ts';
 
 export type { OpenMachine } from './open-machine.ts';
@@ -130,7 +131,7 @@ async function start(
   const { peer, client, events } = listens;
   const places = { peer, client, events };
   const recorder = await startRecorder(ground, opened);
-  const leaving$ = new Subject<void>();
+  const shutdown = new ShutdownSignal();
   const common = {
     clock: realClock,
     log: recovered.log.store,
@@ -147,9 +148,9 @@ async function start(
     ...site?.counted,
     version: version(),
     startedAt: realClock.now(),
-    leaving$,
+    shutdown,
     isJoining: place.isJoining && (place.wasRemoved || !memberIn(members, id)),
-    note: noting(directory, logger, leaving$),
+    note: noting(directory, logger, () => shutdown.request()),
   };
   if (keys) opened.add(keys);
   const { world, run } = await runtime.open(common, opened);
@@ -159,7 +160,7 @@ async function start(
   const beside = isNew ? dataBeside(data, { cluster, node: id }) : null;
   if (beside !== null) logger.warn('data.beside', { path: beside });
   site?.begin(world, opened.add(livePage(world, config, keys)).routes);
-  return supervise(run(boot), world, leaving$, opened);
+  return supervise(run(boot), world, shutdown, opened);
 }
 
 /** The moment of the start, and a little chance: two starts may fall into one millisecond. */
@@ -187,7 +188,7 @@ async function startRecorder(
 function supervise(
   node$: Observable<Outcome>,
   world: LoopWorld,
-  leaving$: Subject<void>,
+  shutdown: ShutdownSignal,
   opened: Closers,
 ): RunningNode {
   let view: View | null = null;
@@ -205,7 +206,7 @@ function supervise(
     incarnation: world.identity.incarnation,
     view: () => view,
     stop: () => {
-      leaving$.next();
+      shutdown.request();
       return ended;
     },
   };

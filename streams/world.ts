@@ -1,4 +1,3 @@
-import type { Observable } from 'rxjs';
 import type { Config } from '../config/schema.ts';
 import type { Index, Member, Millis, NodeId } from '../lib/core/types.ts';
 import type { Logger } from '../lib/kit/logger.ts';
@@ -13,6 +12,7 @@ import type { ServiceCounts } from './numbers/service-counts.ts';
 import type { PageDoor } from './page/entrance.ts';
 import type { Reporter } from './page/reporter.ts';
 import type { TurnRecorder } from './record.ts';
+import type { ShutdownSource } from './shutdown-signal.ts';
 import type { SnapshotTraffic } from './snapshot-traffic.ts';
 
 /**
@@ -82,8 +82,8 @@ type CommonWorld = {
   readonly startedAt: Millis;
   /** Where its live page is, and who is let in; left out if it has none. */
   readonly page?: PageDoor | undefined;
-  /** Emits once when the node is asked to leave: it takes nothing new, and ends when all is said. */
-  readonly leaving$: Observable<void>;
+  /** Signals a graceful shutdown: the node rejects new requests and exits after the pending ones. */
+  readonly shutdown: ShutdownSource;
 };
 
 /** Snapshots on disk, and when they are taken. */

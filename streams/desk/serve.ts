@@ -5,6 +5,7 @@ import type { Applied } from '../../lib/store/state-machine.ts';
 import type { Mail } from '../../lib/wire/peer.ts';
 import type { Decided } from '../decided.ts';
 import { effect, station } from '../effect.ts';
+import { fromShutdown } from '../from-shutdown.ts';
 import { bytesIn, readAll } from '../read-all.ts';
 import type { ServiceWorld } from '../world.ts';
 import type { DeskWorld } from './answers.ts';
@@ -75,7 +76,7 @@ export function serve(
       }),
       on(mail$, (mail) => desk.onMail(mail)),
       on(link$, (link) => desk.onLink(link)),
-      on(world.leaving$, () => {
+      on(fromShutdown(world.shutdown), () => {
         desk.close();
         leaveAt = clock.now();
         isQuiet = true;

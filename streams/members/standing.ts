@@ -1,6 +1,5 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Subject } from 'rxjs';
 import type { Config } from '../../config/schema.ts';
 import type { Index, Member, NodeId } from '../../lib/core/types.ts';
 import { ConfigError, IdentityError } from '../../lib/kit/errors.ts';
@@ -86,7 +85,7 @@ export function tellDifference(
 export function noting(
   directory: DataDirectory,
   logger: Logger,
-  leaving$: Subject<void>,
+  onRemoved: () => void,
 ): LoopWorld['note'] {
   return async (news) => {
     await directory.change(news).catch((reason) => {
@@ -94,6 +93,6 @@ export function noting(
     });
     if (news.removed === undefined) return;
     logger.warn('removed', { index: news.removed });
-    leaving$.next();
+    onRemoved();
   };
 }

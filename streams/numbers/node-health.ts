@@ -12,7 +12,7 @@ const STILL_S_MAX = 3;
 
 type Patient = Pick<
   LoopWorld,
-  'clock' | 'identity' | 'machine' | 'raftCounts' | 'counts' | 'leaving$'
+  'clock' | 'identity' | 'machine' | 'raftCounts' | 'counts' | 'shutdown'
 >;
 
 /** Whether a node can serve requests now, and why not: from its start to its end. */
@@ -30,7 +30,7 @@ export class NodeHealth {
   /** It has all that it had before, and begins its loop. */
   begin(node: Patient): void {
     this.#node = node;
-    node.leaving$.subscribe(() => {
+    node.shutdown.subscribe(() => {
       this.#isLeaving = true;
     });
   }

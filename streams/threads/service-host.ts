@@ -8,6 +8,7 @@ import type { Decided } from '../decided.ts';
 import { linksToPeers } from '../inbox.ts';
 import { readAll } from '../read-all.ts';
 import { type ServiceSnapshots, serviceHere } from '../service.ts';
+import { ShutdownSignal } from '../shutdown-signal.ts';
 import { SnapshotTraffic } from '../snapshot-traffic.ts';
 import type { ServiceWorld } from '../world.ts';
 import { Calls, type Letter, packFault } from './calls.ts';
@@ -26,7 +27,7 @@ import type { LineClock, LinePort } from './line.ts';
 /** The world of a service, but for what the other end of the line gives it. */
 export type HostWorld = Omit<
   ServiceWorld,
-  'log' | 'logger' | 'leaving$' | 'machine' | 'snapshots' | 'startedAt'
+  'log' | 'logger' | 'shutdown' | 'machine' | 'snapshots' | 'startedAt'
 >;
 
 /**
@@ -40,7 +41,7 @@ export class ServiceHost {
   readonly #close: () => void;
   readonly #mail$ = new Subject<Mail>();
   readonly #decided$ = new Subject<Decided>();
-  readonly #leaving$ = new Subject<void>();
+  readonly #shutdown = new ShutdownSignal();
   readonly #traffic = new SnapshotTraffic();
   /** There before anything else is asked. */
   #machine!: StateMachine;
@@ -82,7 +83,7 @@ export class ServiceHost {
       await machine.install(piecesOf(next));
       this.#tell([]);
     },
-    leave: () => this.#leaving$.next(),
+    leave: () => this.#shutdown.request(),
     close: () => this.end(),
   };
 
@@ -112,7 +113,7 @@ export class ServiceHost {
       machine,
       snapshots: { traffic: this.#traffic },
       startedAt,
-      leaving$: this.#leaving$,
+      shutdown: this.#shutdown,
     };
     const link$ = linksToPeers(readAll(network.links, clock)).pipe(share());
     const { applied$, served$ } = serviceHere(world)(

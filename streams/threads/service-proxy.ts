@@ -7,6 +7,7 @@ import { BATCH, CHANGE } from '../../lib/wire/event.ts';
 import type { Mail } from '../../lib/wire/peer.ts';
 import { type Decided, decidedOf, isUrgent, mergeDecided, withoutEntries } from '../decided.ts';
 import { effect, untilComplete } from '../effect.ts';
+import { fromShutdown } from '../from-shutdown.ts';
 import type { Service, ServiceSnapshots } from '../service.ts';
 import type { LoopWorld } from '../world.ts';
 import { Calls, type Letter, unpackFault } from './calls.ts';
@@ -28,7 +29,7 @@ const MAIL_BYTES_MAX = 64 << 20;
 /** Mail from desk to desk. */
 const OF_DESKS: ReadonlySet<Mail['kind']> = new Set(['Forward', 'Answer', 'AskIndex', 'Index']);
 
-type Surroundings = Pick<LoopWorld, 'log' | 'network' | 'snapshots' | 'leaving$'>;
+type Surroundings = Pick<LoopWorld, 'log' | 'network' | 'snapshots' | 'shutdown'>;
 
 /**
  * The service at the other end of a line, as the loop sees it (service-host.ts is the other end). It stands for the
@@ -98,7 +99,7 @@ export class ServiceProxy implements Recoverable {
       const said$ = merge(
         decided$.pipe(effect((outcome) => this.#onDecided(outcome))),
         mail$.pipe(effect((mail) => this.#onMail(mail))),
-        surroundings.leaving$.pipe(effect(() => this.line.send({ name: 'leave' }))),
+        fromShutdown(surroundings.shutdown).pipe(effect(() => this.line.send({ name: 'leave' }))),
       );
       const served$ = merge(this.#input$, said$).pipe(untilComplete(this.#input$), share());
       return { applied$: this.#applied$, served$ };

@@ -1,8 +1,8 @@
 import test from 'ava';
-import { Subject } from 'rxjs';
 import type { RaftState } from '../../lib/core/state/state.ts';
 import { NodeHealth } from '../../streams/numbers/node-health.ts';
 import { RaftCounts } from '../../streams/numbers/raft-counts.ts';
+import { ShutdownSignal } from '../../streams/shutdown-signal.ts';
 import type { Clock } from '../../streams/world.ts';
 import { quietOutcome } from './quiet-outcome.ts';
 
@@ -12,7 +12,7 @@ const MEMBERS = [{ id: 1, peer: '', client: '', events: '', incarnation: null }]
 function patient() {
   const clock = { now: () => 10_000 } as Clock;
   const raftCounts = new RaftCounts();
-  const leaving$ = new Subject<void>();
+  const shutdown = new ShutdownSignal();
   const machine = { applied: 0, rev: 0 };
   const health = new NodeHealth(clock);
   const { state, view } = quietOutcome({ leader: 2 });
@@ -25,18 +25,18 @@ function patient() {
   const service = { stillSeconds: 0 };
   const counts = { loops: { service } };
   const begin = () =>
-    health.begin({ clock, counts, raftCounts, leaving$, machine, identity: { node: 1 } } as never);
+    health.begin({ clock, counts, raftCounts, shutdown, machine, identity: { node: 1 } } as never);
   const problems = () =>
     health
       .ready()
       .flatMap(({ name, problem }) => (problem === null ? [] : [`${name}: ${problem}`]));
-  return { service, raftCounts, leaving$, turn, begin, problems };
+  return { service, raftCounts, shutdown, turn, begin, problems };
 }
 
 const COMMITTED = { heardCommit: { index: 9, term: 1 } };
 
 test('a node is ready when it can serve, and says what keeps it from that', (t) => {
-  const { service, raftCounts, leaving$, turn, begin, problems } = patient();
+  const { service, raftCounts, shutdown, turn, begin, problems } = patient();
   t.regex(problems().join(), /^start: it has been reading back its log/);
   begin();
   t.regex(problems().join(), /^start: /);
@@ -54,7 +54,7 @@ test('a node is ready when it can serve, and says what keeps it from that', (t) 
   t.regex(problems().join(), /^member: /);
   turn({ now: 9950, unstoredSince: 4000 });
   t.deepEqual(problems(), ['disk: its disk has not stored what it was given 6.0 s ago']);
-  leaving$.next();
+  shutdown.request();
   turn({ now: 9950 });
   t.deepEqual(problems(), ['stop: this node is stopping']);
 });

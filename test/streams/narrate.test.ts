@@ -8,6 +8,7 @@ import type { Mail } from '../../lib/wire/peer.ts';
 import { versionNews } from '../../streams/about.ts';
 import { narrate } from '../../streams/narrate.ts';
 import { PauseDetector } from '../../streams/pause-detector.ts';
+import { ShutdownSignal } from '../../streams/shutdown-signal.ts';
 import { tellSlowLinks } from '../../streams/slow-links.ts';
 import { manualClock } from './manual-clock.ts';
 import { quietOutcome } from './quiet-outcome.ts';
@@ -36,7 +37,7 @@ for (const [what, [leader, { gone = [], lateMs = 0, term = 8 }, event, why]] of 
       clock,
       logger: { ...SILENT, info: tell, warn: tell },
       identity: { node: 1 },
-      leaving$: NEVER,
+      shutdown: new ShutdownSignal(),
     };
     narrate(world as never, decided$, link$, NEVER, pauses).subscribe();
     for (const peer of [2, 3]) link$.next({ peer, up: true });

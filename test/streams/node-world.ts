@@ -1,4 +1,3 @@
-import { Subject } from 'rxjs';
 import { type Entry, makeEntry } from '../../lib/core/log/entry.ts';
 import { foundedBy } from '../../lib/core/members/quorum.ts';
 import { begin } from '../../lib/core/state/begin.ts';
@@ -12,8 +11,9 @@ import type { LogStore } from '../../lib/store/log-store.ts';
 import { encodeRequest } from '../../lib/wire/client.ts';
 import { decodeBeat, HEARTBEAT } from '../../lib/wire/event.ts';
 import { decodeMail, encodeMail, type Mail } from '../../lib/wire/peer.ts';
-import { raftNode } from '../../streams/node.ts';
-import { nodeOfTwoThreads } from '../../streams/simulator/world/two-threads.ts';
+import { type NodeListener, startNode } from '../../streams/node-handle.ts';
+import { ShutdownSignal } from '../../streams/shutdown-signal.ts';
+import { startThreadedNode } from '../../streams/simulator/world/two-threads.ts';
 import type { World } from '../../streams/world.ts';
 import { SETTINGS } from '../core/servers.ts';
 import { LIMITS, memoryMachine } from '../store/machine-world.ts';
@@ -96,7 +96,7 @@ export function nodeWorld({ isThreaded, pendingRequests = 100, configuration }: 
   const clock = manualClock(1000);
   const log = new FakeLog(story);
   const machine = memoryMachine({ ...LIMITS, digestEvery: 4 });
-  const leaving$ = new Subject<void>();
+  const shutdown = new ShutdownSignal();
   const world = {
     clock,
     network,
@@ -112,24 +112,24 @@ export function nodeWorld({ isThreaded, pendingRequests = 100, configuration }: 
     version: '1.2.3',
     firstToken: 1,
     startedAt: 0,
-    leaving$,
+    shutdown,
   } satisfies World;
   const founded = { ...foundedBy([1, 2, 3].map(member)), ...configuration };
   const configurations = [{ index: 0, configuration: founded }];
   const boot = begin({ id: 1, configurations, settings: SETTINGS, seed: 7, now: 1000 });
-  const node$ = isThreaded
-    ? nodeOfTwoThreads(boot, world, { serve: () => {} }).decided$
-    : raftNode(boot, world);
   const ends: unknown[] = [];
   let view: View | null = null;
   const peers = new FakePeers(network, story);
-  const running = node$.subscribe({
-    next: (outcome) => {
-      view = outcome.view;
+  const listener: NodeListener = {
+    onOutput: (output) => {
+      view = output.view;
     },
-    error: (reason: unknown) => ends.push(reason),
-    complete: () => ends.push('complete'),
-  });
+    onError: (reason) => ends.push(reason),
+    onComplete: () => ends.push('complete'),
+  };
+  const running = isThreaded
+    ? startThreadedNode(boot, world, { serve: () => {} }, listener)
+    : startNode(boot, world, listener);
 
   /** Lets everything that can happen now happen. */
   const quiet = async (): Promise<void> => {
@@ -156,7 +156,7 @@ export function nodeWorld({ isThreaded, pendingRequests = 100, configuration }: 
     running,
     quiet,
     pass,
-    leave: () => leaving$.next(),
+    leave: () => shutdown.request(),
     view: () => view as View,
     /** @returns what clients have been told since the last time. */
     async ask(client: Client, ...frames: readonly Buffer[]): Promise<readonly unknown[]> {

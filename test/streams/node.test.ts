@@ -34,7 +34,7 @@ test('sworn mail waits for the disk, and one sync serves all who waited', async 
     'to 2: AppendEntriesReply',
     'to 2: AppendEntriesReply',
   ]);
-  running.unsubscribe();
+  running.stop();
 });
 
 test('the answer to a repeated append waits for the write of the first', async (t) => {
@@ -45,7 +45,7 @@ test('the answer to a repeated append waits for the write of the first', async (
     'to 2: AppendEntriesReply',
     'to 2: AppendEntriesReply',
   ]);
-  running.unsubscribe();
+  running.stop();
 });
 
 test('free mail does not wait: a beat is answered while the disk is busy', async (t) => {
@@ -58,7 +58,7 @@ test('free mail does not wait: a beat is answered while the disk is busy', async
     ),
     ['write 1 entries', 'to 2: HeartbeatReply'],
   );
-  running.unsubscribe();
+  running.stop();
 });
 
 test('a candidate asks for votes once its own is durable; a leader sends entries before its disk has them', async (t) => {
@@ -75,7 +75,7 @@ test('a candidate asks for votes once its own is durable; a leader sends entries
     'write 1 entries',
   ]);
   t.true(network.published.some(({ topic }) => topic === 'raft.heartbeat'));
-  running.unsubscribe();
+  running.stop();
 });
 
 test('D13: a failed sync ends the node, and nothing is said afterwards', async (t) => {
@@ -99,5 +99,5 @@ test('N05: bytes that are no mail, or mail of strangers, change nothing', async 
   network.beats.push([Buffer.from('raft.heartbeat')]);
   t.deepEqual(await after(() => peers.says(9, FIRST)), []);
   t.deepEqual(ends, []);
-  running.unsubscribe();
+  running.stop();
 });

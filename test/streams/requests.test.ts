@@ -17,7 +17,7 @@ function promise(
       const node = nodeWorld({ ...options, isThreaded });
       await node.quiet();
       await body(t, node);
-      node.running.unsubscribe();
+      node.running.stop();
     });
   }
 }

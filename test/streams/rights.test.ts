@@ -90,6 +90,6 @@ for (const isThreaded of [false, true]) {
     }
     t.is(peers.told(3, 'Answer').length, 1);
     t.like((await ask(as({ name: 'bob', role: 'read' }), get(5)))[0] as object, { value: 4 });
-    running.unsubscribe();
+    running.stop();
   });
 }

@@ -36,7 +36,7 @@ for (const [what, tail] of [
     const replies = await ask(ALICE, Buffer.concat([SMALL, SMALL, tail]));
     t.like(replies, [{ id: null, code: 'BAD_REQUEST', outcome: 'rejected' }]);
     t.is(machine.rev, 0);
-    running.unsubscribe();
+    running.stop();
   });
 }
 
@@ -48,7 +48,7 @@ for (const client of [ALICE, REQ]) {
     network.toClient = (to, frames) => void sent.push([to.route, frames.length]);
     await ask(client, Buffer.concat([put(1), put(2)]));
     t.deepEqual(sent, [[client.route, 1]]);
-    running.unsubscribe();
+    running.stop();
   });
 }
 
@@ -63,5 +63,5 @@ test('packed replies fill frames of the same size, however many belong together'
   t.true(total > 500_000 && total < 505_000);
   t.true(Math.max(...sizes) <= PACKED_BYTES_MAX);
   t.true(sizes.length < 20);
-  running.unsubscribe();
+  running.stop();
 });

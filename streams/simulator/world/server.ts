@@ -1,4 +1,3 @@
-import { Subject, type Subscription } from 'rxjs';
 import {
   NEWEST_VERSION,
   OLDEST_VERSION,
@@ -16,8 +15,9 @@ import { type RecoveredServer, recoverServer } from '../../../lib/store/recover-
 import type { StateMachine } from '../../../lib/store/state-machine.ts';
 import type { Identity } from '../../../lib/wire/peer.ts';
 import { bootState } from '../../boot.ts';
-import { raftNode } from '../../node.ts';
+import { type NodeHandle, type NodeListener, startNode } from '../../node-handle.ts';
 import type { TurnRecorder } from '../../record.ts';
+import { ShutdownSignal } from '../../shutdown-signal.ts';
 import { SnapshotTraffic } from '../../snapshot-traffic.ts';
 import type { World } from '../../world.ts';
 import { type Chance, chanceOf } from '../chance.ts';
@@ -28,7 +28,7 @@ import type { Simulation } from '../simulation.ts';
 import { rule } from '../violation.ts';
 import type { Host } from './host.ts';
 import { isOfDisk, Storage } from './storage.ts';
-import { nodeOfTwoThreads } from './two-threads.ts';
+import { startThreadedNode } from './two-threads.ts';
 import { watchedLog, watchedMachine } from './watched.ts';
 
 /** Names of requests of one process are far from those of another. */
@@ -48,8 +48,8 @@ export class SimServer {
   readonly #sim: Simulation;
   readonly #chance: Chance;
   #directory: ReturnType<typeof emptyDirectory>;
-  #running: Subscription | null = null;
-  #leaving$: Subject<void> | null = null;
+  #running: NodeHandle | null = null;
+  #shutdown: ShutdownSignal | null = null;
   /** True from when the process was asked to stop until it has. */
   isLeaving = false;
   #hasLed = false;
@@ -200,7 +200,7 @@ export class SimServer {
   #world({ log, machine, snapshots }: RecoveredServer, boot: RaftState, identity: Identity): World {
     const { network, plan } = this.#sim;
     const { clock, life } = this.host;
-    this.#leaving$ = new Subject<void>();
+    this.#shutdown = new ShutdownSignal();
     const traffic = new SnapshotTraffic();
     const hears = this.#hears.bind(this);
     return {
@@ -229,7 +229,7 @@ export class SimServer {
       version: 'simulated',
       firstToken: 1 + life * TOKENS,
       startedAt: clock.now(),
-      leaving$: this.#leaving$,
+      shutdown: this.#shutdown,
       recorder: this.#recorder(),
     };
   }
@@ -287,14 +287,14 @@ export class SimServer {
   #run(life: number, boot: RaftState, world: World, { snapshots }: RecoveredServer): void {
     const { seed, threadedPart } = this.#sim.plan;
     const isThreaded = chanceOf(seed, 'threads', this.id, life).happens(threadedPart);
-    const two = isThreaded ? nodeOfTwoThreads(boot, world, snapshots) : null;
-    this.#running = (two?.decided$ ?? raftNode(boot, world)).subscribe({
-      error: (reason: unknown) => this.#fail(life, reason),
-      complete: () => {
-        this.#close(life, world).catch((reason: unknown) => this.#fail(life, reason));
-      },
-    });
-    this.#running.add(() => two?.end());
+    const onError = (reason: unknown): void => this.#fail(life, reason);
+    const listener: NodeListener = {
+      onError,
+      onComplete: () => void this.#close(life, world).catch(onError),
+    };
+    this.#running = isThreaded
+      ? startThreadedNode(boot, world, snapshots, listener)
+      : startNode(boot, world, listener);
   }
 
   /** As a process does that was asked to stop: it closes what it has open, and ends. */
@@ -317,7 +317,7 @@ export class SimServer {
 
   leave(): void {
     this.isLeaving = true;
-    this.host.run(() => this.#leaving$?.next());
+    this.host.run(() => this.#shutdown?.request());
   }
 
   kill(): void {
@@ -332,9 +332,9 @@ export class SimServer {
 
   #end(isNoticed: boolean): void {
     this.host.end();
-    this.#running?.unsubscribe();
+    this.#running?.stop();
     this.#running = null;
-    this.#leaving$ = null;
+    this.#shutdown = null;
     this.isLeaving = false;
     this.state = null;
     this.machine = null;

@@ -1,28 +1,24 @@
-import type { Observable } from 'rxjs';
 import type { RaftState } from '../../../lib/core/state/state.ts';
-import type { Outcome } from '../../../lib/core/turn/outcome.ts';
 import { Pushed } from '../../../lib/net/receive.ts';
 import type { DiskSnapshots } from '../../../lib/store/snapshot/disk-snapshots.ts';
-import { raftLoop } from '../../node.ts';
+import { type NodeHandle, type NodeListener, startNodeWithService } from '../../node-handle.ts';
 import type { LineClock, LinePort } from '../../threads/line.ts';
 import { ServiceHost } from '../../threads/service-host.ts';
 import { ServiceProxy } from '../../threads/service-proxy.ts';
 import type { World } from '../../world.ts';
 import { withOther } from './watched.ts';
 
-/** A shipped node whose service is a thread of its own, or would be: here it shares the host. */
-export type NodeOfTwo = {
-  readonly decided$: Observable<Outcome>;
-  /** The process has ended: nothing may happen over there any more. */
-  end(): void;
-};
-
-/** @param store of the snapshots: it copies and replaces the state machine by way of the line. */
-export function nodeOfTwoThreads(
+/**
+ * Starts a node with the threaded runtime. Both threads run on the same simulated host.
+ *
+ * @param store the snapshot store, which reaches the state machine through the worker channel.
+ */
+export function startThreadedNode(
   boot: RaftState,
   world: World,
   store: Pick<DiskSnapshots, 'serve'>,
-): NodeOfTwo {
+  listener: NodeListener,
+): NodeHandle {
   const { clock, logger, network, machine } = world;
   const [here, there] = channel(clock);
   const far = new ServiceProxy(here, clock, logger, Promise.resolve());
@@ -34,7 +30,9 @@ export function nodeOfTwoThreads(
   store.serve(far);
   const service = far.service(world);
   const own = { machine: far, network: withOther(network, { links: ours }) };
-  return { decided$: raftLoop(boot, { ...world, ...own }, service), end: () => near.end() };
+  const node = startNodeWithService(boot, { ...world, ...own }, service, listener);
+  node.addCleanup(() => near.end());
+  return node;
 }
 
 /** Both ends of a channel between threads: what is posted is cloned, and arrives later, in order. */

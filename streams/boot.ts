@@ -5,16 +5,20 @@ import { foundedBy } from '../lib/core/members/quorum.ts';
 import type { Settings } from '../lib/core/settings.ts';
 import { begin } from '../lib/core/state/begin.ts';
 import type { RaftState } from '../lib/core/state/state.ts';
-import type { Configuration, ConfigurationAt, Member, NodeId } from '../lib/core/types.ts';
+import type { Configuration, ConfigurationAt, Index, Member, NodeId } from '../lib/core/types.ts';
+import type { Logger } from '../lib/kit/logger.ts';
+import type { DataDirectory } from '../lib/store/directory/data-directory.ts';
 import { realDisk } from '../lib/store/disk/disk-real.ts';
 import type { Recovered } from '../lib/store/log-store.ts';
 import { type RecoveredServer, recoverServer } from '../lib/store/recover-server.ts';
 import type { Recoverable } from '../lib/store/state-machine.ts';
+import type { Identity } from '../lib/wire/peer.ts';
+import type { Keys } from './keys.ts';
 import { memberIn } from './members/standing.ts';
+import type { OpenMachine } from './open-machine.ts';
 import { realClock } from './real-clock.ts';
-import type { Ground, Runtime } from './runtimes.ts';
 import { SnapshotTraffic } from './snapshot-traffic.ts';
-import { outgrownBefore } from './snapshots/compact-log.ts';
+import { outgrownBefore } from './snapshots/retention.ts';
 import type { LoopWorld } from './world.ts';
 
 /**
@@ -23,10 +27,22 @@ import type { LoopWorld } from './world.ts';
  */
 const TAIL_BYTES_MAX = 4 << 20;
 
+/** The inputs from which a node is assembled, in either runtime. */
+export type Ground = {
+  readonly config: Config;
+  readonly identity: Identity;
+  readonly logger: Logger;
+  readonly directory: DataDirectory;
+  /** A custom state machine, as a function or the module that exports it; null for the built-in one. */
+  readonly machine: OpenMachine | URL | null;
+  /** Null if authentication is disabled. */
+  readonly keys: Keys | null;
+};
+
 /** Brings together what lies in the directory; whatever had to be repaired is told. */
 export async function recoverFiles(
   { config, directory: { walPath, snapshotsPath }, identity: owner, logger }: Ground,
-  { openMachine }: Runtime,
+  openMachine: (logLast: Index) => Promise<Recoverable>,
 ): Promise<RecoveredServer<Recoverable>> {
   const files = { wal: realDisk(walPath), snapshots: realDisk(snapshotsPath), openMachine };
   const recovered = await recoverServer(files, {

@@ -32,7 +32,7 @@ import { readBack } from './read-back.ts';
 import { type Fold, recording } from './record.ts';
 import { type Service, serviceHere } from './service.ts';
 import { tellSlowLinks } from './slow-links.ts';
-import { Snapshots } from './snapshots/snapshots.ts';
+import { snapshotStage } from './snapshots/snapshots.ts';
 import { takeTurns } from './take-turns.ts';
 import { TurnFilter } from './turn-filter.ts';
 import { wakeUps } from './wake-ups.ts';
@@ -95,7 +95,7 @@ export function raftLoop(boot: RaftState, world: LoopWorld, service: Service): O
   const durable$ = decided$.pipe(filter(needsDisk), groupCommit(log, world), share());
   // most turns of a node that nobody asks anything are for the mail and the clock alone
   const eventful$ = decided$.pipe(filter(eventful()), share());
-  const snapshots = world.snapshots ? new Snapshots(world, world.snapshots, initialView) : null;
+  const snapshots = world.snapshots ? snapshotStage(world, world.snapshots, initialView) : null;
   const { applied$, served$ } = service(mail$, link$, eventful$, snapshots);
   const news$ = snapshots ? snapshots.run(eventful$, applied$).pipe(share()) : NEVER;
   const feed = new Feed(world);

@@ -1,12 +1,7 @@
 import type { RaftState } from '../lib/core/state/state.ts';
 import type { Turn } from '../lib/core/turn/input.ts';
 import type { Outcome } from '../lib/core/turn/outcome.ts';
-
-/** Is shown every turn: before it is taken, and what it came to before any of it is carried out. */
-export type TurnRecorder = {
-  readonly before: (state: RaftState, turn: Turn) => void;
-  readonly after: (outcome: Outcome) => void;
-};
+import type { TurnRecorder } from './turn-recorder.ts';
 
 /** All that one turn hands to the next. */
 export type Fold = { readonly state: RaftState };

@@ -14,7 +14,7 @@ import { openDataDirectory } from '../lib/store/directory/data-directory.ts';
 import { dataBeside } from '../lib/store/directory/elsewhere.ts';
 import { foundersOf, refuseIfOutdated } from '../lib/store/directory/identity.ts';
 import type { FlightRecorder } from '../lib/store/flight/recorder.ts';
-import { bootState, recoverFiles, snapshotsOf, startOf } from './boot.ts';
+import { bootState, type Ground, recoverFiles, snapshotsOf, startOf } from './boot.ts';
 import { Keys } from './keys.ts';
 import { limitsOf } from './limits.ts';
 import {
@@ -34,7 +34,7 @@ import { Chronicle } from './page/chronicle.ts';
 import { pageDoor } from './page/entrance.ts';
 import { Reporter } from './page/reporter.ts';
 import { realClock } from './real-clock.ts';
-import { type Ground, runtimeOf } from './runtimes.ts';
+import { runtimeOf } from './runtimes.ts';
 import { ShutdownSignal } from './shutdown-signal.ts';
 import type { LoopWorld, Places } from './world.ts';
 
@@ -118,7 +118,7 @@ async function start(
   const identity = { ...self, version: speaks, run: newRun() };
   const ground = { config, identity, logger, directory, machine: openMachine, keys };
   const runtime = runtimeOf(ground);
-  const recovered = await recoverFiles(ground, runtime);
+  const recovered = await recoverFiles(ground, runtime.openMachine);
   opened.add(recovered.log.store);
   opened.add(recovered.machine);
   const founders = await foundersFor(place, directory, recovered.log.last.index);

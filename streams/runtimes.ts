@@ -1,36 +1,20 @@
 import { randomInt } from 'node:crypto';
 import type { Observable } from 'rxjs';
-import type { Config } from '../config/schema.ts';
 import type { RaftState } from '../lib/core/state/state.ts';
 import type { Outcome } from '../lib/core/turn/outcome.ts';
 import type { Index } from '../lib/core/types.ts';
 import { assert } from '../lib/kit/assert.ts';
 import type { Closers } from '../lib/kit/closers.ts';
-import type { Logger } from '../lib/kit/logger.ts';
 import type { Keyed, LoopNetwork } from '../lib/net/network.ts';
 import { openLoopNetwork, openNetwork } from '../lib/net/open-network.ts';
-import type { DataDirectory } from '../lib/store/directory/data-directory.ts';
 import type { Recoverable, StateMachine } from '../lib/store/state-machine.ts';
-import type { Identity } from '../lib/wire/peer.ts';
-import type { Keys } from './keys.ts';
+import type { Ground } from './boot.ts';
 import { limitsOf } from './limits.ts';
 import { raftLoop, raftNode } from './node.ts';
-import { importMachine, type OpenMachine, openKeyValues } from './open-machine.ts';
+import { importMachine, openKeyValues } from './open-machine.ts';
 import type { ServiceProxy } from './threads/service-proxy.ts';
 import { openServiceThread } from './threads/service-thread.ts';
 import type { LoopWorld, World } from './world.ts';
-
-/** What a node is put together from, whatever its runtime. */
-export type Ground = {
-  readonly config: Config;
-  readonly identity: Identity;
-  readonly logger: Logger;
-  readonly directory: DataDirectory;
-  /** That of an embedding program: a function, or the module that exports it. */
-  readonly machine: OpenMachine | URL | null;
-  /** Null without keys. */
-  readonly keys: Keys | null;
-};
 
 /** Where state machine and clients are: all in this thread, or in another. */
 export type Runtime = {

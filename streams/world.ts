@@ -11,9 +11,9 @@ import type { RaftCounts } from './numbers/raft-counts.ts';
 import type { ServiceCounts } from './numbers/service-counts.ts';
 import type { PageDoor } from './page/entrance.ts';
 import type { Reporter } from './page/reporter.ts';
-import type { TurnRecorder } from './record.ts';
 import type { ShutdownSource } from './shutdown-signal.ts';
 import type { SnapshotTraffic } from './snapshot-traffic.ts';
+import type { TurnRecorder } from './turn-recorder.ts';
 
 /**
  * Everything outside a node. The real one is put together in run-node.ts; a simulated one differs

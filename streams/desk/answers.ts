@@ -7,7 +7,7 @@ import { PACKED_BYTES_MAX } from '../../lib/wire/packed.ts';
 import type { Answer } from '../../lib/wire/peer.ts';
 import { Found, PlainReplies } from '../../lib/wire/plain-replies.ts';
 import type { PlainRun } from '../../lib/wire/plain-run.ts';
-import type { Snapshots } from '../snapshots/snapshots.ts';
+import type { TakeSnapshots } from '../snapshots/take-snapshots.ts';
 import type { ServiceWorld } from '../world.ts';
 import type { Pending, PendingTable } from './pending.ts';
 import type { Asker, Replies } from './replies.ts';
@@ -21,7 +21,7 @@ export type DeskWorld = ServiceWorld & {
   /** Hands an input to the core. */
   readonly submit: (input: Input) => void;
   /** Takes snapshots of this node; null if there are none. */
-  readonly snapshotter: Pick<Snapshots, 'take'> | null;
+  readonly snapshotter: Pick<TakeSnapshots, 'take'> | null;
   /** What is known of the cluster now; null until the core has had its first turn. */
   view: View | null;
 };

@@ -10,22 +10,8 @@ import {
   tap,
 } from 'rxjs';
 import type { Outcome } from '../../lib/core/turn/outcome.ts';
-import type { Index } from '../../lib/core/types.ts';
-import { type LogStore, lastBefore } from '../../lib/store/log-store.ts';
 import type { Applied } from '../../lib/store/state-machine.ts';
 import type { SnapshotSite } from './snapshot-news.ts';
-
-/**
- * The last of the entries before the end of a snapshot, at `index`, that are more than `keepBytes`
- * together: the log need not keep them. 0 if all of them are less.
- */
-export function outgrownBefore(
-  index: Index,
-  log: Pick<LogStore, 'bytesAfter'>,
-  keepBytes: number,
-): Index {
-  return lastBefore(log, log.bytesAfter(index) + keepBytes, 0, index);
-}
 
 /**
  * Gives back the space of what the core has let go of, once the database is past it: what is yet to

@@ -1,6 +1,7 @@
 import type { Message } from '../../lib/core/turn/message.ts';
 import type { Shipment } from '../../lib/core/turn/outcome.ts';
 import type { OutgoingSnapshot } from '../snapshot-traffic.ts';
+import { Timer } from '../timer.ts';
 import { type SnapshotSite, say } from './snapshot-news.ts';
 
 /** A word that nobody answers for so long is said again, in ms. */
@@ -31,12 +32,13 @@ export class SendSnapshot {
   #resumedAt: number | null = null;
   #isReading = false;
   #hasEnded = false;
-  #cancel = (): void => {};
+  readonly #retryTimer: Timer;
 
   constructor(order: Order, site: SnapshotSite) {
     const { to, attempt, snapshot } = order;
     this.order = order;
     this.#site = site;
+    this.#retryTimer = new Timer(site.clock, () => this.#ask());
     this.#release = site.store.hold(snapshot);
     this.#progress = { to, index: snapshot.index, bytes: snapshot.bytes, done: 0, attempt };
     site.traffic.outgoing.set(to, this.#progress);
@@ -46,7 +48,7 @@ export class SendSnapshot {
   stop(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
-    this.#cancel();
+    this.#retryTimer.stop();
     this.#release();
     this.#site.traffic.outgoing.delete(this.order.to);
   }
@@ -66,7 +68,7 @@ export class SendSnapshot {
       this.#sent = Math.max(this.#sent, offset);
     }
     this.#granted = granted;
-    this.#wait();
+    this.#retryTimer.start(PATIENCE_MS);
     this.#pump();
   }
 
@@ -75,12 +77,7 @@ export class SendSnapshot {
     this.#resumedAt = null;
     this.#granted = 0;
     this.#say(this.#progress.done, NOTHING);
-    this.#wait();
-  }
-
-  #wait(): void {
-    this.#cancel();
-    this.#cancel = this.#site.clock.after(PATIENCE_MS, () => this.#ask());
+    this.#retryTimer.start(PATIENCE_MS);
   }
 
   #pump(): void {
@@ -89,11 +86,11 @@ export class SendSnapshot {
     const upTo = Math.min(this.#granted, snapshot.bytes);
     if (this.#isReading || this.#hasEnded || offset >= upTo) return;
     this.#isReading = true;
-    const { store, chunkBytes, news } = this.#site;
+    const { store, chunkBytes, onError } = this.#site;
     store
       .read(snapshot, offset, Math.min(chunkBytes, upTo - offset))
       .then((chunk) => this.#read(offset, chunk))
-      .catch((reason) => news.error(reason));
+      .catch(onError);
   }
 
   #read(offset: number, chunk: Uint8Array | null): void {
@@ -118,7 +115,7 @@ export class SendSnapshot {
     this.stop();
     const { to, term, snapshot } = this.order;
     const inputs = [{ kind: 'Delivered', to, term, index: snapshot.index, ok } as const];
-    this.#site.news.next({ kind: ok ? 'sent' : 'lost', snapshot, to, inputs });
+    this.#site.onEvent({ kind: ok ? 'sent' : 'lost', snapshot, to, inputs });
   }
 }
 

@@ -1,4 +1,3 @@
-import type { Subject } from 'rxjs';
 import type { Snapshot } from '../../lib/core/log/snapshot.ts';
 import { committedVersion } from '../../lib/core/state/configurations.ts';
 import type { View } from '../../lib/core/state/view.ts';
@@ -25,13 +24,19 @@ export function otherEnd(news: SnapshotNews): { from?: NodeId; to?: NodeId } {
   return 'to' in news ? { to: news.to } : {};
 }
 
+/** Receives the results of snapshot work that runs in the background. */
+export type SnapshotListener = {
+  readonly onEvent: (event: SnapshotNews) => void;
+  /** Reports a fatal error, which stops the node. */
+  readonly onError: (error: unknown) => void;
+};
+
 /** What taking, sending and receiving snapshots need of the node. */
 export type SnapshotSite = Omit<LoopWorld, 'snapshots'> &
   SnapshotWorld & {
     /** The newest one: terms and the commit move on while the disk works. */
     readonly view: () => View;
-    readonly news: Subject<SnapshotNews>;
-  };
+  } & SnapshotListener;
 
 /** False if it is not taken, as by a link that is down: whoever waits for an answer asks again. */
 export function say(

@@ -3,7 +3,8 @@ import { configurationAt } from '../../lib/core/state/configurations.ts';
 import type { Index, Millis } from '../../lib/core/types.ts';
 import { StorageError } from '../../lib/kit/errors.ts';
 import { InTurn } from '../in-turn.ts';
-import { outgrownBefore } from './compact-log.ts';
+import { Timer } from '../timer.ts';
+import { outgrownBefore } from './retention.ts';
 import type { SnapshotSite } from './snapshot-news.ts';
 
 /** A snapshot up to here is cheap enough to be taken whenever `everyEntries` says so, in bytes. */
@@ -24,11 +25,12 @@ export class TakeSnapshots {
   /** Where the last one was not taken: it is tried again when as much has happened once more. */
   #failedAt: Index = 0;
   #restsUntil: Millis = Number.NEGATIVE_INFINITY;
-  /** Calls off the one that waits for the end of the rest. */
-  #callOff: (() => void) | null = null;
+  /** Retries after the cooldown, because no further entry may be applied to trigger a snapshot. */
+  readonly #cooldownTimer: Timer;
 
   constructor(site: SnapshotSite) {
     this.#site = site;
+    this.#cooldownTimer = new Timer(site.clock, () => this.takeIfDue());
   }
 
   install(snapshot: Snapshot): Promise<void> {
@@ -58,18 +60,11 @@ export class TakeSnapshots {
     if (!isFull && (entries < everyEntries || bytes < worth)) return;
     const restMs = isFull ? 0 : this.#restsUntil - clock.now();
     if (restMs <= 0) this.take().catch(() => undefined);
-    else this.#callOff ??= clock.after(restMs, this.#wake);
+    else this.#cooldownTimer.startIfIdle(restMs);
   }
 
-  /** Nothing may be applied any more by then, and a start after a power cut shall be as quick as ever. */
-  readonly #wake = (): void => {
-    this.#callOff = null;
-    this.takeIfDue();
-  };
-
   stop(): void {
-    this.#callOff?.();
-    this.#callOff = null;
+    this.#cooldownTimer.stop();
   }
 
   /** Takes one now, or waits for the one that is under way. @returns the newest then; null if there is none. */
@@ -83,7 +78,7 @@ export class TakeSnapshots {
   }
 
   async #copy(): Promise<Snapshot | null> {
-    const { clock, machine, log, store, keepBytes, view, news } = this.#site;
+    const { clock, machine, log, store, keepBytes, view, onEvent, onError } = this.#site;
     const past = store.newest;
     if (machine.applied === 0 || machine.applied === past?.index) return past;
     const begunAt = clock.now();
@@ -94,14 +89,14 @@ export class TakeSnapshots {
       else if (snapshot !== past) {
         const outgrown = outgrownBefore(snapshot.index, log, keepBytes);
         const inputs = [{ kind: 'Snapshotted', snapshot, outgrown } as const];
-        news.next({ kind: 'taken', snapshot, inputs });
+        onEvent({ kind: 'taken', snapshot, inputs });
       }
       return snapshot;
     } catch (reason) {
       this.#failedAt = machine.applied;
       const isFull = reason instanceof StorageError && reason.code === 'FULL';
-      if (isFull) news.next({ kind: 'failed', reason: reason.message, inputs: [] });
-      else news.error(reason);
+      if (isFull) onEvent({ kind: 'failed', reason: reason.message, inputs: [] });
+      else onError(reason);
       return null;
     }
   }

@@ -10,11 +10,12 @@ import type { SnapshotStore } from '../../lib/store/snapshot/disk-snapshots.ts';
 import type { Applied } from '../../lib/store/state-machine.ts';
 import { decodeMail, type Identity } from '../../lib/wire/peer.ts';
 import { SnapshotTraffic } from '../../streams/snapshot-traffic.ts';
-import { compactLog, outgrownBefore } from '../../streams/snapshots/compact-log.ts';
+import { compactLog } from '../../streams/snapshots/compact-log.ts';
 import { ReceiveSnapshots } from '../../streams/snapshots/receive-snapshots.ts';
+import { outgrownBefore } from '../../streams/snapshots/retention.ts';
 import { SendSnapshot } from '../../streams/snapshots/send-snapshot.ts';
 import type { SnapshotNews, SnapshotSite } from '../../streams/snapshots/snapshot-news.ts';
-import { Snapshots } from '../../streams/snapshots/snapshots.ts';
+import { snapshotStage } from '../../streams/snapshots/snapshots.ts';
 import { TakeSnapshots } from '../../streams/snapshots/take-snapshots.ts';
 import type { LoopWorld, SnapshotWorld } from '../../streams/world.ts';
 import { FakeNetwork } from './fake-network.ts';
@@ -42,8 +43,6 @@ function sending(store: MemorySnapshots, snapshot: Snapshot) {
   const network = new FakeNetwork();
   const clock = manualClock();
   const ends: boolean[] = [];
-  const news = new Subject<SnapshotNews>();
-  news.subscribe(({ kind }) => ends.push(kind === 'sent'));
   const sender = new SendSnapshot({ kind: 'send', to: 2, term: TERM, snapshot, attempt: 1 }, {
     network,
     clock,
@@ -52,7 +51,7 @@ function sending(store: MemorySnapshots, snapshot: Snapshot) {
     chunkBytes: CHUNK_BYTES,
     traffic: new SnapshotTraffic(),
     view: () => VIEW,
-    news,
+    onEvent: ({ kind }: SnapshotNews) => ends.push(kind === 'sent'),
   } as unknown as SnapshotSite);
   return { network, clock, ends, sender, said: () => look<Message<'InstallSnapshot'>>(network, 2) };
 }
@@ -236,7 +235,7 @@ function taking(bytes: number, entryBytes: number) {
     traffic: {},
     everyEntries: 100,
     everyBytes: 256 * MEBIBYTE,
-    news: new Subject(),
+    onEvent: () => {},
   };
   const takes = new TakeSnapshots(site as unknown as SnapshotSite);
   const apply = async (entries: number): Promise<void> => {
@@ -329,7 +328,7 @@ test('a node that catches up by its log gives up the snapshot that was on its wa
   const decided$ = new Subject<Outcome>();
   const applied$ = new Subject<readonly Applied[]>();
   const parts = snapshots as unknown as SnapshotWorld;
-  const copies = new Snapshots(world, parts, view as unknown as View);
+  const copies = snapshotStage(world, parts, view as unknown as View);
   const running = copies.run(decided$, applied$).subscribe();
   const decide = (commit: number, shipments: readonly unknown[] = []): void =>
     decided$.next({ view: { ...view, commit }, shipments } as unknown as Outcome);

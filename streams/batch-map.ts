@@ -1,19 +1,6 @@
 import { Observable, type OperatorFunction } from 'rxjs';
+import { countWithin } from '../lib/kit/count-within.ts';
 import { InvariantViolation } from '../lib/kit/errors.ts';
-
-/** How many of `values`, from the first on, weigh no more than `weightMax` together; at least one. */
-export function countWithin<T>(
-  values: readonly T[],
-  weightOf: (value: T) => number,
-  weightMax: number,
-): number {
-  let weight = 0;
-  for (let i = 0; i < values.length; i += 1) {
-    weight += weightOf(values[i] as T);
-    if (weight > weightMax && i > 0) return i;
-  }
-  return values.length;
-}
 
 /** Values that are too heavy for one batch make several. */
 export type BatchLimit<T> = {

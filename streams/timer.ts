@@ -12,15 +12,14 @@ export class Timer {
     this.#onTimeout = onTimeout;
   }
 
+  get isPending(): boolean {
+    return this.#cancel !== null;
+  }
+
   /** Schedules the timeout and cancels the pending one, if any. */
   start(delayMs: Millis): void {
     this.#cancel?.();
     this.#cancel = this.#clock.after(delayMs, this.#fire);
-  }
-
-  /** Schedules the timeout unless one is already pending. */
-  startIfIdle(delayMs: Millis): void {
-    this.#cancel ??= this.#clock.after(delayMs, this.#fire);
   }
 
   stop(): void {

@@ -7,6 +7,7 @@ import type { Decided } from '../decided.ts';
 import { effect, station } from '../effect.ts';
 import { fromShutdown } from '../from-shutdown.ts';
 import { bytesIn, readAll } from '../read-all.ts';
+import { Timer } from '../timer.ts';
 import type { ServiceWorld } from '../world.ts';
 import type { DeskWorld } from './answers.ts';
 import { Desk } from './desk.ts';
@@ -37,16 +38,14 @@ export function serve(
     let leaveAt = Number.POSITIVE_INFINITY;
     let doneAt = Number.POSITIVE_INFINITY;
     let isQuiet = true;
-    let cancelTick: (() => void) | null = null;
 
     /** The clock ticks while somebody waits: a node that nobody asks sleeps as long as Raft lets it. */
     const wake = (): void => {
       const isLeaving = leaveAt < Number.POSITIVE_INFINITY;
-      if (cancelTick || (desk.isDone && !desk.isHeld && !isLeaving)) return;
-      cancelTick = clock.after(CLOCK_TICK_MS, tick);
+      if (timer.isPending || (desk.isDone && !desk.isHeld && !isLeaving)) return;
+      timer.start(CLOCK_TICK_MS);
     };
     const tick = (): void => {
-      cancelTick = null;
       const now = clock.now();
       desk.onTime();
       if (now >= leaveAt + FAREWELL_MS) desk.giveUp();
@@ -58,6 +57,7 @@ export function serve(
       isQuiet = true;
       wake();
     };
+    const timer = new Timer(clock, tick);
     const on = <T>(source$: Observable<T>, act: (value: T) => void): Observable<never> =>
       source$.pipe(
         effect((value) => {
@@ -81,6 +81,6 @@ export function serve(
         leaveAt = clock.now();
         isQuiet = true;
       }),
-    ).pipe(finalize(() => cancelTick?.()));
+    ).pipe(finalize(() => timer.stop()));
   });
 }

@@ -1,4 +1,3 @@
-import { merge, type Observable } from 'rxjs';
 import type { Snapshot } from '../../lib/core/log/snapshot.ts';
 import { committedHistory } from '../../lib/core/state/configurations.ts';
 import type { View } from '../../lib/core/state/view.ts';
@@ -26,7 +25,6 @@ import {
 import { partsOf } from '../../lib/wire/packed.ts';
 import { Raw } from '../../lib/wire/raw.ts';
 import { membersOf, versionNews } from '../about.ts';
-import { effect } from '../effect.ts';
 import { otherEnd, type SnapshotNews } from '../snapshots/snapshot-news.ts';
 import type { LoopWorld } from '../world.ts';
 import { MARK_INTERVAL_MS, Marks } from './marks.ts';
@@ -187,21 +185,4 @@ export class Feed {
 
 function told({ rev, key, value }: Change): KeyChange {
   return value === null ? { rev, key, deleted: true } : { rev, key, value: new Raw(value) };
-}
-
-export function publishEvents(
-  feed: Feed,
-  decided$: Observable<Outcome>,
-  applied$: Observable<readonly Applied[]>,
-  link$: Observable<Link>,
-  news$: Observable<SnapshotNews>,
-  leaving$: Observable<void>,
-): Observable<never> {
-  return merge(
-    decided$.pipe(effect((outcome) => feed.onDecided(outcome))),
-    applied$.pipe(effect((batch) => feed.onApplied(batch))),
-    link$.pipe(effect((link) => feed.onLink(link))),
-    news$.pipe(effect((news) => feed.onSnapshot(news))),
-    leaving$.pipe(effect(() => feed.onLeaving())),
-  );
 }

@@ -60,7 +60,7 @@ export class TakeSnapshots {
     if (!isFull && (entries < everyEntries || bytes < worth)) return;
     const restMs = isFull ? 0 : this.#restsUntil - clock.now();
     if (restMs <= 0) this.take().catch(() => undefined);
-    else this.#cooldownTimer.startIfIdle(restMs);
+    else if (!this.#cooldownTimer.isPending) this.#cooldownTimer.start(restMs);
   }
 
   stop(): void {

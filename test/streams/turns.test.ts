@@ -233,15 +233,16 @@ test('a timer that is called off does not ring', async (t) => {
   t.is(rung, 1);
 });
 
-test('Timer keeps one timeout pending: start replaces it and startIfIdle keeps it', (t) => {
+test('Timer keeps one timeout pending: start replaces it and stop cancels it', (t) => {
   const clock = manualClock(0);
   const firedAt: number[] = [];
   const timer = new Timer(clock, () => firedAt.push(clock.now()));
   timer.start(10);
   timer.start(20);
-  timer.startIfIdle(5);
+  t.true(timer.isPending);
   clock.advance(20);
-  timer.startIfIdle(5);
+  t.false(timer.isPending);
+  timer.start(5);
   clock.advance(5);
   timer.start(5);
   timer.stop();

@@ -43,7 +43,7 @@ export const NODES = {
   'alarm-never-rings': replace(() => import('../../../streams/wake-ups.ts'), {
     wakeUps: () => NEVER,
   }),
-  'changes-published-twice': replace(() => import('../../../streams/feed/feed.ts'), {
+  'changes-published-twice': replace(() => import('../../../streams/feed/publish-events.ts'), {
     publishEvents: (real, feed, decided$, applied$, ...others) =>
       real(feed, decided$, applied$.pipe(concatMap((done) => of(done, done))), ...others),
   }),

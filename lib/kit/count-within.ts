@@ -1,0 +1,16 @@
+/**
+ * Returns the length of the longest prefix of `values` that weighs at most `weightMax`. The first
+ * value always counts, however heavy it is.
+ */
+export function countWithin<T>(
+  values: readonly T[],
+  weightOf: (value: T) => number,
+  weightMax: number,
+): number {
+  let weight = 0;
+  for (let i = 0; i < values.length; i += 1) {
+    weight += weightOf(values[i] as T);
+    if (weight > weightMax && i > 0) return i;
+  }
+  return values.length;
+}

@@ -16,6 +16,7 @@ import { step } from '../lib/core/step.ts';
 import type { Input, Turn } from '../lib/core/turn/input.ts';
 import type { Outcome } from '../lib/core/turn/outcome.ts';
 import { MARK } from '../lib/wire/event.ts';
+import { countMetrics } from './count-metrics.ts';
 import { eventful } from './decided.ts';
 import { groupCommit, receipts } from './durable.ts';
 import { effect, untilComplete } from './effect.ts';
@@ -113,6 +114,7 @@ export function raftLoop(boot: RaftState, world: LoopWorld, service: Service): O
     lostLinks(link$),
     introduceNodes(world, peers, mail$, anyLink$, eventful$),
     publishEvents(feed, decided$, applied$, link$, news$, fromShutdown(world.shutdown)),
+    countMetrics(world, eventful$, link$, news$),
     narrate(world, eventful$, link$, news$, pauses),
     tellSlowLinks(world, decided$, mail$),
   );

@@ -5,6 +5,7 @@ import type { RaftState } from '../../lib/core/state/state.ts';
 import type { View } from '../../lib/core/state/view.ts';
 import type { Outcome } from '../../lib/core/turn/outcome.ts';
 import type { Index, Millis, NodeId } from '../../lib/core/types.ts';
+import { majority } from '../../lib/kit/majority.ts';
 import { by, Durations, type Numbers } from '../../lib/kit/metric.ts';
 import type { Link } from '../../lib/net/network.ts';
 import type { SnapshotNews } from '../snapshots/snapshot-news.ts';
@@ -129,6 +130,6 @@ function spareVoters(
 ): number {
   const spare = [voters, outgoing]
     .filter((all) => all.length > 0)
-    .map((all) => all.filter(isReached).length - (Math.floor(all.length / 2) + 1));
+    .map((all) => all.filter(isReached).length - majority(all.length));
   return Math.max(0, Math.min(...spare));
 }

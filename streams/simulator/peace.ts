@@ -2,6 +2,7 @@ import { OLDEST_VERSION } from '../../lib/core/members/features.ts';
 import { isMember } from '../../lib/core/members/quorum.ts';
 import { committedVersion, isOut } from '../../lib/core/state/configurations.ts';
 import type { Configuration, Millis, NodeId } from '../../lib/core/types.ts';
+import { majority } from '../../lib/kit/majority.ts';
 import { chanceOf } from './chance.ts';
 import { isSpare } from './identity.ts';
 import { comeBackOlder, runTwice } from './impostors.ts';
@@ -194,7 +195,7 @@ function chooseCore(sim: Simulation, operators: Operators): readonly SimServer[]
   const { plan, servers, lost, gone, judge } = sim;
   const chance = chanceOf(plan.seed, 'core');
   const able = servers.filter(({ id }) => !lost.has(id) && !(isSpare(id) && gone.has(id)));
-  const spare = able.length - (Math.floor(plan.size / 2) + 1);
+  const spare = able.length - majority(plan.size);
   if (spare < 0) throw new Error(`only ${able.length} servers can come back`);
   const possible = judge.possible().flatMap((one) => [one, operators.withoutLeaving(one)]);
   let core: readonly SimServer[] = able;

@@ -1,0 +1,4 @@
+/** Returns the smallest number of nodes that is a majority of `count` nodes. */
+export function majority(count: number): number {
+  return Math.floor(count / 2) + 1;
+}

@@ -79,11 +79,19 @@ export class LivePage {
   }
 
   async close(): Promise<void> {
-    for (const response of this.#pages.keys()) response.end();
+    for (const response of this.#pages.keys()) this.#end(response);
     await this.#stop();
   }
 
+  /** Forgets the page immediately, because writing to an ended response raises an uncaught error. */
+  #end(response: ServerResponse): void {
+    this.#pages.delete(response);
+    response.end();
+  }
+
   #join(request: IncomingMessage, response: ServerResponse): void {
+    // If the browser left while this module was loading, no `close` event would free its slot.
+    if (request.socket.destroyed) return;
     const sight = this.#sightOf(request);
     if (sight === 'nothing') return sendJson(response, 401, { error: LOCKED });
     if (request.method === 'HEAD') return void response.end();
@@ -167,7 +175,7 @@ export class LivePage {
     if (this.#open) this.#follow(this.#open.gathering);
     for (const [response, sight] of this.#pages) {
       // a session may have ended since, or the key that it was given for is gone
-      if (this.#sightOf(response.req) !== sight) response.end();
+      if (this.#sightOf(response.req) !== sight) this.#end(response);
       // an empty line of the protocol: the page takes silence for the end of the node
       else response.write(':\n\n');
     }

@@ -27,6 +27,7 @@ export async function startLocalNode(runtime: Config['runtime'], stateMachine?: 
   await client.get('ready', { timeoutMs: 30_000 });
   return {
     endpoint: endpoint as string,
+    config,
     http,
     httpPort,
     client,

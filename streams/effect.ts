@@ -1,28 +1,63 @@
-import { type MonoTypeOperatorFunction, Observable, type OperatorFunction, Subscriber } from 'rxjs';
+import {
+  type MonoTypeOperatorFunction,
+  Observable,
+  type Observer,
+  type OperatorFunction,
+  type Subscriber,
+  Subscription,
+} from 'rxjs';
 
 /**
- * Does `act` with each value and passes none on: `tap` where a stream ends. A value costs three calls here, and
- * another twenty for each operator that it would have to pass in vain.
+ * Calls `act` with each value and emits nothing; use it where a pipeline ends. It is much cheaper
+ * per value than `tap` followed by `ignoreElements`.
  *
- * What `act` throws ends the stream, and with it the node; a subscriber would only report it.
+ * An error thrown by `act` fails the stream, which stops the node. In a plain subscriber, the error
+ * would only be reported.
  */
 export function effect<T>(act: (value: T) => void): OperatorFunction<T, never> {
   return (source) => new Observable((subscriber) => source.subscribe(new Effect(act, subscriber)));
 }
 
-class Effect<T> extends Subscriber<T> {
+/**
+ * RxJS 7 uses an observer that is also a `Subscription` as it is. It wraps any other observer in
+ * two more objects, which adds calls to every value.
+ */
+class Effect<T> extends Subscription implements Observer<T> {
   readonly #act: (value: T) => void;
+  readonly #downstream: Subscriber<never>;
+  #isStopped = false;
 
-  constructor(act: (value: T) => void, next: Subscriber<never>) {
-    super(next);
+  constructor(act: (value: T) => void, downstream: Subscriber<never>) {
+    super();
     this.#act = act;
+    this.#downstream = downstream;
+    downstream.add(this);
   }
 
-  protected override _next(value: T): void {
+  next(value: T): void {
+    if (this.#isStopped || this.closed) return;
     try {
       this.#act(value);
     } catch (reason) {
       this.error(reason);
+    }
+  }
+
+  error(reason: unknown): void {
+    this.#stop(() => this.#downstream.error(reason));
+  }
+
+  complete(): void {
+    this.#stop(() => this.#downstream.complete());
+  }
+
+  #stop(notify: () => void): void {
+    if (this.#isStopped || this.closed) return;
+    this.#isStopped = true;
+    try {
+      notify();
+    } finally {
+      this.unsubscribe();
     }
   }
 }

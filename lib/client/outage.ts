@@ -1,3 +1,4 @@
+import { majority } from '../kit/majority.ts';
 import { type Failure, failure } from './error.ts';
 import { type Absence, absenceAt } from './greeting.ts';
 import { isThere, type Nodes, together } from './nodes.ts';
@@ -13,15 +14,15 @@ type Missing = Absence & { readonly id: number | null; readonly endpoint: string
 /** @returns null if there is a majority. @param awaitsStart whether one of which no node is there may be about to start. */
 export async function outageOf(nodes: Nodes, awaitsStart: boolean): Promise<Outage | null> {
   const voters = nodes.voters();
-  const majority = Math.floor(voters.length / 2) + 1;
+  const needed = majority(voters.length);
   const away = voters.filter((one) => !isThere(one));
-  if (voters.length - away.length >= majority) return null;
+  if (voters.length - away.length >= needed) return null;
   const missing = await Promise.all(
     away.map(async ({ id, endpoint }) => ({ id, endpoint, ...(await absenceAt(endpoint)) })),
   );
-  const failure = failureOf(missing, voters.length, majority);
+  const failure = failureOf(missing, voters.length, needed);
   const gone = missing.filter((one) => one.isCertain).length;
-  if (voters.length - gone >= majority) return { failure, isCertain: false };
+  if (voters.length - gone >= needed) return { failure, isCertain: false };
   if (away.length === voters.length) return { failure, isCertain: !awaitsStart };
   const there = voters.filter((voter) => !away.includes(voter));
   const youngest = Math.max(...there.map((one) => one.startedAtMs ?? Infinity));

@@ -1,3 +1,4 @@
+import { majority } from '../kit/majority.ts';
 import {
   addNews,
   type Hello,
@@ -143,7 +144,7 @@ export class Model {
   get spare(): number {
     const spareOf = (ids: readonly number[]): number => {
       const up = ids.filter((id) => this.isReached(this.#node(id))).length;
-      return up - (Math.floor(ids.length / 2) + 1);
+      return up - majority(ids.length);
     };
     const { voters, outgoing } = this.members;
     return outgoing.length === 0 ? spareOf(voters) : Math.min(spareOf(voters), spareOf(outgoing));

@@ -1,3 +1,4 @@
+import { majority } from '../../kit/majority.ts';
 import type { LogRecord } from '../show/log.ts';
 
 /**
@@ -36,15 +37,15 @@ export function progressOf(
     /** What is possible with those that are left. */
     outlook(left: ReadonlySet<number>): string {
       const there = voters.filter((id) => left.has(id)).length;
-      const majority = Math.floor(voters.length / 2) + 1;
-      if (there >= majority) return 'the others go on';
-      return `${there} of ${voters.length} are left, and nothing can be written until ${majority} run`;
+      const needed = majority(voters.length);
+      if (there >= needed) return 'the others go on';
+      return `${there} of ${voters.length} are left, and nothing can be written until ${needed} run`;
     },
   };
 }
 
 function tellMissing(members: number, absent: readonly number[]): string {
-  const spare = members - absent.length - (Math.floor(members / 2) + 1);
+  const spare = members - absent.length - majority(members);
   const who = absent.length === 1 ? `node ${absent[0]} is` : `nodes ${absent.join(', ')} are`;
   const most = spare === 0 ? 'None' : `No more than ${spare}`;
   const effect =

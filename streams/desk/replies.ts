@@ -4,7 +4,7 @@ import type { Item } from '../../lib/wire/batch.ts';
 import { encodeReply, type Refusal, type Reply, type RequestId } from '../../lib/wire/client.ts';
 import { packed } from '../../lib/wire/packed.ts';
 import { encodeAnswer } from '../../lib/wire/peer.ts';
-import type { DeskWorld } from './answers.ts';
+import type { ServiceWorld } from '../world.ts';
 
 /** Who asked: a client of this node, or a node that forwarded a client's request to us. */
 export type Asker = AskingClient | AskingNode;
@@ -23,7 +23,9 @@ export type AskingClient = {
 /** `token` is what it calls the first of its requests that wait together; the next numbers are those behind it. */
 export type AskingNode = { readonly kind: 'node'; readonly node: NodeId; readonly token: number };
 
-type RepliesWorld = Pick<DeskWorld, 'network' | 'identity' | 'linked'>;
+type RepliesWorld = Pick<ServiceWorld, 'network' | 'identity'> & {
+  readonly linked: ReadonlySet<NodeId>;
+};
 
 /**
  * Messages kept for a node while there is no link to it, or no room in that. Of what is beyond, those who wait at that node

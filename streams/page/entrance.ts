@@ -1,10 +1,10 @@
 import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import { hostname } from 'node:os';
+import type { Member } from '../../lib/core/types.ts';
 import type { Keyring } from '../../lib/keys/keyring.ts';
 import { isAdmitted, passSecret } from '../../lib/keys/pass.ts';
 import type { Keys } from '../keys.ts';
-import type { Places } from '../world.ts';
 
 /** What a browser may be shown: nothing, how the cluster is, or the keys and their values as well. */
 export type Sight = 'nothing' | 'cluster' | 'keys';
@@ -14,7 +14,7 @@ export type PageDoor = { readonly http: string; readonly secret: Uint8Array };
 /** @param http where the node listens, if it does. Nobody can go to an address that stands for all of a machine's. */
 export function pageDoor(
   http: string | undefined,
-  { client }: Pick<Places, 'client'>,
+  { client }: Pick<Member, 'client'>,
   keys: Keys | null,
 ): PageDoor | undefined {
   if (http === undefined) return;

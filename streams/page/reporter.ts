@@ -4,7 +4,10 @@ import type { View } from '../../lib/core/state/view.ts';
 import type { Outcome } from '../../lib/core/turn/outcome.ts';
 import type { Member, Millis, NodeId } from '../../lib/core/types.ts';
 import { Durations } from '../../lib/kit/metric.ts';
-import type { Link } from '../../lib/net/network.ts';
+import type { Link, LoopNetwork } from '../../lib/net/network.ts';
+import type { LogStore } from '../../lib/store/log-store.ts';
+import type { StateMachine } from '../../lib/store/state-machine.ts';
+import type { EventFields, Topic } from '../../lib/wire/event.ts';
 import {
   PAGE,
   PAST,
@@ -13,13 +16,28 @@ import {
   type ReportedFollower,
   type Work,
 } from '../../lib/wire/page-event.ts';
-import type { Feed } from '../feed/feed.ts';
-import type { LoopWorld } from '../world.ts';
+import type { RaftCounts } from '../numbers/raft-counts.ts';
+import type { ServiceCounts } from '../numbers/service-counts.ts';
 import type { Chronicle } from './chronicle.ts';
+import type { PageDoor } from './entrance.ts';
 
 /** How often a node reports while something changes, and while nothing does. */
 const REPORT_MS = 250;
 const CALM_MS = 1000;
+
+/** The part of the node context that reports are built from. */
+type ReporterContext = {
+  readonly clock: { readonly now: () => Millis };
+  readonly network: Pick<LoopNetwork, 'subscribed'>;
+  readonly log: Pick<LogStore, 'bytesAfter'>;
+  readonly machine: Pick<StateMachine, 'applied'>;
+  readonly version: string;
+  readonly page?: PageDoor | undefined;
+  readonly counts?: ServiceCounts | undefined;
+  readonly raftCounts?: RaftCounts | undefined;
+};
+
+type Publisher = { publish<T extends Topic>(topic: T, fields: EventFields[T]): void };
 
 /** While no page is open anywhere it does nothing but remember. */
 export class Reporter {
@@ -49,7 +67,7 @@ export class Reporter {
   }
 
   /** A node takes a turn at every heartbeat at least, so that reports need no timer of their own. */
-  onDecided(outcome: Outcome, world: LoopWorld, feed: Pick<Feed, 'publish'>): void {
+  onDecided(outcome: Outcome, world: ReporterContext, feed: Publisher): void {
     const { view, state } = outcome;
     this.chronicle.onDecided(outcome);
     const now = world.clock.now();
@@ -73,7 +91,7 @@ export class Reporter {
   }
 
   /** Whoever has come with a topic of its own gets to know what it has missed. */
-  #greet(topics: readonly string[], feed: Pick<Feed, 'publish'>): void {
+  #greet(topics: readonly string[], feed: Publisher): void {
     const before = this.#topics;
     if (topics === before) return;
     this.#topics = topics;
@@ -84,7 +102,7 @@ export class Reporter {
     }
   }
 
-  #report(view: View, state: RaftState, world: LoopWorld): Report {
+  #report(view: View, state: RaftState, world: ReporterContext): Report {
     const { machine, log, version } = world;
     const { role, term, leader, first, commit, last, configuration } = view;
     const { voters, outgoing, learners } = configuration;
@@ -119,7 +137,7 @@ export class Reporter {
   }
 }
 
-function workOf({ counts, raftCounts }: LoopWorld): Work | null {
+function workOf({ counts, raftCounts }: ReporterContext): Work | null {
   if (!counts || !raftCounts) return null;
   const { bounds, counts: syncs } = Durations.read([raftCounts.syncs]);
   const [writes, reads] = [counts.requests.read('write'), counts.requests.read('read')];

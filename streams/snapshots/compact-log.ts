@@ -11,14 +11,14 @@ import {
 } from 'rxjs';
 import type { Outcome } from '../../lib/core/turn/outcome.ts';
 import type { Applied } from '../../lib/store/state-machine.ts';
-import type { SnapshotSite } from './snapshot-news.ts';
+import type { SnapshotContext } from './context.ts';
 
 /**
  * Gives back the space of what the core has let go of, once the database is past it: what is yet to
  * be applied is read from the log. One call at a time, the newest is enough.
  */
 export function compactLog(
-  { log, machine, store }: Pick<SnapshotSite, 'log' | 'machine' | 'store'>,
+  { log, machine, store }: Pick<SnapshotContext, 'log' | 'machine' | 'store'>,
   decided$: Observable<Outcome>,
   applied$: Observable<readonly Applied[]>,
 ): Observable<never> {

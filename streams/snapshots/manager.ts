@@ -2,9 +2,9 @@ import { peersOf } from '../../lib/core/members/quorum.ts';
 import type { View } from '../../lib/core/state/view.ts';
 import type { Outcome, Shipment } from '../../lib/core/turn/outcome.ts';
 import type { NodeId } from '../../lib/core/types.ts';
+import type { SnapshotContext } from './context.ts';
 import { ReceiveSnapshots } from './receive-snapshots.ts';
 import { SendSnapshot } from './send-snapshot.ts';
-import type { SnapshotSite } from './snapshot-news.ts';
 import { TakeSnapshots } from './take-snapshots.ts';
 
 /**
@@ -14,11 +14,11 @@ import { TakeSnapshots } from './take-snapshots.ts';
 export class SnapshotManager {
   readonly snapshotter: TakeSnapshots;
   readonly receiver: ReceiveSnapshots;
-  readonly #context: SnapshotSite;
+  readonly #context: SnapshotContext;
   readonly #senders = new Map<NodeId, SendSnapshot>();
   #status: View;
 
-  constructor(context: Omit<SnapshotSite, 'view'>, initialStatus: View) {
+  constructor(context: Omit<SnapshotContext, 'view'>, initialStatus: View) {
     this.#status = initialStatus;
     this.#context = { ...context, view: () => this.#status };
     this.snapshotter = new TakeSnapshots(this.#context);

@@ -2,7 +2,8 @@ import { isSameSnapshot, type Snapshot } from '../../lib/core/log/snapshot.ts';
 import type { Message } from '../../lib/core/turn/message.ts';
 import type { NodeId } from '../../lib/core/types.ts';
 import type { Receiving } from '../../lib/store/snapshot/content.ts';
-import { type SnapshotNews, type SnapshotSite, say } from './snapshot-news.ts';
+import { type SnapshotContext, sendToPeer } from './context.ts';
+import type { SnapshotNews } from './snapshot-news.ts';
 
 /** Chunks that may be on their way to this node at a time. */
 const CREDIT_CHUNKS = 8;
@@ -16,10 +17,10 @@ export type Chunk = { readonly from: NodeId; readonly message: Message<'InstallS
  * snapshot than the one that is under way.
  */
 export class ReceiveSnapshots {
-  readonly #site: SnapshotSite;
+  readonly #site: SnapshotContext;
   #underWay: { readonly snapshot: Snapshot; readonly receiving: Receiving } | null = null;
 
-  constructor(site: SnapshotSite) {
+  constructor(site: SnapshotContext) {
     this.#site = site;
   }
 
@@ -100,6 +101,6 @@ export class ReceiveSnapshots {
     const { term } = view();
     const kind = 'InstallSnapshotReply';
     // if it is not taken, the leader asks
-    say(this.#site, to, { kind, term, index, checksum, offset, granted, result });
+    sendToPeer(this.#site, to, { kind, term, index, checksum, offset, granted, result });
   }
 }

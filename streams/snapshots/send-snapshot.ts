@@ -2,7 +2,7 @@ import type { Message } from '../../lib/core/turn/message.ts';
 import type { Shipment } from '../../lib/core/turn/outcome.ts';
 import type { OutgoingSnapshot } from '../snapshot-traffic.ts';
 import { Timer } from '../timer.ts';
-import { type SnapshotSite, say } from './snapshot-news.ts';
+import { type SnapshotContext, sendToPeer } from './context.ts';
 
 /** A word that nobody answers for so long is said again, in ms. */
 const PATIENCE_MS = 500;
@@ -22,7 +22,7 @@ export type Order = Shipment & { readonly kind: 'send' };
  */
 export class SendSnapshot {
   readonly order: Order;
-  readonly #site: SnapshotSite;
+  readonly #site: SnapshotContext;
   readonly #release: () => void;
   /** Where the follower is, as far as it has said, is `done`. */
   readonly #progress: OutgoingSnapshot;
@@ -34,7 +34,7 @@ export class SendSnapshot {
   #hasEnded = false;
   readonly #retryTimer: Timer;
 
-  constructor(order: Order, site: SnapshotSite) {
+  constructor(order: Order, site: SnapshotContext) {
     const { to, attempt, snapshot } = order;
     this.order = order;
     this.#site = site;
@@ -108,7 +108,7 @@ export class SendSnapshot {
 
   #say(offset: number, chunk: Uint8Array): boolean {
     const { to, term, snapshot } = this.order;
-    return say(this.#site, to, { kind: 'InstallSnapshot', term, snapshot, offset, chunk });
+    return sendToPeer(this.#site, to, { kind: 'InstallSnapshot', term, snapshot, offset, chunk });
   }
 
   #end(ok: boolean): void {

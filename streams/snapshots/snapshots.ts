@@ -16,9 +16,10 @@ import type { Applied } from '../../lib/store/state-machine.ts';
 import { effect } from '../effect.ts';
 import type { LoopWorld, SnapshotWorld } from '../world.ts';
 import { compactLog } from './compact-log.ts';
+import type { SnapshotListener } from './context.ts';
 import { SnapshotManager } from './manager.ts';
 import type { Chunk } from './receive-snapshots.ts';
-import type { SnapshotListener, SnapshotNews } from './snapshot-news.ts';
+import type { SnapshotNews } from './snapshot-news.ts';
 
 /**
  * The snapshot stage of the pipeline. It is started separately from its creation because the apply

@@ -4,8 +4,8 @@ import type { Index, Millis } from '../../lib/core/types.ts';
 import { StorageError } from '../../lib/kit/errors.ts';
 import { InTurn } from '../in-turn.ts';
 import { Timer } from '../timer.ts';
+import type { SnapshotContext } from './context.ts';
 import { outgrownBefore } from './retention.ts';
-import type { SnapshotSite } from './snapshot-news.ts';
 
 /** A snapshot up to here is cheap enough to be taken whenever `everyEntries` says so, in bytes. */
 const SMALL_BYTES = 4 << 20;
@@ -18,7 +18,7 @@ const REST = 9;
 
 /** Takes snapshots of this node's own state machine: one at a time, when enough has happened. */
 export class TakeSnapshots {
-  readonly #site: SnapshotSite;
+  readonly #site: SnapshotContext;
   /** Copying the state and replacing it take turns. */
   readonly #inTurn = new InTurn();
   #underWay: Promise<Snapshot | null> | null = null;
@@ -28,7 +28,7 @@ export class TakeSnapshots {
   /** Retries after the cooldown, because no further entry may be applied to trigger a snapshot. */
   readonly #cooldownTimer: Timer;
 
-  constructor(site: SnapshotSite) {
+  constructor(site: SnapshotContext) {
     this.#site = site;
     this.#cooldownTimer = new Timer(site.clock, () => this.takeIfDue());
   }

@@ -22,6 +22,7 @@ import type { PageDoor } from '../page/entrance.ts';
 import type { SnapshotTraffic } from '../snapshot-traffic.ts';
 import type { Places } from '../world.ts';
 import type { Fault } from './calls.ts';
+import type { Packed } from './line.ts';
 
 /** All that the loop says to the thread that serves clients, and asks it. */
 export type ServiceEnd = {
@@ -103,13 +104,6 @@ export type Serving = {
 export type Progress = Pick<StateMachine, 'applied' | 'rev'> & {
   readonly digests: Pick<Digesting, 'differing'>;
 };
-
-/**
- * Bytes on their way to another thread, in memory of their own: it is handed over as a whole, and
- * costs no further copy. (A view that is posted as it is takes a copy of all the memory that it is a
- * part of, such as 8 KiB of a socket's receive batch for a request of 200 bytes.)
- */
-export type Packed = Uint8Array<ArrayBuffer>;
 
 /** `T` without its largest bytes, which are packed; and of how many items they are, if they are no entries. */
 type Sealed<T> = { readonly value: T; readonly packed: Packed | null; readonly count?: number };

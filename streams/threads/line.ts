@@ -1,5 +1,11 @@
 import type { Clock } from '../world.ts';
-import type { Packed } from './letters.ts';
+
+/**
+ * Bytes on their way to another thread, in memory of their own: it is handed over as a whole, and
+ * costs no further copy. (A view that is posted as it is takes a copy of all the memory that it is a
+ * part of, such as 8 KiB of a socket's receive batch for a request of 200 bytes.)
+ */
+export type Packed = Uint8Array<ArrayBuffer>;
 
 /** One end of a channel between two threads, as Node has it. */
 export type LinePort = {

@@ -11,10 +11,11 @@ import type { Applied } from '../../lib/store/state-machine.ts';
 import { decodeMail, type Identity } from '../../lib/wire/peer.ts';
 import { SnapshotTraffic } from '../../streams/snapshot-traffic.ts';
 import { compactLog } from '../../streams/snapshots/compact-log.ts';
+import type { SnapshotContext } from '../../streams/snapshots/context.ts';
 import { ReceiveSnapshots } from '../../streams/snapshots/receive-snapshots.ts';
 import { outgrownBefore } from '../../streams/snapshots/retention.ts';
 import { SendSnapshot } from '../../streams/snapshots/send-snapshot.ts';
-import type { SnapshotNews, SnapshotSite } from '../../streams/snapshots/snapshot-news.ts';
+import type { SnapshotNews } from '../../streams/snapshots/snapshot-news.ts';
 import { snapshotStage } from '../../streams/snapshots/snapshots.ts';
 import { TakeSnapshots } from '../../streams/snapshots/take-snapshots.ts';
 import type { LoopWorld, SnapshotWorld } from '../../streams/world.ts';
@@ -52,7 +53,7 @@ function sending(store: MemorySnapshots, snapshot: Snapshot) {
     traffic: new SnapshotTraffic(),
     view: () => VIEW,
     onEvent: ({ kind }: SnapshotNews) => ends.push(kind === 'sent'),
-  } as unknown as SnapshotSite);
+  } as unknown as SnapshotContext);
   return { network, clock, ends, sender, said: () => look<Message<'InstallSnapshot'>>(network, 2) };
 }
 
@@ -69,7 +70,7 @@ function receiving(store = new MemorySnapshots(), commit = 0) {
     chunkBytes: CHUNK_BYTES,
     traffic,
     view: () => view,
-  } as unknown as SnapshotSite);
+  } as unknown as SnapshotContext);
   const take = async (message: Message<'InstallSnapshot'>) => ({
     news: await receiver.take({ from: 1, message }),
     replies: look<Message<'InstallSnapshotReply'>>(network, 1),
@@ -237,7 +238,7 @@ function taking(bytes: number, entryBytes: number) {
     everyBytes: 256 * MEBIBYTE,
     onEvent: () => {},
   };
-  const takes = new TakeSnapshots(site as unknown as SnapshotSite);
+  const takes = new TakeSnapshots(site as unknown as SnapshotContext);
   const apply = async (entries: number): Promise<void> => {
     machine.applied += entries;
     takes.takeIfDue();
@@ -363,7 +364,7 @@ test('a snapshot that the log still goes on from is kept: whole files are given 
     const log: Pick<LogStore, 'compact'> = { compact: async () => ({ index: 20, term: 1 }) };
     const store: Pick<SnapshotStore, 'keepFrom'> = { keepFrom: async (base) => resolve(base) };
     const decided$ = new Subject<Outcome>();
-    const site = { log, machine: { applied: 50 }, store } as unknown as SnapshotSite;
+    const site = { log, machine: { applied: 50 }, store } as unknown as SnapshotContext;
     const running = compactLog(site, decided$, NEVER).subscribe();
     t.teardown(() => running.unsubscribe());
     decided$.next({ compact: { index: 35, term: 1 } } as Outcome);

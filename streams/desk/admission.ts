@@ -79,7 +79,8 @@ export class Admission {
 
   #isWelcome(run: PlainRun, asker: Asker): boolean {
     const { ids, bytes, op, history, isInSession } = run;
-    const { machine, view } = this.#world;
+    const { machine } = this.#world;
+    const view = this.#world.getStatus();
     const visitor = asker.kind === 'client' && asker.client.visitor;
     const request = { op, history, session: isInSession ? 1 : null };
     return (
@@ -106,7 +107,8 @@ export class Admission {
 
   /** What is to be done with a request, or what it is told at once. */
   #judge(request: Request, asker: Asker): Kind | Reply | Refusal {
-    const { machine, pending, view } = this.#world;
+    const { machine, pending } = this.#world;
+    const view = this.#world.getStatus();
     // what another node passes on it has checked
     const visitor = (asker.kind === 'client' && asker.client.visitor) || null;
     const answer =

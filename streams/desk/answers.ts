@@ -22,8 +22,8 @@ export type DeskWorld = ServiceWorld & {
   readonly submit: (input: Input) => void;
   /** Takes snapshots of this node; null if there are none. */
   readonly snapshotter: Pick<TakeSnapshots, 'take'> | null;
-  /** What is known of the cluster now; null until the core has had its first turn. */
-  view: View | null;
+  /** Returns the latest Raft status, or null before the first turn. */
+  readonly getStatus: () => View | null;
 };
 
 const OK: Reply = { ok: true };

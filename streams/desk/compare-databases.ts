@@ -31,7 +31,7 @@ export class DatabaseComparison {
 
   /** Asks the others if it is time to. */
   onApplied(): void {
-    const { view } = this.#world;
+    const view = this.#world.getStatus();
     const newest = this.#world.machine.digests?.recent.at(-1)?.index ?? 0;
     if (newest === this.#newest || !view?.leader) return;
     const now = this.#world.clock.now();

@@ -1,3 +1,4 @@
+import type { View } from '../../lib/core/state/view.ts';
 import type { Refused } from '../../lib/core/turn/outcome.ts';
 import type { NodeId } from '../../lib/core/types.ts';
 import type { ClientMessage, Link } from '../../lib/net/network.ts';
@@ -44,13 +45,15 @@ export class Desk {
   readonly #reads: Reads;
   readonly #administration: Administration;
   readonly #comparison: DatabaseComparison;
+  #status: View | null = null;
 
   constructor(outside: ServiceWorld, core: Pick<DeskWorld, 'submit' | 'snapshotter'>) {
     const pending = new PendingTable(outside.firstToken, outside.limits);
     const linked = new Set<NodeId>();
     const replies = new Replies({ ...outside, linked });
     const answers = new Answers({ ...outside, pending, replies });
-    const world = { ...outside, ...core, pending, linked, replies, answers, view: null };
+    const getStatus = (): View | null => this.#status;
+    const world = { ...outside, ...core, pending, linked, replies, answers, getStatus };
     this.#world = world;
     this.#queue = new ReadQueue(world);
     this.#reads = new Reads(world, this.#queue);
@@ -94,7 +97,7 @@ export class Desk {
 
   /** Passes checked requests on: to the core if we lead, else to the leader. */
   #dispatch(taken: readonly Pending[]): void {
-    const isLeader = this.#world.view?.leader === this.#world.identity.node;
+    const isLeader = this.#status?.leader === this.#world.identity.node;
     const writes: Pending[] = [];
     const reads: Pending[] = [];
     const abroad: Pending[] = [];
@@ -113,8 +116,8 @@ export class Desk {
 
   onDecided(decided: Decided): void {
     const { accepted, refused, readable, release, view } = decided;
-    const past = this.#world.view;
-    this.#world.view = view;
+    const past = this.#status;
+    this.#status = view;
     if (release?.install) {
       this.#queue.pause(release.install.index);
       skipWrites(this.#world, release.install.index);
@@ -133,7 +136,7 @@ export class Desk {
   }
 
   #onRefused(refused: Refused): void {
-    const refusal = refusalOf(refused, this.#world.view);
+    const refusal = refusalOf(refused, this.#status);
     for (const token of refused.tokens) {
       if (this.#administration.holds(token, refused)) continue;
       const pending = this.#world.pending.find(token);
@@ -163,7 +166,7 @@ export class Desk {
     this.#administration.onTime(now);
     this.#world.counts?.hold('pendingRequests', this.#world.pending.size);
     this.#world.counts?.hold('pendingBytes', this.#world.pending.bytes);
-    const leader = this.#world.view?.leader ?? null;
+    const leader = this.#status?.leader ?? null;
     for (const pending of this.#world.pending.filter(({ deadline }) => deadline <= now)) {
       this.#world.answers.give(pending, overdue(pending, leader));
     }
@@ -176,7 +179,7 @@ export class Desk {
   /** Takes nothing new from here on; a leader makes somebody else lead. */
   close(): void {
     this.#admission.isClosing = true;
-    if (this.#world.view?.role === 'leader') this.#administration.handOver();
+    if (this.#status?.role === 'leader') this.#administration.handOver();
   }
 
   /** Answers whoever still waits: what is in the log may yet happen, the rest will not. */

@@ -14,7 +14,8 @@ const GRACE_MS = 150;
  * already is not forwarded again: whoever sent it hears who leads.
  */
 export function forward(world: DeskWorld, all: readonly Pending[]): void {
-  const { answers, identity, network, view } = world;
+  const { answers, identity, network } = world;
+  const view = world.getStatus();
   const leader = view?.leader ?? null;
   const sent: Pending[] = [];
   const requests: Item[] = [];

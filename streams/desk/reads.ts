@@ -43,7 +43,8 @@ export class Reads {
 
   /** Reads of clients that have been checked. */
   take(all: readonly Pending[]): void {
-    const { clock, identity, replies, view } = this.#world;
+    const { clock, identity, replies } = this.#world;
+    const view = this.#world.getStatus();
     const fresh: Pending[] = [];
     for (const pending of all) {
       if (modeOf(pending) === 'stale' || this.#isAskedAround(pending)) this.#queue.add(pending, 0);
@@ -66,7 +67,8 @@ export class Reads {
    * quorum knows of no other, nobody else was elected before, for that takes one of them (thesis §6.4).
    */
   #isAskedAround(pending: Pending): boolean {
-    const { identity, machine, quorumId, view } = this.#world;
+    const { identity, machine, quorumId } = this.#world;
+    const view = this.#world.getStatus();
     const others = othersOf(pending);
     if (others.length === 0 || quorumId === undefined || !view) return false;
     if (!view.hasCommitted || machine.applied < view.commit) return false;
@@ -83,7 +85,8 @@ export class Reads {
 
   /** Asks whoever leads, be it this node. */
   #ask(all: readonly Pending[]): void {
-    const { answers, identity, network, pending, view } = this.#world;
+    const { answers, identity, network, pending } = this.#world;
+    const view = this.#world.getStatus();
     const leader = view?.leader;
     if (!leader) return this.#refuse(all, null);
     for (const byLease of [false, true]) {
@@ -144,7 +147,8 @@ export class Reads {
 
   /** Whom they asked does not lead: who else does is told, if anybody. They had no effect and may be asked again. */
   #refuse(reads: readonly Pending[], asked: NodeId | null): void {
-    const { answers, view } = this.#world;
+    const { answers } = this.#world;
+    const view = this.#world.getStatus();
     const leader = view?.leader === asked ? null : (view?.leader ?? null);
     for (const read of reads) answers.give(read, notLeader(view, leader));
   }

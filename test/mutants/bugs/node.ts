@@ -137,15 +137,15 @@ export const CLIENTS = {
     },
   ),
   'read-in-one-trip-with-less-than-a-quorum': readsWith((world) => ({
-    get view() {
-      const { identity, view } = world;
-      const voters = [identity.node];
+    getStatus() {
+      const view = world.getStatus();
+      const voters = [world.identity.node];
       return view && { ...view, configuration: { ...view.configuration, voters, outgoing: [] } };
     },
   })),
   'read-in-one-trip-before-an-entry-of-the-term-is-committed': readsWith((world) => ({
-    get view() {
-      const { view } = world;
+    getStatus() {
+      const view = world.getStatus();
       return view && { ...view, hasCommitted: view.role === 'leader' };
     },
   })),

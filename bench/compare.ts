@@ -1,12 +1,19 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { type Frame, program } from '../lib/cli/bench/harness.ts';
+import {
+  hasFailed,
+  type Level,
+  measure,
+  mediansOf,
+  rounded,
+  tableOf,
+} from '../lib/cli/bench/measure.ts';
+import type { System } from '../lib/cli/bench/run-driver.ts';
 import { BENCH } from '../lib/cli/options.ts';
 import { refuse } from '../lib/kit/refuse.ts';
-import type { System } from './drivers.ts';
 import { etcdVersion, startEtcd } from './etcd-cluster.ts';
-import { type Frame, program } from './frame.ts';
 import { MESSAGE_BYTES_MAX } from './http2.ts';
-import { hasFailed, type Level, measure, mediansOf, rounded, tableOf } from './level.ts';
 
 const TABLE = tableOf(
   'outstanding',

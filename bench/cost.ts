@@ -1,11 +1,11 @@
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { program } from '../lib/cli/bench/harness.ts';
+import { compareByTurns, type Side } from '../lib/cli/bench/interleaved.ts';
 import { BENCH } from '../lib/cli/options.ts';
 import { spawnNode } from '../lib/cli/processes.ts';
 import { refuse } from '../lib/kit/refuse.ts';
-import { program } from './frame.ts';
-import { compareByTurns, type Side } from './turns.ts';
 
 const ENTRY = 'dist/lib/cli/main.js';
 const LIBRARY = 'dist/lib/client/client.js';

@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { closeSync, mkdirSync, openSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { freePorts } from './ports.ts';
-import type { Cluster } from './raftmq-cluster.ts';
-import { BenchFault } from './site.ts';
+import type { Cluster } from '../lib/cli/bench/cluster.ts';
+import { freePorts } from '../lib/cli/bench/ports.ts';
+import { BenchFault } from '../lib/cli/bench/work-directory.ts';
 
 const READY_MS = 20_000;
 const LOOK_EVERY_MS = 50;

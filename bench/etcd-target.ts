@@ -1,6 +1,6 @@
-import type { Settle, Target } from './closed-loop.ts';
+import type { Settle, Target } from '../lib/cli/bench/closed-loop.ts';
+import { makeValue, type Workload } from '../lib/cli/bench/workload.ts';
 import { type Call, Http2Connection } from './http2.ts';
-import { makeValue, type Workload } from './workload.ts';
 
 const PUT = '/etcdserverpb.KV/Put';
 const RANGE = '/etcdserverpb.KV/Range';

@@ -1,12 +1,12 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { integer } from '../config/values.ts';
+import type { RaftmqCluster } from '../lib/cli/bench/cluster.ts';
+import { program } from '../lib/cli/bench/harness.ts';
+import { median, tableOf } from '../lib/cli/bench/measure.ts';
 import { BENCH } from '../lib/cli/options.ts';
 import { connect } from '../lib/client/client.ts';
 import { refuse } from '../lib/kit/refuse.ts';
-import { program } from './frame.ts';
-import { median, tableOf } from './level.ts';
-import type { RaftmqCluster } from './raftmq-cluster.ts';
-import { Writes } from './writes.ts';
+import { Writes } from './write-tracker.ts';
 
 const { data, json } = BENCH;
 

@@ -1,12 +1,12 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
+import type { RaftmqCluster } from '../lib/cli/bench/cluster.ts';
+import { type Frame, program } from '../lib/cli/bench/harness.ts';
+import { memoryOf, processorMicros } from '../lib/cli/bench/host-info.ts';
+import { hasFailed, type Level, measure } from '../lib/cli/bench/measure.ts';
+import { keyName } from '../lib/cli/bench/workload.ts';
 import { BENCH } from '../lib/cli/options.ts';
 import { connect } from '../lib/client/client.ts';
-import { type Frame, program } from './frame.ts';
-import { hasFailed, type Level, measure } from './level.ts';
-import { memoryOf, processorMicros } from './machine.ts';
-import type { RaftmqCluster } from './raftmq-cluster.ts';
-import { keyName } from './workload.ts';
 
 /**
  * `npm run bench:restart`: what many keys cost a node: memory, speed, and the time from the start of

@@ -1,12 +1,12 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { build } from 'hdr-histogram-js';
+import type { RaftmqCluster } from '../lib/cli/bench/cluster.ts';
+import type { Report } from '../lib/cli/bench/driver-main.ts';
+import { type Frame, program } from '../lib/cli/bench/harness.ts';
+import { tableOf, warmUp } from '../lib/cli/bench/measure.ts';
+import { BenchFault } from '../lib/cli/bench/work-directory.ts';
 import { BENCH } from '../lib/cli/options.ts';
 import { type Client, connect } from '../lib/client/client.ts';
-import type { Report } from './driver.ts';
-import { type Frame, program } from './frame.ts';
-import { tableOf, warmUp } from './level.ts';
-import type { RaftmqCluster } from './raftmq-cluster.ts';
-import { BenchFault } from './site.ts';
 
 /** Puts of this process, whose way is timed: one every so many ms. */
 const PROBE_MS = 10;

@@ -196,7 +196,7 @@ const TABLE: Readonly<Record<string, Omit<Command, 'name'>>> = {
     synopsis: '[--op OP]',
     summary: 'measure a cluster of its own on this machine',
     options: BENCH,
-    load: () => import('../../bench/cli.ts'),
+    load: () => import('./commands/bench.ts'),
   },
   simulate: {
     synopsis: '[--seed N]',

@@ -4,7 +4,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import { freePorts } from '../../bench/ports.ts';
+import { freePorts } from '../../lib/cli/bench/ports.ts';
 import { connect } from '../../lib/client/client.ts';
 import { temporaryDirectory } from '../store/temporary.ts';
 import { raftmqInTerminal } from './process.ts';

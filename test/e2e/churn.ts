@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import type { Writes } from '../../bench/writes.ts';
+import type { Writes } from '../../bench/write-tracker.ts';
 import type { Client } from '../../lib/client/client.ts';
 import { TestCluster } from './cluster.ts';
 import { untilChanged, untilVoters } from './members.ts';

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import test from 'ava';
-import { dump } from '../../bench/writes.ts';
+import { dump } from '../../bench/write-tracker.ts';
 import type { Change } from '../../lib/client/client.ts';
 import { AccessCounts } from '../../lib/net/access-counts.ts';
 import { exposition } from '../../lib/net/tool-routes.ts';

@@ -4,9 +4,9 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { freePorts } from '../../bench/ports.ts';
-import { Writes } from '../../bench/writes.ts';
+import { Writes } from '../../bench/write-tracker.ts';
 import type { Config } from '../../config/schema.ts';
+import { freePorts } from '../../lib/cli/bench/ports.ts';
 import { type Client, type ClientOptions, connect, RaftmqError } from '../../lib/client/client.ts';
 import { Events } from './events.ts';
 

@@ -2,7 +2,7 @@ import { copyFileSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import test from 'ava';
-import { Writes } from '../../bench/writes.ts';
+import { Writes } from '../../bench/write-tracker.ts';
 import type { Config } from '../../config/schema.ts';
 import type { NodeAddress } from '../../config/values.ts';
 import type { Client } from '../../lib/client/client.ts';

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
-import { freePorts } from '../../bench/ports.ts';
+import { freePorts } from '../../lib/cli/bench/ports.ts';
 import { started } from '../cli/process.ts';
 import { temporaryDirectory } from '../store/temporary.ts';
 

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
-import { dump } from '../../bench/writes.ts';
+import { dump } from '../../bench/write-tracker.ts';
 import { type Client, RaftmqError } from '../../lib/client/client.ts';
 import { command } from '../cli/command.ts';
 import { fingerprint } from '../store/fingerprint.ts';

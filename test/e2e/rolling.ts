@@ -1,4 +1,4 @@
-import type { Writes } from '../../bench/writes.ts';
+import type { Writes } from '../../bench/write-tracker.ts';
 import type { Status } from '../../lib/client/client.ts';
 import type { TestCluster } from './cluster.ts';
 import { until } from './members.ts';

@@ -1,4 +1,4 @@
-import { median } from '../../bench/level.ts';
+import { median } from '../../lib/cli/bench/measure.ts';
 import type { Chased } from './chase.ts';
 
 const RULE_CHARACTERS = 72;

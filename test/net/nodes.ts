@@ -1,5 +1,5 @@
 import type { ExecutionContext } from 'ava';
-import { freePorts } from '../../bench/ports.ts';
+import { freePorts } from '../../lib/cli/bench/ports.ts';
 import type { Logger } from '../../lib/kit/logger.ts';
 import { SILENT } from '../../lib/kit/logger.ts';
 import type { Addresses, Link, Network } from '../../lib/net/network.ts';

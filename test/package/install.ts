@@ -5,7 +5,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { freePorts } from '../../bench/ports.ts';
+import { freePorts } from '../../lib/cli/bench/ports.ts';
 
 /**
  * Installs the package as its users do, in empty projects without a lock file, and uses it there: the

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { freePorts } from '../../bench/ports.ts';
+import { freePorts } from '../../lib/cli/bench/ports.ts';
 import { connect } from '../../lib/client/client.ts';
 import { addClient, makeClusterKeys, removeKeys } from '../../lib/keys/edit-keys.ts';
 import { SILENT } from '../../lib/kit/logger.ts';

@@ -1,4 +1,4 @@
-import { freePorts } from '../../../bench/ports.ts';
+import { freePorts } from '../../../lib/cli/bench/ports.ts';
 import { type Client, type ClientOptions, connect } from '../../../lib/client/client.ts';
 import {
   type Config,

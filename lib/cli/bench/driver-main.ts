@@ -1,10 +1,10 @@
 import { setTimeout as pause } from 'node:timers/promises';
+import { openEtcd } from '../../../bench/etcd-target.ts';
 import { ClosedLoop, type OpenTarget, throughLibrary } from './closed-loop.ts';
-import { DRAIN_MS, type DriverMessage, type Job, type System } from './drivers.ts';
-import { openEtcd } from './etcd-target.ts';
-import { rounded } from './level.ts';
-import { processorMicros } from './machine.ts';
-import { openRaftmq } from './raftmq-target.ts';
+import { processorMicros } from './host-info.ts';
+import { rounded } from './measure.ts';
+import { openRaftmq } from './protocol-target.ts';
+import { DRAIN_MS, type DriverMessage, type Job, type System } from './run-driver.ts';
 import { type Drawn, drawing, filling } from './workload.ts';
 
 const OPEN: Readonly<Record<System, OpenTarget>> = { raftmq: openRaftmq, etcd: openEtcd };

@@ -1,5 +1,5 @@
 import { build, type Histogram } from 'hdr-histogram-js';
-import type { connect } from '../lib/client/client.ts';
+import type { connect } from '../../client/client.ts';
 import { type Ask, type Drawn, makeValue, type Workload } from './workload.ts';
 
 /** A request that failed is followed by the next one after so long: a refusal costs no time. */

@@ -1,12 +1,12 @@
 import { Dealer } from 'zeromq';
-import { Access } from '../lib/client/access.ts';
-import { BATCH_MAX } from '../lib/client/connection.ts';
-import { decodeReplies, encodeRequest, type Refusal, type Reply } from '../lib/wire/client.ts';
-import { pack } from '../lib/wire/pack.ts';
-import { packed } from '../lib/wire/packed.ts';
-import { Raw } from '../lib/wire/raw.ts';
+import { Access } from '../../client/access.ts';
+import { BATCH_MAX } from '../../client/connection.ts';
+import { decodeReplies, encodeRequest, type Refusal, type Reply } from '../../wire/client.ts';
+import { pack } from '../../wire/pack.ts';
+import { packed } from '../../wire/packed.ts';
+import { Raw } from '../../wire/raw.ts';
 import type { Settle, Target } from './closed-loop.ts';
-import { BenchFault } from './site.ts';
+import { BenchFault } from './work-directory.ts';
 import { type Ask, makeValue, type Workload } from './workload.ts';
 
 const CONNECT_MS = 5_000;

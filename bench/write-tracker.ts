@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
+import { BenchFault } from '../lib/cli/bench/work-directory.ts';
 import { type Client, RaftmqError } from '../lib/client/client.ts';
-import { BenchFault } from './site.ts';
 
 const PREFIX = 'load/';
 /** How often it is looked what is due: the resolution of all that is measured here. */

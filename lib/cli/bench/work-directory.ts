@@ -1,7 +1,7 @@
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { refuse } from '../lib/kit/refuse.ts';
-import { fileSystemOf } from './machine.ts';
+import { refuse } from '../../kit/refuse.ts';
+import { fileSystemOf } from './host-info.ts';
 
 /** Why there are no figures: what was to be measured did not start, ended or stood still. No bug of the bench. */
 export class BenchFault extends Error {

@@ -1,10 +1,10 @@
 import { join } from 'node:path';
-import type { Arguments } from '../lib/cli/arguments.ts';
-import { makeClusterKeys } from '../lib/keys/edit-keys.ts';
-import { type Frame, withFrame } from './frame.ts';
-import { hasFailed, measure } from './level.ts';
-import { type BenchOptions, readBenchOptions, type Variant } from './options.ts';
-import { compareByTurns, type Side } from './turns.ts';
+import { makeClusterKeys } from '../../keys/edit-keys.ts';
+import type { Arguments } from '../arguments.ts';
+import { type Frame, withFrame } from '../bench/harness.ts';
+import { compareByTurns, type Side } from '../bench/interleaved.ts';
+import { hasFailed, measure } from '../bench/measure.ts';
+import { type BenchOptions, readBenchOptions, type Variant } from '../bench/options.ts';
 
 /**
  * `raftmq bench`: starts a cluster of its own on loopback, with its data on this disk and every write

@@ -1,7 +1,7 @@
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import { BenchFault } from './site.ts';
+import { BenchFault } from './work-directory.ts';
 
 /**
  * Below 32768, where systems begin to take the ports of outgoing connections from: one of those may

@@ -1,7 +1,7 @@
-import type { Frame } from './frame.ts';
-import { type Level, levelOf, median, mediansOf, rounded, TIMES, tableOf } from './level.ts';
-import type { RaftmqCluster } from './raftmq-cluster.ts';
-import { BenchFault } from './site.ts';
+import type { RaftmqCluster } from './cluster.ts';
+import type { Frame } from './harness.ts';
+import { type Level, levelOf, median, mediansOf, rounded, TIMES, tableOf } from './measure.ts';
+import { BenchFault } from './work-directory.ts';
 
 /** One of the clusters that are compared, and the client library to go through, if any (drivers.ts). */
 export type Side = {

@@ -1,6 +1,6 @@
-import { type Arguments, configOf } from '../lib/cli/arguments.ts';
-import { BENCH, type Values, valuesOf } from '../lib/cli/options.ts';
-import { readAll, refuse } from '../lib/kit/refuse.ts';
+import { readAll, refuse } from '../../kit/refuse.ts';
+import { type Arguments, configOf } from '../arguments.ts';
+import { BENCH, type Values, valuesOf } from '../options.ts';
 
 /** What options have that are not given. */
 const USUAL = {
@@ -16,7 +16,7 @@ const USUAL = {
   curve: false,
 } as const;
 
-const OUR_LIBRARY = new URL('../lib/client/client.js', import.meta.url).href;
+const OUR_LIBRARY = new URL('../../client/client.js', import.meta.url).href;
 
 export type BenchOptions = ReturnType<typeof readBenchOptions>;
 

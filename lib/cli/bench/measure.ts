@@ -1,8 +1,8 @@
-import type { Report } from './driver.ts';
-import type { System } from './drivers.ts';
-import type { Frame, Load } from './frame.ts';
+import type { Cluster } from './cluster.ts';
+import type { Report } from './driver-main.ts';
+import type { Frame, Load } from './harness.ts';
 import type { BenchOptions } from './options.ts';
-import type { Cluster } from './raftmq-cluster.ts';
+import type { System } from './run-driver.ts';
 
 /** Of "10000000 keys", the longest name of two that are compared. */
 const SIDE_WIDTH = 13;

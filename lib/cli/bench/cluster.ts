@@ -1,10 +1,10 @@
 import { join } from 'node:path';
-import type { NodeAddress } from '../config/values.ts';
-import { argvOf } from '../lib/cli/arguments.ts';
-import { type Child, spawnNode } from '../lib/cli/processes.ts';
-import { type Client, connect } from '../lib/client/client.ts';
+import type { NodeAddress } from '../../../config/values.ts';
+import { type Client, connect } from '../../client/client.ts';
+import { argvOf } from '../arguments.ts';
+import { type Child, spawnNode } from '../processes.ts';
 import { freePorts } from './ports.ts';
-import { BenchFault } from './site.ts';
+import { BenchFault } from './work-directory.ts';
 
 /** Bounds that only a hang exceeds, however busy the machine is. */
 const READY_MS = 60_000;

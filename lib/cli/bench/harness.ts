@@ -1,17 +1,17 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { readArguments } from '../lib/cli/arguments.ts';
-import { faultOf } from '../lib/cli/fault.ts';
-import { type BENCH, type OptionTable, type Values, valuesOf } from '../lib/cli/options.ts';
-import { listenForStop } from '../lib/cli/processes.ts';
-import { Closers } from '../lib/kit/closers.ts';
-import { ConfigError } from '../lib/kit/errors.ts';
-import { refuse } from '../lib/kit/refuse.ts';
-import { drive, type Job, type Led, type Loaded } from './drivers.ts';
-import { machineLine } from './machine.ts';
+import { Closers } from '../../kit/closers.ts';
+import { ConfigError } from '../../kit/errors.ts';
+import { refuse } from '../../kit/refuse.ts';
+import { readArguments } from '../arguments.ts';
+import { faultOf } from '../fault.ts';
+import { type BENCH, type OptionTable, type Values, valuesOf } from '../options.ts';
+import { listenForStop } from '../processes.ts';
+import { RaftmqCluster, type RaftmqOptions } from './cluster.ts';
+import { machineLine } from './host-info.ts';
 import { type BenchOptions, readBenchOptions } from './options.ts';
-import { RaftmqCluster, type RaftmqOptions } from './raftmq-cluster.ts';
-import { BenchFault, makeSite, removeSite } from './site.ts';
+import { drive, type Job, type Led, type Loaded } from './run-driver.ts';
+import { BenchFault, makeSite, removeSite } from './work-directory.ts';
 import type { Workload } from './workload.ts';
 
 /** What is to be asked; what is left out is as the options say. */

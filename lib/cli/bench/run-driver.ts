@@ -1,9 +1,9 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import type { Report } from './driver.ts';
-import type { Cluster } from './raftmq-cluster.ts';
-import { BenchFault } from './site.ts';
+import type { Cluster } from './cluster.ts';
+import type { Report } from './driver-main.ts';
+import { BenchFault } from './work-directory.ts';
 import type { Workload } from './workload.ts';
 
 export type Job = {
@@ -27,7 +27,7 @@ export const DRAIN_MS = 7_000;
 
 export type Led = Pick<Cluster, 'leader' | 'death' | 'keyFile'>;
 
-const DRIVER = fileURLToPath(new URL('./driver.js', import.meta.url));
+const DRIVER = fileURLToPath(new URL('./driver-main.js', import.meta.url));
 /** More than a driver takes to start, to connect and to say how it went, however busy the machine is. */
 const OVERHEAD_MS = 60_000;
 /** Writing every key once: even a slow cluster does a thousand in a second. */

@@ -1,4 +1,4 @@
-import { fraction, nextRandom } from '../lib/kit/random.ts';
+import { fraction, nextRandom } from '../../kit/random.ts';
 
 export type Workload = {
   /** `mixed`: as many puts as gets. */

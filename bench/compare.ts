@@ -1,21 +1,25 @@
+/**
+ * `npm run bench:compare`: measures raftmq and etcd in alternating rounds, so that background load
+ * on the host affects both. Only one system runs at a time, on a new cluster in each round.
+ */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Frame, program } from '../lib/cli/bench/harness.ts';
+import type { Harness } from '../lib/cli/bench/harness.ts';
 import {
+  computeMedians,
   hasFailed,
-  type Level,
-  measure,
-  mediansOf,
-  rounded,
-  tableOf,
+  type LevelResult,
+  measureLevels,
 } from '../lib/cli/bench/measure.ts';
-import type { System } from '../lib/cli/bench/run-driver.ts';
+import { round3 } from '../lib/cli/bench/stats.ts';
+import { createTable } from '../lib/cli/bench/table.ts';
 import { BENCH } from '../lib/cli/options.ts';
 import { refuse } from '../lib/kit/refuse.ts';
-import { etcdVersion, startEtcd } from './etcd-cluster.ts';
-import { MESSAGE_BYTES_MAX } from './http2.ts';
+import { detectEtcdVersion, startEtcd } from './etcd-cluster.ts';
+import { MAX_MESSAGE_BYTES } from './http2.ts';
+import { runStandalone } from './standalone.ts';
 
-const TABLE = tableOf(
+const TABLE = createTable(
   'outstanding',
   'raftmq_ops_per_s',
   'etcd_ops_per_s',
@@ -26,83 +30,83 @@ const TABLE = tableOf(
   'etcd_p99_ms',
 );
 
-const SYSTEMS: readonly System[] = ['raftmq', 'etcd'];
-/** Key, tags and lengths beside the value. */
+const SYSTEMS = ['raftmq', 'etcd'] as const;
+type System = (typeof SYSTEMS)[number];
+
+/** The space that the key, field tags and lengths need in an etcd put request. */
 const ETCD_OVERHEAD_BYTES = 64;
 
-/**
- * `npm run bench:compare`: by turns, so that what else happens on the machine befalls both. Each system has it
- * to itself: a fresh cluster, all levels, the end.
- */
-await program(
+await runStandalone(
   {
-    measures: 'operations a second and latency, of raftmq against etcd',
+    measures: 'the throughput and latency of raftmq and etcd',
     options: {
       ...BENCH,
-      rounds: ['N', 'how often each system is measured (3)', BENCH.rounds[2]],
+      rounds: ['N', 'number of times each system is measured (default: 3)', BENCH.rounds[2]],
     },
-    usual: { rounds: 3 },
+    defaults: { rounds: 3 },
   },
-  async (frame) => {
-    const { rounds, op, outstanding: levels, size, library } = frame.options;
-    const version = mustBeComparable(size);
-    const all: Level[] = [];
-    frame.say(`${op}: raftmq and etcd ${version} by turns, ${rounds} rounds`);
+  async (harness) => {
+    const { rounds, op, outstanding: levels, size, library } = harness.options;
+    const version = requireEtcd(size);
+    const results: LevelResult[] = [];
+    harness.printInfo(`${op}: raftmq and etcd ${version} interleaved, ${rounds} rounds`);
     for (let round = 1; round <= rounds; round++) {
       for (const system of SYSTEMS) {
-        frame.say(`\nround ${round}: ${system}`);
-        all.push(...(await measureFresh(frame, system)));
+        harness.printInfo(`\nround ${round}: ${system}`);
+        results.push(...(await measureNewCluster(harness, system)));
       }
     }
-    frame.say(`\nmedians of ${rounds} rounds\n${TABLE.head}`);
-    for (const outstanding of levels) {
-      const same = all.filter((level) => level.outstanding === outstanding);
-      const compared = comparisonOf(outstanding, same);
-      frame.figures(
-        { op, rounds, library: library !== undefined, ...compared },
-        TABLE.row(compared),
-      );
+    harness.printInfo(`\nmedians of ${rounds} rounds\n${TABLE.header}`);
+    for (const concurrency of levels) {
+      const comparison = compareLevel(concurrency, results);
+      const record = { op, rounds, library: library !== undefined, ...comparison };
+      harness.printResult(record, TABLE.row(comparison));
     }
-    return !all.some(hasFailed);
+    return !results.some(hasFailed);
   },
 );
 
-function mustBeComparable(size: number): string {
-  const version = etcdVersion();
-  const most = MESSAGE_BYTES_MAX - ETCD_OVERHEAD_BYTES;
-  if (version !== null && size <= most) return version;
-  refuse(
-    version === null
-      ? 'etcd is not installed, so there is nothing to compare with: install it (Debian: apt-get install etcd-server), or measure raftmq alone with npm run bench'
-      : `--size ${size}: the client for etcd sends at most ${most} bytes`,
-  );
+/** Checks that etcd can be measured with values of this size, and returns its version. */
+function requireEtcd(size: number): string {
+  const version = detectEtcdVersion();
+  if (version === null) {
+    refuse(
+      'etcd is not installed; install it (Debian: apt-get install etcd-server), or measure raftmq alone with npm run bench',
+    );
+  }
+  const maxSize = MAX_MESSAGE_BYTES - ETCD_OVERHEAD_BYTES;
+  if (size > maxSize) refuse(`--size ${size}: the etcd driver supports at most ${maxSize} bytes`);
+  return version;
 }
 
-/** All levels on a cluster that has done nothing before, with its data on the same disk. */
-async function measureFresh(frame: Frame, system: System): Promise<readonly Level[]> {
-  const directory = join(frame.directory, system);
+async function measureNewCluster(
+  harness: Harness,
+  system: System,
+): Promise<readonly LevelResult[]> {
+  const directory = join(harness.directory, system);
   const cluster =
     system === 'etcd'
-      ? frame.keep(await startEtcd(frame.options.nodes, directory))
-      : await frame.start(system);
-  const levels = await measure(frame, cluster, system);
+      ? harness.use(await startEtcd(harness.options.nodes, directory))
+      : await harness.startCluster(system);
+  const results = await measureLevels(harness, cluster);
   await cluster.close();
   rmSync(directory, { recursive: true, force: true });
-  return levels;
+  return results;
 }
 
-/** Medians of one level: `ratio` is how many times as much raftmq does, `p50_ratio` how many times as fast. */
-function comparisonOf(outstanding: number, levels: readonly Level[]) {
-  const of = (system: System) => mediansOf(levels.filter((level) => level.system === system));
-  const [raftmq, etcd] = [of('raftmq'), of('etcd')];
+/** Compares the medians at one concurrency level. Both ratios exceed 1 when raftmq is faster. */
+function compareLevel(concurrency: number, results: readonly LevelResult[]) {
+  const atLevel = results.filter((result) => result.outstanding === concurrency);
+  const raftmq = computeMedians(atLevel.filter(({ system }) => system === 'raftmq'));
+  const etcd = computeMedians(atLevel.filter(({ system }) => system === 'etcd'));
   return {
-    outstanding,
+    outstanding: concurrency,
     raftmq_ops_per_s: raftmq.ops_per_s,
     etcd_ops_per_s: etcd.ops_per_s,
-    ratio: rounded(raftmq.ops_per_s / etcd.ops_per_s),
+    ratio: round3(raftmq.ops_per_s / etcd.ops_per_s),
     raftmq_p50_ms: raftmq.p50_ms,
     etcd_p50_ms: etcd.p50_ms,
-    p50_ratio: rounded(etcd.p50_ms / raftmq.p50_ms),
+    p50_ratio: round3(etcd.p50_ms / raftmq.p50_ms),
     raftmq_p99_ms: raftmq.p99_ms,
     etcd_p99_ms: etcd.p99_ms,
   };

@@ -1,50 +1,75 @@
+/**
+ * `npm run bench:cost`: compares the raw protocol with the client library or, with `--other DIR`,
+ * this build with the one in DIR. On a busy host, CPU time per operation is more stable than
+ * throughput.
+ */
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { program } from '../lib/cli/bench/harness.ts';
-import { compareByTurns, type Side } from '../lib/cli/bench/interleaved.ts';
+import { matching } from '../config/values.ts';
+import type { Harness } from '../lib/cli/bench/harness.ts';
+import { compareInterleaved, type Side } from '../lib/cli/bench/interleaved.ts';
+import type { Workload } from '../lib/cli/bench/workload.ts';
 import { BENCH } from '../lib/cli/options.ts';
 import { spawnNode } from '../lib/cli/processes.ts';
 import { refuse } from '../lib/kit/refuse.ts';
+import { runStandalone } from './standalone.ts';
 
-const ENTRY = 'dist/lib/cli/main.js';
-const LIBRARY = 'dist/lib/client/client.js';
+const THIS_CHECKOUT = join(import.meta.dirname, '../..');
+const CLI_PATH = 'dist/lib/cli/main.js';
+const LIBRARY_PATH = 'dist/lib/client/client.js';
 
-/**
- * `npm run bench:cost`: of the bare protocol and the client library, or with `--other DIR` of this build and the
- * one in DIR. On a busy machine processor time says more than operations a second do.
- */
-await program(
+await runStandalone(
   {
-    measures: 'operations a second, latency and processor time',
+    measures: 'throughput, latency and CPU time per operation',
     options: {
       ...BENCH,
-      other: ['DIR', 'compare with another raftmq, built as this one is'],
+      other: ['DIR', 'compare with the built raftmq checkout in DIR'],
+      ops: [
+        'LIST',
+        'operations to measure in sequence on the same clusters (default: the value of --op)',
+        matching(
+          'a list of put, get and mixed, such as put,get',
+          /^(?:put|get|mixed)(?:,(?:put|get|mixed))*$/,
+        ),
+      ],
     },
-    way: ({ other }) => (other === undefined ? 'both' : undefined),
+    clientMode: ({ other }) => (other === undefined ? 'both' : undefined),
   },
-  async (frame, { other }) => {
-    const { library } = frame.options;
-    const here = join(import.meta.dirname, '../..');
-    const sideOf = async (name: string, directory: string, isLibrary: boolean): Promise<Side> => {
-      const main = join(directory, ENTRY);
-      if (!existsSync(main)) refuse(`--other ${other}: there is no ${main}`);
-      const cluster = await frame.start(name, {
-        spawn: (id, argv, onLine) => spawnNode(id, argv, onLine, main),
-      });
-      const address = pathToFileURL(join(directory, LIBRARY)).href;
-      return { name, cluster, library: isLibrary ? address : undefined };
-    };
-    const isAsked = library !== undefined;
-    const first =
-      other === undefined
-        ? await sideOf('plain', here, false)
-        : await sideOf('other', resolve(other), isAsked);
-    const second =
-      other === undefined
-        ? await sideOf('library', here, true)
-        : await sideOf('this', here, isAsked);
-    await compareByTurns(frame, [first, second]);
+  async (harness, { other, ops = harness.options.op }) => {
+    const sides = await startSides(harness, other);
+    for (const op of ops.split(',') as Workload['op'][]) {
+      await compareInterleaved(harness, sides, op);
+    }
     return true;
   },
 );
+
+async function startSides(harness: Harness, other: string | undefined): Promise<[Side, Side]> {
+  if (other === undefined) {
+    return [
+      await startSide(harness, 'plain', THIS_CHECKOUT, false),
+      await startSide(harness, 'library', THIS_CHECKOUT, true),
+    ];
+  }
+  const main = resolve(other, CLI_PATH);
+  if (!existsSync(main)) refuse(`--other ${other}: ${main} not found; build that checkout first`);
+  const useLibrary = harness.options.library !== undefined;
+  return [
+    await startSide(harness, 'other', resolve(other), useLibrary),
+    await startSide(harness, 'this', THIS_CHECKOUT, useLibrary),
+  ];
+}
+
+async function startSide(
+  harness: Harness,
+  name: string,
+  checkout: string,
+  useLibrary: boolean,
+): Promise<Side> {
+  const cluster = await harness.startCluster(name, {
+    spawn: (id, argv, onLine) => spawnNode(id, argv, onLine, join(checkout, CLI_PATH)),
+  });
+  const library = useLibrary ? pathToFileURL(join(checkout, LIBRARY_PATH)).href : undefined;
+  return { name, cluster, library };
+}

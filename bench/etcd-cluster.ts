@@ -2,38 +2,38 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, mkdirSync, openSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
-import type { Cluster } from '../lib/cli/bench/cluster.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { BenchCluster } from '../lib/cli/bench/cluster.ts';
+import { BenchError } from '../lib/cli/bench/errors.ts';
 import { freePorts } from '../lib/cli/bench/ports.ts';
-import { BenchFault } from '../lib/cli/bench/work-directory.ts';
 
-const READY_MS = 20_000;
-const LOOK_EVERY_MS = 50;
-const LOOK_MS_MAX = 2_000;
-const LOG_CHARACTERS = 2_000;
+const READY_TIMEOUT_MS = 20_000;
+const POLL_INTERVAL_MS = 50;
+const STATUS_TIMEOUT_MS = 2_000;
+const LOG_TAIL_LENGTH = 2_000;
 
 /**
- * Ends etcd when its standard input ends, so that it does not outlive this process, however that
- * dies: etcd itself knows no such bond.
+ * A shell wrapper that kills etcd when standard input closes. etcd does not monitor its parent, so
+ * it would otherwise keep running if this process were killed.
  */
-const GUARD =
+const WRAPPER_SCRIPT =
   'exec 3<&0; "$@" < /dev/null & member=$!; (cat <&3; kill -9 $member) > /dev/null 2>&1 & wait $member';
 
-/** What `etcd --version` says first, or null if etcd is not installed. */
-export function etcdVersion(): string | null {
+/** Returns the version of the installed etcd, or null if there is none. */
+export function detectEtcdVersion(): string | null {
   try {
     const text = execFileSync('etcd', ['--version'], { encoding: 'utf8' });
     return text.split('\n')[0]?.replace('etcd Version: ', '') ?? null;
   } catch {
-    return null; // not found, or not to be run: in either case there is nothing to compare with
+    return null; // etcd is missing or not executable.
   }
 }
 
 /**
- * Members of etcd on free ports of loopback, each with the defaults of its version: every write is synced.
- * Their failures are BenchFaults with the end of the logs.
+ * Starts an etcd cluster on free loopback ports. It uses the default settings, which sync every
+ * write. Errors include the tail of each member's log.
  */
-export async function startEtcd(count: number, directory: string): Promise<Cluster> {
+export async function startEtcd(count: number, directory: string): Promise<BenchCluster> {
   mkdirSync(directory);
   const urls = (await freePorts(count * 2)).map((port) => `http://127.0.0.1:${port}`);
   const names = Array.from({ length: count }, (_, i) => `m${i + 1}`);
@@ -54,54 +54,59 @@ export async function startEtcd(count: number, directory: string): Promise<Clust
       'log-level': 'warn',
     });
   });
-  const fault = (what: string): BenchFault => {
-    const tails = logs.map((path) => readFileSync(path, 'utf8').slice(-LOG_CHARACTERS));
-    return new BenchFault([`${what}:`, ...tails].join('\n'));
+  const errorWithLogs = (message: string): BenchError => {
+    const tails = logs.map((path) => readFileSync(path, 'utf8').slice(-LOG_TAIL_LENGTH));
+    return new BenchError([`${message}:`, ...tails].join('\n'));
   };
   let isClosing = false;
-  const ends = members.map((member) => once(member, 'exit'));
-  const death = Promise.race(ends).then(() => {
+  const exits = members.map((member) => once(member, 'exit'));
+  const crashed = Promise.race(exits).then(() => {
     if (isClosing) return new Promise<never>(() => {});
-    throw fault('a member of etcd has ended');
+    throw errorWithLogs('an etcd member exited unexpectedly');
   });
-  death.catch(() => {}); // told to whoever waits for the cluster, if anyone does
+  crashed.catch(() => {}); // Avoids an unhandled rejection while no load is running.
   return {
-    death,
-    leader: async () => {
-      for (const until = performance.now() + READY_MS; performance.now() < until; ) {
-        const found = await Promise.all(urls.slice(0, count).map(leads));
+    system: 'etcd',
+    targetModule: new URL('./etcd-target.js', import.meta.url).href,
+    crashed,
+    leaderEndpoint: async () => {
+      for (const deadline = performance.now() + READY_TIMEOUT_MS; performance.now() < deadline; ) {
+        const found = await Promise.all(urls.slice(0, count).map(isLeader));
         const leader = urls[found.indexOf(true)];
         if (leader !== undefined) return leader;
-        await pause(LOOK_EVERY_MS);
+        await sleep(POLL_INTERVAL_MS);
       }
-      throw fault(`no member of etcd leads after ${READY_MS / 1000} s`);
+      throw errorWithLogs(`etcd did not elect a leader within ${READY_TIMEOUT_MS / 1000} s`);
     },
     close: async () => {
       isClosing = true;
       for (const member of members) member.stdin?.end();
-      await Promise.all(ends);
+      await Promise.all(exits);
     },
   };
 }
 
-/** etcd itself is the guard's child, and the guard ends with it. */
-function spawnMember(path: string, given: Readonly<Record<string, string>>): ChildProcess {
+/** Returns the wrapper process, which exits when its etcd child does. */
+function spawnMember(path: string, options: Readonly<Record<string, string>>): ChildProcess {
   const log = openSync(path, 'w');
-  const flags = Object.entries(given).map(([flag, value]) => `--${flag}=${value}`);
-  // detached: Ctrl-C of a terminal must reach only us, who then end the members
+  const flags = Object.entries(options).map(([flag, value]) => `--${flag}=${value}`);
+  // Detach so that Ctrl-C reaches only this process, which then stops the members.
   const stdio = ['pipe' as const, log, log];
-  const member = spawn('sh', ['-c', GUARD, 'sh', 'etcd', ...flags], { stdio, detached: true });
-  closeSync(log); // the child has its own by now
+  const member = spawn('sh', ['-c', WRAPPER_SCRIPT, 'sh', 'etcd', ...flags], {
+    stdio,
+    detached: true,
+  });
+  closeSync(log); // The child has its own copy of the descriptor.
   return member;
 }
 
-/** Asks through the JSON gateway, which every member has. */
-async function leads(url: string): Promise<boolean> {
+/** Queries the member's status through etcd's JSON gateway. */
+async function isLeader(url: string): Promise<boolean> {
   try {
     const response = await fetch(`${url}/v3/maintenance/status`, {
       method: 'POST',
       body: '{}',
-      signal: AbortSignal.timeout(LOOK_MS_MAX),
+      signal: AbortSignal.timeout(STATUS_TIMEOUT_MS),
     });
     const status = (await response.json()) as {
       leader?: string;
@@ -109,6 +114,6 @@ async function leads(url: string): Promise<boolean> {
     };
     return status.leader !== undefined && status.leader === status.header?.member_id;
   } catch {
-    return false; // it does not listen yet
+    return false; // The member is not listening yet.
   }
 }

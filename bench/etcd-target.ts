@@ -1,45 +1,44 @@
-import type { Settle, Target } from '../lib/cli/bench/closed-loop.ts';
-import { makeValue, type Workload } from '../lib/cli/bench/workload.ts';
+import type { OnComplete, Target } from '../lib/cli/bench/target.ts';
+import { createValue, type Workload } from '../lib/cli/bench/workload.ts';
 import { type Call, Http2Connection } from './http2.ts';
 
 const PUT = '/etcdserverpb.KV/Put';
 const RANGE = '/etcdserverpb.KV/Range';
 
-/** One connection holds back what exceeds its window of 64 KiB; more than these gained nothing. */
+/** Each connection is limited by a 64 KiB flow-control window, so the load uses several. */
 const CONNECTIONS = 4;
 
 /**
- * gRPC calls to the leader, spread over some connections; those that a trip round the event loop
- * brings leave in one write each.
+ * Opens a target that sends gRPC calls to etcd, with one write per connection for each batch.
  *
- * @param endpoint of the leader, which spares etcd a hop: `http://HOST:PORT`.
- * @throws {Error} if nobody listens there.
+ * @param endpoint the leader's URL, `http://HOST:PORT`. Using the leader saves etcd a hop.
+ * @throws {Error} if the connection fails.
  */
-export async function openEtcd(
+export async function openTarget(
   endpoint: string,
   workload: Workload,
-  settle: Settle,
+  onComplete: OnComplete,
 ): Promise<Target> {
   const { hostname, port } = new URL(endpoint);
   const onReply = ({ id, path }: Call, response: Buffer | null): void => {
-    settle(id, failureOf(path, response));
+    onComplete(id, errorCode(path, response));
   };
   const connections = await Promise.all(
     Array.from({ length: CONNECTIONS }, () =>
       Http2Connection.open(hostname, Number(port), onReply),
     ),
   );
-  const value = bytesField(2, makeValue(workload));
+  const value = encodeBytesField(2, createValue(workload));
   return {
-    send: (asks) => {
-      const shares: Call[][] = connections.map(() => []);
-      for (const { id, op, key } of asks) {
+    send: (requests) => {
+      const batches: Call[][] = connections.map(() => []);
+      for (const { id, op, key } of requests) {
         const path = op === 'put' ? PUT : RANGE;
-        const name = bytesField(1, key);
+        const name = encodeBytesField(1, key);
         const message = op === 'put' ? Buffer.concat([name, value]) : name;
-        shares[id % connections.length]?.push({ id, path, message });
+        batches[id % connections.length]?.push({ id, path, message });
       }
-      for (const [i, connection] of connections.entries()) connection.send(shares[i] ?? []);
+      for (const [i, connection] of connections.entries()) connection.send(batches[i] ?? []);
     },
     close: () => {
       for (const connection of connections) connection.close();
@@ -47,8 +46,8 @@ export async function openEtcd(
   };
 }
 
-/** A field of a protocol buffer that holds bytes. */
-function bytesField(field: number, content: string): Buffer {
+/** Encodes a length-delimited protobuf field. */
+function encodeBytesField(field: number, content: string): Buffer {
   const bytes = Buffer.from(content);
   const length: number[] = [];
   for (let rest = bytes.length; ; rest >>>= 7) {
@@ -58,8 +57,8 @@ function bytesField(field: number, content: string): Buffer {
   return Buffer.concat([Buffer.from([(field << 3) | 2, ...length]), bytes]);
 }
 
-/** Every key that is read was written before: its response has more than the header in field 1. */
-function failureOf(path: string, response: Buffer | null): string | null {
+/** Returns an error code, or null. A range response with only its header (field 1) found no key. */
+function errorCode(path: string, response: Buffer | null): string | null {
   if (response === null) return 'FAILED';
   const headerEnd = 2 + (response[1] ?? 0);
   return path === RANGE && response.length <= headerEnd ? 'NOT_FOUND' : null;

@@ -1,18 +1,30 @@
-import { setTimeout as pause } from 'node:timers/promises';
+/**
+ * `npm run bench:failover`: repeatedly kills the leader under constant load and measures the gaps
+ * between acknowledged writes. It fails unless all nodes end up with the same data, including every
+ * acknowledged write exactly once.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { integer } from '../config/values.ts';
 import type { RaftmqCluster } from '../lib/cli/bench/cluster.ts';
-import { program } from '../lib/cli/bench/harness.ts';
-import { median, tableOf } from '../lib/cli/bench/measure.ts';
+import { median } from '../lib/cli/bench/stats.ts';
+import { createTable } from '../lib/cli/bench/table.ts';
 import { BENCH } from '../lib/cli/options.ts';
 import { connect } from '../lib/client/client.ts';
 import { refuse } from '../lib/kit/refuse.ts';
-import { Writes } from './write-tracker.ts';
+import { runStandalone } from './standalone.ts';
+import { WriteTracker } from './write-tracker.ts';
 
-const { data, json } = BENCH;
+type FailoverResult = {
+  /** The ID of the leader that was killed. */
+  readonly killed: number;
+  /** The longest time without an acknowledgement while the node was down. */
+  readonly gap_ms: number;
+  /** The longest time without an acknowledgement while the node rejoined. */
+  readonly return_gap_ms: number;
+};
 
-/** In ms: the longest time without an acknowledgement until a node returned, and after that. */
-const GAPS = tableOf('killed', 'gap_ms', 'return_gap_ms');
-const TOTALS = tableOf(
+const GAPS = createTable('killed', 'gap_ms', 'return_gap_ms');
+const TOTALS = createTable(
   'gap_ms_median',
   'gap_ms_max',
   'begun',
@@ -21,92 +33,95 @@ const TOTALS = tableOf(
   'rejected',
 );
 
-/** Time for the new leader before the old one returns, and for that one before the next kill. */
-const SETTLE_MS = 1_000;
-/** Only a cluster that hangs takes no write for so long. */
-const LAST_MS = 60_000;
+/** The time that the cluster gets to stabilize after an election and after a restart. */
+const STABILIZE_MS = 1_000;
+/** Generous, because a busy host may still be working through a backlog of writes. */
+const FINAL_WRITE_TIMEOUT_MS = 60_000;
 
-/**
- * `npm run bench:failover`: afterwards every node must hold every acknowledged write once, and the nodes must
- * be equal, or it fails.
- */
-await program(
+await runStandalone(
   {
-    measures: 'how long no write is acknowledged when the leader goes',
+    measures: 'how long writes are unavailable when the leader fails',
     options: {
-      nodes: ['K', 'nodes of the cluster (5)'],
-      kills: ['N', 'how often the leader is killed (10)', integer(1, 1000)],
-      rate: ['N', 'writes begun each second (500)', integer(1, 100_000)],
-      clean: [null, 'ask the leader to stop (SIGTERM) instead of killing it'],
-      data,
-      json,
+      nodes: ['K', 'number of nodes (default: 5)'],
+      kills: ['N', 'number of times to kill the leader (default: 10)', integer(1, 1000)],
+      rate: ['N', 'writes started per second (default: 500)', integer(1, 100_000)],
+      clean: [null, 'stop the leader gracefully, as SIGTERM does, instead of killing it'],
+      data: BENCH.data,
+      json: BENCH.json,
     },
-    way: () => 'library',
-    usual: { nodes: 5 },
+    clientMode: () => 'library',
+    defaults: { nodes: 5 },
   },
-  async (frame, { kills = 10, rate = 500, clean = false }) => {
-    if (frame.options.nodes < 3) refuse('--nodes: no fewer than 3 go on without their leader');
-    const done = clean ? 'stopped' : 'killed';
-    frame.say(`${rate} writes begun a second, the leader ${done} ${kills} times\n\n${GAPS.head}`);
-    const cluster = await frame.start('data');
-    await cluster.ready();
-    const endpoints = new Map(cluster.addresses.map(({ id, client }) => [id, client]));
-    const client = frame.keep(connect({ endpoints: [...endpoints.values()] }));
-    const loop = frame.keep(new Writes(client).begin(rate));
-    await loop.progress(1);
-    const gaps: Gap[] = [];
+  async (harness, { kills = 10, rate = 500, clean = false }) => {
+    const { nodes } = harness.options;
+    if (nodes < 3) refuse(`--nodes ${nodes}: failover requires at least 3 nodes`);
+    const action = clean ? 'stopped' : 'killed';
+    harness.printInfo(
+      `${rate} writes per second, leader ${action} ${kills} times\n\n${GAPS.header}`,
+    );
+    const cluster = await harness.startCluster('data');
+    await cluster.waitUntilWritable();
+    const endpoints = cluster.addresses.map((address) => address.client);
+    const client = harness.use(connect({ endpoints }));
+    const writes = harness.use(new WriteTracker(client).startOpenLoop(rate));
+    await writes.waitForAcks(1);
+    const results: FailoverResult[] = [];
     for (let i = 0; i < kills; i++) {
-      const gap = await endLeader(cluster, loop, clean);
-      gaps.push(gap);
-      frame.figures(gap, GAPS.row(gap));
+      const result = await measureFailover(cluster, writes, clean);
+      results.push(result);
+      harness.printResult(result, GAPS.row(result));
     }
-    await loop.close();
-    frame.say('\nreading everything back from every node');
-    // that may take its time where many want the processors
-    const { rev } = await client.put('last', true, { timeoutMs: LAST_MS });
-    const nodes = [...endpoints].map(([id, endpoint]) => {
-      return [id, frame.keep(connect({ endpoints: [endpoint], follow: false }))] as const;
+    await writes.close();
+
+    harness.printInfo('\nverifying the data on every node');
+    const { rev } = await client.put('last', true, { timeoutMs: FINAL_WRITE_TIMEOUT_MS });
+    const nodeClients = cluster.addresses.map(({ id, client: endpoint }) => {
+      return [id, harness.use(connect({ endpoints: [endpoint], follow: false }))] as const;
     });
-    const faults = await loop.faultsAt(new Map(nodes), rev);
-    for (const fault of faults) frame.warn(fault);
-    const record = summary(gaps, loop);
-    frame.figures({ ...record, faults }, `\n${TOTALS.head}\n${TOTALS.row(record)}`);
-    const isKept = faults.length === 0;
-    if (isKept)
-      frame.say('every acknowledged write is on every node, once, and the nodes are equal');
-    return isKept;
+    const errors = await writes.verifyNodes(new Map(nodeClients), rev);
+    for (const error of errors) harness.warn(error);
+    const summary = summarize(results, writes);
+    harness.printResult(
+      { ...summary, faults: errors },
+      `\n${TOTALS.header}\n${TOTALS.row(summary)}`,
+    );
+    if (errors.length > 0) return false;
+    harness.printInfo('all nodes have the same data, with every acknowledged write exactly once');
+    return true;
   },
 );
 
-type Gap = Awaited<ReturnType<typeof endLeader>>;
-
-async function endLeader(cluster: RaftmqCluster, loop: Writes, clean: boolean) {
+async function measureFailover(
+  cluster: RaftmqCluster,
+  writes: WriteTracker,
+  graceful: boolean,
+): Promise<FailoverResult> {
   const killed = await cluster.leaderId();
   const killedAt = performance.now();
-  await cluster.end(killed, clean ? 'stop' : 'kill');
-  await loop.progress(1);
-  await pause(SETTLE_MS);
-  const bootedAt = performance.now();
-  cluster.boot(killed);
-  await cluster.answers(killed);
-  await pause(SETTLE_MS);
+  await cluster.stopNode(killed, graceful ? 'stop' : 'kill');
+  await writes.waitForAcks(1);
+  await sleep(STABILIZE_MS);
+  const restartedAt = performance.now();
+  cluster.startNode(killed);
+  await cluster.waitForNode(killed);
+  await sleep(STABILIZE_MS);
   return {
     killed,
-    gap_ms: Math.round(loop.longestGap(killedAt, bootedAt)),
-    return_gap_ms: Math.round(loop.longestGap(bootedAt, performance.now())),
+    gap_ms: Math.round(writes.longestGapMs(killedAt, restartedAt)),
+    return_gap_ms: Math.round(writes.longestGapMs(restartedAt, performance.now())),
   };
 }
 
-function summary(gaps: readonly Gap[], loop: Writes) {
-  const all = gaps.map(({ gap_ms }) => gap_ms);
+function summarize(results: readonly FailoverResult[], writes: WriteTracker) {
+  const gaps = results.map(({ gap_ms }) => gap_ms);
   return {
-    kills: gaps.length,
-    gap_ms_median: median(all),
-    gap_ms_max: Math.max(...all),
-    return_gap_ms_max: Math.max(...gaps.map(({ return_gap_ms }) => return_gap_ms)),
-    begun: loop.begun,
-    acknowledged: loop.acknowledged.size,
-    unknown: loop.unknown.size,
-    rejected: loop.rejected.size,
+    kills: results.length,
+    gap_ms_median: median(gaps),
+    gap_ms_max: Math.max(...gaps),
+    return_gap_ms_max: Math.max(...results.map(({ return_gap_ms }) => return_gap_ms)),
+    begun: writes.started,
+    acknowledged: writes.acknowledged.size,
+    unknown: writes.unknown.size,
+    rejected: writes.rejected.size,
   };
 }

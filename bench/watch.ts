@@ -1,23 +1,29 @@
-import { setTimeout as pause } from 'node:timers/promises';
+/**
+ * `npm run bench:watch`: measures the cost and the delivery latency of a watch under write load. It
+ * fails unless every change is delivered exactly once and in order.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { build } from 'hdr-histogram-js';
 import type { RaftmqCluster } from '../lib/cli/bench/cluster.ts';
-import type { Report } from '../lib/cli/bench/driver-main.ts';
-import { type Frame, program } from '../lib/cli/bench/harness.ts';
-import { tableOf, warmUp } from '../lib/cli/bench/measure.ts';
-import { BenchFault } from '../lib/cli/bench/work-directory.ts';
+import { BenchError } from '../lib/cli/bench/errors.ts';
+import type { Harness } from '../lib/cli/bench/harness.ts';
+import { warmUp } from '../lib/cli/bench/measure.ts';
+import { operationsPerSecond } from '../lib/cli/bench/stats.ts';
+import { createTable } from '../lib/cli/bench/table.ts';
 import { BENCH } from '../lib/cli/options.ts';
 import { type Client, connect } from '../lib/client/client.ts';
+import { runStandalone } from './standalone.ts';
 
-/** Puts of this process, whose way is timed: one every so many ms. */
-const PROBE_MS = 10;
+/** Latency is measured with probe puts, which this process sends at a fixed interval. */
+const PROBE_INTERVAL_MS = 10;
 const PROBE_PREFIX = 'probe/';
 const WARM_UP_MS = 1000;
-/** Longest that a watch may take to have everything when the load has ended. */
-const CATCH_UP_MS = 20_000;
+/** How long the watch may take to deliver the remaining changes after the load stops. */
+const CATCH_UP_TIMEOUT_MS = 20_000;
 
 const PUTS = { workload: { op: 'put' } } as const;
 
-const TABLE = tableOf(
+const TABLE = createTable(
   'outstanding',
   'unwatched_per_s',
   'puts_per_s',
@@ -30,52 +36,51 @@ const TABLE = tableOf(
 );
 
 async function measureLevel(
-  frame: Frame,
+  harness: Harness,
   cluster: RaftmqCluster,
   client: Client,
-  outstanding: number,
+  concurrency: number,
   prefix: string,
 ) {
-  const measureMs = frame.options.seconds * 1000;
-  const job = { ...PUTS, outstanding, timed: { warmUpMs: WARM_UP_MS, measureMs } };
-  // a put now and then costs the others something, too, so there are as many without the watch
-  const others = setInterval(() => void client.put(`${PROBE_PREFIX}0`, 1), PROBE_MS);
-  const alone = await frame.load(cluster, job).finally(() => clearInterval(others));
-  const watching = new Watching(client, prefix);
-  await watching.ready;
-  const prober = setInterval(() => watching.probe(), PROBE_MS);
-  const counted = async (): Promise<number> => {
-    await pause(WARM_UP_MS * 2);
-    const [before, from] = [watching.count, performance.now()];
-    await pause(measureMs - WARM_UP_MS);
-    return ((watching.count - before) / (performance.now() - from)) * 1000;
+  const measureMs = harness.options.seconds * 1000;
+  const job = { ...PUTS, concurrency, timing: { warmUpMs: WARM_UP_MS, measureMs } };
+  // Probes slow down the load too, so the baseline sends them at the same rate.
+  const baselineProbes = setInterval(
+    () => void client.put(`${PROBE_PREFIX}0`, 1),
+    PROBE_INTERVAL_MS,
+  );
+  const baseline = await harness.runLoad(cluster, job).finally(() => clearInterval(baselineProbes));
+  const watch = new WatchProbe(client, prefix);
+  await watch.ready;
+  const probes = setInterval(() => watch.probe(), PROBE_INTERVAL_MS);
+  const measureChangeRate = async (): Promise<number> => {
+    await sleep(WARM_UP_MS * 2);
+    const [before, from] = [watch.count, performance.now()];
+    await sleep(measureMs - WARM_UP_MS);
+    return ((watch.count - before) / (performance.now() - from)) * 1000;
   };
-  const both = Promise.all([frame.load(cluster, job), counted()]);
-  const [report, changesPerS] = await both.finally(() => clearInterval(prober));
-  const behindMs = await watching.end();
-  const { acknowledged, delivered } = watching;
+  const both = Promise.all([harness.runLoad(cluster, job), measureChangeRate()]);
+  const [report, changesPerSecond] = await both.finally(() => clearInterval(probes));
+  const behindMs = await watch.finish();
+  const { acknowledged, delivered } = watch;
   return {
-    outstanding,
-    library: frame.options.library !== undefined,
-    unwatched_per_s: putsPerS(alone),
-    puts_per_s: putsPerS(report),
-    changes_per_s: Math.round(changesPerS),
-    // from the call of a put to its reply, and to the watch in the same process
+    outstanding: concurrency,
+    library: harness.options.library !== undefined,
+    unwatched_per_s: operationsPerSecond(baseline),
+    puts_per_s: operationsPerSecond(report),
+    changes_per_s: Math.round(changesPerSecond),
+    // Time from sending a probe to its reply (acknowledged) and to its watch event (delivered).
     acknowledged_p50_ms: acknowledged.getValueAtPercentile(50) / 1000,
     acknowledged_p99_ms: acknowledged.getValueAtPercentile(99) / 1000,
     delivered_p50_ms: delivered.getValueAtPercentile(50) / 1000,
     delivered_p99_ms: delivered.getValueAtPercentile(99) / 1000,
-    // after the end of the load, until the watch has everything
+    // Time that the watch needed to catch up after the load stopped.
     behind_ms: Math.round(behindMs),
   };
 }
 
-function putsPerS({ operations, elapsedMs }: Report): number {
-  return Math.round((operations / elapsedMs) * 1000);
-}
-
-/** A watch, and the puts whose way to it is timed, in µs. */
-class Watching {
+/** Consumes a watch, checks its order, and records the latencies of probe puts in µs. */
+class WatchProbe {
   count = 0;
   readonly acknowledged = build();
   readonly delivered = build();
@@ -86,7 +91,7 @@ class Watching {
   readonly #reading: Promise<void>;
   readonly #puts: Promise<void>[] = [];
   readonly #stop = new AbortController();
-  #last = 0;
+  #lastRev = 0;
 
   constructor(client: Client, prefix: string) {
     this.#client = client;
@@ -94,14 +99,19 @@ class Watching {
     const watch = client.watch({ prefix, signal: this.#stop.signal });
     this.ready = watch.ready;
     this.#reading = this.#read(watch);
-    this.#reading.catch(() => {}); // told in the end
+    this.#reading.catch(() => {}); // `finish` rethrows the error.
   }
 
   async #read(watch: AsyncIterable<{ readonly rev: number; readonly key: string }>): Promise<void> {
     for await (const { rev, key } of watch) {
-      if (rev <= this.#last || (this.#prefix === '' && this.#last > 0 && rev !== this.#last + 1))
-        throw new BenchFault(`rev ${rev} came after rev ${this.#last}`);
-      this.#last = rev;
+      if (
+        rev <= this.#lastRev ||
+        (this.#prefix === '' && this.#lastRev > 0 && rev !== this.#lastRev + 1)
+      )
+        throw new BenchError(
+          `watch out of sequence: received rev ${rev} after rev ${this.#lastRev}`,
+        );
+      this.#lastRev = rev;
       this.count += 1;
       const sentAt = this.#sentAt.get(key);
       if (sentAt !== undefined) this.delivered.recordValue((performance.now() - sentAt) * 1000);
@@ -118,15 +128,17 @@ class Watching {
     this.#puts.push(put);
   }
 
-  /** @returns how long it took, in ms, until the watch had all that was written. */
-  async end(): Promise<number> {
+  /** Waits for the watch to deliver all changes, closes it, and returns the catch-up time in ms. */
+  async finish(): Promise<number> {
     await Promise.all(this.#puts);
     const endedAt = performance.now();
     const { rev } = await this.#client.put(`${this.#prefix}${PROBE_PREFIX}end`, 1);
-    while (this.#last < rev) {
-      if (performance.now() - endedAt > CATCH_UP_MS)
-        throw new BenchFault(`the watch is at rev ${this.#last}, and not at ${rev}`);
-      await Promise.race([this.#reading, pause(1)]);
+    while (this.#lastRev < rev) {
+      if (performance.now() - endedAt > CATCH_UP_TIMEOUT_MS)
+        throw new BenchError(
+          `the watch did not catch up: it is at rev ${this.#lastRev}, expected ${rev}`,
+        );
+      await Promise.race([this.#reading, sleep(1)]);
     }
     const behindMs = performance.now() - endedAt;
     this.#stop.abort();
@@ -135,25 +147,27 @@ class Watching {
   }
 }
 
-/** `npm run bench:watch`: every change must come once and in order, or it fails. */
-await program(
+await runStandalone(
   {
-    measures: 'puts without and with a watch, how many changes it follows, and how late they are',
+    measures: 'put throughput with and without a watch, and the latency of watch events',
     options: {
       ...BENCH,
-      prefix: ['P', 'watch these keys only; those of the load start with bench/ (all)'],
+      prefix: [
+        'P',
+        'watch only this prefix; the load writes keys under bench/ (default: all keys)',
+      ],
     },
   },
-  async (frame, { prefix = '' }) => {
-    const cluster = await frame.start('data');
-    await cluster.ready();
+  async (harness, { prefix = '' }) => {
+    const cluster = await harness.startCluster('data');
+    await cluster.waitUntilWritable();
     const endpoints = cluster.addresses.map(({ client }) => client);
-    const client = frame.keep(connect({ endpoints }));
-    await warmUp(frame, cluster, PUTS);
-    frame.say(TABLE.head);
-    for (const outstanding of frame.options.outstanding) {
-      const level = await measureLevel(frame, cluster, client, outstanding, prefix);
-      frame.figures(level, TABLE.row(level));
+    const client = harness.use(connect({ endpoints }));
+    await warmUp(harness, cluster, PUTS);
+    harness.printInfo(TABLE.header);
+    for (const concurrency of harness.options.outstanding) {
+      const result = await measureLevel(harness, cluster, client, concurrency, prefix);
+      harness.printResult(result, TABLE.row(result));
     }
     return true;
   },

@@ -1,175 +1,185 @@
-import { setTimeout as pause } from 'node:timers/promises';
-import { BenchFault } from '../lib/cli/bench/work-directory.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { BenchError } from '../lib/cli/bench/errors.ts';
 import { type Client, RaftmqError } from '../lib/client/client.ts';
 
 const PREFIX = 'load/';
-/** How often it is looked what is due: the resolution of all that is measured here. */
+/** The polling interval, which limits the resolution of the measurements. */
 const TICK_MS = 2;
-/** Only a cluster that hangs acknowledges nothing, or answers nothing, for so long. */
-const STUCK_MS = 60_000;
-const PAGE = 5000;
-const SHOWN_MAX = 5;
+/** A cluster that makes no progress for this long is considered hung. */
+const STALL_TIMEOUT_MS = 60_000;
+const PAGE_SIZE = 5000;
+const MAX_REPORTED_KEYS = 5;
 
 /**
- * Writes to a cluster, each of a key of its own whose value is its name, and what became of every one:
- * whoever reads them back later finds what was promised, once.
+ * Writes unique keys and records the outcome of each write, so that the cluster's contents can be
+ * verified later. The value of each key is the key itself.
  */
-export class Writes {
+export class WriteTracker {
+  /** The revision of each acknowledged write, by key. */
   readonly acknowledged = new Map<string, number>();
-  /** Keys whose write was rejected: it must never be seen. */
+  /** Keys whose writes were rejected. They must never appear in the database. */
   readonly rejected = new Set<string>();
+  /** Keys whose writes may or may not have taken effect. */
   readonly unknown = new Set<string>();
-  begun = 0;
+  started = 0;
+  /** The highest acknowledged revision. */
   rev = 0;
   readonly #client: Client;
-  readonly #describe: () => string;
+  readonly #describeCluster: () => string;
   readonly #pending = new Set<Promise<unknown>>();
-  readonly #acks: { readonly begunAt: number; readonly at: number }[] = [];
-  #lookedAt = performance.now();
-  #isOver = false;
+  readonly #acks: { readonly startedAt: number; readonly at: number }[] = [];
+  #gapSampledAt = performance.now();
+  #isClosed = false;
 
-  /** @param describe what to say of the cluster if it hangs. */
-  constructor(client: Client, describe: () => string = () => '') {
+  /** @param describeCluster returns diagnostics to include in the error if the cluster hangs. */
+  constructor(client: Client, describeCluster: () => string = () => '') {
     this.#client = client;
-    this.#describe = describe;
-  }
-
-  /** Keeps so many on their way. @param restMs of each writer after a write: others need the processor, too. */
-  keep(outstanding: number, restMs = 30): this {
-    const writeOn = async (): Promise<void> => {
-      while (!this.#isOver) if (await this.#write()) await pause(restMs);
-    };
-    for (let i = 0; i < outstanding; i += 1) this.#follow(writeOn());
-    return this;
+    this.#describeCluster = describeCluster;
   }
 
   /**
-   * Begins so many a second, whether or not earlier ones are answered, as a crowd of users would: a cluster
-   * that stands still is not spared.
+   * Starts `concurrency` writers, each of which waits for a reply before it writes again.
+   *
+   * @param pauseMs the pause after each successful write, which leaves CPU for other processes.
    */
-  begin(perSecond: number): this {
-    const startedAt = performance.now();
-    const beginOn = async (): Promise<void> => {
-      while (!this.#isOver) {
-        const due = ((performance.now() - startedAt) * perSecond) / 1000;
-        while (this.begun < due) this.#follow(this.#write());
-        await pause(TICK_MS);
-      }
+  startClosedLoop(concurrency: number, pauseMs = 30): this {
+    const runWriter = async (): Promise<void> => {
+      while (!this.#isClosed) if (await this.#write()) await sleep(pauseMs);
     };
-    this.#follow(beginOn());
+    for (let i = 0; i < concurrency; i += 1) this.#track(runWriter());
     return this;
   }
 
-  #follow(work: Promise<unknown>): void {
+  /** Starts writes at a fixed rate without waiting for replies, so a stall does not reduce the load. */
+  startOpenLoop(perSecond: number): this {
+    const startedAt = performance.now();
+    const runScheduler = async (): Promise<void> => {
+      while (!this.#isClosed) {
+        const due = ((performance.now() - startedAt) * perSecond) / 1000;
+        while (this.started < due) this.#track(this.#write());
+        await sleep(TICK_MS);
+      }
+    };
+    this.#track(runScheduler());
+    return this;
+  }
+
+  #track(work: Promise<unknown>): void {
     this.#pending.add(work);
     void work.then(() => this.#pending.delete(work));
   }
 
   async #write(): Promise<boolean> {
-    this.begun += 1;
-    const key = `${PREFIX}${String(this.begun).padStart(8, '0')}`;
-    const begunAt = performance.now();
+    this.started += 1;
+    const key = `${PREFIX}${String(this.started).padStart(8, '0')}`;
+    const startedAt = performance.now();
     try {
       const { rev } = await this.#client.put(key, key);
       this.acknowledged.set(key, rev);
       this.rev = Math.max(this.rev, rev);
-      this.#acks.push({ begunAt, at: performance.now() });
+      this.#acks.push({ startedAt, at: performance.now() });
       return true;
-    } catch (reason) {
-      if (!(reason instanceof RaftmqError)) throw reason;
-      (reason.outcome === 'unknown' ? this.unknown : this.rejected).add(key);
-      // nothing more can come of a client that is closed
-      this.#isOver ||= reason.code === 'CLOSED';
+    } catch (error) {
+      if (!(error instanceof RaftmqError)) throw error;
+      (error.outcome === 'unknown' ? this.unknown : this.rejected).add(key);
+      // A closed client rejects every further write immediately.
+      this.#isClosed ||= error.code === 'CLOSED';
       return false;
     }
   }
 
   /**
-   * Resolves once so many are acknowledged that were begun after now.
+   * Waits until `count` writes that started after this call have been acknowledged.
    *
-   * @throws {BenchFault} if none is acknowledged for STUCK_MS.
+   * @throws {BenchError} if no write is acknowledged for STALL_TIMEOUT_MS.
    */
-  async progress(count: number): Promise<void> {
+  async waitForAcks(count: number): Promise<void> {
     const since = performance.now();
-    const known = this.#acks.length;
-    while (this.#acks.slice(known).filter(({ begunAt }) => begunAt >= since).length < count) {
-      if (performance.now() - Math.max(since, this.#acks.at(-1)?.at ?? 0) > STUCK_MS) {
-        const { size } = this.acknowledged;
-        throw new BenchFault(`after ${size} writes no more is acknowledged:\n${this.#describe()}`);
+    const skipped = this.#acks.length;
+    while (this.#acks.slice(skipped).filter(({ startedAt }) => startedAt >= since).length < count) {
+      if (performance.now() - Math.max(since, this.#acks.at(-1)?.at ?? 0) > STALL_TIMEOUT_MS) {
+        throw new BenchError(
+          `no write was acknowledged for ${STALL_TIMEOUT_MS / 1000} s, after ${this.acknowledged.size} successful writes:\n${this.#describeCluster()}`,
+        );
       }
-      await pause(TICK_MS);
+      await sleep(TICK_MS);
     }
   }
 
-  /** Longest time without an acknowledgement between two moments, in ms. */
-  longestGap(from: number, to: number): number {
-    const within = this.#acks.map(({ at }) => at).filter((at) => at > from && at < to);
-    return [...within, to].reduce(
+  /** Returns the longest time without an acknowledgement between two `performance.now()` times. */
+  longestGapMs(from: number, to: number): number {
+    const ackTimes = this.#acks.map(({ at }) => at).filter((at) => at > from && at < to);
+    return [...ackTimes, to].reduce(
       ({ last, longest }, at) => ({ last: at, longest: Math.max(longest, at - last) }),
       { last: from, longest: 0 },
     ).longest;
   }
 
-  takeGapMs(): number {
-    const from = this.#lookedAt;
-    this.#lookedAt = performance.now();
-    return this.longestGap(from, this.#lookedAt);
+  /** Returns the longest time without an acknowledgement since the previous call. */
+  sampleGapMs(): number {
+    const from = this.#gapSampledAt;
+    this.#gapSampledAt = performance.now();
+    return this.longestGapMs(from, this.#gapSampledAt);
   }
 
-  /** Begins no more, and waits for what is under way. */
+  /** Stops writing and waits for the writes in flight. */
   async close(): Promise<void> {
-    this.#isOver = true;
+    this.#isClosed = true;
     while (this.#pending.size > 0) await Promise.all(this.#pending);
   }
 
-  /** What is wrong with what somebody has seen of them, as `dump` tells it. */
-  faultsIn(held: ReadonlyMap<string, string>): readonly string[] {
-    const lost = [...this.acknowledged].filter(([key, rev]) => held.get(key) !== `${rev} ${key}`);
-    const undead = [...this.rejected].filter((key) => held.has(key));
+  /** Checks contents in the format of `dump` against the recorded outcomes, and returns the errors. */
+  verifyContents(contents: ReadonlyMap<string, string>): readonly string[] {
+    const lost = [...this.acknowledged].filter(
+      ([key, rev]) => contents.get(key) !== `${rev} ${key}`,
+    );
+    const unexpected = [...this.rejected].filter((key) => contents.has(key));
     return [
-      ...told(lost, 'acknowledged, and not there, or done once more'),
-      ...told(undead, 'refused, and there all the same'),
+      ...describeKeys(lost, 'acknowledged writes are missing or were applied twice'),
+      ...describeKeys(unexpected, 'rejected writes were applied'),
     ];
   }
 
   /**
-   * Reads them back from each node, as that has them itself.
+   * Reads each node's local copy of the keys, and checks it against the recorded outcomes and the
+   * other nodes.
    *
-   * @param clients of one node each, by its id.
-   * @param rev of a write after all of these: nodes are waited for until they have it.
-   * @returns sentences about what is wrong, with a node or between them.
+   * @param clients one client per node ID, connected to that node only.
+   * @param rev the revision of a write made after all tracked writes. Each node must reach it first.
+   * @returns a message for each error found.
    */
-  async faultsAt(clients: ReadonlyMap<number, Client>, rev: number): Promise<readonly string[]> {
-    const all = await Promise.all(
+  async verifyNodes(clients: ReadonlyMap<number, Client>, rev: number): Promise<readonly string[]> {
+    const nodes = await Promise.all(
       [...clients].map(async ([id, client]) => {
-        await client.get('any', { read: 'stale', atLeast: rev, timeoutMs: STUCK_MS });
-        return { id, held: await dump(client, PREFIX) };
+        await client.get('any', { read: 'stale', atLeast: rev, timeoutMs: STALL_TIMEOUT_MS });
+        return { id, contents: await dump(client, PREFIX) };
       }),
     );
-    const faults = all.flatMap(({ id, held }) => {
-      return this.faultsIn(held).map((fault) => `node ${id}: ${fault}`);
+    const errors = nodes.flatMap(({ id, contents }) => {
+      return this.verifyContents(contents).map((error) => `node ${id}: ${error}`);
     });
-    // one that nobody knows of may still come, to one node sooner than to another
-    const isOld = ([, text]: readonly [string, string]): boolean =>
+    // A write with an unknown outcome can still commit after `rev` and reach some nodes first.
+    const isUpToRev = ([, text]: readonly [string, string]): boolean =>
       Number.parseInt(text, 10) <= rev;
-    const isSame = new Set(all.map(({ held }) => [...held].filter(isOld).join())).size < 2;
-    return isSame ? faults : [...faults, 'the nodes do not hold the same'];
+    const distinct = new Set(nodes.map(({ contents }) => [...contents].filter(isUpToRev).join()));
+    return distinct.size < 2 ? errors : [...errors, 'the nodes have different data'];
   }
 }
 
-function told(keys: readonly unknown[], what: string): readonly string[] {
+function describeKeys(keys: readonly unknown[], problem: string): readonly string[] {
   if (keys.length === 0) return [];
-  return [`${keys.length} writes ${what}: ${keys.slice(0, SHOWN_MAX).join(', ')}`];
+  return [`${keys.length} ${problem}: ${keys.slice(0, MAX_REPORTED_KEYS).join(', ')}`];
 }
 
+/** Reads all keys under a prefix with stale reads. Maps each key to the string "REV VALUE". */
 export async function dump(client: Client, prefix: string): Promise<Map<string, string>> {
-  const found = new Map<string, string>();
+  const contents = new Map<string, string>();
   let from: string | null = prefix;
   while (from !== null) {
-    const options = { limit: PAGE, read: 'stale', timeoutMs: STUCK_MS } as const;
+    const options = { limit: PAGE_SIZE, read: 'stale', timeoutMs: STALL_TIMEOUT_MS } as const;
     const page = await client.range(from, `${prefix}\u{10ffff}`, options);
-    for (const { key, value, rev } of page.entries) found.set(key, `${rev} ${value}`);
+    for (const { key, value, rev } of page.entries) contents.set(key, `${rev} ${value}`);
     from = page.more ? `${page.entries.at(-1)?.key}\0` : null;
   }
-  return found;
+  return contents;
 }

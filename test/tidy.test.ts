@@ -38,7 +38,8 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
 /** Where each package is at home; tests, examples and benches may use all of them. */
 const HOMES: Readonly<Record<string, readonly string[]>> = {
   rxjs: ['streams'],
-  zeromq: ['lib/net', 'lib/client'],
+  // The benchmark's raw-protocol driver bypasses the client library on purpose.
+  zeromq: ['lib/net', 'lib/client', 'lib/cli/bench'],
   lmdb: ['lib/store'],
   'fs-native-extensions': ['lib/store'],
   msgpackr: [],
@@ -91,12 +92,9 @@ function none(t: ExecutionContext, offences: (source: Source) => readonly string
   );
 }
 
-/** The table of commands names the modules of all commands, and nobody else imports upwards. */
-const TOP = 'lib/cli/commands.ts';
-
 test('imports point down the layers', (t) => {
   none(t, ({ path, folder, imports }) =>
-    (path === TOP ? [] : imports)
+    imports
       .filter((target) => target.startsWith('.'))
       .map((target) => folderOf(normalize(join(dirname(path), target))))
       .filter((to) => to !== folder && !LAYERS[folder]?.includes(to))
@@ -105,12 +103,12 @@ test('imports point down the layers', (t) => {
 });
 
 test('each package is used where it is at home', (t) => {
-  none(t, ({ folder, imports }) => {
+  none(t, ({ path, folder, imports }) => {
     if (['test', 'examples', 'bench'].includes(folder)) return [];
     return Object.entries(HOMES)
       .filter(([name, homes]) => {
         const used = imports.some((target) => target === name || target.startsWith(`${name}/`));
-        return used && !homes.includes(folder);
+        return used && !homes.some((home) => path.startsWith(`${home}/`));
       })
       .map(([name, homes]) => `${name} is at home in ${homes.join(' and ')}`);
   });

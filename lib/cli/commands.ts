@@ -194,7 +194,7 @@ const TABLE: Readonly<Record<string, Omit<Command, 'name'>>> = {
   },
   bench: {
     synopsis: '[--op OP]',
-    summary: 'measure a cluster of its own on this machine',
+    summary: 'benchmark a temporary cluster on this host',
     options: BENCH,
     load: () => import('./commands/bench.ts'),
   },

@@ -107,41 +107,37 @@ export const LOG = {
 } as const satisfies OptionTable;
 
 export const BENCH = {
-  op: ['OP', 'put, get or mixed: as many puts as gets (put)', choice(['put', 'get', 'mixed'])],
+  op: ['OP', 'put, get, or mixed for half of each (default: put)', choice(['put', 'get', 'mixed'])],
   outstanding: [
     'LIST',
-    'requests on their way at a time, a level each (1,64,256,1000)',
-    integerList(
-      'up to 20 whole numbers from 1 to 10000, such as 1,64',
-      [1, 20],
-      integer(1, 10_000),
-    ),
+    'concurrency levels: numbers of requests in flight (default: 1,64,256,1000)',
+    integerList('up to 20 integers from 1 to 10000, such as 1,64', [1, 20], integer(1, 10_000)),
   ],
-  seconds: ['S', 'how long each level is measured, after a warm-up (5)', decimal(0.1, 3600)],
-  size: ['BYTES', 'length of a value (100)', integer(1, VALUE_BYTES_MAX)],
+  seconds: ['S', 'seconds to measure each level, after a warm-up (default: 5)', decimal(0.1, 3600)],
+  size: ['BYTES', 'value size (default: 100)', integer(1, VALUE_BYTES_MAX)],
   keys: [
     'COUNT',
-    'keys that requests are spread over; 10000,1000000 compares two numbers by turns (100000)',
+    'number of keys; give two, such as 10000,1000000, to compare them (default: 100000)',
     integerList(
-      'a whole number from 1 to 10000000, or two to compare: 10000,1000000',
+      'an integer from 1 to 10000000, or two to compare: 10000,1000000',
       [1, 2],
       integer(1, 10_000_000),
     ),
   ],
-  nodes: ['K', 'nodes of the cluster (3)', integer(1, 15)],
+  nodes: ['K', 'number of nodes (default: 3)', integer(1, 15)],
   runtime: [
     'NAME',
-    'async or threaded; async,threaded compares them by turns (as the settings say)',
+    'async or threaded; async,threaded compares them (default: the runtime setting)',
     matching(
       'async, threaded, or both: async,threaded',
       /^(?:async|threaded|async,threaded|threaded,async)$/,
     ),
   ],
-  library: [null, 'ask through the client library (the bare protocol)'],
-  curve: [null, 'what keys cost: compares a cluster with them to one without'],
-  rounds: ['N', 'pairs at each level, of two that are compared (5)', integer(1, 999)],
-  data: ['DIR', 'where the data goes, in a directory that is removed again (.)'],
-  json: jsonOf('each level'),
+  library: [null, 'send the load through the client library (default: raw protocol)'],
+  curve: [null, 'compare a cluster with CURVE encryption to one without'],
+  rounds: ['N', 'pairs of samples per level in a comparison (default: 5)', integer(1, 999)],
+  data: ['DIR', 'where to create the temporary work directory (default: .)'],
+  json: jsonOf('each result'),
 } as const satisfies OptionTable;
 
 export const SEED_MAX = 2 ** 32 - 1;

@@ -6,91 +6,91 @@ import { createServer } from 'node:net';
 import { basename, join } from 'node:path';
 import test from 'ava';
 import { readArguments } from '../../lib/cli/arguments.ts';
-import { type Cluster, RaftmqCluster } from '../../lib/cli/bench/cluster.ts';
-import { withFrame } from '../../lib/cli/bench/harness.ts';
-import { machineLine, memoryOf, processorMicros } from '../../lib/cli/bench/host-info.ts';
-import { readBenchOptions } from '../../lib/cli/bench/options.ts';
+import { type BenchCluster, RaftmqCluster } from '../../lib/cli/bench/cluster.ts';
+import { withHarness } from '../../lib/cli/bench/harness.ts';
+import { describeHost, readCpuMicros, readMemoryUsage } from '../../lib/cli/bench/host-info.ts';
+import { parseBenchOptions } from '../../lib/cli/bench/options.ts';
 import { freePorts } from '../../lib/cli/bench/ports.ts';
 import { BENCH } from '../../lib/cli/options.ts';
 import type { Child, Ending } from '../../lib/cli/processes.ts';
 import { ConfigError } from '../../lib/kit/errors.ts';
 import { temporaryDirectory } from '../store/temporary.ts';
 
-const inDirectory = (parent: string) => readBenchOptions(readArguments(['--data', parent], BENCH));
+const inDirectory = (parent: string) => parseBenchOptions(readArguments(['--data', parent], BENCH));
 
-test('the machine line names cores, Node.js, system, file system and the price of a sync', (t) => {
-  const line = machineLine(temporaryDirectory(t));
+test('describeHost reports cores, Node.js version, OS, file system and fsync latency', (t) => {
+  const line = describeHost(temporaryDirectory(t));
   t.regex(line, /^\d+ cores .+, Node \d+\.\d+\.\d+, .+, fdatasync \d+\.\d\d ms/);
 });
 
-test('a file system in memory is known, and refused', async (t) => {
+test('the harness rejects a data directory on an in-memory file system', async (t) => {
   const inMemory = '/dev/shm';
   if (process.platform !== 'linux' || !existsSync(inMemory)) {
-    t.pass('this system has none at a place that is known');
+    t.pass('this platform has no /dev/shm');
     return;
   }
   const error = await t.throwsAsync(
-    withFrame(inDirectory(inMemory), async () => true),
+    withHarness(inDirectory(inMemory), async () => true),
     { instanceOf: ConfigError },
   );
-  t.regex(error.message, /tmpfs is memory/);
+  t.regex(error.message, /tmpfs is an in-memory file system/);
 });
 
-test('a site is removed after what was kept in it is closed, also when the work fails', async (t) => {
+test('the harness closes resources and then removes the work directory when a benchmark fails', async (t) => {
   const parent = temporaryDirectory(t);
   const closed: boolean[] = [];
   let directory = '';
-  const work = withFrame(inDirectory(parent), async (frame) => {
-    directory = frame.directory;
-    frame.keep({ close: () => void closed.push(existsSync(directory)) });
-    throw new Error('the work');
+  const work = withHarness(inDirectory(parent), async (harness) => {
+    directory = harness.directory;
+    harness.use({ close: () => void closed.push(existsSync(directory)) });
+    throw new Error('benchmark failed');
   });
-  await t.throwsAsync(work, { message: 'the work' });
+  await t.throwsAsync(work, { message: 'benchmark failed' });
   t.deepEqual(closed, [true]);
   t.false(existsSync(directory));
 });
 
-test('what a bench left behind that was killed is removed by the next one, and nothing else', async (t) => {
+test('the harness removes the work directories of dead processes only', async (t) => {
   const parent = temporaryDirectory(t);
   const { pid: dead } = spawnSync(process.execPath, ['--version']);
-  const [left, running, other] = [dead, process.pid, 'x'].map((pid) => {
+  const [orphaned, running, other] = [dead, process.pid, 'x'].map((pid) => {
     return join(parent, `.raftmq-bench-${pid}-a`);
   }) as [string, string, string];
-  for (const path of [left, running, other]) mkdirSync(join(path, 'data'), { recursive: true });
-  await withFrame(inDirectory(parent), async () => true);
+  for (const path of [orphaned, running, other]) mkdirSync(join(path, 'data'), { recursive: true });
+  await withHarness(inDirectory(parent), async () => true);
   t.deepEqual(readdirSync(parent).sort(), [basename(running), basename(other)].sort());
 });
 
-test('processor time of a process grows with what it does, and with nothing else', (t) => {
+test('readCpuMicros and readMemoryUsage report the resource use of a process', (t) => {
   if (process.platform !== 'linux') {
-    t.pass('only Linux tells');
+    t.pass('requires /proc');
     return;
   }
-  const before = processorMicros(process.pid);
-  const own = process.cpuUsage();
-  while (process.cpuUsage(own).user < 50_000);
-  const spent = processorMicros(process.pid) - before;
-  const { user, system } = process.cpuUsage(own);
+  const before = readCpuMicros(process.pid);
+  const usageBefore = process.cpuUsage();
+  while (process.cpuUsage(usageBefore).user < 50_000);
+  const spent = readCpuMicros(process.pid) - before;
+  const { user, system } = process.cpuUsage(usageBefore);
   t.true(spent > 25_000, `${spent} µs`);
   t.true(spent < 3 * (user + system), `${spent} µs of ${user + system}`);
-  const { resident, own: anonymous } = memoryOf(process.pid);
+  const { resident, anonymous } = readMemoryUsage(process.pid);
   t.true(resident > anonymous && anonymous > 0);
 });
 
-test.serial('a port that somebody was given, or listens on, is given to nobody else', async (t) => {
+test.serial('freePorts skips ports that are reserved or in use', async (t) => {
   const [last = 0] = await freePorts(1);
-  const given = createSocket('udp4').bind(last + 1, '127.0.0.1');
-  await once(given, 'listening');
-  t.teardown(() => given.close());
-  const taken = createServer().listen(last + 2, '127.0.0.1');
-  await once(taken, 'listening');
-  t.teardown(() => taken.close());
+  const reserved = createSocket('udp4').bind(last + 1, '127.0.0.1');
+  await once(reserved, 'listening');
+  t.teardown(() => reserved.close());
+  const listener = createServer().listen(last + 2, '127.0.0.1');
+  await once(listener, 'listening');
+  t.teardown(() => listener.close());
 
   const ports = await freePorts(3);
   t.is(new Set([last, last + 1, last + 2, ...ports]).size, 6);
 });
 
-test.serial('a port stays with whoever was given it, though nobody listens there', async (t) => {
+test.serial('freePorts keeps a port reserved while no server listens on it', async (t) => {
   const [port] = await freePorts(1);
   const another = createSocket('udp4').bind(port, '127.0.0.1');
   t.teardown(() => another.close());
@@ -98,24 +98,24 @@ test.serial('a port stays with whoever was given it, though nobody listens there
   t.like(reason, { code: 'EADDRINUSE' });
 });
 
-/** A node that says a line and ends, or that does nothing until it is killed. */
-function fakeSpawn(dying: number, ending: Ending) {
+/** Spawns fake nodes. Node `failingId` logs a line and exits; the others run until they are stopped. */
+function fakeSpawn(failingId: number, ending: Ending) {
   return (id: number, _: readonly string[], onLine: (line: string) => void): Child => {
     let end: (ending: Ending) => void = () => {};
     const ended = new Promise<Ending>((resolve) => {
       end = resolve;
     });
     const kill = (): void => end({ code: null, signal: 'SIGKILL' });
-    if (id === dying) {
-      onLine('cannot go on: no space');
+    if (id === failingId) {
+      onLine('fatal: no space');
       end(ending);
     }
     return { id, pid: undefined, ended, stop: kill, kill };
   };
 }
 
-test('a node that does not come up ends the wait, with what it said last', async (t) => {
-  const cluster: Cluster = await RaftmqCluster.start({
+test('waiting for the leader fails with the last output of a node that exits', async (t) => {
+  const cluster: BenchCluster = await RaftmqCluster.start({
     nodes: 3,
     directory: 'nowhere',
     settings: {},
@@ -123,15 +123,15 @@ test('a node that does not come up ends the wait, with what it said last', async
     spawn: fakeSpawn(2, { code: 1, signal: null }),
   });
   t.teardown(() => cluster.close());
-  const error = await t.throwsAsync(cluster.leader());
+  const error = await t.throwsAsync(cluster.leaderEndpoint());
   t.regex(
     error.message,
-    /^node 2 has ended \(exit code 1\); its last words:\ncannot go on: no space/,
+    /^node 2 exited unexpectedly \(exit code 1\); last output:\nfatal: no space/,
   );
 });
 
-test('nodes are told where all are, on ports that nobody else has', async (t) => {
-  const given: (readonly string[])[] = [];
+test('every node gets the same settings and a node list with distinct ports', async (t) => {
+  const argvs: (readonly string[])[] = [];
   const spawn = fakeSpawn(0, { code: 0, signal: null });
   const cluster = await RaftmqCluster.start({
     nodes: 3,
@@ -139,12 +139,12 @@ test('nodes are told where all are, on ports that nobody else has', async (t) =>
     settings: { 'raft.heartbeat': '40', cluster: 'mine' },
     configFile: 'some.json',
     spawn: (id, argv, onLine) => {
-      given.push(argv);
+      argvs.push(argv);
       return spawn(id, argv, onLine);
     },
   });
   t.teardown(() => cluster.close());
-  const [first = [], ...others] = given;
+  const [first = [], ...others] = argvs;
   t.deepEqual(others, [first, first]);
   const settings = ['--config=some.json', '--cluster=mine', '--raft.heartbeat=40'];
   t.deepEqual(first.slice(0, 3), settings);

@@ -3,42 +3,54 @@ import { join } from 'node:path';
 import test from 'ava';
 import { temporaryDirectory } from '../store/temporary.ts';
 
-/** Runs a benchmark that is a program of its own. */
+/** Runs the script behind `npm run bench:NAME`. */
 function run(name: string, ...argv: readonly string[]) {
-  const program = join(import.meta.dirname, `../../bench/${name}.js`);
-  return spawnSync(process.execPath, [program, ...argv], { encoding: 'utf8' });
+  const script = join(import.meta.dirname, `../../bench/${name}.js`);
+  return spawnSync(process.execPath, [script, ...argv], { encoding: 'utf8' });
 }
 
 for (const name of ['compare', 'cost', 'restart', 'watch']) {
-  test(`bench:${name} takes one number of keys, and says who compares two`, (t) => {
+  test(`bench:${name} rejects two key counts and points to npm run bench`, (t) => {
     const { status, stderr } = run(name, '--keys', '10,20');
-    t.is(stderr, '--keys: only npm run bench compares two\n');
+    t.is(stderr, '--keys: this comparison is only available in npm run bench\n');
     t.is(status, 2);
   });
 }
 
 for (const comparison of ['--curve', '--runtime=async,threaded']) {
-  test(`${comparison} is refused where nothing would be compared`, (t) => {
+  test(`bench:restart rejects ${comparison}`, (t) => {
     const { status, stderr } = run('restart', comparison);
-    t.regex(stderr, /^--(?:curve|runtime): only npm run bench compares two$/m);
+    t.regex(stderr, /^--(?:curve|runtime): this comparison is only available in npm run bench$/m);
     t.is(status, 2);
   });
 }
 
-/** Each ends before it starts a cluster, because of what it is given last. */
-const WAYS: readonly (readonly [string, string])[] = [
-  ['compare --size 1048000', 'in the bare protocol'],
-  ['compare --library --size 1048000', 'through the client library'],
-  ['cost --other nowhere', 'in the bare protocol'],
-  ['cost --library --other nowhere', 'through the client library'],
-  ['failover --nodes 1', 'through the client library'],
+/** The last option of each command is invalid, so it exits after the header without starting a cluster. */
+const CLIENT_MODES: readonly (readonly [string, string])[] = [
+  ['compare --size 1048000', 'raw protocol'],
+  ['compare --library --size 1048000', 'client library'],
+  ['cost --other nowhere', 'raw protocol'],
+  ['cost --library --other nowhere', 'client library'],
+  ['failover --nodes 1', 'client library'],
 ];
 
-for (const [line, way] of WAYS) {
-  test(`bench:${line} says that the load goes ${way}`, (t) => {
+for (const [line, mode] of CLIENT_MODES) {
+  test(`bench:${line} reports the client mode "${mode}"`, (t) => {
     const [name = '', ...argv] = line.split(' ');
     const { status, stdout } = run(name, '--data', temporaryDirectory(t), ...argv);
-    t.regex(stdout, new RegExp(`^measures .*; raftmq gets its load ${way}$`, 'm'));
+    t.regex(stdout, new RegExp(`^Measures .*; raftmq load: ${mode}$`, 'm'));
     t.is(status, 2);
   });
 }
+
+test('bench:cost lists its options with --help', (t) => {
+  const { status, stdout } = run('cost', '--help');
+  t.regex(stdout, /--other DIR/);
+  t.is(status, 0);
+});
+
+test('bench:cost rejects an unknown operation in --ops', (t) => {
+  const { status, stderr } = run('cost', '--ops', 'put,scan');
+  t.regex(stderr, /^--ops put,scan: /);
+  t.is(status, 2);
+});

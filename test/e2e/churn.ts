@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import type { Writes } from '../../bench/write-tracker.ts';
+import type { WriteTracker } from '../../bench/write-tracker.ts';
 import type { Client } from '../../lib/client/client.ts';
 import { TestCluster } from './cluster.ts';
 import { untilChanged, untilVoters } from './members.ts';
@@ -140,7 +140,7 @@ class Gaps {
 class Churn {
   readonly cluster: TestCluster;
   readonly client: Client;
-  readonly load: Writes;
+  readonly load: WriteTracker;
   readonly members: number[] = [1];
   readonly kills: Kills;
   /** Of changes during which all members ran. */
@@ -153,7 +153,7 @@ class Churn {
     this.cluster = cluster;
     this.client = cluster.client(IDS);
     this.load = cluster.load(outstanding, cluster.client(IDS), 5);
-    this.kills = new Kills(cluster, this.members, () => this.load.progress(1));
+    this.kills = new Kills(cluster, this.members, () => this.load.waitForAcks(1));
   }
 
   /** Goes to `size` members, one change after another. */
@@ -163,15 +163,15 @@ class Churn {
   }
 
   async #measured(what: string, change: () => Promise<void>): Promise<void> {
-    await this.load.progress(20);
-    this.disturbed.note('between', this.load.takeGapMs());
+    await this.load.waitForAcks(20);
+    this.disturbed.note('between', this.load.sampleGapMs());
     const fromMs = performance.now();
     const { isAllBack } = this.kills;
     await change();
-    await this.load.progress(20);
+    await this.load.waitForAcks(20);
     const isPlanned = isAllBack && !this.kills.hasFallenSince(fromMs);
     const gaps = isPlanned ? this.planned : this.disturbed;
-    gaps.note(what, this.load.takeGapMs());
+    gaps.note(what, this.load.sampleGapMs());
     gaps.changes += 1;
   }
 

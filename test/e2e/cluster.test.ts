@@ -91,10 +91,10 @@ test.serial(
     const { leader } = await client.status();
     const id = ((leader ?? 0) % 3) + 1;
     t.like(await untilDone(() => client.transfer(id)), { leader: id });
-    await load.progress(100);
+    await load.waitForAcks(100);
     // a leader that is told to stop hands over, and answers what it holds
     t.is(await cluster.signal(id, 'SIGTERM'), 0);
-    await load.progress(100);
+    await load.waitForAcks(100);
     await load.close();
     cluster.boot(id);
     t.deepEqual([[...load.unknown], [...load.rejected]], [[], []]);
@@ -120,11 +120,11 @@ test.serial(
     const reading = [read(all, ''), read(some, 'load/0000')];
     const load = cluster.load(16);
     for (let round = 0; round < 3; round += 1) {
-      await load.progress(100);
+      await load.waitForAcks(100);
       const victim = round % 2 === 0 ? leader : (leader % 3) + 1;
       await cluster.kill(victim);
       if (victim === leader) ({ leader, term } = await cluster.leader(term));
-      await load.progress(100);
+      await load.waitForAcks(100);
       cluster.boot(victim);
       await cluster.caughtUp(victim, load.rev);
     }
@@ -141,7 +141,7 @@ test.serial(
       all.filter(({ key }) => key.startsWith('load/0000')),
     );
     const seen = new Map(all.map((change) => [change.key, `${change.rev} ${change.value}`]));
-    t.deepEqual(load.faultsIn(seen), []);
+    t.deepEqual(load.verifyContents(seen), []);
     t.deepEqual(await cluster.faults(load), []);
     t.log(`${load.acknowledged.size} acknowledged, ${load.unknown.size} unknown`);
   },
@@ -171,7 +171,7 @@ test.serial(
     const missed = (leader % 3) + 1;
     await cluster.kill(missed);
     const load = cluster.load(16);
-    await load.progress(1200);
+    await load.waitForAcks(1200);
     const installed = cluster.events.next(
       (topic, { kind, node }) =>
         topic === 'raft.snapshot' && kind === 'installed' && node === missed,
@@ -251,7 +251,7 @@ test.serial('a node that was killed left a recording that replays bit for bit', 
     cluster.boot(1, '--record.bytes', `${1 << 20}`);
     await cluster.caughtUp(1, load.rev);
     await untilDone(() => client.transfer(1));
-    await load.progress(20);
+    await load.waitForAcks(20);
   }
   await load.close();
   await cluster.signal(1, 'SIGTERM');

@@ -4,7 +4,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { Writes } from '../../bench/write-tracker.ts';
+import { WriteTracker } from '../../bench/write-tracker.ts';
 import type { Config } from '../../config/schema.ts';
 import { freePorts } from '../../lib/cli/bench/ports.ts';
 import { type Client, type ClientOptions, connect, RaftmqError } from '../../lib/client/client.ts';
@@ -213,8 +213,8 @@ export class TestCluster {
   }
 
   /** Writers that keep so many writes outstanding, through a client of all nodes or the given one. */
-  load(outstanding: number, client = this.client(), restMs?: number): Writes {
-    return new Writes(client, () => this.allLogs()).keep(outstanding, restMs);
+  load(outstanding: number, client = this.client(), restMs?: number): WriteTracker {
+    return new WriteTracker(client, () => this.allLogs()).startClosedLoop(outstanding, restMs);
   }
 
   connect(options: ClientOptions): Client {
@@ -241,9 +241,9 @@ export class TestCluster {
   }
 
   /** What is wrong with what these nodes hold of a load that has ended. */
-  async faults(load: Writes, ids: readonly number[] = this.ids): Promise<readonly string[]> {
+  async faults(load: WriteTracker, ids: readonly number[] = this.ids): Promise<readonly string[]> {
     const { rev } = await untilDone(() => this.client(ids).put('last', 'write'));
-    return load.faultsAt(new Map(ids.map((id) => [id, this.client([id])])), rev);
+    return load.verifyNodes(new Map(ids.map((id) => [id, this.client([id])])), rev);
   }
 
   /** The ends of all logs, for whoever has to find out what went wrong. */

@@ -23,7 +23,7 @@ test.serial(
     const client = cluster.client([1]);
     const load = cluster.load(4, client);
     for (const id of [2, 3, 4]) {
-      await load.progress(50);
+      await load.waitForAcks(50);
       cluster.join(id, 1);
       await untilVoters(client, [1, 2, 3, 4].slice(0, id));
     }
@@ -31,14 +31,14 @@ test.serial(
     await cluster.caughtUp(4, load.rev);
     const left = [1, 2, 3, 4];
     for (const id of [1, 4]) {
-      await load.progress(50);
+      await load.waitForAcks(50);
       await untilChanged(() => client.removeMember(id));
       left.splice(left.indexOf(id), 1);
       await untilVoters(client, left);
       t.is(await cluster.ended(id), 0);
       t.regex(cluster.log(id), /was removed from the cluster/);
     }
-    await load.progress(50);
+    await load.waitForAcks(50);
     await load.close();
     t.deepEqual(await cluster.faults(load, left), []);
 

@@ -2,7 +2,7 @@ import { copyFileSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import test from 'ava';
-import { Writes } from '../../bench/write-tracker.ts';
+import { WriteTracker } from '../../bench/write-tracker.ts';
 import type { Config } from '../../config/schema.ts';
 import type { NodeAddress } from '../../config/values.ts';
 import type { Client } from '../../lib/client/client.ts';
@@ -32,7 +32,7 @@ test('a cluster under load moves to keys, and to another cluster key, node by no
     const endpoints = own.map(({ client }) => client);
     return cluster.client({ endpoints, follow: own === nodes, keys: alice, plain: true });
   };
-  const load = new Writes(connect(), () => said.join('\n')).keep(2, 10);
+  const load = new WriteTracker(connect(), () => said.join('\n')).startClosedLoop(2, 10);
   const said: string[] = [];
   const say = (event: string, fields = {}) => said.push(`${event} ${JSON.stringify(fields)}`);
   const logger: Logger = { debug: () => {}, info: say, warn: say, error: say };
@@ -43,9 +43,9 @@ test('a cluster under load moves to keys, and to another cluster key, node by no
   };
   const restart = async (plain: Config['access']['plain']): Promise<void> => {
     for (const node of nodes) {
-      await load.progress(5);
+      await load.waitForAcks(5);
       await cluster.stop(node.id);
-      await load.progress(5);
+      await load.waitForAcks(5);
       const runtime = node.id === 3 && plain === 'never' ? 'threaded' : 'async';
       await cluster.boot(
         node.id,
@@ -53,7 +53,7 @@ test('a cluster under load moves to keys, and to another cluster key, node by no
         logger,
       );
       await served(node, load.rev);
-      t.true(load.takeGapMs() < GAP_MS_MAX, `${plain} node ${node.id}`);
+      t.true(load.sampleGapMs() < GAP_MS_MAX, `${plain} node ${node.id}`);
     }
   };
   await restart('listen');
@@ -73,12 +73,12 @@ test('a cluster under load moves to keys, and to another cluster key, node by no
   await restart('never');
   removeKeys(keys, 'previous');
   await heard(/^access\.keys .*"removed"/);
-  await load.progress(5);
+  await load.waitForAcks(5);
   await load.close();
 
   const { rev } = await connect().put('last', true);
   const clients = nodes.map((node) => [node.id, connect([node])] as const);
-  t.deepEqual(await load.faultsAt(new Map(clients), rev), []);
+  t.deepEqual(await load.verifyNodes(new Map(clients), rev), []);
   const written = readdirSync(data, { recursive: true, encoding: 'utf8', withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map(({ parentPath, name }) => readFileSync(join(parentPath, name), 'latin1'));

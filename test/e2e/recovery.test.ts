@@ -75,7 +75,7 @@ test.serial(
     const client = old.client([1, 2, 3]);
     const { lease, once, written } = await promises(client);
     const load = old.load(16, client);
-    await load.progress(300);
+    await load.waitForAcks(300);
     const follower = (leader % 3) + 1;
     const acknowledged = load.rev;
     await old.caughtUp(follower, acknowledged);
@@ -87,7 +87,7 @@ test.serial(
     const { rev, cluster } = JSON.parse(backup.stdout) as { rev: number; cluster: string };
     t.is(cluster, 'e2e');
     t.true(rev >= acknowledged, 'the node was asked for a snapshot of now');
-    await load.progress(100);
+    await load.waitForAcks(100);
     await load.close();
 
     const fresh = await testCluster(t, { nodes: 1, settings: { cluster: 'e2e-2' }, waits: true });

@@ -1,4 +1,4 @@
-import type { Writes } from '../../bench/write-tracker.ts';
+import type { WriteTracker } from '../../bench/write-tracker.ts';
 import type { Status } from '../../lib/client/client.ts';
 import type { TestCluster } from './cluster.ts';
 import { until } from './members.ts';
@@ -11,11 +11,11 @@ const WRITES_AWAY = 100;
 /** Steps of a rolling upgrade, for stories with real processes. */
 export class Rolling {
   readonly cluster: TestCluster;
-  readonly load: Writes;
+  readonly load: WriteTracker;
   /** How nodes are stopped: in order, unless that is said to be otherwise. */
   signal: NodeJS.Signals = 'SIGTERM';
 
-  constructor(cluster: TestCluster, load: Writes) {
+  constructor(cluster: TestCluster, load: WriteTracker) {
     this.cluster = cluster;
     this.load = load;
   }
@@ -27,16 +27,16 @@ export class Rolling {
    * @returns the longest time without an acknowledged write, in ms.
    */
   async restart(id: number, change: () => void, ...options: readonly string[]): Promise<number> {
-    await this.load.progress(WRITES);
-    this.load.takeGapMs();
+    await this.load.waitForAcks(WRITES);
+    this.load.sampleGapMs();
     await this.cluster.signal(id, this.signal);
-    const awayMs = this.load.takeGapMs();
-    await this.load.progress(WRITES_AWAY);
+    const awayMs = this.load.sampleGapMs();
+    await this.load.waitForAcks(WRITES_AWAY);
     change();
     this.cluster.boot(id, ...options);
     await this.back(id);
-    await this.load.progress(WRITES);
-    return Math.max(awayMs, this.load.takeGapMs());
+    await this.load.waitForAcks(WRITES);
+    return Math.max(awayMs, this.load.sampleGapMs());
   }
 
   /** Waits until a node serves what is acknowledged by now. */

@@ -107,7 +107,7 @@ async function goBack(rolling: Rolling, older: string): Promise<boolean> {
   const isSame = identity() === before;
   cluster.boot(id);
   await rolling.back(id);
-  await load.progress(100);
+  await load.waitForAcks(100);
   return isSame && refused.code !== 0 && held.code !== 0;
 }
 

@@ -1,4 +1,4 @@
-import { median } from '../../lib/cli/bench/measure.ts';
+import { median } from '../../lib/cli/bench/stats.ts';
 import type { Chased } from './chase.ts';
 
 const RULE_CHARACTERS = 72;

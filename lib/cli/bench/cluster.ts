@@ -3,46 +3,51 @@ import type { NodeAddress } from '../../../config/values.ts';
 import { type Client, connect } from '../../client/client.ts';
 import { argvOf } from '../arguments.ts';
 import { type Child, spawnNode } from '../processes.ts';
+import { BenchError } from './errors.ts';
 import { freePorts } from './ports.ts';
-import { BenchFault } from './work-directory.ts';
 
-/** Bounds that only a hang exceeds, however busy the machine is. */
-const READY_MS = 60_000;
-const STOP_MS = 5_000;
-const LINES_KEPT = 12;
+/** Generous, so that only a hang exceeds it, even on a busy host. */
+const READY_TIMEOUT_MS = 60_000;
+const STOP_TIMEOUT_MS = 5_000;
+const MAX_OUTPUT_LINES = 12;
 
-/** Something that takes load and has a leader. */
-export interface Cluster {
-  /** Never resolves. Rejects with a BenchFault as soon as one of its processes ends unasked. */
-  readonly death: Promise<never>;
-  leader(): Promise<string>;
-  /** The key to come in with, if it takes none without. */
+/** A running cluster of the system under test. */
+export interface BenchCluster {
+  /** The value of `system` in the `--json` output. */
+  readonly system: string;
+  /** For a system other than raftmq: the URL of a module that exports `openTarget`. */
+  readonly targetModule?: string;
+  /** Rejects with a BenchError when a node exits unexpectedly. It never resolves. */
+  readonly crashed: Promise<never>;
+  leaderEndpoint(): Promise<string>;
+  /** The CURVE key file, if the cluster requires authentication. */
   readonly keyFile?: string | undefined;
   close(): Promise<void>;
 }
 
-export type RaftmqOptions = {
+export type RaftmqClusterOptions = {
   readonly nodes: number;
   readonly directory: string;
-  /** Settings by path, as the command line writes them. */
+  /** Setting values by path, in command-line syntax. */
   readonly settings: Readonly<Record<string, string>>;
   readonly configFile: string | null;
-  /** How a node is started; `raftmq node` unless a test says otherwise. */
+  /** Overrides how a node is started, for example to run another build. */
   readonly spawn?: typeof spawnNode;
 };
 
-/** Nodes of raftmq on free ports of loopback, each a process of its own. */
-export class RaftmqCluster implements Cluster {
+/** A raftmq cluster on free loopback ports, with one process per node. */
+export class RaftmqCluster implements BenchCluster {
+  readonly system = 'raftmq';
   readonly addresses: readonly NodeAddress[];
-  readonly #options: RaftmqOptions;
+  readonly #options: RaftmqClusterOptions;
   readonly #children = new Map<number, Child>();
-  readonly #lines = new Map<number, string[]>();
+  readonly #recentOutput = new Map<number, string[]>();
   readonly #client: Client;
   readonly keyFile: string | undefined;
-  #died: (error: Error) => void = () => {};
-  readonly death: Promise<never>;
+  #onCrash: (error: Error) => void = () => {};
+  readonly crashed: Promise<never>;
 
-  private constructor(addresses: readonly NodeAddress[], options: RaftmqOptions) {
+  private constructor(addresses: readonly NodeAddress[], options: RaftmqClusterOptions) {
     this.addresses = addresses;
     this.#options = options;
     const keys = options.settings['access.keys'];
@@ -51,14 +56,14 @@ export class RaftmqCluster implements Cluster {
       endpoints: addresses.map(({ client }) => client),
       keys: this.keyFile,
     });
-    this.death = new Promise((_, reject) => {
-      this.#died = reject;
+    this.crashed = new Promise((_, reject) => {
+      this.#onCrash = reject;
     });
-    this.death.catch(() => {}); // told to whoever waits for the cluster, if anyone does
+    this.crashed.catch(() => {}); // Avoids an unhandled rejection while no load is running.
   }
 
-  /** Starts all nodes; `ready` waits for them. */
-  static async start(options: RaftmqOptions): Promise<RaftmqCluster> {
+  /** Starts all nodes without waiting for an election. */
+  static async start(options: RaftmqClusterOptions): Promise<RaftmqCluster> {
     const addresses: NodeAddress[] = [];
     for (let id = 1; id <= options.nodes; id++) {
       const ports = await freePorts(3);
@@ -66,7 +71,7 @@ export class RaftmqCluster implements Cluster {
       addresses.push({ id, peer, client, events });
     }
     const cluster = new RaftmqCluster(addresses, options);
-    for (const { id } of addresses) cluster.boot(id);
+    for (const { id } of addresses) cluster.startNode(id);
     return cluster;
   }
 
@@ -74,74 +79,78 @@ export class RaftmqCluster implements Cluster {
     return this.#children.get(id)?.pid;
   }
 
-  /** Starts node `id`, which is not running, on the data it left. */
-  boot(id: number): void {
+  /** Starts a node that is not running, reusing its data directory. */
+  startNode(id: number): void {
     const { spawn = spawnNode, directory: data, settings, configFile } = this.#options;
-    const own = { nodes: JSON.stringify(this.addresses), data };
-    const argv = argvOf({ configFile, settings: { cluster: 'bench', ...settings } }, own);
+    const overrides = { nodes: JSON.stringify(this.addresses), data };
+    const argv = argvOf({ configFile, settings: { cluster: 'bench', ...settings } }, overrides);
     const lines: string[] = [];
-    this.#lines.set(id, lines);
+    this.#recentOutput.set(id, lines);
     const child = spawn(id, argv, (line) => {
       lines.push(line);
-      if (lines.length > LINES_KEPT) lines.shift();
+      if (lines.length > MAX_OUTPUT_LINES) lines.shift();
     });
     this.#children.set(id, child);
     void child.ended.then(({ code, signal }) => {
       if (this.#children.get(id) !== child) return;
-      const how = signal === null ? `exit code ${code}` : signal;
-      this.#died(
-        new BenchFault(`node ${id} has ended (${how}); its last words:\n${lines.join('\n')}`),
+      const status = signal === null ? `exit code ${code}` : signal;
+      this.#onCrash(
+        new BenchError(
+          `node ${id} exited unexpectedly (${status}); last output:\n${lines.join('\n')}`,
+        ),
       );
     });
   }
 
   /**
-   * Waits until a write is carried out.
+   * Waits until a write succeeds.
    *
-   * @throws {BenchFault} with what the nodes said, if a node ends, or no write succeeds in time.
+   * @throws {BenchError} with the recent node output, if a node exits or the write times out.
    */
-  async ready(): Promise<void> {
-    const written = this.#client.put('ready', true, { timeoutMs: READY_MS }).catch((error) => {
-      const words = [...this.#lines].map(
-        ([id, lines]) => `node ${id} said last:\n${lines.join('\n')}`,
-      );
-      const what = `no write succeeded within ${READY_MS / 1000} s: ${error.message}`;
-      throw new BenchFault([what, ...words].join('\n'));
-    });
-    await Promise.race([written, this.death]);
+  async waitUntilWritable(): Promise<void> {
+    const written = this.#client
+      .put('ready', true, { timeoutMs: READY_TIMEOUT_MS })
+      .catch((error) => {
+        const outputs = [...this.#recentOutput].map(
+          ([id, lines]) => `last output of node ${id}:\n${lines.join('\n')}`,
+        );
+        const summary = `no write succeeded within ${READY_TIMEOUT_MS / 1000} s: ${error.message}`;
+        throw new BenchError([summary, ...outputs].join('\n'));
+      });
+    await Promise.race([written, this.crashed]);
   }
 
-  async leader(): Promise<string> {
+  async leaderEndpoint(): Promise<string> {
     const id = await this.leaderId();
     return this.addresses.find((address) => address.id === id)?.client ?? '';
   }
 
-  /** @throws {BenchFault} if no write succeeds in time. */
+  /** @throws {BenchError} if no write succeeds in time. */
   async leaderId(): Promise<number> {
     for (;;) {
-      await this.ready();
-      const { leader } = await this.#client.status({ timeoutMs: READY_MS });
-      // who is asked may have come back just now, or doubt the leader that it had
+      await this.waitUntilWritable();
+      const { leader } = await this.#client.status({ timeoutMs: READY_TIMEOUT_MS });
+      // The node that replied may have just restarted, or lost contact with the leader.
       if (leader !== null) return leader;
     }
   }
 
-  /** Kills node `id` (kill -9), or asks it to stop, as SIGTERM does. Resolves when it is gone. */
-  async end(id: number, how: 'kill' | 'stop'): Promise<void> {
+  /** Stops a node gracefully or kills it with SIGKILL, and waits for it to exit. */
+  async stopNode(id: number, method: 'kill' | 'stop'): Promise<void> {
     const child = this.#children.get(id);
     this.#children.delete(id);
-    child?.[how]();
+    child?.[method]();
     await child?.ended;
   }
 
-  /** Waits until node `id` itself answers, such as after a restart. */
-  async answers(id: number): Promise<void> {
-    const endpoints = this.addresses.flatMap((one) => (one.id === id ? one.client : []));
+  /** Waits until the given node replies to requests, for example after a restart. */
+  async waitForNode(id: number): Promise<void> {
+    const endpoints = this.addresses.flatMap((node) => (node.id === id ? node.client : []));
     await using client = connect({ endpoints, follow: false, keys: this.keyFile });
-    await Promise.race([client.status({ timeoutMs: READY_MS }), this.death]);
+    await Promise.race([client.status({ timeoutMs: READY_TIMEOUT_MS }), this.crashed]);
   }
 
-  /** Stops all nodes in order, so that what is tied to their exit is done, or kills them. */
+  /** Stops all nodes gracefully so that their exit handlers run, and kills any that time out. */
   async close(): Promise<void> {
     await this.#client.close();
     const children = [...this.#children.values()];
@@ -149,7 +158,7 @@ export class RaftmqCluster implements Cluster {
     for (const child of children) child.stop();
     const timer = setTimeout(() => {
       for (const child of children) child.kill();
-    }, STOP_MS);
+    }, STOP_TIMEOUT_MS);
     await Promise.all(children.map(({ ended }) => ended));
     clearTimeout(timer);
   }

@@ -1,67 +1,73 @@
-import { setTimeout as pause } from 'node:timers/promises';
-import { openEtcd } from '../../../bench/etcd-target.ts';
-import { ClosedLoop, type OpenTarget, throughLibrary } from './closed-loop.ts';
-import { processorMicros } from './host-info.ts';
-import { rounded } from './measure.ts';
-import { openRaftmq } from './protocol-target.ts';
-import { DRAIN_MS, type DriverMessage, type Job, type System } from './run-driver.ts';
-import { type Drawn, drawing, filling } from './workload.ts';
+/**
+ * The entry point of a driver process. It receives one job over IPC, generates the load, sends one
+ * report and exits.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { ClosedLoop } from './closed-loop.ts';
+import { readCpuMicros } from './host-info.ts';
+import { DRAIN_TIMEOUT_MS, type DriverJob, type DriverMessage, type DriverReport } from './job.ts';
+import { loadLibraryTarget } from './library-target.ts';
+import { openProtocolTarget } from './protocol-target.ts';
+import { round3 } from './stats.ts';
+import type { OpenTarget } from './target.ts';
+import { preloadOperations, randomOperations } from './workload.ts';
 
-const OPEN: Readonly<Record<System, OpenTarget>> = { raftmq: openRaftmq, etcd: openEtcd };
-
-/** Times in ms. Counts and latencies are of what was carried out while measuring. */
-export type Report = Readonly<Awaited<ReturnType<typeof drive>>>;
-
-async function drive(job: Job) {
-  const { system, endpoint, workload, outstanding, timed, library, watched = [] } = job;
-  const open = library === undefined ? OPEN[system] : await throughLibrary(library);
-  const endless = timed === null ? filling(workload) : drawing(workload);
-  let isOver = false;
-  const draw = (): Drawn | null => (isOver ? null : endless());
-  const loop = new ClosedLoop(outstanding, draw);
-  const target = await open(endpoint, workload, loop.settle);
-  loop.start(target);
-  await pause(timed?.warmUpMs ?? 0);
-  const cpuBefore = process.cpuUsage();
-  const watchedBefore = watched.map(processorMicros);
-  const startedAt = performance.now();
-  loop.isMeasuring = true;
-  if (timed === null) await loop.drained;
-  else await pause(timed.measureMs);
-  loop.isMeasuring = false;
-  const elapsedMs = performance.now() - startedAt;
-  const { user, system: kernel } = process.cpuUsage(cpuBefore);
-  const watchedMicros = watched.map((pid, i) => processorMicros(pid) - (watchedBefore[i] ?? 0));
-  isOver = true;
-  const isDrained = await Promise.race([loop.drained.then(() => true), pause(DRAIN_MS)]);
-  if (isDrained !== true) loop.abandon();
-  target.close();
-  const { latencies } = loop;
-  // a percentile is the upper end of its bucket, which may lie above all that was measured
-  const at = (percentile: number): number =>
-    Math.min(latencies.getValueAtPercentile(percentile), latencies.maxValue) / 1000;
-  const figures = {
-    p50_ms: at(50),
-    p99_ms: at(99),
-    p999_ms: at(99.9),
-    max_ms: at(100),
-    /** What went wrong and how often, warm-up and the end included. */
-    failures: Object.fromEntries(loop.failures) as Readonly<Record<string, number>>,
-    /** Share of one core that the driver took: near 1 it is the driver that is measured. */
-    driver_cpu: rounded((user + kernel) / 1000 / elapsedMs),
-  };
-  return { operations: latencies.totalCount, elapsedMs, figures, watched: watchedMicros };
+async function selectTarget({ targetModule, library }: DriverJob): Promise<OpenTarget> {
+  if (targetModule !== undefined) return (await import(targetModule)).openTarget;
+  return library === undefined ? openProtocolTarget : await loadLibraryTarget(library);
 }
 
-function tell(message: DriverMessage): void {
+async function runJob(job: DriverJob): Promise<DriverReport> {
+  const { endpoint, workload, concurrency, timing, monitoredPids = [] } = job;
+  const openTarget = await selectTarget(job);
+  const nextOperation = timing === null ? preloadOperations(workload) : randomOperations(workload);
+  let isStopped = false;
+  const loop = new ClosedLoop(concurrency, () => (isStopped ? null : nextOperation()));
+  const target = await openTarget(endpoint, workload, loop.onComplete);
+  loop.start(target);
+  await sleep(timing?.warmUpMs ?? 0);
+
+  const ownCpuBefore = process.cpuUsage();
+  const cpuBefore = monitoredPids.map(readCpuMicros);
+  const startedAt = performance.now();
+  loop.isMeasuring = true;
+  if (timing === null) await loop.drained;
+  else await sleep(timing.measureMs);
+  loop.isMeasuring = false;
+  const elapsedMs = performance.now() - startedAt;
+  const { user, system } = process.cpuUsage(ownCpuBefore);
+  const cpuMicros = monitoredPids.map((pid, i) => readCpuMicros(pid) - (cpuBefore[i] ?? 0));
+
+  isStopped = true;
+  const isDrained = await Promise.race([loop.drained.then(() => true), sleep(DRAIN_TIMEOUT_MS)]);
+  if (isDrained !== true) loop.failInFlight();
+  target.close();
+
+  const { latencies } = loop;
+  // The histogram returns the upper bound of a bucket, which can exceed the largest sample.
+  const percentileMs = (percentile: number): number =>
+    Math.min(latencies.getValueAtPercentile(percentile), latencies.maxValue) / 1000;
+  const stats = {
+    p50_ms: percentileMs(50),
+    p99_ms: percentileMs(99),
+    p999_ms: percentileMs(99.9),
+    max_ms: percentileMs(100),
+    failures: Object.fromEntries(loop.failures),
+    driver_cpu: round3((user + system) / 1000 / elapsedMs),
+  };
+  return { operations: latencies.totalCount, elapsedMs, stats, cpuMicros };
+}
+
+function sendAndExit(message: DriverMessage): void {
   process.send?.(message, () => process.exit());
 }
 
-process.once('message', (job: Job) => {
-  drive(job).then(
-    (report) => tell({ report }),
-    (error: unknown) => tell({ fault: error instanceof Error ? error.message : String(error) }),
+process.once('message', (job: DriverJob) => {
+  runJob(job).then(
+    (report) => sendAndExit({ report }),
+    (error: unknown) =>
+      sendAndExit({ error: error instanceof Error ? error.message : String(error) }),
   );
 });
-// Whoever started us is gone, however that came: nobody would stop the load.
+// If the parent dies, nothing else would stop the load.
 process.once('disconnect', () => process.exit());

@@ -1,54 +1,62 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Closers } from '../../kit/closers.ts';
-import { ConfigError } from '../../kit/errors.ts';
-import { refuse } from '../../kit/refuse.ts';
-import { readArguments } from '../arguments.ts';
-import { faultOf } from '../fault.ts';
-import { type BENCH, type OptionTable, type Values, valuesOf } from '../options.ts';
 import { listenForStop } from '../processes.ts';
-import { RaftmqCluster, type RaftmqOptions } from './cluster.ts';
-import { machineLine } from './host-info.ts';
-import { type BenchOptions, readBenchOptions } from './options.ts';
-import { drive, type Job, type Led, type Loaded } from './run-driver.ts';
-import { BenchFault, makeSite, removeSite } from './work-directory.ts';
+import { type BenchCluster, RaftmqCluster, type RaftmqClusterOptions } from './cluster.ts';
+import { BenchError } from './errors.ts';
+import { describeHost } from './host-info.ts';
+import type { DriverJob, DriverReport } from './job.ts';
+import type { BenchOptions } from './options.ts';
+import { runDriver } from './run-driver.ts';
+import { formatFailures } from './table.ts';
+import { createWorkDirectory, removeWorkDirectory } from './work-directory.ts';
 import type { Workload } from './workload.ts';
 
-/** What is to be asked; what is left out is as the options say. */
-export type Load = Partial<Pick<Job, 'system' | 'library'>> & {
-  readonly workload?: Partial<Workload>;
-};
-type Timed = Pick<Job, 'outstanding' | 'timed' | 'watched'>;
+/** Overrides for the load. Omitted fields come from the benchmark's options. */
+export type LoadOverrides = Pick<DriverJob, 'library'> & { readonly workload?: Partial<Workload> };
 
-const FILL_OUTSTANDING = 500;
+export type LoadSpec = LoadOverrides & Pick<DriverJob, 'concurrency' | 'timing' | 'monitoredPids'>;
 
-/** How requests reach raftmq: with --library as programs of users send them. */
-const WAYS = {
-  bare: 'in the bare protocol',
-  library: 'through the client library',
-  both: 'in the bare protocol and through the client library, by turns',
+/** A driver's report and the endpoint that received the load. */
+export type LoadResult = DriverReport & Pick<DriverJob, 'endpoint'>;
+
+type LoadedCluster = Pick<BenchCluster, 'leaderEndpoint' | 'crashed' | 'keyFile' | 'targetModule'>;
+
+const PRELOAD_CONCURRENCY = 500;
+
+const CLIENT_MODES = {
+  raw: 'raw protocol',
+  library: 'client library',
+  both: 'raw protocol and client library, interleaved',
 };
+
+/** How the load reaches raftmq. */
+export type ClientMode = keyof typeof CLIENT_MODES;
 
 /**
- * What every benchmark has: a directory of its own on a disk, clusters, load from other processes, and
- * two ways to print. All that was started or opened ends before the directory is removed.
+ * Provides what every benchmark needs: a work directory on a disk, clusters, load from driver
+ * processes, and text or JSON output. Closing the harness stops everything that it started.
  */
-export class Frame {
+export class Harness {
   readonly directory: string;
   readonly options: BenchOptions;
-  readonly #end = new AbortController();
-  readonly #closers = new Closers();
+  readonly #abort = new AbortController();
+  readonly #resources = new Closers();
 
   constructor(directory: string, options: BenchOptions) {
     this.directory = directory;
     this.options = options;
   }
 
-  /** Has `opened` closed in the end. @throws {Error} if that has come already; then it is closed at once. */
-  keep<T extends { close(): Promise<void> | void }>(opened: T): T {
-    if (!this.#end.signal.aborted) return this.#closers.add(opened);
-    void opened.close();
-    throw new Error('the bench is over');
+  /**
+   * Registers a resource to be closed with the harness.
+   *
+   * @throws {Error} if the harness is already closed. The resource is then closed immediately.
+   */
+  use<T extends { close(): Promise<void> | void }>(resource: T): T {
+    if (!this.#abort.signal.aborted) return this.#resources.add(resource);
+    void resource.close();
+    throw new Error('the benchmark harness is already closed');
   }
 
   print(text: string): void {
@@ -59,132 +67,105 @@ export class Frame {
     process.stderr.write(`${text}\n`);
   }
 
-  /** A line for people, which with `--json` goes beside the figures. */
-  say(line: string): void {
-    if (this.options.json) this.warn(line);
-    else this.print(line);
+  /** Prints human-readable text. With `--json` it goes to stderr, so that stdout stays parsable. */
+  printInfo(text: string): void {
+    if (this.options.json) this.warn(text);
+    else this.print(text);
   }
 
-  /** The first lines of every benchmark. @param way of the load, where that is not as the options say. */
-  introduce(
-    what: string,
-    way: keyof typeof WAYS = this.options.library ? 'library' : 'bare',
-  ): void {
-    this.say(machineLine(this.directory));
-    this.say(`${what}; raftmq gets its load ${WAYS[way]}`);
+  /** Prints the first lines of a benchmark: the host, what is measured, and the client mode. */
+  printHeader(title: string, mode: ClientMode = this.options.library ? 'library' : 'raw'): void {
+    this.printInfo(describeHost(this.directory));
+    this.printInfo(`${title}; raftmq load: ${CLIENT_MODES[mode]}`);
   }
 
-  figures(record: object, text: string): void {
+  /** Prints `record` with `--json`, and `text` otherwise. */
+  printResult(record: object, text: string): void {
     this.print(this.options.json ? JSON.stringify(record) : text);
   }
 
-  /** Starts a cluster with a directory of its own. @param more what it has besides the options that were given. */
-  async start(name: string, more: Partial<RaftmqOptions> = {}): Promise<RaftmqCluster> {
-    const { nodes, configFile, settings } = this.options;
+  /** Starts a raftmq cluster that keeps its data in the subdirectory `name`. */
+  async startCluster(
+    name: string,
+    overrides: Partial<RaftmqClusterOptions> = {},
+  ): Promise<RaftmqCluster> {
+    const { nodes, configFile } = this.options;
     const directory = join(this.directory, name);
     mkdirSync(directory);
-    const all = { ...settings, ...more.settings };
-    const options = { nodes, configFile, directory, ...more, settings: all };
-    return this.keep(await RaftmqCluster.start(options));
+    const settings = { ...this.options.settings, ...overrides.settings };
+    const options = { nodes, configFile, directory, ...overrides, settings };
+    return this.use(await RaftmqCluster.start(options));
   }
 
-  /** Puts load on whoever leads a cluster: that of the options, but for what `job` says. */
-  load(cluster: Led, { workload, ...job }: Load & Timed): Promise<Loaded> {
+  /**
+   * Sends load to the cluster's leader from a driver process.
+   *
+   * @throws {BenchError} if the driver fails or a node exits.
+   */
+  async runLoad(cluster: LoadedCluster, spec: LoadSpec): Promise<LoadResult> {
     const { op, keys, size, library } = this.options;
-    const whole = { op, keys, size, ...workload };
-    const all = { system: 'raftmq', library, ...job, workload: whole } as const;
-    return drive(cluster, all, this.#end.signal);
+    const { keyFile, targetModule } = cluster;
+    // Leadership may have changed since the previous load.
+    const endpoint = await cluster.leaderEndpoint();
+    const workload = { op, keys, size, ...spec.workload, keyFile };
+    const job = { library, ...spec, endpoint, workload, targetModule };
+    // A cluster that has lost a node replicates less and looks faster, so a crash voids the result.
+    const report = await Promise.race([runDriver(job, this.#abort.signal), cluster.crashed]);
+    return { ...report, endpoint };
   }
 
-  /** The same, but every key is written once, so that whoever reads finds something. */
-  async fill(cluster: Led, job: Load): Promise<void> {
-    const { keys = this.options.keys } = job.workload ?? {};
-    const outstanding = Math.min(FILL_OUTSTANDING, keys);
-    const { figures } = await this.load(cluster, { ...job, outstanding, timed: null });
-    const names = Object.entries(figures.failures).map(([name, count]) => `${count} ${name}`);
-    if (names.length === 0) return;
-    throw new BenchFault(`not all of the ${keys} keys could be written first: ${names.join(', ')}`);
+  /** Writes every key once, so that each get finds a value. */
+  async preload(cluster: LoadedCluster, overrides: LoadOverrides): Promise<void> {
+    const { keys = this.options.keys } = overrides.workload ?? {};
+    const concurrency = Math.min(PRELOAD_CONCURRENCY, keys);
+    const { stats } = await this.runLoad(cluster, { ...overrides, concurrency, timing: null });
+    const failures = formatFailures(stats.failures);
+    if (failures !== '') throw new BenchError(`cannot preload ${keys} keys: ${failures}`);
   }
 
   async close(): Promise<void> {
-    this.#end.abort();
-    await this.#closers.close();
+    this.#abort.abort();
+    await this.#resources.close();
   }
 }
 
-/** Longest that ending everything may take, once told to. */
-const STOP_MS_MAX = 10_000;
-/** What shells report for a process that SIGINT ended. */
-const INTERRUPTED = 130;
+const SHUTDOWN_TIMEOUT_MS = 10_000;
+/** The exit code that shells report for a process terminated by SIGINT. */
+const EXIT_INTERRUPTED = 130;
 
 /**
- * Runs `work`, and ends and removes all it left behind: when it is done, when it fails, and when this
- * process is told to stop by Ctrl-C or SIGTERM.
+ * Runs a benchmark in a new harness. It stops the clusters and removes the work directory when the
+ * benchmark finishes, fails, or is interrupted by SIGINT or SIGTERM.
  *
- * @param work returns false if the figures prove nothing, because something failed.
- * @returns 0 if all went well, 1 if not, or 130 if it was interrupted.
- * @throws {ConfigError} if there is no directory to write to, or it is not on a disk.
+ * @param benchmark returns false if a failure makes its results invalid.
+ * @returns the exit code: 0 on success, 1 on failure, or 130 if interrupted.
+ * @throws {ConfigError} if `--data` is not a writable directory on a disk.
  */
-export async function withFrame(
+export async function withHarness(
   options: BenchOptions,
-  work: (frame: Frame) => Promise<boolean>,
+  benchmark: (harness: Harness) => Promise<boolean>,
 ): Promise<number> {
-  const directory = makeSite(options.data);
-  const frame = new Frame(directory, options);
-  const told = listenForStop(process, STOP_MS_MAX);
-  const interrupted = told.toStop.then((reason) => {
-    frame.warn(`\nstopping (${reason})`);
-    return INTERRUPTED;
+  const directory = createWorkDirectory(options.data);
+  const harness = new Harness(directory, options);
+  const signals = listenForStop(process, SHUTDOWN_TIMEOUT_MS);
+  const interrupted = signals.toStop.then((reason) => {
+    harness.warn(`\nstopping (${reason})`);
+    return EXIT_INTERRUPTED;
   });
-  const worked = work(frame).then((isSound) => {
-    if (!isSound) frame.warn('something failed, so these figures prove nothing');
-    return isSound ? 0 : 1;
+  const finished = benchmark(harness).then((isValid) => {
+    if (!isValid) harness.warn('the results are not valid because failures occurred');
+    return isValid ? 0 : 1;
   });
-  worked.catch(() => {}); // of an interrupted bench: its cluster is taken away under it
+  finished.catch(() => {}); // An interrupted benchmark rejects when its cluster is stopped.
   try {
-    return await Promise.race([worked, interrupted]);
+    return await Promise.race([finished, interrupted]);
   } catch (error) {
-    if (!(error instanceof BenchFault)) throw error;
-    frame.warn(error.message);
+    if (!(error instanceof BenchError)) throw error;
+    harness.warn(error.message);
     return 1;
   } finally {
-    const closed = frame.close().finally(() => removeSite(directory));
-    await Promise.race([closed, told.toEnd]);
-    told.close();
+    const closed = harness.close().finally(() => removeWorkDirectory(directory));
+    await Promise.race([closed, signals.toEnd]);
+    signals.close();
   }
-}
-
-export type Program<Options extends OptionTable> = {
-  /** What is measured, and against what: said first. */
-  readonly measures: string;
-  readonly options: Options;
-  /** How the load reaches raftmq, where --library does not say so. */
-  readonly way?: (given: Values<Options>) => keyof typeof WAYS | undefined;
-  /** What options have if they are not given, where that differs from `raftmq bench`. */
-  readonly usual?: Values<typeof BENCH>;
-};
-
-/** Runs a benchmark that is a program of its own, and ends the process: with 2 if it cannot be run as asked. */
-export async function program<Options extends OptionTable>(
-  { measures, options: table, way, usual }: Program<Options>,
-  work: (frame: Frame, given: Values<Options>) => Promise<boolean>,
-): Promise<never> {
-  const run = async (): Promise<number> => {
-    const typed = readArguments(process.argv.slice(2), table);
-    const options = readBenchOptions(typed, usual);
-    const given = valuesOf(typed.options, table);
-    const { compared } = options;
-    if (compared !== null) refuse(`${compared.option}: only npm run bench compares two`);
-    return await withFrame(options, (frame) => {
-      frame.introduce(`measures ${measures}`, way?.(given));
-      return work(frame, given);
-    });
-  };
-  const code = await run().catch((error: unknown) => {
-    const problems = error instanceof ConfigError ? error.problems : [faultOf(error).reason];
-    for (const problem of problems) process.stderr.write(`${problem}\n`);
-    return error instanceof ConfigError ? 2 : 1;
-  });
-  // not left to run out: sockets of a bench that was interrupted would keep the process
-  process.exit(code);
 }

@@ -16,19 +16,19 @@ const BLOCK_BYTES = 4096;
 const BLOCKS = 256;
 const SYNCS = 200;
 
-/** What figures depend on besides the program: this machine, and the disk that holds `directory`. Takes 0.2 s. */
-export function machineLine(directory: string): string {
-  const all = cpus();
+/** Describes the host and the disk that holds `directory`. It measures fsync latency, and blocks meanwhile. */
+export function describeHost(directory: string): string {
+  const cores = cpus();
   return [
-    `${all.length} cores ${all[0]?.model.trim() ?? 'unknown'}`,
+    `${cores.length} cores ${cores[0]?.model.trim() ?? 'unknown'}`,
     `Node ${process.version.slice(1)}`,
     `${type()} ${release()} ${process.arch}`,
-    fileSystemOf(directory),
-    `fdatasync ${measureSync(join(directory, 'sync-probe')).toFixed(2)} ms (p50)`,
+    detectFileSystem(directory),
+    `fdatasync ${measureSyncLatency(join(directory, 'sync-probe')).toFixed(2)} ms (p50)`,
   ].join(', ');
 }
 
-/** What statfs(2) calls them. */
+/** File system names by the type number that statfs(2) returns. */
 const FILE_SYSTEMS: Readonly<Record<number, string>> = {
   26: 'apfs',
   61267: 'ext4',
@@ -39,13 +39,13 @@ const FILE_SYSTEMS: Readonly<Record<number, string>> = {
   2240043254: 'ramfs',
 };
 
-export function fileSystemOf(directory: string): string {
-  const { type: number } = statfsSync(directory);
-  return FILE_SYSTEMS[number] ?? `file system 0x${number.toString(16)}`;
+export function detectFileSystem(directory: string): string {
+  const { type: magic } = statfsSync(directory);
+  return FILE_SYSTEMS[magic] ?? `file system 0x${magic.toString(16)}`;
 }
 
-/** Median of writing 4 KiB into a file that is there already, and syncing it, in ms. */
-function measureSync(path: string): number {
+/** Returns the median time in ms to overwrite and sync a 4 KiB block of an existing file. */
+function measureSyncLatency(path: string): number {
   const block = Buffer.alloc(BLOCK_BYTES, 'x');
   const fd = openSync(path, 'wx');
   try {
@@ -65,33 +65,33 @@ function measureSync(path: string): number {
 }
 
 /**
- * Processor time that a process has taken so far, all its threads together, in µs (proc(5), schedstat).
- * NaN if the system does not tell, or there is no such process: a cluster whose node has ended says so itself.
+ * Returns the total CPU time of all threads of a process in µs, from /proc/PID/task/TID/schedstat.
+ * Returns NaN if the process has exited or the platform has no /proc.
  */
-export function processorMicros(pid: number | undefined): number {
+export function readCpuMicros(pid: number | undefined): number {
   const tasks = `/proc/${pid}/task`;
   try {
     const nanos = readdirSync(tasks).map((task) => {
       return Number.parseInt(readFileSync(`${tasks}/${task}/schedstat`, 'utf8'), 10);
     });
-    return nanos.reduce((sum, one) => sum + one, 0) / 1000;
+    return nanos.reduce((sum, threadNanos) => sum + threadNanos, 0) / 1000;
   } catch {
     return Number.NaN;
   }
 }
 
 /**
- * Memory of a process, in bytes (proc(5), status). `resident` is all of it that is in memory, pages of files
- * that it has mapped included, such as those of its database; `own` is without them. NaN as above.
+ * Returns the memory use of a process in bytes, from /proc/PID/status. `resident` includes mapped
+ * file pages, such as those of the database; `anonymous` does not. Both are NaN if unavailable.
  */
-export function memoryOf(pid: number | undefined): { resident: number; own: number } {
+export function readMemoryUsage(pid: number | undefined): { resident: number; anonymous: number } {
   let text = '';
   try {
     text = readFileSync(`/proc/${pid}/status`, 'utf8');
   } catch {
-    // no such process, or no such system
+    // The process has exited, or the platform has no /proc.
   }
   const field = (name: string): number =>
     Number(new RegExp(`^${name}:\\s+(\\d+) kB$`, 'm').exec(text)?.[1]) * 1024;
-  return { resident: field('VmRSS'), own: field('RssAnon') };
+  return { resident: field('VmRSS'), anonymous: field('RssAnon') };
 }

@@ -1,106 +1,150 @@
 import type { RaftmqCluster } from './cluster.ts';
-import type { Frame } from './harness.ts';
-import { type Level, levelOf, median, mediansOf, rounded, TIMES, tableOf } from './measure.ts';
-import { BenchFault } from './work-directory.ts';
+import { BenchError } from './errors.ts';
+import type { Harness } from './harness.ts';
+import {
+  computeMedians,
+  createLevelResult,
+  type LevelResult,
+  PERCENTILE_COLUMNS,
+} from './measure.ts';
+import { median, quartiles, round3 } from './stats.ts';
+import { createTable, formatFailures } from './table.ts';
+import type { Workload } from './workload.ts';
 
-/** One of the clusters that are compared, and the client library to go through, if any (drivers.ts). */
+/** One of the two clusters in a comparison. */
 export type Side = {
   readonly name: string;
-  readonly cluster: Pick<RaftmqCluster, 'addresses' | 'leader' | 'pid' | 'keyFile' | 'death'>;
+  readonly cluster: Pick<
+    RaftmqCluster,
+    'addresses' | 'leaderEndpoint' | 'pid' | 'keyFile' | 'crashed'
+  >;
+  /** The module URL of the client library to use. If omitted, the load uses the raw protocol. */
   readonly library?: string | undefined;
-  /** How many keys the load is spread over, if that is what is compared; else as the options say. */
+  /** Overrides the number of keys, when key counts are being compared. */
   readonly keys?: number | undefined;
 };
 
-/** Before a turn counts: the compiler is to have seen what is hot, in the new process of a load as well. */
-const WARM_UP_MS = 3000;
+/** Every sample starts a new driver process, whose code V8 has to compile first. */
+const MAX_WARM_UP_MS = 3000;
 
-/** Figures of a side are medians of its turns; processor time is in µs an operation, NaN if the system does not tell. */
-const TABLE = tableOf('side', 'ops_per_s', ...TIMES, 'leader_us', 'followers_us', 'load_us');
+const TABLE = createTable(
+  'side',
+  'ops_per_s',
+  ...PERCENTILE_COLUMNS,
+  'leader_us',
+  'followers_us',
+  'load_us',
+);
 
-/** One turn of a side, and the processor time that nodes and load took meanwhile, in µs. */
-type Turn = Level & Readonly<Record<'operations' | 'leader' | 'followers' | 'load', number>>;
+/** One measurement of one side. */
+type Sample = LevelResult & {
+  readonly operations: number;
+  readonly cpuMicros: Readonly<Record<'leader' | 'followers' | 'driver', number>>;
+};
 
 /**
- * Puts the same load on two clusters that stand side by side, by turns, a few seconds each. What else
- * happens on the machine changes more slowly than that, so it befalls both of a pair, and the median of
- * the ratios of all pairs is what tells the two apart.
+ * Compares two running clusters by alternating the same load between them. Background load on the
+ * host changes more slowly than the sides alternate, so it affects both samples of a pair equally.
+ * The result is the median of the pairs' throughput ratios, second side to first.
  *
- * @throws {BenchFault} if operations fail: then figures prove nothing.
+ * @throws {BenchError} if any request fails.
  */
-export async function compareByTurns(frame: Frame, sides: readonly [Side, Side]): Promise<void> {
-  const { op, rounds, seconds, size, outstanding: levels } = frame.options;
-  const names = sides.map(({ name }) => name);
-  frame.say(`${names.join(' and ')} by turns, ${rounds} of ${seconds} s each`);
-  // a put of a key that is there already costs something else than one of a new key
-  if (op !== 'put' || sides.some(({ keys }) => keys !== undefined))
-    for (const { cluster, library, keys = frame.options.keys } of sides)
-      await frame.fill(cluster, { library, workload: { keys } });
-  // clusters that have just been started compile their hot code
-  for (const side of sides) await takeTurn(frame, side, levels[0] ?? 1);
-  for (const outstanding of levels) {
-    const turns: readonly [Turn[], Turn[]] = [[], []];
-    for (let round = 0; round < rounds; round += 1) {
-      // whoever comes second in a pair comes first in the next one
-      for (const i of round % 2 === 0 ? ([0, 1] as const) : ([1, 0] as const))
-        turns[i].push(await takeTurn(frame, sides[i], outstanding));
+export async function compareInterleaved(
+  harness: Harness,
+  sides: readonly [Side, Side],
+  op: Workload['op'] = harness.options.op,
+): Promise<void> {
+  const { rounds, seconds, size, outstanding: levels } = harness.options;
+  const [first, second] = [sides[0].name, sides[1].name];
+  harness.printInfo(
+    `${op}: ${first} and ${second} interleaved, ${rounds} pairs, ${seconds} s per sample`,
+  );
+  // Overwriting a key and inserting one differ in cost, so comparing key counts needs a preload too.
+  if (op !== 'put' || sides.some(({ keys }) => keys !== undefined)) {
+    for (const { cluster, library, keys = harness.options.keys } of sides) {
+      await harness.preload(cluster, { library, workload: { keys } });
     }
-    const ratios = turns[0].map((turn, i) => (turns[1][i] as Turn).ops_per_s / turn.ops_per_s);
-    const figures = turns.map((its, i) => figuresOf(names[i] as string, its));
-    const ratio = median(ratios);
-    const sorted = ratios.toSorted((a, b) => a - b);
-    const outside = Math.floor((rounds - 1) / 4);
-    const quartiles = [outside, -1 - outside].map((place) => sorted.at(place) ?? Number.NaN);
-    const spread = quartiles.map((quartile) => quartile.toFixed(2)).join(' to ');
+  }
+  // The first sample of each side only warms up the cluster.
+  for (const side of sides) await takeSample(harness, side, op, levels[0] ?? 1);
+  for (const concurrency of levels) {
+    const samples: readonly [Sample[], Sample[]] = [[], []];
+    for (let round = 0; round < rounds; round += 1) {
+      // Reversing the order in every other pair cancels any advantage of going first.
+      for (const i of round % 2 === 0 ? ([0, 1] as const) : ([1, 0] as const)) {
+        samples[i].push(await takeSample(harness, sides[i], op, concurrency));
+      }
+    }
+    const ratios = samples[0].map(
+      ({ ops_per_s }, i) => (samples[1][i] as Sample).ops_per_s / ops_per_s,
+    );
+    const summaries = [summarizeSide(first, samples[0]), summarizeSide(second, samples[1])];
     const record = {
       op,
       size,
-      first: names[0],
-      second: names[1],
-      outstanding,
+      first,
+      second,
+      outstanding: concurrency,
       pairs: rounds,
-      ratio,
-      quartiles,
+      ratio: median(ratios),
+      quartiles: quartiles(ratios),
       hasFailed: false,
-      sides: figures,
-      ops_per_s: figures.map((side) => side.ops_per_s),
-      p50_ms: figures.map((side) => side.p50_ms),
-      p99_ms: figures.map((side) => side.p99_ms),
+      sides: summaries,
+      ops_per_s: summaries.map((side) => side.ops_per_s),
+      p50_ms: summaries.map((side) => side.p50_ms),
+      p99_ms: summaries.map((side) => side.p99_ms),
     };
-    const head = `\n${outstanding} outstanding, ${names[1]} against ${names[0]}: ${ratio.toFixed(2)} times as much (half from ${spread})`;
-    frame.figures(record, [head, TABLE.head, ...figures.map(TABLE.row)].join('\n'));
+    const range = record.quartiles.map((quartile) => quartile.toFixed(2)).join(' to ');
+    const title = `\n${concurrency} outstanding: throughput ratio ${second} / ${first} = ${record.ratio.toFixed(2)} (interquartile range ${range})`;
+    harness.printResult(record, [title, TABLE.header, ...summaries.map(TABLE.row)].join('\n'));
   }
 }
 
-async function takeTurn(frame: Frame, side: Side, outstanding: number): Promise<Turn> {
-  const { name, cluster, library, keys = frame.options.keys } = side;
-  const measureMs = 1000 * frame.options.seconds;
-  const timed = { warmUpMs: Math.min(WARM_UP_MS, measureMs), measureMs };
-  const pids = cluster.addresses.map(({ id }) => cluster.pid(id));
-  const job = { library, workload: { keys }, outstanding, timed, watched: pids };
-  const report = await frame.load(cluster, job);
-  const level = levelOf('raftmq', { ...frame.options, library, keys }, outstanding, report);
-  const failed = Object.keys(level.failures).join();
-  if (failed !== '') throw new BenchFault(`${name}: some operations failed: ${failed}`);
-  const { watched, operations, elapsedMs, endpoint } = report;
-  const leader = watched[cluster.addresses.findIndex(({ client }) => client === endpoint)] ?? 0;
-  const followers = watched.reduce((sum, one) => sum + one, 0) - leader;
-  return { ...level, operations, leader, followers, load: level.driver_cpu * elapsedMs * 1000 };
+async function takeSample(
+  harness: Harness,
+  { name, cluster, library, keys = harness.options.keys }: Side,
+  op: Workload['op'],
+  concurrency: number,
+): Promise<Sample> {
+  const measureMs = 1000 * harness.options.seconds;
+  const report = await harness.runLoad(cluster, {
+    library,
+    workload: { op, keys },
+    concurrency,
+    timing: { warmUpMs: Math.min(MAX_WARM_UP_MS, measureMs), measureMs },
+    monitoredPids: cluster.addresses.map(({ id }) => cluster.pid(id)),
+  });
+  const { cpuMicros, operations, elapsedMs, endpoint, stats } = report;
+  const failures = formatFailures(stats.failures);
+  if (failures !== '') throw new BenchError(`${name}: requests failed: ${failures}`);
+  const leader = cpuMicros[cluster.addresses.findIndex(({ client }) => client === endpoint)] ?? 0;
+  const followers = sum(cpuMicros) - leader;
+  return {
+    ...createLevelResult('raftmq', { ...harness.options, op, library, keys }, concurrency, report),
+    operations,
+    cpuMicros: { leader, followers, driver: stats.driver_cpu * elapsedMs * 1000 },
+  };
 }
 
-/** Processor time is that of all turns together: one alone says little on a busy machine. */
-function figuresOf(side: string, turns: readonly Turn[]) {
-  const sum = (name: 'operations' | 'leader' | 'followers' | 'load'): number =>
-    turns.reduce((all, turn) => all + turn[name], 0);
-  const each = (name: 'leader' | 'followers' | 'load'): number =>
-    rounded(sum(name) / sum('operations'));
+/**
+ * Reports median throughput and latency, and CPU time in µs per operation. CPU time is averaged over
+ * all samples, because a single sample is noisy on a busy host.
+ */
+function summarizeSide(side: string, samples: readonly Sample[]) {
+  const operations = sum(samples.map((sample) => sample.operations));
+  const cpuPerOperation = (role: keyof Sample['cpuMicros']): number =>
+    round3(sum(samples.map(({ cpuMicros }) => cpuMicros[role])) / operations);
   return {
     side,
-    keys: turns[0]?.keys,
-    library: turns[0]?.library,
-    ...mediansOf(turns),
-    leader_us: each('leader'),
-    followers_us: each('followers'),
-    load_us: each('load'),
+    keys: samples[0]?.keys,
+    library: samples[0]?.library,
+    ...computeMedians(samples),
+    leader_us: cpuPerOperation('leader'),
+    followers_us: cpuPerOperation('followers'),
+    load_us: cpuPerOperation('driver'),
   };
+}
+
+function sum(numbers: readonly number[]): number {
+  return numbers.reduce((total, number) => total + number, 0);
 }

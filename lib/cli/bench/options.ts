@@ -2,8 +2,7 @@ import { readAll, refuse } from '../../kit/refuse.ts';
 import { type Arguments, configOf } from '../arguments.ts';
 import { BENCH, type Values, valuesOf } from '../options.ts';
 
-/** What options have that are not given. */
-const USUAL = {
+const DEFAULTS = {
   op: 'put',
   outstanding: [1, 64, 256, 1000],
   seconds: 5,
@@ -16,69 +15,72 @@ const USUAL = {
   curve: false,
 } as const;
 
-const OUR_LIBRARY = new URL('../../client/client.js', import.meta.url).href;
+const LIBRARY_URL = new URL('../../client/client.js', import.meta.url).href;
 
-export type BenchOptions = ReturnType<typeof readBenchOptions>;
+export type BenchOptions = ReturnType<typeof parseBenchOptions>;
 
-/** One of two clusters that are compared, and what it has besides the options: only that tells the two apart. */
+/** The settings that distinguish one cluster of a comparison from the other. */
 export type Variant = {
   readonly name: string;
   readonly runtime?: string;
   readonly keys?: number;
-  /** It has keys of its own, and lets in nobody without one. */
+  /** Generates CURVE keys for the cluster and requires authentication. */
   readonly curve?: boolean;
 };
 
 /**
- * Reads what was given to a benchmark.
+ * Parses and validates the options of a benchmark.
  *
- * @param usual what options have that are not given, where that differs from `raftmq bench`.
- * @throws {ConfigError} with all that is wrong, settings of the nodes included.
+ * @param defaults option defaults that differ from those of `raftmq bench`.
+ * @throws {ConfigError} listing every invalid option and node setting.
  */
-export function readBenchOptions(typed: Arguments, usual: Values<typeof BENCH> = {}) {
-  const { given, config } = readAll({
-    given: () => valuesOf(typed.options, BENCH),
-    // the nodes would refuse wrong settings, but one after the other and less readably
-    config: () => configOf(typed),
+export function parseBenchOptions(args: Arguments, defaults: Values<typeof BENCH> = {}) {
+  const { values, config } = readAll({
+    values: () => valuesOf(args.options, BENCH),
+    // Validating the settings here gives one clear error instead of one from each node.
+    config: () => configOf(args),
   });
-  const { runtime = '', library, curve, keys, ...all } = { ...USUAL, ...usual, ...given };
+  const { runtime = '', library, curve, keys, ...rest } = { ...DEFAULTS, ...defaults, ...values };
   const { access, client } = config;
-  const sizeMax = client.valueBytes - 5; // msgpack writes the length before a text
-  const comparisons = comparisonsIn(runtime, keys, curve);
-  const [compared = null] = comparisons;
-  const asked = comparisons.map(({ option }) => option).join(' and ');
+  const maxSize = client.valueBytes - 5; // A msgpack string has a header of up to 5 bytes.
+  const comparisons = findComparisons(runtime, keys, curve);
+  const [comparison = null] = comparisons;
+  const requested = comparisons.map(({ option }) => option).join(' and ');
   const problems = [
-    all.size > sizeMax && `--size ${all.size}: client.valueBytes allows ${sizeMax}`,
-    comparisons.length > 1 && `${asked}: one comparison at a time`,
-    curve && access.keys !== '' && '--curve: not beside access.keys: it makes its own keys',
-    keys.length > 1 && keys[0] === keys[1] && `--keys ${keys}: there is nothing to compare`,
+    rest.size > maxSize &&
+      `--size ${rest.size}: the maximum is ${maxSize} bytes; raise client.valueBytes for larger values`,
+    comparisons.length > 1 && `${requested}: only one comparison can run at a time`,
+    curve &&
+      access.keys !== '' &&
+      '--curve cannot be combined with access.keys, because it generates its own keys',
+    keys.length > 1 && keys[0] === keys[1] && `--keys ${keys}: the two key counts must differ`,
   ].filter((problem) => problem !== false);
   if (problems.length > 0) refuse(...problems);
   return {
-    ...all,
+    ...rest,
     keys: keys[0] as number,
-    /** Two clusters that get the same load by turns, and the option that asks for it; null: there is one. */
-    compared,
-    /** Address of the client library to go through, if it was asked for. */
-    library: library && OUR_LIBRARY,
+    /** The two variants to compare and the option that requested them, or null for a single cluster. */
+    comparison,
+    /** With `--library`, the module URL of the client library. */
+    library: library && LIBRARY_URL,
     settings: {
-      ...typed.settings,
-      // one is a setting of the nodes like any other
+      ...args.settings,
+      // A single runtime is an ordinary node setting.
       ...(runtime !== '' && !runtime.includes(',') && { runtime }),
-      // the load needs it too, wherever it was said
+      // The driver needs the keys too, even if they came from a file or the environment.
       ...(access.keys !== '' && { 'access.keys': access.keys }),
     },
-    configFile: typed.configFile,
+    configFile: args.configFile,
   };
 }
 
-function comparisonsIn(runtime: string, keys: readonly number[], curve: boolean) {
-  const all: Readonly<Record<string, readonly Variant[]>> = {
+function findComparisons(runtime: string, keys: readonly number[], curve: boolean) {
+  const variantsByOption: Readonly<Record<string, readonly Variant[]>> = {
     '--runtime': runtime.split(',').map((name) => ({ name, runtime: name })),
     '--keys': keys.map((count) => ({ name: `${count} keys`, keys: count })),
     '--curve': curve ? [{ name: 'plain' }, { name: 'curve', curve }] : [],
   };
-  return Object.entries(all).flatMap(([option, [first, second]]) => {
-    return first && second ? [{ option, sides: [first, second] as const }] : [];
+  return Object.entries(variantsByOption).flatMap(([option, [first, second]]) => {
+    return first && second ? [{ option, variants: [first, second] as const }] : [];
   });
 }

@@ -1,51 +1,51 @@
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import { BenchFault } from './work-directory.ts';
+import { BenchError } from './errors.ts';
 
 /**
- * Below 32768, where systems begin to take the ports of outgoing connections from: one of those may
- * be gone by the time a node wants to listen, or a node that dials a port where nobody listens yet
- * may be connected to itself.
+ * The range stays below 32768, where the ephemeral ports start. An outgoing connection could take
+ * an ephemeral port before the node binds it, and a node that dials an unbound ephemeral port can
+ * connect to itself.
  */
-const FIRST = 10_000;
-const COUNT = 22_000;
-/** Processes that were started one after the other begin so far apart. */
+const FIRST_PORT = 10_000;
+const PORT_COUNT = 22_000;
+/** Spreads out the starting points of processes with consecutive PIDs. */
 const STRIDE = 211;
 
-let next = (process.pid * STRIDE) % COUNT;
+let next = (process.pid * STRIDE) % PORT_COUNT;
 
 /**
- * Ports of loopback that nothing listens on at the moment. They stay with this process until it ends,
- * whatever listens there meanwhile, or does not: nobody else who asks here is given one of them.
+ * Returns unused loopback TCP ports. They stay reserved until this process exits, so no other
+ * caller of this function gets them, even while a node is down and its port is unbound.
  */
 export async function freePorts(count: number): Promise<readonly number[]> {
   const ports: number[] = [];
   for (let tried = 0; ports.length < count; tried++) {
-    if (tried === COUNT) throw new BenchFault(`there are no ${count} free ports on 127.0.0.1`);
-    const port = FIRST + next;
-    next = (next + 1) % COUNT;
-    if (await claim(port)) ports.push(port);
+    if (tried === PORT_COUNT) throw new BenchError(`cannot find ${count} free ports on 127.0.0.1`);
+    const port = FIRST_PORT + next;
+    next = (next + 1) % PORT_COUNT;
+    if (await reserve(port)) ports.push(port);
   }
   return ports;
 }
 
 /**
- * Takes the port of the same number for datagrams, which nobody here sends: the system gives it to one
- * process only, and takes it back however that ends.
+ * Reserves a TCP port by binding the UDP port with the same number. The UDP socket acts as a lock
+ * between processes, and the operating system releases it when this process exits.
  */
-async function claim(port: number): Promise<boolean> {
-  const mark = createSocket('udp4');
+async function reserve(port: number): Promise<boolean> {
+  const lock = createSocket('udp4');
   try {
-    mark.bind({ port, address: '127.0.0.1', exclusive: true });
-    await once(mark, 'listening');
+    lock.bind({ port, address: '127.0.0.1', exclusive: true });
+    await once(lock, 'listening');
   } catch {
-    mark.close();
+    lock.close();
     return false;
   }
-  mark.unref();
+  lock.unref();
   if (await isFree(port)) return true;
-  mark.close();
+  lock.close();
   return false;
 }
 
@@ -54,7 +54,7 @@ async function isFree(port: number): Promise<boolean> {
   try {
     await once(server, 'listening');
   } catch {
-    return false; // somebody listens there: the next one will do
+    return false; // The port is in use.
   }
   await once(server.close(), 'close');
   return true;

@@ -5,41 +5,41 @@ import { decodeReplies, encodeRequest, type Refusal, type Reply } from '../../wi
 import { pack } from '../../wire/pack.ts';
 import { packed } from '../../wire/packed.ts';
 import { Raw } from '../../wire/raw.ts';
-import type { Settle, Target } from './closed-loop.ts';
-import { BenchFault } from './work-directory.ts';
-import { type Ask, makeValue, type Workload } from './workload.ts';
+import { BenchError } from './errors.ts';
+import type { BenchRequest, OnComplete, Target } from './target.ts';
+import { createValue, type Workload } from './workload.ts';
 
-const CONNECT_MS = 5_000;
+const CONNECT_TIMEOUT_MS = 5_000;
 
 /**
- * One DEALER and the plain client protocol: what any program with ZeroMQ and msgpack can do. The
- * client library is left out, because its promises, deadlines and retries cost time on the cores that
- * the nodes need too; its batches are the same.
+ * Opens a target that uses the raw client protocol over one DEALER socket. It batches like the
+ * client library, but omits its promises, timeouts and retries, which would compete with the nodes
+ * for CPU.
  *
- * @param endpoint of the leader, where the client library would go as well.
- * @throws {BenchFault} if nobody listens there.
+ * @param endpoint the client endpoint of the leader.
+ * @throws {BenchError} if the connection times out.
  */
-export async function openRaftmq(
+export async function openProtocolTarget(
   endpoint: string,
   workload: Workload,
-  settle: Settle,
+  onComplete: OnComplete,
 ): Promise<Target> {
   const socket = new Dealer();
   socket.linger = 0;
   socket.sendTimeout = 0;
   socket.immediate = true;
-  socket.sendHighWaterMark = 0; // what is on its way is bounded by the loop
+  socket.sendHighWaterMark = 0; // The closed loop already limits the requests in flight.
   socket.receiveHighWaterMark = 0;
   if (workload.keyFile)
     Object.assign(socket, new Access({ file: workload.keyFile }).to(endpoint).credentials);
   await connect(socket, endpoint);
-  void receive(socket, settle);
-  const value = new Raw(pack(makeValue(workload)));
+  void receive(socket, onComplete);
+  const value = new Raw(pack(createValue(workload)));
   return {
-    send: (asks) => {
-      const step = workload.op === 'put' ? asks.length : BATCH_MAX;
-      for (let i = 0; i < asks.length; i += step) {
-        void send(socket, asks.slice(i, i + step), value, settle);
+    send: (requests) => {
+      const batchSize = workload.op === 'put' ? requests.length : BATCH_MAX;
+      for (let i = 0; i < requests.length; i += batchSize) {
+        void send(socket, requests.slice(i, i + batchSize), value, onComplete);
       }
     },
     close: () => socket.close(),
@@ -50,44 +50,44 @@ function connect(socket: Dealer, endpoint: string): Promise<void> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => {
       socket.close();
-      reject(new BenchFault(`no node answers at ${endpoint}`));
-    }, CONNECT_MS);
+      reject(new BenchError(`cannot connect to ${endpoint} within ${CONNECT_TIMEOUT_MS / 1000} s`));
+    }, CONNECT_TIMEOUT_MS);
     socket.events.on('handshake', () => {
       clearTimeout(timer);
       resolve();
     });
-    socket.connect(endpoint); // last, because events are only seen from the first listener on
+    socket.connect(endpoint); // Connect last, because earlier events would be missed.
   });
 }
 
 async function send(
   socket: Dealer,
-  asks: readonly Ask[],
+  requests: readonly BenchRequest[],
   value: Raw,
-  settle: Settle,
+  onComplete: OnComplete,
 ): Promise<void> {
-  const frames = asks.map(({ id, op, key }) =>
+  const frames = requests.map(({ id, op, key }) =>
     encodeRequest(id, op, op === 'put' ? { key, value } : { key }),
   );
   try {
     await socket.send(packed(frames));
   } catch {
-    // The connection is gone. A message is taken whole or not at all, so none of these was sent.
-    for (const { id } of asks) settle(id, 'NOT_CONNECTED');
+    // The connection is down. ZeroMQ sends messages atomically, so none of the requests was sent.
+    for (const { id } of requests) onComplete(id, 'NOT_CONNECTED');
   }
 }
 
-async function receive(socket: Dealer, settle: Settle): Promise<void> {
+async function receive(socket: Dealer, onComplete: OnComplete): Promise<void> {
   for await (const frames of socket) {
     for (const decoded of frames.flatMap(decodeReplies)) {
-      if (typeof decoded === 'string' || decoded.id === null) settle(-1, 'UNREADABLE');
-      else settle(decoded.id, failureOf(decoded.reply));
+      if (typeof decoded === 'string' || decoded.id === null) onComplete(-1, 'UNREADABLE');
+      else onComplete(decoded.id, errorCode(decoded.reply));
     }
   }
 }
 
-/** Every key that is read was written before. */
-function failureOf(reply: Reply | Refusal): string | null {
+/** Returns the error code of a reply, or null. Keys are preloaded, so a missing key is an error. */
+function errorCode(reply: Reply | Refusal): string | null {
   if (!reply.ok) return reply.code;
   return 'found' in reply && reply['found'] !== true ? 'NOT_FOUND' : null;
 }

@@ -1,50 +1,48 @@
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { refuse } from '../../kit/refuse.ts';
-import { fileSystemOf } from './host-info.ts';
-
-/** Why there are no figures: what was to be measured did not start, ended or stood still. No bug of the bench. */
-export class BenchFault extends Error {
-  override readonly name = 'BenchFault';
-}
+import { detectFileSystem } from './host-info.ts';
 
 /**
- * A directory in which a bench takes place.
+ * Creates a temporary directory in `parent` for one benchmark run. It also removes the directories
+ * of earlier runs that were killed before they could clean up.
  *
- * @throws {ConfigError} if `parent` is no directory to write to, or is not on a disk.
+ * @throws {ConfigError} if `parent` is not a writable directory on a disk.
  */
-export function makeSite(parent: string): string {
-  const problem = problemWith(parent);
-  if (problem !== null) refuse(`--data ${parent}: ${problem}`);
+export function createWorkDirectory(parent: string): string {
+  validateParent(parent);
   try {
-    // a bench that was killed could remove nothing
     for (const name of readdirSync(parent)) {
       const pid = Number(/^\.raftmq-bench-(\d+)-/.exec(name)?.[1] ?? process.pid);
-      if (!isAlive(pid)) removeSite(join(parent, name));
+      if (!isProcessAlive(pid)) removeWorkDirectory(join(parent, name));
     }
     return mkdtempSync(join(resolve(parent), `.raftmq-bench-${process.pid}-`));
   } catch (error) {
-    refuse(`--data ${parent}: no directory can be made there: ${(error as Error).message}`);
+    refuse(`--data ${parent}: cannot create a work directory: ${(error as Error).message}`);
   }
 }
 
-export function removeSite(directory: string): void {
+export function removeWorkDirectory(directory: string): void {
   rmSync(directory, { recursive: true, force: true, maxRetries: 3 });
 }
 
-function isAlive(pid: number): boolean {
+function isProcessAlive(pid: number): boolean {
   try {
     return process.kill(pid, 0);
-  } catch (reason) {
-    // of another user, but there
-    return (reason as NodeJS.ErrnoException).code === 'EPERM';
+  } catch (error) {
+    // EPERM means that the process exists but belongs to another user.
+    return (error as NodeJS.ErrnoException).code === 'EPERM';
   }
 }
 
-function problemWith(parent: string): string | null {
-  if (!statSync(parent, { throwIfNoEntry: false })?.isDirectory())
-    return 'there is no such directory';
-  const name = fileSystemOf(parent);
-  if (name !== 'tmpfs' && name !== 'ramfs') return null;
-  return `${name} is memory, where syncing costs nothing; name a directory on a disk`;
+function validateParent(parent: string): void {
+  if (!statSync(parent, { throwIfNoEntry: false })?.isDirectory()) {
+    refuse(`--data ${parent}: no such directory`);
+  }
+  const fileSystem = detectFileSystem(parent);
+  if (fileSystem === 'tmpfs' || fileSystem === 'ramfs') {
+    refuse(
+      `--data ${parent}: ${fileSystem} is an in-memory file system, where fsync costs nothing; choose a directory on a disk`,
+    );
+  }
 }

@@ -1,40 +1,41 @@
 import { fraction, nextRandom } from '../../kit/random.ts';
 
 export type Workload = {
-  /** `mixed`: as many puts as gets. */
-  readonly op: Ask['op'] | 'mixed';
+  /** `mixed` sends puts and gets in equal proportion. */
+  readonly op: BenchOperation['op'] | 'mixed';
+  /** The number of distinct keys. */
   readonly keys: number;
-  /** Length of every value: a string of ASCII. */
+  /** The length of each value, which is an ASCII string. */
   readonly size: number;
-  /** The key to come in with, if one is demanded. */
+  /** The CURVE key file, if the cluster requires authentication. */
   readonly keyFile?: string | undefined;
 };
 
-/** One request, whatever the system that it is for. `id` is never used twice in one run. */
-export type Ask = { readonly id: number; readonly op: 'put' | 'get'; readonly key: string };
+export type BenchOperation = { readonly op: 'put' | 'get'; readonly key: string };
 
-export type Drawn = Omit<Ask, 'id'>;
+/** Returns the next operation, or null when the workload is exhausted. */
+export type OperationSource = () => BenchOperation | null;
 
-/** Any seed would do; the same one makes two runs ask for the same keys in the same order. */
+/** A fixed seed makes every run request the same keys in the same order. */
 const SEED = 20_140_619;
 
-/** Draws requests without end. Keys are made beforehand: making them costs as much as sending. */
-export function drawing({ op: asked, keys }: Workload): () => Drawn {
-  const names = keyNames(keys);
-  let random = SEED;
-  const chance = (): number => {
-    random = nextRandom(random);
-    return fraction(random);
+/** Generates an endless sequence of operations on uniformly random keys. */
+export function randomOperations(workload: Workload): OperationSource {
+  const names = precomputeKeyNames(workload.keys);
+  let state = SEED;
+  const random = (): number => {
+    state = nextRandom(state);
+    return fraction(state);
   };
   return () => {
-    const op = asked === 'mixed' ? (chance() < 0.5 ? 'put' : 'get') : asked;
-    return { op, key: names[Math.floor(chance() * keys)] as string };
+    const op = workload.op === 'mixed' ? (random() < 0.5 ? 'put' : 'get') : workload.op;
+    return { op, key: names[Math.floor(random() * names.length)] as string };
   };
 }
 
-/** Writes every key once, so that each get finds something; null once all are drawn. */
-export function filling({ keys }: Workload): () => Drawn | null {
-  const names = keyNames(keys);
+/** Generates one put for each key, so that every later get finds a value. */
+export function preloadOperations({ keys }: Workload): OperationSource {
+  const names = precomputeKeyNames(keys);
   let next = 0;
   return () => {
     const key = names[next++];
@@ -42,22 +43,23 @@ export function filling({ keys }: Workload): () => Drawn | null {
   };
 }
 
-export function keyName(i: number): string {
-  return `bench/${String(i).padStart(8, '0')}`;
+export function keyName(index: number): string {
+  return `bench/${String(index).padStart(8, '0')}`;
 }
 
-function keyNames(count: number): readonly string[] {
+/** Formatting a key costs as much CPU as sending it, so it is kept out of the measured loop. */
+function precomputeKeyNames(count: number): readonly string[] {
   return Array.from({ length: count }, (_, i) => keyName(i));
 }
 
-/** No letter repeats in a pattern that a disk or a network could squeeze much. */
-export function makeValue({ size }: Workload): string {
+/** Creates a pseudorandom value, so that compression in a disk or network gains little. */
+export function createValue({ size }: Workload): string {
   const alphabet = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_';
-  let random = SEED;
+  let state = SEED;
   let value = '';
   while (value.length < size) {
-    random = nextRandom(random);
-    value += alphabet[Math.floor(fraction(random) * alphabet.length)];
+    state = nextRandom(state);
+    value += alphabet[Math.floor(fraction(state) * alphabet.length)];
   }
   return value;
 }

@@ -1,49 +1,50 @@
 import { join } from 'node:path';
 import { makeClusterKeys } from '../../keys/edit-keys.ts';
 import type { Arguments } from '../arguments.ts';
-import { type Frame, withFrame } from '../bench/harness.ts';
-import { compareByTurns, type Side } from '../bench/interleaved.ts';
-import { hasFailed, measure } from '../bench/measure.ts';
-import { type BenchOptions, readBenchOptions, type Variant } from '../bench/options.ts';
+import { type Harness, withHarness } from '../bench/harness.ts';
+import { compareInterleaved, type Side } from '../bench/interleaved.ts';
+import { hasFailed, measureLevels } from '../bench/measure.ts';
+import { type BenchOptions, parseBenchOptions, type Variant } from '../bench/options.ts';
 
 /**
- * `raftmq bench`: starts a cluster of its own on loopback, with its data on this disk and every write
- * synced, puts load on it from another process, and prints how fast it was.
+ * `raftmq bench`: starts a temporary cluster on loopback with fsync enabled, sends load to it from
+ * another process, and prints throughput and latency.
  *
- * @returns 0, or 1 if anything went wrong, be it a single request.
- * @throws {ConfigError} if an option cannot be used, or the data would not be on a disk.
+ * @returns the exit code, which is 1 if even one request failed.
+ * @throws {ConfigError} if an option is invalid, or the data directory is not on a disk.
  */
-export function run(given: Arguments): Promise<number> {
-  return withFrame(readBenchOptions(given), bench);
+export function run(args: Arguments): Promise<number> {
+  return withHarness(parseBenchOptions(args), runBenchmark);
 }
 
-export async function bench(frame: Frame): Promise<boolean> {
-  const { options } = frame;
-  frame.introduce(headline(options));
-  if (options.compared !== null) {
-    const [first, second] = options.compared.sides;
-    await compareByTurns(frame, [await startSide(frame, first), await startSide(frame, second)]);
+/** @returns false if a failure makes the results invalid. */
+export async function runBenchmark(harness: Harness): Promise<boolean> {
+  const { options } = harness;
+  harness.printHeader(formatTitle(options));
+  if (options.comparison !== null) {
+    const [first, second] = options.comparison.variants;
+    const sides = [await startSide(harness, first), await startSide(harness, second)] as const;
+    await compareInterleaved(harness, sides);
     return true;
   }
-  const levels = await measure(frame, await frame.start('data'));
-  return !levels.some(hasFailed);
+  const results = await measureLevels(harness, await harness.startCluster('data'));
+  return !results.some(hasFailed);
 }
 
-async function startSide(frame: Frame, { name, runtime, keys, curve }: Variant): Promise<Side> {
+async function startSide(harness: Harness, { name, runtime, keys, curve }: Variant): Promise<Side> {
   const settings: Record<string, string> = {};
   if (runtime !== undefined) settings['runtime'] = runtime;
   if (curve) {
-    const made = join(frame.directory, 'keys');
-    makeClusterKeys(made, 'cluster');
-    settings['access.keys'] = made;
+    const keyDirectory = join(harness.directory, 'keys');
+    makeClusterKeys(keyDirectory, 'cluster');
+    settings['access.keys'] = keyDirectory;
   }
-  const cluster = await frame.start(name, { settings });
-  return { name, cluster, library: frame.options.library, keys };
+  const cluster = await harness.startCluster(name, { settings });
+  return { name, cluster, library: harness.options.library, keys };
 }
 
-function headline({ op, nodes, size, keys, seconds, compared }: BenchOptions): string {
-  const counts = compared?.sides.map((side) => side.keys ?? keys) ?? [keys];
-  const shown = [...new Set(counts)].map((count) => count.toLocaleString('en')).join(' or ');
-  const values = `values of ${size} bytes, ${shown} keys`;
-  return `${op}: ${nodes} nodes and the load on this machine, ${values}, every write synced, ${seconds} s a level`;
+function formatTitle({ op, nodes, size, keys, seconds, comparison }: BenchOptions): string {
+  const counts = comparison?.variants.map((variant) => variant.keys ?? keys) ?? [keys];
+  const keyCounts = [...new Set(counts)].map((count) => count.toLocaleString('en')).join(' or ');
+  return `${op}: ${nodes} nodes and the load driver on this host, ${size}-byte values, ${keyCounts} keys, fsync on, ${seconds} s per concurrency level`;
 }

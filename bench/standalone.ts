@@ -1,0 +1,54 @@
+import { readArguments } from '../lib/cli/arguments.ts';
+import { type ClientMode, type Harness, withHarness } from '../lib/cli/bench/harness.ts';
+import { parseBenchOptions } from '../lib/cli/bench/options.ts';
+import { faultOf } from '../lib/cli/fault.ts';
+import {
+  type BENCH,
+  describeOptions,
+  type OptionTable,
+  type Values,
+  valuesOf,
+} from '../lib/cli/options.ts';
+import { ConfigError } from '../lib/kit/errors.ts';
+import { refuse } from '../lib/kit/refuse.ts';
+
+export type StandaloneSpec<Options extends OptionTable> = {
+  /** What the benchmark measures. It completes the sentence "Measures …". */
+  readonly measures: string;
+  readonly options: Options;
+  /** Overrides the client mode in the header, if `--library` does not determine it. */
+  readonly clientMode?: (values: Values<Options>) => ClientMode | undefined;
+  /** Option defaults that differ from those of `raftmq bench`. */
+  readonly defaults?: Values<typeof BENCH>;
+};
+
+/** Runs an `npm run bench:*` script and exits the process. Invalid options give exit code 2. */
+export async function runStandalone<Options extends OptionTable>(
+  spec: StandaloneSpec<Options>,
+  benchmark: (harness: Harness, values: Values<Options>) => Promise<boolean>,
+): Promise<never> {
+  const run = async (argv: readonly string[]): Promise<number> => {
+    const title = `Measures ${spec.measures}`;
+    if (argv.includes('--help') || argv.includes('-h')) {
+      process.stdout.write(`${title}.\n\n${describeOptions(spec.options, {})}`);
+      return 0;
+    }
+    const args = readArguments(argv, spec.options);
+    const options = parseBenchOptions(args, spec.defaults);
+    const values = valuesOf(args.options, spec.options);
+    if (options.comparison !== null) {
+      refuse(`${options.comparison.option}: this comparison is only available in npm run bench`);
+    }
+    return await withHarness(options, (harness) => {
+      harness.printHeader(title, spec.clientMode?.(values));
+      return benchmark(harness, values);
+    });
+  };
+  const exitCode = await run(process.argv.slice(2)).catch((error: unknown) => {
+    const problems = error instanceof ConfigError ? error.problems : [faultOf(error).reason];
+    for (const problem of problems) process.stderr.write(`${problem}\n`);
+    return error instanceof ConfigError ? 2 : 1;
+  });
+  // The sockets of an interrupted benchmark would keep the process alive.
+  process.exit(exitCode);
+}

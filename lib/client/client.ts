@@ -10,7 +10,8 @@ import type { Lock } from './recipes/lock.ts';
 import { KeptMap, type Mirror } from './recipes/mirror.ts';
 import { type Arguments, NONE, type RequestOptions, type Result, refused } from './request.ts';
 import { Transport } from './transport.ts';
-import type { AnyItem, Ready, Reread, Watch, WatchItem, WatchObserver } from './watch/watch.ts';
+import type { AnyItem, Ready, Reread, WatchItem } from './watch/items.ts';
+import type { Watch, WatchObserver } from './watch/watch.ts';
 
 export type * from './operations.ts';
 export type { Elected, Election } from './recipes/election.ts';

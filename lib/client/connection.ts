@@ -5,10 +5,23 @@ import { isWithoutEffect } from '../wire/operations.ts';
 import { packed } from '../wire/packed.ts';
 import type { Approach } from './access.ts';
 import { dial } from './dial.ts';
-import type { Cluster } from './nodes.ts';
-import type { Pending } from './pending.ts';
-import type { Others } from './quorum.ts';
 import { attempt } from './warning.ts';
+
+/** The identity of a cluster. `history` is the cluster ID, which is null until one is committed. */
+export type Cluster = { readonly name: string | null; readonly history: number | null };
+
+/** The fields of a pending request that a connection reads and updates. */
+type OutgoingRequest = {
+  readonly asked: { readonly op: string };
+  readonly frame: Uint8Array;
+  readonly isSettled: boolean;
+  sentOn: Connection | null;
+  sentInLife: number;
+  attempts: number;
+};
+
+/** Adds the IDs of the nodes that confirm a quorum read to the frame of that read. */
+type ReadQuorum = { nameIn(frame: Uint8Array): Uint8Array };
 
 /** What a connection tells, until it is closed. */
 export type ConnectionEvents = {
@@ -119,8 +132,8 @@ export class Connection {
   }
 
   /** Removes the next message's worth from what waits: nothing while the node has enough to answer. */
-  take(waiting: Pending[]): Pending[] {
-    const batch: Pending[] = [];
+  take<Request extends OutgoingRequest>(waiting: Request[]): Request[] {
+    const batch: Request[] = [];
     let bytes = 0;
     let limited = 0;
     let taken = 0;
@@ -142,7 +155,10 @@ export class Connection {
   }
 
   /** @returns false if ZeroMQ did not take it: a message is taken whole or not at all. */
-  async send(batch: readonly Pending[], others: Others | null = null): Promise<boolean> {
+  async send(
+    batch: readonly OutgoingRequest[],
+    others: ReadQuorum | null = null,
+  ): Promise<boolean> {
     for (const item of batch) {
       item.sentOn = this;
       item.sentInLife = this.life;
@@ -165,7 +181,7 @@ export class Connection {
   }
 
   /** An item was answered, or will be sent again: it is not waited for here any more. */
-  release(item: Pending): void {
+  release(item: OutgoingRequest): void {
     item.sentOn = null;
     if (item.sentInLife === this.life) this.unansweredBytes -= item.frame.length;
   }

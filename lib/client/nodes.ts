@@ -1,12 +1,9 @@
 import { endpointProblem } from '../kit/endpoint.ts';
 import type { Access } from './access.ts';
-import { Connection, type ConnectionEvents } from './connection.ts';
+import { type Cluster, Connection, type ConnectionEvents } from './connection.ts';
 import { type Failure, failure } from './error.ts';
 import type { Member, Status } from './operations.ts';
 import type { Settings } from './options.ts';
-
-/** The history is a number that every founding makes anew; null in the first moments. */
-export type Cluster = { readonly name: string | null; readonly history: number | null };
 
 /** Nodes that a client connects to besides the ones it was given. */
 const LEARNED_MAX = 32;

@@ -2,6 +2,7 @@ import { recordBytes } from '../core/log/entry.ts';
 import type { Log } from '../core/log/log.ts';
 import { versionOf } from '../core/members/features.ts';
 import { isMember, peersOf } from '../core/members/quorum.ts';
+import { show } from '../core/state/build-status.ts';
 import {
   committedConfiguration,
   isOut,
@@ -9,7 +10,7 @@ import {
 } from '../core/state/configurations.ts';
 import { hasRoom, type Progress } from '../core/state/progress.ts';
 import type { Leader, RaftState } from '../core/state/state.ts';
-import { show, type View } from '../core/state/view.ts';
+import type { View } from '../core/state/view.ts';
 import { SWORN } from '../core/turn/message.ts';
 import type { Outcome, Write } from '../core/turn/outcome.ts';
 import type { Index } from '../core/types.ts';

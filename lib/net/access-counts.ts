@@ -1,6 +1,6 @@
 import type { Numbers } from '../kit/metric.ts';
 import type { Role } from '../wire/operations.ts';
-import { PORTS, type Port } from './network.ts';
+import { PORTS, type Port } from './ports.ts';
 
 /** Why a connection was refused that wanted to be made. */
 const REASONS = [

@@ -8,7 +8,7 @@ import { type LogFields, type Logger, rateLimited } from '../kit/logger.ts';
 import type { Role } from '../wire/operations.ts';
 import type { AccessCounts, Reason } from './access-counts.ts';
 import type { Approach } from './dial.ts';
-import type { Port } from './network.ts';
+import type { Port } from './ports.ts';
 
 /** Who is at the other end of a connection: the key says so, and nothing that the client claims. */
 export type Visitor = {

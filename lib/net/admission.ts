@@ -5,7 +5,7 @@ import { type Logger, rateLimited } from '../kit/logger.ts';
 import type { Access } from './access.ts';
 import { Barrier } from './barrier.ts';
 import { closed } from './listen.ts';
-import type { Port } from './network.ts';
+import type { Port } from './ports.ts';
 import { messages } from './receive.ts';
 
 /** With so many open files allowed memory is used up before them. */

@@ -4,7 +4,8 @@ import { TransportError } from '../kit/errors.ts';
 import { uninterrupted } from '../kit/uninterrupted.ts';
 import type { Access } from './access.ts';
 import type { Reason } from './access-counts.ts';
-import type { Addresses, Port } from './network.ts';
+import type { Addresses } from './network.ts';
+import type { Port } from './ports.ts';
 import { messages } from './receive.ts';
 import { BINDING, make, type SocketType } from './sockets.ts';
 

@@ -73,10 +73,6 @@ export type Peer = { readonly id: number; readonly peer: string; readonly events
 /** A node and the endpoints of its ports, `tcp://HOST:PORT`. */
 export type Addresses = Peer & { readonly client: string };
 
-/** As the settings call them. */
-export const PORTS = ['client', 'events', 'peer'] as const;
-export type Port = (typeof PORTS)[number];
-
 /** Where replies go. */
 export type Client = {
   readonly route: Buffer;

@@ -6,16 +6,10 @@ import { Admission, scarceFiles } from './admission.ts';
 import { openClientPort } from './client-port.ts';
 import { EventPort } from './event-port.ts';
 import { listenAt, placeOf } from './listen.ts';
-import {
-  type Addresses,
-  type Keyed,
-  type LoopNetwork,
-  type Network,
-  PORTS,
-  type ServiceSide,
-} from './network.ts';
+import type { Addresses, Keyed, LoopNetwork, Network, ServiceSide } from './network.ts';
 import { openPatiently, warnOfPorts } from './own-ports.ts';
 import { PeerLinks } from './peer-links.ts';
+import { PORTS } from './ports.ts';
 import { messages } from './receive.ts';
 import { type NetworkLimits, peerPort } from './sockets.ts';
 

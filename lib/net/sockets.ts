@@ -11,7 +11,7 @@ import { uninterrupted } from '../kit/uninterrupted.ts';
 import { HEARTBEAT } from '../wire/event.ts';
 import type { Way } from './access.ts';
 import { HANDSHAKE_MS } from './dial.ts';
-import type { Port } from './network.ts';
+import type { Port } from './ports.ts';
 
 /**
  * What the sockets of a node must hold at most. Memory is bounded by these and by the high-water

@@ -1,7 +1,7 @@
 import { setTimeout } from 'node:timers/promises';
 import test from 'ava';
 import { type Client, RaftmqError } from '../../lib/client/client.ts';
-import type { AnyItem } from '../../lib/client/watch/watch.ts';
+import type { AnyItem } from '../../lib/client/watch/items.ts';
 import { WatchState } from '../../lib/client/watch/watch-state.ts';
 import { realNodes } from './watch/nodes.ts';
 

@@ -2,8 +2,8 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
+import type { Finding } from './finding.ts';
 import type { Caught } from './hunt.ts';
-import type { Finding } from './hunters.ts';
 import { optionsWith } from './plant.ts';
 import type { Mutant } from './registry.ts';
 

@@ -2,7 +2,7 @@ import { performance } from 'node:perf_hooks';
 import { BOUNDS, type Bounds } from '../explore/bounds.ts';
 import { explore } from '../explore/explore.ts';
 import { Worlds } from '../explore/worlds.ts';
-import type { Hunt } from './hunters.ts';
+import type { Hunt } from './finding.ts';
 
 /** Worlds that are looked at within one set of bounds, at most. */
 const WORLDS = 3_000_000;

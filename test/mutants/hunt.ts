@@ -1,6 +1,7 @@
 import { parseArgs } from 'node:util';
 import { cpuUsedMs } from '../../streams/simulator/shrink.ts';
-import { type Finding, HUNTERS } from './hunters.ts';
+import type { Finding } from './finding.ts';
+import { HUNTERS } from './hunters.ts';
 import { isReached } from './registry.ts';
 
 /**

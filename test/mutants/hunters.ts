@@ -1,18 +1,4 @@
-import type { ViolationKind } from '../../streams/simulator/violation.ts';
-
-/** What gave a mutant away: a rule that did not hold, a wrong history, or that nothing went on. */
-export type Finding = {
-  /** `crash`: the mutant itself threw, by an assertion of the shipped code or otherwise. */
-  readonly kind: ViolationKind | 'crash';
-  readonly rule: string;
-  readonly seed?: number;
-};
-
-/** Looks for anything wrong, from the seed `firstSeed` on, for about so many `seconds` of processor time. */
-export type Hunt = (limits: {
-  readonly firstSeed: number;
-  readonly seconds: number;
-}) => Promise<Finding | null>;
+import type { Hunt } from './finding.ts';
 
 /** Who can hunt. A simulator that is added here takes part in every hunt of its chapters. */
 export const HUNTERS: Readonly<Record<string, () => Promise<Hunt>>> = {

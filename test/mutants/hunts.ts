@@ -13,7 +13,7 @@ import { Simulation } from '../../streams/simulator/simulation.ts';
 import { Violation } from '../../streams/simulator/violation.ts';
 import { Player, type Step } from '../client/watch/player.ts';
 import { story } from '../client/watch/story.ts';
-import type { Finding, Hunt } from './hunters.ts';
+import type { Finding, Hunt } from './finding.ts';
 
 /** The first seed and every so manieth after it are played twice, to see that they play alike. */
 const AUDITED_EVERY = 10;

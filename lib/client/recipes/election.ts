@@ -1,7 +1,7 @@
-import type { Client } from '../client.ts';
 import type { KeyValue } from '../operations.ts';
 import { Line, type WaitOptions } from './line.ts';
 import type { Lock } from './lock.ts';
+import type { RecipeClient } from './recipe-client.ts';
 
 export type Elected<Value = unknown> = {
   readonly value: Value;
@@ -11,11 +11,11 @@ export type Elected<Value = unknown> = {
 
 /** One leader at a time among programs that do the same work; the next one follows at once. */
 export class Election<Value = unknown> {
-  readonly #client: Client;
+  readonly #client: RecipeClient;
   readonly #line: Line;
   #office: Lock | null = null;
 
-  constructor(client: Client, name: string) {
+  constructor(client: RecipeClient, name: string) {
     this.#client = client;
     this.#line = new Line(client, 'elections', name);
   }

@@ -1,5 +1,5 @@
-import type { Client } from '../client.ts';
 import { RaftmqError } from '../error.ts';
+import type { Leased, Revoked } from '../operations.ts';
 import { type RequestOptions, refused } from '../request.ts';
 
 /** Of a lease the cluster may measure a little less time than this process: quartz differs by far less. */
@@ -7,6 +7,13 @@ const DRIFT = 0.01;
 /** It is kept so many times within its time to live; no timer is as long as the longest of these. */
 const KEPT_TIMES = 3;
 const KEPT_MS_MAX = 600_000;
+
+/** The methods of `Client` that a keep-alive lease uses. */
+export interface LeaseClient {
+  grantLease(ttlMs: number, options?: RequestOptions): Promise<Leased>;
+  keepLease(lease: number, options?: RequestOptions): Promise<Leased>;
+  revokeLease(lease: number, options?: RequestOptions): Promise<Revoked>;
+}
 
 export type Timing = {
   readonly now: () => number;
@@ -28,7 +35,7 @@ const TIMING: Timing = {
 /** A lease that keeps itself, until it is closed or the cluster cannot be asked in time. */
 export class KeptLease {
   readonly id: number;
-  readonly #client: Client;
+  readonly #client: LeaseClient;
   readonly #ttlMs: number;
   readonly #timing: Timing;
   readonly #lost = new AbortController();
@@ -39,7 +46,7 @@ export class KeptLease {
   #closed: Promise<void> | null = null;
 
   static async open(
-    client: Client,
+    client: LeaseClient,
     ttlMs: number,
     options: RequestOptions,
     timing = TIMING,
@@ -55,7 +62,7 @@ export class KeptLease {
   }
 
   private constructor(
-    client: Client,
+    client: LeaseClient,
     id: number,
     ttlMs: number,
     asked: () => number,

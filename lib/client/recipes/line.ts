@@ -1,9 +1,9 @@
-import type { Client } from '../client.ts';
 import { RaftmqError } from '../error.ts';
 import type { Entries, KeyValue } from '../operations.ts';
 import { refuseOthers } from '../options.ts';
 import { refused } from '../request.ts';
 import { Lock } from './lock.ts';
+import type { RecipeClient } from './recipe-client.ts';
 
 export type WaitOptions = {
   /** How long the cluster waits for a holder that has gone silent, in ms (10,000). */
@@ -20,11 +20,11 @@ const TTL_MS = 10_000;
  */
 export class Line {
   readonly prefix: string;
-  readonly #client: Client;
+  readonly #client: RecipeClient;
   readonly #kind: string;
 
   /** @throws {RaftmqError} if `name` cannot be part of a key. */
-  constructor(client: Client, kind: string, name: string) {
+  constructor(client: RecipeClient, kind: string, name: string) {
     if (typeof name !== 'string' || name === '' || !name.isWellFormed()) {
       throw refused(kind, 'BAD_REQUEST', 'a name must be a string of one character or more');
     }

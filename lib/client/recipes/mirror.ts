@@ -1,8 +1,9 @@
-import type { Client } from '../client.ts';
 import type { RaftmqError } from '../error.ts';
 import { refuseOthers } from '../options.ts';
 import { refused } from '../request.ts';
-import type { AnyItem, Watch } from '../watch/watch.ts';
+import type { AnyItem } from '../watch/items.ts';
+import type { Watch } from '../watch/watch.ts';
+import type { RecipeClient } from './recipe-client.ts';
 
 /**
  * The keys with a prefix as a Map that stays as the cluster has them: reading it asks nobody. What
@@ -21,7 +22,7 @@ export class KeptMap<Value> extends Map<string, Value> {
 
   /** Resolves when all keys are there. */
   static async open<Value>(
-    client: Client,
+    client: RecipeClient,
     prefix: string,
     options: { readonly signal?: AbortSignal | undefined },
   ): Promise<Mirror<Value>> {

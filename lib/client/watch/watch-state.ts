@@ -3,8 +3,8 @@ import type { Change, Changes, Entries } from '../operations.ts';
 import type { WatchSettings } from '../options.ts';
 import type { Arguments } from '../request.ts';
 import type { Claim } from './claim.ts';
+import type { AnyItem } from './items.ts';
 import { Sequence } from './sequence.ts';
-import type { AnyItem } from './watch.ts';
 
 /** What to ask the cluster. */
 export type Ask = {

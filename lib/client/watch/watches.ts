@@ -6,7 +6,8 @@ import { type Arguments, type Result, refused } from '../request.ts';
 import { attempt, warn } from '../warning.ts';
 import type { PrefixClaim } from './claim.ts';
 import { Feed, type Publisher } from './feed.ts';
-import { type AnyItem, OpenWatch, type Watch } from './watch.ts';
+import type { AnyItem } from './items.ts';
+import { OpenWatch, type Watch } from './watch.ts';
 import type { Answer, Ask } from './watch-state.ts';
 
 export type AskCluster = (op: string, args: Arguments) => Promise<Result>;

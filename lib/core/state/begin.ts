@@ -2,9 +2,9 @@ import { nextRandom } from '../../kit/random.ts';
 import { Log, type LogImage } from '../log/log.ts';
 import { votersOf } from '../members/quorum.ts';
 import { type Index, type Millis, ORIGIN } from '../types.ts';
+import { show } from './build-status.ts';
 import { latestConfiguration } from './configurations.ts';
 import { type RaftState, restartElectionTimer } from './state.ts';
-import { show } from './view.ts';
 
 /** What a server starts from: `configurations` are that of the base of its log, and those in its entries. */
 export type Boot = Readonly<

@@ -1,7 +1,8 @@
 import type { Entry } from '../log/entry.ts';
 import type { Snapshot } from '../log/snapshot.ts';
+import { showAgain } from '../state/build-status.ts';
 import { leaderOf, type RaftState, shownUpTo } from '../state/state.ts';
-import { showAgain, type View } from '../state/view.ts';
+import type { View } from '../state/view.ts';
 import type { EntryId, HardState, Index, Millis, NodeId, Term } from '../types.ts';
 import type { Input } from './input.ts';
 import { type Envelope, type Message, SWORN } from './message.ts';

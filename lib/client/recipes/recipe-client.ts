@@ -1,0 +1,19 @@
+import type { Change, Entries, PrefixOptions, PutOptions, Written } from '../operations.ts';
+import type { WatchOptions } from '../options.ts';
+import type { AnyItem, Ready } from '../watch/items.ts';
+import type { Watch } from '../watch/watch.ts';
+import type { KeptLease } from './kept-lease.ts';
+
+/** The methods of `Client` that locks, elections and mirrors are built on. */
+export interface RecipeClient {
+  lease(ttlMs: number): Promise<KeptLease>;
+  put(key: string, value: unknown, options?: PutOptions): Promise<Written>;
+  prefix(prefix: string, options?: PrefixOptions): Promise<Entries>;
+  watch<Value = unknown>(
+    options: WatchOptions & { readonly initial: true; readonly onCompacted: 'reread' },
+  ): Watch<AnyItem<Value>>;
+  watch<Value = unknown>(
+    options: WatchOptions & { readonly initial: true },
+  ): Watch<Change<Value> | Ready>;
+  watch<Value = unknown>(options?: WatchOptions): Watch<Change<Value>>;
+}

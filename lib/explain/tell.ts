@@ -134,6 +134,11 @@ function server(id: NodeId): string {
   return `n${id}`;
 }
 
+/** Formats node IDs as `n1 n2 n3`. */
+export function formatNodeList(ids: readonly NodeId[]): string {
+  return ids.map(server).join(' ');
+}
+
 /** Nothing as long as the configuration is the one that the log starts from. */
 function tellMembers(state: RaftState): string {
   const { index, configuration } = latestConfiguration(state);

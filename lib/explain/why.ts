@@ -7,7 +7,7 @@ import type { Message } from '../core/turn/message.ts';
 import { type Outcome, REFUSALS } from '../core/turn/outcome.ts';
 import { type Millis, type NodeId, upToDate } from '../core/types.ts';
 import type { Facts } from './invariants.ts';
-import { tellConfiguration, tellEntry } from './tell.ts';
+import { formatNodeList, tellConfiguration, tellEntry } from './tell.ts';
 
 /** Which rule of Raft was at work, with the numbers that it went by: for people who look back. */
 
@@ -68,7 +68,7 @@ function* whyRole(told: Case): Iterable<string> {
   if (role.name === 'leader') {
     const granted = mail.filter(({ message: m }) => 'granted' in m && m.granted);
     const voters = new Set([...before.voters, ...granted.map(({ from }) => from)]);
-    yield `a quorum voted for it in term ${hard.term}, its own vote on disk included: ${names([...voters])} (§3.4)`;
+    yield `a quorum voted for it in term ${hard.term}, its own vote on disk included: ${formatNodeList([...voters])} (§3.4)`;
   }
 }
 
@@ -229,7 +229,7 @@ function* whyBeat({ before, outcome: { beat, free }, state: { role } }: Case): I
   if (role.name !== 'leader') return;
   const asked = free.filter(({ message }) => message.kind === 'Heartbeat').map(({ to }) => to);
   if (!beat && asked.length > 0) {
-    yield `beat ${role.round} begins a round for reads: ${names(asked)} answered the last one first (§6.4)`;
+    yield `beat ${role.round} begins a round for reads: ${formatNodeList(asked)} answered the last one first (§6.4)`;
   }
   if (!beat) return;
   const { round, commit } = beat;
@@ -238,10 +238,6 @@ function* whyBeat({ before, outcome: { beat, free }, state: { role } }: Case): I
   else if (commit.index > before.commit)
     yield `beat ${round} tells that ${commit.index} is committed`;
   else yield `beat ${round} is due`;
-}
-
-function names(ids: readonly NodeId[]): string {
-  return ids.map((one) => `n${one}`).join(' ');
 }
 
 function ms(value: Millis): string {

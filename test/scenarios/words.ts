@@ -1,8 +1,8 @@
 import type { View } from '../../lib/core/state/view.ts';
 import type { Envelope, Message } from '../../lib/core/turn/message.ts';
 import type { Outcome } from '../../lib/core/turn/outcome.ts';
-import type { Configuration, EntryId, Index, NodeId } from '../../lib/core/types.ts';
-import { tellEntries } from '../../lib/explain/tell.ts';
+import type { Configuration, EntryId, Index } from '../../lib/core/types.ts';
+import { formatNodeList, tellEntries, tellEntry } from '../../lib/explain/tell.ts';
 
 /**
  * What a reader of a story is told: who leads, what is committed, which messages carry the story. Not
@@ -33,10 +33,9 @@ function runs(from: Index, to: Index, termAt: (index: Index) => number): string 
 
 /** `voters n2 n3 n4 and n1 n2 n3, learners n5`: of two sets of voters both have to agree. */
 function tellMembers({ voters, outgoing, learners }: Configuration): string {
-  const names = (ids: readonly NodeId[]): string => ids.map((id) => `n${id}`).join(' ');
-  const both = outgoing.length > 0 ? ` and ${names(outgoing)}` : '';
-  const learning = learners.length > 0 ? `, learners ${names(learners)}` : '';
-  return `voters ${names(voters)}${both}${learning}`;
+  const both = outgoing.length > 0 ? ` and ${formatNodeList(outgoing)}` : '';
+  const learning = learners.length > 0 ? `, learners ${formatNodeList(learners)}` : '';
+  return `voters ${formatNodeList(voters)}${both}${learning}`;
 }
 
 export function tellMail({ from, to, message }: Envelope): string {
@@ -52,10 +51,10 @@ function tellContent(m: Message): string {
     case 'RequestVoteReply':
       return m.granted ? ': yes' : ': no';
     case 'AppendEntries':
-      return ` after ${m.prev.index}/${m.prev.term}: ${tellEntries(m.entries)}`;
+      return ` after ${tellEntry(m.prev)}: ${tellEntries(m.entries)}`;
     case 'AppendEntriesReply':
       if (m.result === 'matched') return `: has all up to ${m.index}`;
-      return `: does not fit, perhaps after ${m.hint.index}/${m.hint.term}`;
+      return `: does not fit, perhaps after ${tellEntry(m.hint)}`;
     default:
       return '';
   }
@@ -113,7 +112,9 @@ function tellAnswers(outcome: Outcome): readonly string[] {
   const { accepted, refused, readable, reconfigured, transferred, alarms } = outcome;
   return [
     ...accepted.flatMap(({ tokens, first, term }) =>
-      tokens.map((token, i) => `${token} becomes the entry ${first + i}/${term}`),
+      tokens.map(
+        (token, i) => `${token} becomes the entry ${tellEntry({ index: first + i, term })}`,
+      ),
     ),
     ...refused.map(({ tokens, reason }) => `${tokens.join(' ')} is refused: ${reason}`),
     ...readable.map(

@@ -1,5 +1,5 @@
 import { readdirSync, readFileSync } from 'node:fs';
-import { dirname, join, normalize, sep } from 'node:path';
+import { dirname, join, normalize, posix, sep } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 
 const BELOW_STREAMS = [
@@ -99,6 +99,46 @@ test('imports point down the layers', (t) => {
       .map((target) => folderOf(normalize(join(dirname(path), target))))
       .filter((to) => to !== folder && !LAYERS[folder]?.includes(to))
       .map((to) => `${folder} may not import ${to}`),
+  );
+});
+
+/** Returns one cycle for each back edge that a depth-first search of the graph finds. */
+function findCycles(graph: ReadonlyMap<string, readonly string[]>): readonly (readonly string[])[] {
+  const cycles: string[][] = [];
+  const visited = new Set<string>();
+  const visit = (node: string, ancestors: readonly string[]): void => {
+    const start = ancestors.indexOf(node);
+    if (start !== -1) cycles.push([...ancestors.slice(start), node]);
+    if (visited.has(node)) return;
+    visited.add(node);
+    for (const next of graph.get(node) ?? []) visit(next, [...ancestors, node]);
+  };
+  for (const node of graph.keys()) visit(node, []);
+  return cycles;
+}
+
+test('findCycles reports a cycle but not a shared dependency', (t) => {
+  const diamond = { a: ['b', 'c'], b: ['d'], c: ['d'] };
+  t.deepEqual(findCycles(new Map(Object.entries(diamond))), []);
+  t.deepEqual(findCycles(new Map(Object.entries({ ...diamond, d: ['b'] }))), [['b', 'd', 'b']]);
+});
+
+/** Folders that still contain type-only import cycles. Do not add to this list. */
+const FOLDERS_WITH_CYCLES: readonly string[] = ['streams', 'lib/wire'];
+
+// Biome's noImportCycles rule skips type-only imports by default, so this test covers them.
+test('modules have no import cycles, including type-only and dynamic imports', (t) => {
+  const graph = new Map(
+    SOURCES.filter(({ folder }) => !FOLDERS_WITH_CYCLES.includes(folder)).map(
+      ({ path, imports }) => {
+        const relative = imports.filter((target) => target.startsWith('.'));
+        return [path, relative.map((target) => posix.join(posix.dirname(path), target))] as const;
+      },
+    ),
+  );
+  t.deepEqual(
+    findCycles(graph).map((cycle) => cycle.join(' -> ')),
+    [],
   );
 });
 

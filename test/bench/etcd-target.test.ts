@@ -3,6 +3,7 @@ import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
 import { openTarget } from '../../bench/etcd-target.ts';
+import { runDriver } from '../../lib/cli/bench/run-driver.ts';
 
 /** A fake etcd built on node:http2, so that the client is tested against an independent server. */
 async function fakeEtcd(t: ExecutionContext): Promise<string> {
@@ -54,4 +55,17 @@ test('the etcd target sends valid gRPC calls and respects HTTP/2 flow control', 
     gets.map(({ id }) => outcomes.get(id)),
     [null, 'NOT_FOUND', 'FAILED'],
   );
+});
+
+test('a driver process loads the etcd target from its module URL', async (t) => {
+  const job = {
+    endpoint: await fakeEtcd(t),
+    targetModule: new URL('../../bench/etcd-target.js', import.meta.url).href,
+    workload: { op: 'put', keys: 20, size: 10 },
+    concurrency: 4,
+    timing: null,
+  } as const;
+  const { stats } = await runDriver(job, new AbortController().signal);
+  t.deepEqual(stats.failures, {});
+  t.true(stats.max_ms > 0);
 });

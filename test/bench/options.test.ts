@@ -81,7 +81,7 @@ test(rejects, '--runtime async,async', /--runtime async,async: allowed is/);
 test(rejects, '--rounds 0', /--rounds 0: /);
 test(rejects, '--nodes 99', /--nodes 99: .* from 1 to 15/);
 test(rejects, '--second 5', /--second is no option; did you mean --seconds\?/);
-test(rejects, '--raft.heartbeat 400', /raft\.election begins at 300 ms/);
+test(rejects, '--raft.heartbeat 400', /raft\.election starts at 300 ms/);
 
 test('all invalid options and settings are reported in one error', (t) => {
   const error = t.throws(() => parse(['--op', 'write', '--keys', '0', '--raft.heartbeat', '400']), {

@@ -42,7 +42,7 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
   zeromq: ['lib/net', 'lib/client', 'lib/cli/bench'],
   lmdb: ['lib/store'],
   'fs-native-extensions': ['lib/store'],
-  msgpackr: [],
+  msgpackr: ['lib/wire'],
   nconf: ['config'],
   pino: ['lib/cli'],
   'prom-client': ['lib/net'],

@@ -1,4 +1,4 @@
-import { asBuffer, u32 } from './walk.ts';
+import { u32 } from './walk.ts';
 
 /**
  * The msgpack timestamp extension. A Date holds milliseconds and a timestamp holds nanoseconds, so
@@ -22,15 +22,23 @@ export function decodeTimestamp(extension: Buffer): Date | null {
   return date;
 }
 
-/** Returns the bytes that `date` must be written back as, or null if its time is all there is. */
-export function originalTimestamp(date: Date): Uint8Array | null {
-  return DecodedDate.bytesOf(date);
+/** Returns the bytes to write for a valid Date, or null if msgpackr writes the right ones. */
+export function timestampOverride(date: Date): Buffer | null {
+  const original = DecodedDate.bytesOf(date);
+  const millis = date.getTime();
+  if (original !== null || millis < TWO_32 * 1000 || millis >= 4 * TWO_32 * 1000) return original;
+  // Nodes of every version write the years 2106 to 2514 in 96 bits; msgpackr would use 64.
+  const { seconds, nanoseconds } = exactTime(date);
+  const bytes = Buffer.alloc(15, Uint8Array.of(0xc7, 12, TIMESTAMP_TYPE));
+  bytes.writeUInt32BE(nanoseconds, 3);
+  bytes.writeBigInt64BE(BigInt(seconds), 7);
+  return bytes;
 }
 
 /** Returns the time of a valid Date, with the full precision of the timestamp it was decoded from. */
 export function exactTime(date: Date): ExactTime {
-  const original = originalTimestamp(date);
-  const time = original && readTime(asBuffer(original));
+  const original = DecodedDate.bytesOf(date);
+  const time = original && readTime(original);
   if (time) {
     // The format has room for more than a second of nanoseconds, although the spec forbids it.
     const carry = Math.floor(time.nanoseconds / 1e9);

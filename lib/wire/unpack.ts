@@ -1,3 +1,5 @@
+import { isDecodableByMsgpackr } from './decodable.ts';
+import { msgpackr } from './msgpackr.ts';
 import { Raw } from './raw.ts';
 import { decodeTimestamp } from './timestamp.ts';
 import {
@@ -33,12 +35,33 @@ export function unpackAt(
 ): { readonly value: unknown; readonly end: number } | string {
   const end = valueEnd(bytes, start, DEPTH_MAX_AROUND);
   if (end < 0) return why(end);
-  source = asBuffer(bytes);
+  const buffer = asBuffer(bytes);
+  if (end - start >= MSGPACKR_BYTES_MIN && isDecodableByMsgpackr(buffer, start)) {
+    // msgpackr adds a property to its input, so it gets a view of its own.
+    return { value: unpackr.unpack(buffer.subarray(start, end)), end };
+  }
+  return { value: decodeWithoutMsgpackr(buffer, start, dates), end };
+}
+
+/** Below this size, which covers typical put and get replies, msgpackr is measurably slower. */
+const MSGPACKR_BYTES_MIN = 4096;
+
+/** `int64AsType` is exact here, because values with unsafe integers are not given to msgpackr. */
+const unpackr = new msgpackr.Unpackr({
+  useRecords: false,
+  mapsAsObjects: true,
+  int64AsType: 'number',
+  copyBuffers: true,
+});
+
+/** Decodes any value that `valueEnd` has accepted, including those that msgpackr would alter. */
+export function decodeWithoutMsgpackr(bytes: Buffer, start: number, dates: boolean): unknown {
+  source = bytes;
   at = start;
   reviveDates = dates;
   const value = take();
   source = NOTHING;
-  return { value, end };
+  return value;
 }
 
 /** The same for a map whose keys are all str, as every message of ours is. */

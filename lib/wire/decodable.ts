@@ -1,0 +1,79 @@
+import { isUtf8 } from 'node:buffer';
+import { DEPTH_MAX_AROUND, numberAt, u16, u32 } from './walk.ts';
+
+const PROTO = Buffer.from('__proto__');
+/** For each open container: the number of values left in its parent, and whether that is a map. */
+const LEFT = new Uint32Array(DEPTH_MAX_AROUND + 1);
+const IS_MAP = new Uint8Array(DEPTH_MAX_AROUND + 1);
+
+/**
+ * Whether msgpackr decodes the value at `start` exactly as `unpack` specifies. That excludes every
+ * extension (msgpackr runs its own record and reference formats for some), map keys that are not
+ * strings or are `__proto__`, invalid UTF-8, a leading byte order mark, and unsafe integers.
+ * `valueEnd` must have accepted the value, because lengths and depth are not checked again.
+ */
+export function isDecodableByMsgpackr(source: Buffer, start: number): boolean {
+  let at = start;
+  let depth = 0;
+  let left = 1;
+  let isMap = 0;
+  for (;;) {
+    const tag = source[at] as number;
+    const isKey = isMap === 1 && (left & 1) === 0;
+    left--;
+    if ((tag >= 0xa0 && tag < 0xc0) || (tag >= 0xd9 && tag <= 0xdb)) {
+      at = stringEnd(source, at, isKey);
+    } else if (isKey) return false;
+    else if (tag < 0x80 || tag >= 0xe0) at++;
+    else if (tag >= 0xc0 && tag < 0xdc) at = scalarEnd(source, at);
+    else {
+      const width = tag < 0xa0 ? 0 : 2 << (tag & 1);
+      LEFT[depth] = left;
+      IS_MAP[depth++] = isMap;
+      isMap = tag < 0x90 || tag >= 0xde ? 1 : 0;
+      left = (width === 0 ? tag & 0x0f : lengthAt(source, at + 1, width)) * (1 + isMap);
+      at += 1 + width;
+    }
+    if (at < 0) return false;
+    while (left === 0) {
+      if (depth === 0) return true;
+      left = LEFT[--depth] as number;
+      isMap = IS_MAP[depth] as number;
+    }
+  }
+}
+
+function lengthAt(source: Buffer, at: number, width: number): number {
+  if (width === 1) return source[at] as number;
+  return width === 2 ? u16(source, at) : u32(source, at);
+}
+
+/** Returns the end of the string at `at`, or -1 if msgpackr would alter it. */
+function stringEnd(source: Buffer, at: number, isKey: boolean): number {
+  const tag = source[at] as number;
+  const width = tag < 0xc0 ? 0 : 1 << (tag - 0xd9);
+  const start = at + 1 + width;
+  const length = width === 0 ? tag & 0x1f : lengthAt(source, at + 1, width);
+  const end = start + length;
+  const mayBeProto = isKey && length === PROTO.length && source[start] === PROTO[0];
+  if (mayBeProto && PROTO.compare(source, start, end) === 0) return -1;
+  // The native check has a fixed cost that only pays off for long strings.
+  let ascii = start;
+  if (length <= 128) while (ascii < end && (source[ascii] as number) < 0x80) ascii++;
+  if (ascii === end) return end;
+  const hasByteOrderMark = source[start] === 0xef && u16(source, start + 1) === 0xbbbf;
+  return !hasByteOrderMark && isUtf8(source.subarray(start, end)) ? end : -1;
+}
+
+/** Returns the end of the nil, boolean, bin or number at `at`, or -1 if it is anything else. */
+function scalarEnd(source: Buffer, at: number): number {
+  const tag = source[at] as number;
+  if (tag <= 0xc3) return at + 1;
+  if (tag <= 0xc6) {
+    const width = 1 << (tag - 0xc4);
+    return at + 1 + width + lengthAt(source, at + 1, width);
+  }
+  if (tag <= 0xc9 || tag >= 0xd4) return -1;
+  if ((tag === 0xcf || tag === 0xd3) && typeof numberAt(source, at) === 'bigint') return -1;
+  return at + 1 + (1 << (tag & 3));
+}

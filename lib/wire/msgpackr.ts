@@ -1,0 +1,22 @@
+import { createRequire } from 'node:module';
+import type * as Msgpackr from 'msgpackr';
+
+/**
+ * A private instance of the msgpackr module. Its extension table and its output buffer are module
+ * state. With a shared instance, an application's `addExtension` or `useBuffer` would change what
+ * raftmq writes, and the extensions of raftmq would change what the application writes.
+ */
+export const msgpackr: typeof Msgpackr = loadPrivateInstance();
+
+function loadPrivateInstance(): typeof Msgpackr {
+  const require = createRequire(import.meta.url);
+  const path = require.resolve('msgpackr');
+  const shared = require.cache[path];
+  delete require.cache[path];
+  try {
+    return require('msgpackr');
+  } finally {
+    if (shared === undefined) delete require.cache[path];
+    else require.cache[path] = shared;
+  }
+}

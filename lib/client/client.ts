@@ -1,5 +1,6 @@
 import { ConfigError } from '../kit/errors.ts';
 import { Raw } from '../wire/raw.ts';
+import { type CasRequests, casByValue, expectsContainer } from './cas-by-value.ts';
 import { RaftmqError } from './error.ts';
 import type * as Op from './operations.ts';
 import { type ClientOptions, checked, type WatchOptions } from './options.ts';
@@ -121,7 +122,13 @@ export class Client {
     value: unknown,
     options: Op.CasOptions & RequestOptions = NONE,
   ) {
-    return this.#ask<Op.Swapped<Value>>('cas', { key, expect, value }, options);
+    const requests: CasRequests<Value> = {
+      cas: (expect, value) => this.#ask('cas', { key, expect, value }, options),
+      get: () => this.get(key, { timeoutMs: options.timeoutMs, signal: options.signal }),
+    };
+    return expectsContainer(expect)
+      ? casByValue(requests, expect, value)
+      : requests.cas(expect, value);
   }
 
   /**

@@ -1,24 +1,41 @@
 import { Raw } from './raw.ts';
 import { isObject, unpack } from './unpack.ts';
+import { ValueInterner } from './value-interner.ts';
 import { asBuffer, u32 } from './walk.ts';
 
 /** Values longer than this are the same only if they are so byte by byte: decoding takes time. */
 export const COMPARED_BYTES_MAX = 64 * 1024;
 
 /**
- * Whether two msgpack values mean the same, in any encoding and order of members. Text is not
- * bytes, true is not 1. Extensions, and text that is not UTF-8, compare as they are encoded. Of a
- * member that is named twice the last one counts.
- * Total, and the same on every node: `cas` and `txn` decide by it when they are applied.
- * @param timesByMeaning also compares timestamps so, which clusters up to version 2 do not.
+ * The comparison rules. Each set adds to the one before it:
+ *
+ * - `basic`: numbers compare by value, and maps whose keys are all strings in any order.
+ * - `timestamps` (cluster version 3): timestamps compare by instant, in their three standard formats.
+ * - `canonical` (cluster version 4): all maps compare in any order. The header width of a timestamp,
+ *   or of a string that is not UTF-8, does not matter.
+ *
+ * `cas` and `txn` use these when they are applied, so a set must never change: a node that replays
+ * an old entry has to reach the result that the entry had originally.
  */
-export function sameValue(a: Raw, b: Raw, timesByMeaning = false): boolean {
+export type Equality = 'basic' | 'timestamps' | 'canonical';
+
+/**
+ * Returns whether two msgpack values are equal, regardless of their encoding. A string is not equal
+ * to bytes, and true is not 1. Extensions other than timestamps compare byte by byte. If a map
+ * repeats a key, the last entry counts. Never throws.
+ */
+export function sameValue(a: Raw, b: Raw, equality: Equality = 'basic'): boolean {
   if (Buffer.compare(a.bytes, b.bytes) === 0) return true;
   if (Math.max(a.bytes.length, b.bytes.length) > COMPARED_BYTES_MAX) return false;
+  if (equality === 'canonical') {
+    const interner = new ValueInterner();
+    const id = interner.intern(a.bytes);
+    return id !== null && id === interner.intern(b.bytes);
+  }
   const left = unpack(a.bytes, false);
   const right = unpack(b.bytes, false);
   if (typeof left === 'string' || typeof right === 'string') return false;
-  isTimeRead = timesByMeaning;
+  isTimeRead = equality === 'timestamps';
   return isSame(left.value, right.value);
 }
 

@@ -161,10 +161,10 @@ test('O05: what one node has left becomes a cluster of one; without --yes it is 
   t.deepEqual(readdirSync(data), ['1']);
 
   const doctor = await command('doctor', join(data, '1')).ended();
-  t.regex(doctor.stdout, /identity +node 1 of cluster "new", .*, cluster version 3/);
+  t.regex(doctor.stdout, /identity +node 1 of cluster "new", .*, cluster version 4/);
   const held = await command('doctor', join(data, '1'), '--clusterVersion', '1').ended();
   t.is(held.code, 1);
-  t.regex(held.stdout, /refuses +identity .*version 3, and this program speaks version 1/);
+  t.regex(held.stdout, /refuses +identity .*version 4, and this program speaks version 1/);
   t.deepEqual(await started(data, 1, [1]), begun(LAST, [1]));
 });
 

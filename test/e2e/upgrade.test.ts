@@ -45,7 +45,7 @@ test.serial(
     t.is(await cluster.ended(1), 1);
     t.regex(
       cluster.log(1),
-      /switched to version 3, and this program speaks version 1 at most: start it without the setting clusterVersion/,
+      /switched to version 4, and this program speaks version 1 at most: start it without the setting clusterVersion/,
     );
     // nothing was changed: as it was before it goes on
     cluster.boot(1, ...RELEASED);

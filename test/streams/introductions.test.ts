@@ -244,10 +244,10 @@ test('N04: a program that is refused for what it speaks ends, if that is true', 
   const { mail$, errors } = setUp();
   mail$.next(refused('outdated', { version: 2 }));
   t.deepEqual(errors, [], 'it speaks that: its word was lost');
-  mail$.next(refused('outdated', { version: 4 }));
+  mail$.next(refused('outdated', { version: 5 }));
   t.regex(
     String(errors[0]),
-    /switched to version 4, but this node supports at most version 2; .* newer program/,
+    /switched to version 5, but this node supports at most version 2; .* newer program/,
   );
 });
 

@@ -46,6 +46,7 @@ function decodeAll(bytes: Buffer): void {
   readBytes(raw);
   unpack(bytes);
   sameValue(raw, ONE);
+  sameValue(raw, ONE, 'canonical');
   const request = decodeRequest(bytes, limits);
   if (!('refusal' in request)) {
     parseCommand(request, limits);

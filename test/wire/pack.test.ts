@@ -314,13 +314,15 @@ test('a time is the same in each of its shapes, once all nodes read it so', (t) 
   ];
   for (const [i, a] of second.entries()) {
     for (const [j, b] of second.entries()) {
-      t.true(sameValue(raw(a), raw(b), true));
-      t.true(sameValue(raw(`91 ${a}`), raw(`91 ${b}`), true));
+      t.true(sameValue(raw(a), raw(b), 'timestamps'));
+      t.true(sameValue(raw(`91 ${a}`), raw(`91 ${b}`), 'timestamps'));
       t.is(sameValue(raw(a), raw(b)), i === j);
     }
-    for (const b of others) t.false(sameValue(raw(a), raw(b), true), b);
+    for (const b of others) t.false(sameValue(raw(a), raw(b), 'timestamps'), b);
   }
-  t.true(sameValue(raw('d7ff 0000000400000001'), raw('c70cff 00000001 0000000000000001'), true));
+  t.true(
+    sameValue(raw('d7ff 0000000400000001'), raw('c70cff 00000001 0000000000000001'), 'timestamps'),
+  );
 });
 
 test('a value is the same as itself, however another encoder writes it', (t) => {

@@ -316,7 +316,7 @@ const mail = (...fields: Fields): Fields => [1, 'local', 1, 2, 7, ...fields];
 const VOTE: Fields = [2, 1, true];
 
 refuses({
-  'a newer version': [[NEWEST_VERSION + 1, 'local', 1, 2, 7, ...VOTE], /mail of version 4, where/],
+  'a newer version': [[NEWEST_VERSION + 1, 'local', 1, 2, 7, ...VOTE], /mail of version 5, where/],
   'no version': [[0, 'local', 1, 2, 7, ...VOTE], /mail of version 0/],
   'another cluster': [[1, 'prod', 1, 2, 7, ...VOTE], /of cluster "prod", where this is "local"/],
   'a cluster that is no text': [[1, [[]], 1, 2, 7, ...VOTE], /of cluster a object/],

@@ -12,7 +12,7 @@ import type { Configuration, Member, NodeId } from '../types.ts';
 /** What a program speaks that names no version, and a configuration that has none. */
 export const OLDEST_VERSION = 1;
 /** What this program speaks at most. */
-export const NEWEST_VERSION = 3;
+export const NEWEST_VERSION = 4;
 
 /** The features, each with the version that it came with. A feature stays once it is here. */
 const FEATURES = {
@@ -24,6 +24,8 @@ const FEATURES = {
   history: 3,
   /** A member is told that its disk has lost what it had acknowledged, once its own program speaks this. */
   forgetful: 3,
+  /** `cas` and `txn` ignore the order of map entries for keys of any type (same-value.ts). */
+  canonicalEquality: 4,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

@@ -1,5 +1,6 @@
 import { type Entry, payloadOf } from '../../core/log/entry.ts';
 import { readClock } from '../../core/log-clock.ts';
+import { readConfiguration } from '../../core/members/configuration-code.ts';
 import type { Index } from '../../core/types.ts';
 import {
   decodeRequest,
@@ -12,6 +13,7 @@ import {
 import { isWrite, parseCommand } from '../../wire/command.ts';
 import type { Applied } from '../state-machine.ts';
 import type { Members } from './answer-read.ts';
+import { followVersion } from './applied-version.ts';
 import { AHEAD, AppliedPuts, applyPlainPut, readAhead } from './apply-put.ts';
 import { followHistory, numberAt } from './cluster-history.ts';
 import { doWrite } from './do-write.ts';
@@ -55,8 +57,15 @@ function applyAny(expiring: Expiring, entry: Entry): Applied {
   let reply: Reply | Refusal | null = null;
   if (entry.kind === 'command') reply = applyCommand(expiring, entry);
   else if (entry.kind === 'clock') passTime(expiring, readClock(payloadOf(entry)));
-  else if (entry.kind === 'config') followHistory(expiring, payloadOf(entry));
+  else if (entry.kind === 'config') applyConfiguration(expiring, entry);
   return { index: entry.index, reply, changes: expiring.state.takeChanges() };
+}
+
+function applyConfiguration(expiring: Expiring, entry: Entry): void {
+  const configuration = readConfiguration(payloadOf(entry));
+  if (typeof configuration === 'string') return;
+  followHistory(expiring, configuration);
+  followVersion(expiring, configuration);
 }
 
 function applyCommand(expiring: Expiring, entry: Entry): Reply | Refusal {

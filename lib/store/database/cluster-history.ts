@@ -1,5 +1,4 @@
-import { readConfiguration } from '../../core/members/configuration-code.ts';
-import type { Index } from '../../core/types.ts';
+import type { Configuration, Index } from '../../core/types.ts';
 import type { Expiring } from './expiry.ts';
 
 /** Numbers given in a cluster with a history begin here; those of one without are indexes, and below. */
@@ -23,12 +22,9 @@ export function numberAt(history: number, index: Index): number {
  * A configuration tells which history this is. The sessions of the one before end with it: what they say
  * of writes is true of a log that went on elsewhere. Leases live on, and the keys that they hold.
  */
-export function followHistory(expiring: Expiring, payload: Uint8Array): void {
-  const configuration = readConfiguration(payload);
-  const history = typeof configuration === 'string' ? undefined : configuration.history;
+export function followHistory(expiring: Expiring, { history }: Configuration): void {
   if (history === undefined || history === expiring.clusterHistory) return;
   if (expiring.clusterHistory !== 0) expiring.sessions.clear();
   expiring.clusterHistory = history;
-  expiring.state.timesByMeaning = true;
   expiring.digests.begin();
 }

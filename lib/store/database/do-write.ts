@@ -5,6 +5,7 @@ import type { Write } from '../../wire/command.ts';
 import type { Asked } from '../../wire/operations.ts';
 import { sameValue } from '../../wire/same-value.ts';
 import { answerGet, answerRange, type Members, STEP_REPLY_BYTES } from './answer-read.ts';
+import { equalityOf } from './applied-version.ts';
 import { type Expiring, endOf, prolong, sessionExpired } from './expiry.ts';
 import type { KeyValueState } from './key-value-state.ts';
 import type { KeyValue } from './key-values.ts';
@@ -36,9 +37,10 @@ const EFFECTS: Effects = {
     const deleted = state.delete(key);
     return { deleted, rev: state.rev };
   },
-  cas({ state }, { key, expect, value, lease }) {
+  cas(database, { key, expect, value, lease }) {
+    const { state } = database;
     const found = state.get(key);
-    const swapped = holds(state, found, expect);
+    const swapped = holds(database, found, expect);
     if (!swapped) return { swapped, current: found?.value, rev: state.rev };
     state.put(key, value, lease);
     return { swapped, rev: state.rev };
@@ -91,7 +93,7 @@ function ofLease(change: (lease: Lease, database: Expiring) => void) {
 function txn(database: Expiring, asked: Asked<'txn'>): Members | Refusal {
   const { state } = database;
   const conditions = asked.if ?? [];
-  const succeeded = conditions.every(({ key, expect }) => holds(state, state.get(key), expect));
+  const succeeded = conditions.every(({ key, expect }) => holds(database, state.get(key), expect));
   const steps = (succeeded ? asked.then : asked.else) ?? [];
   if (isReplyTooLarge(state, steps)) {
     const message = `the results of this txn could hold more than ${TXN_REPLY_BYTES} bytes: read less in one txn`;
@@ -108,18 +110,14 @@ function doStep(database: Expiring, step: Step): Members {
   return carryOut(database, step, 0);
 }
 
-function holds(
-  { timesByMeaning }: KeyValueState,
-  found: KeyValue | null,
-  expect: Expectation,
-): boolean {
+function holds(database: Expiring, found: KeyValue | null, expect: Expectation): boolean {
   switch (expect.kind) {
     case 'absent':
       return found === null;
     case 'rev':
       return found?.rev === expect.rev;
     case 'value':
-      return found !== null && sameValue(found.value, expect.value, timesByMeaning);
+      return found !== null && sameValue(found.value, expect.value, equalityOf(database));
     default:
       return unreachable(expect);
   }

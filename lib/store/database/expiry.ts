@@ -16,6 +16,8 @@ export type Expiring = LogTime & {
   entries: number;
   /** Which history of the cluster this is; 0 before it has one. */
   clusterHistory: number;
+  /** The cluster version at the last applied entry, or null below version 4 (applied-version.ts). */
+  appliedVersion: number | null;
   readonly digests: Digests;
 };
 

@@ -16,11 +16,6 @@ export class KeyValueState implements Keys {
   readonly values: KeyValues;
   readonly history: History;
   readonly leases: Leases;
-  /**
-   * Whether conditions take a timestamp for the same however it was encoded, which programs that know no
-   * histories do not: so it is true in a cluster that has one.
-   */
-  timesByMeaning = false;
   #rev: number;
   #changes: Change[] = [];
 

@@ -7,6 +7,7 @@ import { type Command, isWrite, parseCommand, routeOf } from '../../wire/command
 import { operationOf } from '../../wire/operations.ts';
 import type { Applied, Digesting, Keys, LogTime, Sizes, StateMachine } from '../state-machine.ts';
 import { answerRead } from './answer-read.ts';
+import { readAppliedVersion, writeAppliedVersion } from './applied-version.ts';
 import { applyEntries } from './apply-entry.ts';
 import { checkStoredNumbers } from './check-numbers.ts';
 import { Deadlines } from './deadlines.ts';
@@ -50,7 +51,6 @@ export function openMachine(tables: Tables, limits: MachineLimits): KeyValueMach
   const sessions = new Sessions(tables.open('sessions'), deadlines);
   const history = new History(tables.open('history'), limits.history, historyBytes, digests.sum);
   const state = new KeyValueState(new KeyValues(keys), history, leases, rev);
-  state.timesByMeaning = clusterHistory !== 0;
   const expiring: Expiring = {
     deadlines,
     sessions,
@@ -58,6 +58,7 @@ export function openMachine(tables: Tables, limits: MachineLimits): KeyValueMach
     now: logTime,
     entries: 0,
     clusterHistory,
+    appliedVersion: readAppliedVersion(meta),
     digests: new Digests(state, digests, limits.digestEvery),
     get next() {
       return deadlines.next;
@@ -161,6 +162,7 @@ export class KeyValueMachine implements StateMachine {
       historyBytes: history.bytes,
       ...place,
     });
+    writeAppliedVersion(this.open.meta, this.#expiring.appliedVersion);
   };
 
   read(request: Request): Reply | Refusal {

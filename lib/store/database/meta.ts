@@ -23,7 +23,7 @@ const DIGESTS_AT = META_BYTES + U48_BYTES;
 const CURSOR_AT = DIGESTS_AT + 3 * U48_BYTES;
 
 /**
- * Writes the one row of the table `meta`:
+ * Writes the row `state` of the table `meta`:
  *
  *     offset  0  u48 applied index    6  u48 its term    12  u48 rev    18  u48 bytes of history
  *            24  u48 log time

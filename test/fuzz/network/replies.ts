@@ -41,7 +41,7 @@ export const values: FuzzTarget = {
       deepStrictEqual(toText(again), toText(decoded));
       toJson(decoded);
       const [a, b] = [new Raw(input), new Raw(mutate(input, random))];
-      deepStrictEqual(sameValue(a, b, true), sameValue(b, a, true));
+      deepStrictEqual(sameValue(a, b, 'canonical'), sameValue(b, a, 'canonical'));
     },
   }),
 };

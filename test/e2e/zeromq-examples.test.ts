@@ -1,0 +1,99 @@
+import { readFileSync } from 'node:fs';
+import { setTimeout } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import test, { type ExecutionContext } from 'ava';
+import { Raw } from '../../lib/wire/raw.ts';
+import { started } from '../cli/process.ts';
+import { testCluster, untilDone } from './cluster.ts';
+
+function runExample(t: ExecutionContext, name: string, ...argv: readonly string[]) {
+  const path = fileURLToPath(new URL(`../../examples/${name}.js`, import.meta.url));
+  return started(t, process.execPath, [path, ...argv]);
+}
+
+const COMMANDS = [
+  'put greeting hello world\r',
+  '',
+  'get greeting',
+  'get',
+  '{"op":',
+  '{"op":"unknown"}',
+  'get extension',
+  '{"op":"cas","key":"greeting","expect":{"value":"hello world"},"value":[1]}',
+  'delete greeting',
+];
+
+test('the dealer and subscriber examples work against a node and report when it is down', async (t) => {
+  const cluster = await testCluster(t, { nodes: 1 });
+  const { client: requests, events } = cluster.address(1);
+  const client = cluster.client();
+  await cluster.leader();
+  const [all, filtered] = [
+    runExample(t, 'subscriber', events),
+    runExample(t, 'subscriber', events, 'kv.ext'),
+  ];
+  // A subscription takes effect some time after the connection, so write until both see an event.
+  const write = () => untilDone(() => client.put('extension', new Raw(Buffer.of(0xd4, 5, 1))));
+  let isSubscribed = false;
+  const subscribed = Promise.all(
+    [all, filtered].map(({ said }) => said('kv.extension cannot be decoded')),
+  ).finally(() => {
+    isSubscribed = true;
+  });
+  while (!isSubscribed) await Promise.race([subscribed, write().then(() => setTimeout(50))]);
+  await subscribed;
+
+  const mixed = await runExample(t, 'dealer', requests).ended(COMMANDS.join('\n'));
+  t.like(
+    mixed.lines.map((line) => JSON.parse(line)),
+    [
+      { id: 1, ok: true },
+      { id: 3, value: 'hello world' },
+      { id: 8, swapped: true },
+      { id: 9, deleted: true },
+    ],
+  );
+  t.regex(
+    mixed.stderr,
+    /^line 4: expected put .*\nline 5: .*JSON.*\nline 6: UNKNOWN_OP \(rejected\).*\nline 7: /,
+  );
+  t.is(mixed.code, 1);
+  t.like(await runExample(t, 'dealer', requests).ended('status\n'), { code: 0, stderr: '' });
+
+  await all.said(/^kv\.greeting \{.*"deleted":true/);
+  filtered.signal('SIGINT');
+  const interrupted = await filtered.ended();
+  t.is(interrupted.code, 0);
+  t.notRegex(interrupted.stdout, /greeting/);
+
+  await cluster.kill(1);
+  const dealer = runExample(t, 'dealer', requests);
+  dealer.child.stdin.write('get a\nget b\n');
+  const ended = await Promise.all([
+    all.ended(),
+    runExample(t, 'subscriber', events).ended(),
+    dealer.ended(),
+  ]);
+  for (const { code, stderr } of ended) {
+    t.is(code, 1);
+    t.regex(stderr, /tcp:\/\/127\.0\.0\.1:\d+: no .*; is the node running\?\n$/);
+  }
+});
+
+for (const [name, field] of [
+  ['dealer', 'client'],
+  ['subscriber', 'events'],
+] as const) {
+  test(`the ${name} example defaults to the first node and imports only public packages`, (t) => {
+    const source = readFileSync(`examples/${name}.ts`, 'utf8');
+    const { nodes } = JSON.parse(readFileSync('config/default.json', 'utf8'));
+    t.true(source.includes(`'${nodes[0][field]}'`));
+    t.notRegex(source, / from '(?!(?:zeromq|msgpackr|rxjs)')/);
+  });
+
+  test(`the ${name} example reports a malformed endpoint`, async (t) => {
+    const { code, stderr } = await runExample(t, name, 'not-an-endpoint').ended('status\n');
+    t.is(code, 1);
+    t.regex(stderr, /^not-an-endpoint: .+\n$/);
+  });
+}

@@ -51,6 +51,7 @@ export async function answerLines(
   lines: AsyncIterable<string | Undecodable>,
   client: Client,
   print: (answered: AnsweredLine) => void,
+  isTyped = false,
 ): Promise<boolean> {
   const inOrder = new InOrder();
   const unprinted: Promise<void>[] = [];
@@ -58,7 +59,7 @@ export async function answerLines(
   let count = 0;
   let good = true;
   for await (const line of lines) {
-    const command = parseLine(line);
+    const command = parseLine(line, isTyped);
     if (command.kind === 'Blank') continue;
     const answer = ask(client, inOrder, command, ++count);
     printed = printed.then(async () => {

@@ -11,6 +11,7 @@ import {
   type Operation,
   type OperationName,
 } from '../wire/operations.ts';
+import { convertTypedFields, parseTypedExpectation, parseTypedValue } from './typed-input.ts';
 import { expectOf, jsonOrText, type Word, Words } from './words.ts';
 
 export type CommandLine =
@@ -44,7 +45,7 @@ type Parameter = {
   readonly type: keyof typeof READERS;
 };
 /** Reads an argument off the line; undefined if there is none left. */
-type Reader = (words: Source, name: string) => unknown;
+type Reader = (words: Source, name: string, isTyped: boolean) => unknown;
 /** Where arguments come from: a line, or what a program was started with. */
 type Source = Pick<Words, 'next' | 'rest' | 'isAtEnd'>;
 
@@ -67,8 +68,8 @@ const READERS = {
   endpoint: text,
   uint: count,
   member: count,
-  expect: (words) => withWord(words.next(), expectOf),
-  value: (words) => withWord(words.rest(), jsonOrText),
+  expect: (words, _, isTyped) => withWord(words.next(), isTyped ? parseTypedExpectation : expectOf),
+  value: (words, _, isTyped) => withWord(words.rest(), isTyped ? parseTypedValue : jsonOrText),
 } as const satisfies Readonly<Partial<Record<keyof ArgumentValues, Reader>>>;
 
 /** An operation as its row has it: by the last part of its name, with the arguments that it needs. */
@@ -163,34 +164,40 @@ export function takesValue({ parameters }: LineCommand): boolean {
 }
 
 /** Reads one line: a command, or a raw request as JSON. Never throws. */
-export function parseLine(line: string | Undecodable): CommandLine {
+export function parseLine(line: string | Undecodable, isTyped = false): CommandLine {
   if (typeof line !== 'string') return { kind: 'Problem', message: line.problem };
   const trimmed = line.trim();
   if (trimmed === '' || trimmed.startsWith('#')) return { kind: 'Blank' };
   try {
-    return trimmed.startsWith('{') ? parseRaw(line) : parseCommand(new Words(line));
+    return trimmed.startsWith('{')
+      ? parseRaw(line, isTyped)
+      : parseCommand(new Words(line), isTyped);
   } catch (reason) {
     if (!(reason instanceof ConfigError)) throw reason;
     return { kind: 'Problem', message: reason.message };
   }
 }
 
-function parseCommand(words: Words): Request {
+function parseCommand(words: Words, isTyped: boolean): Request {
   const name = words.next()?.text ?? '';
-  return readArguments(findCommand(name.toLowerCase()) ?? refuseUnknown(name), words);
+  return readArguments(findCommand(name.toLowerCase()) ?? refuseUnknown(name), words, isTyped);
 }
 
 /** The same for a command whose arguments a shell has taken apart. */
-export function parseWords(command: LineCommand, given: readonly string[]): Request {
+export function parseWords(
+  command: LineCommand,
+  given: readonly string[],
+  isTyped = false,
+): Request {
   const left = given.map((text): Word => ({ text, quote: '', column: 1 }));
   const next = (): Word | null => left.shift() ?? null;
-  return readArguments(command, { next, rest: next, isAtEnd: () => left.length === 0 });
+  return readArguments(command, { next, rest: next, isAtEnd: () => left.length === 0 }, isTyped);
 }
 
-function readArguments(command: LineCommand, words: Source): Request {
+function readArguments(command: LineCommand, words: Source, isTyped: boolean): Request {
   try {
     const given = command.parameters.map(({ name, optional, type }) => {
-      const value = READERS[type](words, name);
+      const value = READERS[type](words, name, isTyped);
       return value === undefined && !optional ? refuse(`${name} is missing`) : value;
     });
     if (!words.isAtEnd()) {
@@ -205,13 +212,14 @@ function readArguments(command: LineCommand, words: Source): Request {
 }
 
 /** A request as it would be on the wire, with an id of its own if it likes. */
-export function parseRaw(line: string): Request {
+export function parseRaw(line: string, isTyped = false): Request {
   // of white space JSON knows little, and places must stay as they are
   const read = readJson(line.trimEnd().replace(/^\s+/, (space) => ' '.repeat(space.length)));
   if ('problem' in read) {
     return refuse(`a line that starts with { must be a request as JSON: ${read.problem}`);
   }
-  const { op, id, ...others } = read.value as Record<string, unknown>;
+  const request = read.value as Record<string, unknown>;
+  const { op, id, ...others } = isTyped ? convertTypedFields(request) : request;
   if (typeof op !== 'string') return refuse('a request as JSON needs an "op", such as "get"');
   // the requests that are about a member may name it by their id, and get one of their own
   const isOfMember = isByMember(op) && others['node'] === undefined;

@@ -6,6 +6,7 @@ import {
   BENCH,
   CONFIG_OPTIONS,
   describeOptions,
+  hasValues,
   jsonOf,
   KEYS,
   LOG,
@@ -16,6 +17,7 @@ import {
   REPLAY,
   SIMULATE,
   TIMEOUT,
+  TYPED,
 } from './options.ts';
 import { program } from './program.ts';
 import { listing } from './terminal.ts';
@@ -52,6 +54,17 @@ Without keys whoever reaches a port of a node may do everything. To let in only 
 A cluster that runs without keys moves to them node by node, with --access.plain: docs/keys.md says how.
 `;
 
+const TYPED_MANUAL = `
+With --typed, a value is JSON with tags for the types that JSON lacks, so it can be copied exactly:
+
+  raftmq get a --typed | raftmq put b - --typed
+
+  {"$bytes": "AQI="}    {"$timestamp": "2030-01-31T12:00:00.123456789Z"}    {"$map": [[1, "one"]]}
+  {"$float64": "NaN"}   {"$uint64": "18446744073709551615"}                 {"$ext": [5, "AQI="]}
+
+VALUE and EXPECT can then be - (standard input) or @FILE. docs/commands.md lists all tags.
+`;
+
 const LINES_MANUAL = `\n${listing(LINE_COMMANDS.map((line) => [usage(line), line.help]))}`;
 
 /** What begins with the data of another cluster must not be taken for it. */
@@ -85,7 +98,7 @@ const TABLE: Readonly<Record<string, Omit<Command, 'name'>>> = {
   client: {
     synopsis: '< COMMANDS',
     summary: 'carry out commands from standard input, one a line',
-    options: { ...ASK, json: jsonOf('each reply') },
+    options: { ...ASK, json: jsonOf('each reply'), typed: TYPED },
     manual: LINES_MANUAL,
     load: () => import('./commands/client.ts'),
   },
@@ -107,6 +120,7 @@ const TABLE: Readonly<Record<string, Omit<Command, 'name'>>> = {
         'where changes that are next are gone, print all keys and go on from there (fail)',
       ],
       json: jsonOf('each change'),
+      typed: TYPED,
     },
     load: () => import('./commands/watch.ts'),
   },
@@ -116,6 +130,7 @@ const TABLE: Readonly<Record<string, Omit<Command, 'name'>>> = {
     options: {
       ...REACH,
       timeout: TIMEOUT,
+      typed: TYPED,
       history: ['FILE', 'where typed lines are kept (~/.raftmq_history); none to keep none'],
     },
     manual: LINES_MANUAL,
@@ -217,6 +232,7 @@ export const ASKING: readonly Command[] = LINE_COMMANDS.filter(({ op }) => op !=
     synopsis: usage(command).slice(command.name.length + 1),
     summary: command.help,
     options: optionsOf(command),
+    ...(hasValues(command) && { manual: TYPED_MANUAL }),
     load: () => loadAsk(command),
   }),
 );
@@ -224,7 +240,8 @@ export const ASKING: readonly Command[] = LINE_COMMANDS.filter(({ op }) => op !=
 /** A request as JSON, in the place of a name: `raftmq '{"op":"txn",…}'`. */
 export function rawCommand(request: string): Command {
   const summary = 'any request of the protocol, as JSON';
-  return { name: '{"op":…}', synopsis: '', summary, options: ASK, load: () => loadAsk(request) };
+  const options = { ...ASK, typed: TYPED };
+  return { name: '{"op":…}', synopsis: '', summary, options, load: () => loadAsk(request) };
 }
 
 async function loadAsk(what: LineCommand | string) {

@@ -81,6 +81,11 @@ export function jsonOf(what: string) {
   return [null, `print ${what} as a line of JSON`] as const;
 }
 
+export const TYPED = [
+  null,
+  'read and print values as typed JSON, which represents any value exactly',
+] as const;
+
 export const ASK = { ...REACH, json: jsonOf('the reply'), timeout: TIMEOUT };
 
 /** Of entries, turns, terms and the like. */
@@ -180,6 +185,11 @@ export function describeOptions(own: OptionTable, common: OptionTable): string {
   return listing(rows);
 }
 
+/** Returns whether a command reads or prints the values of keys. */
+export function hasValues(command: LineCommand): boolean {
+  return takesValue(command) || ['get', 'range', 'changes'].includes(command.op);
+}
+
 /** Those of a command for a running cluster. */
 export function optionsOf(command: LineCommand): OptionTable {
   const { name, op } = command;
@@ -194,6 +204,7 @@ export function optionsOf(command: LineCommand): OptionTable {
     ...(takesValue(command) && {
       bytes: [null, 'with - as VALUE: store the very bytes of standard input'],
     }),
+    ...(hasValues(command) && { typed: TYPED }),
     ...(name === 'put' && { ttl: TTL }),
   };
 }

@@ -3,6 +3,7 @@ import type { Dial } from '../net/dial.ts';
 import { type DecodedReply, decodeReplies } from '../wire/client.ts';
 import { isWithoutEffect } from '../wire/operations.ts';
 import { packed } from '../wire/packed.ts';
+import { decodeRepliesWithRawValues } from '../wire/stored-value.ts';
 import type { Approach } from './access.ts';
 import { dial } from './dial.ts';
 import { attempt } from './warning.ts';
@@ -25,6 +26,8 @@ type ReadQuorum = { nameIn(frame: Uint8Array): Uint8Array };
 
 /** What a connection tells, until it is closed. */
 export type ConnectionEvents = {
+  /** Whether `reply` receives the values of keys undecoded. */
+  readonly rawValues: boolean;
   readonly up: (connection: Connection) => void;
   readonly down: (connection: Connection) => void;
   /** What was sent in `life` and is not answered by now never will be. */
@@ -204,8 +207,9 @@ export class Connection {
 
   #onMessage(frames: readonly Buffer[]): void {
     this.#events.heard(this);
+    const decode = this.#events.rawValues ? decodeRepliesWithRawValues : decodeReplies;
     for (const frame of frames) {
-      for (const decoded of decodeReplies(frame)) this.#events.reply(this, decoded);
+      for (const decoded of decode(frame)) this.#events.reply(this, decoded);
     }
   }
 

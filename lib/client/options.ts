@@ -33,6 +33,11 @@ export type ClientOptions = {
   readonly follow?: boolean | undefined;
   /** False: a write whose outcome is unknown is not sent again, and each is cheaper (true). */
   readonly session?: boolean | undefined;
+  /**
+   * Returns the values of keys as `Raw`, with their stored msgpack bytes, instead of decoding them.
+   * @default false
+   */
+  readonly rawValues?: boolean | undefined;
 };
 
 export type WatchOptions = {
@@ -95,6 +100,7 @@ const RULES = {
   awaitStart: flag(true),
   follow: flag(true),
   session: flag(true),
+  rawValues: flag(false),
 } satisfies Record<Exclude<keyof ClientOptions, 'endpoints'>, Rule>;
 
 const KEY = `be a string of at most ${KEY_BYTES_MAX} bytes of UTF-8`;

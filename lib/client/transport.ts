@@ -60,8 +60,13 @@ export class Transport implements ConnectionEvents, Surroundings {
       (op, args) => this.#requests.submit(op, args, {}),
       () => this.#nodes.cluster.history,
       access,
+      settings.rawValues,
     );
     this.#schedule(settings.silenceMs);
+  }
+
+  get rawValues(): boolean {
+    return this.#settings.rawValues;
   }
 
   submit(op: string, args: Arguments, options: RequestOptions): Promise<Result> {

@@ -1,10 +1,12 @@
 import { randomUUID } from 'node:crypto';
 import { printable } from '../kit/characters.ts';
 import { Raw } from './raw.ts';
+import { StoredValue } from './stored-value.ts';
+import { toTypedJson } from './typed-json/print.ts';
 
 /**
  * A value as JSON on one line. What JSON lacks is a string of digits, `"NaN"`, `"-Infinity"`, `{"$bytes": BASE64}`,
- * `{"$map": PAIRS}` or `{"$msgpack": BASE64}`.
+ * `{"$map": PAIRS}` or `{"$msgpack": BASE64}`. A `StoredValue` is written as typed JSON, which is lossless.
  */
 export function toJson(value: unknown): string {
   return printable(JSON.stringify(value, replace) ?? 'null');
@@ -34,6 +36,7 @@ function replace(this: unknown, name: string, value: unknown): unknown {
     return `${value}`;
   if (original instanceof Uint8Array) return { $bytes: base64(original) };
   if (original instanceof Map) return { $map: [...original] };
+  if (original instanceof StoredValue) return toTypedJson(original.bytes);
   if (original instanceof Raw) return { $msgpack: base64(original.bytes) };
   return value;
 }

@@ -1,11 +1,12 @@
 import { buffer } from 'node:stream/consumers';
 import { type Client, connect, RaftmqError, type Result } from '../../client/client.ts';
 import type { Changes, Entries, Member, Status } from '../../client/operations.ts';
-import { printable } from '../../kit/characters.ts';
+import { printable, REPLACEMENT, spelled } from '../../kit/characters.ts';
 import { decodeText } from '../../kit/decode.ts';
 import type { ConfigError } from '../../kit/errors.ts';
 import { refuse } from '../../kit/refuse.ts';
 import { operationOf } from '../../wire/operations.ts';
+import { StoredValue } from '../../wire/stored-value.ts';
 import { toJson, toText } from '../../wire/value-text.ts';
 import { type Asked, spelledOut } from '../answers.ts';
 import type { Arguments } from '../arguments.ts';
@@ -15,6 +16,7 @@ import { command } from '../program.ts';
 import { accessOf, endpointsOf, timeoutOf } from '../reach.ts';
 import { showFailure, showReply } from '../show/show-reply.ts';
 import { paintFor, table, warn } from '../terminal.ts';
+import { loadTypedArguments } from '../typed-input.ts';
 import { jsonOrText } from '../words.ts';
 
 /**
@@ -27,7 +29,8 @@ export async function ask(line: LineCommand | string, given: Arguments): Promise
   const { op, args } = asked;
   const endpoints = endpointsOf(given, 'client');
   const reach = { ...accessOf(given), ...timeoutOf(given) };
-  await using client = connect({ endpoints, ...reach, awaitStart: false });
+  const rawValues = given.options['typed'] !== undefined;
+  await using client = connect({ endpoints, ...reach, awaitStart: false, rawValues });
   const isJson = given.options['json'] !== undefined;
   try {
     if (op === 'members' && !isJson) {
@@ -68,15 +71,27 @@ async function readAsked(
   { words, options }: Arguments,
 ): Promise<Asked> {
   const isRaw = typeof command === 'string';
-  const line = isRaw ? parseRaw(command) : parseWords(command, words);
-  if (options['stale'] !== undefined) return { op: line.op, args: { ...line.args, read: 'stale' } };
-  if (isRaw || !takesValue(command)) return line;
+  const isTyped = options['typed'] !== undefined;
   const isBytes = options['bytes'] !== undefined;
+  if (isTyped && isBytes) refuse('--typed and --bytes cannot be combined; choose one');
+  const line = isRaw ? parseRaw(command, isTyped) : await parseArguments(command, words, isTyped);
+  if (options['stale'] !== undefined) return { op: line.op, args: { ...line.args, read: 'stale' } };
+  if (isRaw || isTyped || !takesValue(command)) return line;
   if (words.at(-1) === '-') {
     return { op: line.op, args: { ...line.args, value: await readValue(isBytes) } };
   }
   if (isBytes) refuse('--bytes: only with - as VALUE, which is standard input');
   return line;
+}
+
+async function parseArguments(
+  command: LineCommand,
+  words: readonly string[],
+  isTyped: boolean,
+): Promise<Asked> {
+  const isValue = (i: number): boolean =>
+    ['value', 'expect'].includes(command.parameters[i]?.type ?? '');
+  return parseWords(command, isTyped ? await loadTypedArguments(words, isValue) : words, isTyped);
 }
 
 /** What standard input holds, as text without the line end that `get` and editors put behind it. */
@@ -114,6 +129,8 @@ function show({ op, args }: Asked, reply: Result, isBytes: boolean): void {
 
 /** Text as it is, but for a terminal, which would obey some of it. */
 function shownValue(value: unknown): string {
+  // An argument with a literal U+FFFD is rejected as invalid UTF-8, so it could not be passed back.
+  if (value instanceof StoredValue) return toText(value).replaceAll(REPLACEMENT, spelled);
   if (typeof value !== 'string') return toText(value);
   if (!process.stdout.isTTY) return value;
   return value.split('\n').map(printable).join('\n');

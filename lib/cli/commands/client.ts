@@ -1,7 +1,7 @@
 import { connect } from '../../client/client.ts';
 import { linesOf } from '../../kit/decode.ts';
 import { toJson } from '../../wire/value-text.ts';
-import { answerLines, showAnswer } from '../answers.ts';
+import { type AnsweredLine, answerLines, showAnswer } from '../answers.ts';
 import type { Arguments } from '../arguments.ts';
 import { accessOf, endpointsOf, timeoutOf } from '../reach.ts';
 import { onOneLine } from '../show/show-reply.ts';
@@ -17,16 +17,23 @@ import { paintFor, warn } from '../terminal.ts';
  */
 export async function run(given: Arguments): Promise<number> {
   const endpoints = endpointsOf(given, 'client');
-  const client = connect({ endpoints, ...accessOf(given), ...timeoutOf(given) });
+  const isTyped = given.options['typed'] !== undefined;
+  const client = connect({
+    endpoints,
+    ...accessOf(given),
+    ...timeoutOf(given),
+    rawValues: isTyped,
+  });
   const isJson = given.options['json'] !== undefined;
   const paint = paintFor(process.stdout);
   if (process.stdin.isTTY) warn(HINT);
+  const print = (answered: AnsweredLine): void => {
+    const { id, reply } = answered;
+    const line = isJson ? toJson({ id, ...reply }) : onOneLine(showAnswer(answered, paint));
+    process.stdout.write(`${line}\n`);
+  };
   try {
-    const isDone = await answerLines(linesOf(process.stdin), client, (answered) => {
-      const { id, reply } = answered;
-      const line = isJson ? toJson({ id, ...reply }) : onOneLine(showAnswer(answered, paint));
-      process.stdout.write(`${line}\n`);
-    });
+    const isDone = await answerLines(linesOf(process.stdin), client, print, isTyped);
     return isDone ? 0 : 1;
   } finally {
     await client.close();

@@ -19,7 +19,8 @@ import { Output, paintFor, warn } from '../terminal.ts';
 export async function run(given: Arguments): Promise<number> {
   const options = watchOptions(given);
   const endpoints = endpointsOf(given, 'client');
-  const client = connect({ endpoints, ...accessOf(given) });
+  const rawValues = given.options['typed'] !== undefined;
+  const client = connect({ endpoints, ...accessOf(given), rawValues });
   const watch = client.watch(options);
   stopWith(() => watch.close());
   client.status({ timeoutMs: PATIENCE_MS }).catch(({ code }: RaftmqError) => {

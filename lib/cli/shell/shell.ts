@@ -21,9 +21,10 @@ import { complete, HISTORY_MAX, type Lines, openHistory, pipedLines } from './li
 export async function run(given: Given): Promise<number> {
   const endpoints = endpointsOf(given, 'client');
   const isTerminal = process.stdin.isTTY === true;
+  const isTyped = given.options['typed'] !== undefined;
   const reach = { ...accessOf(given), ...timeoutOf(given) };
   // a script may be quicker than the cluster that it has started
-  const client = connect({ endpoints, ...reach, awaitStart: !isTerminal });
+  const client = connect({ endpoints, ...reach, awaitStart: !isTerminal, rawValues: isTyped });
   const history = openHistory(isTerminal ? given.options['history'] : 'none');
   let typed: readonly string[] = history.lines;
   const typing = (): Lines =>
@@ -42,7 +43,7 @@ export async function run(given: Given): Promise<number> {
       typed = all;
     });
   if (isTerminal) say(`${endpoints.join(', ')}\nhelp lists the commands; Ctrl-D leaves`);
-  await converse(isTerminal ? typing() : pipedLines(process.stdin), client, isTerminal);
+  await converse(isTerminal ? typing() : pipedLines(process.stdin), client, isTerminal, isTyped);
   if (isTerminal) say('');
   await client.close();
   const problem = history.save(typed);
@@ -51,7 +52,12 @@ export async function run(given: Given): Promise<number> {
 }
 
 /** One line after another: they may come faster than answers, from a pipe or the clipboard. */
-async function converse(lines: Lines, client: Client, isTerminal: boolean): Promise<void> {
+async function converse(
+  lines: Lines,
+  client: Client,
+  isTerminal: boolean,
+  isTyped: boolean,
+): Promise<void> {
   const paint = paintFor(process.stdout);
   let running: { readonly over: AbortController; readonly isWatch: boolean } | null = null;
   let isEnded = false;
@@ -79,7 +85,7 @@ async function converse(lines: Lines, client: Client, isTerminal: boolean): Prom
     if (taken <= dropped) continue;
     const [first = '', topic] = typeof line === 'string' ? line.trim().split(/\s+/) : [];
     if (first === 'exit' || first === 'quit') return lines.close();
-    const command = parseLine(line);
+    const command = parseLine(line, isTyped);
     if (first === 'help' || first === '?') say(help(topic));
     else if (command.kind === 'Problem') say(paint('red', command.message));
     else if (command.kind === 'Request') {

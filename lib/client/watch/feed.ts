@@ -1,5 +1,6 @@
 import { endpointProblem } from '../../kit/endpoint.ts';
 import { batchTopic, decodeEvent, keyTopic, MARK, markTopic } from '../../wire/event.ts';
+import { restoreValues } from '../../wire/stored-value.ts';
 import type { Access } from '../access.ts';
 import { EventSource } from '../event-source.ts';
 import { warn } from '../warning.ts';
@@ -9,6 +10,8 @@ export type Publisher = { readonly id: number; readonly events: string };
 
 export type FeedOptions = {
   readonly access: Access;
+  /** Whether changes carry their values undecoded. */
+  readonly rawValues?: boolean;
   /** Who publishes in the cluster, as far as is known; resolves to nobody if nobody can be asked. */
   readonly publishers: () => Promise<readonly Publisher[]>;
   readonly heard: (claimed: PrefixClaim) => void;
@@ -123,6 +126,7 @@ export class Feed {
     if (typeof decoded === 'string') return; // it is no event of ours
     if (decoded.topic.startsWith(MARK)) this.#onMark(decoded.event);
     if (!this.#isOurs) return;
+    if (this.#options.rawValues) restoreValues(decoded.event, body);
     for (const claimed of prefixClaims(decoded, body.length)) {
       if (this.#prefixes.has(claimed.prefix)) this.#options.heard(claimed);
     }

@@ -24,11 +24,12 @@ export class Watches {
   #timer: NodeJS.Timeout | null = null;
   #isClosed = false;
 
-  constructor(ask: AskCluster, history: () => number | null, access: Access) {
+  constructor(ask: AskCluster, history: () => number | null, access: Access, rawValues = false) {
     this.#ask = ask;
     this.#feed = new Feed({
       access,
       history,
+      rawValues,
       publishers: () => this.#publishers(),
       heard: (claimed) => this.#heard(claimed),
     });

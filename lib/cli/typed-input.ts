@@ -1,0 +1,77 @@
+import { readFile } from 'node:fs/promises';
+import { buffer } from 'node:stream/consumers';
+import { decodeText } from '../kit/decode.ts';
+import { readJson } from '../kit/json.ts';
+import { refuse } from '../kit/refuse.ts';
+import { Raw } from '../wire/raw.ts';
+import { fromTypedJson } from '../wire/typed-json/parse.ts';
+import { isObject } from '../wire/unpack.ts';
+import { expectOf, type Word } from './words.ts';
+
+/** Parses a VALUE under `--typed`. Unlike a plain value, it never falls back to text. */
+export function parseTypedValue({ text, quote, column }: Word, name = 'VALUE'): Raw {
+  if (quote === '"') return new Raw(fromTypedJson(text, name));
+  const read = readJson(text, column - 1);
+  if ('value' in read) return new Raw(fromTypedJson(read.value, name));
+  return refuse(
+    `with --typed, ${name} must be JSON (a string needs double quotes): ${read.problem}`,
+  );
+}
+
+/**
+ * Parses an EXPECT under `--typed`. Any JSON is the expected value itself, including `{"rev": 1}`,
+ * so that the output of `get --typed` always works here.
+ */
+export function parseTypedExpectation(word: Word): object {
+  const isKeyword = word.quote === '' && /^(?:absent|rev:\d+)$/.test(word.text);
+  return isKeyword ? expectOf(word) : { value: parseTypedValue(word, 'EXPECT') };
+}
+
+/** The fields of a request that can contain further values. */
+const NESTED_FIELDS = ['expect', 'if', 'then', 'else'];
+
+/** Converts every `value` of a JSON request from typed JSON, including those inside a `txn`. */
+export function convertTypedFields(
+  request: Readonly<Record<string, unknown>>,
+  path = '',
+): Record<string, unknown> {
+  const convert = (part: unknown, at: string): unknown =>
+    isObject(part) ? convertTypedFields(part, `${at}.`) : part;
+  const fields = Object.entries(request).map(([name, field]) => {
+    const at = path + name;
+    if (name === 'value') return [name, new Raw(fromTypedJson(field, at))];
+    if (!NESTED_FIELDS.includes(name)) return [name, field];
+    if (!Array.isArray(field)) return [name, convert(field, at)];
+    return [name, field.map((item, i) => convert(item, `${at}[${i}]`))];
+  });
+  return Object.fromEntries(fields);
+}
+
+/**
+ * Replaces `-` with standard input and `@FILE` with the content of the file, for values that are
+ * too large for an argument. Neither form is valid JSON, so they cannot be mistaken for a value.
+ *
+ * @param isValue whether the argument at an index is a VALUE or an EXPECT.
+ */
+export async function loadTypedArguments(
+  words: readonly string[],
+  isValue: (index: number) => boolean,
+): Promise<readonly string[]> {
+  if (words.filter((word, i) => word === '-' && isValue(i)).length > 1) {
+    refuse('only one argument can be - (standard input); pass the other as @FILE');
+  }
+  return await Promise.all(words.map((word, i) => (isValue(i) ? loadArgument(word) : word)));
+}
+
+async function loadArgument(word: string): Promise<string> {
+  if (word !== '-' && !word.startsWith('@')) return word;
+  const name = word === '-' ? 'standard input' : word;
+  const reading = word === '-' ? buffer(process.stdin) : readFile(word.slice(1));
+  const bytes = await reading.catch(({ message }: Error) =>
+    refuse(`cannot read ${name}: ${message}`),
+  );
+  const decoded = decodeText(bytes);
+  if ('problem' in decoded) return refuse(`${name}: ${decoded.problem}`);
+  const text = decoded.text.trimEnd();
+  return text === '' ? refuse(`${name} is empty; expected a value as typed JSON`) : text;
+}

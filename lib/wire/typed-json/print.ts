@@ -1,5 +1,5 @@
 import { type Header, readHeader, readTimestamp } from '../header.ts';
-import { asBuffer, numberAt, textOf } from '../walk.ts';
+import { asBuffer, numberAt, textOf, valueEnd } from '../walk.ts';
 import { FORMATS, formatTime, writeFloat, writeHeader, writeInteger } from './formats.ts';
 import { fromTypedJson } from './parse.ts';
 
@@ -10,7 +10,7 @@ import { fromTypedJson } from './parse.ts';
  * The result contains only numbers that survive a JSON tool that uses doubles, such as jq.
  */
 export function toTypedJson(bytes: Uint8Array): unknown {
-  return convertNext({ source: asBuffer(bytes), at: 0 });
+  return convertNext({ source: asBuffer(bytes), at: 0 }, 0);
 }
 
 type Cursor = { readonly source: Buffer; at: number };
@@ -19,8 +19,18 @@ const TAGS_BY_BYTE: ReadonlyMap<number | undefined, string> = new Map(
   Object.entries(FORMATS).map(([format, byte]) => [byte, `$${format}`]),
 );
 
-function convertNext(cursor: Cursor): unknown {
+/**
+ * Parts nested deeper than this are printed as `$msgpack`. One level of msgpack takes up to four of
+ * JSON, and JSON parsers, including ours, limit the depth.
+ */
+const PRINTED_DEPTH_MAX = 50;
+
+function convertNext(cursor: Cursor, depth: number): unknown {
   const { source, at } = cursor;
+  if (depth > PRINTED_DEPTH_MAX) {
+    cursor.at = valueEnd(source, at);
+    return { $msgpack: source.toString('base64', at, cursor.at) };
+  }
   const header = readHeader(source, at);
   const { type, start, length } = header;
   cursor.at = start;
@@ -28,9 +38,10 @@ function convertNext(cursor: Cursor): unknown {
     cursor.at += length;
     return convertScalar(source.subarray(at, cursor.at), { type, start: start - at, length });
   }
+  const next = (): unknown => convertNext(cursor, depth + 1);
   const items: unknown[] = [];
   for (let i = 0; i < length; i++) {
-    items.push(type === 'array' ? convertNext(cursor) : [convertNext(cursor), convertNext(cursor)]);
+    items.push(type === 'array' ? next() : [next(), next()]);
   }
   const json = type === 'array' ? items : convertMap(items as Pair[]);
   return withFormat(json, source[at], writeHeader(type, length));

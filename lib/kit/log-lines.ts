@@ -177,6 +177,8 @@ const LINES: Readonly<Record<string, Line | ((fields: LogFields) => Line)>> = {
   // links
   'peer.up': 'link to node {peer} is up',
   'peer.down': 'link to node {peer} is down',
+  'request.failed':
+    'rejected a request because of an internal error: {reason}. This is a bug in raftmq or in a custom state machine: please report it with the stack',
   'reply.undelivered': {
     by: 'reason',
     full: 'a client does not read its replies: dropped some',

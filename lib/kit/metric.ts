@@ -38,6 +38,7 @@ export const METRICS = {
   raftmq_failures_tolerated: 'Of a leader: voters that may still fail before writes stop.',
   raftmq_requests_total: 'Requests of clients of this node. Unknown: may have been done.',
   raftmq_requests_refused_total: 'Those that were not carried out, by the code of the reply.',
+  raftmq_request_exceptions_total: 'Requests that failed because this node threw an exception.',
   raftmq_request_duration_seconds: 'Time from arrival to reply, without those that were rejected.',
   raftmq_pending_requests: 'Requests that wait for their answer.',
   raftmq_pending_requests_limit: 'How many may wait: more are refused with BUSY.',

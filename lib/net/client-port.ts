@@ -1,7 +1,7 @@
 import { type Context, Router } from 'zeromq';
 import { type Logger, rateLimited } from '../kit/logger.ts';
-import { mapsIn } from '../wire/packed.ts';
 import { scanMap } from '../wire/scan.ts';
+import { DEPTH_MAX_AROUND, valueEnd } from '../wire/walk.ts';
 import type { Access } from './access.ts';
 import { listenAt } from './listen.ts';
 import type { Addresses, ClientMessage, Network } from './network.ts';
@@ -65,6 +65,6 @@ function requestsAt(received: readonly Buffer[]): number {
 }
 
 function isRequest(frame: Buffer): boolean {
-  const members = scanMap(mapsIn(frame)[0] as Uint8Array);
+  const members = scanMap(frame.subarray(0, Math.max(0, valueEnd(frame, 0, DEPTH_MAX_AROUND))));
   return typeof members !== 'string' && members.has('op');
 }

@@ -23,6 +23,24 @@ export function mapsIn(frame: Uint8Array): readonly Uint8Array[] {
   return [frame];
 }
 
+/**
+ * The most requests that a node accepts in one frame. Each costs several hundred bytes of memory until
+ * it is answered, so a frame of 16 million empty maps would exhaust the heap.
+ */
+export const FRAME_REQUESTS_MAX = 2 ** 18;
+
+/** Whether `frame` starts with more than FRAME_REQUESTS_MAX maps. It allocates nothing. */
+export function hasTooManyMaps(frame: Uint8Array): boolean {
+  if (frame.length <= FRAME_REQUESTS_MAX) return false;
+  let start = 0;
+  for (let count = 0; count <= FRAME_REQUESTS_MAX; count += 1) {
+    if (!isMap(frame[start])) return false;
+    start = valueEnd(frame, start, DEPTH_MAX_AROUND);
+    if (start < 0) return false;
+  }
+  return true;
+}
+
 export function isMap(tag: number | undefined): boolean {
   return tag !== undefined && ((tag & 0xf0) === 0x80 || tag === 0xde || tag === 0xdf);
 }

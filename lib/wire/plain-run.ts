@@ -42,6 +42,11 @@ export class PlainRun {
     return this.ids.map((_, place) => this.request(place));
   }
 
+  /** The end of each request, in bytes from the start of the first. */
+  get ends(): readonly number[] {
+    return this.#ends;
+  }
+
   /** All of them, as the log takes them. */
   get payloads(): Payloads {
     const payload = this.#frame.subarray(this.#start, this.#start + this.bytes);

@@ -5,16 +5,18 @@ import {
   type Refusal,
   type Reply,
   type Request,
+  type RequestId,
   refuse,
 } from '../../lib/wire/client.ts';
 import type { Forward } from '../../lib/wire/peer.ts';
-import { PlainRun, requestsIn } from '../../lib/wire/plain-run.ts';
+import { PlainRun } from '../../lib/wire/plain-run.ts';
 import { answerAbout } from '../about.ts';
 import type { Administration } from './administration.ts';
 import type { DeskWorld } from './answers.ts';
 import { kindOf, Rights, strangerTo } from './checks.ts';
 import type { Kind, Pending } from './pending.ts';
 import type { Asker } from './replies.ts';
+import { type FramePart, recoverId, splitForwarded, splitFrame } from './split-requests.ts';
 
 /**
  * Takes messages apart into the requests that they bring, and lets in what may wait here. All else is answered at once:
@@ -34,8 +36,7 @@ export class Admission {
   }
 
   fromClient({ client, frames }: ClientMessage): readonly Pending[] {
-    const { valueBytes } = this.#world.limits;
-    const all = frames.flatMap((frame) => requestsIn(frame, valueBytes));
+    const all = frames.flatMap((frame) => splitFrame(this.#world, frame));
     const count = countOf(all);
     return this.#takeAll(all, askerOf(client, count, count > frames.length), []);
   }
@@ -52,19 +53,18 @@ export class Admission {
       for (; requests[i]?.token === token + frames.length; i += 1) {
         frames.push((requests[i] as ReceivedItem).frame);
       }
-      const together = requestsIn(Buffer.concat(frames), this.#world.limits.valueBytes);
-      const all = countOf(together) === frames.length ? together : frames;
-      this.#takeAll(all, { kind: 'node', node, token }, taken);
+      this.#takeAll(splitForwarded(this.#world, frames), { kind: 'node', node, token }, taken);
     }
     return taken;
   }
 
   /** A run is taken as a whole, if nothing can be said against any of it; else each of its requests by itself. */
-  #takeAll(all: readonly (PlainRun | Uint8Array)[], first: Asker, taken: Pending[]): Pending[] {
+  #takeAll(all: readonly FramePart[], first: Asker, taken: Pending[]): Pending[] {
     let place = 0;
     for (const one of all) {
       const asker = first.kind === 'node' ? { ...first, token: first.token + place } : first;
-      if (!(one instanceof PlainRun)) this.#take(one, asker, taken);
+      if (one instanceof Uint8Array) this.#take(one, asker, taken);
+      else if (!(one instanceof PlainRun)) this.#reply(asker, one.id, '', one.refusal);
       else if (this.#isWelcome(one, asker)) {
         taken.push(this.#add(asker, one, one.op === 'get' ? 'read' : 'write'));
       } else this.#takeAll(one.requests, asker, taken);
@@ -83,26 +83,38 @@ export class Admission {
     const view = this.#world.getStatus();
     const visitor = asker.kind === 'client' && asker.client.visitor;
     const request = { op, history, session: isInSession ? 1 : null };
-    return (
-      machine.keys !== undefined &&
-      this.#world.pending.hasRoom(ids.length, bytes) &&
-      !this.#isLeaving(asker) &&
-      (!visitor || this.#rights.allow(visitor, op)) &&
-      (view === null || strangerTo(request, view) === null)
-    );
+    try {
+      return (
+        machine.keys !== undefined &&
+        this.#world.pending.hasRoom(ids.length, bytes) &&
+        !this.#isLeaving(asker) &&
+        (!visitor || this.#rights.allow(visitor, op)) &&
+        (view === null || strangerTo(request, view) === null)
+      );
+    } catch {
+      // `#take` repeats these checks for each request, and reports the exception.
+      return false;
+    }
   }
 
   #take(frame: Uint8Array, asker: Asker, taken: Pending[]): void {
-    const { counts, limits, replies } = this.#world;
-    const request = decodeRequest(frame, limits);
-    const verdict = 'refusal' in request ? request.refusal : this.#judge(request, asker);
-    if (typeof verdict === 'string') {
-      taken.push(this.#add(asker, request as Request, verdict));
-      return;
+    let op: string | null = null;
+    try {
+      const request = decodeRequest(frame, this.#world.limits);
+      if ('refusal' in request) return this.#reply(asker, request.id, '', request.refusal);
+      op = request.op;
+      const verdict = this.#judge(request, asker);
+      if (typeof verdict === 'string') taken.push(this.#add(asker, request, verdict));
+      else this.#reply(asker, request.id, op, verdict);
+    } catch (error) {
+      this.#reply(asker, recoverId(frame), op ?? '', this.#world.exceptions.report(error, op));
     }
-    const op = 'op' in request ? request.op : '';
-    if (asker.kind === 'client') counts?.requests.answered(op, verdict, 0);
-    replies.reply(asker, request.id, verdict);
+  }
+
+  /** Encodes the reply before counting it, so that a reply that cannot be encoded is not counted. */
+  #reply(asker: Asker, id: RequestId | null, op: string, reply: Reply | Refusal): void {
+    this.#world.replies.reply(asker, id, reply);
+    if (asker.kind === 'client') this.#world.counts?.requests.answered(op, reply, 0);
   }
 
   /** What is to be done with a request, or what it is told at once. */
@@ -129,7 +141,7 @@ export class Admission {
   }
 }
 
-function countOf(all: readonly (PlainRun | Uint8Array)[]): number {
+function countOf(all: readonly FramePart[]): number {
   let count = 0;
   for (const one of all) count += one instanceof PlainRun ? one.ids.length : 1;
   return count;

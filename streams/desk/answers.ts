@@ -11,12 +11,14 @@ import type { TakeSnapshots } from '../snapshots/take-snapshots.ts';
 import type { ServiceWorld } from '../world.ts';
 import type { Pending, PendingTable } from './pending.ts';
 import type { Asker, Replies } from './replies.ts';
+import type { RequestExceptions } from './request-exceptions.ts';
 
 /** The world of the desk: what all its parts work with. */
 export type DeskWorld = ServiceWorld & {
   readonly pending: PendingTable;
   readonly answers: Answers;
   readonly replies: Replies;
+  readonly exceptions: RequestExceptions;
   readonly linked: Set<NodeId>;
   /** Hands an input to the core. */
   readonly submit: (input: Input) => void;
@@ -32,7 +34,7 @@ const PIECE_BYTES = PACKED_BYTES_MAX / 2;
 
 /** Answers what is pending: each request once, whoever comes first with its answer. */
 export class Answers {
-  readonly #world: Pick<DeskWorld, 'clock' | 'counts'>;
+  readonly #world: Pick<DeskWorld, 'clock' | 'counts' | 'exceptions'>;
   // used for each request, where every step to them shows
   readonly #pending: PendingTable;
   readonly #replies: Replies;
@@ -41,7 +43,7 @@ export class Answers {
   /** How many replies are in `#plain`. */
   #written = 0;
 
-  constructor(world: Pick<DeskWorld, 'clock' | 'counts' | 'pending' | 'replies'>) {
+  constructor(world: Pick<DeskWorld, 'clock' | 'counts' | 'exceptions' | 'pending' | 'replies'>) {
     this.#world = world;
     this.#pending = world.pending;
     this.#replies = world.replies;
@@ -54,8 +56,9 @@ export class Answers {
     for (let place = from; place < to; place += 1) {
       const id = pending.idAt(place);
       if (id === null) continue;
-      this.#pending.close(pending, place);
+      // Encoding comes first: if it throws, the request is still open for an error reply.
       bytes += this.#replies.reply(pending.asker, id, reply, place);
+      this.#pending.close(pending, place);
     }
     this.#count(pending, reply, left - pending.left);
     return bytes;
@@ -76,20 +79,27 @@ export class Answers {
 
   /** Reads what a run of gets asks for, until that makes `bytesMax`. @returns the bytes. */
   read(pending: Pending, run: PlainRun, keys: Keys, bytesMax: number): number {
-    const { left, count } = pending;
+    const { count } = pending;
+    let served = 0;
     let bytes = 0;
     for (let place = 0; place < count && bytes < bytesMax; place += 1) {
       const id = pending.idAt(place);
       if (id === null) continue;
       const before = this.#plain.size;
-      if (keys.find(run.key(place), this.#found)) {
-        this.#plain.found(id as number, this.#found, keys.rev);
-      } else this.#plain.missing(id as number, keys.rev);
+      try {
+        if (keys.find(run.key(place), this.#found)) {
+          this.#plain.found(id as number, this.#found, keys.rev);
+        } else this.#plain.missing(id as number, keys.rev);
+      } catch (error) {
+        bytes += this.give(pending, this.#world.exceptions.report(error, 'get'), place, place + 1);
+        continue;
+      }
       bytes += this.#plain.size - before;
+      served += 1;
       this.#close(pending, place);
     }
     this.#pass(pending.asker);
-    this.#count(pending, OK, left - pending.left);
+    this.#count(pending, OK, served);
     return bytes;
   }
 

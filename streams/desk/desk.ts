@@ -17,6 +17,7 @@ import { ReadQueue } from './read-queue.ts';
 import { Reads } from './reads.ts';
 import { refusalOf } from './refusals.ts';
 import { Replies } from './replies.ts';
+import { RequestExceptions } from './request-exceptions.ts';
 import { answerWrites, loseWrites, placeWrites, propose, skipWrites } from './writes.ts';
 
 /** A read that has waited so long until its index is applied here goes on to the leader. */
@@ -51,9 +52,10 @@ export class Desk {
     const pending = new PendingTable(outside.firstToken, outside.limits);
     const linked = new Set<NodeId>();
     const replies = new Replies({ ...outside, linked });
-    const answers = new Answers({ ...outside, pending, replies });
+    const exceptions = new RequestExceptions(outside);
+    const answers = new Answers({ ...outside, pending, replies, exceptions });
     const getStatus = (): View | null => this.#status;
-    const world = { ...outside, ...core, pending, linked, replies, answers, getStatus };
+    const world = { ...outside, ...core, pending, linked, replies, answers, exceptions, getStatus };
     this.#world = world;
     this.#queue = new ReadQueue(world);
     this.#reads = new Reads(world, this.#queue);

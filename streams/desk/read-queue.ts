@@ -1,5 +1,6 @@
 import type { Index, Millis } from '../../lib/core/types.ts';
 import { assert } from '../../lib/kit/assert.ts';
+import type { Request } from '../../lib/wire/client.ts';
 import { PlainRun } from '../../lib/wire/plain-run.ts';
 import { readUint } from '../../lib/wire/scan.ts';
 import type { DeskWorld } from './answers.ts';
@@ -79,17 +80,25 @@ export class ReadQueue {
     if (asked instanceof PlainRun) {
       assert(machine.keys !== undefined, 'only a machine that has keys is asked for them');
       this.#bytes += answers.read(pending, asked, machine.keys, BYTES_MAX - this.#bytes);
-    } else {
-      const reply = machine.read(asked);
-      const { term } = pending;
-      this.#bytes += answers.give(pending, reply.ok && term !== null ? { ...reply, term } : reply);
-    }
+    } else this.#bytes += this.#read(pending, asked);
     if (this.#bytes < BYTES_MAX) return;
     clock.defer(() => {
       this.#bytes = 0;
       this.serve();
       this.#world.replies.flush();
     });
+  }
+
+  /** Serves one read that is not on the fast path, and returns the size of its reply. */
+  #read(pending: Pending, request: Request): number {
+    const { answers, exceptions, machine } = this.#world;
+    const { term } = pending;
+    try {
+      const reply = machine.read(request);
+      return answers.give(pending, reply.ok && term !== null ? { ...reply, term } : reply);
+    } catch (error) {
+      return answers.give(pending, exceptions.report(error, request.op));
+    }
   }
 
   /** Moves those that need not wait any more. */

@@ -14,16 +14,25 @@ import type { Pending } from './pending.ts';
  *
  * They become entries side by side, or are refused together.
  */
-export function propose({ machine, submit }: DeskWorld, writes: readonly Pending[]): void {
-  const proposals = writes.map((pending): Proposal => {
-    const { token, asked, count } = pending;
-    const isRun = asked instanceof PlainRun;
-    const payloads = isRun && count > 1 ? asked.payloads : { payload: pending.frame(0) };
-    // whether it begins or prolongs the life of something, as every write in a session does
-    const timed = isRun ? asked.isInSession : machine.logTime?.isTimed(asked) === true;
-    return timed ? { token, ...payloads, timed } : { token, ...payloads };
-  });
-  submit({ kind: 'Proposed', proposals });
+export function propose(world: DeskWorld, writes: readonly Pending[]): void {
+  const proposals: Proposal[] = [];
+  for (const pending of writes) {
+    try {
+      proposals.push(createProposal(world, pending));
+    } catch (error) {
+      world.answers.give(pending, world.exceptions.report(error, pending.asked.op));
+    }
+  }
+  if (proposals.length > 0) world.submit({ kind: 'Proposed', proposals });
+}
+
+function createProposal({ machine }: DeskWorld, pending: Pending): Proposal {
+  const { token, asked, count } = pending;
+  const isRun = asked instanceof PlainRun;
+  const payloads = isRun && count > 1 ? asked.payloads : { payload: pending.frame(0) };
+  // whether it begins or prolongs the life of something, as every write in a session does
+  const timed = isRun ? asked.isInSession : machine.logTime?.isTimed(asked) === true;
+  return timed ? { token, ...payloads, timed } : { token, ...payloads };
 }
 
 export function placeWrites({ pending }: DeskWorld, { tokens, first }: Accepted): void {

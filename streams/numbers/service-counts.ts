@@ -12,14 +12,16 @@ const REFUSALS = Object.keys(CODES);
 
 /** What came of the requests of this node's clients, since it started. */
 class RequestCounts {
-  static readonly PLACES = OPS.length * (RESULTS.length + Durations.PLACES) + REFUSALS.length;
+  static readonly PLACES = OPS.length * (RESULTS.length + Durations.PLACES) + REFUSALS.length + 1;
   readonly #results: Float64Array;
   readonly #refusals: Float64Array;
+  readonly #exceptions: Float64Array;
   readonly #durations: readonly Durations[];
 
   constructor(take: (places: number) => Float64Array) {
     this.#results = take(OPS.length * RESULTS.length);
     this.#refusals = take(REFUSALS.length);
+    this.#exceptions = take(1);
     this.#durations = OPS.map(() => new Durations(take(Durations.PLACES)));
   }
 
@@ -31,6 +33,11 @@ class RequestCounts {
     if (!reply.ok) (this.#refusals[REFUSALS.indexOf(reply.code)] as number) += times;
     // what is refused is refused at once, and would make a slow node look fast
     if (result !== 'rejected') this.#durations[place]?.add(ms, times);
+  }
+
+  /** Counts an exception that failed a request on this node, including a forwarded request. */
+  countException(): void {
+    (this.#exceptions[0] as number) += 1;
   }
 
   /** Writes, or reads, and how long they took, without those that were rejected. */
@@ -50,6 +57,7 @@ class RequestCounts {
       raftmq_requests_refused_total: REFUSALS.map((code, i) => {
         return [{ code }, this.#refusals[i] as number];
       }),
+      raftmq_request_exceptions_total: this.#exceptions[0] as number,
       raftmq_request_duration_seconds: OPS.flatMap((op, place) => {
         const durations = this.#durations[place];
         return durations?.count ? [[{ op }, durations] as const] : [];

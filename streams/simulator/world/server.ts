@@ -244,6 +244,7 @@ export class SimServer {
       rule(isRight, `n${this.id} says that a snapshot is damaged, and its disk was always well`);
       const isSame = event !== 'database.differs';
       rule(isSame, `server ${this.id} has another database than the others`);
+      rule(event !== 'request.failed', `server ${this.id} threw an exception on a request`);
     });
   }
 

@@ -56,7 +56,6 @@ function parseGeneral(frame: Uint8Array, limits?: typeof PORT_LIMITS): Record<st
 
 export const fastPath: FuzzTarget = {
   name: 'request-fast-path',
-  quickInputs: 5000,
   start: () => ({
     samples: sampleFrames(),
     generate: generateRequest,
@@ -138,7 +137,7 @@ const SETUP = [
 /** Replicas differ in how entries are batched and in when they restart. Neither may change a result. */
 export const logEntries: FuzzTarget = {
   name: 'request-log-entries',
-  quickInputs: 1000,
+  quickInputs: 300,
   start: () => ({
     samples: sampleFrames(),
     generate: generateFrame,

@@ -1,3 +1,4 @@
+import type { Input } from '../../core/turn/input.ts';
 import { tellInput, tellOutcome, tellState } from '../../explain/tell.ts';
 import { tellWhy } from '../../explain/why.ts';
 import type { Segment, SegmentEnd } from '../../store/flight/read-recording.ts';
@@ -6,6 +7,22 @@ import type { Paint } from '../terminal.ts';
 
 /** More changes of role, or alarms, than this are counted only. */
 const SHOWN_MAX = 100;
+
+/** The keys of `inputs` in the output of `replay --json`. Scripts parse them, so keep the values when renaming a kind. */
+const INPUT_LABELS: Readonly<Record<Exclude<Input['kind'], 'Received'>, string>> = {
+  Tick: 'Tick',
+  Proposed: 'Proposed',
+  Asked: 'Asked',
+  Stored: 'Stored',
+  Loaded: 'Loaded',
+  Unreachable: 'Unreachable',
+  TransferAsked: 'TransferAsked',
+  Reconfigured: 'Reconfigured',
+  Snapshotted: 'Snapshotted',
+  Fetched: 'Fetched',
+  Delivered: 'Delivered',
+  Elapsed: 'Elapsed',
+};
 
 /** Something that a reader looks for, and the turn to look at. */
 type Event = { readonly turn: number; readonly ms: number; readonly what: string };
@@ -67,7 +84,7 @@ export class Summary {
     return this.runs.at(-1) as RunSummary;
   }
 
-  add({ segment, turn, number, state, result, isProven }: Moment): void {
+  add({ segment, turn, number, state, result, hasDigest }: Moment): void {
     const at = wallOf(segment, turn.now);
     this.#since ??= at;
     const ms = Math.round(at - this.#since);
@@ -75,7 +92,7 @@ export class Summary {
     run.turns += 1;
     this.#turns = number;
     for (const input of turn.inputs) {
-      const kind = input.kind === 'Received' ? input.message.kind : input.kind;
+      const kind = input.kind === 'Received' ? input.message.kind : INPUT_LABELS[input.kind];
       run.inputs[kind] = (run.inputs[kind] ?? 0) + 1;
     }
     const role = `${state.role.name} in term ${state.hard.term}`;
@@ -86,7 +103,7 @@ export class Summary {
     if ('thrown' in result) {
       const who = segment.isOlder ? 'this program cannot go on' : 'the node ended';
       run.end = `${who} in turn ${number}: ${result.thrown.name}`;
-    } else if (!isProven && !segment.isOlder)
+    } else if (!hasDigest && !segment.isOlder)
       run.end = `the node ended in turn ${number}, which does not end it here`;
   }
 }
@@ -188,7 +205,9 @@ export function showMoment(told: TurnSummary, paint: Paint): string {
 
 function proofOf({ proven, older }: TurnSummary): string {
   if (older) return OLDER;
-  return proven ? 'as recorded' : 'the recording ends before what came of it';
+  return proven
+    ? 'as recorded'
+    : 'not verified: the turn has no digest, or several of its messages were reworded';
 }
 
 const OLDER = 'recorded by an older program: steps are shown, not proven';

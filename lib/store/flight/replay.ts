@@ -7,7 +7,7 @@ import { checkState, factsOf } from '../../explain/invariants.ts';
 import { tellState } from '../../explain/tell.ts';
 import { fieldsIn } from '../../wire/fields.ts';
 import { pack } from '../../wire/pack.ts';
-import { digestOf } from './digest.ts';
+import { compareDigest } from './digest.ts';
 import { type RecordedTurn, RecordingFault, type Segment } from './read-recording.ts';
 import { STATE } from './shapes.ts';
 
@@ -58,9 +58,19 @@ function begin({ image, name, format }: Segment): RaftState {
   }
 }
 
-/** It is not proven if the node died before it could say what came of the turn, or was an older program. */
+/**
+ * Replays one turn. The turn is not verified if the recording has an older format, if the node died before it
+ * recorded the digest, or if `compareDigest` cannot decide.
+ */
 function take(segment: Segment, state: RaftState, { turn, digest }: RecordedTurn, number: number) {
-  const moment = { number, segment, turn, before: factsOf(state), state };
+  const moment = {
+    number,
+    segment,
+    turn,
+    before: factsOf(state),
+    state,
+    hasDigest: digest !== null,
+  };
   let outcome: Outcome;
   try {
     outcome = segment.isOlder ? stepAsBefore(state, turn, segment.format) : step(state, turn);
@@ -71,10 +81,10 @@ function take(segment: Segment, state: RaftState, { turn, digest }: RecordedTurn
     return { ...moment, result: { thrown }, isProven: false };
   }
   if (segment.isOlder) return { ...moment, result: { outcome }, isProven: false };
-  if (digest !== null && digest !== digestOf(outcome)) {
+  const comparison = digest === null ? 'unknown' : compareDigest(outcome, digest);
+  if (comparison === 'mismatch')
     throw differs(segment, number, `it now comes to ${tellState(state)}`);
-  }
-  return { ...moment, result: { outcome }, isProven: digest !== null };
+  return { ...moment, result: { outcome }, isProven: comparison === 'match' };
 }
 
 /** As programs did that wrote an older format, as far as others answered otherwise for it. */

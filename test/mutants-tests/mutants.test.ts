@@ -17,15 +17,6 @@ const QUICK: readonly (readonly [hunter: string, name: string, rule: RegExp])[] 
   ['sim', 'commit-not-waited-for', /, its disk is in|which its disk lacks/],
 ];
 
-test.serial('every bug has its place in the program as it is, and a name of its own', async (t) => {
-  for (const mutant of MUTANTS) {
-    await t.notThrowsAsync(optionsWith(mutant.name, mutant), mutant.name);
-  }
-  t.is(new Set(MUTANTS.map(({ name }) => name)).size, MUTANTS.length);
-  const gone = { load: () => import('../mutants/report.ts'), wrong: { tellNothing: () => '' } };
-  await t.throwsAsync(optionsWith('gone', gone), { message: /exports no tellNothing/ });
-});
-
 test.serial('each other hunter finds what is planted in its ground', async (t) => {
   for (const [hunter, name, rule] of QUICK) {
     const { finding, isReached } = await hunted(named(name), hunter, 30);

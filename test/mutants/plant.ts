@@ -32,6 +32,14 @@ export function replace<Module extends object>(
   return { load, wrong };
 }
 
+/**
+ * Returns a copy of `object` with some fields changed. Use it instead of a spread in a return value: the compiler
+ * accepts an unknown field there, so renaming the field would silently disable the mutant.
+ */
+export function patch<T extends object>(object: T, changes: NoInfer<Partial<T>>): T {
+  return { ...object, ...changes };
+}
+
 /** Where bugs are written down: they name modules from there. */
 const BUGS = new URL('./bugs/', import.meta.url);
 /** What a module is asked for by whom has to have the real one. */
@@ -42,19 +50,31 @@ const PLANTED = '?planted';
 type Planted = { readonly url: string; readonly text: string };
 
 /**
+ * Returns the URL of the module whose exports a mutant replaces. Only the source text of `load` has the path.
+ *
+ * @throws {Error} if `load` does not import a literal path.
+ */
+export function targetOf(mutant: string, { load }: Bug): string {
+  const path = /import\(\s*["'](.+?)["']/.exec(String(load))?.[1];
+  if (path !== undefined) return new URL(path, BUGS).href;
+  throw new Error(`mutant ${mutant}: the first argument of replace() must be () => import('PATH')`);
+}
+
+/**
  * Options of Node.js with which a program runs with a bug in it. In place of a module comes a small one that
  * exports all that the real one does, and what is wrong instead of it.
  *
  * @throws {Error} if the module does not export what is planted in its place.
  */
-export async function optionsWith(bug: string, { load, wrong }: Bug): Promise<readonly string[]> {
-  // only the text of `load` knows where the module is
-  const [, target = ''] = /import\(["'](.+?)["']\)/.exec(String(load)) ?? [];
-  const { href: url } = new URL(target, BUGS);
-  const exported = new Map<string, unknown>(Object.entries(await load()));
-  const lines = Object.keys(wrong).map((name) => {
+export async function optionsWith(bug: string, mutant: Bug): Promise<readonly string[]> {
+  const url = targetOf(bug, mutant);
+  const module = await mutant.load().catch((cause: unknown) => {
+    throw new Error(`mutant ${bug}: cannot load ${url}: ${cause}`, { cause });
+  });
+  const exported = new Map<string, unknown>(Object.entries(module));
+  const lines = Object.keys(mutant.wrong).map((name) => {
     const value = exported.get(name);
-    if (value === undefined) throw new Error(`${target} exports no ${name}`);
+    if (value === undefined) throw new Error(`mutant ${bug}: ${url} does not export ${name}`);
     const isFunction = typeof value === 'function' && !String(value).startsWith('class');
     // functions are hoisted, so that modules may import each other in a circle as they did before
     return isFunction

@@ -2,12 +2,12 @@ import { isMember } from '../../../lib/core/members/quorum.ts';
 import type { RaftState } from '../../../lib/core/state/state.ts';
 import type { EntryId } from '../../../lib/core/types.ts';
 import { withOther } from '../../../streams/simulator/world/watched.ts';
-import { replace } from '../plant.ts';
+import { patch, replace } from '../plant.ts';
 
 /** Who may lead, by whose votes, and for how long. */
 export const ELECTIONS = {
   'vote-granted-before-it-is-durable': replace(() => import('../../../lib/core/turn/message.ts'), {
-    SWORN: (real) => ({ ...real, RequestVoteReply: false as true }),
+    SWORN: (real) => patch(real, { RequestVoteReply: false as true }),
   }),
   'votes-of-half-are-enough': replace(() => import('../../../lib/core/members/quorum.ts'), {
     tally: (real, configuration, votes) => {
@@ -36,7 +36,7 @@ export const ELECTIONS = {
       const outcome = real(state, turn);
       const isWord = ({ message: m }: (typeof outcome.free)[number]): boolean =>
         m.kind === 'HeartbeatReply' && m.round === 0;
-      return { ...outcome, free: outcome.free.filter((mail) => !isWord(mail)) };
+      return patch(outcome, { free: outcome.free.filter((mail) => !isWord(mail)) });
     },
   }),
   'leader-whose-disk-is-stuck-stays': replace(() => import('../../../lib/core/deadlines.ts'), {
@@ -68,7 +68,7 @@ export const LOG = {
     step: (real, state, turn) => {
       const outcome = real(state, turn);
       const { write } = outcome;
-      return write?.hard ? { ...outcome, write: { ...write, entries: [] } } : outcome;
+      return write?.hard ? patch(outcome, { write: { ...write, entries: [] } }) : outcome;
     },
   }),
 };
@@ -78,7 +78,7 @@ export const REPLICATION = {
   'acknowledges-before-the-disk-has-it': replace(
     () => import('../../../lib/core/turn/message.ts'),
     {
-      SWORN: (real) => ({ ...real, AppendEntriesReply: false as true }),
+      SWORN: (real) => patch(real, { AppendEntriesReply: false as true }),
     },
   ),
   'term-of-the-entry-before-not-compared': replace(() => import('../../../lib/core/follower.ts'), {
@@ -120,8 +120,8 @@ export const REPLICATION = {
   ),
   'leader-counts-what-it-has-not-stored': replace(() => import('../../../lib/core/commit.ts'), {
     advanceCommit: (real, state, leader) => {
-      const { log, id } = state;
-      const copy = { ...state, id, log: withOther(log, { stored: log.last.index }) };
+      const { log } = state;
+      const copy = patch(state, { log: withOther(log, { stored: log.last.index }) });
       real(copy, leader);
       state.commit = copy.commit;
     },
@@ -165,11 +165,11 @@ export const MEMBERSHIP = {
   'other-voters-at-once': replace(() => import('../../../lib/core/members/change.ts'), {
     applyChanges: (real, now, changes) => {
       const next = real(now, changes);
-      return 'reason' in next ? next : { ...next, outgoing: [] };
+      return 'reason' in next ? next : patch(next, { outgoing: [] });
     },
   }),
   'two-changes-at-once': replace(() => import('../../../lib/core/state/configurations.ts'), {
-    latestConfiguration: (real, known) => ({ ...real(known), index: 0 }),
+    latestConfiguration: (real, known) => patch(real(known), { index: 0 }),
   }),
   'configuration-stays-when-its-entry-is-replaced': replace(
     () => import('../../../lib/core/state/configurations.ts'),
@@ -240,7 +240,7 @@ export const SNAPSHOTS = {
   'snapshot-holds-what-older-programs-do-not-read': replace(
     () => import('../../../lib/core/log/snapshot.ts'),
     {
-      inSnapshot: (real, at) => ({ ...real(at), configuration: at.configuration }),
+      inSnapshot: (real, at) => patch(real(at), { configuration: at.configuration }),
     },
   ),
 };

@@ -6,7 +6,7 @@ import type { Visitor } from '../../../lib/net/access.ts';
 import { refuse } from '../../../lib/wire/client.ts';
 import type { Pending } from '../../../streams/desk/pending.ts';
 import { withOther } from '../../../streams/simulator/world/watched.ts';
-import { replace } from '../plant.ts';
+import { patch, replace } from '../plant.ts';
 
 /** How a node carries out what its core decides, with one thread or two. */
 export const NODES = {
@@ -28,7 +28,7 @@ export const NODES = {
           const all = outcomes.flatMap(({ sworn }) => sworn);
           const lastLike = ({ to, message: { kind } }: Envelope): Envelope =>
             all.findLast((mail) => mail.to === to && mail.message.kind === kind) as Envelope;
-          return outcomes.map((one) => ({ ...one, sworn: one.sworn.map(lastLike) }));
+          return outcomes.map((one) => patch(one, { sworn: one.sworn.map(lastLike) }));
         }),
       );
       return real(world, feed, decided$, repeated$);
@@ -55,15 +55,17 @@ export const DISK = {
     Chain: (Chain) =>
       class extends Chain {
         override get segment() {
-          const { file, ...rest } = super.segment;
-          return { ...rest, file: withOther(file, { sync: async () => {}, syncNow: () => {} }) };
+          const segment = super.segment;
+          return patch(segment, {
+            file: withOther(segment.file, { sync: async () => {}, syncNow: () => {} }),
+          });
         }
       },
   }),
   'vote-forgotten-at-recovery': replace(() => import('../../../lib/store/log/batch.ts'), {
     decodeHeader: (real, ...given) => {
       const header = real(...given);
-      return header && { ...header, hard: { ...header.hard, vote: null } };
+      return header && patch(header, { hard: { ...header.hard, vote: null } });
     },
   }),
   'damaged-batches-are-taken-for-torn-ones': replace(
@@ -140,13 +142,15 @@ export const CLIENTS = {
     getStatus() {
       const view = world.getStatus();
       const voters = [world.identity.node];
-      return view && { ...view, configuration: { ...view.configuration, voters, outgoing: [] } };
+      return (
+        view && patch(view, { configuration: { ...view.configuration, voters, outgoing: [] } })
+      );
     },
   })),
   'read-in-one-trip-before-an-entry-of-the-term-is-committed': readsWith((world) => ({
     getStatus() {
       const view = world.getStatus();
-      return view && { ...view, hasCommitted: view.role === 'leader' };
+      return view && patch(view, { hasCommitted: view.role === 'leader' });
     },
   })),
   'answers-to-an-earlier-run-taken-for-ones-to-this': replace(
@@ -330,7 +334,7 @@ export const WATCH = {
     {
       prefixClaims: (real, event, bytes) =>
         real(event, bytes).map(({ prefix, claim }) => {
-          return { prefix, claim: claim.changes.length > 0 ? { ...claim, after: 0 } : claim };
+          return { prefix, claim: claim.changes.length > 0 ? patch(claim, { after: 0 }) : claim };
         }),
     },
   ),

@@ -10,6 +10,8 @@ export const FAULTS = {
     'frames that are no mail, or not ours: garbage, oversized, another cluster, another node',
   reset: 'a connection that breaks and takes with it what is under way',
   cut: 'a partition in both directions',
+  commitCut:
+    'a leader that is partitioned as it commits a write, before its followers learn of the commit',
   oneWay: 'a partition in one direction',
   partial: 'links that are gone while others between the same sides work',
   clog: 'a server whose links are very slow',

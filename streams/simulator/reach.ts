@@ -22,6 +22,7 @@ export const PLACES = {
   leaseRead: 'a read is served by a lease, without a round',
   quorumRead: 'a read takes one trip, because its client asks a quorum itself',
   quorumRefuted: 'a client that asks a quorum itself hears that another leader may be there',
+  readAtNewLeader: 'a read reaches a new leader whose commit index is behind an acknowledged write',
   transferred: 'a leader has handed over to whom was wanted',
   refusedRead: 'a leader loses its lead with reads under way',
   tornTail: 'recovery drops the remains of an unfinished batch',

@@ -40,6 +40,8 @@ const SCRIPTED = {
   transfer: drawn(3, ({ chance, someone }) => ({ to: chance.happens(0.3) ? null : someone() })),
   pause: drawn(3, shortly),
   cut: drawn(7, drawPartition),
+  /** Lasts long enough for the other nodes to elect a leader. */
+  commitCut: drawn(6, ({ around }) => ({ ms: around(1.5, 3) })),
   oneWay: drawn(3, drawPartition),
   partial: drawn(3, ({ chance, size, around }) => {
     return { links: drawLinks(chance, size), ms: around(0.5, 6) };

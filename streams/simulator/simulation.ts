@@ -8,6 +8,7 @@ import { unpackMap } from '../../lib/wire/unpack.ts';
 import { Agenda } from './agenda.ts';
 import { chanceOf } from './chance.ts';
 import { Clients } from './clients/clients.ts';
+import { NewLeaderReads } from './clients/new-leader-reads.ts';
 import { KINDS, Programs } from './clients/programs.ts';
 import { Watches } from './clients/watches.ts';
 import { countsOf, FAULTS } from './faults.ts';
@@ -44,7 +45,7 @@ export class Simulation {
   /** The largest part of its bound that each took; above 1 the run has failed. */
   readonly service = countsOf(FELT);
   readonly fingerprint = new Fingerprint();
-  readonly #watchers: readonly Watcher[];
+  readonly #watchers: Watcher[];
   readonly judge: Judge;
   readonly network: SimNetwork;
   /** Those that the cluster begins with, and then those that may be added. */
@@ -65,7 +66,7 @@ export class Simulation {
     this.plan = plan;
     this.subject = subject;
     this.#lives = subject.watchLives?.(plan);
-    this.#watchers = [this.fingerprint, ...watchers];
+    this.#watchers = [this.fingerprint, new NewLeaderReads(this), ...watchers];
     const spares = [...plan.spares, ...(plan.endings.includes('twin') ? [TWIN] : [])];
     this.gone = new Set(spares);
     const ids = [...Array.from({ length: plan.size }, (_, i) => i + 1), ...spares];
@@ -125,6 +126,10 @@ export class Simulation {
   async must(ms: Millis, isTrue: () => boolean, otherwise: () => string): Promise<void> {
     await this.run(this.agenda.now + ms, isTrue);
     if (!isTrue()) throw new Violation('liveness', otherwise());
+  }
+
+  addWatcher(watcher: Watcher): void {
+    this.#watchers.push(watcher);
   }
 
   tell<Name extends keyof Watcher>(name: Name, ...told: Told<Name>): void {

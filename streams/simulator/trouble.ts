@@ -1,4 +1,5 @@
 import { NEWEST_VERSION } from '../../lib/core/members/features.ts';
+import type { Outcome } from '../../lib/core/turn/outcome.ts';
 import type { Millis, NodeId } from '../../lib/core/types.ts';
 import type { Visitor } from '../../lib/net/access.ts';
 import { chanceOf } from './chance.ts';
@@ -21,7 +22,7 @@ const INTRUDERS: readonly Visitor[] = [
 
 /** Faults that are counted where they take effect, if they do. */
 const COUNTED_LATER: ReadonlySet<Fault> = new Set([
-  ...(['ioError', 'lie', 'stall', 'full', 'boundary', 'wipe'] as const),
+  ...(['ioError', 'lie', 'stall', 'full', 'boundary', 'wipe', 'commitCut'] as const),
 ]);
 
 type Strikes = {
@@ -35,6 +36,8 @@ export class Trouble {
   readonly #endings = new Set<() => void>();
   /** They go on in peace, until all is as they want it. */
   readonly operators: Operators;
+  /** Durations of the `commitCut` faults that are waiting for a leader to commit a write. */
+  readonly #commitCuts: Millis[] = [];
   #isOver = false;
 
   constructor(sim: Simulation) {
@@ -45,6 +48,7 @@ export class Trouble {
   begin(): void {
     const { agenda, faults, plan } = this.#sim;
     if (plan.drift > 0) faults.drift += 1;
+    this.#sim.addWatcher({ turn: (_at, id, _turn, outcome) => this.#cutOnCommit(id, outcome) });
     for (const action of plan.actions) {
       agenda.after(action.at, () => {
         if (!this.#isOver) this.#act(action);
@@ -134,6 +138,7 @@ export class Trouble {
       const apart = [id, ...side];
       return this.#cut(ms, (a, b) => apart.includes(a) !== apart.includes(b));
     },
+    commitCut: (_, { ms }) => this.#commitCuts.push(ms),
     oneWay: ({ id }, { side, ms }) => {
       const apart = [id, ...side];
       return this.#cut(ms, (a, b) => apart.includes(a) && !apart.includes(b));
@@ -186,6 +191,20 @@ export class Trouble {
       .filter(([from, to]) => from !== to && isCut(from, to));
     if (links.length > 0) this.#lasting(ms, this.#sim.network.lines.cut(links));
     return links.length > 0;
+  }
+
+  /**
+   * Isolates a leader from its peers in the turn in which it commits a write. Clients still receive the
+   * acknowledgement, so the next leader starts with a commit index that is behind an acknowledged write.
+   */
+  #cutOnCommit(id: NodeId, { view, release }: Outcome): void {
+    if (this.#isOver || this.#commitCuts.length === 0 || view.role !== 'leader') return;
+    if (!release?.entries.some(({ kind, term }) => kind === 'command' && term === view.term))
+      return;
+    const ms = this.#commitCuts.shift() as Millis;
+    if (!this.#cut(ms, (from, to) => from === id || to === id)) return;
+    this.#sim.faults.commitCut += 1;
+    this.#sim.tell('noted', id, 'is partitioned as it commits a write');
   }
 
   /** One of the few that may be lost for good: what every disk has lost no log can bring back. */

@@ -9,6 +9,7 @@ export const HUNTERS: Readonly<Record<string, () => Promise<Hunt>>> = {
   },
   watches: async () => (await import('./hunts.ts')).huntWatches,
   turns: async () => (await import('./hunts.ts')).huntTurns,
+  failover: async () => (await import('./hunts.ts')).huntFailover,
   service: async () => (await import('./hunts.ts')).huntService,
   sim: async () => (await import('./hunts.ts')).huntTrouble,
 };

@@ -31,6 +31,18 @@ export const huntTurns = seedAfterSeed(async (seed) => {
   return (await playPlan({ ...plan, clients }, keyValues)).violation;
 });
 
+/** Runs three nodes whose only fault is a partition at commit, which makes many leader changes cheap to simulate. */
+export const huntFailover = seedAfterSeed(async (seed) => {
+  const plan = drawPlan(seed, { size: 3, connections: 2, without: FAULT_NAMES });
+  const ms = 2 * plan.settings.electionMsMax;
+  const whom = { id: 1, leader: true };
+  const actions = [1, 2, 3, 4].map((n) => ({ at: n * ms, whom, fault: 'commitCut', ms }) as const);
+  const clients = { ...plan.clients, thinkMs: ms / 16, hasPrograms: false, isWatched: false };
+  // Only single-threaded nodes serve quorum reads.
+  const changes = { actions, clients, troubleMs: 6 * ms, spares: [], threadedPart: 0 };
+  return (await playPlan({ ...plan, ...changes }, keyValues)).violation;
+});
+
 /** Hunts with clusters that nothing ails but what service.ts does to them. */
 export const huntService = seedAfterSeed(async (seed) => {
   const size = seed % 2 === 0 ? 3 : 5;

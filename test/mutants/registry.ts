@@ -1,5 +1,15 @@
 import { ELECTIONS, LOG, MEMBERSHIP, READS, REPLICATION, SNAPSHOTS } from './bugs/core.ts';
-import { CLIENTS, DATABASE, DISK, NODES, SERVICE, TURNS, WATCH, WIRE } from './bugs/node.ts';
+import {
+  CLIENTS,
+  DATABASE,
+  DISK,
+  FAILOVER,
+  NODES,
+  SERVICE,
+  TURNS,
+  WATCH,
+  WIRE,
+} from './bugs/node.ts';
 import type { Bug } from './plant.ts';
 
 /** A bug, what it does, what that is about, and who hunts it, the most promising first. */
@@ -23,6 +33,7 @@ const CHAPTERS: readonly (readonly [
   ['disk', 'crash-states sim', DISK],
   ['nodes', 'sim', NODES],
   ['clients', 'sim', CLIENTS],
+  ['failover', 'failover sim', FAILOVER],
   ['wire', 'sim', WIRE],
   ['database', 'sim', DATABASE],
   ['turns', 'turns sim', TURNS],

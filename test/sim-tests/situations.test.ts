@@ -106,6 +106,14 @@ const SITUATIONS: readonly Situation[] = [
     seeds: [2],
   },
   {
+    rule: 'reads stay linearizable when a new leader has not yet learned that an acknowledged write is committed',
+    changes: {
+      troubleMs: 2000,
+      actions: [400, 800, 1200].map((at) => strike(at, 1, { fault: 'commitCut', ms: 400 })),
+    },
+    comesTo: ['readAtNewLeader'],
+  },
+  {
     rule: 'D04: a server whose log has rotted refuses it, and the others go on',
     changes: {
       actions: [

@@ -1,4 +1,4 @@
-import type { Millis, NodeId } from '../../../lib/core/types.ts';
+import type { Index, Millis, NodeId } from '../../../lib/core/types.ts';
 import type { Visitor } from '../../../lib/net/access.ts';
 import { decodeReply, encodeRequest, type Refusal, type Reply } from '../../../lib/wire/client.ts';
 import { type Chance, chanceOf } from '../chance.ts';
@@ -22,6 +22,8 @@ const LATE_ELECTIONS = 3;
 const ATTEMPTS_MAX = 8;
 /** For so many of the reads that may ask for it clients ask a quorum themselves. */
 const QUORUM_PART = 0.5;
+/** Number of requests to draw in search of a linearizable read. A workload may have few, or none. */
+const READ_DRAWS_MAX = 32;
 
 /** Half of the connections are made with a key. */
 const WRITER: Visitor = { name: 'writer', role: 'write' };
@@ -35,6 +37,8 @@ type Client = {
   readonly connection: Party;
   readonly chance: Chance;
   readonly isOnce: boolean;
+  /** Always sends its read as a quorum read, and contacts enough nodes for the leader to accept it. */
+  readonly usesFullQuorum?: boolean;
   /** Waits for the answer. */
   readonly told?: ((heard: Heard) => void) | undefined;
   server: NodeId;
@@ -58,6 +62,8 @@ export class Clients {
   readonly operations: Operation<unknown>[] = [];
   /** When each request was made, by its id. */
   readonly askedMs = new Map<number | null, Millis>();
+  /** Highest log index of a write whose acknowledgement has reached a client. */
+  acknowledgedIndex: Index = 0;
   readonly #sim: Simulation;
   readonly #asking: Asking<unknown>;
   readonly #inSessions: Pick<Asking<unknown>, 'draw' | 'learn'>;
@@ -71,6 +77,7 @@ export class Clients {
   #lastClient = 0;
   /** In the order of calls and returns. */
   #place = 0;
+  #isStarted = false;
   #isOver = false;
 
   constructor(sim: Simulation, asking: Asking<unknown>) {
@@ -98,6 +105,7 @@ export class Clients {
 
   start(): void {
     const { clients, size, seed } = this.#sim.plan;
+    this.#isStarted = true;
     for (let i = 1; i <= clients.connections; i += 1) {
       for (let j = 1; j <= clients.perConnection; j += 1) {
         const chance = chanceOf(seed, 'client', i, j);
@@ -134,6 +142,23 @@ export class Clients {
     return this.#ask({ ...client, told, server }, drawn, timeoutMs);
   }
 
+  /** Sends one quorum read to `server` from a new client. Does nothing unless the workload is running. */
+  sendQuorumRead(server: NodeId): void {
+    if (!this.#isStarted || this.#isOver || !this.#asking.isFresh) return;
+    const { clients, size, seed } = this.#sim.plan;
+    const id = this.#lastId + 1;
+    const number = this.#lastClient + 1;
+    const chance = chanceOf(seed, 'client', id);
+    for (let draws = 0; draws < READ_DRAWS_MAX; draws += 1) {
+      const request = this.#asking.draw(chance, id, number);
+      if (!this.#asking.isFresh(request)) continue;
+      this.#lastClient = number;
+      const client = { number, connection: size + 1, chance, server, isOnce: true };
+      this.#ask({ ...client, usesFullQuorum: true }, request, clients.timeoutMs);
+      return;
+    }
+  }
+
   #ask(client: Client, ask: unknown, ms: Millis): number {
     this.#lastId += 1;
     this.#place += 1;
@@ -166,7 +191,7 @@ export class Clients {
     open.askedMs = agenda.now;
     agenda.after(patience(timeoutMs), () => this.#giveUp(id, attempts));
     const isFresh = attempts === 1 && this.#asking.isFresh?.(ask) === true;
-    const asksOthers = isFresh && client.chance.happens(QUORUM_PART);
+    const asksOthers = isFresh && (client.usesFullQuorum || client.chance.happens(QUORUM_PART));
     this.#post(client, frameOf(open, asksOthers ? { quorum: this.#askOthers(open) } : {}));
   }
 
@@ -300,6 +325,8 @@ export class Clients {
     if (told) told(heard);
     else this.#inSessions.learn(number, ask, answer);
     if (answer.kind === 'ok') this.#comeLate(open);
+    const index = answer.kind === 'ok' ? answer.reply['index'] : undefined;
+    if (typeof index === 'number') this.acknowledgedIndex = Math.max(this.acknowledgedIndex, index);
     if (isOnce) return;
     const isRejected = answer.kind === 'rejected';
     const leader = heard?.ok === false ? heard.leader?.id : undefined;

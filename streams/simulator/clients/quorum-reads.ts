@@ -7,7 +7,11 @@ import type { Simulation } from '../simulation.ts';
 type Reader = {
   readonly id: number;
   readonly server: NodeId;
-  readonly client: { readonly chance: Chance; readonly isOnce: boolean };
+  readonly client: {
+    readonly chance: Chance;
+    readonly isOnce: boolean;
+    readonly usesFullQuorum?: boolean;
+  };
 };
 
 type Read = {
@@ -41,7 +45,7 @@ export class QuorumReads {
    * @param ask sends the question of its status to a server. @returns the `quorum` of the read.
    */
   begin(
-    { id, server, client: { chance, isOnce } }: Reader,
+    { id, server, client: { chance, isOnce, usesFullQuorum } }: Reader,
     ask: (server: NodeId) => number,
   ): readonly number[] {
     const read: Read = { id, awaited: 0, terms: new Set(), reply: null };
@@ -51,7 +55,7 @@ export class QuorumReads {
       (one) => one !== server,
     );
     const asked = others.slice(0, Math.ceil(others.length / 2));
-    const hasTooFew = isOnce || chance.happens(FEWER_PART);
+    const hasTooFew = !usesFullQuorum && (isOnce || chance.happens(FEWER_PART));
     if (asked.length > 0 && hasTooFew) asked.splice(0, isOnce ? asked.length : 1, server);
     const names = asked.map((server) => this.#names.get(server));
     for (const [i, server] of asked.entries())

@@ -147,12 +147,6 @@ export const CLIENTS = {
       );
     },
   })),
-  'read-in-one-trip-before-an-entry-of-the-term-is-committed': readsWith((world) => ({
-    getStatus() {
-      const view = world.getStatus();
-      return view && patch(view, { hasCommitted: view.role === 'leader' });
-    },
-  })),
   'answers-to-an-earlier-run-taken-for-ones-to-this': replace(
     () => import('../../../streams/desk/pending.ts'),
     {
@@ -181,6 +175,16 @@ export const CLIENTS = {
         }
       },
   }),
+};
+
+/** Bugs that show only just after a leader change. */
+export const FAILOVER = {
+  'read-in-one-trip-before-an-entry-of-the-term-is-committed': readsWith((world) => ({
+    getStatus() {
+      const view = world.getStatus();
+      return view && patch(view, { hasCommitted: view.role === 'leader' });
+    },
+  })),
 };
 
 /** Bytes from outside: nothing is believed that was not checked. */

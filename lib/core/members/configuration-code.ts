@@ -2,12 +2,40 @@ import type { Configuration, Member, NodeId } from '../types.ts';
 import { isHistory } from './history.ts';
 
 /**
+ * A member as JSON. The field names here and in `StoredConfiguration` are stored in logs, snapshots and recordings
+ * and are sent to peers, so they must not be renamed together with those of `Member` and `Configuration`.
+ */
+export type StoredMember = {
+  readonly id: number;
+  readonly peer: string;
+  readonly client: string;
+  readonly events: string;
+  readonly incarnation: number | null;
+  readonly version?: number;
+};
+
+type StoredConfiguration = Readonly<
+  Record<
+    'voters' | 'outgoing' | 'learners' | 'promoting' | 'members' | 'version' | 'history',
+    unknown
+  >
+>;
+
+/**
  * A configuration as the payload of an entry, and in a snapshot: the JSON of its value. There are
  * few of them, and whoever looks into a log can read them.
  */
 export function encodeConfiguration(configuration: Configuration): Uint8Array {
   const { voters, outgoing, learners, promoting, members, version, history } = configuration;
-  const value = { voters, outgoing, learners, promoting, members, version, history };
+  const value: StoredConfiguration = {
+    voters,
+    outgoing,
+    learners,
+    promoting,
+    members: members.map(toStoredMember),
+    version,
+    history,
+  };
   return Buffer.from(JSON.stringify(value));
 }
 
@@ -20,10 +48,8 @@ export function readConfiguration(payload: Uint8Array): Configuration | string {
 export function toConfiguration(value: unknown): Configuration | string {
   if (typeof value !== 'object' || value === null)
     return 'a configuration that is not a JSON object';
-  const { voters, outgoing, learners, promoting, members, version, history } = value as Record<
-    string,
-    unknown
-  >;
+  const { voters, outgoing, learners, promoting, members, version, history } =
+    value as StoredConfiguration;
   if (!isIds(voters) || !isIds(outgoing) || !isIds(learners) || !isIds(promoting)) {
     return 'a configuration whose voters, outgoing, learners or promoting are not lists of distinct ids';
   }
@@ -44,7 +70,7 @@ export function toConfiguration(value: unknown): Configuration | string {
     outgoing,
     learners,
     promoting,
-    members: members.map(copyOf),
+    members: members.map(fromStoredMember),
     ...(version !== undefined && { version }),
     ...(history !== undefined && { history }),
   };
@@ -67,7 +93,7 @@ function isIds(value: unknown): value is readonly NodeId[] {
 }
 
 /** True for what has all that a member has. */
-export function isMember(value: unknown): value is Member {
+export function isMember(value: unknown): value is StoredMember {
   if (typeof value !== 'object' || value === null) return false;
   const { id, peer, client, events, incarnation, version } = value as Record<string, unknown>;
   return (
@@ -83,8 +109,27 @@ function isVersion(value: unknown): value is number | undefined {
   return value === undefined || (Number.isSafeInteger(value) && (value as number) >= 1);
 }
 
-/** Without whatever else the value may have had. */
-function copyOf({ id, peer, client, events, incarnation, version }: Member): Member {
-  const member = { id, peer, client, events, incarnation };
+export function toStoredMember({
+  id,
+  peer,
+  client,
+  events,
+  incarnation,
+  version,
+}: Member): StoredMember {
+  const stored: StoredMember = { id, peer, client, events, incarnation };
+  return version === undefined ? stored : { ...stored, version };
+}
+
+/** Drops any unknown fields of the parsed JSON. */
+export function fromStoredMember({
+  id,
+  peer,
+  client,
+  events,
+  incarnation,
+  version,
+}: StoredMember): Member {
+  const member: Member = { id, peer, client, events, incarnation };
   return version === undefined ? member : { ...member, version };
 }

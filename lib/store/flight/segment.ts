@@ -99,7 +99,9 @@ export function readBlock(bytes: Buffer, offset: number): Block | null {
 }
 
 export function packStart(start: Start, image: StateImage): Buffer {
-  return pack({ ...start, state: is.fieldsIn(STATE, image) });
+  const values = is.fieldsIn(START, start);
+  const stored = Object.fromEntries(START_KEYS.map((key, i) => [key, values[i]]));
+  return pack({ ...stored, state: is.fieldsIn(STATE, image) });
 }
 
 /** @throws {TypeError} if that is no start. */
@@ -111,7 +113,7 @@ export function unpackStart(
   if (typeof map === 'string') throw new TypeError(map);
   const { state } = map;
   if (!Array.isArray(state)) throw new TypeError('its start block has no state');
-  const fields = Object.keys(START_FIELDS).map((name) => map[name]);
+  const fields = START_KEYS.map((key) => map[key]);
   return {
     start: is.valueIn(START, new is.Fields(fields)),
     image: is.valueIn(STATE, new is.Fields(state, format)),
@@ -119,7 +121,7 @@ export function unpackStart(
 }
 
 const TEXT = is.text(1 << 16);
-const START_FIELDS = {
+const START = is.record<Start>({
   cluster: TEXT,
   node: is.number,
   incarnation: is.number,
@@ -129,8 +131,19 @@ const START_FIELDS = {
   now: is.number,
   turnsBefore: is.number,
   lost: is.number,
-};
-const START = is.record<Start>(START_FIELDS);
+});
+/** The keys under which the start block stores the fields of `START`, in the same order. Never rename them. */
+const START_KEYS = [
+  'cluster',
+  'node',
+  'incarnation',
+  'version',
+  'began',
+  'wall',
+  'now',
+  'turnsBefore',
+  'lost',
+];
 
 /** Turns are written when there are so many bytes of them, and usually before. */
 export const BLOCK_BYTES = 1 << 16;

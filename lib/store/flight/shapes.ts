@@ -1,6 +1,4 @@
 import type { Snapshot } from '../../core/log/snapshot.ts';
-import type { Change } from '../../core/members/change.ts';
-import { isMember } from '../../core/members/configuration-code.ts';
 import { proposedTokens } from '../../core/proposals.ts';
 import type { StateImage } from '../../core/state/begin.ts';
 import type { Leader, Role } from '../../core/state/state.ts';
@@ -16,6 +14,12 @@ import {
 } from '../../wire/message.ts';
 import { OPCODES } from '../../wire/peer.ts';
 import { blank, ENTRIES, ENTRIES_MAX } from './entry-runs.ts';
+import { CHANGES } from './membership-changes.ts';
+
+/*
+ * These codecs store fields and tags by position, not by name. Renaming an entry is safe; reordering or removing
+ * one changes the format.
+ */
 
 /** A snapshot that is there; one on its way has the fields of the wire. */
 const SNAPSHOT: is.Shape<Snapshot> = {
@@ -217,23 +221,6 @@ const PROPOSALS: is.Shape<Proposal[]> = {
     });
   },
 };
-
-/** The JSON of their list: there are few of them. */
-const CHANGES: is.Shape<readonly Change[]> = {
-  put: (fields, changes) => void fields.push(Buffer.from(JSON.stringify(changes))),
-  take(fields) {
-    const changes: unknown = JSON.parse(Buffer.from(is.bytes.take(fields)).toString());
-    if (Array.isArray(changes) && changes.every(isChange)) return changes;
-    throw new is.FieldFault('a membership change is malformed');
-  },
-};
-
-function isChange(value: unknown): value is Change {
-  const { kind, id, member, as } = Object(value) as Record<string, unknown>;
-  if (kind === 'add') return isMember(member) && (as === 'voter' || as === 'learner');
-  if (kind === 'update') return isMember(member);
-  return (kind === 'promote' || kind === 'demote' || kind === 'remove') && is.isUint(id);
-}
 
 /** The fields that it has on the wire. Of a part of a snapshot the length is kept, of entries what the core reads. */
 const MESSAGE = is.variant<Message, 'kind'>(

@@ -9,6 +9,8 @@ import type { SimServer } from './world/server.ts';
 export class Operators {
   readonly #sim: Simulation;
   readonly #isToGo = new Set<NodeId>();
+  /** Nodes that an operator has asked to promote or demote. */
+  readonly #votesInDoubt = new Set<NodeId>();
   #areGone = false;
 
   constructor(sim: Simulation) {
@@ -24,6 +26,25 @@ export class Operators {
     const stays = (id: NodeId): boolean => !this.#isToGo.has(id);
     const { voters, outgoing } = configuration;
     return { ...configuration, voters: voters.filter(stays), outgoing: outgoing.filter(stays) };
+  }
+
+  /**
+   * Returns the configurations that requested promotions and demotions can still produce. Operators do not wait
+   * for replies, so a request can take effect after the faults have ended.
+   */
+  withVoteChanges(configuration: Configuration): readonly Configuration[] {
+    let sets = [configuration.voters];
+    for (const id of this.#votesInDoubt) {
+      const others = sets.map((voters) => voters.filter((voter) => voter !== id));
+      sets = others.flatMap((voters) => [voters, [...voters, id]]);
+    }
+    return sets.map((voters) => ({ ...configuration, voters }));
+  }
+
+  /** Requests promotions and demotions. Returns false if there is no connection to the server. */
+  changeVotes(server: SimServer, changes: readonly { readonly id: NodeId }[]): boolean {
+    for (const { id } of changes) this.#votesInDoubt.add(id);
+    return this.change(server, changes);
   }
 
   /** What they have wanted of one of `servers` and the cluster has not come to, or null. */

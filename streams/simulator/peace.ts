@@ -197,7 +197,10 @@ function chooseCore(sim: Simulation, operators: Operators): readonly SimServer[]
   const able = servers.filter(({ id }) => !lost.has(id) && !(isSpare(id) && gone.has(id)));
   const spare = able.length - majority(plan.size);
   if (spare < 0) throw new Error(`only ${able.length} servers can come back`);
-  const possible = judge.possible().flatMap((one) => [one, operators.withoutLeaving(one)]);
+  const possible = judge
+    .possible()
+    .flatMap((one) => operators.withVoteChanges(one))
+    .flatMap((one) => [one, operators.withoutLeaving(one)]);
   let core: readonly SimServer[] = able;
   for (const one of chance.happens(0.4) ? chance.some(able, spare) : []) {
     const left = core.filter((server) => server !== one);

@@ -155,7 +155,7 @@ export class Trouble {
     reset: ({ id }, { peer }) => this.#sim.network.lines.reset(id, peer),
     rot: (_, { place, bit }) => this.#rot(place, bit),
     wipe: (_, { place, downMs }) => this.#wipe(place, downMs),
-    reconfigure: (server, { changes }) => this.operators.change(server, changes),
+    reconfigure: (server, { changes }) => this.operators.changeVotes(server, changes),
     join: (server) => this.operators.join(server),
     remove: (server) => this.operators.remove(server),
     upgrade: (server, { version, downMs }) => {

@@ -4,7 +4,7 @@ import { keyValues } from '../../streams/simulator/key-values.ts';
 import { playPlan } from '../../streams/simulator/play.ts';
 import type { Place } from '../../streams/simulator/reach.ts';
 import type { Action } from '../../streams/simulator/script.ts';
-import { type Changes, ELECTION_MS, quietPlan } from './cluster.ts';
+import { type Changes, ELECTION_MS, ELECTION_MS_MAX, quietPlan } from './cluster.ts';
 
 /**
  * Rare situations, each in a run of its own to which nothing else happens: clients ask meanwhile, then
@@ -108,8 +108,11 @@ const SITUATIONS: readonly Situation[] = [
   {
     rule: 'reads stay linearizable when a new leader has not yet learned that an acknowledged write is committed',
     changes: {
-      troubleMs: 2000,
-      actions: [400, 800, 1200].map((at) => strike(at, 1, { fault: 'commitCut', ms: 400 })),
+      troubleMs: 10 * ELECTION_MS_MAX,
+      clients: { perConnection: 3, thinkMs: 20 },
+      actions: [2, 4, 6, 8].map((n) =>
+        strike(n * ELECTION_MS_MAX, 1, { fault: 'commitCut', ms: 2 * ELECTION_MS_MAX }),
+      ),
     },
     comesTo: ['readAtNewLeader'],
   },

@@ -31,12 +31,16 @@ import { memberOf } from '../../core/changes.ts';
 import { fetched, naming } from '../../core/of-snapshots.ts';
 import { server, step, turn } from '../../core/servers.ts';
 import { temporaryDirectory } from '../temporary.ts';
-import { longestOf, SMALL, tapesOf } from './tape.ts';
+import { longestOf, SMALL, type Tape, tapesOf } from './tape.ts';
 
 const SEED = 6;
 const TAPES = await tapesOf(SEED);
 /** One life of a server, to cut, alter and spoil. */
-const LIFE = longestOf(TAPES, 200);
+const LIFE = longestOf(TAPES.filter(receivesMessages), 200);
+
+function receivesMessages({ segment }: Tape): boolean {
+  return segment.turns.some(({ turn }) => turn.inputs.some(({ kind }) => kind === 'Received'));
+}
 
 /** A list as it comes back from a file. */
 function fromDisk(value: unknown): unknown[] {
@@ -122,7 +126,7 @@ test('a next segment that begins with another state is named', (t) => {
   const { image } = segment;
   const next = { ...segment, name: 'next', start, image: { ...image, random: image.random + 1 } };
   const error = t.throws(() => [...replay([segment, next])], { instanceOf: RecordingFault });
-  t.regex(error.message, /^next: turn \d+ differs .* the state after it is n\d /);
+  t.regex(error.message, /^next: turn \d+ differs .* the state after it is n\d+ /);
 });
 
 test('whatever is cut off, what is left replays, and the rest is told', (t) => {

@@ -54,6 +54,9 @@ export class QuorumReads {
     const others = Array.from({ length: size }, (_, i) => ((first + i) % size) + 1).filter(
       (one) => one !== server,
     );
+    // A node that is still in an older term makes the client discard the read, which would then check nothing.
+    const termOf = (id: NodeId): number => this.#sim.server(id).state?.hard.term ?? 0;
+    if (usesFullQuorum) others.sort((a, b) => termOf(b) - termOf(a));
     const asked = others.slice(0, Math.ceil(others.length / 2));
     const hasTooFew = !usesFullQuorum && (isOnce || chance.happens(FEWER_PART));
     if (asked.length > 0 && hasTooFew) asked.splice(0, isOnce ? asked.length : 1, server);

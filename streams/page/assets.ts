@@ -3,11 +3,15 @@ import { readFileSync } from 'node:fs';
 import { type Answer, type Routes, sendJson } from '../../lib/net/http.ts';
 import type { LivePage } from './live-page.ts';
 
-/** Compiled, the page lies beside this folder; what is no program stays where it was written. */
-const COMPILED = new URL('../../', import.meta.url);
-const WRITTEN = new URL('../../../lib/page/', import.meta.url);
-/** Where the page finds the package that draws it: browsers know none by its name. */
-const LIT = '/lib/lit-html/';
+/** The folder of the dashboard's sources, relative to the package root. */
+const SOURCE_FOLDER = 'lib/page/';
+/** The URL prefix of the files in `SOURCE_FOLDER`. It is public, so it does not change with that folder. */
+const DASHBOARD_URL = '/lib/page/';
+/** The URL prefix of lit-html. Browsers cannot resolve package names, so imports are rewritten to it. */
+const LIT_URL = '/lib/lit-html/';
+/** Matches a static import or re-export of a path. */
+const IMPORT = /\b(?:from|import)\s*['"]([./][^'"]+\.js)['"]/g;
+
 const TYPES: Readonly<Record<string, string>> = {
   html: 'text/html; charset=utf-8',
   css: 'text/css; charset=utf-8',
@@ -29,12 +33,19 @@ const HEADERS = {
 
 type Asset = { readonly type: string; readonly tag: string; readonly body: Buffer };
 
-/** The files by path: read when the first browser comes, and kept. */
-let files: ReadonlyMap<string, Asset> | null = null;
+/** The assets by URL path, loaded on the first request. */
+let assets: ReadonlyMap<string, Asset> | null = null;
 
 const answer: Answer = (request, response) => {
-  const path = (request.url ?? '').split('?')[0] as string;
-  const file = known().get(path);
+  try {
+    assets ??= loadAssets();
+  } catch (error) {
+    // An incomplete installation must not stop the node. The reply omits paths because it is public.
+    const { code = 'unknown error' } = error as NodeJS.ErrnoException;
+    const message = `The dashboard files cannot be loaded (${code}). Reinstall raftmq.\n`;
+    return void response.writeHead(500, HEADERS).end(message);
+  }
+  const file = assets.get((request.url ?? '').split('?')[0] as string);
   if (!file) return void response.writeHead(404, HEADERS).end('There is no such file.\n');
   const headers = { ...HEADERS, 'content-type': file.type, etag: file.tag };
   if (request.headers['if-none-match'] === file.tag) {
@@ -42,16 +53,6 @@ const answer: Answer = (request, response) => {
   }
   response.writeHead(200, { ...headers, 'content-length': file.body.length }).end(file.body);
 };
-
-/** None where the package is not whole: a node does not end for the sake of its page. */
-function known(): ReadonlyMap<string, Asset> {
-  try {
-    files ??= readAll();
-  } catch {
-    return new Map();
-  }
-  return files;
-}
 
 /** The page as it is before the node has begun its loop: there is nothing to see yet. */
 export const PAGE_FILES: Routes = {
@@ -76,34 +77,43 @@ export function livePage(...given: ConstructorParameters<typeof LivePage>) {
   };
 }
 
-function readAll(): ReadonlyMap<string, Asset> {
-  const files = new Map([
-    ['/', assetOf(new URL('index.html', WRITTEN))],
-    ['/lib/page/page.css', assetOf(new URL('page.css', WRITTEN))],
-    ['/lib/page/icon.svg', assetOf(new URL('icon.svg', WRITTEN))],
+/** Loads the static files and every module that the entry point imports. No other file is ever served. */
+function loadAssets(): ReadonlyMap<string, Asset> {
+  const root = new URL('./', import.meta.resolve('raftmq/package.json'));
+  // tsc does not copy static files, so they are read from the source folder.
+  const loadStatic = (name: string): Asset => loadAsset(new URL(SOURCE_FOLDER + name, root));
+  const loaded = new Map([
+    ['/', loadStatic('index.html')],
+    [`${DASHBOARD_URL}page.css`, loadStatic('page.css')],
+    [`${DASHBOARD_URL}icon.svg`, loadStatic('icon.svg')],
   ]);
-  // node is given the build for servers, which lies one folder below that for browsers
-  const lit = new URL('../', import.meta.resolve('lit-html'));
-  const waiting = ['/lib/page/main.js'];
-  for (const path of waiting) {
-    if (files.has(path)) continue;
-    const [name, root] = path.startsWith(LIT)
-      ? [path.slice(LIT.length), lit]
-      : [`.${path}`, COMPILED];
-    const file = assetOf(new URL(name, root));
-    files.set(path, file);
-    for (const [, named = ''] of file.body.toString().matchAll(/from\s*['"]([./][^'"]+)['"]/g)) {
-      waiting.push(new URL(named, `http://node${path}`).pathname);
+  const queue = [`${DASHBOARD_URL}main.js`];
+  for (const path of queue) {
+    if (loaded.has(path)) continue;
+    const asset = loadAsset(locateModule(path, root));
+    loaded.set(path, asset);
+    for (const [, specifier = ''] of asset.body.toString().matchAll(IMPORT)) {
+      queue.push(new URL(specifier, `http://node${path}`).pathname);
     }
   }
-  return files;
+  return loaded;
 }
 
-function assetOf(url: URL): Asset {
+/** Maps the URL path of a module to its file. */
+function locateModule(path: string, root: URL): URL {
+  if (path.startsWith(LIT_URL)) {
+    // Node.js resolves lit-html to a server build in a subfolder. The browser build is at the top.
+    const lit = import.meta.resolve('lit-html').replace(/(?:node\/)?(?:development\/)?[^/]+$/, '');
+    return new URL(path.slice(LIT_URL.length), lit);
+  }
+  return new URL(`dist${path.replace(DASHBOARD_URL, `/${SOURCE_FOLDER}`)}`, root);
+}
+
+function loadAsset(url: URL): Asset {
   const text = readFileSync(url, 'utf8');
   const body = Buffer.from(
     text.replace(/'lit-html(?=['/])(\/?)/g, (_, slash) => {
-      return `'${LIT}${slash ? '' : 'lit-html.js'}`;
+      return `'${LIT_URL}${slash ? '' : 'lit-html.js'}`;
     }),
   );
   const type = TYPES[url.pathname.split('.').at(-1) ?? ''] ?? 'application/octet-stream';

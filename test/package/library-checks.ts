@@ -1,0 +1,90 @@
+import { deepEqual, match, ok } from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { copyFileSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { expectWriteEvent } from './cli-checks.ts';
+import { allocateAddress, type Cluster } from './cluster.ts';
+import type { Project } from './project.ts';
+
+const PYTHON = '/usr/bin/python3';
+
+/** Examples that other examples import and that print nothing by themselves. */
+const EXAMPLE_MODULES: readonly string[] = ['counter'];
+
+export async function checkLibrary(project: Project): Promise<void> {
+  copyFileSync(new URL('./user-program.js', import.meta.url), join(project.path, 'program.js'));
+  const address = JSON.stringify(await allocateAddress(1));
+  await project.spawn(project.node, ['program.js', address]).succeeded();
+}
+
+/** Runs every shipped TypeScript example from the place that examples/README.md names. */
+export async function checkExamples(cluster: Cluster): Promise<void> {
+  const names = listNames(join(cluster.project.packagePath, 'examples'), '.ts');
+  for (const name of names) {
+    if (!EXAMPLE_MODULES.includes(name)) await runExample(cluster, name);
+  }
+}
+
+async function runExample(cluster: Cluster, name: string): Promise<void> {
+  const { project, first } = cluster;
+  const file = join(project.packagePath, 'dist/examples', `${name}.js`);
+  const env = { RAFTMQ_ENDPOINTS: cluster.endpoints('client') };
+  const start = (args: readonly string[] = [], input = '') =>
+    project.spawn(project.node, [file, ...args], { env, input });
+  // The two raw ZeroMQ examples take their endpoint as an argument.
+  if (name === 'subscriber') return await expectWriteEvent(cluster, start([first.events]));
+  if (name === 'dealer') {
+    return match(await start([first.client], 'put raw hello\nget raw\n').succeeded(), /"hello"/);
+  }
+  const output = await start().succeeded();
+  match(output, name === 'simulate' ? /^\d+ requests/ : /\w/, `${name} printed: ${output}`);
+}
+
+export function hasPython(): boolean {
+  return spawnSync(PYTHON, ['-c', 'import zmq, msgpack']).status === 0;
+}
+
+export async function checkPythonExamples(cluster: Cluster): Promise<void> {
+  const env = { RAFTMQ_ENDPOINTS: cluster.endpoints('client') };
+  const folder = join(cluster.project.packagePath, 'examples/python');
+  const clientArgs = ['--endpoints', env.RAFTMQ_ENDPOINTS, '--events', cluster.endpoints('events')];
+  for (const name of listNames(folder, '.py')) {
+    const args = [join(folder, `${name}.py`), ...(name === 'client' ? clientArgs : [])];
+    match(await cluster.project.spawn(PYTHON, args, { env }).succeeded(), /\w/);
+  }
+}
+
+function listNames(folder: string, extension: string): readonly string[] {
+  const files = readdirSync(folder).filter((file) => file.endsWith(extension));
+  ok(files.length > 0, `${folder} has no ${extension} files`);
+  return files.map((file) => file.slice(0, -extension.length));
+}
+
+export async function checkTypes(project: Project): Promise<void> {
+  writeFileSync(
+    join(project.path, 'types.ts'),
+    `import { connect } from 'raftmq';
+    import { configured } from 'raftmq/node';
+    import * as sim from 'raftmq/sim';
+    export const used = [connect({ endpoints: [] }).get('a'), configured({}), sim];`,
+  );
+  const options = ['--noEmit', '--strict', '--target', 'es2022', '--types', 'node', 'types.ts'];
+  const tsc = 'node_modules/typescript/bin/tsc';
+  for (const module of [['nodenext'], ['esnext', '--moduleResolution', 'bundler'], ['commonjs']]) {
+    await project.spawn(project.node, [tsc, '--module', ...module, ...options]).succeeded();
+  }
+}
+
+/** Checks the relative links of the manual. architecture.md is exempt because it links to the sources. */
+export function checkLinks({ packagePath }: Project): void {
+  const manual = listNames(join(packagePath, 'docs'), '.md')
+    .filter((name) => name !== 'architecture')
+    .map((name) => `docs/${name}.md`);
+  const broken = ['README.md', 'examples/README.md', ...manual].flatMap((page) =>
+    [...readFileSync(join(packagePath, page), 'utf8').matchAll(/\]\(([^)#\s]+)/g)]
+      .map(([, link = '']) => link)
+      .filter((link) => !link.includes(':') && !existsSync(join(packagePath, dirname(page), link)))
+      .map((link) => `${page} links to ${link}`),
+  );
+  deepEqual(broken, []);
+}

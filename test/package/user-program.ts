@@ -1,0 +1,32 @@
+/**
+ * A user's program, which `npm run installed` copies into a project. It embeds a node with each runtime and
+ * uses the client library against it. The argument is the node's address as JSON.
+ */
+import { deepEqual, equal, rejects } from 'node:assert/strict';
+import { mkdtempSync } from 'node:fs';
+import { connect, RaftmqError } from 'raftmq';
+import { connect as connectFromSubpath } from 'raftmq/client';
+import { configured, type NodeAddress, runNode, SILENT } from 'raftmq/node';
+import { simulate } from 'raftmq/sim';
+
+equal(connectFromSubpath, connect);
+equal(typeof simulate, 'function');
+const address: NodeAddress = JSON.parse(process.argv[2] ?? '');
+const value = { list: [1, 'two'], date: new Date(0) };
+
+for (const runtime of ['async', 'threaded']) {
+  const config = configured({ runtime, data: mkdtempSync('embedded-'), nodes: [address] });
+  const node = await runNode(config, address.id, SILENT);
+  const client = connect({ endpoints: [address.client], timeoutMs: 60_000 });
+  await client.put('a', value);
+  const result = await client.get('a');
+  deepEqual(result.found && result.value, value);
+  for await (const change of client.watch({ since: 0 })) {
+    equal(change.key, 'a');
+    break;
+  }
+  await (await client.lock('job')).release();
+  await rejects(client.request('no-such-operation'), RaftmqError);
+  await client.close();
+  await node.stop();
+}

@@ -124,7 +124,7 @@ test('findCycles reports a cycle but not a shared dependency', (t) => {
 });
 
 /** Folders that still contain type-only import cycles. Do not add to this list. */
-const FOLDERS_WITH_CYCLES: readonly string[] = ['streams', 'lib/wire'];
+const FOLDERS_WITH_CYCLES: readonly string[] = ['streams'];
 
 // Biome's noImportCycles rule skips type-only imports by default, so this test covers them.
 test('modules have no import cycles, including type-only and dynamic imports', (t) => {

@@ -3,7 +3,7 @@ import { ConfigError } from '../kit/errors.ts';
 import { readJson } from '../kit/json.ts';
 import { nearest } from '../kit/nearest.ts';
 import { refuse } from '../kit/refuse.ts';
-import type { ArgumentValues } from '../wire/arguments.ts';
+import type { ArgumentValues } from '../wire/operations.ts';
 import {
   type ArgumentTable,
   isByMember,

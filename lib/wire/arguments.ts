@@ -4,15 +4,18 @@ import { type Refusal, type Request, refuse } from './client.ts';
 import {
   type Argument,
   type ArgumentTable,
-  type Asked,
+  type ArgumentValues,
   CONDITION,
+  type Expectation,
   isByMember,
+  type Key,
   MEMBER,
+  type MemberChange,
   notSwitchedOn,
   OPERATIONS,
   type Operation,
-  type OperationsThat,
   READ_OPTIONS,
+  type Step,
   type Taken,
 } from './operations.ts';
 import type { Raw } from './raw.ts';
@@ -39,44 +42,6 @@ export const CHANGES_MAX = 64;
 const KEPT_SINCE = 3;
 const READ_MODES = ['linearizable', 'lease', 'stale'];
 const QUORUM_MAX = 64;
-
-export type ArgumentValues = {
-  readonly key: Key;
-  readonly value: Raw;
-  readonly expect: Expectation;
-  readonly holder: NonNullable<LeaseOption>;
-  /** A place between keys, or a prefix of them: may be empty. */
-  readonly bound: string;
-  readonly uint: number;
-  readonly boolean: boolean;
-  readonly mode: string;
-  readonly quorum: readonly number[];
-  readonly member: number;
-  readonly endpoint: string;
-  readonly node: Member;
-  readonly conditions: readonly Taken<typeof CONDITION>[];
-  readonly steps: readonly Step[];
-  readonly changes: readonly MemberChange[];
-};
-
-/** A key as text, and as the UTF-8 bytes that order it (a view of the request's frame). */
-export type Key = { readonly text: string; readonly bytes: Uint8Array };
-
-/** Which lease holds a key from now on: that one, the one that holds it already, or none (null). */
-export type LeaseOption = number | 'keep' | null;
-
-/** What a key must be: hold this value (see `sameValue`), have this rev, or not be there. */
-export type Expectation =
-  | { readonly kind: 'value'; readonly value: Raw }
-  | { readonly kind: 'rev'; readonly rev: number }
-  | { readonly kind: 'absent' };
-
-/** Steps are done in order, each seeing those before it. */
-export type Step = {
-  [Name in OperationsThat<{ isStep: true }>]: Omit<Asked<Name>, keyof typeof READ_OPTIONS>;
-}[OperationsThat<{ isStep: true }>];
-
-export type MemberChange = Asked<Exclude<OperationsThat<{ kind: 'change' }>, 'member.change'>>;
 
 /** What arguments are read of, and by which limits. */
 type Reading = Pick<Request, 'id' | 'session'> & {

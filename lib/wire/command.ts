@@ -1,9 +1,10 @@
 import type { Change } from '../core/members/change.ts';
-import { type MemberChange, needs, refuseFor, take } from './arguments.ts';
+import { needs, refuseFor, take } from './arguments.ts';
 import { type Refusal, type Request, type RequestLimits, refuse } from './client.ts';
 import {
   type Asked,
   isNumbered,
+  type MemberChange,
   OPERATIONS,
   type Operation,
   type OperationName,

@@ -1,7 +1,8 @@
 import { OLDEST_VERSION } from '../core/members/features.ts';
-import type { ArgumentValues } from './arguments.ts';
+import type { Member } from '../core/types.ts';
 import { NODE_MAX } from './fields.ts';
 import { VERSION_MAX } from './introduction.ts';
+import type { Raw } from './raw.ts';
 
 /**
  * What a client can ask of a node (docs/protocol.md). All that goes by the operation reads this
@@ -258,3 +259,41 @@ export function isWithoutEffect(op: string): boolean {
 export function isByMember(op: string): boolean {
   return BY_NAME.get(op)?.args['node']?.instead === 'id';
 }
+
+export type ArgumentValues = {
+  readonly key: Key;
+  readonly value: Raw;
+  readonly expect: Expectation;
+  readonly holder: NonNullable<LeaseOption>;
+  /** A place between keys, or a prefix of them: may be empty. */
+  readonly bound: string;
+  readonly uint: number;
+  readonly boolean: boolean;
+  readonly mode: string;
+  readonly quorum: readonly number[];
+  readonly member: number;
+  readonly endpoint: string;
+  readonly node: Member;
+  readonly conditions: readonly Taken<typeof CONDITION>[];
+  readonly steps: readonly Step[];
+  readonly changes: readonly MemberChange[];
+};
+
+/** A key as text, and as the UTF-8 bytes that order it (a view of the request's frame). */
+export type Key = { readonly text: string; readonly bytes: Uint8Array };
+
+/** Which lease holds a key from now on: that one, the one that holds it already, or none (null). */
+export type LeaseOption = number | 'keep' | null;
+
+/** What a key must be: hold this value (see `sameValue`), have this rev, or not be there. */
+export type Expectation =
+  | { readonly kind: 'value'; readonly value: Raw }
+  | { readonly kind: 'rev'; readonly rev: number }
+  | { readonly kind: 'absent' };
+
+/** Steps are done in order, each seeing those before it. */
+export type Step = {
+  [Name in OperationsThat<{ isStep: true }>]: Omit<Asked<Name>, keyof typeof READ_OPTIONS>;
+}[OperationsThat<{ isStep: true }>];
+
+export type MemberChange = Asked<Exclude<OperationsThat<{ kind: 'change' }>, 'member.change'>>;

@@ -1,7 +1,6 @@
-import type { Step } from '../../wire/arguments.ts';
 import { type Refusal, type Reply, refuse } from '../../wire/client.ts';
 import type { Read } from '../../wire/command.ts';
-import type { Asked } from '../../wire/operations.ts';
+import type { Asked, Step } from '../../wire/operations.ts';
 import { Raw } from '../../wire/raw.ts';
 import type { KeyValueState } from './key-value-state.ts';
 import type { KeyValue } from './key-values.ts';

@@ -1,8 +1,7 @@
 import { unreachable } from '../../kit/assert.ts';
-import type { Expectation, Step } from '../../wire/arguments.ts';
 import { type Refusal, refuse } from '../../wire/client.ts';
 import type { Write } from '../../wire/command.ts';
-import type { Asked } from '../../wire/operations.ts';
+import type { Asked, Expectation, Step } from '../../wire/operations.ts';
 import { sameValue } from '../../wire/same-value.ts';
 import { answerGet, answerRange, type Members, STEP_REPLY_BYTES } from './answer-read.ts';
 import { equalityOf } from './applied-version.ts';

@@ -1,4 +1,4 @@
-import type { Key, LeaseOption } from '../../wire/arguments.ts';
+import type { Key, LeaseOption } from '../../wire/operations.ts';
 import type { Found } from '../../wire/plain-replies.ts';
 import type { Raw } from '../../wire/raw.ts';
 import type { Change, Keys } from '../state-machine.ts';

@@ -14,7 +14,7 @@ import {
 import { round3 } from '../lib/cli/bench/stats.ts';
 import { createTable } from '../lib/cli/bench/table.ts';
 import { BENCH } from '../lib/cli/options.ts';
-import { refuse } from '../lib/kit/refuse.ts';
+import { refuse } from '../lib/util/config-errors.ts';
 import { detectEtcdVersion, startEtcd } from './etcd-cluster.ts';
 import { MAX_MESSAGE_BYTES } from './http2.ts';
 import { runStandalone } from './standalone.ts';

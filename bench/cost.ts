@@ -12,7 +12,7 @@ import { compareInterleaved, type Side } from '../lib/cli/bench/interleaved.ts';
 import type { Workload } from '../lib/cli/bench/workload.ts';
 import { BENCH } from '../lib/cli/options.ts';
 import { spawnNode } from '../lib/cli/processes.ts';
-import { refuse } from '../lib/kit/refuse.ts';
+import { refuse } from '../lib/util/config-errors.ts';
 import { runStandalone } from './standalone.ts';
 
 const THIS_CHECKOUT = join(import.meta.dirname, '../..');

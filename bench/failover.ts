@@ -10,7 +10,7 @@ import { median } from '../lib/cli/bench/stats.ts';
 import { createTable } from '../lib/cli/bench/table.ts';
 import { BENCH } from '../lib/cli/options.ts';
 import { connect } from '../lib/client/client.ts';
-import { refuse } from '../lib/kit/refuse.ts';
+import { refuse } from '../lib/util/config-errors.ts';
 import { runStandalone } from './standalone.ts';
 import { WriteTracker } from './write-tracker.ts';
 

@@ -1,7 +1,7 @@
 import { readArguments } from '../lib/cli/arguments.ts';
 import { type ClientMode, type Harness, withHarness } from '../lib/cli/bench/harness.ts';
 import { parseBenchOptions } from '../lib/cli/bench/options.ts';
-import { faultOf } from '../lib/cli/fault.ts';
+import { faultOf } from '../lib/cli/errors.ts';
 import {
   type BENCH,
   describeOptions,
@@ -9,8 +9,8 @@ import {
   type Values,
   valuesOf,
 } from '../lib/cli/options.ts';
-import { ConfigError } from '../lib/kit/errors.ts';
-import { refuse } from '../lib/kit/refuse.ts';
+import { refuse } from '../lib/util/config-errors.ts';
+import { ConfigError } from '../lib/util/errors.ts';
 
 export type StandaloneSpec<Options extends OptionTable> = {
   /** What the benchmark measures. It completes the sentence "Measures …". */

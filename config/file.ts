@@ -1,9 +1,9 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import type { Provider } from 'nconf';
-import { REPLACEMENT } from '../lib/kit/characters.ts';
-import { decodeText } from '../lib/kit/decode.ts';
-import { readJson } from '../lib/kit/json.ts';
-import { refuse, refuseUnreadable } from '../lib/kit/refuse.ts';
+import { REPLACEMENT } from '../lib/util/characters.ts';
+import { refuse, refuseUnreadable } from '../lib/util/config-errors.ts';
+import { decodeText } from '../lib/util/decode.ts';
+import { readJson } from '../lib/util/json.ts';
 import { type SettingError, toTree, Validator } from './validator.ts';
 
 /**

@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import nconf from 'nconf';
-import { refuse } from '../lib/kit/refuse.ts';
+import { refuse } from '../lib/util/config-errors.ts';
 import { findConflicts } from './conflicts.ts';
 import { addFile } from './file.ts';
 import { type Config, PATHS, valueAt } from './schema.ts';

@@ -1,4 +1,4 @@
-import { NEWEST_VERSION, OLDEST_VERSION } from '../lib/core/members/features.ts';
+import { NEWEST_VERSION, OLDEST_VERSION } from '../lib/raft/membership/cluster-version.ts';
 import {
   choice,
   DIRECTORY,

@@ -1,5 +1,5 @@
 import type { Provider } from 'nconf';
-import { nearest } from '../lib/kit/nearest.ts';
+import { nearest } from '../lib/util/suggest.ts';
 import { PATHS } from './schema.ts';
 import { type SettingError, type StoreEntry, toTree, Validator } from './validator.ts';
 

@@ -1,6 +1,6 @@
 import nconf from 'nconf';
-import { distinct } from '../lib/kit/characters.ts';
-import { nearest } from '../lib/kit/nearest.ts';
+import { distinct } from '../lib/util/characters.ts';
+import { nearest } from '../lib/util/suggest.ts';
 import { PATHS, SECTIONS, SETTING_TYPES } from './schema.ts';
 import { formatValue, isPlainObject } from './values.ts';
 

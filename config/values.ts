@@ -1,10 +1,10 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { distinct, strayIn } from '../lib/kit/characters.ts';
-import { endpointProblem } from '../lib/kit/endpoint.ts';
-import { readJson } from '../lib/kit/json.ts';
-import { suggestion } from '../lib/kit/nearest.ts';
+import { distinct, strayIn } from '../lib/util/characters.ts';
+import { endpointProblem } from '../lib/util/endpoint.ts';
+import { readJson } from '../lib/util/json.ts';
+import { suggestion } from '../lib/util/suggest.ts';
 
 /** The type of a setting or option: how to parse it from a string and how to validate it. */
 export type ValueType<Value = unknown> = {

@@ -1,8 +1,8 @@
 import type { Observable } from 'rxjs';
-import type { Applied } from '../lib/store/state-machine.ts';
-import { Applier, type ApplyWorld, type Install } from './applier.ts';
-import type { Decided } from './decided.ts';
-import { effect, station } from './effect.ts';
+import { Applier, type ApplyWorld, type Install } from '../lib/server/applier.ts';
+import type { Decided } from '../lib/server/output-summary.ts';
+import type { Applied } from '../lib/storage/state-machine.ts';
+import { effect, station } from './operators/effect.ts';
 
 /**
  * Applies what has become safe to apply, in order, each entry once, a batch at a time.

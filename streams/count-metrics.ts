@@ -1,9 +1,9 @@
 import { EMPTY, merge, type Observable } from 'rxjs';
-import type { Outcome } from '../lib/core/turn/outcome.ts';
-import type { Link } from '../lib/net/network.ts';
-import { effect } from './effect.ts';
-import type { SnapshotNews } from './snapshots/snapshot-news.ts';
-import type { LoopWorld } from './world.ts';
+import type { Outcome } from '../lib/raft/output.ts';
+import type { LoopWorld } from '../lib/server/context.ts';
+import type { SnapshotNews } from '../lib/server/snapshots/events.ts';
+import type { Link } from '../lib/transport/network.ts';
+import { effect } from './operators/effect.ts';
 
 /** Updates the Raft metrics. Subscribes to nothing if the node does not serve metrics. */
 export function countMetrics(

@@ -2,17 +2,17 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Config } from '../config/schema.ts';
 import { type Client, RaftmqError } from '../lib/client/client.ts';
-import { OLDEST_VERSION } from '../lib/core/members/features.ts';
-import { isVoter } from '../lib/core/members/quorum.ts';
-import type { NodeId } from '../lib/core/types.ts';
-import { ConfigError, IdentityError } from '../lib/kit/errors.ts';
-import { type Logger, rateLimited } from '../lib/kit/logger.ts';
-import { identityIn } from '../lib/store/directory/data-directory.ts';
-import { describeUnsupportedVersion } from './members/exit-messages.ts';
-import { isThere } from './members/peers.ts';
-import { FOUNDER, type Standing, unknownNode } from './members/standing.ts';
+import { OLDEST_VERSION } from '../lib/raft/membership/cluster-version.ts';
+import { isVoter } from '../lib/raft/membership/quorum.ts';
+import type { NodeId } from '../lib/raft/types.ts';
+import type { Places } from '../lib/server/context.ts';
+import { isThere } from '../lib/server/peers/address-book.ts';
+import { describeUnsupportedVersion } from '../lib/server/peers/exit-messages.ts';
+import { FOUNDER, type Standing, unknownNode } from '../lib/server/peers/join-options.ts';
+import { identityIn } from '../lib/storage/data-dir/data-directory.ts';
+import { ConfigError, IdentityError } from '../lib/util/errors.ts';
+import { type Logger, rateLimited } from '../lib/util/logger.ts';
 import { type RunningNode, runNode } from './run-node.ts';
-import type { Places } from './world.ts';
 
 /** How long to wait before a cluster is asked again that could not be reached, or did not agree. */
 const AGAIN_MS = 500;

@@ -1,9 +1,9 @@
 import type { Observable } from 'rxjs';
-import type { RaftState } from '../lib/core/state/state.ts';
-import type { Outcome } from '../lib/core/turn/outcome.ts';
+import type { Outcome } from '../lib/raft/output.ts';
+import type { RaftState } from '../lib/raft/state/state.ts';
+import type { LoopWorld, World } from '../lib/server/context.ts';
 import { raftLoop, raftNode } from './node.ts';
 import type { Service } from './service.ts';
-import type { LoopWorld, World } from './world.ts';
 
 /** Controls a running pipeline, for callers that do not use RxJS. */
 export type NodeHandle = {

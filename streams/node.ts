@@ -11,34 +11,34 @@ import {
   share,
   tap,
 } from 'rxjs';
-import type { RaftState } from '../lib/core/state/state.ts';
-import { step } from '../lib/core/step.ts';
-import type { Input, Turn } from '../lib/core/turn/input.ts';
-import type { Outcome } from '../lib/core/turn/outcome.ts';
-import { MARK } from '../lib/wire/event.ts';
+import { MARK } from '../lib/protocol/events.ts';
+import type { Input, Turn } from '../lib/raft/input.ts';
+import type { Outcome } from '../lib/raft/output.ts';
+import type { RaftState } from '../lib/raft/state/state.ts';
+import { step } from '../lib/raft/step.ts';
+import type { LoopWorld, World } from '../lib/server/context.ts';
+import { Feed } from '../lib/server/events/publisher.ts';
+import { eventful } from '../lib/server/output-summary.ts';
+import { PauseDetector } from '../lib/server/pause-detector.ts';
+import { Peers } from '../lib/server/peers/address-book.ts';
+import { TurnFilter } from '../lib/server/turn-filter.ts';
 import { countMetrics } from './count-metrics.ts';
-import { eventful } from './decided.ts';
-import { groupCommit, receipts } from './durable.ts';
-import { effect, untilComplete } from './effect.ts';
-import { Feed } from './feed/feed.ts';
-import { publishEvents } from './feed/publish-events.ts';
-import { fromShutdown } from './from-shutdown.ts';
-import { beatsFromPeers, linksToPeers, lostLinks, mailFromPeers, received } from './inbox.ts';
-import { introduceNodes } from './members/introductions.ts';
-import { Peers } from './members/peers.ts';
-import { narrate } from './narrate.ts';
-import { post } from './outbox.ts';
-import { PauseDetector } from './pause-detector.ts';
-import { readAll } from './read-all.ts';
-import { readBack } from './read-back.ts';
-import { type Fold, recording } from './record.ts';
+import { publishEvents } from './events.ts';
+import { introduceNodes } from './handshake.ts';
+import { beatsFromPeers, linksToPeers, lostLinks, mailFromPeers, received } from './inbound.ts';
+import { readBack } from './load-entries.ts';
+import { narrate } from './logging.ts';
+import { takeTurns } from './operators/batch-inputs.ts';
+import { effect, untilComplete } from './operators/effect.ts';
+import { fromShutdown } from './operators/from-shutdown.ts';
+import { readAll } from './operators/from-socket.ts';
+import { type Fold, recording } from './operators/record.ts';
+import { post } from './outbound.ts';
+import { groupCommit, receipts } from './persist.ts';
 import { type Service, serviceHere } from './service.ts';
 import { tellSlowLinks } from './slow-links.ts';
-import { snapshotStage } from './snapshots/snapshots.ts';
-import { takeTurns } from './take-turns.ts';
-import { TurnFilter } from './turn-filter.ts';
-import { wakeUps } from './wake-ups.ts';
-import type { LoopWorld, World } from './world.ts';
+import { snapshotStage } from './snapshots.ts';
+import { wakeUps } from './timers.ts';
 
 /** Inputs in one turn at most; the sockets pause before there are more. */
 const TURN_INPUTS_MAX = 4096;
@@ -53,7 +53,7 @@ const TURN_INPUTS_MAX = 4096;
  *       ▲                                     ├─► applyReleased ─► applied$ ─► answers ─► clients
  *       │                                     │                        └────► events ──► watchers
  *       └─ Stored · Loaded · Tick · Proposed · Asked · TransferAsked · Reconfigured · Elapsed
- *          Unreachable · Snapshotted · Fetched · Delivered      (lib/core/turn/input.ts tells each)
+ *          Unreachable · Snapshotted · Fetched · Delivered      (lib/raft/input.ts tells each)
  *
  * Three ranks of the same story: what the node has decided, what it can no longer forget, what its
  * database has. Promises are cut from the second only, and the compiler minds it: sworn mail needs

@@ -2,21 +2,22 @@ import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
 import type { Observable } from 'rxjs';
 import type { Config } from '../config/schema.ts';
-import { versionOf } from '../lib/core/members/features.ts';
-import type { View } from '../lib/core/state/view.ts';
-import type { Outcome } from '../lib/core/turn/outcome.ts';
-import type { NodeId } from '../lib/core/types.ts';
-import { Closers } from '../lib/kit/closers.ts';
-import { ConfigError } from '../lib/kit/errors.ts';
-import type { Logger } from '../lib/kit/logger.ts';
-import { version } from '../lib/kit/version.ts';
-import { openDataDirectory } from '../lib/store/directory/data-directory.ts';
-import { dataBeside } from '../lib/store/directory/elsewhere.ts';
-import { foundersOf, refuseIfOutdated } from '../lib/store/directory/identity.ts';
-import type { FlightRecorder } from '../lib/store/flight/recorder.ts';
-import { bootState, type Ground, recoverFiles, snapshotsOf, startOf } from './boot.ts';
-import { Keys } from './keys.ts';
-import { limitsOf } from './limits.ts';
+import type { FlightRecorder } from '../lib/diagnostics/recorder/recorder.ts';
+import { versionOf } from '../lib/raft/membership/cluster-version.ts';
+import type { Outcome } from '../lib/raft/output.ts';
+import type { View } from '../lib/raft/state/status.ts';
+import type { NodeId } from '../lib/raft/types.ts';
+import { bootState, type Ground, recoverFiles, snapshotsOf, startOf } from '../lib/server/boot.ts';
+import { realClock } from '../lib/server/clock.ts';
+import type { LoopWorld, Places } from '../lib/server/context.ts';
+import { livePage } from '../lib/server/dashboard/assets.ts';
+import { pageDoor } from '../lib/server/dashboard/auth.ts';
+import { Chronicle } from '../lib/server/dashboard/recent-events.ts';
+import { Reporter } from '../lib/server/dashboard/reporter.ts';
+import { NodeSite } from '../lib/server/http/admin-server.ts';
+import { Keys } from '../lib/server/keyring-watcher.ts';
+import { limitsOf } from '../lib/server/limits.ts';
+import type { OpenMachine } from '../lib/server/open-state-machine.ts';
 import {
   FOUNDER,
   foundersFor,
@@ -26,19 +27,18 @@ import {
   type Standing,
   tellDifference,
   unknownNode,
-} from './members/standing.ts';
-import { NodeSite } from './node-site.ts';
-import type { OpenMachine } from './open-machine.ts';
-import { livePage } from './page/assets.ts';
-import { Chronicle } from './page/chronicle.ts';
-import { pageDoor } from './page/entrance.ts';
-import { Reporter } from './page/reporter.ts';
-import { realClock } from './real-clock.ts';
+} from '../lib/server/peers/join-options.ts';
+import { ShutdownSignal } from '../lib/server/shutdown-signal.ts';
+import { openDataDirectory } from '../lib/storage/data-dir/data-directory.ts';
+import { foundersOf, refuseIfOutdated } from '../lib/storage/data-dir/identity.ts';
+import { dataBeside } from '../lib/storage/data-dir/misplaced.ts';
+import { Closers } from '../lib/util/cleanup-stack.ts';
+import { ConfigError } from '../lib/util/errors.ts';
+import type { Logger } from '../lib/util/logger.ts';
+import { version } from '../lib/util/version.ts';
 import { runtimeOf } from './runtimes.ts';
-import { ShutdownSignal } from './shutdown-signal.ts';
-import type { LoopWorld, Places } from './world.ts';
 
-export type { OpenMachine } from './open-machine.ts';
+export type { OpenMachine } from '../lib/server/open-state-machine.ts';
 
 /** A node that runs in this process. */
 export type RunningNode = {
@@ -176,7 +176,7 @@ async function startRecorder(
   opened: Closers,
 ): Promise<FlightRecorder | null> {
   if (record.bytes === 0) return null;
-  const { openRecorder } = await import('../lib/store/flight/recorder.ts');
+  const { openRecorder } = await import('../lib/diagnostics/recorder/recorder.ts');
   const options = { owner, version: version(), clock: realClock, logger };
   const recorder = await openRecorder(path, record.bytes, options);
   if (!recorder) return null;

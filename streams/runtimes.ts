@@ -1,20 +1,20 @@
 import { randomInt } from 'node:crypto';
 import type { Observable } from 'rxjs';
-import type { RaftState } from '../lib/core/state/state.ts';
-import type { Outcome } from '../lib/core/turn/outcome.ts';
-import type { Index } from '../lib/core/types.ts';
-import { assert } from '../lib/kit/assert.ts';
-import type { Closers } from '../lib/kit/closers.ts';
-import type { Keyed, LoopNetwork } from '../lib/net/network.ts';
-import { openLoopNetwork, openNetwork } from '../lib/net/open-network.ts';
-import type { Recoverable, StateMachine } from '../lib/store/state-machine.ts';
-import type { Ground } from './boot.ts';
-import { limitsOf } from './limits.ts';
+import type { Outcome } from '../lib/raft/output.ts';
+import type { RaftState } from '../lib/raft/state/state.ts';
+import type { Index } from '../lib/raft/types.ts';
+import type { Ground } from '../lib/server/boot.ts';
+import type { LoopWorld, World } from '../lib/server/context.ts';
+import { limitsOf } from '../lib/server/limits.ts';
+import { importMachine, openKeyValues } from '../lib/server/open-state-machine.ts';
+import type { Recoverable, StateMachine } from '../lib/storage/state-machine.ts';
+import type { Keyed, LoopNetwork } from '../lib/transport/network.ts';
+import { openLoopNetwork, openNetwork } from '../lib/transport/open-network.ts';
+import { assert } from '../lib/util/assert.ts';
+import type { Closers } from '../lib/util/cleanup-stack.ts';
 import { raftLoop, raftNode } from './node.ts';
-import { importMachine, openKeyValues } from './open-machine.ts';
-import type { ServiceProxy } from './threads/service-proxy.ts';
-import { openServiceThread } from './threads/service-thread.ts';
-import type { LoopWorld, World } from './world.ts';
+import type { ServiceProxy } from './worker/service-proxy.ts';
+import { openServiceThread } from './worker/service-thread.ts';
 
 /** Where state machine and clients are: all in this thread, or in another. */
 export type Runtime = {

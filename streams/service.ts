@@ -1,15 +1,15 @@
 import { merge, type Observable, share } from 'rxjs';
-import type { Input } from '../lib/core/turn/input.ts';
-import type { Link } from '../lib/net/network.ts';
-import type { Applied } from '../lib/store/state-machine.ts';
-import type { Mail } from '../lib/wire/peer.ts';
+import type { Mail } from '../lib/protocol/peer/envelope.ts';
+import type { Input } from '../lib/raft/input.ts';
+import type { ServiceWorld } from '../lib/server/context.ts';
+import type { Decided } from '../lib/server/output-summary.ts';
+import type { Applied } from '../lib/storage/state-machine.ts';
+import type { Link } from '../lib/transport/network.ts';
 import { applyReleased } from './apply.ts';
-import type { Decided } from './decided.ts';
-import { serve } from './desk/serve.ts';
-import { untilComplete } from './effect.ts';
-import { logTime } from './log-time.ts';
-import type { Snapshots } from './snapshots/snapshots.ts';
-import type { ServiceWorld } from './world.ts';
+import { logTime } from './expiry.ts';
+import { untilComplete } from './operators/effect.ts';
+import { serve } from './requests.ts';
+import type { Snapshots } from './snapshots.ts';
 
 /**
  * Applies what the loop releases, and serves clients: in the thread of the loop (`serviceHere`), or

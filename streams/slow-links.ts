@@ -1,8 +1,8 @@
 import { merge, type Observable } from 'rxjs';
-import type { Mail } from '../lib/wire/peer.ts';
-import { effect } from './effect.ts';
-import { type HeartbeatOutput, SlowLinkDetector } from './slow-link-detector.ts';
-import type { LoopWorld } from './world.ts';
+import type { Mail } from '../lib/protocol/peer/envelope.ts';
+import type { LoopWorld } from '../lib/server/context.ts';
+import { type HeartbeatOutput, SlowLinkDetector } from '../lib/server/peers/slow-link-detector.ts';
+import { effect } from './operators/effect.ts';
 
 /** Logs a warning if the link to a voter is too slow for the configured election timeouts. */
 export function tellSlowLinks(

@@ -89,7 +89,7 @@ test('a node finds RxJS in one file, and starts sooner by a tenth of a second', 
 });
 
 test('who runs a node, or simulates a state machine, finds in one place what that takes', async (t) => {
-  const node = await import('../streams/embed.ts');
+  const node = await import('../streams/index.ts');
   const needed = [
     'runNode',
     'configured',

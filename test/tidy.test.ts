@@ -2,51 +2,48 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize, posix, sep } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 
-const BELOW_STREAMS = [
-  'lib/net',
-  'lib/store',
-  'lib/client',
-  'lib/keys',
-  'lib/wire',
-  'lib/explain',
-  'lib/core',
-  'lib/kit',
+/** The layers of the product, lowest first. A folder may import only from the folders before it. */
+const LAYERS = [
+  'lib/util',
+  'lib/raft',
   'config',
+  'lib/protocol',
+  'lib/auth',
+  'lib/storage',
+  'lib/transport',
+  'lib/kv',
+  'lib/diagnostics',
+  'lib/tools',
+  'lib/client',
+  'lib/server',
+  'streams',
+  'lib/sim',
+  'lib/cli',
 ];
 
-/** Which folders a folder may import from, besides itself. Read it downwards: no arrow points up. */
-const LAYERS: Readonly<Record<string, readonly string[]>> = {
-  'lib/kit': [],
-  'lib/core': ['lib/kit'],
-  // says what the core did, in words, and checks it; the core knows nothing of that
-  'lib/explain': ['lib/core', 'lib/kit'],
-  'lib/wire': ['lib/core', 'lib/kit'],
-  'lib/store': ['lib/wire', 'lib/explain', 'lib/core', 'lib/kit'],
-  'lib/keys': ['lib/wire', 'lib/core', 'lib/kit'],
-  'lib/net': ['lib/keys', 'lib/wire', 'lib/core', 'lib/kit'],
-  'lib/client': ['lib/net', 'lib/keys', 'lib/wire', 'lib/core', 'lib/kit'],
-  'lib/page': ['lib/wire', 'lib/kit'],
-  config: ['lib/core', 'lib/kit'],
-  streams: BELOW_STREAMS,
-  'lib/cli': ['streams', ...BELOW_STREAMS],
+/** The folders that each folder may import from, besides itself. */
+const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
+  ...Object.fromEntries(LAYERS.map((folder, index) => [folder, LAYERS.slice(0, index)])),
+  // The dashboard runs in the browser.
+  'lib/dashboard': ['lib/protocol', 'lib/util'],
   // Examples import the package by its name, so that users can copy them.
   examples: [],
-  bench: ['streams', 'lib/cli', ...BELOW_STREAMS],
-  test: ['streams', 'lib/cli', 'lib/page', 'examples', 'bench', ...BELOW_STREAMS],
+  bench: LAYERS,
+  test: [...LAYERS, 'lib/dashboard', 'examples', 'bench'],
 };
 
-/** Where each package is at home; tests, examples and benches may use all of them. */
+/** The folders that may import each package. Tests, examples and benchmarks may import any. */
 const HOMES: Readonly<Record<string, readonly string[]>> = {
   rxjs: ['streams'],
   // The benchmark's raw-protocol driver bypasses the client library on purpose.
-  zeromq: ['lib/net', 'lib/client', 'lib/cli/bench'],
-  lmdb: ['lib/store'],
-  'fs-native-extensions': ['lib/store'],
-  msgpackr: ['lib/wire'],
+  zeromq: ['lib/transport', 'lib/client', 'lib/cli/bench'],
+  lmdb: ['lib/kv/lmdb'],
+  'fs-native-extensions': ['lib/storage'],
+  msgpackr: ['lib/protocol/msgpack'],
   nconf: ['config'],
   pino: ['lib/cli'],
-  'prom-client': ['lib/net'],
-  'lit-html': ['lib/page'],
+  'prom-client': ['lib/server/http'],
+  'lit-html': ['lib/dashboard'],
 };
 
 /** The core is a function of its arguments, so the world has no name there. */
@@ -97,7 +94,7 @@ test('imports point down the layers', (t) => {
     imports
       .filter((target) => target.startsWith('.'))
       .map((target) => folderOf(normalize(join(dirname(path), target))))
-      .filter((to) => to !== folder && !LAYERS[folder]?.includes(to))
+      .filter((to) => to !== folder && !ALLOWED_IMPORTS[folder]?.includes(to))
       .map((to) => `${folder} may not import ${to}`),
   );
 });
@@ -124,7 +121,7 @@ test('findCycles reports a cycle but not a shared dependency', (t) => {
 });
 
 /** Folders that still contain type-only import cycles. Do not add to this list. */
-const FOLDERS_WITH_CYCLES: readonly string[] = ['streams'];
+const FOLDERS_WITH_CYCLES: readonly string[] = ['lib/sim'];
 
 // Biome's noImportCycles rule skips type-only imports by default, so this test covers them.
 test('modules have no import cycles, including type-only and dynamic imports', (t) => {
@@ -156,7 +153,7 @@ test('each package is used where it is at home', (t) => {
 
 test('the core is pure', (t) => {
   none(t, ({ folder, code }) => {
-    const found = folder === 'lib/core' ? UNTOUCHABLE.exec(code) : null;
+    const found = folder === 'lib/raft' ? UNTOUCHABLE.exec(code) : null;
     return found === null ? [] : [`uses ${found[0]}`];
   });
 });

@@ -2,9 +2,9 @@ import { parseArgs } from 'node:util';
 import { isPipe, readConfigFile } from '../../config/file.ts';
 import { loadConfig } from '../../config/load.ts';
 import { type Config, PATHS, valueAt } from '../../config/schema.ts';
-import { nameOf, REPLACEMENT, strayIn } from '../kit/characters.ts';
-import { nearest } from '../kit/nearest.ts';
-import { refuse } from '../kit/refuse.ts';
+import { nameOf, REPLACEMENT, strayIn } from '../util/characters.ts';
+import { refuse } from '../util/config-errors.ts';
+import { nearest } from '../util/suggest.ts';
 import { CONFIG_OPTIONS, type Option, type OptionTable } from './options.ts';
 
 export type Arguments = {

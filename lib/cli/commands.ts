@@ -1,6 +1,5 @@
 import { describeSettings } from '../../config/descriptions.ts';
 import type { Arguments } from './arguments.ts';
-import { LINE_COMMANDS, type LineCommand, usage, WATCH } from './command-line.ts';
 import {
   ASK,
   BENCH,
@@ -20,6 +19,7 @@ import {
   TYPED,
 } from './options.ts';
 import { program } from './program.ts';
+import { LINE_COMMANDS, type LineCommand, usage, WATCH } from './request-parser.ts';
 import { listing } from './terminal.ts';
 
 /** One command of the binary. Its module is only loaded when it is used. */
@@ -245,7 +245,7 @@ export function rawCommand(request: string): Command {
 }
 
 async function loadAsk(what: LineCommand | string) {
-  const { ask } = await import('./commands/ask.ts');
+  const { ask } = await import('./commands/request.ts');
   return { run: (given: Arguments) => ask(what, given) };
 }
 

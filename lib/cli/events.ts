@@ -1,8 +1,8 @@
-import type { Access } from '../client/access.ts';
+import type { Access } from '../client/auth.ts';
 import { EventSource } from '../client/event-source.ts';
-import { distinct, printable } from '../kit/characters.ts';
-import { type DecodedEvent, decodeEvent } from '../wire/event.ts';
-import { toText } from '../wire/value-text.ts';
+import { type DecodedEvent, decodeEvent } from '../protocol/events.ts';
+import { toText } from '../protocol/msgpack/to-text.ts';
+import { distinct, printable } from '../util/characters.ts';
 import { stopWith } from './processes.ts';
 import { type Paint, type Style, timeOfDay, warn } from './terminal.ts';
 

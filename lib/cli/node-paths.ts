@@ -1,6 +1,6 @@
 import { readdirSync } from 'node:fs';
-import { refuse, refuseUnreadable } from '../kit/refuse.ts';
-import { nodeDirectories } from '../store/doctor/layout.ts';
+import { nodeDirectories } from '../tools/doctor/layout.ts';
+import { refuse, refuseUnreadable } from '../util/config-errors.ts';
 
 /** What words of the command line mean; what they do not is refused. */
 

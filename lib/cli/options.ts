@@ -7,9 +7,9 @@ import {
   matching,
   type ValueType,
 } from '../../config/values.ts';
-import { refuse } from '../kit/refuse.ts';
-import { operationOf } from '../wire/operations.ts';
-import { type LineCommand, takesValue } from './command-line.ts';
+import { operationOf } from '../protocol/client/operations.ts';
+import { refuse } from '../util/config-errors.ts';
+import { type LineCommand, takesValue } from './request-parser.ts';
 import { listing } from './terminal.ts';
 
 /** The options of one command, besides those that every command with a configuration has. */

@@ -1,12 +1,12 @@
-import { printable } from '../kit/characters.ts';
-import { ConfigError } from '../kit/errors.ts';
-import { refuse } from '../kit/refuse.ts';
-import { version } from '../kit/version.ts';
+import { printable } from '../util/characters.ts';
+import { refuse } from '../util/config-errors.ts';
+import { ConfigError } from '../util/errors.ts';
+import { version } from '../util/version.ts';
 import { readArguments } from './arguments.ts';
-import { meantBy } from './command-line.ts';
 import { ASKING, COMMANDS, type Command, help, rawCommand, settingsHelp } from './commands.ts';
-import { complain, faultOf } from './fault.ts';
+import { complain, faultOf } from './errors.ts';
 import { command as typed } from './program.ts';
+import { meantBy } from './request-parser.ts';
 import { warn } from './terminal.ts';
 
 /** @returns the exit code: 0 done or cleanly stopped, 1 failed, 2 bad usage or configuration. */

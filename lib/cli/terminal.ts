@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { styleText } from 'node:util';
-import { printable } from '../kit/characters.ts';
+import { printable } from '../util/characters.ts';
 
 /** Whoever wrote it: of control characters only line ends and styles reach a terminal. */
 export function screened(text: string): string {

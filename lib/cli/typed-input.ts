@@ -1,12 +1,12 @@
 import { readFile } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
-import { decodeText } from '../kit/decode.ts';
-import { readJson } from '../kit/json.ts';
-import { refuse } from '../kit/refuse.ts';
-import { Raw } from '../wire/raw.ts';
-import { fromTypedJson } from '../wire/typed-json/parse.ts';
-import { isObject } from '../wire/unpack.ts';
-import { expectOf, type Word } from './words.ts';
+import { isObject } from '../protocol/msgpack/decode.ts';
+import { Raw } from '../protocol/msgpack/raw.ts';
+import { fromTypedJson } from '../protocol/typed-json/parse.ts';
+import { refuse } from '../util/config-errors.ts';
+import { decodeText } from '../util/decode.ts';
+import { readJson } from '../util/json.ts';
+import { expectOf, type Word } from './tokenizer.ts';
 
 /** Parses a VALUE under `--typed`. Unlike a plain value, it never falls back to text. */
 export function parseTypedValue({ text, quote, column }: Word, name = 'VALUE'): Raw {

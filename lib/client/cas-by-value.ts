@@ -1,5 +1,5 @@
-import { pack } from '../wire/pack.ts';
-import { Raw } from '../wire/raw.ts';
+import { pack } from '../protocol/msgpack/encode.ts';
+import { Raw } from '../protocol/msgpack/raw.ts';
 import type * as Op from './operations.ts';
 
 /** The two requests that `casByValue` makes, bound to one key and to the caller's options. */

@@ -1,14 +1,14 @@
-import { ConfigError } from '../kit/errors.ts';
-import { Raw } from '../wire/raw.ts';
+import { Raw } from '../protocol/msgpack/raw.ts';
+import { ConfigError } from '../util/errors.ts';
 import { type CasRequests, casByValue, expectsContainer } from './cas-by-value.ts';
 import { RaftmqError } from './error.ts';
 import type * as Op from './operations.ts';
 import { type ClientOptions, checked, type WatchOptions } from './options.ts';
 import { Election } from './recipes/election.ts';
-import { KeptLease } from './recipes/kept-lease.ts';
-import { Line, type WaitOptions } from './recipes/line.ts';
+import { KeptLease } from './recipes/keep-alive-lease.ts';
 import type { Lock } from './recipes/lock.ts';
 import { KeptMap, type Mirror } from './recipes/mirror.ts';
+import { Line, type WaitOptions } from './recipes/wait-queue.ts';
 import { type Arguments, NONE, type RequestOptions, type Result, refused } from './request.ts';
 import { Transport } from './transport.ts';
 import type { AnyItem, Ready, Reread, WatchItem } from './watch/items.ts';

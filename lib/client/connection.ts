@@ -1,10 +1,10 @@
 import { Dealer } from 'zeromq';
-import type { Dial } from '../net/dial.ts';
-import { type DecodedReply, decodeReplies } from '../wire/client.ts';
-import { isWithoutEffect } from '../wire/operations.ts';
-import { packed } from '../wire/packed.ts';
-import { decodeRepliesWithRawValues } from '../wire/stored-value.ts';
-import type { Approach } from './access.ts';
+import { packed } from '../protocol/client/multi-request.ts';
+import { isWithoutEffect } from '../protocol/client/operations.ts';
+import { type DecodedReply, decodeReplies } from '../protocol/client/request.ts';
+import { decodeRepliesWithRawValues } from '../protocol/client/stored-value.ts';
+import type { Dial } from '../transport/dial.ts';
+import type { Approach } from './auth.ts';
 import { dial } from './dial.ts';
 import { attempt } from './warning.ts';
 

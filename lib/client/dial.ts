@@ -1,8 +1,8 @@
 import { Context, type Dealer, type Socket, type SocketOptions, type Subscriber } from 'zeromq';
-import { Hosts } from '../kit/hosts.ts';
-import { Dial, type DialOptions, HANDSHAKE_MS } from '../net/dial.ts';
-import { make } from '../net/sockets.ts';
-import type { Approach } from './access.ts';
+import { Dial, type DialOptions, HANDSHAKE_MS } from '../transport/dial.ts';
+import { make } from '../transport/sockets.ts';
+import { Hosts } from '../util/hosts.ts';
+import type { Approach } from './auth.ts';
 import { warn } from './warning.ts';
 
 /** That of all clients of this thread: the one that zeromq.js brings ends at 1023 sockets. */

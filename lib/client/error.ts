@@ -1,4 +1,4 @@
-import type { Code, Outcome, Refusal } from '../wire/client.ts';
+import type { Code, Outcome, Refusal } from '../protocol/client/request.ts';
 
 /**
  * What the client itself reports, beside the codes of the nodes:

@@ -1,6 +1,6 @@
 import { Subscriber } from 'zeromq';
-import type { Dial } from '../net/dial.ts';
-import type { Access } from './access.ts';
+import type { Dial } from '../transport/dial.ts';
+import type { Access } from './auth.ts';
 import { dial } from './dial.ts';
 
 export type EventSourceOptions = {

@@ -1,5 +1,5 @@
-import { endpointProblem } from '../kit/endpoint.ts';
-import type { Access } from './access.ts';
+import { endpointProblem } from '../util/endpoint.ts';
+import type { Access } from './auth.ts';
 import { type Cluster, Connection, type ConnectionEvents } from './connection.ts';
 import { type Failure, failure } from './error.ts';
 import type { Member, Status } from './operations.ts';

@@ -1,6 +1,6 @@
 /** Arguments and results of the operations a client offers by name (docs/protocol.md). */
 
-import type { OPERATIONS } from '../wire/operations.ts';
+import type { OPERATIONS } from '../protocol/client/operations.ts';
 
 export type ReadOptions = {
   /** `linearizable` sees all acknowledged writes, `lease` too unless clocks run apart. */

@@ -1,9 +1,9 @@
-import { endpointProblem } from '../kit/endpoint.ts';
-import { ConfigError } from '../kit/errors.ts';
-import { suggestion } from '../kit/nearest.ts';
-import { KEY_BYTES_MAX } from '../wire/arguments.ts';
-import { isUint } from '../wire/fields.ts';
-import { operationOf } from '../wire/operations.ts';
+import { KEY_BYTES_MAX } from '../protocol/client/arguments.ts';
+import { operationOf } from '../protocol/client/operations.ts';
+import { isUint } from '../protocol/codec.ts';
+import { endpointProblem } from '../util/endpoint.ts';
+import { ConfigError } from '../util/errors.ts';
+import { suggestion } from '../util/suggest.ts';
 import { isTimeout, refused, TIMEOUT_RANGE } from './request.ts';
 
 export type ClientOptions = {

@@ -1,7 +1,7 @@
-import { majority } from '../kit/majority.ts';
+import { majority } from '../util/majority.ts';
 import { type Failure, failure } from './error.ts';
-import { type Absence, absenceAt } from './greeting.ts';
 import { isThere, type Nodes, together } from './nodes.ts';
+import { type Absence, absenceAt } from './probe.ts';
 
 /** A node that was started a moment ago may not be the last one. */
 const YOUNG_MS = 10_000;

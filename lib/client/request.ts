@@ -1,4 +1,4 @@
-import { TIMEOUT_MS_MAX } from '../wire/client.ts';
+import { TIMEOUT_MS_MAX } from '../protocol/client/request.ts';
 import { type Failure, failure, RaftmqError } from './error.ts';
 
 /** Arguments of an operation by name, as docs/protocol.md lists them. */

@@ -1,5 +1,5 @@
-import type { Code, Refusal } from '../wire/client.ts';
-import { isWithoutEffect, operationOf } from '../wire/operations.ts';
+import { isWithoutEffect, operationOf } from '../protocol/client/operations.ts';
+import type { Code, Refusal } from '../protocol/client/request.ts';
 
 /** What a node says that cannot help for now. */
 export const RESTING: ReadonlySet<string> = new Set<Code>([

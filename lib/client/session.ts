@@ -1,9 +1,9 @@
-import type { Place } from '../wire/client.ts';
-import { isNumbered } from '../wire/operations.ts';
-import { pack } from '../wire/pack.ts';
-import { scanMap } from '../wire/scan.ts';
+import { isNumbered } from '../protocol/client/operations.ts';
+import type { Place } from '../protocol/client/request.ts';
+import { pack } from '../protocol/msgpack/encode.ts';
+import { scanMap } from '../protocol/msgpack/scan.ts';
 import { RaftmqError } from './error.ts';
-import type { Pending } from './pending.ts';
+import type { Pending } from './pending-request.ts';
 import type { Arguments, RequestOptions, Result } from './request.ts';
 import { warn } from './warning.ts';
 

@@ -1,14 +1,14 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import type { DecodedReply, Refusal } from '../wire/client.ts';
-import { Access } from './access.ts';
+import type { DecodedReply, Refusal } from '../protocol/client/request.ts';
+import { Access } from './auth.ts';
 import type { Connection, ConnectionEvents } from './connection.ts';
+import { Requests, type Surroundings } from './dispatcher.ts';
 import { type Failure, RaftmqError } from './error.ts';
 import { Nodes } from './nodes.ts';
 import type { Members, Status } from './operations.ts';
 import { refuseStray, type Settings } from './options.ts';
 import { type Outage, outageOf } from './outage.ts';
 import { type Arguments, NONE, type RequestOptions, type Result, refused } from './request.ts';
-import { Requests, type Surroundings } from './requests.ts';
 import { backoffMs, RESTING } from './retry.ts';
 import { attempt, warn } from './warning.ts';
 import { Watches } from './watch/watches.ts';

@@ -13,7 +13,7 @@ import { parseBenchOptions } from '../../lib/cli/bench/options.ts';
 import { freePorts } from '../../lib/cli/bench/ports.ts';
 import { BENCH } from '../../lib/cli/options.ts';
 import type { Child, Ending } from '../../lib/cli/processes.ts';
-import { ConfigError } from '../../lib/kit/errors.ts';
+import { ConfigError } from '../../lib/util/errors.ts';
 import { temporaryDirectory } from '../store/temporary.ts';
 
 const inDirectory = (parent: string) => parseBenchOptions(readArguments(['--data', parent], BENCH));

@@ -2,7 +2,7 @@ import test from 'ava';
 import { readArguments } from '../../lib/cli/arguments.ts';
 import { type BenchOptions, parseBenchOptions } from '../../lib/cli/bench/options.ts';
 import { BENCH } from '../../lib/cli/options.ts';
-import { ConfigError } from '../../lib/kit/errors.ts';
+import { ConfigError } from '../../lib/util/errors.ts';
 
 const parse = (argv: readonly string[]): BenchOptions =>
   parseBenchOptions(readArguments(argv, BENCH));

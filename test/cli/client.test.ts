@@ -2,7 +2,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
-import { InOrder } from '../../lib/cli/answers.ts';
+import { InOrder } from '../../lib/cli/request-runner.ts';
 import { complete, HISTORY_MAX, openHistory } from '../../lib/cli/shell/lines.ts';
 import { connect } from '../../lib/client/client.ts';
 import { type FakeNode, fakeCluster, nobody, refusal } from '../client/fake-node.ts';

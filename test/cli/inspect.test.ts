@@ -3,17 +3,17 @@ import { dirname, join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import { runCommand } from '../../lib/cli/run-command.ts';
-import { makeEntry } from '../../lib/core/log/entry.ts';
-import { openDataDirectory } from '../../lib/store/directory/data-directory.ts';
-import { realDisk } from '../../lib/store/disk/disk-real.ts';
 import {
   type BlockKind,
   MAGIC_BYTES,
   makeBlock,
   readBlock,
-} from '../../lib/store/flight/segment.ts';
-import { SECTOR_BYTES } from '../../lib/store/log/segment.ts';
-import { encodeRequest } from '../../lib/wire/client.ts';
+} from '../../lib/diagnostics/recorder/segment.ts';
+import { encodeRequest } from '../../lib/protocol/client/request.ts';
+import { makeEntry } from '../../lib/raft/log/entry.ts';
+import { openDataDirectory } from '../../lib/storage/data-dir/data-directory.ts';
+import { realDisk } from '../../lib/storage/fs/node-disk.ts';
+import { SECTOR_BYTES } from '../../lib/storage/wal/segment.ts';
 import { FIRST, flipped, THIRD } from '../store/damage.ts';
 import { changeFile, lastBatch, SECOND_BATCH } from '../store/doctor/damages.ts';
 import { changeLog, leftBy, NODE } from '../store/doctor/node-directory.ts';

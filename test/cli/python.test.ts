@@ -2,7 +2,7 @@ import { execFile, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { addClient, makeClusterKeys } from '../../lib/keys/edit-keys.ts';
+import { addClient, makeClusterKeys } from '../../lib/auth/edit-keys.ts';
 import { type FakeNode, fakeCluster, refusal } from '../client/fake-node.ts';
 import { realNodes } from '../client/watch/nodes.ts';
 import { temporaryDirectory } from '../store/temporary.ts';

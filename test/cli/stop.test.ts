@@ -2,10 +2,10 @@ import { EventEmitter } from 'node:events';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import { serve } from '../../lib/cli/commands/node.ts';
-import { faultOf } from '../../lib/cli/fault.ts';
+import { faultOf } from '../../lib/cli/errors.ts';
 import { listenForStop, STOP_MESSAGE, type StopSignals } from '../../lib/cli/processes.ts';
-import { InvariantViolation, StorageError } from '../../lib/kit/errors.ts';
-import type { LogFields, Logger } from '../../lib/kit/logger.ts';
+import { InvariantViolation, StorageError } from '../../lib/util/errors.ts';
+import type { LogFields, Logger } from '../../lib/util/logger.ts';
 
 function telling(t: ExecutionContext, boundMs = 60_000) {
   const source = new EventEmitter();

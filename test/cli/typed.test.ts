@@ -2,9 +2,9 @@ import { execFileSync, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import test from 'ava';
 import { argvOf, configOf, readArguments, withoutPipe } from '../../lib/cli/arguments.ts';
-import { LINE_COMMANDS, parseLine, usage } from '../../lib/cli/command-line.ts';
-import { ConfigError } from '../../lib/kit/errors.ts';
-import { toJson } from '../../lib/wire/value-text.ts';
+import { LINE_COMMANDS, parseLine, usage } from '../../lib/cli/request-parser.ts';
+import { toJson } from '../../lib/protocol/msgpack/to-text.ts';
+import { ConfigError } from '../../lib/util/errors.ts';
 import { temporaryDirectory } from '../store/temporary.ts';
 
 const reads = test.macro({

@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { Packr } from 'msgpackr';
 import { Router } from 'zeromq';
+import { z85 } from '../../lib/auth/curve.ts';
+import { addClient, makeClusterKeys } from '../../lib/auth/edit-keys.ts';
+import { readKeyring } from '../../lib/auth/keyring.ts';
 import { type ClientOptions, connect } from '../../lib/client/client.ts';
-import { z85 } from '../../lib/keys/curve.ts';
-import { addClient, makeClusterKeys } from '../../lib/keys/edit-keys.ts';
-import { readKeyring } from '../../lib/keys/keyring.ts';
-import { ConfigError } from '../../lib/kit/errors.ts';
+import { ConfigError } from '../../lib/util/errors.ts';
 import { FakeNode, FakeStore, refusal } from './fake-node.ts';
 import { failure } from './start.ts';
 

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { type Client, type ClientOptions, connect, RaftmqError } from '../../lib/client/client.ts';
-import { ConfigError } from '../../lib/kit/errors.ts';
+import { ConfigError } from '../../lib/util/errors.ts';
 import type { FakeNode } from './fake-node.ts';
 import { start } from './start.ts';
 

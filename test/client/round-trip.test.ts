@@ -1,6 +1,6 @@
 import test from 'ava';
 import { Raw } from '../../lib/client/client.ts';
-import { pack } from '../../lib/wire/pack.ts';
+import { pack } from '../../lib/protocol/msgpack/encode.ts';
 import { wholeFile } from '../whole-file.ts';
 import { realNodes } from './watch/nodes.ts';
 

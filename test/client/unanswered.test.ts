@@ -1,6 +1,6 @@
 import test from 'ava';
-import type { Pending } from '../../lib/client/pending.ts';
-import { Unanswered } from '../../lib/client/unanswered.ts';
+import type { Pending } from '../../lib/client/pending-request.ts';
+import { Unanswered } from '../../lib/client/pending-table.ts';
 
 test('requests are found by their ids, and stay in order when more come and ids begin anew', (t) => {
   const unanswered = new Unanswered(() => {}, 0xffff_ffff - 100);

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { describeSettings } from '../../config/descriptions.ts';
-import { LINE_COMMANDS, usage } from '../../lib/cli/command-line.ts';
-import { EVENTS } from '../../lib/kit/log-lines.ts';
+import { LINE_COMMANDS, usage } from '../../lib/cli/request-parser.ts';
+import { EVENTS } from '../../lib/util/log-messages.ts';
 
 test('docs/settings.md lists the default, description and valid values of every setting', (t) => {
   const manual = readFileSync('docs/settings.md', 'utf8');

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import test from 'ava';
 import { loadConfig } from '../../config/load.ts';
-import { ConfigError } from '../../lib/kit/errors.ts';
+import { ConfigError } from '../../lib/util/errors.ts';
 import { directory, load, loadErrors } from './fixture.ts';
 
 const TEXT = '{\n  "data": "données"\n}\n';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { loadConfig } from '../../config/load.ts';
 import type { Config } from '../../config/schema.ts';
-import { ConfigError } from '../../lib/kit/errors.ts';
+import { ConfigError } from '../../lib/util/errors.ts';
 
 export type Input = {
   readonly flags?: Record<string, string>;

@@ -1,7 +1,7 @@
 import test from 'ava';
 import nconf from 'nconf';
 import { loadConfig } from '../../config/load.ts';
-import { configured } from '../../streams/embed.ts';
+import { configured } from '../../streams/index.ts';
 import { load, withEnvironment } from './fixture.ts';
 
 test('an embedded node ignores the environment of its process', (t) => {

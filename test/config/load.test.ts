@@ -2,8 +2,8 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
 import { valueAt } from '../../config/schema.ts';
-import { ConfigError } from '../../lib/kit/errors.ts';
-import { SEGMENT_BYTES_MAX } from '../../lib/store/log/segment.ts';
+import { SEGMENT_BYTES_MAX } from '../../lib/storage/wal/segment.ts';
+import { ConfigError } from '../../lib/util/errors.ts';
 import { directory, type Input, load, loadErrors, NODE } from './fixture.ts';
 
 test('the defaults are five nodes on loopback, ids 1 to 5', (t) => {

@@ -1,5 +1,5 @@
-import type { Change } from '../../lib/core/members/change.ts';
-import type { Member, NodeId } from '../../lib/core/types.ts';
+import type { Change } from '../../lib/raft/membership/change.ts';
+import type { Member, NodeId } from '../../lib/raft/types.ts';
 
 /** Where a server of a simulated cluster would be reached. */
 export function memberOf(id: NodeId): Member {

@@ -1,17 +1,15 @@
 import test from 'ava';
 import fc from 'fast-check';
+import { tellConfiguration } from '../../lib/diagnostics/format.ts';
 import {
   applyChanges,
   type Change,
   withMore,
   withoutOutgoing,
-} from '../../lib/core/members/change.ts';
-import {
-  encodeConfiguration,
-  readConfiguration,
-} from '../../lib/core/members/configuration-code.ts';
-import { forSnapshot, isOn, versionOf } from '../../lib/core/members/features.ts';
-import { drawHistory, isHistory } from '../../lib/core/members/history.ts';
+} from '../../lib/raft/membership/change.ts';
+import { drawHistory, isHistory } from '../../lib/raft/membership/cluster-id.ts';
+import { forSnapshot, isOn, versionOf } from '../../lib/raft/membership/cluster-version.ts';
+import { encodeConfiguration, readConfiguration } from '../../lib/raft/membership/codec.ts';
 import {
   foundedBy,
   isQuorum,
@@ -19,9 +17,8 @@ import {
   tally,
   votersOf,
   votersOnly,
-} from '../../lib/core/members/quorum.ts';
-import type { Configuration, Member, NodeId } from '../../lib/core/types.ts';
-import { tellConfiguration } from '../../lib/explain/tell.ts';
+} from '../../lib/raft/membership/quorum.ts';
+import type { Configuration, Member, NodeId } from '../../lib/raft/types.ts';
 import { add, memberOf } from './changes.ts';
 
 /** Who decides, and what comes of a change of it: configurations as values (thesis §4.3). */

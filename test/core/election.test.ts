@@ -1,7 +1,7 @@
 import test from 'ava';
-import type { RoleName } from '../../lib/core/state/view.ts';
-import type { Message } from '../../lib/core/turn/message.ts';
-import type { NodeId, Term } from '../../lib/core/types.ts';
+import type { Message } from '../../lib/raft/message.ts';
+import type { RoleName } from '../../lib/raft/state/status.ts';
+import type { NodeId, Term } from '../../lib/raft/types.ts';
 import { snapshot } from './of-snapshots.ts';
 import { leader, OneServer } from './one-server.ts';
 import { append, entryId, from, heartbeat } from './servers.ts';

@@ -1,8 +1,8 @@
 import test from 'ava';
 import fc from 'fast-check';
-import type { Message } from '../../lib/core/turn/message.ts';
-import type { Outcome } from '../../lib/core/turn/outcome.ts';
-import { type NodeId, type Term, upToDate } from '../../lib/core/types.ts';
+import type { Message } from '../../lib/raft/message.ts';
+import type { Outcome } from '../../lib/raft/output.ts';
+import { type NodeId, type Term, upToDate } from '../../lib/raft/types.ts';
 import { fetched } from './of-snapshots.ts';
 import { leader, OneServer } from './one-server.ts';
 import { append, entryId, from, heartbeat, told } from './servers.ts';

@@ -4,9 +4,9 @@ import {
   makeEntry,
   payloadOf,
   RECORD_HEADER_BYTES,
-} from '../../lib/core/log/entry.ts';
-import { CLOCK_STEP_MS, encodeClock, readClock } from '../../lib/core/log-clock.ts';
-import type { Outcome } from '../../lib/core/turn/outcome.ts';
+} from '../../lib/raft/log/entry.ts';
+import { CLOCK_STEP_MS, encodeClock, readClock } from '../../lib/raft/log-clock.ts';
+import type { Outcome } from '../../lib/raft/output.ts';
 import { fetched } from './of-snapshots.ts';
 import { leader, OneServer, settledLeader } from './one-server.ts';
 import { append, entryId, from, heartbeat, told } from './servers.ts';

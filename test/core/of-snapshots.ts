@@ -1,7 +1,7 @@
-import type { Snapshot } from '../../lib/core/log/snapshot.ts';
-import { votersOnly } from '../../lib/core/members/quorum.ts';
-import type { Input } from '../../lib/core/turn/input.ts';
-import type { Configuration, Index } from '../../lib/core/types.ts';
+import type { Input } from '../../lib/raft/input.ts';
+import type { Snapshot } from '../../lib/raft/log/snapshot.ts';
+import { votersOnly } from '../../lib/raft/membership/quorum.ts';
+import type { Configuration, Index } from '../../lib/raft/types.ts';
 import { entryId } from './servers.ts';
 
 /** `snapshot('7/2')` ends with the entry 7 of term 2. */

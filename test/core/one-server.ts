@@ -1,8 +1,8 @@
-import type { Change } from '../../lib/core/members/change.ts';
-import type { Input } from '../../lib/core/turn/input.ts';
-import type { Message } from '../../lib/core/turn/message.ts';
-import type { Outcome, Write } from '../../lib/core/turn/outcome.ts';
-import type { EntryId, Millis, NodeId, Term } from '../../lib/core/types.ts';
+import type { Input } from '../../lib/raft/input.ts';
+import type { Change } from '../../lib/raft/membership/change.ts';
+import type { Message } from '../../lib/raft/message.ts';
+import type { Outcome, Write } from '../../lib/raft/output.ts';
+import type { EntryId, Millis, NodeId, Term } from '../../lib/raft/types.ts';
 import { entryId, from, PAYLOAD, type Recovered, server, step, termsIn } from './servers.ts';
 
 /**

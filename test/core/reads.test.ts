@@ -1,5 +1,5 @@
 import test from 'ava';
-import type { Outcome } from '../../lib/core/turn/outcome.ts';
+import type { Outcome } from '../../lib/raft/output.ts';
 import { leader, OneServer, settledLeader } from './one-server.ts';
 import { entryId, from, heartbeat, type Recovered, SETTINGS } from './servers.ts';
 

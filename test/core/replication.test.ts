@@ -1,7 +1,7 @@
 import test from 'ava';
-import type { Entry } from '../../lib/core/log/entry.ts';
-import type { Input } from '../../lib/core/turn/input.ts';
-import type { Message } from '../../lib/core/turn/message.ts';
+import type { Input } from '../../lib/raft/input.ts';
+import type { Entry } from '../../lib/raft/log/entry.ts';
+import type { Message } from '../../lib/raft/message.ts';
 import { leader, type OneServer, settledLeader } from './one-server.ts';
 import { entries, entryId, from } from './servers.ts';
 

@@ -1,11 +1,11 @@
 import test from 'ava';
-import type { Input } from '../../lib/core/turn/input.ts';
-import type { Message } from '../../lib/core/turn/message.ts';
-import type { Outcome } from '../../lib/core/turn/outcome.ts';
-import { checkStep, factsOf } from '../../lib/explain/invariants.ts';
-import { tellInput, tellOutcome, tellState } from '../../lib/explain/tell.ts';
-import { tellWhy } from '../../lib/explain/why.ts';
-import { InvariantViolation } from '../../lib/kit/errors.ts';
+import { tellWhy } from '../../lib/diagnostics/explain.ts';
+import { tellInput, tellOutcome, tellState } from '../../lib/diagnostics/format.ts';
+import { checkStep, factsOf } from '../../lib/diagnostics/invariants.ts';
+import type { Input } from '../../lib/raft/input.ts';
+import type { Message } from '../../lib/raft/message.ts';
+import type { Outcome } from '../../lib/raft/output.ts';
+import { InvariantViolation } from '../../lib/util/errors.ts';
 import { leader, OneServer, proposed, settledLeader } from './one-server.ts';
 import { append, entries, entryId, from, heartbeat, type Recovered } from './servers.ts';
 

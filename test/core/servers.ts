@@ -1,15 +1,17 @@
-import { nextDeadline } from '../../lib/core/deadlines.ts';
-import { type Entry, makeEntry } from '../../lib/core/log/entry.ts';
-import type { LogImage, TermStart } from '../../lib/core/log/log.ts';
-import type { Settings } from '../../lib/core/settings.ts';
-import { begin } from '../../lib/core/state/begin.ts';
-import { configurationsIn } from '../../lib/core/state/configurations.ts';
-import type { RaftState } from '../../lib/core/state/state.ts';
-import type { View } from '../../lib/core/state/view.ts';
-import { step as plainStep } from '../../lib/core/step.ts';
-import type { Input, Turn } from '../../lib/core/turn/input.ts';
-import type { Message } from '../../lib/core/turn/message.ts';
-import type { Outcome } from '../../lib/core/turn/outcome.ts';
+import { checkStep, factsOf } from '../../lib/diagnostics/invariants.ts';
+import type { Input, Turn } from '../../lib/raft/input.ts';
+import { isUrgent } from '../../lib/raft/input-priority.ts';
+import { type Entry, makeEntry } from '../../lib/raft/log/entry.ts';
+import type { LogImage, TermStart } from '../../lib/raft/log/log.ts';
+import type { Message } from '../../lib/raft/message.ts';
+import type { Outcome } from '../../lib/raft/output.ts';
+import type { Settings } from '../../lib/raft/settings.ts';
+import { configurationsIn } from '../../lib/raft/state/configurations.ts';
+import { begin } from '../../lib/raft/state/init.ts';
+import type { RaftState } from '../../lib/raft/state/state.ts';
+import type { View } from '../../lib/raft/state/status.ts';
+import { step as plainStep } from '../../lib/raft/step.ts';
+import { nextDeadline } from '../../lib/raft/timeouts.ts';
 import {
   type ConfigurationAt,
   type EntryId,
@@ -17,9 +19,7 @@ import {
   type NodeId,
   ORIGIN,
   type Term,
-} from '../../lib/core/types.ts';
-import { isUrgent } from '../../lib/core/urgency.ts';
-import { checkStep, factsOf } from '../../lib/explain/invariants.ts';
+} from '../../lib/raft/types.ts';
 
 /** Small words to write tests of the core with. A log is its terms as in the paper's figure 7. */
 

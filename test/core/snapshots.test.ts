@@ -1,10 +1,10 @@
 import test from 'ava';
-import { makeEntry } from '../../lib/core/log/entry.ts';
-import { configurationOf, inSnapshot } from '../../lib/core/log/snapshot.ts';
-import { encodeConfiguration } from '../../lib/core/members/configuration-code.ts';
-import { votersOnly } from '../../lib/core/members/quorum.ts';
-import type { Input } from '../../lib/core/turn/input.ts';
-import type { Outcome } from '../../lib/core/turn/outcome.ts';
+import type { Input } from '../../lib/raft/input.ts';
+import { makeEntry } from '../../lib/raft/log/entry.ts';
+import { configurationOf, inSnapshot } from '../../lib/raft/log/snapshot.ts';
+import { encodeConfiguration } from '../../lib/raft/membership/codec.ts';
+import { votersOnly } from '../../lib/raft/membership/quorum.ts';
+import type { Outcome } from '../../lib/raft/output.ts';
 import { fetched, naming, snapshot, taken } from './of-snapshots.ts';
 import { leader, OneServer } from './one-server.ts';
 import { append, entryId, from, heartbeat, type Recovered } from './servers.ts';

@@ -1,6 +1,6 @@
 import test from 'ava';
-import type { Change } from '../../lib/core/members/change.ts';
-import type { NodeId } from '../../lib/core/types.ts';
+import type { Change } from '../../lib/raft/membership/change.ts';
+import type { NodeId } from '../../lib/raft/types.ts';
 import { leader, OneServer, settledLeader } from './one-server.ts';
 import { append, entryId, from, heartbeat, type Recovered } from './servers.ts';
 

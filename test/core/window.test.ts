@@ -1,7 +1,7 @@
 import test from 'ava';
-import { type Entry, makeRun, recordBytes } from '../../lib/core/log/entry.ts';
-import { Window } from '../../lib/core/log/window.ts';
-import { fraction, nextRandom } from '../../lib/kit/random.ts';
+import { type Entry, makeRun, recordBytes } from '../../lib/raft/log/entry.ts';
+import { Window } from '../../lib/raft/log/entry-cache.ts';
+import { fraction, nextRandom } from '../../lib/util/random.ts';
 
 /** The window of a log beside a plain list of the same entries. */
 test('the entries in memory are the same however they came, and whatever was let go', (t) => {

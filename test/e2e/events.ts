@@ -1,5 +1,5 @@
 import { Subscriber } from 'zeromq';
-import { decodeEvent } from '../../lib/wire/event.ts';
+import { decodeEvent } from '../../lib/protocol/events.ts';
 
 type Event = Readonly<Record<string, unknown>>;
 type Waiter = {

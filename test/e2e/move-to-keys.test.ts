@@ -5,15 +5,15 @@ import test from 'ava';
 import { WriteTracker } from '../../bench/write-tracker.ts';
 import type { Config } from '../../config/schema.ts';
 import type { NodeAddress } from '../../config/values.ts';
-import type { Client } from '../../lib/client/client.ts';
 import {
   addClient,
   makeClusterKeys,
   removeKeys,
   switchClusterKeys,
-} from '../../lib/keys/edit-keys.ts';
-import { readSecretFile } from '../../lib/keys/key-file.ts';
-import type { Logger } from '../../lib/kit/logger.ts';
+} from '../../lib/auth/edit-keys.ts';
+import { readSecretFile } from '../../lib/auth/key-file.ts';
+import type { Client } from '../../lib/client/client.ts';
+import type { Logger } from '../../lib/util/logger.ts';
 import { realNodes } from '../client/watch/nodes.ts';
 import { temporaryDirectory } from '../store/temporary.ts';
 

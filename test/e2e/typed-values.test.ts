@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
 import type { Client } from '../../lib/client/client.ts';
-import { Raw } from '../../lib/wire/raw.ts';
+import { Raw } from '../../lib/protocol/msgpack/raw.ts';
 import { command } from '../cli/command.ts';
 import { TestCluster } from './cluster.ts';
 

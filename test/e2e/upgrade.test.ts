@@ -1,5 +1,5 @@
 import test from 'ava';
-import { NEWEST_VERSION } from '../../lib/core/members/features.ts';
+import { NEWEST_VERSION } from '../../lib/raft/membership/cluster-version.ts';
 import { wholeFile } from '../whole-file.ts';
 import { testCluster } from './cluster.ts';
 import { Rolling } from './rolling.ts';

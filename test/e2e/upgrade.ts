@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { NEWEST_VERSION, OLDEST_VERSION } from '../../lib/core/members/features.ts';
+import { NEWEST_VERSION, OLDEST_VERSION } from '../../lib/raft/membership/cluster-version.ts';
 import { TestCluster, untilDone } from './cluster.ts';
 import { orNull } from './members.ts';
 import { Rolling } from './rolling.ts';

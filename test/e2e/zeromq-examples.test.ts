@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
-import { Raw } from '../../lib/wire/raw.ts';
+import { Raw } from '../../lib/protocol/msgpack/raw.ts';
 import { started } from '../cli/process.ts';
 import { testCluster, untilDone } from './cluster.ts';
 

@@ -1,4 +1,4 @@
-import type { Settings } from '../../lib/core/settings.ts';
+import type { Settings } from '../../lib/raft/settings.ts';
 
 /** How much may happen in a world, all in all. What is not bounded here may happen at any time. */
 export type Bounds = {

@@ -1,5 +1,5 @@
-import { tellMessage, tellState } from '../../lib/explain/tell.ts';
-import { InvariantViolation } from '../../lib/kit/errors.ts';
+import { tellMessage, tellState } from '../../lib/diagnostics/format.ts';
+import { InvariantViolation } from '../../lib/util/errors.ts';
 import type { Cause } from './server.ts';
 import { wake } from './still.ts';
 import type { World, Worlds } from './worlds.ts';

@@ -1,6 +1,6 @@
-import { type Entry, payloadOf } from '../../lib/core/log/entry.ts';
-import type { NodeId, Term } from '../../lib/core/types.ts';
-import { rule } from '../../streams/simulator/violation.ts';
+import { type Entry, payloadOf } from '../../lib/raft/log/entry.ts';
+import type { NodeId, Term } from '../../lib/raft/types.ts';
+import { rule } from '../../lib/sim/violation.ts';
 import { type Still, termAt } from './still.ts';
 
 /** A committed entry, and the term whose leader committed it. */

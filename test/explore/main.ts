@@ -1,6 +1,6 @@
 import { performance } from 'node:perf_hooks';
 import { parseArgs } from 'node:util';
-import { cpuUsedMs } from '../../streams/simulator/shrink.ts';
+import { cpuUsedMs } from '../../lib/sim/shrink.ts';
 import { BOUNDS, type Bounds } from './bounds.ts';
 import { type Explored, explore } from './explore.ts';
 import { Worlds } from './worlds.ts';

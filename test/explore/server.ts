@@ -1,12 +1,12 @@
-import type { RaftState } from '../../lib/core/state/state.ts';
-import { step } from '../../lib/core/step.ts';
-import type { Input, Turn } from '../../lib/core/turn/input.ts';
-import type { Envelope, Message } from '../../lib/core/turn/message.ts';
-import type { Outcome } from '../../lib/core/turn/outcome.ts';
-import type { Configuration, NodeId } from '../../lib/core/types.ts';
-import { checkStep, factsOf } from '../../lib/explain/invariants.ts';
-import { tellMessage } from '../../lib/explain/tell.ts';
-import { rule } from '../../streams/simulator/violation.ts';
+import { tellMessage } from '../../lib/diagnostics/format.ts';
+import { checkStep, factsOf } from '../../lib/diagnostics/invariants.ts';
+import type { Input, Turn } from '../../lib/raft/input.ts';
+import type { Envelope, Message } from '../../lib/raft/message.ts';
+import type { Outcome } from '../../lib/raft/output.ts';
+import type { RaftState } from '../../lib/raft/state/state.ts';
+import { step } from '../../lib/raft/step.ts';
+import type { Configuration, NodeId } from '../../lib/raft/types.ts';
+import { rule } from '../../lib/sim/violation.ts';
 import { SETTINGS } from './bounds.ts';
 import {
   age,

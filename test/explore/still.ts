@@ -1,11 +1,11 @@
-import { newOffice } from '../../lib/core/leader.ts';
-import type { Entry } from '../../lib/core/log/entry.ts';
-import { begin } from '../../lib/core/state/begin.ts';
-import { type Progress, unknownProgress } from '../../lib/core/state/progress.ts';
-import type { RaftState, Role } from '../../lib/core/state/state.ts';
-import type { Envelope } from '../../lib/core/turn/message.ts';
-import type { Write } from '../../lib/core/turn/outcome.ts';
-import type { Configuration, HardState, Index, NodeId, Term } from '../../lib/core/types.ts';
+import { newOffice } from '../../lib/raft/leader.ts';
+import type { Entry } from '../../lib/raft/log/entry.ts';
+import type { Envelope } from '../../lib/raft/message.ts';
+import type { Write } from '../../lib/raft/output.ts';
+import { begin } from '../../lib/raft/state/init.ts';
+import { type Progress, unknownProgress } from '../../lib/raft/state/progress.ts';
+import type { RaftState, Role } from '../../lib/raft/state/state.ts';
+import type { Configuration, HardState, Index, NodeId, Term } from '../../lib/raft/types.ts';
 import { imageOf } from '../core/servers.ts';
 import { SETTINGS } from './bounds.ts';
 

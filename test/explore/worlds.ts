@@ -1,6 +1,6 @@
-import { Entry } from '../../lib/core/log/entry.ts';
-import { votersOnly } from '../../lib/core/members/quorum.ts';
-import type { Configuration } from '../../lib/core/types.ts';
+import { Entry } from '../../lib/raft/log/entry.ts';
+import { votersOnly } from '../../lib/raft/membership/quorum.ts';
+import type { Configuration } from '../../lib/raft/types.ts';
 import { entries, termsIn } from '../core/servers.ts';
 import type { Bounds } from './bounds.ts';
 import { commandOf, judge, NO_PAST, type Past } from './judge.ts';

@@ -1,4 +1,4 @@
-import type { Chance } from '../../streams/simulator/chance.ts';
+import type { Chance } from '../../lib/sim/prng.ts';
 
 type Mutation = (input: Buffer, random: Chance, samples: readonly Uint8Array[]) => Buffer;
 

@@ -1,4 +1,4 @@
-import { type Chance, chanceOf } from '../../streams/simulator/chance.ts';
+import { type Chance, chanceOf } from '../../lib/sim/prng.ts';
 import { mutate } from './mutate.ts';
 import type { FuzzSession, FuzzTarget } from './target.ts';
 

@@ -1,4 +1,4 @@
-import type { Chance } from '../../streams/simulator/chance.ts';
+import type { Chance } from '../../lib/sim/prng.ts';
 
 /** A parser, or a group of parsers, that the fuzzer feeds with damaged input. */
 export type FuzzTarget = {

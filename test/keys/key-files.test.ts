@@ -14,16 +14,16 @@ import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import { curveKeyPair } from 'zeromq';
-import { newKeyPair, publicKeyOf, z85 } from '../../lib/keys/curve.ts';
+import { newKeyPair, publicKeyOf, z85 } from '../../lib/auth/curve.ts';
 import {
   addClient,
   makeClusterKeys,
   removeKeys,
   switchClusterKeys,
-} from '../../lib/keys/edit-keys.ts';
-import { inShell } from '../../lib/keys/key-file.ts';
-import { type Keyring, keyWatcher, readClientKeys, readKeyring } from '../../lib/keys/keyring.ts';
-import { ConfigError } from '../../lib/kit/errors.ts';
+} from '../../lib/auth/edit-keys.ts';
+import { inShell } from '../../lib/auth/key-file.ts';
+import { type Keyring, keyWatcher, readClientKeys, readKeyring } from '../../lib/auth/keyring.ts';
+import { ConfigError } from '../../lib/util/errors.ts';
 import { command } from '../cli/command.ts';
 import { realNodes } from '../client/watch/nodes.ts';
 import { temporaryDirectory } from '../store/temporary.ts';

@@ -1,13 +1,13 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { distinct, nameOf, printable, strayIn } from '../../lib/kit/characters.ts';
-import { checksum, checksumOf } from '../../lib/kit/checksum.ts';
-import { decodeText, linesOf } from '../../lib/kit/decode.ts';
-import { endpointProblem, parseEndpoint } from '../../lib/kit/endpoint.ts';
-import { readJson } from '../../lib/kit/json.ts';
-import { type LogFields, type Logger, rateLimited, SILENT } from '../../lib/kit/logger.ts';
-import { nearest } from '../../lib/kit/nearest.ts';
-import { uninterrupted } from '../../lib/kit/uninterrupted.ts';
+import { distinct, nameOf, printable, strayIn } from '../../lib/util/characters.ts';
+import { checksum, checksumOf } from '../../lib/util/checksum.ts';
+import { decodeText, linesOf } from '../../lib/util/decode.ts';
+import { endpointProblem, parseEndpoint } from '../../lib/util/endpoint.ts';
+import { readJson } from '../../lib/util/json.ts';
+import { type LogFields, type Logger, rateLimited, SILENT } from '../../lib/util/logger.ts';
+import { uninterrupted } from '../../lib/util/retry-eintr.ts';
+import { nearest } from '../../lib/util/suggest.ts';
 
 const ENDPOINTS = {
   'tcp://127.0.0.1:7101': ['127.0.0.1', 7101],

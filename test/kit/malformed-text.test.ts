@@ -1,13 +1,13 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
-import { meantBy, parseLine } from '../../lib/cli/command-line.ts';
-import { makeClusterKeys } from '../../lib/keys/edit-keys.ts';
-import { readKeyFile } from '../../lib/keys/key-file.ts';
-import { readKeyring } from '../../lib/keys/keyring.ts';
-import { isAdmitted, newTicket, ticketTaker } from '../../lib/keys/pass.ts';
-import { ConfigError } from '../../lib/kit/errors.ts';
-import { readJson } from '../../lib/kit/json.ts';
+import { isAdmitted, newTicket, ticketTaker } from '../../lib/auth/dashboard-token.ts';
+import { makeClusterKeys } from '../../lib/auth/edit-keys.ts';
+import { readKeyFile } from '../../lib/auth/key-file.ts';
+import { readKeyring } from '../../lib/auth/keyring.ts';
+import { meantBy, parseLine } from '../../lib/cli/request-parser.ts';
+import { ConfigError } from '../../lib/util/errors.ts';
+import { readJson } from '../../lib/util/json.ts';
 import { collectLines } from '../fuzz/targets/storage/text.ts';
 import { temporaryDirectory } from '../store/temporary.ts';
 

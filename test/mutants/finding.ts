@@ -1,4 +1,4 @@
-import type { ViolationKind } from '../../streams/simulator/violation.ts';
+import type { ViolationKind } from '../../lib/sim/violation.ts';
 
 /** The failure that detected a mutant: a broken invariant, an invalid history, or a lack of progress. */
 export type Finding = {

@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util';
-import { cpuUsedMs } from '../../streams/simulator/shrink.ts';
+import { cpuUsedMs } from '../../lib/sim/shrink.ts';
 import type { Finding } from './finding.ts';
 import { HUNTERS } from './hunters.ts';
 import { isReached } from './registry.ts';

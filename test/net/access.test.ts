@@ -3,16 +3,16 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
 import { Context, Dealer, Request, Router, Subscriber } from 'zeromq';
-import { newKeyPair } from '../../lib/keys/curve.ts';
-import { ConfigError } from '../../lib/kit/errors.ts';
-import { SILENT } from '../../lib/kit/logger.ts';
-import { Access } from '../../lib/net/access.ts';
-import { AccessCounts } from '../../lib/net/access-counts.ts';
-import { Admission } from '../../lib/net/admission.ts';
-import { listenAt } from '../../lib/net/listen.ts';
-import type { Addresses } from '../../lib/net/network.ts';
-import { warnOfPorts } from '../../lib/net/own-ports.ts';
-import { clientPort } from '../../lib/net/sockets.ts';
+import { newKeyPair } from '../../lib/auth/curve.ts';
+import { AccessCounts } from '../../lib/transport/auth-metrics.ts';
+import { Access } from '../../lib/transport/authenticator.ts';
+import { warnOfPorts } from '../../lib/transport/bind-retry.ts';
+import { Admission } from '../../lib/transport/connection-gate.ts';
+import { listenAt } from '../../lib/transport/listen.ts';
+import type { Addresses } from '../../lib/transport/network.ts';
+import { clientPort } from '../../lib/transport/sockets.ts';
+import { ConfigError } from '../../lib/util/errors.ts';
+import { SILENT } from '../../lib/util/logger.ts';
 import {
   ALICE,
   BOB,

@@ -1,8 +1,8 @@
 import test, { type ExecutionContext } from 'ava';
 import { Dealer, Request } from 'zeromq';
-import { type Logger, SILENT } from '../../lib/kit/logger.ts';
-import type { ClientMessage } from '../../lib/net/network.ts';
-import { encodeRequest } from '../../lib/wire/client.ts';
+import { encodeRequest } from '../../lib/protocol/client/request.ts';
+import type { ClientMessage } from '../../lib/transport/network.ts';
+import { type Logger, SILENT } from '../../lib/util/logger.ts';
 import { addresses, eventually, open, reader, text, within } from './nodes.ts';
 import { shakeHands } from './zmtp.ts';
 

@@ -3,10 +3,10 @@ import { connect } from 'node:net';
 import { setTimeout } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { Subscriber, XSubscriber } from 'zeromq';
-import { TransportError } from '../../lib/kit/errors.ts';
-import { SILENT } from '../../lib/kit/logger.ts';
-import { openHttp } from '../../lib/net/http.ts';
-import { type ToolSources, toolRoutes } from '../../lib/net/tool-routes.ts';
+import { type ToolSources, toolRoutes } from '../../lib/server/http/routes.ts';
+import { openHttp } from '../../lib/server/http/server.ts';
+import { TransportError } from '../../lib/util/errors.ts';
+import { SILENT } from '../../lib/util/logger.ts';
 import { addresses, eventually, open, openAll, reader, text, within } from './nodes.ts';
 import { shakeHands } from './zmtp.ts';
 

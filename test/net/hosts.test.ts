@@ -2,7 +2,7 @@ import { setTimeout } from 'node:timers/promises';
 import test from 'ava';
 import { Dealer, Router } from 'zeromq';
 import { freePorts } from '../../lib/cli/bench/ports.ts';
-import { Hosts } from '../../lib/kit/hosts.ts';
+import { Hosts } from '../../lib/util/hosts.ts';
 
 test('a name without an answer holds up no other, and a host that has moved is found', async (t) => {
   const [port] = await freePorts(1);

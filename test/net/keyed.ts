@@ -1,13 +1,13 @@
 import type { ExecutionContext } from 'ava';
 import { Context, Dealer, type Socket, type SocketOptions } from 'zeromq';
-import { type KeyPair, newKeyPair } from '../../lib/keys/curve.ts';
-import type { Keyring } from '../../lib/keys/keyring.ts';
-import type { LogFields, Logger } from '../../lib/kit/logger.ts';
-import { SILENT } from '../../lib/kit/logger.ts';
-import type { AccessOptions } from '../../lib/net/access.ts';
-import { AccessCounts } from '../../lib/net/access-counts.ts';
-import type { Addresses, Keyed, Network } from '../../lib/net/network.ts';
-import { openNetwork } from '../../lib/net/open-network.ts';
+import { type KeyPair, newKeyPair } from '../../lib/auth/curve.ts';
+import type { Keyring } from '../../lib/auth/keyring.ts';
+import { AccessCounts } from '../../lib/transport/auth-metrics.ts';
+import type { AccessOptions } from '../../lib/transport/authenticator.ts';
+import type { Addresses, Keyed, Network } from '../../lib/transport/network.ts';
+import { openNetwork } from '../../lib/transport/open-network.ts';
+import type { LogFields, Logger } from '../../lib/util/logger.ts';
+import { SILENT } from '../../lib/util/logger.ts';
 import { LIMITS } from './nodes.ts';
 
 export const CLUSTER = newKeyPair();

@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net';
 import test from 'ava';
 import { Dealer } from 'zeromq';
-import type { Addresses, Link, Network } from '../../lib/net/network.ts';
-import { Pushed } from '../../lib/net/receive.ts';
+import type { Addresses, Link, Network } from '../../lib/transport/network.ts';
+import { Pushed } from '../../lib/transport/receive.ts';
 import {
   addresses,
   down,

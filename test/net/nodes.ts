@@ -1,9 +1,9 @@
 import type { ExecutionContext } from 'ava';
 import { freePorts } from '../../lib/cli/bench/ports.ts';
-import type { Logger } from '../../lib/kit/logger.ts';
-import { SILENT } from '../../lib/kit/logger.ts';
-import type { Addresses, Link, Network } from '../../lib/net/network.ts';
-import { openNetwork } from '../../lib/net/open-network.ts';
+import type { Addresses, Link, Network } from '../../lib/transport/network.ts';
+import { openNetwork } from '../../lib/transport/open-network.ts';
+import type { Logger } from '../../lib/util/logger.ts';
+import { SILENT } from '../../lib/util/logger.ts';
 
 export const LIMITS = { peerFrameBytes: 1 << 20, clientFrameBytes: 1 << 20, peerMessages: 64 };
 

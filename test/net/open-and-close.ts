@@ -1,7 +1,8 @@
 /** Opens two nodes that talk, closes them, and leaves nothing that keeps the process alive. */
-import { SILENT } from '../../lib/kit/logger.ts';
-import type { Addresses } from '../../lib/net/network.ts';
-import { openNetwork } from '../../lib/net/open-network.ts';
+
+import type { Addresses } from '../../lib/transport/network.ts';
+import { openNetwork } from '../../lib/transport/open-network.ts';
+import { SILENT } from '../../lib/util/logger.ts';
 import { LIMITS } from './nodes.ts';
 
 const all: readonly Addresses[] = JSON.parse(process.argv[2] ?? '[]');

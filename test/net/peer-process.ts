@@ -2,9 +2,10 @@
  * A node of its own process, to be killed or stopped: its number, whether it reads its mail, and the
  * addresses of all nodes as JSON are its arguments. Tells its parent what arrives.
  */
-import { SILENT } from '../../lib/kit/logger.ts';
-import type { Addresses } from '../../lib/net/network.ts';
-import { openNetwork } from '../../lib/net/open-network.ts';
+
+import type { Addresses } from '../../lib/transport/network.ts';
+import { openNetwork } from '../../lib/transport/open-network.ts';
+import { SILENT } from '../../lib/util/logger.ts';
 import { LIMITS } from './nodes.ts';
 
 const [id, reads, given = '[]'] = process.argv.slice(2);

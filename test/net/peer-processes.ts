@@ -2,7 +2,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import type { ExecutionContext } from 'ava';
-import type { Addresses } from '../../lib/net/network.ts';
+import type { Addresses } from '../../lib/transport/network.ts';
 import { within } from './nodes.ts';
 
 const PROGRAM = fileURLToPath(new URL('peer-process.js', import.meta.url));

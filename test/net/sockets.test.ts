@@ -5,16 +5,22 @@ import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import fc from 'fast-check';
 import { Context, Dealer, Router, XPublisher } from 'zeromq';
-import { TransportError } from '../../lib/kit/errors.ts';
-import { type LogFields, SILENT } from '../../lib/kit/logger.ts';
-import { Admission } from '../../lib/net/admission.ts';
-import { listenAt } from '../../lib/net/listen.ts';
-import type { Addresses } from '../../lib/net/network.ts';
-import { openNetwork } from '../../lib/net/open-network.ts';
-import { PORTS } from '../../lib/net/ports.ts';
-import { messages } from '../../lib/net/receive.ts';
-import { beatFeed, clientPort, EVENT_PORT, peerLink, peerPort } from '../../lib/net/sockets.ts';
-import { PREFIXES_MAX, Subscriptions } from '../../lib/net/subscriptions.ts';
+import { Admission } from '../../lib/transport/connection-gate.ts';
+import { listenAt } from '../../lib/transport/listen.ts';
+import type { Addresses } from '../../lib/transport/network.ts';
+import { openNetwork } from '../../lib/transport/open-network.ts';
+import { PORTS } from '../../lib/transport/ports.ts';
+import { messages } from '../../lib/transport/receive.ts';
+import {
+  beatFeed,
+  clientPort,
+  EVENT_PORT,
+  peerLink,
+  peerPort,
+} from '../../lib/transport/sockets.ts';
+import { PREFIXES_MAX, Subscriptions } from '../../lib/transport/subscriptions.ts';
+import { TransportError } from '../../lib/util/errors.ts';
+import { type LogFields, SILENT } from '../../lib/util/logger.ts';
 import { addresses, LIMITS, open, openAll, reader, within } from './nodes.ts';
 
 test('every socket of a node limits frames, and none sends heartbeats of ZeroMQ, which can end the process', async (t) => {

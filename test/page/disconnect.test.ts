@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { createServer, get, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test from 'ava';
-import { LivePage } from '../../streams/page/live-page.ts';
-import type { LoopWorld } from '../../streams/world.ts';
+import type { LoopWorld } from '../../lib/server/context.ts';
+import { LivePage } from '../../lib/server/dashboard/server.ts';
 import { startLocalNode } from '../fuzz/network/local-node.ts';
 
 /** More than the number of pages that a node shows at a time. */

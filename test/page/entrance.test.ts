@@ -2,11 +2,11 @@ import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import { addClient, makeClusterKeys, removeKeys } from '../../lib/auth/edit-keys.ts';
 import { freePorts } from '../../lib/cli/bench/ports.ts';
 import { connect } from '../../lib/client/client.ts';
-import { addClient, makeClusterKeys, removeKeys } from '../../lib/keys/edit-keys.ts';
-import { SILENT } from '../../lib/kit/logger.ts';
-import { configured } from '../../streams/embed.ts';
+import { SILENT } from '../../lib/util/logger.ts';
+import { configured } from '../../streams/index.ts';
 import { runNode } from '../../streams/run-node.ts';
 import { temporaryDirectory } from '../store/temporary.ts';
 

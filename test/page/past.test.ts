@@ -1,8 +1,8 @@
 import test from 'ava';
-import { Model } from '../../lib/page/model.ts';
-import { pastOf } from '../../lib/page/past.ts';
-import { sceneOf } from '../../lib/page/scene.ts';
-import type { Happening, Letter, Report } from '../../lib/wire/page-event.ts';
+import { sceneOf } from '../../lib/dashboard/election-diagram.ts';
+import { Model } from '../../lib/dashboard/model.ts';
+import { pastOf } from '../../lib/dashboard/timeline.ts';
+import type { Happening, Letter, Report } from '../../lib/protocol/dashboard-events.ts';
 
 /** Node 1 led term 3 until it was killed; node 2 leads term 4, by the vote of node 3, whose clock is 5 s ahead. */
 const AHEAD = 5000;

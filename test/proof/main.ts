@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 import { parseArgs } from 'node:util';
-import { version } from '../../lib/kit/version.ts';
+import { version } from '../../lib/util/version.ts';
 import { coveredBy, PARTS, type Part, type Report } from './parts.ts';
 
 /**

@@ -1,6 +1,6 @@
-import type { Input } from '../../lib/core/turn/input.ts';
-import type { Envelope } from '../../lib/core/turn/message.ts';
-import type { NodeId } from '../../lib/core/types.ts';
+import type { Input } from '../../lib/raft/input.ts';
+import type { Envelope } from '../../lib/raft/message.ts';
+import type { NodeId } from '../../lib/raft/types.ts';
 import { from } from '../core/servers.ts';
 import type { ModelServer } from './model-server.ts';
 import { isOn, type Link } from './script.ts';

@@ -1,17 +1,17 @@
-import { isMember } from '../../lib/core/members/quorum.ts';
-import type { Settings } from '../../lib/core/settings.ts';
-import { begin } from '../../lib/core/state/begin.ts';
-import type { RaftState } from '../../lib/core/state/state.ts';
-import type { View } from '../../lib/core/state/view.ts';
-import { step } from '../../lib/core/step.ts';
-import type { Input, Turn } from '../../lib/core/turn/input.ts';
-import type { Envelope } from '../../lib/core/turn/message.ts';
-import type { Outcome, Release, Write } from '../../lib/core/turn/outcome.ts';
-import type { Configuration, Index, Millis, NodeId, Term } from '../../lib/core/types.ts';
-import { checkStep, factsOf } from '../../lib/explain/invariants.ts';
-import { assert } from '../../lib/kit/assert.ts';
-import type { History } from '../../streams/simulator/oracle/history.ts';
-import type { Oath, Oracle, Promised, Watched } from '../../streams/simulator/oracle/oracle.ts';
+import { checkStep, factsOf } from '../../lib/diagnostics/invariants.ts';
+import type { Input, Turn } from '../../lib/raft/input.ts';
+import { isMember } from '../../lib/raft/membership/quorum.ts';
+import type { Envelope } from '../../lib/raft/message.ts';
+import type { Outcome, Release, Write } from '../../lib/raft/output.ts';
+import type { Settings } from '../../lib/raft/settings.ts';
+import { begin } from '../../lib/raft/state/init.ts';
+import type { RaftState } from '../../lib/raft/state/state.ts';
+import type { View } from '../../lib/raft/state/status.ts';
+import { step } from '../../lib/raft/step.ts';
+import type { Configuration, Index, Millis, NodeId, Term } from '../../lib/raft/types.ts';
+import type { History } from '../../lib/sim/checkers/hashed-log.ts';
+import type { Oath, Oracle, Promised, Watched } from '../../lib/sim/checkers/safety.ts';
+import { assert } from '../../lib/util/assert.ts';
 import { configurationsOf, imageOf } from '../core/servers.ts';
 
 export type Setup = {

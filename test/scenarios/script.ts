@@ -1,5 +1,5 @@
-import type { Envelope } from '../../lib/core/turn/message.ts';
-import type { NodeId } from '../../lib/core/types.ts';
+import type { Envelope } from '../../lib/raft/message.ts';
+import type { NodeId } from '../../lib/raft/types.ts';
 
 /** A line of a script: commands, which may be told to print nothing. */
 export type Line = { readonly isQuiet: boolean; readonly commands: readonly Command[] };

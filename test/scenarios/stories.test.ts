@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
-import type { NodeId } from '../../lib/core/types.ts';
+import type { NodeId } from '../../lib/raft/types.ts';
 import { Stage } from './stage.ts';
 
 /** The scripts stand beside the source of this file; compiled, it lies under dist/. */

@@ -1,8 +1,8 @@
-import type { View } from '../../lib/core/state/view.ts';
-import type { Envelope, Message } from '../../lib/core/turn/message.ts';
-import type { Outcome } from '../../lib/core/turn/outcome.ts';
-import type { Configuration, EntryId, Index } from '../../lib/core/types.ts';
-import { formatNodeList, tellEntries, tellEntry } from '../../lib/explain/tell.ts';
+import { formatNodeList, tellEntries, tellEntry } from '../../lib/diagnostics/format.ts';
+import type { Envelope, Message } from '../../lib/raft/message.ts';
+import type { Outcome } from '../../lib/raft/output.ts';
+import type { View } from '../../lib/raft/state/status.ts';
+import type { Configuration, EntryId, Index } from '../../lib/raft/types.ts';
 
 /**
  * What a reader of a story is told: who leads, what is committed, which messages carry the story. Not

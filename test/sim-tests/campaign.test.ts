@@ -7,12 +7,12 @@ import { counting } from '../../examples/simulate.ts';
 import { readArguments } from '../../lib/cli/arguments.ts';
 import { readSimulateOptions } from '../../lib/cli/commands/simulate.ts';
 import { SIMULATE } from '../../lib/cli/options.ts';
-import { ConfigError, StorageError } from '../../lib/kit/errors.ts';
-import { FAULT_NAMES } from '../../streams/simulator/faults.ts';
-import { drawPlan, type PlanChanges } from '../../streams/simulator/plan.ts';
-import { type Played, play, playPlan } from '../../streams/simulator/play.ts';
-import { replayOptions } from '../../streams/simulator/shrink.ts';
-import { type Applied, type Entry, type Subject, simulate } from '../../streams/simulator/sim.ts';
+import { FAULT_NAMES } from '../../lib/sim/faults/kinds.ts';
+import { type Applied, type Entry, type Subject, simulate } from '../../lib/sim/index.ts';
+import { drawPlan, type PlanChanges } from '../../lib/sim/plan.ts';
+import { type Played, play, playPlan } from '../../lib/sim/run-seed.ts';
+import { replayOptions } from '../../lib/sim/shrink.ts';
+import { ConfigError, StorageError } from '../../lib/util/errors.ts';
 
 /** Less trouble than a seed would have: there are many. */
 const SHORT: PlanChanges = { troubleMs: 700 };
@@ -37,7 +37,7 @@ test.serial(
   },
 );
 
-const PLAY = join(import.meta.dirname, '../../streams/simulator/play.js');
+const PLAY = join(import.meta.dirname, '../../lib/sim/run-seed.js');
 
 /** What a process of its own makes of a seed. */
 async function playElsewhere(seed: number): Promise<string> {

@@ -1,11 +1,11 @@
-import type { Millis, NodeId } from '../../lib/core/types.ts';
-import { FAULT_NAMES } from '../../streams/simulator/faults.ts';
-import type { Ask, Operation } from '../../streams/simulator/history/operation.ts';
-import { keyValues } from '../../streams/simulator/key-values.ts';
-import { drawPlan, type Plan } from '../../streams/simulator/plan.ts';
-import { Simulation } from '../../streams/simulator/simulation.ts';
-import { Violation } from '../../streams/simulator/violation.ts';
-import type { SimServer } from '../../streams/simulator/world/server.ts';
+import type { Millis, NodeId } from '../../lib/raft/types.ts';
+import type { SimServer } from '../../lib/sim/env/node.ts';
+import { FAULT_NAMES } from '../../lib/sim/faults/kinds.ts';
+import type { Ask, Operation } from '../../lib/sim/history/operation.ts';
+import { keyValues } from '../../lib/sim/kv-system.ts';
+import { drawPlan, type Plan } from '../../lib/sim/plan.ts';
+import { Simulation } from '../../lib/sim/simulation.ts';
+import { Violation } from '../../lib/sim/violation.ts';
 
 /** Between two beats, in simulated ms. */
 export const HEARTBEAT_MS = 20;

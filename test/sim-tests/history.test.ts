@@ -1,14 +1,9 @@
 import test from 'ava';
-import { Chance } from '../../streams/simulator/chance.ts';
-import { DatabaseModel } from '../../streams/simulator/history/database-model.ts';
-import { checkLinearizable, type Model } from '../../streams/simulator/history/linearizable.ts';
-import type {
-  Ask,
-  Committed,
-  Members,
-  Operation,
-} from '../../streams/simulator/history/operation.ts';
-import { checkWitness } from '../../streams/simulator/history/witness.ts';
+import { DatabaseModel } from '../../lib/sim/history/database-model.ts';
+import { checkLinearizable, type Model } from '../../lib/sim/history/linearizable.ts';
+import type { Ask, Committed, Members, Operation } from '../../lib/sim/history/operation.ts';
+import { checkWitness } from '../../lib/sim/history/witness.ts';
+import { Chance } from '../../lib/sim/prng.ts';
 
 type Told = { -readonly [member in keyof Operation]: Operation[member] };
 

@@ -1,14 +1,14 @@
 import test from 'ava';
 import type { WatchItem } from '../../lib/client/client.ts';
-import { type EntryKind, makeEntry } from '../../lib/core/log/entry.ts';
-import { encodeConfiguration } from '../../lib/core/members/configuration-code.ts';
-import { votersOnly } from '../../lib/core/members/quorum.ts';
-import type { Configuration, Index } from '../../lib/core/types.ts';
-import { pack } from '../../lib/wire/pack.ts';
-import { Changes, WatchJudge } from '../../streams/simulator/oracle/changes.ts';
-import { History } from '../../streams/simulator/oracle/history.ts';
-import { mustBeComplete } from '../../streams/simulator/oracle/members.ts';
-import type { Watched } from '../../streams/simulator/oracle/oracle.ts';
+import { pack } from '../../lib/protocol/msgpack/encode.ts';
+import { type EntryKind, makeEntry } from '../../lib/raft/log/entry.ts';
+import { encodeConfiguration } from '../../lib/raft/membership/codec.ts';
+import { votersOnly } from '../../lib/raft/membership/quorum.ts';
+import type { Configuration, Index } from '../../lib/raft/types.ts';
+import { Changes, WatchJudge } from '../../lib/sim/checkers/changes.ts';
+import { History } from '../../lib/sim/checkers/hashed-log.ts';
+import { mustBeComplete } from '../../lib/sim/checkers/members.ts';
+import type { Watched } from '../../lib/sim/checkers/safety.ts';
 import { server } from '../core/servers.ts';
 
 const FOUNDED = votersOnly([1, 2, 3]);

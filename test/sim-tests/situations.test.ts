@@ -1,9 +1,9 @@
 import test from 'ava';
-import type { NodeId } from '../../lib/core/types.ts';
-import { keyValues } from '../../streams/simulator/key-values.ts';
-import { playPlan } from '../../streams/simulator/play.ts';
-import type { Place } from '../../streams/simulator/reach.ts';
-import type { Action } from '../../streams/simulator/script.ts';
+import type { NodeId } from '../../lib/raft/types.ts';
+import type { Place } from '../../lib/sim/coverage.ts';
+import type { Action } from '../../lib/sim/faults/schedule.ts';
+import { keyValues } from '../../lib/sim/kv-system.ts';
+import { playPlan } from '../../lib/sim/run-seed.ts';
 import { type Changes, ELECTION_MS, ELECTION_MS_MAX, quietPlan } from './cluster.ts';
 
 /**

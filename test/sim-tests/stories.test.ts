@@ -1,7 +1,7 @@
 import test, { type ExecutionContext } from 'ava';
-import { NEWEST_VERSION, OLDEST_VERSION } from '../../lib/core/members/features.ts';
-import { committedVersion } from '../../lib/core/state/configurations.ts';
-import type { Millis, NodeId } from '../../lib/core/types.ts';
+import { NEWEST_VERSION, OLDEST_VERSION } from '../../lib/raft/membership/cluster-version.ts';
+import { committedVersion } from '../../lib/raft/state/configurations.ts';
+import type { Millis, NodeId } from '../../lib/raft/types.ts';
 import { type Changes, Cluster, ELECTION_MS, HEARTBEAT_MS } from './cluster.ts';
 
 /**

@@ -1,21 +1,21 @@
 import test from 'ava';
-import { makeEntry } from '../../lib/core/log/entry.ts';
-import type { Turn } from '../../lib/core/turn/input.ts';
-import type { Envelope } from '../../lib/core/turn/message.ts';
-import type { Outcome } from '../../lib/core/turn/outcome.ts';
-import type { Millis, NodeId } from '../../lib/core/types.ts';
-import { encodeMail } from '../../lib/wire/peer.ts';
-import { CLUSTER } from '../../streams/simulator/identity.ts';
-import { keyValues } from '../../streams/simulator/key-values.ts';
-import { drawPlan, type PlanChanges } from '../../streams/simulator/plan.ts';
-import { playPlan } from '../../streams/simulator/play.ts';
-import { Violation, type ViolationKind } from '../../streams/simulator/violation.ts';
-import { drawDiagram } from '../../streams/simulator/watch/diagram.ts';
-import { drawSvg } from '../../streams/simulator/watch/diagram-svg.ts';
-import { Recording, type Span } from '../../streams/simulator/watch/recording.ts';
-import { Story } from '../../streams/simulator/watch/story.ts';
-import { tellRun, watchRun } from '../../streams/simulator/watch/watch-run.ts';
-import type { Watcher } from '../../streams/simulator/watcher.ts';
+import { encodeMail } from '../../lib/protocol/peer/envelope.ts';
+import type { Turn } from '../../lib/raft/input.ts';
+import { makeEntry } from '../../lib/raft/log/entry.ts';
+import type { Envelope } from '../../lib/raft/message.ts';
+import type { Outcome } from '../../lib/raft/output.ts';
+import type { Millis, NodeId } from '../../lib/raft/types.ts';
+import { CLUSTER } from '../../lib/sim/identity.ts';
+import { keyValues } from '../../lib/sim/kv-system.ts';
+import { drawPlan, type PlanChanges } from '../../lib/sim/plan.ts';
+import { playPlan } from '../../lib/sim/run-seed.ts';
+import { drawDiagram } from '../../lib/sim/trace/diagram.ts';
+import { drawSvg } from '../../lib/sim/trace/diagram-svg.ts';
+import { Recording, type Span } from '../../lib/sim/trace/recording.ts';
+import { Story } from '../../lib/sim/trace/summary.ts';
+import { tellRun, watchRun } from '../../lib/sim/trace/trace-run.ts';
+import type { Watcher } from '../../lib/sim/trace/tracer.ts';
+import { Violation, type ViolationKind } from '../../lib/sim/violation.ts';
 
 /** A short run of three servers, in which processes end, a clock jumps and mail is lost. */
 const SEED = 128;

@@ -1,13 +1,13 @@
 import { Readable } from 'node:stream';
 import test, { type ExecutionContext } from 'ava';
-import { type Entry, makeEntry } from '../../lib/core/log/entry.ts';
-import { encodeConfiguration } from '../../lib/core/members/configuration-code.ts';
-import { votersOnly } from '../../lib/core/members/quorum.ts';
-import { openDatabase } from '../../lib/store/database/database.ts';
-import { openMachine } from '../../lib/store/database/machine.ts';
-import type { ReplaceableMachine } from '../../lib/store/database/replaceable-machine.ts';
-import { eachApplied, type StateMachine } from '../../lib/store/state-machine.ts';
-import { MemoryTables } from '../../streams/simulator/doubles/tables-memory.ts';
+import { openDatabase } from '../../lib/kv/open.ts';
+import type { ReplaceableMachine } from '../../lib/kv/snapshot-support.ts';
+import { openMachine } from '../../lib/kv/state-machine.ts';
+import { type Entry, makeEntry } from '../../lib/raft/log/entry.ts';
+import { encodeConfiguration } from '../../lib/raft/membership/codec.ts';
+import { votersOnly } from '../../lib/raft/membership/quorum.ts';
+import { MemoryTables } from '../../lib/sim/env/tables-memory.ts';
+import { eachApplied, type StateMachine } from '../../lib/storage/state-machine.ts';
 import { entriesAfter, LIMITS, memoryMachine, put, received, txn } from './machine-world.ts';
 import { temporaryDirectory } from './temporary.ts';
 

@@ -1,7 +1,7 @@
-import { checksum } from '../../lib/kit/checksum.ts';
-import { StorageError } from '../../lib/kit/errors.ts';
-import { END_BYTES, HEADER_BYTES } from '../../lib/store/log/batch.ts';
-import { MemoryDisk } from '../../streams/simulator/doubles/disk-memory.ts';
+import { MemoryDisk } from '../../lib/sim/env/disk-memory.ts';
+import { END_BYTES, HEADER_BYTES } from '../../lib/storage/wal/batch.ts';
+import { checksum } from '../../lib/util/checksum.ts';
+import { StorageError } from '../../lib/util/errors.ts';
 import { diskWith, entries, filesOf, hard, openLog, readAll, write } from './log-world.ts';
 
 /** Logs to damage, and what recovery makes of them. */

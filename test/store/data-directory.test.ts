@@ -11,15 +11,15 @@ import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
-import { StorageError } from '../../lib/kit/errors.ts';
-import { KeptIdentity, openDataDirectory } from '../../lib/store/directory/data-directory.ts';
-import { dataBeside } from '../../lib/store/directory/elsewhere.ts';
+import { MemoryDisk } from '../../lib/sim/env/disk-memory.ts';
+import { KeptIdentity, openDataDirectory } from '../../lib/storage/data-dir/data-directory.ts';
 import {
   type Applicant,
   establishIdentity,
   foundersOf,
-} from '../../lib/store/directory/identity.ts';
-import { MemoryDisk } from '../../streams/simulator/doubles/disk-memory.ts';
+} from '../../lib/storage/data-dir/identity.ts';
+import { dataBeside } from '../../lib/storage/data-dir/misplaced.ts';
+import { StorageError } from '../../lib/util/errors.ts';
 import { chance, entries, hard, openLog, write } from './log-world.ts';
 import { temporaryDirectory } from './temporary.ts';
 

@@ -1,5 +1,5 @@
-import { type Entry, makeEntry } from '../../lib/core/log/entry.ts';
-import { encodeRequest } from '../../lib/wire/client.ts';
+import { encodeRequest } from '../../lib/protocol/client/request.ts';
+import { type Entry, makeEntry } from '../../lib/raft/log/entry.ts';
 import { type Asked, put, txn } from './machine-world.ts';
 
 /** The entry at `index` of an endless log that two processes can make without talking. */

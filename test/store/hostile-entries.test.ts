@@ -1,8 +1,8 @@
 import test from 'ava';
-import { makeRun } from '../../lib/core/log/entry.ts';
-import { eachApplied } from '../../lib/store/state-machine.ts';
-import { encodeRequest } from '../../lib/wire/client.ts';
-import { PlainRun, requestsIn } from '../../lib/wire/plain-run.ts';
+import { PlainRun, requestsIn } from '../../lib/protocol/client/fast-batch.ts';
+import { encodeRequest } from '../../lib/protocol/client/request.ts';
+import { makeRun } from '../../lib/raft/log/entry.ts';
+import { eachApplied } from '../../lib/storage/state-machine.ts';
 import { nested } from '../fuzz/network/generate-request.ts';
 import {
   apply,

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { KeyOrder } from '../../lib/store/database/key-order.ts';
+import { KeyOrder } from '../../lib/kv/engine/sorted-index.ts';
 import { chance } from './log-world.ts';
 
 const COUNT = 6000;

@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto';
 import test from 'ava';
-import { checksum } from '../../lib/kit/checksum.ts';
-import { StorageError } from '../../lib/kit/errors.ts';
-import { END_BYTES, HEADER_BYTES } from '../../lib/store/log/batch.ts';
-import { FIRST_BATCH, ownerCheck, SECTOR_BYTES } from '../../lib/store/log/segment.ts';
-import { MemoryDisk } from '../../streams/simulator/doubles/disk-memory.ts';
+import { MemoryDisk } from '../../lib/sim/env/disk-memory.ts';
+import { END_BYTES, HEADER_BYTES } from '../../lib/storage/wal/batch.ts';
+import { FIRST_BATCH, ownerCheck, SECTOR_BYTES } from '../../lib/storage/wal/segment.ts';
+import { checksum } from '../../lib/util/checksum.ts';
+import { StorageError } from '../../lib/util/errors.ts';
 import { changed, FIRST, flipped, OPTIONS, refusal, threeEntries, verdict } from './damage.ts';
 import {
   chance,

@@ -1,6 +1,6 @@
-import type { Write } from '../../lib/core/turn/outcome.ts';
-import type { HardState } from '../../lib/core/types.ts';
-import type { Recovered } from '../../lib/store/log-store.ts';
+import type { Write } from '../../lib/raft/output.ts';
+import type { HardState } from '../../lib/raft/types.ts';
+import type { Recovered } from '../../lib/storage/log-store.ts';
 import { readAll, told } from './log-world.ts';
 
 /** What a log must hold, kept in the simplest way there is. */

@@ -1,13 +1,13 @@
-import { type Entry, makeEntry, payloadOf } from '../../lib/core/log/entry.ts';
-import type { Write } from '../../lib/core/turn/outcome.ts';
-import type { HardState, Index, NodeId, Term } from '../../lib/core/types.ts';
-import { fraction, nextRandom } from '../../lib/kit/random.ts';
-import { createLog } from '../../lib/store/log/chain.ts';
-import { type RecoverOptions, recover } from '../../lib/store/log/recover.ts';
-import { type Owner, segmentId } from '../../lib/store/log/segment.ts';
-import type { LogStore, Recovered } from '../../lib/store/log-store.ts';
-import type { Disk, Timer } from '../../lib/store/ports.ts';
-import { MemoryDisk } from '../../streams/simulator/doubles/disk-memory.ts';
+import { type Entry, makeEntry, payloadOf } from '../../lib/raft/log/entry.ts';
+import type { Write } from '../../lib/raft/output.ts';
+import type { HardState, Index, NodeId, Term } from '../../lib/raft/types.ts';
+import { MemoryDisk } from '../../lib/sim/env/disk-memory.ts';
+import type { Disk, Timer } from '../../lib/storage/fs/disk.ts';
+import type { LogStore, Recovered } from '../../lib/storage/log-store.ts';
+import { type RecoverOptions, recover } from '../../lib/storage/wal/recover.ts';
+import { type Owner, segmentId } from '../../lib/storage/wal/segment.ts';
+import { createLog } from '../../lib/storage/wal/segment-writer.ts';
+import { fraction, nextRandom } from '../../lib/util/random.ts';
 
 /** A log with what it needs around it, small and under control. */
 

@@ -1,18 +1,14 @@
 import fs, { existsSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import test from 'ava';
-import { makeEntry } from '../../lib/core/log/entry.ts';
-import { encodeConfiguration } from '../../lib/core/members/configuration-code.ts';
-import { votersOnly } from '../../lib/core/members/quorum.ts';
-import { InvariantViolation, StorageError } from '../../lib/kit/errors.ts';
-import { realDisk, storageError } from '../../lib/store/disk/disk-real.ts';
-import { isTemporary } from '../../lib/store/log/segment.ts';
-import type { LogStore } from '../../lib/store/log-store.ts';
-import {
-  type DiskFault,
-  type DiskOperation,
-  MemoryDisk,
-} from '../../streams/simulator/doubles/disk-memory.ts';
+import { makeEntry } from '../../lib/raft/log/entry.ts';
+import { encodeConfiguration } from '../../lib/raft/membership/codec.ts';
+import { votersOnly } from '../../lib/raft/membership/quorum.ts';
+import { type DiskFault, type DiskOperation, MemoryDisk } from '../../lib/sim/env/disk-memory.ts';
+import { realDisk, storageError } from '../../lib/storage/fs/node-disk.ts';
+import type { LogStore } from '../../lib/storage/log-store.ts';
+import { isTemporary } from '../../lib/storage/wal/segment.ts';
+import { InvariantViolation, StorageError } from '../../lib/util/errors.ts';
 import { threeEntries } from './damage.ts';
 import {
   diskWith,

@@ -1,14 +1,19 @@
-import { type Entry, makeEntry } from '../../lib/core/log/entry.ts';
-import { encodeClock } from '../../lib/core/log-clock.ts';
 import {
   type KeyValueMachine,
   type MachineLimits,
   openMachine,
-} from '../../lib/store/database/machine.ts';
-import { type Change, eachApplied, type StateMachine } from '../../lib/store/state-machine.ts';
-import { decodeRequest, encodeReply, encodeRequest, type Request } from '../../lib/wire/client.ts';
-import { unpackMap } from '../../lib/wire/unpack.ts';
-import { MemoryTables } from '../../streams/simulator/doubles/tables-memory.ts';
+} from '../../lib/kv/state-machine.ts';
+import {
+  decodeRequest,
+  encodeReply,
+  encodeRequest,
+  type Request,
+} from '../../lib/protocol/client/request.ts';
+import { unpackMap } from '../../lib/protocol/msgpack/decode.ts';
+import { type Entry, makeEntry } from '../../lib/raft/log/entry.ts';
+import { encodeClock } from '../../lib/raft/log-clock.ts';
+import { MemoryTables } from '../../lib/sim/env/tables-memory.ts';
+import { type Change, eachApplied, type StateMachine } from '../../lib/storage/state-machine.ts';
 
 export const LIMITS: MachineLimits = {
   valueBytes: 1 << 20,

@@ -1,14 +1,14 @@
 import test from 'ava';
-import { makeEntry } from '../../lib/core/log/entry.ts';
-import { encodeConfiguration } from '../../lib/core/members/configuration-code.ts';
-import { votersOnly } from '../../lib/core/members/quorum.ts';
-import { InvariantViolation, StorageError } from '../../lib/kit/errors.ts';
-import { numberAt } from '../../lib/store/database/cluster-history.ts';
-import { type KeyValueMachine, openMachine } from '../../lib/store/database/machine.ts';
-import type { StateMachine } from '../../lib/store/state-machine.ts';
-import { OPERATIONS } from '../../lib/wire/operations.ts';
-import { Raw } from '../../lib/wire/raw.ts';
-import { MemoryTables } from '../../streams/simulator/doubles/tables-memory.ts';
+import { numberAt } from '../../lib/kv/session-ids.ts';
+import { type KeyValueMachine, openMachine } from '../../lib/kv/state-machine.ts';
+import { OPERATIONS } from '../../lib/protocol/client/operations.ts';
+import { Raw } from '../../lib/protocol/msgpack/raw.ts';
+import { makeEntry } from '../../lib/raft/log/entry.ts';
+import { encodeConfiguration } from '../../lib/raft/membership/codec.ts';
+import { votersOnly } from '../../lib/raft/membership/quorum.ts';
+import { MemoryTables } from '../../lib/sim/env/tables-memory.ts';
+import type { StateMachine } from '../../lib/storage/state-machine.ts';
+import { InvariantViolation, StorageError } from '../../lib/util/errors.ts';
 import {
   type Asked,
   apply,

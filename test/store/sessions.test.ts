@@ -1,7 +1,7 @@
 import test from 'ava';
-import { LEASE_KEYS_MAX } from '../../lib/store/database/leases.ts';
-import type { KeyValueMachine } from '../../lib/store/database/machine.ts';
-import { REPLIES_BYTES_MAX, REPLIES_MAX } from '../../lib/store/database/reply-window.ts';
+import type { KeyValueMachine } from '../../lib/kv/state-machine.ts';
+import { LEASE_KEYS_MAX } from '../../lib/kv/tables/leases.ts';
+import { REPLIES_BYTES_MAX, REPLIES_MAX } from '../../lib/kv/tables/reply-cache.ts';
 import {
   type Asked,
   apply,

@@ -2,12 +2,12 @@ import { join } from 'node:path';
 import { inspect, isDeepStrictEqual } from 'node:util';
 import test from 'ava';
 import fc from 'fast-check';
-import { DRAFTS, KeyValues } from '../../lib/store/database/key-values.ts';
-import { Span } from '../../lib/store/database/span.ts';
-import type { Table, Tables } from '../../lib/store/database/tables.ts';
-import { LmdbTables } from '../../lib/store/database/tables-lmdb.ts';
-import { StagedTables } from '../../lib/store/database/tables-staged.ts';
-import { MemoryTables } from '../../streams/simulator/doubles/tables-memory.ts';
+import { Span } from '../../lib/kv/engine/byte-slice.ts';
+import type { Table, Tables } from '../../lib/kv/engine/store.ts';
+import { StagedTables } from '../../lib/kv/engine/write-back-store.ts';
+import { LmdbTables } from '../../lib/kv/lmdb/store.ts';
+import { DRAFTS, KeyValues } from '../../lib/kv/tables/keys.ts';
+import { MemoryTables } from '../../lib/sim/env/tables-memory.ts';
 import { conforms } from './tables.conformance.ts';
 import { temporaryDirectory } from './temporary.ts';
 

@@ -1,7 +1,7 @@
-import type { Entry } from '../../lib/core/log/entry.ts';
-import type { Applied, StateMachine } from '../../lib/store/state-machine.ts';
-import type { Reply } from '../../lib/wire/client.ts';
-import type { OpenMachine } from '../../streams/open-machine.ts';
+import type { Reply } from '../../lib/protocol/client/request.ts';
+import type { Entry } from '../../lib/raft/log/entry.ts';
+import type { OpenMachine } from '../../lib/server/open-state-machine.ts';
+import type { Applied, StateMachine } from '../../lib/storage/state-machine.ts';
 
 /** Counts commands, as the module of an embedding program would: `add` one, read the `sum`. */
 class Counting implements StateMachine {

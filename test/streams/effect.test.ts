@@ -1,6 +1,6 @@
 import test from 'ava';
 import { Subject } from 'rxjs';
-import { effect } from '../../streams/effect.ts';
+import { effect } from '../../streams/operators/effect.ts';
 
 function subscribeWith(act: (value: number) => void) {
   const source = new Subject<number>();

@@ -1,7 +1,7 @@
-import type { Client, ClientMessage, Link, Network, Peer } from '../../lib/net/network.ts';
-import { Pushed } from '../../lib/net/receive.ts';
-import { decodeReply } from '../../lib/wire/client.ts';
-import { mapsIn } from '../../lib/wire/packed.ts';
+import { mapsIn } from '../../lib/protocol/client/multi-request.ts';
+import { decodeReply } from '../../lib/protocol/client/request.ts';
+import type { Client, ClientMessage, Link, Network, Peer } from '../../lib/transport/network.ts';
+import { Pushed } from '../../lib/transport/receive.ts';
 
 export type Sent = { readonly to: number; readonly frames: readonly Uint8Array[] };
 

@@ -1,13 +1,13 @@
 import test from 'ava';
-import { votersOnly } from '../../lib/core/members/quorum.ts';
-import type { Outcome } from '../../lib/core/turn/outcome.ts';
-import type { ConfigurationAt } from '../../lib/core/types.ts';
-import type { Applied, StateMachine } from '../../lib/store/state-machine.ts';
-import { type BatchFields, decodeEvent, markTopic } from '../../lib/wire/event.ts';
-import { pack } from '../../lib/wire/pack.ts';
-import { Feed } from '../../streams/feed/feed.ts';
-import { MARK_INTERVAL_MS, Marks } from '../../streams/feed/marks.ts';
-import type { World } from '../../streams/world.ts';
+import { type BatchFields, decodeEvent, markTopic } from '../../lib/protocol/events.ts';
+import { pack } from '../../lib/protocol/msgpack/encode.ts';
+import { votersOnly } from '../../lib/raft/membership/quorum.ts';
+import type { Outcome } from '../../lib/raft/output.ts';
+import type { ConfigurationAt } from '../../lib/raft/types.ts';
+import type { World } from '../../lib/server/context.ts';
+import { Feed } from '../../lib/server/events/publisher.ts';
+import { MARK_INTERVAL_MS, Marks } from '../../lib/server/events/watch-progress.ts';
+import type { Applied, StateMachine } from '../../lib/storage/state-machine.ts';
 import { FakeNetwork } from './fake-network.ts';
 import { manualClock } from './manual-clock.ts';
 

@@ -1,9 +1,9 @@
 import test from 'ava';
-import type { RaftState } from '../../lib/core/state/state.ts';
-import { NodeHealth } from '../../streams/numbers/node-health.ts';
-import { RaftCounts } from '../../streams/numbers/raft-counts.ts';
-import { ShutdownSignal } from '../../streams/shutdown-signal.ts';
-import type { Clock } from '../../streams/world.ts';
+import type { RaftState } from '../../lib/raft/state/state.ts';
+import type { Clock } from '../../lib/server/context.ts';
+import { NodeHealth } from '../../lib/server/metrics/health.ts';
+import { RaftCounts } from '../../lib/server/metrics/raft.ts';
+import { ShutdownSignal } from '../../lib/server/shutdown-signal.ts';
 import { quietOutcome } from './quiet-outcome.ts';
 
 const MEMBERS = [{ id: 1, peer: '', client: '', events: '', incarnation: null }];

@@ -1,11 +1,11 @@
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import { firstValueFrom } from 'rxjs';
-import { foundedBy } from '../../lib/core/members/quorum.ts';
-import { IdentityError } from '../../lib/kit/errors.ts';
-import { mailOf } from '../../lib/wire/peer.ts';
-import { mailFromPeers } from '../../streams/inbox.ts';
-import { Duplicates } from '../../streams/members/duplicates.ts';
+import { mailOf } from '../../lib/protocol/peer/envelope.ts';
+import { foundedBy } from '../../lib/raft/membership/quorum.ts';
+import { Duplicates } from '../../lib/server/peers/duplicate-detector.ts';
+import { IdentityError } from '../../lib/util/errors.ts';
+import { mailFromPeers } from '../../streams/inbound.ts';
 import {
   at,
   belongs,

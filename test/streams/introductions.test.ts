@@ -1,11 +1,11 @@
 import test from 'ava';
-import { foundedBy } from '../../lib/core/members/quorum.ts';
-import type { View } from '../../lib/core/state/view.ts';
-import type { Member } from '../../lib/core/types.ts';
-import { IdentityError } from '../../lib/kit/errors.ts';
-import { SILENT } from '../../lib/kit/logger.ts';
+import { foundedBy } from '../../lib/raft/membership/quorum.ts';
+import type { View } from '../../lib/raft/state/status.ts';
+import type { Member } from '../../lib/raft/types.ts';
+import { REGISTRAR } from '../../lib/server/peers/member-info-updater.ts';
+import { IdentityError } from '../../lib/util/errors.ts';
+import { SILENT } from '../../lib/util/logger.ts';
 import { becomeMember, type Joining } from '../../streams/join.ts';
-import { REGISTRAR } from '../../streams/members/registrar.ts';
 import type { RunningNode } from '../../streams/run-node.ts';
 import { fetched, naming } from '../core/of-snapshots.ts';
 import { server, step, turn } from '../core/servers.ts';

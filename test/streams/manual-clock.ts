@@ -1,4 +1,4 @@
-import type { Clock } from '../../streams/world.ts';
+import type { Clock } from '../../lib/server/context.ts';
 
 /** A clock that moves when it is told to, and a loop that makes a trip when it is told to. */
 export type ManualClock = Clock & {

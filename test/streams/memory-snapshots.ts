@@ -1,8 +1,8 @@
-import { isSameSnapshot, type Snapshot } from '../../lib/core/log/snapshot.ts';
-import { votersOnly } from '../../lib/core/members/quorum.ts';
-import { checksum } from '../../lib/kit/checksum.ts';
-import type { Receiving } from '../../lib/store/snapshot/content.ts';
-import type { SnapshotStore } from '../../lib/store/snapshot/disk-snapshots.ts';
+import { isSameSnapshot, type Snapshot } from '../../lib/raft/log/snapshot.ts';
+import { votersOnly } from '../../lib/raft/membership/quorum.ts';
+import type { Receiving } from '../../lib/storage/snapshot/content.ts';
+import type { SnapshotStore } from '../../lib/storage/snapshot/store.ts';
+import { checksum } from '../../lib/util/checksum.ts';
 
 /** A snapshot with so many bytes, all different. */
 export function fileOf(index: number, length: number): { snapshot: Snapshot; content: Buffer } {

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { StorageError } from '../../lib/kit/errors.ts';
+import { StorageError } from '../../lib/util/errors.ts';
 import { append, nodeWorld, put } from './node-world.ts';
 
 const BEFORE = { index: 0, term: 0 };

@@ -1,10 +1,10 @@
 import test from 'ava';
-import { foundedBy } from '../../lib/core/members/quorum.ts';
-import type { View } from '../../lib/core/state/view.ts';
-import type { Member } from '../../lib/core/types.ts';
-import { SILENT } from '../../lib/kit/logger.ts';
-import type { Introduction } from '../../lib/wire/introduction.ts';
-import { isAside, Peers } from '../../streams/members/peers.ts';
+import type { Introduction } from '../../lib/protocol/peer/handshake.ts';
+import { foundedBy } from '../../lib/raft/membership/quorum.ts';
+import type { View } from '../../lib/raft/state/status.ts';
+import type { Member } from '../../lib/raft/types.ts';
+import { isAside, Peers } from '../../lib/server/peers/address-book.ts';
+import { SILENT } from '../../lib/util/logger.ts';
 import { FakeNetwork } from './fake-network.ts';
 import { manualClock } from './manual-clock.ts';
 

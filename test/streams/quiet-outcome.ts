@@ -1,9 +1,9 @@
-import { votersOnly } from '../../lib/core/members/quorum.ts';
-import type { Settings } from '../../lib/core/settings.ts';
-import { begin } from '../../lib/core/state/begin.ts';
-import type { View } from '../../lib/core/state/view.ts';
-import { step } from '../../lib/core/step.ts';
-import type { Outcome } from '../../lib/core/turn/outcome.ts';
+import { votersOnly } from '../../lib/raft/membership/quorum.ts';
+import type { Outcome } from '../../lib/raft/output.ts';
+import type { Settings } from '../../lib/raft/settings.ts';
+import { begin } from '../../lib/raft/state/init.ts';
+import type { View } from '../../lib/raft/state/status.ts';
+import { step } from '../../lib/raft/step.ts';
 
 const SETTINGS: Settings = {
   heartbeatMs: 50,

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { encodeRequest } from '../../lib/wire/client.ts';
+import { encodeRequest } from '../../lib/protocol/client/request.ts';
 import { ALICE, append, get, identityOf, member, nodeWorld, put } from './node-world.ts';
 
 const members = [1, 2, 3].map((id) => ({ ...member(id), incarnation: identityOf(id).incarnation }));

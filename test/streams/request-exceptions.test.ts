@@ -2,10 +2,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { Dealer } from 'zeromq';
 import type { Config } from '../../config/schema.ts';
-import { decodeReplies, decodeReply, encodeRequest } from '../../lib/wire/client.ts';
-import { pack } from '../../lib/wire/pack.ts';
-import { FRAME_REQUESTS_MAX } from '../../lib/wire/packed.ts';
-import { encodeForward } from '../../lib/wire/peer.ts';
+import { FRAME_REQUESTS_MAX } from '../../lib/protocol/client/multi-request.ts';
+import { decodeReplies, decodeReply, encodeRequest } from '../../lib/protocol/client/request.ts';
+import { pack } from '../../lib/protocol/msgpack/encode.ts';
+import { encodeForward } from '../../lib/protocol/peer/envelope.ts';
 import { startLocalNode } from '../fuzz/network/local-node.ts';
 import { ALICE, get, identityOf, nodeWorld, put } from './node-world.ts';
 

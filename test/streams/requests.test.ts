@@ -1,7 +1,7 @@
 import test, { type ExecutionContext } from 'ava';
-import { StorageError } from '../../lib/kit/errors.ts';
-import { decodeReply, encodeReply, encodeRequest } from '../../lib/wire/client.ts';
-import { encodeAnswer, encodeForward, mailOf } from '../../lib/wire/peer.ts';
+import { decodeReply, encodeReply, encodeRequest } from '../../lib/protocol/client/request.ts';
+import { encodeAnswer, encodeForward, mailOf } from '../../lib/protocol/peer/envelope.ts';
+import { StorageError } from '../../lib/util/errors.ts';
 import { ALICE, append, BOB, get, identityOf, member, nodeWorld, put, REQ } from './node-world.ts';
 
 type Node = ReturnType<typeof nodeWorld>;

@@ -1,10 +1,10 @@
 import test from 'ava';
-import { SILENT } from '../../lib/kit/logger.ts';
-import type { Visitor } from '../../lib/net/access.ts';
-import { AccessCounts } from '../../lib/net/access-counts.ts';
-import { OPERATIONS, operationOf, ROLES, type Role } from '../../lib/wire/operations.ts';
-import { encodeForward } from '../../lib/wire/peer.ts';
-import { Rights } from '../../streams/desk/checks.ts';
+import { OPERATIONS, operationOf, ROLES, type Role } from '../../lib/protocol/client/operations.ts';
+import { encodeForward } from '../../lib/protocol/peer/envelope.ts';
+import { Rights } from '../../lib/server/requests/validate.ts';
+import { AccessCounts } from '../../lib/transport/auth-metrics.ts';
+import type { Visitor } from '../../lib/transport/authenticator.ts';
+import { SILENT } from '../../lib/util/logger.ts';
 import { ALICE, get, identityOf, nodeWorld, put } from './node-world.ts';
 
 /** What each role may do besides what the one before it may. */

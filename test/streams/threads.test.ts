@@ -2,18 +2,18 @@ import { once } from 'node:events';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
-import { makeEntry } from '../../lib/core/log/entry.ts';
+import { makeEntry } from '../../lib/raft/log/entry.ts';
+import { realClock } from '../../lib/server/clock.ts';
+import { Line, PARCELS_MAX } from '../../lib/server/worker/channel.ts';
+import { packEntries, packItems, withOwnBytes } from '../../lib/server/worker/messages.ts';
+import { packFault, unpackFault } from '../../lib/server/worker/rpc.ts';
+import { Pushed } from '../../lib/transport/receive.ts';
 import {
   ConfigError,
   InvariantViolation,
   StorageError,
   TransportError,
-} from '../../lib/kit/errors.ts';
-import { Pushed } from '../../lib/net/receive.ts';
-import { realClock } from '../../streams/real-clock.ts';
-import { packFault, unpackFault } from '../../streams/threads/calls.ts';
-import { packEntries, packItems, withOwnBytes } from '../../streams/threads/letters.ts';
-import { Line, PARCELS_MAX } from '../../streams/threads/line.ts';
+} from '../../lib/util/errors.ts';
 import { manualClock } from './manual-clock.ts';
 
 function channel(t: ExecutionContext): { near: MessagePort; far: MessagePort } {

@@ -1,8 +1,8 @@
-import { StorageError } from '../../lib/kit/errors.ts';
-import type { StateMachine } from '../../lib/store/state-machine.ts';
-import type { Request } from '../../lib/wire/client.ts';
-import { readString } from '../../lib/wire/scan.ts';
-import type { OpenMachine } from '../../streams/open-machine.ts';
+import type { Request } from '../../lib/protocol/client/request.ts';
+import { readString } from '../../lib/protocol/msgpack/scan.ts';
+import type { OpenMachine } from '../../lib/server/open-state-machine.ts';
+import type { StateMachine } from '../../lib/storage/state-machine.ts';
+import { StorageError } from '../../lib/util/errors.ts';
 import { memoryMachine } from '../store/machine-world.ts';
 
 /** A value that cannot be encoded. */

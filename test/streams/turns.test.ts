@@ -1,29 +1,34 @@
 import test from 'ava';
 import { Subject } from 'rxjs';
-import { makeEntry } from '../../lib/core/log/entry.ts';
-import { votersOnly } from '../../lib/core/members/quorum.ts';
-import { begin } from '../../lib/core/state/begin.ts';
-import type { View } from '../../lib/core/state/view.ts';
-import { step } from '../../lib/core/step.ts';
-import type { Input } from '../../lib/core/turn/input.ts';
-import type { Outcome } from '../../lib/core/turn/outcome.ts';
-import { InvariantViolation } from '../../lib/kit/errors.ts';
-import { SILENT } from '../../lib/kit/logger.ts';
-import { readSegment } from '../../lib/store/flight/read-recording.ts';
-import { FlightRecorder } from '../../lib/store/flight/recorder.ts';
-import { Ring } from '../../lib/store/flight/ring.ts';
-import { segmentName } from '../../lib/store/flight/segment.ts';
-import { batchMap } from '../../streams/batch-map.ts';
-import { type Decided, decidedOf, isUrgent, mergeDecided } from '../../streams/decided.ts';
-import { PauseDetector } from '../../streams/pause-detector.ts';
-import { bytesIn, readAll } from '../../streams/read-all.ts';
-import { realClock } from '../../streams/real-clock.ts';
-import { recording } from '../../streams/record.ts';
-import { MemoryDisk } from '../../streams/simulator/doubles/disk-memory.ts';
-import { takeTurns } from '../../streams/take-turns.ts';
-import { Timer } from '../../streams/timer.ts';
-import { TurnFilter } from '../../streams/turn-filter.ts';
-import { wakeUps } from '../../streams/wake-ups.ts';
+import { readSegment } from '../../lib/diagnostics/recorder/read-recording.ts';
+import { FlightRecorder } from '../../lib/diagnostics/recorder/recorder.ts';
+import { Ring } from '../../lib/diagnostics/recorder/ring.ts';
+import { segmentName } from '../../lib/diagnostics/recorder/segment.ts';
+import type { Input } from '../../lib/raft/input.ts';
+import { makeEntry } from '../../lib/raft/log/entry.ts';
+import { votersOnly } from '../../lib/raft/membership/quorum.ts';
+import type { Outcome } from '../../lib/raft/output.ts';
+import { begin } from '../../lib/raft/state/init.ts';
+import type { View } from '../../lib/raft/state/status.ts';
+import { step } from '../../lib/raft/step.ts';
+import { realClock } from '../../lib/server/clock.ts';
+import {
+  type Decided,
+  decidedOf,
+  isUrgent,
+  mergeDecided,
+} from '../../lib/server/output-summary.ts';
+import { PauseDetector } from '../../lib/server/pause-detector.ts';
+import { Timer } from '../../lib/server/timer.ts';
+import { TurnFilter } from '../../lib/server/turn-filter.ts';
+import { MemoryDisk } from '../../lib/sim/env/disk-memory.ts';
+import { InvariantViolation } from '../../lib/util/errors.ts';
+import { SILENT } from '../../lib/util/logger.ts';
+import { takeTurns } from '../../streams/operators/batch-inputs.ts';
+import { batchMap } from '../../streams/operators/batch-map.ts';
+import { bytesIn, readAll } from '../../streams/operators/from-socket.ts';
+import { recording } from '../../streams/operators/record.ts';
+import { wakeUps } from '../../streams/timers.ts';
 import { from, heartbeat, SETTINGS, server } from '../core/servers.ts';
 import { manualClock } from './manual-clock.ts';
 import { quietOutcome } from './quiet-outcome.ts';

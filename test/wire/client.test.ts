@@ -1,6 +1,13 @@
 import test from 'ava';
 import { Packr, pack as packAsMsgpackr, unpack as unpackAsMsgpackr } from 'msgpackr';
-import type { Message } from '../../lib/core/turn/message.ts';
+import { PlainRun, requestsIn } from '../../lib/protocol/client/fast-batch.ts';
+import {
+  Found,
+  PlainReplies,
+  putKept,
+  REPLY_BYTES_MAX,
+} from '../../lib/protocol/client/fast-reply.ts';
+import { PlainRequests } from '../../lib/protocol/client/fast-request.ts';
 import {
   CODES,
   type Code,
@@ -15,7 +22,7 @@ import {
   type RefusedRequest,
   type Request,
   refuse,
-} from '../../lib/wire/client.ts';
+} from '../../lib/protocol/client/request.ts';
 import {
   type Beat,
   beatFields,
@@ -24,14 +31,12 @@ import {
   encodeEvent,
   HEARTBEAT,
   keyTopic,
-} from '../../lib/wire/event.ts';
-import { pack, packForAll } from '../../lib/wire/pack.ts';
-import type { Identity } from '../../lib/wire/peer.ts';
-import { Found, PlainReplies, putKept, REPLY_BYTES_MAX } from '../../lib/wire/plain-replies.ts';
-import { PlainRequests } from '../../lib/wire/plain-request.ts';
-import { PlainRun, requestsIn } from '../../lib/wire/plain-run.ts';
-import { Raw } from '../../lib/wire/raw.ts';
-import { unpackMap } from '../../lib/wire/unpack.ts';
+} from '../../lib/protocol/events.ts';
+import { unpackMap } from '../../lib/protocol/msgpack/decode.ts';
+import { pack, packForAll } from '../../lib/protocol/msgpack/encode.ts';
+import { Raw } from '../../lib/protocol/msgpack/raw.ts';
+import type { Identity } from '../../lib/protocol/peer/envelope.ts';
+import type { Message } from '../../lib/raft/message.ts';
 
 const limits = { valueBytes: 4096 };
 

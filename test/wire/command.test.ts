@@ -1,11 +1,16 @@
 import { readFileSync } from 'node:fs';
 import test from 'ava';
-import { CHANGES_MAX } from '../../lib/wire/arguments.ts';
-import { type Code, decodeRequest, encodeRequest, type Refusal } from '../../lib/wire/client.ts';
-import { type Command, changesIn, parseCommand } from '../../lib/wire/command.ts';
-import { OPERATIONS, type Operation, READ_OPTIONS } from '../../lib/wire/operations.ts';
-import { pack } from '../../lib/wire/pack.ts';
-import { Raw } from '../../lib/wire/raw.ts';
+import { CHANGES_MAX } from '../../lib/protocol/client/arguments.ts';
+import { type Command, changesIn, parseCommand } from '../../lib/protocol/client/command.ts';
+import { OPERATIONS, type Operation, READ_OPTIONS } from '../../lib/protocol/client/operations.ts';
+import {
+  type Code,
+  decodeRequest,
+  encodeRequest,
+  type Refusal,
+} from '../../lib/protocol/client/request.ts';
+import { pack } from '../../lib/protocol/msgpack/encode.ts';
+import { Raw } from '../../lib/protocol/msgpack/raw.ts';
 
 const limits = { valueBytes: 1000 };
 

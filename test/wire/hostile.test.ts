@@ -1,7 +1,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
-import { makeEntry } from '../../lib/core/log/entry.ts';
-import { assert } from '../../lib/kit/assert.ts';
+import { changesIn, parseCommand } from '../../lib/protocol/client/command.ts';
+import { PlainRun, requestsIn } from '../../lib/protocol/client/fast-batch.ts';
+import { mapsIn } from '../../lib/protocol/client/multi-request.ts';
 import {
   decodeReply,
   decodeRequest,
@@ -9,24 +10,34 @@ import {
   encodeRequest,
   type RefusedRequest,
   type Request,
-} from '../../lib/wire/client.ts';
-import { changesIn, parseCommand } from '../../lib/wire/command.ts';
+} from '../../lib/protocol/client/request.ts';
 import {
   beatFields,
   decodeBeat,
   decodeEvent,
   encodeEvent,
   HEARTBEAT,
-} from '../../lib/wire/event.ts';
-import { pack } from '../../lib/wire/pack.ts';
-import { mapsIn } from '../../lib/wire/packed.ts';
-import { decodeMail, encodeForward, encodeMail, type Identity } from '../../lib/wire/peer.ts';
-import { PlainRun, requestsIn } from '../../lib/wire/plain-run.ts';
-import { Raw } from '../../lib/wire/raw.ts';
-import { sameValue } from '../../lib/wire/same-value.ts';
-import { readBytes, readString, readUint, scanArray, scanMap } from '../../lib/wire/scan.ts';
-import { unpack } from '../../lib/wire/unpack.ts';
-import { Chance } from '../../streams/simulator/chance.ts';
+} from '../../lib/protocol/events.ts';
+import { unpack } from '../../lib/protocol/msgpack/decode.ts';
+import { pack } from '../../lib/protocol/msgpack/encode.ts';
+import { sameValue } from '../../lib/protocol/msgpack/equal.ts';
+import { Raw } from '../../lib/protocol/msgpack/raw.ts';
+import {
+  readBytes,
+  readString,
+  readUint,
+  scanArray,
+  scanMap,
+} from '../../lib/protocol/msgpack/scan.ts';
+import {
+  decodeMail,
+  encodeForward,
+  encodeMail,
+  type Identity,
+} from '../../lib/protocol/peer/envelope.ts';
+import { makeEntry } from '../../lib/raft/log/entry.ts';
+import { Chance } from '../../lib/sim/prng.ts';
+import { assert } from '../../lib/util/assert.ts';
 import { leader, OneServer } from '../core/one-server.ts';
 import { bytesOf, MALFORMED } from './corpus.ts';
 import { sealed } from './sealed.ts';

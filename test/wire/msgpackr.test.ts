@@ -2,10 +2,10 @@ import { deepStrictEqual } from 'node:assert';
 import { execFileSync } from 'node:child_process';
 import test from 'ava';
 import fc from 'fast-check';
-import { isDecodableByMsgpackr } from '../../lib/wire/decodable.ts';
-import { pack, packBehind, packForAll } from '../../lib/wire/pack.ts';
-import { decodeWithoutMsgpackr, unpack } from '../../lib/wire/unpack.ts';
-import { valueEnd } from '../../lib/wire/walk.ts';
+import { isDecodableByMsgpackr } from '../../lib/protocol/msgpack/decodable.ts';
+import { decodeWithoutMsgpackr, unpack } from '../../lib/protocol/msgpack/decode.ts';
+import { pack, packBehind, packForAll } from '../../lib/protocol/msgpack/encode.ts';
+import { valueEnd } from '../../lib/protocol/msgpack/walk.ts';
 import { anyValue } from './values.ts';
 
 const bytesOf = (hex: string): Buffer => Buffer.from(hex.replaceAll(' ', ''), 'hex');
@@ -135,7 +135,7 @@ const APPLICATION = `
   ]));`;
 
 test("raftmq and an application's own msgpackr do not affect each other", (t) => {
-  const wire = new URL('../../lib/wire/', import.meta.url).href;
+  const wire = new URL('../../lib/protocol/msgpack/', import.meta.url).href;
   for (const order of ['raftmq first', 'application first']) {
     const args = ['--input-type=module', '--eval', APPLICATION, wire, order];
     const theirs = { bytes: 'theirs' };

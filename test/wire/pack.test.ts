@@ -2,10 +2,10 @@ import vm from 'node:vm';
 import test from 'ava';
 import fc from 'fast-check';
 import { Packr, Unpackr } from 'msgpackr';
-import { pack, packForAll } from '../../lib/wire/pack.ts';
-import { Raw } from '../../lib/wire/raw.ts';
-import { COMPARED_BYTES_MAX, sameValue } from '../../lib/wire/same-value.ts';
-import { unpack } from '../../lib/wire/unpack.ts';
+import { unpack } from '../../lib/protocol/msgpack/decode.ts';
+import { pack, packForAll } from '../../lib/protocol/msgpack/encode.ts';
+import { COMPARED_BYTES_MAX, sameValue } from '../../lib/protocol/msgpack/equal.ts';
+import { Raw } from '../../lib/protocol/msgpack/raw.ts';
 import { anyValue } from './values.ts';
 
 const unpacked = (bytes: Uint8Array): unknown => {

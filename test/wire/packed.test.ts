@@ -1,6 +1,6 @@
 import test from 'ava';
-import { encodeRequest } from '../../lib/wire/client.ts';
-import { mapsIn, PACKED_BYTES_MAX, packed } from '../../lib/wire/packed.ts';
+import { mapsIn, PACKED_BYTES_MAX, packed } from '../../lib/protocol/client/multi-request.ts';
+import { encodeRequest } from '../../lib/protocol/client/request.ts';
 import { ALICE, get, nodeWorld, put, REQ } from '../streams/node-world.ts';
 
 const bytes = (maps: readonly Uint8Array[]): readonly string[] =>

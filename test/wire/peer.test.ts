@@ -1,15 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
 import fc from 'fast-check';
-import { type Entry, makeEntry, makeRun } from '../../lib/core/log/entry.ts';
-import type { Snapshot } from '../../lib/core/log/snapshot.ts';
-import { NEWEST_VERSION } from '../../lib/core/members/features.ts';
-import { votersOnly } from '../../lib/core/members/quorum.ts';
-import type { Message } from '../../lib/core/turn/message.ts';
-import type { NodeId } from '../../lib/core/types.ts';
-import { checksum } from '../../lib/kit/checksum.ts';
-import { RUN_BYTES_MAX } from '../../lib/wire/batch.ts';
-import type { Introduction } from '../../lib/wire/introduction.ts';
+import { unpack } from '../../lib/protocol/msgpack/decode.ts';
 import {
   decodeMail,
   encodeAnswer,
@@ -19,10 +11,18 @@ import {
   type Identity,
   type Mail,
   mailOf,
-} from '../../lib/wire/peer.ts';
-import { unpack } from '../../lib/wire/unpack.ts';
-import { play } from '../../streams/simulator/play.ts';
-import type { Watcher } from '../../streams/simulator/watcher.ts';
+} from '../../lib/protocol/peer/envelope.ts';
+import { RUN_BYTES_MAX } from '../../lib/protocol/peer/forwarded-batch.ts';
+import type { Introduction } from '../../lib/protocol/peer/handshake.ts';
+import { type Entry, makeEntry, makeRun } from '../../lib/raft/log/entry.ts';
+import type { Snapshot } from '../../lib/raft/log/snapshot.ts';
+import { NEWEST_VERSION } from '../../lib/raft/membership/cluster-version.ts';
+import { votersOnly } from '../../lib/raft/membership/quorum.ts';
+import type { Message } from '../../lib/raft/message.ts';
+import type { NodeId } from '../../lib/raft/types.ts';
+import { play } from '../../lib/sim/run-seed.ts';
+import type { Watcher } from '../../lib/sim/trace/tracer.ts';
+import { checksum } from '../../lib/util/checksum.ts';
 import { snapshot } from '../core/of-snapshots.ts';
 import { sealed } from './sealed.ts';
 

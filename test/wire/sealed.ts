@@ -1,5 +1,5 @@
-import { checksum } from '../../lib/kit/checksum.ts';
-import { pack } from '../../lib/wire/pack.ts';
+import { pack } from '../../lib/protocol/msgpack/encode.ts';
+import { checksum } from '../../lib/util/checksum.ts';
 
 /** Frames with any header at all, under a checksum that is right. */
 export function sealed(fields: readonly unknown[], run?: Uint8Array): Uint8Array[] {

@@ -1,10 +1,10 @@
 import { deepStrictEqual } from 'node:assert';
 import test from 'ava';
 import fc from 'fast-check';
-import { pack, packForAll } from '../../lib/wire/pack.ts';
-import { Raw } from '../../lib/wire/raw.ts';
-import { exactTime } from '../../lib/wire/timestamp.ts';
-import { unpack } from '../../lib/wire/unpack.ts';
+import { unpack } from '../../lib/protocol/msgpack/decode.ts';
+import { pack, packForAll } from '../../lib/protocol/msgpack/encode.ts';
+import { Raw } from '../../lib/protocol/msgpack/raw.ts';
+import { exactTime } from '../../lib/protocol/msgpack/timestamp.ts';
 
 const bytesOf = (hex: string): Buffer => Buffer.from(hex.replaceAll(' ', ''), 'hex');
 

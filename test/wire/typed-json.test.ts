@@ -1,10 +1,10 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { ConfigError } from '../../lib/kit/errors.ts';
-import { readJson } from '../../lib/kit/json.ts';
-import { StoredValue } from '../../lib/wire/stored-value.ts';
-import { fromTypedJson } from '../../lib/wire/typed-json/parse.ts';
-import { toJson, toText } from '../../lib/wire/value-text.ts';
+import { StoredValue } from '../../lib/protocol/client/stored-value.ts';
+import { toJson, toText } from '../../lib/protocol/msgpack/to-text.ts';
+import { fromTypedJson } from '../../lib/protocol/typed-json/parse.ts';
+import { ConfigError } from '../../lib/util/errors.ts';
+import { readJson } from '../../lib/util/json.ts';
 
 const print = (hex: string): string => toText(new StoredValue(Buffer.from(hex, 'hex')));
 

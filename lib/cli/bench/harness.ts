@@ -1,6 +1,6 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { Closers } from '../../kit/closers.ts';
+import { Closers } from '../../util/cleanup-stack.ts';
 import { listenForStop } from '../processes.ts';
 import { type BenchCluster, RaftmqCluster, type RaftmqClusterOptions } from './cluster.ts';
 import { BenchError } from './errors.ts';

@@ -1,4 +1,4 @@
-import { readAll, refuse } from '../../kit/refuse.ts';
+import { readAll, refuse } from '../../util/config-errors.ts';
 import { type Arguments, configOf } from '../arguments.ts';
 import { BENCH, type Values, valuesOf } from '../options.ts';
 

@@ -1,10 +1,15 @@
 import { Dealer } from 'zeromq';
-import { Access } from '../../client/access.ts';
+import { Access } from '../../client/auth.ts';
 import { BATCH_MAX } from '../../client/connection.ts';
-import { decodeReplies, encodeRequest, type Refusal, type Reply } from '../../wire/client.ts';
-import { pack } from '../../wire/pack.ts';
-import { packed } from '../../wire/packed.ts';
-import { Raw } from '../../wire/raw.ts';
+import { packed } from '../../protocol/client/multi-request.ts';
+import {
+  decodeReplies,
+  encodeRequest,
+  type Refusal,
+  type Reply,
+} from '../../protocol/client/request.ts';
+import { pack } from '../../protocol/msgpack/encode.ts';
+import { Raw } from '../../protocol/msgpack/raw.ts';
 import { BenchError } from './errors.ts';
 import type { BenchRequest, OnComplete, Target } from './target.ts';
 import { createValue, type Workload } from './workload.ts';

@@ -1,6 +1,6 @@
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { refuse } from '../../kit/refuse.ts';
+import { refuse } from '../../util/config-errors.ts';
 import { detectFileSystem } from './host-info.ts';
 
 /**

@@ -1,4 +1,4 @@
-import { fraction, nextRandom } from '../../kit/random.ts';
+import { fraction, nextRandom } from '../../util/random.ts';
 
 export type Workload = {
   /** `mixed` sends puts and gets in equal proportion. */

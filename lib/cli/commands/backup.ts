@@ -1,10 +1,10 @@
 import { connect, RaftmqError } from '../../client/client.ts';
-import { readAll, refuse } from '../../kit/refuse.ts';
-import { backUp, identityOf, refuseIfThere } from '../../store/backup/backup.ts';
-import { lockHolder } from '../../store/directory/lock.ts';
+import { lockHolder } from '../../storage/data-dir/lock.ts';
+import { backUp, identityOf, refuseIfThere } from '../../tools/backup/backup.ts';
+import { readAll, refuse } from '../../util/config-errors.ts';
 import { type Arguments, configOf } from '../arguments.ts';
+import { accessOf } from '../connection-options.ts';
 import { nodeAt } from '../node-paths.ts';
-import { accessOf } from '../reach.ts';
 import { say } from '../terminal.ts';
 
 /** A node that runs is asked for a snapshot first, so that the file is as new as can be. */

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { makeClusterKeys } from '../../keys/edit-keys.ts';
+import { makeClusterKeys } from '../../auth/edit-keys.ts';
 import type { Arguments } from '../arguments.ts';
 import { type Harness, withHarness } from '../bench/harness.ts';
 import { compareInterleaved, type Side } from '../bench/interleaved.ts';

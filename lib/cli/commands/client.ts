@@ -1,10 +1,10 @@
 import { connect } from '../../client/client.ts';
-import { linesOf } from '../../kit/decode.ts';
-import { toJson } from '../../wire/value-text.ts';
-import { type AnsweredLine, answerLines, showAnswer } from '../answers.ts';
+import { toJson } from '../../protocol/msgpack/to-text.ts';
+import { linesOf } from '../../util/decode.ts';
 import type { Arguments } from '../arguments.ts';
-import { accessOf, endpointsOf, timeoutOf } from '../reach.ts';
-import { onOneLine } from '../show/show-reply.ts';
+import { accessOf, endpointsOf, timeoutOf } from '../connection-options.ts';
+import { onOneLine } from '../format/reply.ts';
+import { type AnsweredLine, answerLines, showAnswer } from '../request-runner.ts';
 import { paintFor, warn } from '../terminal.ts';
 
 /**

@@ -1,7 +1,7 @@
 import { loadConfig } from '../../../config/load.ts';
-import { foundersOf } from '../../store/directory/identity.ts';
-import { checkDirectory } from '../../store/doctor/check-directory.ts';
-import type { Finding, Level } from '../../store/doctor/finding.ts';
+import { foundersOf } from '../../storage/data-dir/identity.ts';
+import { checkDirectory } from '../../tools/doctor/check-directory.ts';
+import type { Finding, Level } from '../../tools/doctor/finding.ts';
 import { type Arguments, configOf } from '../arguments.ts';
 import { nodesAt, onlyOf } from '../node-paths.ts';
 import { Output, type Paint, paintFor, type Style } from '../terminal.ts';

@@ -1,8 +1,8 @@
-import { Access } from '../../client/access.ts';
-import { toJson } from '../../wire/value-text.ts';
+import { Access } from '../../client/auth.ts';
+import { toJson } from '../../protocol/msgpack/to-text.ts';
 import type { Arguments } from '../arguments.ts';
+import { accessOf, endpointsOf } from '../connection-options.ts';
 import { hearEvents, News, showEvent } from '../events.ts';
-import { accessOf, endpointsOf } from '../reach.ts';
 import { paintFor, warn } from '../terminal.ts';
 
 /**

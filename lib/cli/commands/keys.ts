@@ -1,15 +1,15 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
+import { addClient, makeClusterKeys, removeKeys, switchClusterKeys } from '../../auth/edit-keys.ts';
+import { inShell, readKeyFile } from '../../auth/key-file.ts';
+import { CLUSTER, digestOf, OTHERS, readKeyring } from '../../auth/keyring.ts';
 import { connect, RaftmqError } from '../../client/client.ts';
-import { addClient, makeClusterKeys, removeKeys, switchClusterKeys } from '../../keys/edit-keys.ts';
-import { inShell, readKeyFile } from '../../keys/key-file.ts';
-import { CLUSTER, digestOf, OTHERS, readKeyring } from '../../keys/keyring.ts';
-import { suggestion } from '../../kit/nearest.ts';
-import { refuse } from '../../kit/refuse.ts';
-import { ROLES, type Role } from '../../wire/operations.ts';
+import { ROLES, type Role } from '../../protocol/client/operations.ts';
+import { refuse } from '../../util/config-errors.ts';
+import { suggestion } from '../../util/suggest.ts';
 import { type Arguments, configOf } from '../arguments.ts';
-import { accessOfNode, endpointsOf } from '../reach.ts';
+import { accessOfNode, endpointsOf } from '../connection-options.ts';
 import { say, table } from '../terminal.ts';
 
 /** Where keys are made if `access.keys` names no directory yet. */

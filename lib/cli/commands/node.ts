@@ -5,17 +5,17 @@ import { setTimeout } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import type { Config } from '../../../config/schema.ts';
 import type { RunningNode } from '../../../streams/run-node.ts';
-import type { Places } from '../../../streams/world.ts';
 import { checkEndpoints } from '../../client/options.ts';
-import { endpointProblem } from '../../kit/endpoint.ts';
-import type { Logger } from '../../kit/logger.ts';
-import { refuse } from '../../kit/refuse.ts';
-import { NODE_MAX } from '../../wire/fields.ts';
+import { NODE_MAX } from '../../protocol/codec.ts';
+import type { Places } from '../../server/context.ts';
+import { refuse } from '../../util/config-errors.ts';
+import { endpointProblem } from '../../util/endpoint.ts';
+import type { Logger } from '../../util/logger.ts';
 import { type Arguments, configOf } from '../arguments.ts';
-import { complain, faultOf } from '../fault.ts';
+import { accessOfNode } from '../connection-options.ts';
+import { complain, faultOf } from '../errors.ts';
+import { isPretty, openLogger } from '../format/log.ts';
 import { listenForStop, type StopSignals } from '../processes.ts';
-import { accessOfNode } from '../reach.ts';
-import { isPretty, openLogger } from '../show/log.ts';
 
 /** A node answers what is pending and flushes in far less; beyond it something is stuck. */
 const STOP_MS_MAX = 10_000;

@@ -1,10 +1,14 @@
 import { join } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
-import { machineLimitsOf } from '../../../streams/limits.ts';
-import { refuse } from '../../kit/refuse.ts';
-import { refuseSameName, refuseUnlessEmpty } from '../../store/backup/backup.ts';
-import { examineSurvivor, recoverAlone, type Survivor } from '../../store/backup/recover-alone.ts';
-import { foundersOf, refuseIfOutdated } from '../../store/directory/identity.ts';
+import { machineLimitsOf } from '../../server/limits.ts';
+import { foundersOf, refuseIfOutdated } from '../../storage/data-dir/identity.ts';
+import { refuseSameName, refuseUnlessEmpty } from '../../tools/backup/backup.ts';
+import {
+  examineSurvivor,
+  recoverAlone,
+  type Survivor,
+} from '../../tools/backup/force-new-cluster.ts';
+import { refuse } from '../../util/config-errors.ts';
 import { type Arguments, configOf } from '../arguments.ts';
 import { nodeAt } from '../node-paths.ts';
 import { say } from '../terminal.ts';

@@ -1,10 +1,12 @@
 import { existsSync } from 'node:fs';
-import { readAll, refuse } from '../../kit/refuse.ts';
-import { RecordingFault, readRecording, type Segment } from '../../store/flight/read-recording.ts';
-import { type Moment, replay } from '../../store/flight/replay.ts';
+import {
+  RecordingFault,
+  readRecording,
+  type Segment,
+} from '../../diagnostics/recorder/read-recording.ts';
+import { type Moment, replay } from '../../diagnostics/recorder/replay.ts';
+import { readAll, refuse } from '../../util/config-errors.ts';
 import type { Arguments } from '../arguments.ts';
-import { onlyOf } from '../node-paths.ts';
-import { REPLAY, type Values, valuesOf } from '../options.ts';
 import {
   elapsed,
   Summary,
@@ -13,7 +15,9 @@ import {
   storyOf,
   tellMoment,
   wallOf,
-} from '../show/replay-summary.ts';
+} from '../format/replay-summary.ts';
+import { onlyOf } from '../node-paths.ts';
+import { REPLAY, type Values, valuesOf } from '../options.ts';
 import { Output, paintFor, warn } from '../terminal.ts';
 
 /** What is asked of a recording. @returns the exit code. */

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
-import { readAll, refuse } from '../../kit/refuse.ts';
-import { restoreNodes } from '../../store/backup/backup.ts';
-import { foundersOf } from '../../store/directory/identity.ts';
+import { foundersOf } from '../../storage/data-dir/identity.ts';
+import { restoreNodes } from '../../tools/backup/backup.ts';
+import { readAll, refuse } from '../../util/config-errors.ts';
 import { type Arguments, configOf } from '../arguments.ts';
 import { say } from '../terminal.ts';
 

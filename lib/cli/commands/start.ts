@@ -1,14 +1,14 @@
 import { resolve } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
-import { StorageError } from '../../kit/errors.ts';
-import { refuseElsewhere } from '../../store/directory/elsewhere.ts';
+import { refuseElsewhere } from '../../storage/data-dir/misplaced.ts';
+import { StorageError } from '../../util/errors.ts';
 import { type Arguments, argvOf, clientArgvOf, configOf, withoutPipe } from '../arguments.ts';
+import { readRecord } from '../format/log.ts';
 import { type Ending, listenForStop, spawnNode } from '../processes.ts';
 import { command } from '../program.ts';
-import { readRecord } from '../show/log.ts';
 import { banner, invitation } from '../start/banner.ts';
 import { type Console, openConsole } from '../start/console.ts';
-import { checkPorts, checkRights, type Lineup, lineUp } from '../start/lineup.ts';
+import { checkPorts, checkRights, type Lineup, lineUp } from '../start/plan.ts';
 import { progressOf } from '../start/progress.ts';
 
 /** More than a node allows itself, so that each can still say what it was stuck in. */

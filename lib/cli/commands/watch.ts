@@ -1,10 +1,10 @@
 import { connect, RaftmqError, type WatchOptions } from '../../client/client.ts';
-import { refuse } from '../../kit/refuse.ts';
-import { toJson } from '../../wire/value-text.ts';
+import { toJson } from '../../protocol/msgpack/to-text.ts';
+import { refuse } from '../../util/config-errors.ts';
 import type { Arguments } from '../arguments.ts';
+import { accessOf, endpointsOf } from '../connection-options.ts';
+import { showItem } from '../format/reply.ts';
 import { stopWith } from '../processes.ts';
-import { accessOf, endpointsOf } from '../reach.ts';
-import { showItem } from '../show/show-reply.ts';
 import { Output, paintFor, warn } from '../terminal.ts';
 
 /**

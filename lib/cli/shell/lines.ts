@@ -4,9 +4,9 @@ import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { Interface } from 'node:readline';
 import type { Client } from '../../client/client.ts';
-import { linesOf } from '../../kit/decode.ts';
-import { findCommand, LINE_COMMANDS } from '../command-line.ts';
-import { shownKey } from '../show/show-reply.ts';
+import { linesOf } from '../../util/decode.ts';
+import { shownKey } from '../format/reply.ts';
+import { findCommand, LINE_COMMANDS } from '../request-parser.ts';
 
 export type Lines = EventEmitter & Pick<Interface, 'close' | 'prompt' | 'write'>;
 

@@ -9,12 +9,12 @@ import {
   RaftmqError,
   type WatchOptions,
 } from '../../client/client.ts';
-import { ConfigError } from '../../kit/errors.ts';
-import { type Asked, answerTo, showAnswer } from '../answers.ts';
+import { ConfigError } from '../../util/errors.ts';
 import type { Arguments as Given } from '../arguments.ts';
-import { findCommand, LINE_COMMANDS, parseLine, usage, WATCH } from '../command-line.ts';
-import { accessOf, endpointsOf, timeoutOf } from '../reach.ts';
-import { showFailure, showItem } from '../show/show-reply.ts';
+import { accessOf, endpointsOf, timeoutOf } from '../connection-options.ts';
+import { showFailure, showItem } from '../format/reply.ts';
+import { findCommand, LINE_COMMANDS, parseLine, usage, WATCH } from '../request-parser.ts';
+import { type Asked, answerTo, showAnswer } from '../request-runner.ts';
 import { type Paint, paintFor, say, table, warn } from '../terminal.ts';
 import { complete, HISTORY_MAX, type Lines, openHistory, pipedLines } from './lines.ts';
 

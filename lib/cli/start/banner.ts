@@ -5,7 +5,7 @@ import { type Arguments, clientArgvOf } from '../arguments.ts';
 import { command } from '../program.ts';
 import { type Paint, table } from '../terminal.ts';
 import type { Console } from './console.ts';
-import type { Lineup } from './lineup.ts';
+import type { Lineup } from './plan.ts';
 
 export function banner(config: Config, lineup: Lineup, paint: Paint): string {
   const { cluster, nodes } = config;

@@ -1,9 +1,9 @@
 import { appendFileSync, renameSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
-import { sentence } from '../../kit/log-lines.ts';
-import { LineOutput, type Lost } from '../show/line-output.ts';
-import { type LogRecord, prettyLine, readRecord, stamped } from '../show/log.ts';
+import { sentence } from '../../util/log-messages.ts';
+import { LineOutput, type Lost } from '../format/line-output.ts';
+import { type LogRecord, prettyLine, readRecord, stamped } from '../format/log.ts';
 import { type Paint, paintFor, type Style, warn } from '../terminal.ts';
 
 /** Where `raftmq start` writes: what it says itself, and what its nodes say. */

@@ -1,5 +1,5 @@
-import { majority } from '../../kit/majority.ts';
-import type { LogRecord } from '../show/log.ts';
+import { majority } from '../../util/majority.ts';
+import type { LogRecord } from '../format/log.ts';
 
 /**
  * Tells how the cluster gets on, from what its nodes log.

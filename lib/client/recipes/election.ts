@@ -1,7 +1,7 @@
 import type { KeyValue } from '../operations.ts';
-import { Line, type WaitOptions } from './line.ts';
 import type { Lock } from './lock.ts';
 import type { RecipeClient } from './recipe-client.ts';
+import { Line, type WaitOptions } from './wait-queue.ts';
 
 export type Elected<Value = unknown> = {
   readonly value: Value;

@@ -1,4 +1,4 @@
-import type { KeptLease } from './kept-lease.ts';
+import type { KeptLease } from './keep-alive-lease.ts';
 
 /** Something that one program at a time has. */
 export class Lock {

@@ -2,7 +2,7 @@ import type { Change, Entries, PrefixOptions, PutOptions, Written } from '../ope
 import type { WatchOptions } from '../options.ts';
 import type { AnyItem, Ready } from '../watch/items.ts';
 import type { Watch } from '../watch/watch.ts';
-import type { KeptLease } from './kept-lease.ts';
+import type { KeptLease } from './keep-alive-lease.ts';
 
 /** The methods of `Client` that locks, elections and mirrors are built on. */
 export interface RecipeClient {

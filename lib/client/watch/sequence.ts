@@ -1,5 +1,5 @@
 import type { Change } from '../operations.ts';
-import type { Claim } from './claim.ts';
+import type { Claim } from './revision-range.ts';
 
 const NONE: readonly Change[] = [];
 const CLAIM_BYTES = 100;

@@ -2,8 +2,8 @@ import { type Failure, failure } from '../error.ts';
 import type { Change, Changes, Entries } from '../operations.ts';
 import type { WatchSettings } from '../options.ts';
 import type { Arguments } from '../request.ts';
-import type { Claim } from './claim.ts';
 import type { AnyItem } from './items.ts';
+import type { Claim } from './revision-range.ts';
 import { Sequence } from './sequence.ts';
 
 /** What to ask the cluster. */

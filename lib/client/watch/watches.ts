@@ -1,12 +1,12 @@
-import type { Access } from '../access.ts';
+import type { Access } from '../auth.ts';
 import { RaftmqError } from '../error.ts';
 import type { Change, Members } from '../operations.ts';
 import { checkedWatch, type WatchOptions } from '../options.ts';
 import { type Arguments, type Result, refused } from '../request.ts';
 import { attempt, warn } from '../warning.ts';
-import type { PrefixClaim } from './claim.ts';
-import { Feed, type Publisher } from './feed.ts';
 import type { AnyItem } from './items.ts';
+import type { PrefixClaim } from './revision-range.ts';
+import { Feed, type Publisher } from './subscriber.ts';
 import { OpenWatch, type Watch } from './watch.ts';
 import type { Answer, Ask } from './watch-state.ts';
 

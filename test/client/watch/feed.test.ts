@@ -2,10 +2,10 @@ import { setTimeout } from 'node:timers/promises';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import { Publisher } from 'zeromq';
-import { Access } from '../../../lib/client/access.ts';
-import type { PrefixClaim } from '../../../lib/client/watch/claim.ts';
-import { Feed } from '../../../lib/client/watch/feed.ts';
-import { encodeEvent } from '../../../lib/wire/event.ts';
+import { Access } from '../../../lib/client/auth.ts';
+import type { PrefixClaim } from '../../../lib/client/watch/revision-range.ts';
+import { Feed } from '../../../lib/client/watch/subscriber.ts';
+import { encodeEvent } from '../../../lib/protocol/events.ts';
 import { nobody } from '../fake-node.ts';
 
 /** A node that only publishes: a mark of each topic every few ms, at the rev that it is told. */

@@ -1,8 +1,8 @@
 import type { Change, Entries } from '../../../lib/client/client.ts';
-import { prefixClaims } from '../../../lib/client/watch/claim.ts';
+import { prefixClaims } from '../../../lib/client/watch/revision-range.ts';
 import type { Answer, Ask } from '../../../lib/client/watch/watch-state.ts';
-import { batchTopic, markTopic } from '../../../lib/wire/event.ts';
-import { Marks } from '../../../streams/feed/marks.ts';
+import { batchTopic, markTopic } from '../../../lib/protocol/events.ts';
+import { Marks } from '../../../lib/server/events/watch-progress.ts';
 
 /** An event as it is published. */
 export type Event = {

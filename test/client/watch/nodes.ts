@@ -6,7 +6,7 @@ import {
   type RunningNode,
   runNode,
   SILENT,
-} from '../../../streams/embed.ts';
+} from '../../../streams/index.ts';
 import { temporaryDirectory } from '../../store/temporary.ts';
 
 /** Several nodes share one thread here, on a machine that may be busy: no leader is to be lost over that. */

@@ -1,10 +1,10 @@
 import test from 'ava';
-import { Access } from '../../../lib/client/access.ts';
+import { Access } from '../../../lib/client/auth.ts';
 import type { Watch, WatchItem, WatchOptions } from '../../../lib/client/client.ts';
 import { checkedWatch } from '../../../lib/client/options.ts';
-import { prefixClaims } from '../../../lib/client/watch/claim.ts';
+import { prefixClaims } from '../../../lib/client/watch/revision-range.ts';
 import { Watches } from '../../../lib/client/watch/watches.ts';
-import { ConfigError } from '../../../lib/kit/errors.ts';
+import { ConfigError } from '../../../lib/util/errors.ts';
 
 /** A watch of a cluster in which three changes have happened, and nothing more will. */
 function watched(options: WatchOptions = { since: 0 }): Watch<WatchItem> {

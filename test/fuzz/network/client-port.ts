@@ -1,10 +1,10 @@
 import { deepStrictEqual, notEqual, ok } from 'node:assert/strict';
 import { Dealer } from 'zeromq';
 import type { Config } from '../../../config/schema.ts';
-import { decodeRequest, encodeReply } from '../../../lib/wire/client.ts';
-import { changesIn } from '../../../lib/wire/command.ts';
-import { mapsIn } from '../../../lib/wire/packed.ts';
-import { unpackMap } from '../../../lib/wire/unpack.ts';
+import { changesIn } from '../../../lib/protocol/client/command.ts';
+import { mapsIn } from '../../../lib/protocol/client/multi-request.ts';
+import { decodeRequest, encodeReply } from '../../../lib/protocol/client/request.ts';
+import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
 import type { FuzzSession, FuzzTarget } from '../target.ts';
 import { generateFrame, sampleFrames } from './generate-request.ts';
 import { startLocalNode } from './local-node.ts';

@@ -4,10 +4,10 @@ import {
   CONDITION,
   OPERATIONS,
   type Operation,
-} from '../../../lib/wire/operations.ts';
-import { pack } from '../../../lib/wire/pack.ts';
-import { Raw } from '../../../lib/wire/raw.ts';
-import { Chance } from '../../../streams/simulator/chance.ts';
+} from '../../../lib/protocol/client/operations.ts';
+import { pack } from '../../../lib/protocol/msgpack/encode.ts';
+import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
+import { Chance } from '../../../lib/sim/prng.ts';
 
 type Fields = Record<string, unknown>;
 

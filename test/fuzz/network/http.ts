@@ -1,6 +1,6 @@
 import { deepStrictEqual, match } from 'node:assert/strict';
 import { connect } from 'node:net';
-import type { Chance } from '../../../streams/simulator/chance.ts';
+import type { Chance } from '../../../lib/sim/prng.ts';
 import type { FuzzTarget } from '../target.ts';
 import { startLocalNode } from './local-node.ts';
 

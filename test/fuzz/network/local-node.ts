@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
 import { freePorts } from '../../../lib/cli/bench/ports.ts';
 import { connect } from '../../../lib/client/client.ts';
-import { SILENT } from '../../../lib/kit/logger.ts';
-import { configured, runNode } from '../../../streams/embed.ts';
+import { SILENT } from '../../../lib/util/logger.ts';
+import { configured, runNode } from '../../../streams/index.ts';
 
 /** Starts a single-node cluster on free loopback ports, and waits until it serves requests. */
 export async function startLocalNode(runtime: Config['runtime'], stateMachine?: URL) {

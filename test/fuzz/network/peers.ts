@@ -1,11 +1,7 @@
 import { deepStrictEqual, ok } from 'node:assert/strict';
-import { makeEntry } from '../../../lib/core/log/entry.ts';
-import { foundedBy } from '../../../lib/core/members/quorum.ts';
-import type { Message } from '../../../lib/core/turn/message.ts';
-import { checksum } from '../../../lib/kit/checksum.ts';
-import { decodeItems, encodeItems } from '../../../lib/wire/batch.ts';
-import { beatFields, decodeBeat, HEARTBEAT } from '../../../lib/wire/event.ts';
-import { pack } from '../../../lib/wire/pack.ts';
+import { beatFields, decodeBeat, HEARTBEAT } from '../../../lib/protocol/events.ts';
+import { unpack, unpackAt } from '../../../lib/protocol/msgpack/decode.ts';
+import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import {
   decodeMail,
   encodeAnswer,
@@ -14,8 +10,12 @@ import {
   encodeRefused,
   mailOf,
   OPCODES,
-} from '../../../lib/wire/peer.ts';
-import { unpack, unpackAt } from '../../../lib/wire/unpack.ts';
+} from '../../../lib/protocol/peer/envelope.ts';
+import { decodeItems, encodeItems } from '../../../lib/protocol/peer/forwarded-batch.ts';
+import { makeEntry } from '../../../lib/raft/log/entry.ts';
+import { foundedBy } from '../../../lib/raft/membership/quorum.ts';
+import type { Message } from '../../../lib/raft/message.ts';
+import { checksum } from '../../../lib/util/checksum.ts';
 import { identityOf, member } from '../../streams/node-world.ts';
 import { mutate } from '../mutate.ts';
 import type { FuzzTarget } from '../target.ts';

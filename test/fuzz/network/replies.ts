@@ -1,22 +1,22 @@
 import { deepStrictEqual } from 'node:assert/strict';
-import { prefixClaims } from '../../../lib/client/watch/claim.ts';
-import { Subscriptions } from '../../../lib/net/subscriptions.ts';
+import { prefixClaims } from '../../../lib/client/watch/revision-range.ts';
 import {
   decodeReplies,
   decodeReply,
   encodeReply,
   peekReply,
   refuse,
-} from '../../../lib/wire/client.ts';
-import { BATCH, batchPrefix, decodeEvent, MARK } from '../../../lib/wire/event.ts';
-import { pack } from '../../../lib/wire/pack.ts';
-import { Raw } from '../../../lib/wire/raw.ts';
-import { sameValue } from '../../../lib/wire/same-value.ts';
-import { unpack } from '../../../lib/wire/unpack.ts';
-import { toJson, toText } from '../../../lib/wire/value-text.ts';
-import { DEPTH_MAX_AROUND, valueEnd } from '../../../lib/wire/walk.ts';
-import { Marks } from '../../../streams/feed/marks.ts';
-import type { Chance } from '../../../streams/simulator/chance.ts';
+} from '../../../lib/protocol/client/request.ts';
+import { BATCH, batchPrefix, decodeEvent, MARK } from '../../../lib/protocol/events.ts';
+import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
+import { pack } from '../../../lib/protocol/msgpack/encode.ts';
+import { sameValue } from '../../../lib/protocol/msgpack/equal.ts';
+import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
+import { toJson, toText } from '../../../lib/protocol/msgpack/to-text.ts';
+import { DEPTH_MAX_AROUND, valueEnd } from '../../../lib/protocol/msgpack/walk.ts';
+import { Marks } from '../../../lib/server/events/watch-progress.ts';
+import type { Chance } from '../../../lib/sim/prng.ts';
+import { Subscriptions } from '../../../lib/transport/subscriptions.ts';
 import { mutate, randomBytes } from '../mutate.ts';
 import type { FuzzTarget } from '../target.ts';
 import { hostileValue } from './generate-request.ts';

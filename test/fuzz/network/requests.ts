@@ -1,18 +1,18 @@
 import { deepStrictEqual, ok } from 'node:assert/strict';
-import { makeRun } from '../../../lib/core/log/entry.ts';
-import { openMachine } from '../../../lib/store/database/machine.ts';
-import { type Applied, eachApplied } from '../../../lib/store/state-machine.ts';
+import { openMachine } from '../../../lib/kv/state-machine.ts';
+import { changesIn, parseCommand } from '../../../lib/protocol/client/command.ts';
+import { PlainRun, requestsIn } from '../../../lib/protocol/client/fast-batch.ts';
+import { PlainRequest, readPlain } from '../../../lib/protocol/client/fast-request.ts';
+import { mapsIn } from '../../../lib/protocol/client/multi-request.ts';
 import {
   decodeRequest,
   encodeReply,
   encodeRequest,
   TIMEOUT_MS_DEFAULT,
-} from '../../../lib/wire/client.ts';
-import { changesIn, parseCommand } from '../../../lib/wire/command.ts';
-import { mapsIn } from '../../../lib/wire/packed.ts';
-import { PlainRequest, readPlain } from '../../../lib/wire/plain-request.ts';
-import { PlainRun, requestsIn } from '../../../lib/wire/plain-run.ts';
-import { MemoryTables } from '../../../streams/simulator/doubles/tables-memory.ts';
+} from '../../../lib/protocol/client/request.ts';
+import { makeRun } from '../../../lib/raft/log/entry.ts';
+import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
+import { type Applied, eachApplied } from '../../../lib/storage/state-machine.ts';
 import { LIMITS } from '../../store/machine-world.ts';
 import { mutate, randomBytes } from '../mutate.ts';
 import type { FuzzTarget } from '../target.ts';

@@ -1,16 +1,16 @@
 import { concatMap, map, NEVER, of } from 'rxjs';
 import type { WaitOptions } from '../../../lib/client/client.ts';
-import type { Claim } from '../../../lib/client/watch/claim.ts';
-import type { Envelope } from '../../../lib/core/turn/message.ts';
-import type { Visitor } from '../../../lib/net/access.ts';
-import { refuse } from '../../../lib/wire/client.ts';
-import type { Pending } from '../../../streams/desk/pending.ts';
-import { withOther } from '../../../streams/simulator/world/watched.ts';
+import type { Claim } from '../../../lib/client/watch/revision-range.ts';
+import { refuse } from '../../../lib/protocol/client/request.ts';
+import type { Envelope } from '../../../lib/raft/message.ts';
+import type { Pending } from '../../../lib/server/requests/pending.ts';
+import { withOther } from '../../../lib/sim/env/instrumented.ts';
+import type { Visitor } from '../../../lib/transport/authenticator.ts';
 import { patch, replace } from '../plant.ts';
 
 /** How a node carries out what its core decides, with one thread or two. */
 export const NODES = {
-  'commit-not-waited-for': replace(() => import('../../../streams/durable.ts'), {
+  'commit-not-waited-for': replace(() => import('../../../streams/persist.ts'), {
     groupCommit: (real, log, world) =>
       real(
         withOther(log, {
@@ -21,7 +21,7 @@ export const NODES = {
         world,
       ),
   }),
-  'last-word-of-a-batch-said-for-each': replace(() => import('../../../streams/outbox.ts'), {
+  'last-word-of-a-batch-said-for-each': replace(() => import('../../../streams/outbound.ts'), {
     post: (real, world, feed, decided$, durable$) => {
       const repeated$ = durable$.pipe(
         map((outcomes) => {
@@ -35,15 +35,15 @@ export const NODES = {
     },
   }),
   'older-program-starts-from-a-newer-directory': replace(
-    () => import('../../../lib/store/directory/identity.ts'),
+    () => import('../../../lib/storage/data-dir/identity.ts'),
     {
       refuseIfOutdated: () => {},
     },
   ),
-  'alarm-never-rings': replace(() => import('../../../streams/wake-ups.ts'), {
+  'alarm-never-rings': replace(() => import('../../../streams/timers.ts'), {
     wakeUps: () => NEVER,
   }),
-  'changes-published-twice': replace(() => import('../../../streams/feed/publish-events.ts'), {
+  'changes-published-twice': replace(() => import('../../../streams/events.ts'), {
     publishEvents: (real, feed, decided$, applied$, ...others) =>
       real(feed, decided$, applied$.pipe(concatMap((done) => of(done, done))), ...others),
   }),
@@ -51,7 +51,7 @@ export const NODES = {
 
 /** The log on disk: what is promised is there, whatever a crash leaves. */
 export const DISK = {
-  'batches-are-not-synced': replace(() => import('../../../lib/store/log/chain.ts'), {
+  'batches-are-not-synced': replace(() => import('../../../lib/storage/wal/segment-writer.ts'), {
     Chain: (Chain) =>
       class extends Chain {
         override get segment() {
@@ -62,14 +62,14 @@ export const DISK = {
         }
       },
   }),
-  'vote-forgotten-at-recovery': replace(() => import('../../../lib/store/log/batch.ts'), {
+  'vote-forgotten-at-recovery': replace(() => import('../../../lib/storage/wal/batch.ts'), {
     decodeHeader: (real, ...given) => {
       const header = real(...given);
       return header && patch(header, { hard: { ...header.hard, vote: null } });
     },
   }),
   'damaged-batches-are-taken-for-torn-ones': replace(
-    () => import('../../../lib/store/log/torn-tail.ts'),
+    () => import('../../../lib/storage/wal/torn-tail.ts'),
     {
       findTornTail: async (real, scan, laterIds) => {
         const torn = await real(scan, laterIds).catch(() => null);
@@ -78,7 +78,7 @@ export const DISK = {
     },
   ),
   'batch-whose-sync-may-have-failed-is-trusted': replace(
-    () => import('../../../lib/store/log/scan.ts'),
+    () => import('../../../lib/storage/wal/scan.ts'),
     {
       scanLog: async (real, ...given) => {
         const end = await real(...given);
@@ -95,11 +95,13 @@ export const DISK = {
 
 const WRITER: Visitor = { name: 'writer', role: 'write' };
 
-type DeskWorld = ConstructorParameters<typeof import('../../../streams/desk/reads.ts').Reads>[0];
+type DeskWorld = ConstructorParameters<
+  typeof import('../../../lib/server/requests/reads.ts').Reads
+>[0];
 
 /** Reads look at something else than the rest of the node. */
 function readsWith(other: (world: DeskWorld) => Partial<DeskWorld>) {
-  return replace(() => import('../../../streams/desk/reads.ts'), {
+  return replace(() => import('../../../lib/server/requests/reads.ts'), {
     Reads: (Reads) =>
       class extends Reads {
         constructor(world: DeskWorld, queue: ConstructorParameters<typeof Reads>[1]) {
@@ -111,24 +113,30 @@ function readsWith(other: (world: DeskWorld) => Partial<DeskWorld>) {
 
 /** What clients are told of their requests. */
 export const CLIENTS = {
-  'lost-leadership-told-as-rejected': replace(() => import('../../../lib/wire/client.ts'), {
-    refuse: (real, code, message, leader) =>
-      real(code === 'LEADERSHIP_LOST' ? 'NO_LEADER' : code, message, leader),
-  }),
+  'lost-leadership-told-as-rejected': replace(
+    () => import('../../../lib/protocol/client/request.ts'),
+    {
+      refuse: (real, code, message, leader) =>
+        real(code === 'LEADERSHIP_LOST' ? 'NO_LEADER' : code, message, leader),
+    },
+  ),
   'entries-of-others-answer-lost-requests': replace(
-    () => import('../../../streams/desk/writes.ts'),
+    () => import('../../../lib/server/requests/writes.ts'),
     { loseWrites: () => {} },
   ),
-  'read-served-before-it-is-applied': replace(() => import('../../../streams/desk/read-queue.ts'), {
-    ReadQueue: (ReadQueue) =>
-      class extends ReadQueue {
-        override add(pending: Pending): void {
-          super.add(pending, 0);
-        }
-      },
-  }),
+  'read-served-before-it-is-applied': replace(
+    () => import('../../../lib/server/requests/read-queue.ts'),
+    {
+      ReadQueue: (ReadQueue) =>
+        class extends ReadQueue {
+          override add(pending: Pending): void {
+            super.add(pending, 0);
+          }
+        },
+    },
+  ),
   'rev-that-a-client-has-seen-not-waited-for': replace(
-    () => import('../../../streams/desk/read-queue.ts'),
+    () => import('../../../lib/server/requests/read-queue.ts'),
     {
       ReadQueue: (ReadQueue) =>
         class extends ReadQueue {
@@ -148,7 +156,7 @@ export const CLIENTS = {
     },
   })),
   'answers-to-an-earlier-run-taken-for-ones-to-this': replace(
-    () => import('../../../streams/desk/pending.ts'),
+    () => import('../../../lib/server/requests/pending.ts'),
     {
       PendingTable: (PendingTable) =>
         class extends PendingTable {
@@ -158,23 +166,29 @@ export const CLIENTS = {
         },
     },
   ),
-  'lost-contact-told-as-rejected': replace(() => import('../../../streams/desk/forwards.ts'), {
-    loseContact: (_, { answers, pending }, node) => {
-      for (const one of pending.filter(({ forwardedTo }) => forwardedTo === node))
-        answers.give(one, refuse('NO_LEADER', `server ${node} cannot be reached`));
+  'lost-contact-told-as-rejected': replace(
+    () => import('../../../lib/server/requests/forward.ts'),
+    {
+      loseContact: (_, { answers, pending }, node) => {
+        for (const one of pending.filter(({ forwardedTo }) => forwardedTo === node))
+          answers.give(one, refuse('NO_LEADER', `server ${node} cannot be reached`));
+      },
     },
-  }),
-  'nobody-asks-for-time': replace(() => import('../../../streams/log-time.ts'), {
+  ),
+  'nobody-asks-for-time': replace(() => import('../../../streams/expiry.ts'), {
     logTime: () => NEVER,
   }),
-  'key-that-was-taken-away-still-opens': replace(() => import('../../../streams/desk/checks.ts'), {
-    Rights: (Rights) =>
-      class extends Rights {
-        override objection(visitor: Visitor, op: string) {
-          return super.objection(visitor.role === null ? WRITER : visitor, op);
-        }
-      },
-  }),
+  'key-that-was-taken-away-still-opens': replace(
+    () => import('../../../lib/server/requests/validate.ts'),
+    {
+      Rights: (Rights) =>
+        class extends Rights {
+          override objection(visitor: Visitor, op: string) {
+            return super.objection(visitor.role === null ? WRITER : visitor, op);
+          }
+        },
+    },
+  ),
 };
 
 /** Bugs that show only just after a leader change. */
@@ -189,41 +203,43 @@ export const FAILOVER = {
 
 /** Bytes from outside: nothing is believed that was not checked. */
 export const WIRE = {
-  'checksums-are-not-compared': replace(() => import('../../../lib/kit/checksum.ts'), {
+  'checksums-are-not-compared': replace(() => import('../../../lib/util/checksum.ts'), {
     checksum: () => 0,
     checksumOf: () => 0,
   }),
-  'mail-of-who-is-no-member-taken': replace(() => import('../../../streams/members/peers.ts'), {
-    Peers: (Peers) =>
-      class extends Peers {
-        override objection(): null {
-          return null;
-        }
-      },
-  }),
+  'mail-of-who-is-no-member-taken': replace(
+    () => import('../../../lib/server/peers/address-book.ts'),
+    {
+      Peers: (Peers) =>
+        class extends Peers {
+          override objection(): null {
+            return null;
+          }
+        },
+    },
+  ),
 };
 
 /** Keys, sessions and leases: the same everywhere, each entry once, and nothing ends before its time. */
 export const DATABASE = {
-  'applied-index-one-entry-behind': replace(() => import('../../../lib/store/database/meta.ts'), {
+  'applied-index-one-entry-behind': replace(() => import('../../../lib/kv/tables/meta.ts'), {
     writeMeta: (real, table, meta) => {
       const { index, term } = meta.applied;
       real(table, { ...meta, applied: { index: index - 1, term } });
     },
   }),
-  'wall-clock-in-the-database': replace(() => import('../../../lib/store/database/expiry.ts'), {
+  'wall-clock-in-the-database': replace(() => import('../../../lib/kv/expiry.ts'), {
     passTime: (real, expiring, ms) => real(expiring, ms + (Date.now() % 7)),
   }),
-  'writes-do-not-prolong-their-session': replace(
-    () => import('../../../lib/store/database/expiry.ts'),
-    { prolong: () => {} },
-  ),
+  'writes-do-not-prolong-their-session': replace(() => import('../../../lib/kv/expiry.ts'), {
+    prolong: () => {},
+  }),
   'time-that-others-wrote-down-counted-again': replace(
-    () => import('../../../lib/core/log-clock.ts'),
+    () => import('../../../lib/raft/log-clock.ts'),
     { followClock: () => {} },
   ),
   'replies-of-a-session-lost-with-the-batch': replace(
-    () => import('../../../lib/store/database/reply-window.ts'),
+    () => import('../../../lib/kv/tables/reply-cache.ts'),
     {
       ReplyWindow: (ReplyWindow) =>
         class extends ReplyWindow {
@@ -234,7 +250,7 @@ export const DATABASE = {
     },
   ),
   'forgotten-writes-are-done-again': replace(
-    () => import('../../../lib/store/database/reply-window.ts'),
+    () => import('../../../lib/kv/tables/reply-cache.ts'),
     {
       ReplyWindow: (ReplyWindow) =>
         class extends ReplyWindow {
@@ -245,7 +261,7 @@ export const DATABASE = {
     },
   ),
   'key-goes-with-a-lease-that-it-had-before': replace(
-    () => import('../../../lib/store/database/leases.ts'),
+    () => import('../../../lib/kv/tables/leases.ts'),
     {
       Leases: (Leases) =>
         class extends Leases {
@@ -257,16 +273,22 @@ export const DATABASE = {
 
 /** No write is lost by these, and users suffer all the same. */
 export const SERVICE = {
-  'leader-that-one-server-answers-stays': replace(() => import('../../../lib/core/contact.ts'), {
-    lastContactAt: (real, state, leader) =>
-      Math.max(real(state, leader), ...[...leader.progress.values()].map(({ heardAt }) => heardAt)),
-  }),
-  'nobody-is-loyal-to-a-leader': replace(() => import('../../../lib/core/election.ts'), {
+  'leader-that-one-server-answers-stays': replace(
+    () => import('../../../lib/raft/leader-lease.ts'),
+    {
+      lastContactAt: (real, state, leader) =>
+        Math.max(
+          real(state, leader),
+          ...[...leader.progress.values()].map(({ heardAt }) => heardAt),
+        ),
+    },
+  ),
+  'nobody-is-loyal-to-a-leader': replace(() => import('../../../lib/raft/election.ts'), {
     onPreVote: (real, state, from, m, out) =>
       real({ ...state, role: { name: 'follower', leader: from, heardAt: 0 } }, from, m, out),
   }),
   'requests-cut-off-with-a-leader-wait-for-their-deadline': replace(
-    () => import('../../../streams/desk/pending.ts'),
+    () => import('../../../lib/server/requests/pending.ts'),
     {
       PendingTable: (PendingTable) =>
         class extends PendingTable {
@@ -276,7 +298,7 @@ export const SERVICE = {
         },
     },
   ),
-  'waits-for-a-beat-after-a-loss': replace(() => import('../../../lib/core/state/progress.ts'), {
+  'waits-for-a-beat-after-a-loss': replace(() => import('../../../lib/raft/state/progress.ts'), {
     noteMatched: (real, progress, index, base) => {
       const hasLost = progress.mode === 'probe' && progress.match > 0;
       real(progress, index, base);
@@ -301,16 +323,19 @@ export const TURNS = {
         },
     },
   ),
-  'every-holder-has-the-same-fence': replace(() => import('../../../lib/client/recipes/line.ts'), {
-    Line: (Line) =>
-      class extends Line {
-        override async enter(value: unknown, options: WaitOptions) {
-          return Object.defineProperty(await super.enter(value, options), 'fence', { value: 1 });
-        }
-      },
-  }),
+  'every-holder-has-the-same-fence': replace(
+    () => import('../../../lib/client/recipes/wait-queue.ts'),
+    {
+      Line: (Line) =>
+        class extends Line {
+          override async enter(value: unknown, options: WaitOptions) {
+            return Object.defineProperty(await super.enter(value, options), 'fence', { value: 1 });
+          }
+        },
+    },
+  ),
   'dead-holders-waited-for-a-hundred-times-as-long': replace(
-    () => import('../../../lib/client/recipes/kept-lease.ts'),
+    () => import('../../../lib/client/recipes/keep-alive-lease.ts'),
     {
       KeptLease: (KeptLease) =>
         Object.create(KeptLease, {
@@ -334,7 +359,7 @@ export const WATCH = {
       },
   }),
   'a-change-vouches-for-all-before-it': replace(
-    () => import('../../../lib/client/watch/claim.ts'),
+    () => import('../../../lib/client/watch/revision-range.ts'),
     {
       prefixClaims: (real, event, bytes) =>
         real(event, bytes).map(({ prefix, claim }) => {

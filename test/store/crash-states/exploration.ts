@@ -1,5 +1,5 @@
-import { StorageError } from '../../../lib/kit/errors.ts';
-import { type DiskOperation, MemoryDisk } from '../../../streams/simulator/doubles/disk-memory.ts';
+import { type DiskOperation, MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
+import { StorageError } from '../../../lib/util/errors.ts';
 import { type LogImage, NOTHING } from '../log-model.ts';
 import { bitsOf, type Crash, faultsOf, kills, powerCuts, type Rotten } from './faults.ts';
 import { Life, type Operation, type Promised, type Setting, type Watch } from './operations.ts';

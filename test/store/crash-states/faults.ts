@@ -1,11 +1,11 @@
-import { Blank } from '../../../lib/store/log/blank.ts';
-import { ownerCheck, SECTOR_BYTES, segmentId } from '../../../lib/store/log/segment.ts';
 import {
   type DiskOperation,
   MemoryDisk,
   type MemoryDiskOptions,
-} from '../../../streams/simulator/doubles/disk-memory.ts';
-import type { Chance } from '../../../streams/simulator/doubles/memory-file.ts';
+} from '../../../lib/sim/env/disk-memory.ts';
+import type { Chance } from '../../../lib/sim/env/memory-file.ts';
+import { Blank } from '../../../lib/storage/wal/fill-pattern.ts';
+import { ownerCheck, SECTOR_BYTES, segmentId } from '../../../lib/storage/wal/segment.ts';
 import { OWNER } from '../log-world.ts';
 import { type Remains, remainsOf, stateKey } from './remains.ts';
 

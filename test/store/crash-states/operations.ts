@@ -1,13 +1,13 @@
-import type { Write } from '../../../lib/core/turn/outcome.ts';
-import type { Term } from '../../../lib/core/types.ts';
-import { isTemporary } from '../../../lib/store/log/segment.ts';
-import type { Recovered } from '../../../lib/store/log-store.ts';
+import type { Write } from '../../../lib/raft/output.ts';
+import type { Term } from '../../../lib/raft/types.ts';
 import type {
   DiskFault,
   DiskOperation,
   MemoryDisk,
   MemoryDiskOptions,
-} from '../../../streams/simulator/doubles/disk-memory.ts';
+} from '../../../lib/sim/env/disk-memory.ts';
+import type { Recovered } from '../../../lib/storage/log-store.ts';
+import { isTemporary } from '../../../lib/storage/wal/segment.ts';
 import { after, imageOf, type LogImage } from '../log-model.ts';
 import { entries, hard, ManualTimer, openLog, write } from '../log-world.ts';
 

@@ -1,10 +1,6 @@
-import { SECTOR_BYTES } from '../../../lib/store/log/segment.ts';
-import {
-  changeNames,
-  type MemoryDisk,
-  type NameChange,
-} from '../../../streams/simulator/doubles/disk-memory.ts';
-import type { MemoryFile } from '../../../streams/simulator/doubles/memory-file.ts';
+import { changeNames, type MemoryDisk, type NameChange } from '../../../lib/sim/env/disk-memory.ts';
+import type { MemoryFile } from '../../../lib/sim/env/memory-file.ts';
+import { SECTOR_BYTES } from '../../../lib/storage/wal/segment.ts';
 
 /** One of the things that a power cut may leave of a disk. */
 export type Remains = {

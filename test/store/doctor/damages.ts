@@ -8,11 +8,11 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { checksum } from '../../../lib/kit/checksum.ts';
-import type { StorageCode } from '../../../lib/kit/errors.ts';
-import type { Level } from '../../../lib/store/doctor/finding.ts';
-import { HEADER_BYTES } from '../../../lib/store/log/batch.ts';
-import { SECTOR_BYTES } from '../../../lib/store/log/segment.ts';
+import { HEADER_BYTES } from '../../../lib/storage/wal/batch.ts';
+import { SECTOR_BYTES } from '../../../lib/storage/wal/segment.ts';
+import type { Level } from '../../../lib/tools/doctor/finding.ts';
+import { checksum } from '../../../lib/util/checksum.ts';
+import type { StorageCode } from '../../../lib/util/errors.ts';
 import {
   BYTES_FIELD,
   FIRST,

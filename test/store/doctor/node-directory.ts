@@ -3,25 +3,25 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { type Entry, makeEntry } from '../../../lib/core/log/entry.ts';
-import { foundedBy } from '../../../lib/core/members/quorum.ts';
-import type { Member } from '../../../lib/core/types.ts';
-import { Closers } from '../../../lib/kit/closers.ts';
-import { StorageError } from '../../../lib/kit/errors.ts';
-import { openDatabase } from '../../../lib/store/database/database.ts';
+import { openDatabase } from '../../../lib/kv/open.ts';
+import { encodeRequest } from '../../../lib/protocol/client/request.ts';
+import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
+import { foundedBy } from '../../../lib/raft/membership/quorum.ts';
+import type { Member } from '../../../lib/raft/types.ts';
 import {
   type DataDirectory,
   openDataDirectory,
-} from '../../../lib/store/directory/data-directory.ts';
-import { foundersOf } from '../../../lib/store/directory/identity.ts';
-import { realDisk } from '../../../lib/store/disk/disk-real.ts';
-import { checkDirectory, type Expectation } from '../../../lib/store/doctor/check-directory.ts';
-import type { Finding } from '../../../lib/store/doctor/finding.ts';
-import type { Owner } from '../../../lib/store/log/segment.ts';
-import type { Recovered } from '../../../lib/store/log-store.ts';
-import { type RecoveredServer, recoverServer } from '../../../lib/store/recover-server.ts';
-import type { StateMachine } from '../../../lib/store/state-machine.ts';
-import { encodeRequest } from '../../../lib/wire/client.ts';
+} from '../../../lib/storage/data-dir/data-directory.ts';
+import { foundersOf } from '../../../lib/storage/data-dir/identity.ts';
+import { realDisk } from '../../../lib/storage/fs/node-disk.ts';
+import type { Recovered } from '../../../lib/storage/log-store.ts';
+import { type RecoveredServer, recoverServer } from '../../../lib/storage/recover-node.ts';
+import type { StateMachine } from '../../../lib/storage/state-machine.ts';
+import type { Owner } from '../../../lib/storage/wal/segment.ts';
+import { checkDirectory, type Expectation } from '../../../lib/tools/doctor/check-directory.ts';
+import type { Finding } from '../../../lib/tools/doctor/finding.ts';
+import { Closers } from '../../../lib/util/cleanup-stack.ts';
+import { StorageError } from '../../../lib/util/errors.ts';
 import type { Files } from '../damage.ts';
 import { OPTIONS } from '../damage.ts';
 import { fingerprint } from '../fingerprint.ts';

@@ -1,17 +1,14 @@
 import test from 'ava';
-import { restore } from '../../../lib/core/state/begin.ts';
-import { step } from '../../../lib/core/step.ts';
-import { type LogFields, type Logger, SILENT } from '../../../lib/kit/logger.ts';
-import { readSegment, type Segment } from '../../../lib/store/flight/read-recording.ts';
-import { FlightRecorder } from '../../../lib/store/flight/recorder.ts';
-import { replay } from '../../../lib/store/flight/replay.ts';
-import { Ring } from '../../../lib/store/flight/ring.ts';
-import { segmentName } from '../../../lib/store/flight/segment.ts';
-import type { DiskFile } from '../../../lib/store/ports.ts';
-import {
-  MemoryDisk,
-  type MemoryDiskOptions,
-} from '../../../streams/simulator/doubles/disk-memory.ts';
+import { readSegment, type Segment } from '../../../lib/diagnostics/recorder/read-recording.ts';
+import { FlightRecorder } from '../../../lib/diagnostics/recorder/recorder.ts';
+import { replay } from '../../../lib/diagnostics/recorder/replay.ts';
+import { Ring } from '../../../lib/diagnostics/recorder/ring.ts';
+import { segmentName } from '../../../lib/diagnostics/recorder/segment.ts';
+import { restore } from '../../../lib/raft/state/init.ts';
+import { step } from '../../../lib/raft/step.ts';
+import { MemoryDisk, type MemoryDiskOptions } from '../../../lib/sim/env/disk-memory.ts';
+import type { DiskFile } from '../../../lib/storage/fs/disk.ts';
+import { type LogFields, type Logger, SILENT } from '../../../lib/util/logger.ts';
 import { manualClock } from '../../streams/manual-clock.ts';
 import { longestOf, tapesOf } from './tape.ts';
 

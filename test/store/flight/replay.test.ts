@@ -4,29 +4,29 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
-import type { Change } from '../../../lib/core/members/change.ts';
-import { foundedBy } from '../../../lib/core/members/quorum.ts';
-import { restore, type StateImage } from '../../../lib/core/state/begin.ts';
-import type { RaftState } from '../../../lib/core/state/state.ts';
-import type { Input, Turn } from '../../../lib/core/turn/input.ts';
-import type { Outcome } from '../../../lib/core/turn/outcome.ts';
-import type { Millis, NodeId } from '../../../lib/core/types.ts';
-import { tellOutcome, tellState } from '../../../lib/explain/tell.ts';
-import { InvariantViolation } from '../../../lib/kit/errors.ts';
-import { digestOf } from '../../../lib/store/flight/digest.ts';
+import { tellOutcome, tellState } from '../../../lib/diagnostics/format.ts';
+import { itemsOfTurn, STATE, takeTurn } from '../../../lib/diagnostics/recorder/codecs.ts';
+import { digestOf } from '../../../lib/diagnostics/recorder/digest.ts';
 import {
   RecordingFault,
   readRecording,
   readSegment,
   type Segment,
-} from '../../../lib/store/flight/read-recording.ts';
-import { replay } from '../../../lib/store/flight/replay.ts';
-import { FORMAT, makeBlock } from '../../../lib/store/flight/segment.ts';
-import { itemsOfTurn, STATE, takeTurn } from '../../../lib/store/flight/shapes.ts';
-import { Fields, fieldsIn, valueIn } from '../../../lib/wire/fields.ts';
-import { pack } from '../../../lib/wire/pack.ts';
-import { unpack } from '../../../lib/wire/unpack.ts';
-import { play } from '../../../streams/simulator/play.ts';
+} from '../../../lib/diagnostics/recorder/read-recording.ts';
+import { replay } from '../../../lib/diagnostics/recorder/replay.ts';
+import { FORMAT, makeBlock } from '../../../lib/diagnostics/recorder/segment.ts';
+import { Fields, fieldsIn, valueIn } from '../../../lib/protocol/codec.ts';
+import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
+import { pack } from '../../../lib/protocol/msgpack/encode.ts';
+import type { Input, Turn } from '../../../lib/raft/input.ts';
+import type { Change } from '../../../lib/raft/membership/change.ts';
+import { foundedBy } from '../../../lib/raft/membership/quorum.ts';
+import type { Outcome } from '../../../lib/raft/output.ts';
+import { restore, type StateImage } from '../../../lib/raft/state/init.ts';
+import type { RaftState } from '../../../lib/raft/state/state.ts';
+import type { Millis, NodeId } from '../../../lib/raft/types.ts';
+import { play } from '../../../lib/sim/run-seed.ts';
+import { InvariantViolation } from '../../../lib/util/errors.ts';
 import { memberOf } from '../../core/changes.ts';
 import { fetched, naming } from '../../core/of-snapshots.ts';
 import { server, step, turn } from '../../core/servers.ts';

@@ -1,13 +1,13 @@
-import type { RaftState } from '../../../lib/core/state/state.ts';
-import type { Turn } from '../../../lib/core/turn/input.ts';
-import type { Outcome } from '../../../lib/core/turn/outcome.ts';
-import type { NodeId } from '../../../lib/core/types.ts';
-import { digestOf } from '../../../lib/store/flight/digest.ts';
-import { readSegment, type Segment } from '../../../lib/store/flight/read-recording.ts';
-import { magic, makeBlock, packStart } from '../../../lib/store/flight/segment.ts';
-import { itemsOfTurn } from '../../../lib/store/flight/shapes.ts';
-import { pack } from '../../../lib/wire/pack.ts';
-import { play } from '../../../streams/simulator/play.ts';
+import { itemsOfTurn } from '../../../lib/diagnostics/recorder/codecs.ts';
+import { digestOf } from '../../../lib/diagnostics/recorder/digest.ts';
+import { readSegment, type Segment } from '../../../lib/diagnostics/recorder/read-recording.ts';
+import { magic, makeBlock, packStart } from '../../../lib/diagnostics/recorder/segment.ts';
+import { pack } from '../../../lib/protocol/msgpack/encode.ts';
+import type { Turn } from '../../../lib/raft/input.ts';
+import type { Outcome } from '../../../lib/raft/output.ts';
+import type { RaftState } from '../../../lib/raft/state/state.ts';
+import type { NodeId } from '../../../lib/raft/types.ts';
+import { play } from '../../../lib/sim/run-seed.ts';
 
 /** What is played of a seed. */
 export const SMALL = { size: 3, troubleMs: 600, connections: 1 };

@@ -1,6 +1,6 @@
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
-import { MemoryTables } from '../../../streams/simulator/doubles/tables-memory.ts';
+import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
 import { type Crash, kills, powerCuts } from '../crash-states/faults.ts';
 import { newSite, restarted, ServerProcess, type Site } from './server-world.ts';
 

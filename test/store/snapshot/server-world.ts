@@ -1,10 +1,10 @@
-import type { ReplaceableMachine } from '../../../lib/store/database/replaceable-machine.ts';
-import { createLog } from '../../../lib/store/log/chain.ts';
-import type { Recovered } from '../../../lib/store/log-store.ts';
-import { type RecoveredServer, recoverServer } from '../../../lib/store/recover-server.ts';
-import type { Receiving } from '../../../lib/store/snapshot/content.ts';
-import { MemoryDisk } from '../../../streams/simulator/doubles/disk-memory.ts';
-import { MemoryTables, openInMemory } from '../../../streams/simulator/doubles/tables-memory.ts';
+import type { ReplaceableMachine } from '../../../lib/kv/snapshot-support.ts';
+import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
+import { MemoryTables, openInMemory } from '../../../lib/sim/env/tables-memory.ts';
+import type { Recovered } from '../../../lib/storage/log-store.ts';
+import { type RecoveredServer, recoverServer } from '../../../lib/storage/recover-node.ts';
+import type { Receiving } from '../../../lib/storage/snapshot/content.ts';
+import { createLog } from '../../../lib/storage/wal/segment-writer.ts';
 import { generatedEntries, generatedEntry } from '../generated.ts';
 import { hard, hasLog, ManualTimer, OWNER, readRange, write } from '../log-world.ts';
 import { LIMITS, memoryMachine } from '../machine-world.ts';

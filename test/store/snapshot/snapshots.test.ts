@@ -1,10 +1,10 @@
 import test from 'ava';
-import type { Snapshot } from '../../../lib/core/log/snapshot.ts';
-import { StorageError } from '../../../lib/kit/errors.ts';
-import { openSnapshots } from '../../../lib/store/snapshot/disk-snapshots.ts';
-import { END_BYTES, encodeLabel, snapshotName } from '../../../lib/store/snapshot/format.ts';
-import { MemoryDisk } from '../../../streams/simulator/doubles/disk-memory.ts';
-import { MemoryTables, openInMemory } from '../../../streams/simulator/doubles/tables-memory.ts';
+import type { Snapshot } from '../../../lib/raft/log/snapshot.ts';
+import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
+import { MemoryTables, openInMemory } from '../../../lib/sim/env/tables-memory.ts';
+import { END_BYTES, encodeLabel, snapshotName } from '../../../lib/storage/snapshot/format.ts';
+import { openSnapshots } from '../../../lib/storage/snapshot/store.ts';
+import { StorageError } from '../../../lib/util/errors.ts';
 import { generatedEntries } from '../generated.ts';
 import { LIMITS } from '../machine-world.ts';
 import {

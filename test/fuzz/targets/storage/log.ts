@@ -1,21 +1,18 @@
 import { deepEqual, ok } from 'node:assert/strict';
 import { showCommand } from '../../../../lib/cli/commands/log.ts';
-import { makeEntry, readRun, recordBytes, recordsOf } from '../../../../lib/core/log/entry.ts';
-import {
-  encodeConfiguration,
-  readConfiguration,
-} from '../../../../lib/core/members/configuration-code.ts';
-import { checksum } from '../../../../lib/kit/checksum.ts';
-import { StorageError } from '../../../../lib/kit/errors.ts';
-import { keptOf } from '../../../../lib/store/doctor/read-log.ts';
-import { END_BYTES, HEADER_BYTES } from '../../../../lib/store/log/batch.ts';
-import { examineLog } from '../../../../lib/store/log/recover.ts';
-import { scanLog } from '../../../../lib/store/log/scan.ts';
-import { ownerCheck, SECTOR_BYTES } from '../../../../lib/store/log/segment.ts';
-import { entriesOf, SegmentFiles } from '../../../../lib/store/log/segment-files.ts';
-import { encodeRequest } from '../../../../lib/wire/client.ts';
-import type { Chance } from '../../../../streams/simulator/chance.ts';
-import { MemoryDisk } from '../../../../streams/simulator/doubles/disk-memory.ts';
+import { encodeRequest } from '../../../../lib/protocol/client/request.ts';
+import { makeEntry, readRun, recordBytes, recordsOf } from '../../../../lib/raft/log/entry.ts';
+import { encodeConfiguration, readConfiguration } from '../../../../lib/raft/membership/codec.ts';
+import { MemoryDisk } from '../../../../lib/sim/env/disk-memory.ts';
+import type { Chance } from '../../../../lib/sim/prng.ts';
+import { END_BYTES, HEADER_BYTES } from '../../../../lib/storage/wal/batch.ts';
+import { examineLog } from '../../../../lib/storage/wal/recover.ts';
+import { scanLog } from '../../../../lib/storage/wal/scan.ts';
+import { ownerCheck, SECTOR_BYTES } from '../../../../lib/storage/wal/segment.ts';
+import { entriesOf, SegmentFiles } from '../../../../lib/storage/wal/segment-files.ts';
+import { keptOf } from '../../../../lib/tools/doctor/read-log.ts';
+import { checksum } from '../../../../lib/util/checksum.ts';
+import { StorageError } from '../../../../lib/util/errors.ts';
 import { filesOf, hard, OWNER, openLog, readAll, write } from '../../../store/log-world.ts';
 import type { FuzzTarget } from '../../target.ts';
 import { allowError, CONFIGURATION, jsonBytes, mutateValue } from './support.ts';

@@ -1,18 +1,21 @@
 import { readFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
-import { Summary, showRun, tellMoment } from '../../../../lib/cli/show/replay-summary.ts';
-import { RecordingFault, readSegment } from '../../../../lib/store/flight/read-recording.ts';
-import { replay } from '../../../../lib/store/flight/replay.ts';
+import { Summary, showRun, tellMoment } from '../../../../lib/cli/format/replay-summary.ts';
+import {
+  RecordingFault,
+  readSegment,
+} from '../../../../lib/diagnostics/recorder/read-recording.ts';
+import { replay } from '../../../../lib/diagnostics/recorder/replay.ts';
 import {
   type Block,
   type BlockKind,
   MAGIC_BYTES,
   makeBlock,
   readBlock,
-} from '../../../../lib/store/flight/segment.ts';
-import { pack } from '../../../../lib/wire/pack.ts';
-import { unpackAt } from '../../../../lib/wire/unpack.ts';
-import type { Chance } from '../../../../streams/simulator/chance.ts';
+} from '../../../../lib/diagnostics/recorder/segment.ts';
+import { unpackAt } from '../../../../lib/protocol/msgpack/decode.ts';
+import { pack } from '../../../../lib/protocol/msgpack/encode.ts';
+import type { Chance } from '../../../../lib/sim/prng.ts';
 import { mutate } from '../../mutate.ts';
 import type { FuzzTarget } from '../../target.ts';
 import { allowError, mutateValue } from './support.ts';

@@ -1,12 +1,12 @@
 import { deepEqual, ok } from 'node:assert/strict';
-import { checksum } from '../../../../lib/kit/checksum.ts';
-import { StorageError } from '../../../../lib/kit/errors.ts';
-import { beginning } from '../../../../lib/store/backup/backup.ts';
-import { withFile } from '../../../../lib/store/disk/files.ts';
-import { membersIn } from '../../../../lib/store/doctor/check-snapshots.ts';
-import { HeldSnapshot, writeSnapshot } from '../../../../lib/store/snapshot/content.ts';
-import { END_BYTES, readLabel, snapshotName } from '../../../../lib/store/snapshot/format.ts';
-import { MemoryDisk } from '../../../../streams/simulator/doubles/disk-memory.ts';
+import { MemoryDisk } from '../../../../lib/sim/env/disk-memory.ts';
+import { withFile } from '../../../../lib/storage/fs/files.ts';
+import { HeldSnapshot, writeSnapshot } from '../../../../lib/storage/snapshot/content.ts';
+import { END_BYTES, readLabel, snapshotName } from '../../../../lib/storage/snapshot/format.ts';
+import { beginning } from '../../../../lib/tools/backup/backup.ts';
+import { membersIn } from '../../../../lib/tools/doctor/check-snapshots.ts';
+import { checksum } from '../../../../lib/util/checksum.ts';
+import { StorageError } from '../../../../lib/util/errors.ts';
 import type { FuzzTarget } from '../../target.ts';
 import { allowError, CONFIGURATION, jsonBytes, MEMBERS, mutateValue } from './support.ts';
 

@@ -1,5 +1,5 @@
-import type { Configuration } from '../../../../lib/core/types.ts';
-import type { Chance } from '../../../../streams/simulator/chance.ts';
+import type { Configuration } from '../../../../lib/raft/types.ts';
+import type { Chance } from '../../../../lib/sim/prng.ts';
 
 export const MEMBERS = [1, 2, 3].map((id) => {
   const at = (port: number): string => `tcp://127.0.0.1:${port + id}`;

@@ -1,0 +1,159 @@
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  openSync,
+  readSync,
+  type Stats,
+  writeFileSync,
+} from 'node:fs';
+import { refuse, refuseIf, refuseUnreadable } from '../util/config-errors.ts';
+import { decodeText } from '../util/decode.ts';
+import { ConfigError } from '../util/errors.ts';
+import { isKey, type KeyPair, publicKeyOf } from './curve.ts';
+
+/** As CZMQ (`zcert`) and pyzmq have them: NAME.key may be shown to anybody, NAME.key_secret holds the secret too. */
+export type KeyFile = {
+  readonly publicKey: string;
+  readonly secretKey: string | null;
+  readonly metadata: { readonly [name: string]: string };
+};
+
+/** What is thrown names the file and the remedy, and never holds a part of a secret key. */
+export function readKeyFile(path: string): KeyFile {
+  const decoded = decodeText(bytesOf(path));
+  if ('problem' in decoded) refuse(`${path}: ${decoded.problem}`);
+  const { 'public-key': named, 'secret-key': secretKey, ...metadata } = read(path, decoded.text);
+  const publicKey =
+    (secretKey === undefined ? named : publicKeyOf(secretKey)) ??
+    refuse(`${path} is no key file: there is no public-key = "…" in it`);
+  const remedy = 'take the file as it was made';
+  const isOfTwo = named !== undefined && named !== publicKey;
+  refuseIf(isOfTwo && `${path}: its public-key and its secret-key are of two pairs: ${remedy}`);
+  return { publicKey, secretKey: secretKey ?? null, metadata };
+}
+
+export function readSecretFile(path: string): KeyFile & KeyPair {
+  const { secretKey, ...file } = readKeyFile(path);
+  if (secretKey !== null) return { ...file, secretKey };
+  const whole = existsSync(`${path}_secret`) ? `${path}_secret` : 'the file NAME.key_secret';
+  return refuse(`${path} holds the public half of a key only: ${whole} has both`);
+}
+
+const BYTES_MAX = 64 * 1024;
+
+function bytesOf(path: string): Buffer {
+  let file: number | null = null;
+  try {
+    file = openSync(path, 'r');
+    const stats = fstatSync(file);
+    const isLarge = stats.isFile() && stats.size > BYTES_MAX;
+    refuseIf(isLarge && `${path} is no key file: it has ${stats.size} bytes`);
+    const bytes = readAtMost(file, BYTES_MAX + 1);
+    // A pipe or a device does not report its size.
+    refuseIf(
+      bytes.length > BYTES_MAX && `${path} is not a key file: it has more than ${BYTES_MAX} bytes`,
+    );
+    refuseIf(stats.isFile() && rightsProblem(path, stats, holdsSecret(bytes)));
+    return bytes;
+  } catch (reason) {
+    if (reason instanceof ConfigError) throw reason;
+    return refuseUnreadable(path, reason);
+  } finally {
+    if (file !== null) closeSync(file);
+  }
+}
+
+function readAtMost(file: number, length: number): Buffer {
+  const bytes = Buffer.alloc(length);
+  let filled = 0;
+  while (filled < length) {
+    const count = readSync(file, bytes, filled, length - filled, null);
+    if (count === 0) break;
+    filled += count;
+  }
+  return bytes.subarray(0, filled);
+}
+
+/** By its content, whatever it is called and however it is encoded. */
+function holdsSecret(bytes: Buffer): boolean {
+  return bytes.toString('latin1').replaceAll('\0', '').includes('secret-key');
+}
+
+/** A file of root may be read by a group, as systems that hand out secrets make it. */
+export function rightsProblem(path: string, stats: Stats, isSecret: boolean): string | null {
+  if (process.platform === 'win32') return null;
+  const isOfSystem = stats.uid === 0 && process.getuid?.() !== 0;
+  const mode = stats.mode & 0o777;
+  if (isSecret && (mode & (isOfSystem ? 0o037 : 0o077)) !== 0) {
+    return `${path} holds a secret, and others can read it: chmod 600 ${inShell(path)}`;
+  }
+  if ((mode & 0o002) === 0) return null;
+  return `${path} says who may come in, and everybody can change it: chmod o-w ${inShell(path)}`;
+}
+
+export function inShell(path: string): string {
+  return /^[\w./:@%+=-]+$/.test(path) ? path : `'${path.replaceAll("'", `'\\''`)}'`;
+}
+
+/** Quotes of any kind; keys, names and roles have none. */
+const QUOTE = /["'`\u2018-\u201f\u00ab\u00bb]/;
+const NAME = /^\s*([\w-]+)\s*=/;
+const QUOTED = /^"([^"]*)"\s*(?:#|$)/;
+
+/**
+ * Parses `name = "value"`, or returns null for any other line. The steps are separate because one
+ * pattern for the whole line backtracks for minutes on long runs of blanks or quotes.
+ */
+function parseEntry(line: string): { readonly name: string; readonly value: string } | null {
+  const [prefix = '', name] = NAME.exec(line) ?? [];
+  if (name === undefined) return null;
+  const written = line.slice(prefix.length).trim();
+  const value = QUOTED.exec(written)?.[1] ?? written;
+  let [start, end] = [0, value.length];
+  while (start < end && QUOTE.test(value.charAt(start))) start += 1;
+  while (start < end && QUOTE.test(value.charAt(end - 1))) end -= 1;
+  return { name, value: value.slice(start, end).trim() };
+}
+
+/** All `name = "value"`, in whatever section, and however it is indented. */
+function read(path: string, text: string): { readonly [name: string]: string } {
+  const found = new Map<string, string>();
+  for (const [index, line] of text.split(/\r\n|\n|\r/).entries()) {
+    const entry = parseEntry(line);
+    if (entry === null) continue;
+    const { name, value } = entry;
+    const place = `${path}, line ${index + 1}: ${name}`;
+    if (name.endsWith('-key') && !isKey(value)) {
+      const why = value.length === 40 ? 'characters that no key has' : `${value.length} characters`;
+      refuse(`${place} has ${why}, and a key has 40: copy the file as a whole`);
+    }
+    const isAnother = (found.get(name) ?? value) !== value;
+    refuseIf(isAnother && `${place} is there twice, with two values: remove one`);
+    found.set(name, value);
+  }
+  return Object.fromEntries(found);
+}
+
+/** Writes NAME.key_secret, if there is a secret, or NAME.key. No key is ever written over another one. */
+export function writeKeyFile(path: string, { publicKey, secretKey, metadata }: KeyFile, what = '') {
+  const kind = secretKey === null ? 'Public' : '**Secret**';
+  const created = new Date().toISOString().slice(0, 10);
+  const entries = Object.entries({ ...metadata, created });
+  const lines = [
+    `#   ZeroMQ CURVE ${kind} Certificate`,
+    ...(what === '' ? [] : [`#   ${what}`]),
+    ...['', 'metadata', ...entries.map(([name, value]) => `    ${name} = "${value}"`)],
+    ...['curve', `    public-key = "${publicKey}"`],
+    ...(secretKey === null ? [] : [`    secret-key = "${secretKey}"`]),
+    '',
+  ];
+  try {
+    const mode = secretKey === null ? 0o644 : 0o600;
+    writeFileSync(path, lines.join('\n'), { flag: 'wx', mode });
+  } catch (reason) {
+    const { code, message } = reason as NodeJS.ErrnoException;
+    const why = code === 'EEXIST' ? 'it is there already, and is left as it is' : message;
+    refuse(`${path} cannot be written: ${why}`);
+  }
+}

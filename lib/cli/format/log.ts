@@ -1,0 +1,95 @@
+import { type DestinationStream, pino } from 'pino';
+import type { Config } from '../../../config/schema.ts';
+import { sentence, show } from '../../util/log-messages.ts';
+import { type LogFields, type Logger, loggerOf, RESERVED_FIELDS } from '../../util/logger.ts';
+import { type Paint, paintFor, plain, type Style, timeOfDay } from '../terminal.ts';
+import { LineOutput } from './line-output.ts';
+
+export function openLogger(config: Config['log'], node: number, given?: DestinationStream): Logger {
+  const output = given ?? new LineOutput((lost) => logger.error('log.lost', lost));
+  const paint = isPretty(config) ? paintFor(process.stdout) : null;
+  const options = {
+    level: config.level,
+    base: { node },
+    timestamp: pino.stdTimeFunctions.isoTime,
+    formatters: { level: (level: string) => ({ level }) },
+  };
+  const log = pino(options, output);
+  const logger = loggerOf((level, event, fields) => {
+    if (!log.isLevelEnabled(level)) return;
+    if (paint === null) return log[level]({ event, ...fields }, sentence(event, fields).text);
+    const record = { level, time: new Date().toISOString(), node, event, fields };
+    output.write(`${prettyLine(record, paint, true)}\n`);
+  });
+  return logger;
+}
+
+export function isPretty({ format }: Config['log']): boolean {
+  return format === 'pretty' || (format === 'auto' && process.stdout.isTTY === true);
+}
+
+export type LogRecord = {
+  readonly level: string;
+  readonly time: string;
+  readonly node: number;
+  readonly event: string;
+  readonly fields: LogFields;
+};
+
+/** Reads a line of a JSON log; null if it is something else, such as a message of Node.js itself. */
+export function readRecord(line: string): LogRecord | null {
+  if (!line.startsWith('{')) return null;
+  let parsed: Record<string, unknown>;
+  try {
+    parsed = JSON.parse(line);
+  } catch {
+    return null; // it only looked like one; whoever asked shows the line as it is
+  }
+  const { level, time, node, event } = parsed;
+  if (typeof level !== 'string' || typeof time !== 'string') return null;
+  if (typeof node !== 'number' || typeof event !== 'string') return null;
+  const fields = Object.entries(parsed).filter(([name]) => !RESERVED.has(name));
+  return { level, time, node, event, fields: Object.fromEntries(fields) };
+}
+
+const RESERVED: ReadonlySet<string> = new Set(RESERVED_FIELDS);
+
+const LEVEL_STYLES: Readonly<Record<string, Style>> = {
+  debug: 'dim',
+  info: 'green',
+  warn: 'yellow',
+  error: 'red',
+};
+
+/** Events that a reader looks for. */
+const HEADLINES: ReadonlySet<string> = new Set([
+  'role',
+  'leader',
+  'leader.lost',
+  'leader.left',
+  'fatal',
+]);
+
+/** `14:03:07.512 info  node 1  LEADER of term 3`, and a stack below it if there is one. */
+export function prettyLine(record: LogRecord, paint: Paint, withNode: boolean): string {
+  const { level, event, node } = record;
+  const { stack, ...fields } = record.fields;
+  const { text, rest } = sentence(event, fields);
+  const style = LEVEL_STYLES[level] ?? 'dim';
+  const parts = [
+    paint('dim', timeOfDay(record.time)),
+    paint(style, level.padEnd(5)),
+    ...(withNode ? [`node ${node} `] : []),
+    HEADLINES.has(event) ? paint('bold', text) : level === 'info' ? text : paint(style, text),
+    ...rest.map(([name, value]) => paint('dim', `${name}=${show(value)}`)),
+  ];
+  return parts.join(' ') + (typeof stack === 'string' ? `\n${stack}` : '');
+}
+
+export function stamped(said: LogRecord | string): string {
+  const isRecord = typeof said !== 'string';
+  const time = isRecord ? said.time : new Date().toISOString();
+  // Swedes write 2026-03-04
+  const date = new Date(time).toLocaleDateString('sv');
+  return `${date} ${isRecord ? prettyLine(said, plain, true) : `${timeOfDay(time)} ${said}`}`;
+}

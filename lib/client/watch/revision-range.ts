@@ -1,0 +1,61 @@
+import { isUint } from '../../protocol/codec.ts';
+import { BATCH, batchPrefix, CHANGE, type DecodedEvent, MARK } from '../../protocol/events.ts';
+import type { Change } from '../operations.ts';
+
+/**
+ * `changes` are all there are of the keys under a prefix, above the rev `after` and up to `upTo`.
+ * What is committed never changes, so that is true for ever, on whichever node and however late it
+ * is heard.
+ */
+export type Claim = {
+  readonly after: number;
+  readonly upTo: number;
+  readonly changes: readonly Change[];
+  readonly bytes: number;
+};
+
+export type PrefixClaim = { readonly prefix: string; readonly claim: Claim };
+
+/** What an event says to those who watch, for each prefix that it speaks of. */
+export function prefixClaims(
+  { topic, event }: DecodedEvent,
+  bytes: number,
+): readonly PrefixClaim[] {
+  const { after, rev, last, key, value, deleted, changes } = event;
+  if (topic.startsWith(MARK)) return claimOf(topic.slice(MARK.length), last, rev, [], bytes);
+  if (topic.startsWith(BATCH)) {
+    const isSound = Array.isArray(changes) && changes.every(isChange);
+    return isSound ? claimOf(batchPrefix(topic), after, rev, changes, bytes) : [];
+  }
+  if (!topic.startsWith(CHANGE) || !Array.isArray(after) || typeof key !== 'string') return [];
+  const change = (deleted === true ? { rev, key, deleted } : { rev, key, value }) as Change;
+  return after.flatMap((pair: unknown) => {
+    const [prefixBytes, before] = Array.isArray(pair) ? pair : [];
+    return claimOf(startOf(key, prefixBytes), before, rev, [change], bytes);
+  });
+}
+
+function isChange(change: Partial<Change> | null): boolean {
+  return typeof change?.key === 'string' && isUint(change.rev);
+}
+
+function claimOf(
+  prefix: string | null,
+  after: unknown,
+  upTo: unknown,
+  changes: readonly Change[],
+  bytes: number,
+): readonly PrefixClaim[] {
+  if (prefix === null || !isUint(after) || !isUint(upTo) || after > upTo) return [];
+  return [{ prefix, claim: { after, upTo, changes, bytes } }];
+}
+
+/** The first `bytes` of a key, or null if that is no number of bytes. */
+function startOf(key: string, bytes: unknown): string | null {
+  if (!isUint(bytes)) return null;
+  const start = key.slice(0, bytes);
+  // as many characters as bytes: ASCII
+  return Buffer.byteLength(start) === bytes
+    ? start
+    : Buffer.from(key).subarray(0, bytes).toString('utf8');
+}

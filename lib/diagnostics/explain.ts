@@ -1,0 +1,245 @@
+import type { Turn } from '../raft/input.ts';
+import { versionOf } from '../raft/membership/cluster-version.ts';
+import { isVoter } from '../raft/membership/quorum.ts';
+import type { Message } from '../raft/message.ts';
+import { type Outcome, REFUSALS } from '../raft/output.ts';
+import { committedConfiguration, latestConfiguration } from '../raft/state/configurations.ts';
+import { mayLead, type RaftState } from '../raft/state/state.ts';
+import { type Millis, type NodeId, upToDate } from '../raft/types.ts';
+import { formatNodeList, tellConfiguration, tellEntry } from './format.ts';
+import type { Facts } from './invariants.ts';
+
+/** Which rule of Raft was at work, with the numbers that it went by: for people who look back. */
+
+type Case = {
+  readonly before: Facts;
+  readonly mail: readonly { readonly from: NodeId; readonly message: Message }[];
+  readonly turn: Turn;
+  readonly outcome: Outcome;
+  readonly state: RaftState;
+};
+
+const NEWS = [whyTerm, whyRole, whyVote, whyLeader, whyLog, whyMembers, whyTransfer, whySnapshot];
+
+/** One sentence for each thing that happened in the turn; none if nothing changed. */
+export function tellWhy(before: Facts, turn: Turn, outcome: Outcome): readonly string[] {
+  return tellNews(before, turn, outcome, [...NEWS, whyCommit, whyReads, whyRefused, whyBeat]);
+}
+
+/** The same without routine: what a person who looks for a cause wants to know. */
+export function tellNews(before: Facts, turn: Turn, outcome: Outcome, rules = NEWS) {
+  const mail = turn.inputs.flatMap((input) => (input.kind === 'Received' ? [input] : []));
+  const told: Case = { before, mail, turn, outcome, state: outcome.state };
+  return rules.flatMap((rule) => [...rule(told)]);
+}
+
+function* whyTerm({ before, mail, state }: Case): Iterable<string> {
+  const { term, vote } = state.hard;
+  if (term === before.hard.term) return;
+  const heard = mail.find(({ message }) => message.term === term);
+  const nominated = mail.find(isNomination);
+  if (heard && vote !== state.id) {
+    yield `term ${term} is newer than ${before.hard.term}, and n${heard.from} is in it (${heard.message.kind}; §3.3)`;
+  } else if (nominated) {
+    yield `n${nominated.from} wants it to lead, so it stands for election in a new term, ${term} (§3.10)`;
+  } else {
+    yield `a quorum would vote for it, whose log ends with ${tellEntry(state.log.last)}, so it stands for election in a new term, ${term} (§3.4, §9.6)`;
+  }
+}
+
+function isNomination({ message }: { readonly message: Message }): boolean {
+  return message.kind === 'TimeoutNow';
+}
+
+/** What the new term, or a leader that is heard, does not tell. */
+function* whyRole(told: Case): Iterable<string> {
+  const { before, mail, state } = told;
+  const { role, hard } = state;
+  if (role.name === before.role) return;
+  if (role.name === 'follower' && role.leader === null && hard.term === before.hard.term) {
+    yield whyFollower(told);
+  }
+  if (role.name === 'precandidate') {
+    const { leader, heardAt } = before;
+    const heard = `${leader === null ? 'a leader' : `n${leader}`} was last heard ${ms(state.now - heardAt)} ago`;
+    const silent = Number.isFinite(heardAt) ? heard : 'no leader was heard';
+    yield `the election deadline passed ${ms(state.now - before.electionDeadline)} ago and ${silent}: it asks whether it could win (§9.6)`;
+  }
+  if (role.name === 'leader') {
+    const granted = mail.filter(({ message: m }) => 'granted' in m && m.granted);
+    const voters = new Set([...before.voters, ...granted.map(({ from }) => from)]);
+    yield `a quorum voted for it in term ${hard.term}, its own vote on disk included: ${formatNodeList([...voters])} (§3.4)`;
+  }
+}
+
+function whyFollower({ before, state }: Case): string {
+  const { settings, now } = state;
+  if (before.role !== 'leader') return 'a quorum of voters refused: it gives up (§3.4)';
+  if (!isVoter(state.configuration, state.id)) {
+    return 'that it does not vote any more is committed: it leaves the office to others (§4.2.2)';
+  }
+  if (now - (before.unstoredSince ?? now) >= settings.diskStallMs) {
+    return `its disk has not finished a write for ${ms(settings.diskStallMs)}`;
+  }
+  return `a quorum has not answered for ${ms(settings.electionMsMax)}: it could only keep others waiting (check-quorum, §6.2)`;
+}
+
+function* whyVote(told: Case): Iterable<string> {
+  for (const { to, message: reply } of [...told.outcome.sworn, ...told.outcome.free]) {
+    if (reply.kind !== 'RequestVoteReply' && reply.kind !== 'PreVoteReply') continue;
+    const asked = told.mail.find(({ from, message: { kind } }) => {
+      return from === to && (kind === 'RequestVote' || kind === 'PreVote');
+    });
+    if (!asked) continue;
+    const what = reply.kind === 'PreVoteReply' ? 'pre-vote' : 'vote';
+    const why = whyAnswered(told, asked.message as Message<'RequestVote'>, reply);
+    yield `n${to} gets ${reply.granted ? 'its' : 'no'} ${what}: ${why}`;
+  }
+}
+
+function whyAnswered(
+  { before, state }: Case,
+  { term, last }: Message<'RequestVote'>,
+  { granted, term: own, kind }: Extract<Message, { readonly granted: boolean }>,
+): string {
+  const [theirs, ours] = [tellEntry(last), tellEntry(state.log.last)];
+  if (granted) {
+    return `its log, up to ${theirs}, is as up to date as ours, up to ${ours} (§3.6.1)`;
+  }
+  if (term < before.hard.term || own > term) {
+    return `it asks for term ${term}, and this is term ${own} (§3.3)`;
+  }
+  if (!upToDate(last, state.log.last)) {
+    return `its log ends with ${theirs}, ours with ${ours} (§3.6.1)`;
+  }
+  if (!mayLead(state, last)) {
+    return `its log ends with ${theirs}, and ${tellEntry(state.heardCommit)} is committed (§3.6.3)`;
+  }
+  if (kind === 'PreVoteReply') return 'a leader is heard (§4.2.3, §9.6)';
+  return `n${state.hard.vote ?? '?'} has the one of term ${own} (§3.4)`;
+}
+
+function* whyLeader({ before, state }: Case): Iterable<string> {
+  const { role } = state;
+  if (role.name !== 'follower' || role.leader === before.leader) return;
+  yield role.leader === null
+    ? `n${before.leader} leads no more`
+    : `n${role.leader} leads term ${state.hard.term}: it sent entries or a beat (§3.4)`;
+}
+
+function* whyLog({ before, outcome, state }: Case): Iterable<string> {
+  if (outcome.write?.base) {
+    yield `the log begins anew after ${tellEntry(outcome.write.base)}: the leader's snapshot ends there, and this log did not hold that entry (§5.3)`;
+  } else if (state.log.epoch !== before.epoch) {
+    yield `entries after a conflict were replaced by the leader's (§3.5)`;
+  }
+  for (const { to, message: m } of outcome.sworn) {
+    if (m.kind !== 'AppendEntriesReply' || m.result !== 'conflict') continue;
+    yield `n${to} is told of a conflict: the entry ${m.rejected} before its entries is not in this log; ${tellEntry(m.hint)} may be common (§3.5)`;
+  }
+}
+
+function* whyMembers({ before, outcome, state }: Case): Iterable<string> {
+  const { index, configuration } = latestConfiguration(state);
+  const [past] = state.configurations.slice(-2);
+  const told = tellConfiguration(configuration);
+  const changed = before.configurationIndex;
+  if (index < changed) {
+    yield `the entry ${changed} with a configuration was replaced: that of ${index} is effective again, ${told} (§4.1)`;
+  } else if (index > changed && state.role.name !== 'leader') {
+    yield `the configuration of entry ${index} is effective: ${told} (§4.1)`;
+  } else if (index > changed) {
+    yield configuration.outgoing.length > 0
+      ? `other voters are to decide, so both sets must agree from now on (§4.3): ${told}`
+      : `the configuration of ${changed} is committed, and another follows it (§4.3): ${told}`;
+    const version = versionOf(configuration);
+    if (past && version > versionOf(past.configuration)) {
+      yield `all members speak version ${version}: what it brings may be used once that is committed`;
+    }
+  }
+  for (const { token, index: at } of outcome.reconfigured) {
+    yield `the change ${token} is complete: the configuration of ${at} is committed (§4.3)`;
+  }
+  if (state.view.isRemoved && committedConfiguration(state).index > before.commit) {
+    yield 'its removal is committed: it takes part no more (§4.2.2)';
+  }
+}
+
+function* whyTransfer({ outcome, state }: Case): Iterable<string> {
+  for (const { to } of outcome.free.filter(isNomination)) {
+    yield `n${to} is told to stand for election: it has all up to ${state.log.last.index}, and that is committed (§3.10)`;
+  }
+  for (const { leader, term } of outcome.transferred) {
+    yield `the transfer is done: n${leader} leads term ${term} (§3.10)`;
+  }
+}
+
+function* whySnapshot({ outcome, state }: Case): Iterable<string> {
+  for (const shipment of outcome.shipments) {
+    if (shipment.kind !== 'send') continue;
+    const { to, snapshot, attempt } = shipment;
+    const again = attempt > 1 ? `; it is the ${attempt}th since it last kept up` : '';
+    yield `n${to} is sent the snapshot up to ${tellEntry(snapshot)}: it needs entries before ${state.log.first}, where the log begins (§5.3)${again}`;
+  }
+}
+
+/** What became committed, and what follows from it for memory and disk. */
+function* whyCommit({ before, outcome, state }: Case): Iterable<string> {
+  const { commit, role, log, snapshot } = state;
+  if (commit !== before.commit && role.name === 'leader') {
+    const each = [...role.progress].map(([peer, { match }]) => ` n${peer}=${match}`);
+    yield `committed up to ${commit}: a quorum has it on disk, and it is of this term (n${state.id}=${log.stored}${each.join('')}; §3.6.2)`;
+  } else if (commit !== before.commit) {
+    yield snapshot?.index === commit
+      ? `committed up to ${commit}: a snapshot of the leader ends there (§5.3)`
+      : `committed up to ${commit}: the leader said so, of entries that are in this log (§3.5)`;
+  }
+  const { release, loads, compact } = outcome;
+  if (release) {
+    yield `released up to ${release.upTo}: committed up to ${commit}, and stored here up to ${log.stored}`;
+  }
+  for (const { to, from } of loads) {
+    yield `n${to} needs entry ${from}, and memory begins at ${log.windowFirst}: it is read from disk`;
+  }
+  if (compact) {
+    yield `the log lets go of entries up to ${compact.index}: a durable snapshot stands for all up to ${snapshot?.index} (§5.1)`;
+  }
+}
+
+function* whyReads({ turn, outcome, state }: Case): Iterable<string> {
+  for (const { tokens, index } of outcome.readable) {
+    // a round takes another turn
+    const isByLease = turn.inputs.some((one) => one.kind === 'Asked' && one.tokens === tokens);
+    const why = isByLease
+      ? `followed it less than ${ms(state.settings.leaseMs)} ago, so nobody else can lead yet (§6.4.1)`
+      : 'has answered a beat that left after they came (§6.4)';
+    yield `reads may be served at ${index}: a quorum ${why}`;
+  }
+}
+
+function* whyRefused({ outcome }: Case): Iterable<string> {
+  for (const { tokens, reason, leader, why } of outcome.refused) {
+    const known = leader === null ? 'no leader is known' : `n${leader} leads`;
+    const told = reason === 'NotLeader' ? known : (why ?? REFUSALS[reason]);
+    yield `${tokens.length} requests are refused (${reason}): ${told}`;
+  }
+}
+
+function* whyBeat({ before, outcome: { beat, free }, state: { role } }: Case): Iterable<string> {
+  if (role.name !== 'leader') return;
+  const asked = free.filter(({ message }) => message.kind === 'Heartbeat').map(({ to }) => to);
+  if (!beat && asked.length > 0) {
+    yield `beat ${role.round} begins a round for reads: ${formatNodeList(asked)} answered the last one first (§6.4)`;
+  }
+  if (!beat) return;
+  const { round, commit } = beat;
+  if (role.reads.attached?.round === round) yield `beat ${round} begins a round for reads (§6.4)`;
+  else if (before.role !== 'leader') yield `beat ${round} tells everybody who leads (§3.4)`;
+  else if (commit.index > before.commit)
+    yield `beat ${round} tells that ${commit.index} is committed`;
+  else yield `beat ${round} is due`;
+}
+
+function ms(value: Millis): string {
+  return `${Math.max(0, value).toFixed(1)} ms`;
+}

@@ -1,0 +1,365 @@
+import { recordBytes } from '../raft/log/entry.ts';
+import type { Log } from '../raft/log/log.ts';
+import { versionOf } from '../raft/membership/cluster-version.ts';
+import { isMember, peersOf } from '../raft/membership/quorum.ts';
+import { SWORN } from '../raft/message.ts';
+import type { Outcome, Write } from '../raft/output.ts';
+import { show } from '../raft/state/build-status.ts';
+import {
+  committedConfiguration,
+  isOut,
+  latestConfiguration,
+} from '../raft/state/configurations.ts';
+import { hasRoom, type Progress } from '../raft/state/progress.ts';
+import type { Leader, RaftState } from '../raft/state/state.ts';
+import type { View } from '../raft/state/status.ts';
+import type { Index } from '../raft/types.ts';
+import { InvariantViolation } from '../util/errors.ts';
+import { tellState } from './format.ts';
+
+/**
+ * What one server must keep, each rule by a name that says it. What takes several servers to see (election safety,
+ * log matching) is for whoever watches them all.
+ */
+type Rule<Subject extends readonly unknown[]> = (...subject: Subject) => boolean;
+
+/** What must be remembered of a state to judge and explain the next one, because `step` edits it in place. */
+export function factsOf(state: RaftState) {
+  const { id, role, hard, now, commit, released, electionDeadline, unstoredSince, log } = state;
+  const { base, stored, last, epoch, windowFirst } = log;
+  const progress = role.name === 'leader' ? [...role.progress] : [];
+  const votes = role.name === 'candidate' ? [...role.votes] : [];
+  return {
+    id,
+    hard,
+    now,
+    commit,
+    released,
+    electionDeadline,
+    unstoredSince,
+    base,
+    stored,
+    last,
+    epoch,
+    windowFirst,
+    role: role.name,
+    round: role.name === 'leader' ? role.round : 0,
+    /** Whom a follower follows, and when it last heard a leader. */
+    leader: role.name === 'follower' ? role.leader : null,
+    heardAt: role.name === 'follower' ? role.heardAt : Number.NEGATIVE_INFINITY,
+    /** Who has voted for a candidate. */
+    voters: votes.flatMap(([voter, isGranted]) => (isGranted ? [voter] : [])),
+    /** Of the effective configuration. */
+    configurationIndex: latestConfiguration(state).index,
+    isRemoved: state.view.isRemoved,
+    matches: new Map(progress.map(([peer, { match }]) => [peer, match])),
+  };
+}
+
+export type Facts = Readonly<ReturnType<typeof factsOf>>;
+
+/** @throws {InvariantViolation} naming the first rule that does not hold. */
+export function checkStep(before: Facts, outcome: Outcome): void {
+  checkState(outcome.state);
+  const { state } = outcome;
+  check(TURN_RULES, [outcome, before], state);
+  const { role, hard } = state;
+  const isKept = before.role === 'leader' && before.hard.term === hard.term;
+  if (isKept && role.name === 'leader') check(OFFICE_RULES, [outcome, before, role], state);
+}
+
+export function checkState(state: RaftState): void {
+  check(STATE_RULES, [state], state);
+  const { role } = state;
+  if (role.name !== 'leader') return;
+  check(LEADER_RULES, [state, role], state);
+  for (const [id, progress] of role.progress) {
+    check(PROGRESS_RULES, [progress, state, role], state, `n${id}: `);
+  }
+}
+
+function check<Subject extends readonly unknown[]>(
+  rules: readonly [name: string, Rule<Subject>][],
+  subject: Subject,
+  state: RaftState,
+  of = '',
+): void {
+  // taking each pair apart would cost more than most rules do
+  for (const rule of rules) {
+    const holds = rule[1];
+    if (!holds(...subject)) {
+      throw new InvariantViolation(`${of}${rule[0]}; but ${tellState(state)}`);
+    }
+  }
+}
+
+const STATE_RULES = Object.entries<Rule<[RaftState]>>({
+  'stored is at most last': ({ log }) => log.stored <= end(log),
+  'commit is at most last': ({ commit, log }) => commit <= end(log),
+  'released is as far as the log is committed and stored': ({ released, commit, log }) =>
+    released === Math.min(commit, log.stored),
+  'a snapshot stands for whatever the log has let go, and all that was released': (state) => {
+    const { index } = state.log.base;
+    return index === 0 || ((state.snapshot?.index ?? 0) >= index && index <= state.released);
+  },
+  'the log holds whatever a snapshot stands for': ({ snapshot, log }) =>
+    (snapshot?.index ?? 0) <= end(log),
+  'no entry is of a term to come': ({ log, hard }) => log.last.term <= hard.term,
+  'memory holds whatever is not stored': ({ log }) => log.windowFirst <= log.stored + 1,
+  'only a vote of a term can be cast': ({ hard }) => hard.vote === null || hard.term > 0,
+  'a candidate or leader has voted for itself': ({ role, hard, id }) =>
+    (role.name !== 'candidate' && role.name !== 'leader') || hard.vote === id,
+  'a server that does not lead has a deadline ahead': ({ role, now, electionDeadline }) =>
+    role.name === 'leader' || electionDeadline > now,
+  // who takes part
+  'the latest configuration is effective': ({ configuration, configurations }) =>
+    configurations.at(-1)?.configuration === configuration,
+  'configurations rise, up to the end of the log': ({ configurations: all, log }) =>
+    all.every(({ index }, i) => index > (all[i - 1]?.index ?? -1) && index <= end(log)),
+  'only learners are promoted, and nobody is a voter and a learner': ({ configuration: now }) =>
+    now.promoting.every((id) => now.learners.includes(id)) &&
+    now.learners.every((id) => !now.voters.includes(id)),
+  'what is switched on is spoken by every member that has told': ({ configuration: now }) =>
+    now.members.every(({ version = versionOf(now) }) => version >= versionOf(now)),
+  // what the log starts from may be of later than its place: that of a snapshot
+  'what is switched on is never switched off': ({ configurations: [, ...all] }) =>
+    all.every((one, i) => {
+      const before = all[i - 1] ?? one;
+      return versionOf(one.configuration) >= versionOf(before.configuration);
+    }),
+  // an office that is handed over
+  'a transfer is given up in time': ({ transfer, now }) => !transfer || transfer.until > now,
+  'only an office that was held is handed over': ({ transfer, hard }) =>
+    !transfer || transfer.term <= hard.term,
+  'who is told to stand has a name': ({ transfer }) => !transfer?.isSent || transfer.to !== null,
+});
+
+const LEADER_RULES = Object.entries<Rule<[state: RaftState, role: Leader]>>({
+  'a leader has an entry of its own term at its end': ({ log, hard }) =>
+    log.last.term === hard.term,
+  'uncommittedBytes are those of the entries after commit': ({ log, commit }, role) =>
+    role.uncommittedBytes === recordBytes(log.held(commit + 1, end(log))),
+  'a beat tells no more than is committed': (state, role) => role.told <= state.commit,
+  'reads are attached to a beat that was published, at an index that is committed': (
+    { commit },
+    { reads: { attached }, round },
+  ) => !attached || (attached.round <= round && attached.index <= commit),
+  'reads are attached only once an entry of the term is committed': (state, { reads }) =>
+    !reads.attached || hasCommittedOwn(state),
+  // who takes part
+  'a leader replicates to every member but itself, and to nobody else but those that depart': (
+    { configuration, id },
+    { progress, departing },
+  ) => {
+    const peers = peersOf(configuration, id);
+    const all = new Set([...peers, ...departing.keys()]);
+    return (
+      all.size === peers.length + departing.size &&
+      all.size === progress.size &&
+      [...all].every((peer) => progress.has(peer))
+    );
+  },
+  'only learners catch up, each once': ({ configuration }, { catchUps }) =>
+    catchUps.every(({ id }) => configuration.learners.includes(id)) &&
+    new Set(catchUps.map(({ id }) => id)).size === catchUps.length,
+  'nobody waits for a change that is complete': (state, { change }) =>
+    !change || state.configuration.outgoing.length > 0 || isUnderWay(state),
+  'a joint configuration is left as soon as it is committed': (state) =>
+    state.configuration.outgoing.length === 0 || !hasCommittedOwn(state) || isUnderWay(state),
+  'a leader votes, until it is committed that it does not; then it hands over': (state) =>
+    !isOut(state) || state.transfer !== null,
+  // what is known of a quorum
+  'contact is not of the future': ({ now }, { contact }) =>
+    contact.electedAt <= now && contact.at <= now,
+  'beats are noted in their order, and were published': ({ now }, { contact, round }) =>
+    contact.beats.every((beat, i) => {
+      const before = contact.beats[i - 1];
+      const isLater = !before || (before.round < beat.round && before.sentAt <= beat.sentAt);
+      return isLater && beat.round <= round && beat.sentAt <= now;
+    }),
+  'whoever was told to stand is remembered': ({ transfer, hard }, role) =>
+    !transfer?.isSent || transfer.term !== hard.term || role.hasNominated,
+});
+
+const PROGRESS_RULES = Object.entries<Rule<[of: Progress, state: RaftState, role: Leader]>>({
+  'match is less than next': ({ match, next }) => match < next,
+  'next is at most one past the end': ({ next }, { log }) => next <= end(log) + 1,
+  'nobody answers a beat to come': (progress, _state, role) => progress.round <= role.round,
+  'nobody is heard in the future': (progress, state) => progress.heardAt <= state.now,
+  'inflightBytes are those of the messages in flight': ({ inflight, inflightBytes }) =>
+    inflightBytes === inflight.reduce((sum, { bytes }) => sum + bytes, 0),
+  'messages in flight are as many as may be': ({ inflight }, { settings }) =>
+    inflight.length <= settings.inflightMessagesMax,
+  'messages in flight end after match, rise, and end before next': ({ match, next, inflight }) =>
+    inflight.every(({ last }, i) => last > (inflight[i - 1]?.last ?? match)) &&
+    (inflight.at(-1)?.last ?? next - 1) === next - 1,
+  'a snapshot is on its way to whoever waits for one, and the log goes on where it ends': (
+    { mode, pending },
+    { log },
+  ) => mode !== 'snapshot' || (pending > 0 && pending >= log.base.index),
+  'what is kept for a follower after its snapshot is in the log, and missing there': (
+    { mode, pending, match },
+    { log },
+  ) => mode === 'snapshot' || pending === 0 || (pending > match && pending <= end(log)),
+  'a probe has nothing else in flight': ({ mode, inflight }) =>
+    mode === 'replicate' || inflight.length === 0,
+  'only a probe waits for its answer': ({ mode, waiting }) => mode === 'probe' || !waiting,
+  'whoever lacks entries and has room was sent some': (progress, { log, settings }) =>
+    progress.next > end(log) || !hasRoom(progress, settings),
+});
+
+const TURN_RULES = Object.entries<Rule<[Outcome, before: Facts]>>({
+  'time never goes back': ({ state }, before) => before.now <= state.now,
+  'the term never falls': ({ state }, before) => before.hard.term <= state.hard.term,
+  'a vote stands as long as its term': ({ state }, { hard }) =>
+    hard.term !== state.hard.term || hard.vote === null || hard.vote === state.hard.vote,
+  'commit never falls': ({ state }, before) => before.commit <= state.commit,
+  'what was committed is never replaced': ({ state }, before) =>
+    state.log.last.index >= before.commit && state.log.stored >= before.released,
+  'entries are replaced only in a new epoch of the log': ({ state: { log } }, before) =>
+    log.epoch !== before.epoch || log.has(before.last),
+  'what replaces entries is not stored yet, unless it is a snapshot': (
+    { write, state: { log } },
+    before,
+  ) =>
+    log.epoch === before.epoch ||
+    log.stored === write?.base?.index ||
+    log.stored < (write?.entries[0]?.index ?? 0),
+  'memory lets go of nothing that is not released': ({ state: { log, released } }, before) =>
+    log.windowFirst <= Math.max(before.windowFirst, released + 1),
+  'a new term or vote is written down in its turn': ({ write, state: { hard } }, before) =>
+    (hard.term === before.hard.term && hard.vote === before.hard.vote) || write?.hard === hard,
+  'new entries are written down in their turn, to the end of the log': (
+    { write, state: { log } },
+    before,
+  ) =>
+    (log.epoch === before.epoch && log.last.index === before.last.index) ||
+    (write?.entries.at(-1)?.index === log.last.index && endsWhereItBegan(before, write.entries)) ||
+    (write?.base !== undefined && isWhole(write, log.last.index)),
+  'a receipt speaks of the state that its write left': ({ write, state: { log, hard } }) =>
+    write === null ||
+    (write.receipt.term === hard.term &&
+      write.receipt.last === log.last.index &&
+      write.receipt.epoch === log.epoch),
+  'free mail is free': (outcome) => outcome.free.every(({ message }) => !SWORN[message.kind]),
+  'sworn mail is sworn': (outcome) => outcome.sworn.every(({ message }) => SWORN[message.kind]),
+  'nobody speaks for a term ahead of its own, but to ask before an election': ({
+    free,
+    sworn,
+    beat,
+    state: { hard },
+  }) =>
+    [...free, ...sworn].every(
+      ({ message: { kind, term } }) =>
+        term <= hard.term || kind === 'PreVote' || kind === 'PreVoteReply',
+    ) &&
+    (beat === null || beat.term === hard.term),
+  'a vote that is granted is the vote that is cast': ({ sworn, state: { hard } }) =>
+    sworn.every(
+      ({ to, message: m }) =>
+        m.kind !== 'RequestVoteReply' || !m.granted || m.term < hard.term || hard.vote === to,
+    ),
+  'an acknowledgement is of entries that are in the log': ({ sworn, state }) =>
+    sworn.every(
+      ({ message: m }) =>
+        m.kind !== 'AppendEntriesReply' ||
+        m.term < state.hard.term ||
+        m.result === 'conflict' ||
+        m.index <= state.log.last.index,
+    ),
+  'entries are released in order, none twice': ({ release, state }, before) =>
+    (release?.upTo ?? before.released) === state.released &&
+    (release === null ||
+      release.entries.every((entry, i) => {
+        const index = release.upTo - release.entries.length + 1 + i;
+        const past = Math.max(before.released, release.install?.index ?? 0);
+        return index > past && entry.index === index && state.log.has(entry);
+      })),
+  'a log begins anew after a snapshot of more than was committed, which is installed': (
+    { write, release, state },
+    before,
+  ) =>
+    (write?.base ?? null) === null
+      ? !release?.install
+      : release?.install === state.snapshot &&
+        write?.base?.index === release?.install?.index &&
+        (write?.base?.index ?? 0) > before.commit,
+  'the log lets go only of what it says, in its turn': (
+    { compact, write, state: { log } },
+    before,
+  ) => log.base === (compact ?? write?.base ?? before.base),
+  'a committed configuration stays': ({ state: { configurations } }, before) =>
+    before.configurationIndex > before.commit ||
+    configurations.some(({ index }) => index >= before.configurationIndex),
+  'who was removed stays so until it is a member again for good': ({ state }, before) =>
+    !before.isRemoved ||
+    state.view.isRemoved ||
+    isMember(committedConfiguration(state).configuration, state.id),
+  'who is told to stand holds all, and all is committed': isNominatedRightly,
+  'who hands over takes nothing new': isClosedToProposals,
+  'the next turn is due after this one': ({ wakeAt, state }) =>
+    wakeAt > state.now && wakeAt < Number.POSITIVE_INFINITY,
+  'the view shows the state': ({ view, state }) => {
+    const shown = Object.entries(show(state)) as [keyof View, unknown][];
+    return shown.every(([name, value]) => view[name] === value);
+  },
+});
+
+function isWhole({ base, entries }: Write, last: Index): boolean {
+  const from = base?.index ?? 0;
+  return from + entries.length === last && entries.every(({ index }, i) => index === from + 1 + i);
+}
+
+function endsWhereItBegan(before: Facts, entries: readonly { readonly index: Index }[]): boolean {
+  const from = entries[0]?.index ?? 0;
+  return from > before.commit && from <= before.last.index + 1;
+}
+
+const OFFICE_RULES = Object.entries<Rule<[Outcome, before: Facts, role: Leader]>>({
+  'a leader only appends to its log': ({ state: { log } }, before) =>
+    log.epoch === before.epoch && log.has(before.last),
+  'a leader changes who takes part only once the change before is committed, and an entry of its term':
+    ({ state }, before) =>
+      state.configurations.every(({ index }, i) => {
+        const past = state.configurations[i - 1]?.index ?? 0;
+        return index <= before.last.index || (past <= state.commit && hasCommittedOwn(state));
+      }),
+  'no read at a leader waits for its disk': ({ readable, state }) =>
+    readable.every(({ index }) => index <= state.released),
+  'rounds never fall': (_outcome, before, role) => before.round <= role.round,
+  'a leader commits by counting only entries of its own term': ({ state }, before) =>
+    state.commit === before.commit || hasCommittedOwn(state),
+  'no match is taken back': (_outcome, before, role) =>
+    [...role.progress].every(([id, { match }]) => match >= (before.matches.get(id) ?? 0)),
+});
+
+/** Nothing is proposed to a leader that has begun to hand over, but in the turn in which it begins. */
+function isClosedToProposals({ accepted, state }: Outcome): boolean {
+  const { transfer, settings, now } = state;
+  if (transfer === null || accepted.length === 0) return true;
+  return transfer.until - settings.electionMsMax >= now;
+}
+
+/** Only who holds all, when all is committed, is told to stand: at least by a leader that stays. */
+function isNominatedRightly({ free, state }: Outcome): boolean {
+  const { role, log, commit } = state;
+  return free.every(({ to, message }) => {
+    if (message.kind !== 'TimeoutNow' || role.name !== 'leader') return true;
+    return commit === log.last.index && role.progress.get(to)?.match === log.last.index;
+  });
+}
+
+function end({ last }: Log): Index {
+  return last.index;
+}
+
+// not asked of the core, which they judge
+
+function hasCommittedOwn({ log, commit, hard }: RaftState): boolean {
+  return log.termAt(commit) === hard.term;
+}
+
+/** The effective configuration is not committed yet. */
+function isUnderWay({ configurations, commit }: RaftState): boolean {
+  return (configurations.at(-1)?.index ?? 0) > commit;
+}

@@ -1,0 +1,458 @@
+import type { Input } from '../../raft/input.ts';
+import type { Log, TermStart } from '../../raft/log/log.ts';
+import type { Snapshot } from '../../raft/log/snapshot.ts';
+import type { Envelope, Message } from '../../raft/message.ts';
+import type {
+  Accepted,
+  Forgetful,
+  Outcome,
+  RefusalReason,
+  Refused,
+  Release,
+  Shipment,
+  Write,
+} from '../../raft/output.ts';
+import type { CatchUp, Progress } from '../../raft/state/progress.ts';
+import type { Contact, Leader, RaftState, Reads, Role, Transfer } from '../../raft/state/state.ts';
+import type { ConfigurationAt, EntryId, HardState } from '../../raft/types.ts';
+import { hashScalar, hashString, list, map, mix, numbers, object, scalar, tag } from './hashers.ts';
+
+const { imul } = Math;
+
+/**
+ * Returns a 32-bit hash of a turn's output and of the state after the turn. The recorder stores it with each turn,
+ * and a replay compares it to detect the first turn that differs.
+ *
+ * An object's hash is the weighted sum of its fields. The numbers in this file are the weights, and they are part
+ * of recording format 7: keep them when you rename a field or a tag. Hashing a new field requires a new format.
+ * Settings, configurations and the view are left out, because they never change or are derived from the rest.
+ */
+export function digestOf(outcome: Outcome): number {
+  const { base, last, stored, epoch, windowFirst } = outcome.state.log;
+  const ends = mix(mix(mix(base.index, base.term), last.index), last.term);
+  const log = mix(mix(mix(ends, stored), epoch), windowFirst);
+  return (
+    (mix(log, hashState(outcome.state)) + hashOutcome(outcome) + hashTexts(outcome, ownLength)) >>>
+    0
+  );
+}
+
+/** Upper bound on the length that a text had in the version that wrote a recording. */
+const TEXT_LENGTH_MAX = 512;
+/** The search tries `TEXT_LENGTH_MAX ** n` digests for n distinct texts, so n must stay small. */
+const SEARCHED_TEXTS_MAX = 2;
+
+/**
+ * Compares the digest of a replayed turn with the recorded one.
+ *
+ * The digest includes the length of each text for operators (errors, warnings and rejection details), and the
+ * wording of these texts can change between versions. If the digests differ and the output has such texts, the turn
+ * therefore still matches when other text lengths give the recorded digest.
+ *
+ * @returns `unknown` if the digests differ and the output has too many distinct texts to search.
+ */
+export function compareDigest(
+  outcome: Outcome,
+  recorded: number,
+): 'match' | 'mismatch' | 'unknown' {
+  if (digestOf(outcome) === recorded) return 'match';
+  const { alarms, notices, refused } = outcome;
+  const texts = [...new Set([...alarms, ...notices, ...refused.flatMap(({ why }) => why ?? [])])];
+  if (texts.length > SEARCHED_TEXTS_MAX) return 'unknown';
+  // The digest is a sum, so the search needs to recompute only the part that has the texts.
+  const lengths = texts.map(({ length }) => length);
+  const lengthOf = (text: string): number => lengths[texts.indexOf(text)] as number;
+  const wanted = (recorded - digestOf(outcome) + hashTexts(outcome, lengthOf)) | 0;
+  const search = (from: number): boolean => {
+    if (from === texts.length) return hashTexts(outcome, lengthOf) === wanted;
+    for (let length = 1; length <= TEXT_LENGTH_MAX; length += 1) {
+      lengths[from] = length;
+      if (search(from + 1)) return true;
+    }
+    return false;
+  };
+  return search(0) ? 'match' : 'mismatch';
+}
+
+const ROLES: Readonly<Record<Role['name'], number>> = {
+  follower: 8,
+  precandidate: 12,
+  candidate: 9,
+  leader: 6,
+};
+
+const MODES: Readonly<Record<Progress['mode'], number>> = { probe: 5, replicate: 9, snapshot: 8 };
+
+const MESSAGES: Readonly<Record<Message['kind'], number>> = {
+  PreVote: 7,
+  PreVoteReply: 12,
+  RequestVote: 11,
+  RequestVoteReply: 16,
+  AppendEntries: 13,
+  AppendEntriesReply: 18,
+  Heartbeat: 9,
+  HeartbeatReply: 14,
+  InstallSnapshot: 15,
+  InstallSnapshotReply: 20,
+  TimeoutNow: 10,
+};
+
+const RESULTS: Readonly<
+  Record<Message<'AppendEntriesReply' | 'InstallSnapshotReply'>['result'], number>
+> = { matched: 7, conflict: 8, continue: 8, resume: 6, complete: 8 };
+
+const SHIPMENTS: Readonly<Record<Shipment['kind'], number>> = { send: 4, chunk: 5, reply: 5 };
+
+const PERSIST_ACKS: Readonly<Record<Write['receipt']['kind'], number>> = { Stored: 6 };
+
+const REJECTIONS: Readonly<Record<RefusalReason, number>> = {
+  NotLeader: 9,
+  Busy: 4,
+  Transferring: 12,
+  ConfigInProgress: 16,
+  BadChange: 9,
+  NotAMember: 10,
+  NotReady: 8,
+  TransferReplaced: 16,
+  TransferUnknown: 15,
+};
+
+function hashState(state: RaftState): number {
+  return (
+    (mix(2, state.id) +
+      list(14, state.configurations, hashConfigurationAt) +
+      scalar(12, state.hasTakenPart) +
+      mix(3, state.now) +
+      mix(6, state.random) +
+      object(4, state.hard, hashHardState) +
+      object(3, state.log, hashLog) +
+      mix(6, state.commit) +
+      object(11, state.heardCommit, hashEntryId) +
+      mix(8, state.released) +
+      object(8, state.snapshot, hashSnapshot) +
+      mix(8, state.outgrown) +
+      object(4, state.role, hashRole) +
+      mix(16, state.electionDeadline) +
+      scalar(13, state.unstoredSince) +
+      mix(7, state.clockAt) +
+      object(8, state.transfer, hashTransfer)) |
+    0
+  );
+}
+
+function hashConfigurationAt(at: ConfigurationAt): number {
+  return mix(5, at.index) | 0;
+}
+
+function hashHardState(hard: HardState): number {
+  return (mix(4, hard.term) + scalar(4, hard.vote)) | 0;
+}
+
+function hashEntryId(id: EntryId): number {
+  return (mix(5, id.index) + mix(4, id.term)) | 0;
+}
+
+function hashLog(log: Log): number {
+  return (
+    (object(4, log.base, hashEntryId) +
+      object(4, log.last, hashEntryId) +
+      mix(6, log.stored) +
+      list(5, log.terms, hashTermStart) +
+      mix(5, log.epoch)) |
+    0
+  );
+}
+
+function hashTermStart(start: TermStart): number {
+  return (mix(4, start.term) + mix(5, start.first)) | 0;
+}
+
+function hashSnapshot(snapshot: Snapshot): number {
+  return (
+    (mix(5, snapshot.index) +
+      mix(4, snapshot.term) +
+      scalar(18, snapshot.configurationIndex) +
+      mix(3, snapshot.rev) +
+      mix(5, snapshot.bytes) +
+      mix(8, snapshot.checksum)) |
+    0
+  );
+}
+
+function hashTransfer(transfer: Transfer): number {
+  return (
+    (scalar(2, transfer.to) +
+      numbers(6, transfer.tokens) +
+      mix(4, transfer.term) +
+      mix(5, transfer.until) +
+      mix(5, transfer.round) +
+      scalar(6, transfer.isSent)) |
+    0
+  );
+}
+
+function hashRole(role: Role): number {
+  const common = tag(4, ROLES[role.name]);
+  switch (role.name) {
+    case 'follower':
+      return (common + scalar(6, role.leader) + mix(7, role.heardAt)) | 0;
+    case 'precandidate':
+    case 'candidate':
+      return (common + map(5, role.votes, hashScalar)) | 0;
+    case 'leader':
+      return (common + hashLeader(role)) | 0;
+  }
+}
+
+function hashLeader(leader: Leader): number {
+  return (
+    (map(8, leader.progress, hashProgress) +
+      mix(5, leader.round) +
+      mix(6, leader.beatAt) +
+      mix(10, leader.lastBeatAt) +
+      mix(4, leader.told) +
+      mix(16, leader.uncommittedBytes) +
+      object(5, leader.reads, hashReads) +
+      object(6, leader.change, hashChange) +
+      list(8, leader.catchUps, hashCatchUp) +
+      map(9, leader.departing, hashScalar) +
+      object(7, leader.contact, hashContact) +
+      scalar(12, leader.hasNominated)) |
+    0
+  );
+}
+
+function hashProgress(progress: Progress): number {
+  return (
+    (tag(4, MODES[progress.mode]) +
+      mix(5, progress.match) +
+      mix(4, progress.next) +
+      scalar(7, progress.waiting) +
+      scalar(7, progress.loading) +
+      mix(7, progress.pending) +
+      mix(8, progress.attempts) +
+      list(8, progress.inflight, hashInflight) +
+      mix(13, progress.inflightBytes) +
+      mix(6, progress.sentAt) +
+      mix(9, progress.sentAfter) +
+      mix(7, progress.heardAt) +
+      mix(5, progress.round) +
+      mix(6, progress.missed) +
+      mix(4, progress.owed) +
+      mix(9, progress.owedAfter) +
+      mix(10, progress.lacksSince)) |
+    0
+  );
+}
+
+function hashInflight(batch: Progress['inflight'][number]): number {
+  return (mix(4, batch.last) + mix(5, batch.bytes)) | 0;
+}
+
+function hashReads(reads: Reads): number {
+  return (
+    (numbers(7, reads.waiting) +
+      object(8, reads.attached, hashReadRound) +
+      mix(8, reads.askAllAt) +
+      numbers(5, reads.quick)) |
+    0
+  );
+}
+
+function hashReadRound(reads: NonNullable<Reads['attached']>): number {
+  return (mix(5, reads.round) + mix(5, reads.index) + numbers(6, reads.tokens)) | 0;
+}
+
+function hashChange(change: NonNullable<Leader['change']>): number {
+  return (mix(5, change.token) + mix(5, change.index)) | 0;
+}
+
+function hashCatchUp(catchUp: CatchUp): number {
+  return (
+    (mix(2, catchUp.id) +
+      mix(5, catchUp.round) +
+      mix(5, catchUp.match) +
+      mix(6, catchUp.target) +
+      mix(9, catchUp.startedAt)) |
+    0
+  );
+}
+
+function hashContact(contact: Contact): number {
+  return (
+    (mix(9, contact.electedAt) + mix(2, contact.at) + list(5, contact.beats, hashSentHeartbeat)) | 0
+  );
+}
+
+function hashSentHeartbeat(heartbeat: Contact['beats'][number]): number {
+  return (mix(5, heartbeat.round) + mix(6, heartbeat.sentAt)) | 0;
+}
+
+/** Hashes the fields of an output that have no texts. */
+function hashOutcome(outcome: Outcome): number {
+  return (
+    (object(5, outcome.write, hashWrite) +
+      object(4, outcome.beat, hashMessage) +
+      list(4, outcome.free, hashEnvelope) +
+      list(5, outcome.sworn, hashEnvelope) +
+      list(8, outcome.accepted, hashAccepted) +
+      list(12, outcome.reconfigured, hashReconfigured) +
+      list(11, outcome.transferred, hashTransferred) +
+      list(8, outcome.readable, hashReadable) +
+      object(7, outcome.release, hashRelease) +
+      list(5, outcome.loads, hashLoad) +
+      list(9, outcome.shipments, hashShipment) +
+      object(7, outcome.compact, hashEntryId) +
+      list(9, outcome.forgetful, hashLogRegression) +
+      mix(6, outcome.wakeAt)) |
+    0
+  );
+}
+
+/** Hashes the fields of an output that have texts for operators. */
+function hashTexts(
+  { alarms, notices, refused }: Outcome,
+  lengthOf: (text: string) => number,
+): number {
+  if (alarms.length + notices.length + refused.length === 0) return 0;
+  const hashText = (text: string): number => hashString(lengthOf(text));
+  const hashRejection = (one: Refused): number =>
+    (numbers(6, one.tokens) +
+      tag(6, REJECTIONS[one.reason]) +
+      scalar(6, one.leader) +
+      object(3, one.why, hashText)) |
+    0;
+  return (
+    (list(6, alarms, hashText) + list(7, notices, hashText) + list(7, refused, hashRejection)) | 0
+  );
+}
+
+function ownLength(text: string): number {
+  return text.length;
+}
+
+function hashWrite(write: Write): number {
+  return (
+    (object(4, write.base, hashEntryId) +
+      object(4, write.hard, hashHardState) +
+      imul(7, write.entries.length) +
+      object(7, write.receipt, hashPersistAck)) |
+    0
+  );
+}
+
+function hashPersistAck(ack: Input<'Stored'>): number {
+  return (
+    (tag(4, PERSIST_ACKS[ack.kind]) + mix(4, ack.term) + mix(4, ack.last) + mix(5, ack.epoch)) | 0
+  );
+}
+
+function hashEnvelope(envelope: Envelope): number {
+  return (
+    (mix(4, envelope.from) + mix(2, envelope.to) + object(7, envelope.message, hashMessage)) | 0
+  );
+}
+
+function hashMessage(m: Message): number {
+  const common = tag(4, MESSAGES[m.kind]) + mix(4, m.term);
+  switch (m.kind) {
+    case 'PreVote':
+      return (common + object(4, m.last, hashEntryId)) | 0;
+    case 'PreVoteReply':
+    case 'RequestVoteReply':
+      return (common + scalar(7, m.granted)) | 0;
+    case 'RequestVote':
+      return (common + object(4, m.last, hashEntryId) + scalar(10, m.isTransfer)) | 0;
+    case 'AppendEntries':
+      return (
+        (common + object(4, m.prev, hashEntryId) + imul(7, m.entries.length) + mix(6, m.commit)) | 0
+      );
+    case 'AppendEntriesReply':
+      return (common + hashAppendResult(m)) | 0;
+    case 'Heartbeat':
+      return (common + object(6, m.commit, hashEntryId) + mix(5, m.round)) | 0;
+    case 'HeartbeatReply':
+      return (common + mix(5, m.round) + object(4, m.last, hashEntryId)) | 0;
+    case 'InstallSnapshot':
+      return (
+        (common +
+          object(8, m.snapshot, hashSnapshot) +
+          mix(6, m.offset) +
+          imul(5, m.chunk.length)) |
+        0
+      );
+    case 'InstallSnapshotReply':
+      return (
+        (common +
+          mix(5, m.index) +
+          mix(8, m.checksum) +
+          mix(6, m.offset) +
+          mix(7, m.granted) +
+          tag(6, RESULTS[m.result])) |
+        0
+      );
+    case 'TimeoutNow':
+      return common | 0;
+  }
+}
+
+function hashAppendResult(m: Message<'AppendEntriesReply'>): number {
+  const common = tag(6, RESULTS[m.result]);
+  switch (m.result) {
+    case 'matched':
+      return (common + mix(5, m.index)) | 0;
+    case 'conflict':
+      return (common + mix(8, m.rejected) + object(4, m.hint, hashEntryId)) | 0;
+  }
+}
+
+function hashAccepted(one: Accepted): number {
+  return (numbers(6, one.tokens) + mix(5, one.first) + mix(4, one.term)) | 0;
+}
+
+function hashReconfigured(one: Outcome['reconfigured'][number]): number {
+  return (mix(5, one.token) + mix(5, one.index)) | 0;
+}
+
+function hashTransferred(one: Outcome['transferred'][number]): number {
+  return (numbers(6, one.tokens) + mix(6, one.leader) + mix(4, one.term)) | 0;
+}
+
+function hashReadable(one: Outcome['readable'][number]): number {
+  return (numbers(6, one.tokens) + mix(5, one.index)) | 0;
+}
+
+function hashRelease(release: Release): number {
+  return (
+    (object(7, release.install, hashSnapshot) +
+      mix(4, release.upTo) +
+      imul(7, release.entries.length)) |
+    0
+  );
+}
+
+function hashLoad(load: Outcome['loads'][number]): number {
+  return (mix(2, load.to) + mix(4, load.from) + mix(8, load.bytesMax)) | 0;
+}
+
+function hashShipment(shipment: Shipment): number {
+  const common = tag(4, SHIPMENTS[shipment.kind]);
+  switch (shipment.kind) {
+    case 'send':
+      return (
+        (common +
+          mix(2, shipment.to) +
+          mix(4, shipment.term) +
+          object(8, shipment.snapshot, hashSnapshot) +
+          mix(7, shipment.attempt)) |
+        0
+      );
+    case 'chunk':
+    case 'reply':
+      return (common + mix(4, shipment.from) + object(7, shipment.message, hashMessage)) | 0;
+  }
+}
+
+function hashLogRegression(one: Forgetful): number {
+  return (mix(2, one.id) + mix(4, one.owed)) | 0;
+}

@@ -1,0 +1,98 @@
+import * as is from '../../protocol/codec.ts';
+import { Entry, KINDS, makeEntry, payloadOf, RECORD_HEADER_BYTES } from '../../raft/log/entry.ts';
+
+/**
+ * Entries in a recording: what the core reads of them, which is everything but their payload, and of
+ * a configuration the payload too. They are their first index and, as bytes, runs of entries that
+ * are alike; each run is three numbers, and a configuration is a run of its own with its payload
+ * behind them:
+ *
+ *     count, term, length of the record × 4 + kind
+ *
+ * A number is seven bits a byte, the lowest first, with 128 added to all bytes but the last. A state
+ * may hold hundreds of thousands of entries, of as many lengths, and its node waits until they are
+ * written down: this takes milliseconds, where as many msgpack integers would take a heartbeat.
+ */
+
+/** The most entries accepted in one state or one turn. Runs are compressed, so the input size is no bound. */
+export const ENTRIES_MAX = 1 << 24;
+const RECORD_BYTES_MAX = 1 << 28;
+
+/** What the three numbers of a run take at most. */
+const RUN_BYTES_MAX = 3 * 8;
+const NOTHING = new Uint8Array(0);
+
+export const ENTRIES: is.Shape<readonly Entry[]> = { put: putEntries, take: takeEntries };
+
+function putEntries(fields: unknown[], given: Iterable<Entry>): void {
+  const entries = [...given];
+  let bytes = Buffer.allocUnsafe(2 * RUN_BYTES_MAX);
+  let end = 0;
+  for (let i = 0, next = 0; i < entries.length; i = next) {
+    const entry = entries[i] as Entry;
+    for (next = i + 1; next < entries.length && isAlike(entry, entries[next] as Entry); ) next += 1;
+    const payload = entry.kind === 'config' ? payloadOf(entry) : NOTHING;
+    const room = end + RUN_BYTES_MAX + payload.length;
+    if (room > bytes.length) bytes = Buffer.concat([bytes.subarray(0, end)], 2 * room);
+    end = putNumber(bytes, end, next - i);
+    end = putNumber(bytes, end, entry.term);
+    end = putNumber(bytes, end, entry.bytes * KINDS.length + KINDS.indexOf(entry.kind));
+    bytes.set(payload, end);
+    end += payload.length;
+  }
+  fields.push(entries[0]?.index ?? 0, bytes.subarray(0, end));
+}
+
+function isAlike(a: Entry, b: Entry): boolean {
+  return a.term === b.term && a.bytes === b.bytes && a.kind === b.kind && a.kind !== 'config';
+}
+
+function putNumber(bytes: Buffer, at: number, value: number): number {
+  let end = at;
+  let left = value;
+  for (; left >= 0x80; left = Math.floor(left / 0x80)) bytes[end++] = (left % 0x80) | 0x80;
+  bytes[end++] = left;
+  return end;
+}
+
+/** Records have the right length, and are blank but for configurations. */
+function takeEntries(fields: is.Fields): readonly Entry[] {
+  let index = is.index.take(fields);
+  const runs = is.bytes.take(fields);
+  const entries: Entry[] = [];
+  let at = 0;
+  const take = (): number => {
+    let value = 0;
+    for (let factor = 1; factor < 2 ** 53 && at < runs.length; factor *= 0x80) {
+      const byte = runs[at++] as number;
+      value += (byte % 0x80) * factor;
+      if (byte < 0x80) return value;
+    }
+    return -1;
+  };
+  while (at < runs.length) {
+    const [count, term, rest] = [take(), take(), take()];
+    const [kind, bytes] = [KINDS[rest % KINDS.length], Math.floor(rest / KINDS.length)];
+    const payload = runs.subarray(at, kind === 'config' ? at + bytes - RECORD_HEADER_BYTES : at);
+    const isSound = kind && count >= 1 && term >= 1 && bytes >= RECORD_HEADER_BYTES;
+    if (!isSound || bytes > RECORD_BYTES_MAX || entries.length + count > ENTRIES_MAX)
+      throw new TypeError('a run of entries that cannot be');
+    if (kind === 'config' && (count > 1 || payload.length < bytes - RECORD_HEADER_BYTES)) {
+      throw new TypeError(`configuration entry ${index} is truncated or repeated`);
+    }
+    const run = kind === 'config' ? makeEntry(index, term, kind, payload).run : blank(bytes);
+    for (const end = index + count; index < end; index += 1) {
+      entries.push(new Entry(index, term, kind, run));
+    }
+    at += payload.length;
+  }
+  return entries;
+}
+
+/** Stands for bytes that were not recorded: the core asks for nothing but how many they are. */
+export function blank(length: number): Buffer {
+  if (length > zeroes.length) zeroes = Buffer.alloc(2 * length);
+  return zeroes.subarray(0, length);
+}
+
+let zeroes = Buffer.alloc(1 << 16);

@@ -1,0 +1,83 @@
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  openSync,
+  readSync,
+  statSync,
+  truncateSync,
+} from 'node:fs';
+import { isKnown, pageCountOf } from './page-format.ts';
+
+/**
+ * Checks an LMDB file before LMDB maps it. LMDB trusts the page size and the page count in the header,
+ * and reading a page that is missing from the file ends the process with SIGBUS instead of an error.
+ *
+ * The first two pages of a file describe it, in turns:
+ *
+ *     offset 24  u32 magic   28  u32 version   48  u32 bytes of a page
+ */
+const MAGIC_AT = 24;
+const MAGIC = 0xbeef_c0de;
+const VERSION_AT = 28;
+const PAGE_BYTES_AT = 48;
+const PAGE_BYTES = [4096, 8192, 16_384, 32_768, 65_536];
+const HEADER_BYTES = 168;
+/** The most that may be missing at the end of a file: far more than one transaction leaves unwritten. */
+const UNWRITTEN_BYTES_MAX = 2 ** 32;
+
+/** @returns a sentence if the file is not LMDB's; null if it is, is empty, or does not exist. */
+export function faultOfHeader(path: string): string | null {
+  if (!existsSync(path)) return null;
+  const fd = openSync(path, 'r');
+  try {
+    const stats = fstatSync(fd);
+    if (!stats.isFile()) return 'it is no file';
+    if (stats.size === 0) return null;
+    const first = readHeader(fd, 0);
+    const pageBytes = first.readUInt32LE(PAGE_BYTES_AT);
+    if (!PAGE_BYTES.includes(pageBytes)) return 'it does not start like an LMDB file';
+    const second = readHeader(fd, pageBytes);
+    const isPair =
+      first.readUInt32LE(MAGIC_AT) === MAGIC &&
+      second.readUInt32LE(MAGIC_AT) === MAGIC &&
+      second.readUInt32LE(VERSION_AT) === first.readUInt32LE(VERSION_AT);
+    if (!isPair || !isKnown(first) || second.readUInt32LE(PAGE_BYTES_AT) !== pageBytes) {
+      return 'its first two pages do not describe an LMDB file';
+    }
+    const pages = Math.max(pageCountOf(first), pageCountOf(second));
+    const isPlausible = pages * pageBytes <= stats.size + UNWRITTEN_BYTES_MAX;
+    return isPlausible ? null : `it has ${stats.size} bytes, but its header claims ${pages} pages`;
+  } finally {
+    closeSync(fd);
+  }
+}
+
+/** What lies behind the end of the file reads as zeros. */
+function readHeader(fd: number, at: number): Buffer {
+  const header = Buffer.alloc(HEADER_BYTES);
+  readInto(fd, header, at);
+  return header;
+}
+
+/** Fills `into`, as far as the file goes: the system may hand out less at a time than it is asked for. */
+export function readInto(fd: number, into: Buffer, at: number): void {
+  let filled = 0;
+  while (filled < into.length) {
+    const bytes = readSync(fd, into, filled, into.length - filled, at + filled);
+    if (bytes === 0) return;
+    filled += bytes;
+  }
+}
+
+/**
+ * Lengthens the file to `bytes` with zeros if it is shorter, as it may be: LMDB need not write its
+ * last pages while they are free. If more than that is missing, LMDB reports zeros as damage.
+ */
+export function fillUp(path: string, bytes: number): void {
+  if (isShorter(path, bytes)) truncateSync(path, bytes);
+}
+
+export function isShorter(path: string, bytes: number): boolean {
+  return statSync(path).size < bytes;
+}

@@ -1,0 +1,192 @@
+import type { Write } from '../protocol/client/command.ts';
+import type { Asked, Expectation, Step } from '../protocol/client/operations.ts';
+import { type Refusal, refuse } from '../protocol/client/request.ts';
+import { sameValue } from '../protocol/msgpack/equal.ts';
+import { unreachable } from '../util/assert.ts';
+import { equalityOf } from './applied-version.ts';
+import { type Expiring, endOf, prolong, sessionExpired } from './expiry.ts';
+import { answerGet, answerRange, type Members, STEP_REPLY_BYTES } from './reads.ts';
+import type { KeyValueState } from './state.ts';
+import type { KeyValue } from './tables/keys.ts';
+import { LEASE_KEYS_MAX, type Lease } from './tables/leases.ts';
+import type { Session } from './tables/sessions.ts';
+
+/**
+ * What each write does. It depends on nothing but the command and the database, so that every node does the same; a
+ * condition that does not hold is a result and no failure.
+ *
+ * @param id of what it makes, if that is known by a number.
+ * @returns what a client is told (docs/protocol.md), but for the index; or a refusal, and then nothing was done. What
+ *   may be a step of a txn is never refused: that could be too late for the steps before it.
+ */
+type Effects = {
+  readonly [Name in Write['op']]: (
+    database: Expiring,
+    asked: Asked<Name>,
+    id: number,
+  ) => Members | (Name extends Step['op'] ? never : Refusal);
+};
+
+const EFFECTS: Effects = {
+  put({ state }, { key, value, lease }) {
+    state.put(key, value, lease);
+    return { rev: state.rev };
+  },
+  delete({ state }, { key }) {
+    const deleted = state.delete(key);
+    return { deleted, rev: state.rev };
+  },
+  cas(database, { key, expect, value, lease }) {
+    const { state } = database;
+    const found = state.get(key);
+    const swapped = holds(database, found, expect);
+    if (!swapped) return { swapped, current: found?.value, rev: state.rev };
+    state.put(key, value, lease);
+    return { swapped, rev: state.rev };
+  },
+  txn,
+  'session.open'({ sessions, now }, { ttl }, id) {
+    sessions.open(id, ttl, endOf(now, ttl));
+    return { session: id, ttl };
+  },
+  'session.keep': ofSession((session, { now }) => prolong(session, now)),
+  'session.close': ofSession((session, { sessions }) => sessions.remove(session)),
+  'lease.grant'({ state, now }, { ttl }, id) {
+    state.leases.grant(id, ttl, endOf(now, ttl));
+    return { lease: id, ttl };
+  },
+  'lease.keep': ofLease((lease, { state, now }) => {
+    state.leases.prolong(lease, endOf(now, lease.ttlMs));
+  }),
+  'lease.revoke': ofLease((lease, { state }) => state.end(lease)),
+};
+
+export function doWrite(database: Expiring, asked: Write, id: number): Members | Refusal {
+  return leaseObjection(database.state, [asked]) ?? carryOut(database, asked, id);
+}
+
+function carryOut<Name extends Write['op']>(database: Expiring, asked: Asked<Name>, id: number) {
+  return EFFECTS[asked.op](database, asked, id);
+}
+
+function ofSession(change: (session: Session, database: Expiring) => void) {
+  return (database: Expiring, { session: id }: { readonly session: number }) => {
+    const session = database.sessions.find(id);
+    if (!session) return sessionExpired(id);
+    change(session, database);
+    return { session: id, ttl: session.ttlMs };
+  };
+}
+
+function ofLease(change: (lease: Lease, database: Expiring) => void) {
+  return (database: Expiring, { lease: id }: { readonly lease: number }) => {
+    const { state } = database;
+    const lease = state.leases.find(id);
+    if (!lease) return leaseExpired(id);
+    change(lease, database);
+    return { lease: id, ttl: lease.ttlMs, rev: state.rev };
+  };
+}
+
+/** All conditions are compared with the state before; the steps see those before them. */
+function txn(database: Expiring, asked: Asked<'txn'>): Members | Refusal {
+  const { state } = database;
+  const conditions = asked.if ?? [];
+  const succeeded = conditions.every(({ key, expect }) => holds(database, state.get(key), expect));
+  const steps = (succeeded ? asked.then : asked.else) ?? [];
+  if (isReplyTooLarge(state, steps)) {
+    const message = `the results of this txn could hold more than ${TXN_REPLY_BYTES} bytes: read less in one txn`;
+    return refuse('TOO_LARGE', message);
+  }
+  const objection = leaseObjection(state, steps);
+  if (objection) return objection;
+  return { succeeded, results: steps.map((step) => doStep(database, step)), rev: state.rev };
+}
+
+function doStep(database: Expiring, step: Step): Members {
+  if (step.op === 'get') return answerGet(database.state, step);
+  if (step.op === 'range') return answerRange(database.state, step, STEP_REPLY_BYTES);
+  return carryOut(database, step, 0);
+}
+
+function holds(database: Expiring, found: KeyValue | null, expect: Expectation): boolean {
+  switch (expect.kind) {
+    case 'absent':
+      return found === null;
+    case 'rev':
+      return found?.rev === expect.rev;
+    case 'value':
+      return found !== null && sameValue(found.value, expect.value, equalityOf(database));
+    default:
+      return unreachable(expect);
+  }
+}
+
+/**
+ * Why these writes cannot put keys under the leases that they name, or null. Looked at before
+ * anything is done, so that a txn has all of its effect or none; the same on every node.
+ */
+function leaseObjection(state: KeyValueState, writes: readonly (Write | Step)[]): Refusal | null {
+  const more = new Map<number, Set<string>>();
+  for (const write of writes) {
+    if (!('key' in write && 'lease' in write)) continue;
+    const { key, lease } = write;
+    // a key that keeps its lease is counted there already
+    if (lease === null || lease === 'keep') continue;
+    const found = state.leases.find(lease);
+    if (found === null) return leaseExpired(lease);
+    const joining = more.get(lease) ?? new Set();
+    more.set(lease, joining);
+    if (state.values.leaseOf(key.bytes) !== lease) joining.add(key.text);
+    if (found.keys + joining.size > LEASE_KEYS_MAX) {
+      return refuse('TOO_LARGE', `lease ${lease} would hold more than ${LEASE_KEYS_MAX} keys`);
+    }
+  }
+  return null;
+}
+
+export function leaseExpired(lease: number): Refusal {
+  return refuse('LEASE_EXPIRED', `there is no lease ${lease}: it has ended, or never was`);
+}
+
+/**
+ * About how many bytes of values the results of one txn may hold together. A single step that reads
+ * always fits.
+ */
+const TXN_REPLY_BYTES = 1 << 20;
+
+/**
+ * True if carrying out `steps` could make a reply that is too large for those who must pass it on:
+ * a request of 2 KB can ask 128 times for a value of 1 MiB. Looked at before anything is done, so
+ * that such a txn has no effect; the same on every node.
+ *
+ * It is a bound: what the txn itself writes counts for every step that could read it.
+ */
+function isReplyTooLarge(state: KeyValueState, steps: readonly Step[]): boolean {
+  const readings = steps.filter(({ op }) => op !== 'put' && op !== 'delete');
+  if (readings.length < 2) return false;
+  const written = new Map<string, number>();
+  let writtenBytes = 0;
+  for (const step of steps) {
+    if (!('value' in step)) continue;
+    const bytes = step.value.bytes.length;
+    written.set(step.key.text, Math.max(bytes, written.get(step.key.text) ?? 0));
+    writtenBytes += bytes;
+  }
+  let bytes = 0;
+  for (const step of readings) {
+    if ('key' in step) {
+      const before = state.get(step.key)?.value.bytes.length ?? 0;
+      bytes += Math.max(before, written.get(step.key.text) ?? 0);
+    } else bytes += rangeBytes(state, step) + writtenBytes;
+    if (bytes > TXN_REPLY_BYTES) return true;
+  }
+  return false;
+}
+
+function rangeBytes(state: KeyValueState, step: Extract<Step, { op: 'range' }>): number {
+  const { entries } = answerRange(state, step, STEP_REPLY_BYTES);
+  let bytes = 0;
+  for (const { key, value } of entries) bytes += key.length + value.bytes.length;
+  return bytes;
+}

@@ -1,0 +1,75 @@
+import { DEPTH_MAX_AROUND, valueEnd } from '../msgpack/walk.ts';
+
+/** Several requests, or replies, in a frame, which costs a socket as much as a small request. */
+
+/** A frame is filled up to here. Larger requests and replies go by themselves, without a copy. */
+export const PACKED_BYTES_MAX = 64 * 1024;
+
+/**
+ * The maps that a frame holds, or the frame itself if it is none. They are views of a frame of
+ * ours, and copies of a larger one, so that one request does not keep all of them in memory.
+ */
+export function mapsIn(frame: Uint8Array): readonly Uint8Array[] {
+  let end = valueEnd(frame, 0, DEPTH_MAX_AROUND);
+  if (end < 0 || end === frame.length) return [frame];
+  const isOurs = frame.length <= PACKED_BYTES_MAX;
+  const maps: Uint8Array[] = [];
+  for (let start = 0; isMap(frame[start]); end = valueEnd(frame, start, DEPTH_MAX_AROUND)) {
+    if (end < 0) return [frame];
+    maps.push(isOurs ? frame.subarray(start, end) : Buffer.from(frame.subarray(start, end)));
+    if (end === frame.length) return maps;
+    start = end;
+  }
+  return [frame];
+}
+
+/**
+ * The most requests that a node accepts in one frame. Each costs several hundred bytes of memory until
+ * it is answered, so a frame of 16 million empty maps would exhaust the heap.
+ */
+export const FRAME_REQUESTS_MAX = 2 ** 18;
+
+/** Whether `frame` starts with more than FRAME_REQUESTS_MAX maps. It allocates nothing. */
+export function hasTooManyMaps(frame: Uint8Array): boolean {
+  if (frame.length <= FRAME_REQUESTS_MAX) return false;
+  let start = 0;
+  for (let count = 0; count <= FRAME_REQUESTS_MAX; count += 1) {
+    if (!isMap(frame[start])) return false;
+    start = valueEnd(frame, start, DEPTH_MAX_AROUND);
+    if (start < 0) return false;
+  }
+  return true;
+}
+
+export function isMap(tag: number | undefined): boolean {
+  return tag !== undefined && ((tag & 0xf0) === 0x80 || tag === 0xde || tag === 0xdf);
+}
+
+/** The same in as few frames as their sizes allow, in their order. */
+export function packed(maps: readonly Uint8Array[]): Uint8Array[] {
+  const parts = partsOf(maps, PACKED_BYTES_MAX, ({ length }) => length);
+  return parts.map((part) => (part.length === 1 ? (part[0] as Uint8Array) : Buffer.concat(part)));
+}
+
+/** Cuts a list into parts of so many bytes, and so many items, at most; one item always fits. */
+export function partsOf<Item>(
+  items: readonly Item[],
+  bytesMax: number,
+  bytesOf: (item: Item) => number,
+  itemsMax = Number.POSITIVE_INFINITY,
+): readonly (readonly Item[])[] {
+  const parts: Item[][] = [];
+  let part: Item[] = [];
+  let bytes = 0;
+  for (const item of items) {
+    const more = bytesOf(item);
+    if (part.length === 0 || bytes + more > bytesMax || part.length === itemsMax) {
+      part = [];
+      parts.push(part);
+      bytes = 0;
+    }
+    part.push(item);
+    bytes += more;
+  }
+  return parts;
+}

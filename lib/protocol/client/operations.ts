@@ -1,0 +1,299 @@
+import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import type { Member } from '../../raft/types.ts';
+import { NODE_MAX } from '../codec.ts';
+import type { Raw } from '../msgpack/raw.ts';
+import { VERSION_MAX } from '../peer/handshake.ts';
+
+/**
+ * What a client can ask of a node (docs/protocol.md). All that goes by the operation reads this
+ * table; only what it does is written elsewhere, as a function under its name:
+ * lib/kv/writes.ts and answer-read.ts.
+ */
+export type Operation = {
+  /**
+   * Who carries it out: every node as an entry of the log (`write`), one from its database
+   * (`read`), the leader (`change`, `transfer`), or the node that is asked (`about`, `snapshot`).
+   */
+  readonly kind: 'write' | 'read' | 'change' | 'transfer' | 'snapshot' | 'about';
+  /** What it works on: the one key that it names, any keys, or something else. */
+  readonly touches: 'key' | 'keys' | 'leases' | 'sessions' | 'members' | 'node';
+  /** Whether asking twice does no more than asking once, also where nobody knows what came of the first. */
+  readonly repeats: boolean;
+  /** It begins or prolongs the life of something that ends by log time. */
+  readonly prolongs?: true;
+  /** What the key of a client must allow, where clients have keys. */
+  readonly role: Role;
+  /** The version of the cluster that it came with (lib/raft/membership/cluster-version.ts). */
+  readonly since: number;
+  readonly isStep?: true;
+  readonly args: ArgumentTable;
+  /** What it does, in a line. Without it people cannot type the operation, but write JSON. */
+  readonly help?: string;
+};
+
+/** Who may ask, each of them more than the one before. The key of a client says which it is. */
+export const ROLES = ['read', 'write', 'admin'] as const;
+export type Role = (typeof ROLES)[number];
+
+/** The arguments of something by name, in the order in which they are read and typed. */
+export type ArgumentTable = { readonly [name: string]: Argument };
+
+export type Argument = {
+  /** What it must be: see arguments.ts. */
+  readonly type: keyof ArgumentValues;
+  readonly optional?: true;
+  /** What it is if it is left out; else null. */
+  readonly otherwise?: number | string | false;
+  /** If it is left out, it is what the request has under this name. */
+  readonly instead?: 'id' | 'session';
+  /** The version of the cluster that it came with, if that was later than its operation. */
+  readonly since?: number;
+  readonly min?: number;
+  readonly max?: number;
+  /** What it is in a step of a `txn`, if that differs. */
+  readonly inStep?: Argument;
+  readonly members?: ArgumentTable;
+};
+
+const TTL_MS_MAX = 31_536_000_000;
+const KEY = { type: 'key' } as const;
+const VALUE = { type: 'value' } as const;
+const EXPECT = { type: 'expect' } as const;
+const HOLDER = { type: 'holder', optional: true } as const;
+const BOUND = { type: 'bound', optional: true } as const;
+const COUNT = { type: 'uint', min: 0, max: Number.MAX_SAFE_INTEGER } as const;
+const NUMBER = { ...COUNT, min: 1 } as const;
+const TTL = { type: 'uint', min: 1, max: TTL_MS_MAX } as const;
+export const MEMBER = { type: 'member', min: 1, max: NODE_MAX } as const;
+const ADDRESS = { type: 'endpoint' } as const;
+/** Entries or changes in one reply; fewer within a `txn`, which every node has to carry out. */
+const STEP_LIMIT = { type: 'uint', optional: true, min: 1, max: 100, otherwise: 100 } as const;
+const LIMIT = { ...STEP_LIMIT, max: 10_000, otherwise: 1_000, inStep: STEP_LIMIT } as const;
+
+/**
+ * What every read may say besides: how fresh it must be, the rev that the node must have, and which nodes the client
+ * asks itself whether another one was elected.
+ */
+export const READ_OPTIONS = {
+  read: { type: 'mode', optional: true, otherwise: 'linearizable' },
+  atLeast: { ...COUNT, optional: true, otherwise: 0 },
+  quorum: { type: 'quorum', optional: true },
+} as const satisfies ArgumentTable;
+
+export const CONDITION = { key: KEY, expect: EXPECT } as const;
+
+/** A node, and where others reach it. That of a configuration has `http` as well, which concerns nobody but itself. */
+const PLACE = {
+  id: MEMBER,
+  peer: ADDRESS,
+  client: ADDRESS,
+  events: ADDRESS,
+  http: { type: 'value', optional: true },
+  incarnation: { ...COUNT, optional: true },
+} as const;
+const SPEAKS = { type: 'uint', optional: true, min: OLDEST_VERSION, max: VERSION_MAX } as const;
+const NEW_NODE = { type: 'node', members: { ...PLACE, version: SPEAKS } } as const;
+/** What its program speaks a member tells by itself. */
+const KNOWN_NODE = { type: 'node', members: PLACE } as const;
+/** A map has one `id`, which names the request: so a member is named by `node`. */
+const WHICH = { node: { ...MEMBER, optional: true, instead: 'id' } } as const;
+
+/** What cannot be taken back, and happens once more if it is asked once more. */
+const WRITE = { kind: 'write', role: 'write', repeats: false, since: 1 } as const;
+const WRITE_KEY = { ...WRITE, touches: 'key', isStep: true } as const;
+const READ = { kind: 'read', role: 'read', repeats: true, since: 1 } as const;
+const LEASE = { ...WRITE, touches: 'leases' } as const;
+const SESSION = { ...WRITE, touches: 'sessions' } as const;
+const CHANGE = { ...WRITE, kind: 'change', role: 'admin', touches: 'members' } as const;
+const ABOUT = { ...READ, kind: 'about', touches: 'node', args: {} } as const;
+
+export const OPERATIONS = {
+  put: {
+    ...WRITE_KEY,
+    args: { key: KEY, value: VALUE, lease: HOLDER },
+    help: 'write VALUE, which is JSON or else plain text, under KEY',
+  },
+  get: {
+    ...READ,
+    touches: 'key',
+    isStep: true,
+    args: { key: KEY, ...READ_OPTIONS },
+    help: 'read KEY',
+  },
+  delete: { ...WRITE_KEY, args: { key: KEY }, help: 'remove KEY' },
+  cas: {
+    ...WRITE_KEY,
+    args: { key: KEY, expect: EXPECT, value: VALUE, lease: { ...HOLDER, since: 3 } },
+    help: 'write VALUE under KEY if it is as expected: absent, rev:N, or the value it must have',
+  },
+  range: {
+    ...READ,
+    touches: 'keys',
+    isStep: true,
+    args: { from: BOUND, to: BOUND, prefix: BOUND, limit: LIMIT, ...READ_OPTIONS },
+  },
+  txn: {
+    ...WRITE,
+    touches: 'keys',
+    args: {
+      if: { type: 'conditions', optional: true },
+      // biome-ignore lint/suspicious/noThenProperty: the protocol calls it so
+      then: { type: 'steps', optional: true },
+      else: { type: 'steps', optional: true },
+    },
+  },
+  changes: {
+    ...READ,
+    touches: 'keys',
+    args: { since: COUNT, prefix: BOUND, limit: LIMIT, ...READ_OPTIONS },
+    help: 'list what was written after the rev SINCE',
+  },
+  'lease.grant': {
+    ...LEASE,
+    prolongs: true,
+    args: { ttl: TTL },
+    help: 'grant a lease that lives for TTL ms unless it is kept',
+  },
+  'lease.keep': {
+    ...LEASE,
+    prolongs: true,
+    repeats: true,
+    args: { lease: NUMBER },
+    help: 'let a lease live for its ttl again',
+  },
+  'lease.revoke': {
+    ...LEASE,
+    args: { lease: NUMBER },
+    help: 'end a lease now, and delete its keys',
+  },
+  'session.open': {
+    ...SESSION,
+    prolongs: true,
+    args: { ttl: { ...TTL, optional: true, otherwise: 60_000 } },
+  },
+  'session.keep': {
+    ...SESSION,
+    prolongs: true,
+    repeats: true,
+    args: { session: { ...NUMBER, instead: 'session' } },
+  },
+  'session.close': { ...SESSION, args: { session: { ...NUMBER, instead: 'session' } } },
+  status: { ...ABOUT, help: 'what one node says of itself' },
+  members: { ...ABOUT, help: 'the nodes of the cluster' },
+  digest: { ...ABOUT, since: 3 },
+  page: { ...ABOUT, since: 3, help: 'a link to the live page of a node, good for a minute' },
+  'member.add': {
+    ...CHANGE,
+    args: { node: NEW_NODE, learner: { type: 'boolean', optional: true, otherwise: false } },
+  },
+  'member.promote': { ...CHANGE, args: WHICH, help: 'let the learner ID vote' },
+  'member.demote': { ...CHANGE, args: WHICH, help: 'make a learner of the voter ID' },
+  'member.remove': { ...CHANGE, args: WHICH, help: 'remove the node ID, which stops' },
+  'member.update': { ...CHANGE, args: { node: KNOWN_NODE } },
+  'member.change': { ...CHANGE, args: { changes: { type: 'changes' } } },
+  transfer: {
+    ...CHANGE,
+    kind: 'transfer',
+    args: { to: { ...MEMBER, optional: true } },
+    help: 'let another node lead: ID, or the first that is ready',
+  },
+  snapshot: {
+    ...ABOUT,
+    kind: 'snapshot',
+    role: 'admin',
+    help: 'make a node take a snapshot of its database now',
+  },
+} as const satisfies Record<string, Operation>;
+
+type Table = typeof OPERATIONS;
+export type OperationName = keyof Table;
+/** The names of those operations that are as `What` says: `OperationsThat<{ kind: 'read' }>`. */
+export type OperationsThat<What extends Partial<Operation>> = {
+  [Name in OperationName]: Table[Name] extends What ? Name : never;
+}[OperationName];
+
+export type Taken<Args extends ArgumentTable> = {
+  readonly [Name in keyof Args]: ArgumentValues[Args[Name]['type']] | LeftOut<Args[Name]>;
+};
+type LeftOut<One extends Argument> = One extends { optional: true }
+  ? One extends { otherwise: unknown } | { instead: string }
+    ? never
+    : null
+  : never;
+
+/** An operation that is asked for, with its arguments: `Asked<'get'>`. */
+export type Asked<Name extends OperationName> = {
+  [One in Name]: { readonly op: One } & Taken<Table[One]['args']>;
+}[Name];
+
+const BY_NAME: ReadonlyMap<string, Operation> = new Map(Object.entries(OPERATIONS));
+
+/** What is said of what came with a later version than the cluster has switched on. */
+export function notSwitchedOn(what: string, since: number, version: number): string {
+  return `${what} needs version ${since} of the cluster, which has ${version}: it is switched on once every node runs a program that speaks it`;
+}
+
+/** The operation that a request names, or undefined: a state machine of a user has others. */
+export function operationOf(op: string): Operation | undefined {
+  return BY_NAME.get(op);
+}
+
+/** Whether a request may have a place in a session: a write that is not about sessions themselves. */
+export function isNumbered(op: string): boolean {
+  const operation = BY_NAME.get(op);
+  return operation?.kind === 'write' && operation.touches !== 'sessions';
+}
+
+/** Whether `op` may be asked again although nobody knows what came of the first time. */
+export function repeats(op: string): boolean {
+  return BY_NAME.get(op)?.repeats ?? false;
+}
+
+/** Whether `op` leaves everything as it is. One that is not known is taken for a write. */
+export function isWithoutEffect(op: string): boolean {
+  const kind = BY_NAME.get(op)?.kind;
+  return kind === 'read' || kind === 'about' || kind === 'snapshot';
+}
+
+/** Whether `op` is a change of one member that takes no more than which: its `node` may be left out. */
+export function isByMember(op: string): boolean {
+  return BY_NAME.get(op)?.args['node']?.instead === 'id';
+}
+
+export type ArgumentValues = {
+  readonly key: Key;
+  readonly value: Raw;
+  readonly expect: Expectation;
+  readonly holder: NonNullable<LeaseOption>;
+  /** A place between keys, or a prefix of them: may be empty. */
+  readonly bound: string;
+  readonly uint: number;
+  readonly boolean: boolean;
+  readonly mode: string;
+  readonly quorum: readonly number[];
+  readonly member: number;
+  readonly endpoint: string;
+  readonly node: Member;
+  readonly conditions: readonly Taken<typeof CONDITION>[];
+  readonly steps: readonly Step[];
+  readonly changes: readonly MemberChange[];
+};
+
+/** A key as text, and as the UTF-8 bytes that order it (a view of the request's frame). */
+export type Key = { readonly text: string; readonly bytes: Uint8Array };
+
+/** Which lease holds a key from now on: that one, the one that holds it already, or none (null). */
+export type LeaseOption = number | 'keep' | null;
+
+/** What a key must be: hold this value (see `sameValue`), have this rev, or not be there. */
+export type Expectation =
+  | { readonly kind: 'value'; readonly value: Raw }
+  | { readonly kind: 'rev'; readonly rev: number }
+  | { readonly kind: 'absent' };
+
+/** Steps are done in order, each seeing those before it. */
+export type Step = {
+  [Name in OperationsThat<{ isStep: true }>]: Omit<Asked<Name>, keyof typeof READ_OPTIONS>;
+}[OperationsThat<{ isStep: true }>];
+
+export type MemberChange = Asked<Exclude<OperationsThat<{ kind: 'change' }>, 'member.change'>>;

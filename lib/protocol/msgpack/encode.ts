@@ -1,0 +1,33 @@
+import { appendFast } from './fast-write.ts';
+import { encode } from './packr.ts';
+import { Validator } from './validate.ts';
+
+/**
+ * Encodes a value as msgpack. Raw values are embedded unchanged. Types that msgpack lacks follow
+ * JSON's rules, a Set becomes its items, and an Error becomes its name, message and cause.
+ * @returns bytes that are never reused, so they may be sent without a copy.
+ * @throws {RangeError} with the path of a value that cannot be encoded or is nested too deeply.
+ */
+export function pack(value: unknown): Buffer {
+  const validator = new Validator(false);
+  return encode(validator.validate(value, 0), validator.bytesMax);
+}
+
+/** Appends up to 15 keys and values to `head`, which is the encoded beginning of a map. */
+export function packBehind(head: Uint8Array, rest: readonly unknown[]): Buffer {
+  const fast = appendFast(head, rest);
+  if (fast !== null) return fast;
+  const validator = new Validator(false);
+  const items = rest.map((item) => validator.validate(item, 1));
+  // A short array is a one-byte header followed by its items.
+  return encode(items, validator.bytesMax, head);
+}
+
+/**
+ * Encodes a reply or an event. Safe integers above 32 bits are float64, so that JavaScript clients
+ * read numbers instead of bigints. A reply must always be sent, so unsupported values become nil.
+ */
+export function packForAll(value: unknown): Buffer {
+  const validator = new Validator(true);
+  return encode(validator.validate(value, 0), validator.bytesMax);
+}

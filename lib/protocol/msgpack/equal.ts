@@ -1,0 +1,91 @@
+import { isObject, unpack } from './decode.ts';
+import { Raw } from './raw.ts';
+import { ValueInterner } from './value-interner.ts';
+import { asBuffer, u32 } from './walk.ts';
+
+/** Values longer than this are the same only if they are so byte by byte: decoding takes time. */
+export const COMPARED_BYTES_MAX = 64 * 1024;
+
+/**
+ * The comparison rules. Each set adds to the one before it:
+ *
+ * - `basic`: numbers compare by value, and maps whose keys are all strings in any order.
+ * - `timestamps` (cluster version 3): timestamps compare by instant, in their three standard formats.
+ * - `canonical` (cluster version 4): all maps compare in any order. The header width of a timestamp,
+ *   or of a string that is not UTF-8, does not matter.
+ *
+ * `cas` and `txn` use these when they are applied, so a set must never change: a node that replays
+ * an old entry has to reach the result that the entry had originally.
+ */
+export type Equality = 'basic' | 'timestamps' | 'canonical';
+
+/**
+ * Returns whether two msgpack values are equal, regardless of their encoding. A string is not equal
+ * to bytes, and true is not 1. Extensions other than timestamps compare byte by byte. If a map
+ * repeats a key, the last entry counts. Never throws.
+ */
+export function sameValue(a: Raw, b: Raw, equality: Equality = 'basic'): boolean {
+  if (Buffer.compare(a.bytes, b.bytes) === 0) return true;
+  if (Math.max(a.bytes.length, b.bytes.length) > COMPARED_BYTES_MAX) return false;
+  if (equality === 'canonical') {
+    const interner = new ValueInterner();
+    const id = interner.intern(a.bytes);
+    return id !== null && id === interner.intern(b.bytes);
+  }
+  const left = unpack(a.bytes, false);
+  const right = unpack(b.bytes, false);
+  if (typeof left === 'string' || typeof right === 'string') return false;
+  isTimeRead = equality === 'timestamps';
+  return isSame(left.value, right.value);
+}
+
+let isTimeRead = false;
+
+function isSame(a: unknown, b: unknown): boolean {
+  if (a === b) return true;
+  if (typeof a === 'number' || typeof a === 'bigint') return isSameNumber(a, b);
+  if (a === null || b === null || typeof a !== 'object' || typeof b !== 'object') return false;
+  if (a instanceof Uint8Array) return b instanceof Uint8Array && Buffer.compare(a, b) === 0;
+  if (a instanceof Raw) return b instanceof Raw && isSameRaw(a, b);
+  if (Array.isArray(a)) return Array.isArray(b) && isSameList(a, b);
+  if (a instanceof Map) return b instanceof Map && isSameList([...a], [...b]);
+  return isObject(a) && isObject(b) && isSameObject(a, b);
+}
+
+function isSameRaw(a: Raw, b: Raw): boolean {
+  if (Buffer.compare(a.bytes, b.bytes) === 0) return true;
+  const time = isTimeRead ? timeOf(a) : null;
+  return time !== null && time === timeOf(b);
+}
+
+/** Nanoseconds since 1970, or null for what is no timestamp. */
+function timeOf({ bytes }: Raw): bigint | null {
+  const source = asBuffer(bytes);
+  const shape = source.toString('hex', 0, 3);
+  if (shape.startsWith('d6ff')) return BigInt(u32(source, 2)) * SECOND;
+  if (shape.startsWith('d7ff')) {
+    const both = source.readBigUInt64BE(2);
+    return (both & 0x3_ffff_ffffn) * SECOND + (both >> 34n);
+  }
+  if (shape !== 'c70cff') return null;
+  return source.readBigInt64BE(7) * SECOND + BigInt(u32(source, 3));
+}
+
+const SECOND = 1_000_000_000n;
+
+/** A bigint is an integer that a number cannot hold, but a float may still be equal to it. */
+function isSameNumber(a: number | bigint, b: unknown): boolean {
+  if (typeof b !== 'number' && typeof b !== 'bigint') return false;
+  // biome-ignore lint/suspicious/noDoubleEquals: between a bigint and a number it is exact
+  return a == b || (Number.isNaN(a) && Number.isNaN(b));
+}
+
+function isSameList(a: readonly unknown[], b: readonly unknown[]): boolean {
+  return a.length === b.length && a.every((item, i) => isSame(item, b[i]));
+}
+
+function isSameObject(a: Record<string, unknown>, b: Record<string, unknown>): boolean {
+  const names = Object.keys(a);
+  if (names.length !== Object.keys(b).length) return false;
+  return names.every((name) => Object.hasOwn(b, name) && isSame(a[name], b[name]));
+}

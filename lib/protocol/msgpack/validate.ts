@@ -1,0 +1,239 @@
+import { types } from 'node:util';
+import { encode, Uint64 } from './packr.ts';
+import { Raw } from './raw.ts';
+import { timestampOverride } from './timestamp.ts';
+import { DEPTH_MAX, valueEnd } from './walk.ts';
+
+type Fields = Record<string, unknown>;
+
+/** The most that a value takes besides its content: a 96-bit timestamp. */
+const VALUE_BYTES_MAX = 15;
+/** msgpackr would write -0 as the integer 0. */
+const NEGATIVE_ZERO = new Raw(Buffer.from('cb8000000000000000', 'hex'));
+
+/**
+ * The pass in front of msgpackr. It rejects what cannot be stored and copies the rest into plain
+ * data, so getters and `toJSON` run once and msgpackr runs no application code.
+ *
+ * The resulting bytes must never change: replicas store encoded replies and compare their digests.
+ */
+export class Validator {
+  /** An upper bound of the encoded size of everything validated so far. */
+  bytesMax = 0;
+  readonly #isReply: boolean;
+
+  /** @param isReply applies the rules of `packForAll`. */
+  constructor(isReply: boolean) {
+    this.#isReply = isReply;
+  }
+
+  /** Returns the copy to encode, or throws a RangeError with the path of an unsupported value. */
+  validate(value: unknown, depth: number): unknown {
+    try {
+      return this.#value(value, depth);
+    } catch (error) {
+      throw error instanceof UnsupportedValue ? new RangeError(error.describe()) : error;
+    }
+  }
+
+  #value(value: unknown, depth: number): unknown {
+    this.bytesMax += VALUE_BYTES_MAX;
+    if (typeof value === 'string') return this.#string(value);
+    if (typeof value === 'number') return this.#number(value);
+    if (typeof value === 'boolean') return value;
+    if (value === null || value === undefined) return null;
+    if (typeof value === 'object') return this.#object(value, depth);
+    return typeof value === 'bigint' ? this.#bigint(value) : this.#reject(`a ${typeof value}`);
+  }
+
+  #reject(description: string): null {
+    if (this.#isReply) return null;
+    throw new UnsupportedValue(description);
+  }
+
+  #string(text: string): string {
+    this.bytesMax += 3 * text.length;
+    // In a reply, msgpackr writes U+FFFD for a lone surrogate.
+    if (this.#isReply || text.isWellFormed()) return text;
+    throw new UnsupportedValue('text with half a character (a lone surrogate)');
+  }
+
+  #number(value: number): unknown {
+    if (value === 0) return Object.is(value, -0) ? NEGATIVE_ZERO : 0;
+    const isWide = value > 0xffff_ffff || value < -0x8000_0000;
+    if (!isWide || this.#isReply || !Number.isSafeInteger(value)) return value;
+    return value < 0 ? BigInt(value) : new Uint64(value);
+  }
+
+  #bigint(value: bigint): unknown {
+    if (Number.isSafeInteger(Number(value))) return this.#number(Number(value));
+    if (value < -(2n ** 63n) || value >= 2n ** 64n) {
+      return this.#reject('an integer of more than 64 bits');
+    }
+    if (value < 0n) return value;
+    const bytes = Buffer.alloc(9, 0xcf);
+    bytes.writeBigUInt64BE(value, 1);
+    return new Raw(bytes);
+  }
+
+  #object(value: object, depth: number): unknown {
+    if (Array.isArray(value)) return this.#array(value, depth);
+    const prototype: unknown = Object.getPrototypeOf(value);
+    const isPlain = prototype === Object.prototype || prototype === null;
+    const builtIn = isPlain ? undefined : this.#builtIn(value, depth);
+    if (builtIn !== undefined) return builtIn;
+    const fields = value as Fields;
+    if (typeof fields['toJSON'] === 'function') return this.#json(fields, depth);
+    return isPlain ? this.#record(fields, depth) : this.#instance(fields, depth);
+  }
+
+  /** Handles classes that have a msgpack type, from any realm. Returns undefined for others. */
+  #builtIn(value: object, depth: number): unknown {
+    if (value instanceof Raw) return this.#raw(value.bytes);
+    if (ArrayBuffer.isView(value)) return this.#binary(value);
+    if (types.isAnyArrayBuffer(value)) return this.#binary(new Uint8Array(value));
+    if (value instanceof Map || types.isMap(value)) return this.#map(value, depth);
+    return types.isDate(value) ? this.#date(value) : undefined;
+  }
+
+  /** As in JSON, `toJSON` is not called again on its own result. */
+  #json(value: Fields, depth: number): unknown {
+    const json: unknown = (value['toJSON'] as () => unknown)();
+    const isObject = typeof json === 'object' && json !== null && !Array.isArray(json);
+    if (!isObject || !('toJSON' in json)) return this.#value(json, depth);
+    const builtIn = this.#builtIn(json, depth);
+    return builtIn === undefined ? this.#record(json as Fields, depth) : builtIn;
+  }
+
+  #instance(value: Fields, depth: number): unknown {
+    if (value instanceof Set || types.isSet(value)) return this.#array([...value], depth);
+    if (value instanceof Error || types.isNativeError(value)) {
+      return this.#array([value.name, value.message, value.cause], depth);
+    }
+    if (types.isRegExp(value)) return this.#array([value.source, value.flags], depth);
+    if (typeof value['then'] === 'function') return this.#reject('a promise: is an await missing?');
+    if (types.isBoxedPrimitive(value)) {
+      return this.#reject(`an object around a ${typeof value.valueOf()}`);
+    }
+    const kind = Object.prototype.toString.call(value).slice(8, -1);
+    if (kind !== 'Object' && Object.keys(value).length === 0) {
+      return this.#reject(`an object of the kind ${kind}, which shows nothing of what it holds`);
+    }
+    return this.#record(value, depth);
+  }
+
+  #raw(bytes: Uint8Array): unknown {
+    // Anything but exactly one value would corrupt the message around it.
+    if (!this.#isReply && valueEnd(bytes, 0) !== bytes.length) {
+      return this.#reject('a Raw of no msgpack value');
+    }
+    this.bytesMax += bytes.length;
+    return new Raw(bytes);
+  }
+
+  /** A typed array is stored as its bytes; the element type is not kept. */
+  #binary(view: ArrayBufferView): Uint8Array {
+    this.bytesMax += view.byteLength;
+    if (view instanceof Uint8Array) return view;
+    return new Uint8Array(view.buffer, view.byteOffset, view.byteLength);
+  }
+
+  #date(date: Date): unknown {
+    const millis = date.getTime();
+    if (Number.isNaN(millis)) return this.#reject('an invalid date');
+    const override = timestampOverride(date);
+    return override === null ? new Date(millis) : this.#raw(override);
+  }
+
+  #array(items: readonly unknown[], depth: number): unknown[] {
+    checkDepth(depth);
+    const { length } = items;
+    const copy: unknown[] = new Array(length);
+    let i = 0;
+    try {
+      for (; i < length; i++) copy[i] = this.#value(items[i], depth + 1);
+    } catch (error) {
+      throw addToPath(i, error);
+    }
+    return copy;
+  }
+
+  #map(map: ReadonlyMap<unknown, unknown>, depth: number): Map<unknown, unknown> {
+    checkDepth(depth);
+    const copy = new Map<unknown, unknown>();
+    for (const [key, value] of [...map]) {
+      try {
+        const before = this.bytesMax;
+        const valid = this.#value(key, depth + 1);
+        // Distinct keys such as 1 and 1n can become equal here, and neither entry may be dropped.
+        const unique = copy.has(valid) ? new Raw(encode(valid, this.bytesMax - before)) : valid;
+        copy.set(unique, this.#value(value, depth + 1));
+      } catch (error) {
+        throw addToPath(key, error);
+      }
+    }
+    return copy;
+  }
+
+  #record(record: Fields, depth: number): unknown {
+    checkDepth(depth);
+    const before = this.bytesMax;
+    const names = Object.keys(record);
+    const copy: Fields = {};
+    let count = 0;
+    let name = '';
+    try {
+      for (name of names) {
+        const value = record[name];
+        if (value === undefined || (name === 'toJSON' && typeof value === 'function')) continue;
+        this.bytesMax += VALUE_BYTES_MAX;
+        this.#string(name);
+        const valid = this.#value(value, depth + 1);
+        if (name !== '__proto__') copy[name] = valid;
+        else Object.defineProperty(copy, name, { value: valid, enumerable: true });
+        count++;
+      }
+    } catch (error) {
+      throw addToPath(name, error);
+    }
+    if (mapHeaderBytes(count) === mapHeaderBytes(names.length)) return copy;
+    return withWideHeader(encode(copy, this.bytesMax - before), count, names.length);
+  }
+}
+
+function mapHeaderBytes(count: number): number {
+  return count < 16 ? 1 : count < 0x1_0000 ? 3 : 5;
+}
+
+/** Omitted fields count toward the width of a map header, as they do on nodes of every version. */
+function withWideHeader(map: Buffer, count: number, countWithOmitted: number): Raw {
+  const width = mapHeaderBytes(countWithOmitted);
+  const header = Buffer.alloc(width, width === 3 ? 0xde : 0xdf);
+  header.writeUIntBE(count, 1, width - 1);
+  return new Raw(Buffer.concat([header, map.subarray(mapHeaderBytes(count))]));
+}
+
+function checkDepth(depth: number): void {
+  if (depth < DEPTH_MAX) return;
+  throw new UnsupportedValue(`a value nested deeper than ${DEPTH_MAX} levels, or holding itself`);
+}
+
+/** Collects the path of the value while the stack unwinds, so valid values pay nothing for it. */
+class UnsupportedValue extends Error {
+  readonly reversedPath: unknown[] = [];
+
+  describe(): string {
+    const steps = this.reversedPath.toReversed().map((step, i) => {
+      if (typeof step !== 'string') return `[${String(step)}]`;
+      if (!/^[\w$]{1,40}$/.test(step)) return `[${JSON.stringify(step.slice(0, 40))}]`;
+      return i === 0 ? step : `.${step}`;
+    });
+    const path = steps.length > 12 ? `${steps.slice(0, 12).join('')}…` : steps.join('');
+    return `${path || 'the value'} is ${this.message}`;
+  }
+}
+
+function addToPath(step: unknown, error: unknown): unknown {
+  if (error instanceof UnsupportedValue) error.reversedPath.push(step);
+  return error;
+}

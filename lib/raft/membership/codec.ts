@@ -1,0 +1,135 @@
+import type { Configuration, Member, NodeId } from '../types.ts';
+import { isHistory } from './cluster-id.ts';
+
+/**
+ * A member as JSON. The field names here and in `StoredConfiguration` are stored in logs, snapshots and recordings
+ * and are sent to peers, so they must not be renamed together with those of `Member` and `Configuration`.
+ */
+export type StoredMember = {
+  readonly id: number;
+  readonly peer: string;
+  readonly client: string;
+  readonly events: string;
+  readonly incarnation: number | null;
+  readonly version?: number;
+};
+
+type StoredConfiguration = Readonly<
+  Record<
+    'voters' | 'outgoing' | 'learners' | 'promoting' | 'members' | 'version' | 'history',
+    unknown
+  >
+>;
+
+/**
+ * A configuration as the payload of an entry, and in a snapshot: the JSON of its value. There are
+ * few of them, and whoever looks into a log can read them.
+ */
+export function encodeConfiguration(configuration: Configuration): Uint8Array {
+  const { voters, outgoing, learners, promoting, members, version, history } = configuration;
+  const value: StoredConfiguration = {
+    voters,
+    outgoing,
+    learners,
+    promoting,
+    members: members.map(toStoredMember),
+    version,
+    history,
+  };
+  return Buffer.from(JSON.stringify(value));
+}
+
+/** Total: any bytes are a configuration, or a sentence saying what is wrong with them. */
+export function readConfiguration(payload: Uint8Array): Configuration | string {
+  return toConfiguration(parse(payload));
+}
+
+/** Validates parsed JSON. Returns the configuration, or a description of what is wrong with it. */
+export function toConfiguration(value: unknown): Configuration | string {
+  if (typeof value !== 'object' || value === null)
+    return 'a configuration that is not a JSON object';
+  const { voters, outgoing, learners, promoting, members, version, history } =
+    value as StoredConfiguration;
+  if (!isIds(voters) || !isIds(outgoing) || !isIds(learners) || !isIds(promoting)) {
+    return 'a configuration whose voters, outgoing, learners or promoting are not lists of distinct ids';
+  }
+  if (!Array.isArray(members) || !members.every(isMember)) {
+    return 'a configuration with a member that is none';
+  }
+  if (!isIds(members.map(({ id }) => id))) return 'a configuration that names a member twice';
+  const learning = new Set(learners);
+  if (voters.some((id) => learning.has(id))) return 'a configuration with a voter that learns';
+  if (!promoting.every((id) => learning.has(id))) {
+    return 'a configuration that promotes who is no learner';
+  }
+  if (!isVersion(version)) return 'a configuration whose version is none';
+  if (!(history === undefined || isHistory(history)))
+    return 'a configuration whose history is none';
+  return {
+    voters,
+    outgoing,
+    learners,
+    promoting,
+    members: members.map(fromStoredMember),
+    ...(version !== undefined && { version }),
+    ...(history !== undefined && { history }),
+  };
+}
+
+function parse(payload: Uint8Array): unknown {
+  try {
+    return JSON.parse(Buffer.from(payload).toString());
+  } catch {
+    return null;
+  }
+}
+
+function isIds(value: unknown): value is readonly NodeId[] {
+  return (
+    Array.isArray(value) &&
+    value.every((id) => Number.isSafeInteger(id) && id >= 1) &&
+    new Set(value).size === value.length
+  );
+}
+
+/** True for what has all that a member has. */
+export function isMember(value: unknown): value is StoredMember {
+  if (typeof value !== 'object' || value === null) return false;
+  const { id, peer, client, events, incarnation, version } = value as Record<string, unknown>;
+  return (
+    isIds([id]) &&
+    [peer, client, events].every((endpoint) => typeof endpoint === 'string') &&
+    (incarnation === null || Number.isSafeInteger(incarnation)) &&
+    isVersion(version)
+  );
+}
+
+/** Nobody has told one, or it is a number from 1 on. */
+function isVersion(value: unknown): value is number | undefined {
+  return value === undefined || (Number.isSafeInteger(value) && (value as number) >= 1);
+}
+
+export function toStoredMember({
+  id,
+  peer,
+  client,
+  events,
+  incarnation,
+  version,
+}: Member): StoredMember {
+  const stored: StoredMember = { id, peer, client, events, incarnation };
+  return version === undefined ? stored : { ...stored, version };
+}
+
+/** Drops any unknown fields of the parsed JSON. */
+export function fromStoredMember({
+  id,
+  peer,
+  client,
+  events,
+  incarnation,
+  version,
+}: StoredMember): Member {
+  const member: Member = { id, peer, client, events, incarnation };
+  return version === undefined ? member : { ...member, version };
+}

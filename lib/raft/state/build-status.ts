@@ -1,0 +1,50 @@
+import { isRemoved, latestConfiguration } from './configurations.ts';
+import type { CatchUp } from './progress.ts';
+import { hasCommitted, leaderOf, type RaftState } from './state.ts';
+import type { View } from './status.ts';
+
+/** Builds a new status object from the state. */
+export function show(state: Omit<RaftState, 'view'>): View {
+  const { id, role, hard, commit, log, snapshot, configurations } = state;
+  const { index, configuration } = latestConfiguration(state);
+  return {
+    id,
+    role: role.name,
+    term: hard.term,
+    leader: leaderOf(state),
+    commit,
+    hasCommitted: role.name === 'leader' && hasCommitted(state),
+    first: log.first,
+    last: log.last.index,
+    snapshot: snapshot?.index ?? 0,
+    configuration,
+    configurationIndex: index,
+    configurations,
+    catchingUp: role.name === 'leader' ? role.catchUps : NO_CATCH_UPS,
+    isRemoved: isRemoved(state),
+  };
+}
+
+const NO_CATCH_UPS: readonly CatchUp[] = [];
+
+/** Returns the status after a turn, reusing the previous object if nothing changed. */
+export function showAgain(state: RaftState): View {
+  const view = show(state);
+  return isSame(view, state.view) ? state.view : view;
+}
+
+/** Compares fields explicitly because it runs on every turn. The other fields derive from these. */
+function isSame(a: View, b: View): boolean {
+  return (
+    a.commit === b.commit &&
+    a.last === b.last &&
+    a.role === b.role &&
+    a.term === b.term &&
+    a.leader === b.leader &&
+    a.first === b.first &&
+    a.snapshot === b.snapshot &&
+    a.configurations === b.configurations &&
+    a.catchingUp === b.catchingUp &&
+    a.isRemoved === b.isRemoved
+  );
+}

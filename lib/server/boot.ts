@@ -1,0 +1,143 @@
+import { randomInt } from 'node:crypto';
+import type { Config } from '../../config/schema.ts';
+import type { Identity } from '../protocol/peer/envelope.ts';
+import { configurationOf, type Snapshot } from '../raft/log/snapshot.ts';
+import { foundedBy } from '../raft/membership/quorum.ts';
+import type { Settings } from '../raft/settings.ts';
+import { begin } from '../raft/state/init.ts';
+import type { RaftState } from '../raft/state/state.ts';
+import type { Configuration, ConfigurationAt, Index, Member, NodeId } from '../raft/types.ts';
+import type { DataDirectory } from '../storage/data-dir/data-directory.ts';
+import { realDisk } from '../storage/fs/node-disk.ts';
+import type { Recovered } from '../storage/log-store.ts';
+import { type RecoveredServer, recoverServer } from '../storage/recover-node.ts';
+import type { Recoverable } from '../storage/state-machine.ts';
+import type { Logger } from '../util/logger.ts';
+import { realClock } from './clock.ts';
+import type { LoopWorld } from './context.ts';
+import type { Keys } from './keyring-watcher.ts';
+import type { OpenMachine } from './open-state-machine.ts';
+import { memberIn } from './peers/join-options.ts';
+import { outgrownBefore } from './snapshots/retention.ts';
+import { SnapshotTraffic } from './snapshots/transfers.ts';
+
+/**
+ * Newest entries that are in memory after a start: enough for peers that lack a little. Whoever lacks
+ * more gets it from disk, and a node that starts does not read a whole window twice.
+ */
+const TAIL_BYTES_MAX = 4 << 20;
+
+/** The inputs from which a node is assembled, in either runtime. */
+export type Ground = {
+  readonly config: Config;
+  readonly identity: Identity;
+  readonly logger: Logger;
+  readonly directory: DataDirectory;
+  /** A custom state machine, as a function or the module that exports it; null for the built-in one. */
+  readonly machine: OpenMachine | URL | null;
+  /** Null if authentication is disabled. */
+  readonly keys: Keys | null;
+};
+
+/** Brings together what lies in the directory; whatever had to be repaired is told. */
+export async function recoverFiles(
+  { config, directory: { walPath, snapshotsPath }, identity: owner, logger }: Ground,
+  openMachine: (logLast: Index) => Promise<Recoverable>,
+): Promise<RecoveredServer<Recoverable>> {
+  const files = { wal: realDisk(walPath), snapshots: realDisk(snapshotsPath), openMachine };
+  const recovered = await recoverServer(files, {
+    owner,
+    segmentBytes: config.wal.segmentBytes,
+    tailBytes: Math.min(config.raft.windowBytes, TAIL_BYTES_MAX),
+    timer: realClock,
+  });
+  for (const note of recovered.notes) logger.info('log.note', { note });
+  return recovered;
+}
+
+/** Nothing if the state machine cannot be copied. */
+export function snapshotsOf(
+  { snapshot }: Config,
+  { snapshots, machine }: RecoveredServer<Recoverable>,
+): Pick<LoopWorld, 'snapshots'> {
+  if (!machine.copy || !machine.install) return {};
+  return { snapshots: { ...snapshot, store: snapshots, traffic: new SnapshotTraffic() } };
+}
+
+/** What the world brings to a start: another one for simulated nodes. */
+export function startOf(config: Config) {
+  return {
+    settings: settingsOf(config),
+    keepBytes: config.snapshot.keepBytes,
+    seed: randomInt(1, 2 ** 32),
+    now: realClock.now(),
+  };
+}
+
+type Start = Readonly<ReturnType<typeof startOf>> & {
+  readonly id: NodeId;
+  /** Of the cluster, as the directory has them. */
+  readonly founders: readonly Member[];
+  /** No server has run from the directory before. */
+  readonly isNew: boolean;
+};
+
+/** The state from which a node goes on. */
+export function bootState(
+  { id, founders, isNew, settings, keepBytes, seed, now }: Start,
+  { log, snapshot, machine: { applied } }: RecoveredServer<Recoverable>,
+): RaftState {
+  const { hard, base, last, terms, tail, store } = log;
+  return begin({
+    id,
+    configurations: configurationsFrom(foundedBy(founders), snapshot, log),
+    hasTakenPart: memberIn(founders, id) !== null,
+    settings,
+    seed,
+    hard,
+    log: { base, last, terms, tail },
+    snapshot,
+    outgrown: snapshot ? outgrownBefore(snapshot.index, store, keepBytes) : 0,
+    applied,
+    now,
+    // it may have answered a beat before it had stored as much as the term of that
+    heardAt: isNew ? Number.NEGATIVE_INFINITY : now,
+  });
+}
+
+/**
+ * A log that has let go of entries goes on from the configuration of its snapshot, unless it holds
+ * that itself, between its base and the end of the snapshot. What was in force at the base is not
+ * known then: the first one that it holds stands for it, and matters to nobody.
+ */
+export function configurationsFrom(
+  founding: Configuration,
+  snapshot: Snapshot | null,
+  { base, configurations }: Pick<Recovered, 'base' | 'configurations'>,
+): readonly ConfigurationAt[] {
+  const [held] = configurations;
+  if (base.index === 0 || !snapshot) {
+    return [{ index: base.index, configuration: founding }, ...configurations];
+  }
+  if (held && held.index <= snapshot.index)
+    return [{ ...held, index: base.index }, ...configurations];
+  const { index, configuration } = configurationOf(snapshot);
+  return [{ index: Math.min(index, base.index), configuration }, ...configurations];
+}
+
+function settingsOf({ raft, snapshot }: Config): Settings {
+  return {
+    heartbeatMs: raft.heartbeat,
+    electionMsMin: raft.election[0],
+    electionMsMax: raft.election[1],
+    leaseMs: raft.election[0] / (1 + raft.clockDrift / 100),
+    diskStallMs: raft.diskStall,
+    inflightMessagesMax: raft.inflightMessages,
+    inflightBytesMax: raft.inflightBytes,
+    messageBytesMax: raft.messageBytes,
+    // followers that keep up are never fed from the disk
+    windowBytesMax: Math.max(raft.windowBytes, raft.messageBytes),
+    uncommittedBytesMax: raft.uncommittedBytes,
+    keepEntries: snapshot.keepEntries,
+  };
+}

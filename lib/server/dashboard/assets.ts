@@ -1,0 +1,121 @@
+import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { type Answer, type Routes, sendJson } from '../http/server.ts';
+import type { LivePage } from './server.ts';
+
+/** The folder of the dashboard's sources, relative to the package root. */
+const SOURCE_FOLDER = 'lib/dashboard/';
+/** The URL prefix of the files in `SOURCE_FOLDER`. It is public, so it does not change with that folder. */
+const DASHBOARD_URL = '/lib/page/';
+/** The URL prefix of lit-html. Browsers cannot resolve package names, so imports are rewritten to it. */
+const LIT_URL = '/lib/lit-html/';
+/** Matches a static import or re-export of a path. */
+const IMPORT = /\b(?:from|import)\s*['"]([./][^'"]+\.js)['"]/g;
+
+const TYPES: Readonly<Record<string, string>> = {
+  html: 'text/html; charset=utf-8',
+  css: 'text/css; charset=utf-8',
+  js: 'text/javascript; charset=utf-8',
+  svg: 'image/svg+xml',
+};
+
+/** Nothing comes from elsewhere, nothing goes there, and no text that somebody wrote is ever run. */
+const HEADERS = {
+  'content-security-policy':
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
+  'x-content-type-options': 'nosniff',
+  'referrer-policy': 'no-referrer',
+  'cross-origin-opener-policy': 'same-origin',
+  'cross-origin-resource-policy': 'same-origin',
+  // asked for each time, and sent again only if there is another one
+  'cache-control': 'no-cache',
+};
+
+type Asset = { readonly type: string; readonly tag: string; readonly body: Buffer };
+
+/** The assets by URL path, loaded on the first request. */
+let assets: ReadonlyMap<string, Asset> | null = null;
+
+const answer: Answer = (request, response) => {
+  try {
+    assets ??= loadAssets();
+  } catch (error) {
+    // An incomplete installation must not stop the node. The reply omits paths because it is public.
+    const { code = 'unknown error' } = error as NodeJS.ErrnoException;
+    const message = `The dashboard files cannot be loaded (${code}). Reinstall raftmq.\n`;
+    return void response.writeHead(500, HEADERS).end(message);
+  }
+  const file = assets.get((request.url ?? '').split('?')[0] as string);
+  if (!file) return void response.writeHead(404, HEADERS).end('There is no such file.\n');
+  const headers = { ...HEADERS, 'content-type': file.type, etag: file.tag };
+  if (request.headers['if-none-match'] === file.tag) {
+    return void response.writeHead(304, headers).end();
+  }
+  response.writeHead(200, { ...headers, 'content-length': file.body.length }).end(file.body);
+};
+
+/** The page as it is before the node has begun its loop: there is nothing to see yet. */
+export const PAGE_FILES: Routes = {
+  '/': answer,
+  '/lib/': answer,
+  '/live': (_, response) => sendJson(response, 503, { error: 'this node is starting' }),
+};
+
+/** The live part of the page. It is loaded with the first browser that asks for it: most nodes are never looked at. */
+export function livePage(...given: ConstructorParameters<typeof LivePage>) {
+  let page: Promise<LivePage> | null = null;
+  const answer: Answer = (request, response) => {
+    page ??= import('./server.ts').then(({ LivePage }) => new LivePage(...given));
+    page
+      .then((opened) => opened.answer(request, response))
+      // such as a package that was replaced while the node runs
+      .catch((reason: unknown) => sendJson(response, 503, { error: `no page: ${reason}` }));
+  };
+  return {
+    routes: { '/live': answer, 'POST /session': answer, 'POST /look': answer } satisfies Routes,
+    close: async () => (await page?.catch(() => null))?.close(),
+  };
+}
+
+/** Loads the static files and every module that the entry point imports. No other file is ever served. */
+function loadAssets(): ReadonlyMap<string, Asset> {
+  const root = new URL('./', import.meta.resolve('raftmq/package.json'));
+  // tsc does not copy static files, so they are read from the source folder.
+  const loadStatic = (name: string): Asset => loadAsset(new URL(SOURCE_FOLDER + name, root));
+  const loaded = new Map([
+    ['/', loadStatic('index.html')],
+    [`${DASHBOARD_URL}page.css`, loadStatic('page.css')],
+    [`${DASHBOARD_URL}icon.svg`, loadStatic('icon.svg')],
+  ]);
+  const queue = [`${DASHBOARD_URL}main.js`];
+  for (const path of queue) {
+    if (loaded.has(path)) continue;
+    const asset = loadAsset(locateModule(path, root));
+    loaded.set(path, asset);
+    for (const [, specifier = ''] of asset.body.toString().matchAll(IMPORT)) {
+      queue.push(new URL(specifier, `http://node${path}`).pathname);
+    }
+  }
+  return loaded;
+}
+
+/** Maps the URL path of a module to its file. */
+function locateModule(path: string, root: URL): URL {
+  if (path.startsWith(LIT_URL)) {
+    // Node.js resolves lit-html to a server build in a subfolder. The browser build is at the top.
+    const lit = import.meta.resolve('lit-html').replace(/(?:node\/)?(?:development\/)?[^/]+$/, '');
+    return new URL(path.slice(LIT_URL.length), lit);
+  }
+  return new URL(`dist${path.replace(DASHBOARD_URL, `/${SOURCE_FOLDER}`)}`, root);
+}
+
+function loadAsset(url: URL): Asset {
+  const text = readFileSync(url, 'utf8');
+  const body = Buffer.from(
+    text.replace(/'lit-html(?=['/])(\/?)/g, (_, slash) => {
+      return `'${LIT_URL}${slash ? '' : 'lit-html.js'}`;
+    }),
+  );
+  const type = TYPES[url.pathname.split('.').at(-1) ?? ''] ?? 'application/octet-stream';
+  return { type, tag: `"${createHash('sha256').update(body).digest('base64url')}"`, body };
+}

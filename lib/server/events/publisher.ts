@@ -1,0 +1,188 @@
+import { partsOf } from '../../protocol/client/multi-request.ts';
+import {
+  type After,
+  BATCH,
+  type BatchTopic,
+  batchTopic,
+  beatFields,
+  CHANGE,
+  type EventFields,
+  encodeEvent,
+  HEARTBEAT,
+  type KeyChange,
+  keyTopic,
+  MARK,
+  markTopic,
+  type Topic,
+} from '../../protocol/events.ts';
+import { Raw } from '../../protocol/msgpack/raw.ts';
+import type { Snapshot } from '../../raft/log/snapshot.ts';
+import type { Message } from '../../raft/message.ts';
+import type { Outcome } from '../../raft/output.ts';
+import { committedHistory } from '../../raft/state/configurations.ts';
+import type { View } from '../../raft/state/status.ts';
+import type { Millis } from '../../raft/types.ts';
+import type { Applied, Change } from '../../storage/state-machine.ts';
+import type { Link } from '../../transport/network.ts';
+import type { LoopWorld } from '../context.ts';
+import { membersOf, versionNews } from '../requests/local-queries.ts';
+import { otherEnd, type SnapshotNews } from '../snapshots/events.ts';
+import { MARK_INTERVAL_MS, Marks } from './watch-progress.ts';
+
+/** `raft.commit` is told at most this often, in ms. */
+const COMMIT_INTERVAL_MS = 10;
+/** Whoever first watches a node later than this after its start is not told that it started. */
+const ANNOUNCE_MS = 5000;
+/** A batch of changes is full with so many bytes of keys and values. */
+const BATCH_BYTES = 64 << 10;
+
+/**
+ * The event feed (docs/events.md): what happens in this node, published for whoever subscribes. The
+ * leader's beat is one of these events; peers subscribe to it like anybody else.
+ */
+export class Feed {
+  readonly #world: LoopWorld;
+  #seq = 0;
+  #isAnnounced = false;
+  #past: View | null = null;
+  readonly #newsOfVersion = versionNews();
+  #commit = 0;
+  #commitAt = Number.NEGATIVE_INFINITY;
+  #installing: Snapshot | null = null;
+  readonly #marks: Marks<Change>;
+  #markedAt = Number.NEGATIVE_INFINITY;
+
+  constructor(world: LoopWorld) {
+    this.#world = world;
+    this.#marks = new Marks(world.machine.rev);
+  }
+
+  /** Publishes unless nobody has subscribed to a prefix of `topic`. */
+  publish<T extends Topic>(topic: T, fields: EventFields[T]): void {
+    const { network, clock, identity } = this.#world;
+    if (!network.wants(topic)) return;
+    this.#seq += 1;
+    const event = { node: identity.node, at: clock.wall(), seq: this.#seq, ...fields };
+    network.publish(topic, encodeEvent(event));
+  }
+
+  /** The leader's beat: one publish, whatever the size of the cluster. */
+  beat(heartbeat: Message<'Heartbeat'>): void {
+    this.publish(HEARTBEAT, beatFields(heartbeat, this.#world.identity));
+  }
+
+  onDecided(outcome: Outcome): void {
+    const { view, release } = outcome;
+    const { machine, reporter } = this.#world;
+    reporter?.onDecided(outcome, this.#world, this);
+    this.#installing = release?.install ?? this.#installing;
+    const now = this.#world.clock.now();
+    if (!this.#isAnnounced) this.#announce(now);
+    const past = this.#past;
+    if (view !== past) {
+      this.#past = view;
+      const { role, term, leader } = view;
+      if (role !== past?.role) this.publish('raft.role', { role, term });
+      if (leader !== past?.leader) this.publish('raft.leader', { leader, term });
+      if (past && view.configuration !== past.configuration) {
+        const { members, joint, index } = membersOf(view);
+        this.publish('raft.members', { members, joint, index });
+      }
+      const version = this.#newsOfVersion(past, view);
+      if (version) this.publish('cluster.version', version);
+    }
+    if (now - this.#markedAt >= MARK_INTERVAL_MS) this.#mark(now);
+    if (view.commit === this.#commit || now - this.#commitAt < COMMIT_INTERVAL_MS) return;
+    this.#commit = view.commit;
+    this.#commitAt = now;
+    const { applied, rev } = machine;
+    this.publish('raft.commit', { commit: view.commit, applied, rev });
+  }
+
+  /** A node takes a turn at every heartbeat at least, so that marks need no timer of their own. */
+  #mark(now: number): void {
+    const { network, machine } = this.#world;
+    this.#markedAt = now;
+    this.#marks.watch(network.subscribed(MARK), network.subscribed(BATCH));
+    this.#marks.skipTo(machine.rev);
+    const history = this.#past && committedHistory(this.#past);
+    const whose = history === null ? {} : { history };
+    for (const { prefix, ...fields } of this.#marks.due()) {
+      this.publish(markTopic(prefix), { ...fields, ...whose });
+    }
+  }
+
+  /** Watchers need a moment to connect again to a node that has restarted. */
+  #announce(now: Millis): void {
+    const { startedAt, network, version } = this.#world;
+    const isLate = now - startedAt >= ANNOUNCE_MS;
+    if (!isLate && !network.wants('node.start')) return;
+    this.#isAnnounced = true;
+    if (!isLate) this.publish('node.start', { version });
+  }
+
+  onLeaving(): void {
+    this.publish('node.stop', { version: this.#world.version });
+  }
+
+  /** What was taken, sent or received; that it is installed shows when the state is there. */
+  onSnapshot(news: SnapshotNews): void {
+    if (news.kind === 'failed' || news.kind === 'damaged' || news.kind === 'lost') return;
+    const { kind, snapshot } = news;
+    const { index, bytes } = snapshot;
+    this.publish('raft.snapshot', { kind, index, bytes, ...otherEnd(news) });
+  }
+
+  #onInstalled(): void {
+    const { machine } = this.#world;
+    if (!this.#installing || machine.applied < this.#installing.index) return;
+    const { index, bytes } = this.#installing;
+    this.#installing = null;
+    this.publish('raft.snapshot', { kind: 'installed', index, bytes });
+  }
+
+  onApplied(batch: readonly Applied[]): void {
+    this.#onInstalled();
+    const { network } = this.#world;
+    const [marked, batched] = [network.subscribed(MARK), network.subscribed(BATCH)];
+    this.#marks.watch(marked, batched);
+    const isEachWanted = network.wantsWithin(CHANGE);
+    // mostly nobody watches, and then nothing need be made of what changed
+    if (marked.length === 0 && batched.length === 0 && !isEachWanted) return;
+    for (const { changes } of batch) {
+      for (const change of changes) {
+        const after = this.#marks.note(change);
+        if (isEachWanted) this.#tellChange(change, after);
+      }
+    }
+    for (const { prefix, after, changes } of this.#marks.takeBatches()) {
+      this.#tellBatch(batchTopic(prefix), after, changes);
+    }
+  }
+
+  #tellChange(change: Change, after: After): void {
+    const topic = keyTopic(change.key);
+    if (!this.#world.network.wants(topic)) return;
+    this.publish(topic, after.length === 0 ? told(change) : { ...told(change), after });
+  }
+
+  #tellBatch(topic: BatchTopic, since: number, changes: readonly Change[]): void {
+    let after = since;
+    const bytesOf = ({ key, value }: Change): number => key.length + (value?.length ?? 0);
+    for (const part of partsOf(changes, BATCH_BYTES, bytesOf)) {
+      const { rev } = part.at(-1) as Change;
+      this.publish(topic, { after, rev, changes: part.map(told) });
+      after = rev;
+    }
+  }
+
+  onLink(link: Link): void {
+    const { peer, up } = link;
+    this.#world.reporter?.onLink(link);
+    this.publish(up ? 'peer.up' : 'peer.down', { peer });
+  }
+}
+
+function told({ rev, key, value }: Change): KeyChange {
+  return value === null ? { rev, key, deleted: true } : { rev, key, value: new Raw(value) };
+}

@@ -1,0 +1,98 @@
+import { CLOCK_STEP_MS } from '../raft/log-clock.ts';
+import type { View } from '../raft/state/status.ts';
+import type { Millis, Term } from '../raft/types.ts';
+import type { LogTime } from '../storage/state-machine.ts';
+import type { ServiceWorld } from './context.ts';
+import { Timer } from './timer.ts';
+
+/** A clock entry is due after this fraction of the time that remains until the next expiry. */
+const INTERVAL_FRACTION = 0.25;
+/** The bounds of that interval. An imminent expiry overrides the lower one. */
+const MIN_INTERVAL_MS = 1000;
+const MAX_INTERVAL_MS = 60_000;
+
+const NO_LOG_TIME: LogTime = { now: 0, entries: 0, next: null, isTimed: () => false };
+
+type ExpiryContext = Pick<ServiceWorld, 'clock' | 'machine'>;
+
+/**
+ * Decides when the leader appends a clock entry, which advances log time and so expires TTLs.
+ *
+ * While any TTL is pending, the scheduler requests an entry when this node becomes leader, when the
+ * next expiry is due, and periodically in between, so that little elapsed time is lost if all nodes
+ * stop. It requests one entry at a time, so that a leader without a quorum does not fill its log.
+ */
+export class ExpiryScheduler {
+  readonly #context: ExpiryContext;
+  readonly #timer: Timer;
+  /** The term in which this node is the leader, or null. */
+  #leaderTerm: Term | null = null;
+  /** The number of clock entries applied so far, and when the latest one was applied. */
+  #entryCount: number;
+  #advancedAt: Millis;
+  /** True from the request for a clock entry until one is applied. */
+  #isRequested = false;
+  #dueAt: Millis = Number.POSITIVE_INFINITY;
+
+  constructor(context: ExpiryContext, requestClockEntry: () => void) {
+    this.#context = context;
+    this.#entryCount = this.#logTime.entries;
+    this.#advancedAt = context.clock.now();
+    this.#timer = new Timer(context.clock, () => {
+      this.#dueAt = Number.POSITIVE_INFINITY;
+      this.#isRequested = true;
+      requestClockEntry();
+    });
+  }
+
+  onStatus({ role, term }: View): void {
+    const leaderTerm = role === 'leader' ? term : null;
+    if (leaderTerm === this.#leaderTerm) return;
+    this.#leaderTerm = leaderTerm;
+    // Only the core knows how much time has passed since the last clock entry, so ask immediately.
+    this.#advancedAt = Number.NEGATIVE_INFINITY;
+    this.#isRequested = false;
+    this.#reschedule();
+  }
+
+  onApplied(): void {
+    const { entries } = this.#logTime;
+    if (entries !== this.#entryCount) {
+      this.#entryCount = entries;
+      this.#advancedAt = this.#context.clock.now();
+      this.#isRequested = false;
+    }
+    this.#reschedule();
+  }
+
+  stop(): void {
+    this.#timer.stop();
+  }
+
+  /** Not cached, because restoring a snapshot replaces the object. */
+  get #logTime(): LogTime {
+    return this.#context.machine.logTime ?? NO_LOG_TIME;
+  }
+
+  #reschedule(): void {
+    const { next, now } = this.#logTime;
+    const isNeeded = this.#leaderTerm !== null && next !== null && !this.#isRequested;
+    const dueAt = isNeeded
+      ? this.#advancedAt + entryInterval(next - now)
+      : Number.POSITIVE_INFINITY;
+    if (dueAt === this.#dueAt) return;
+    this.#dueAt = dueAt;
+    if (dueAt < Number.POSITIVE_INFINITY)
+      this.#timer.start(Math.max(0, dueAt - this.#context.clock.now()));
+    else this.#timer.stop();
+  }
+}
+
+/** Returns the time from one clock entry to the next, given the time from it to the next expiry. */
+function entryInterval(untilExpiryMs: Millis): Millis {
+  // More has expired than a single entry could remove.
+  if (untilExpiryMs <= 0) return 0;
+  // Under load, a clock entry that accompanies a write usually arrives within one step.
+  if (untilExpiryMs <= MIN_INTERVAL_MS) return Math.max(untilExpiryMs, CLOCK_STEP_MS);
+  return Math.min(Math.max(untilExpiryMs * INTERVAL_FRACTION, MIN_INTERVAL_MS), MAX_INTERVAL_MS);
+}

@@ -1,0 +1,94 @@
+import type { ServerResponse } from 'node:http';
+import { createRequire } from 'node:module';
+import type { Registry as PrometheusRegistry } from 'prom-client';
+import { Durations, type Labelled, METRICS, type Numbers } from '../../util/metrics.ts';
+import { type Routes, send, sendJson } from './server.ts';
+
+/** One thing that has to be well. */
+export type Check = {
+  /** A word. */
+  readonly name: string;
+  /** Why it is not, in a sentence without its full stop; null if it is. */
+  readonly problem: string | null;
+};
+
+/** What tools are shown. Asked anew for every request, so it must cost little. */
+export type ToolSources = {
+  /** The members of the `status` reply. */
+  status(): Record<string, unknown>;
+  /** True while the node knows a leader and takes requests. */
+  healthy(): boolean;
+  metrics(): Promise<Numbers>;
+  /** Whether the process does its work at all: nobody asks this of one that does not answer. */
+  live(): readonly Check[];
+  /** Whether requests can be served now. */
+  ready(): readonly Check[];
+};
+
+/**
+ * For tools, open to whoever reaches the port, and without secrets. `/livez` and `/readyz` are as Kubernetes has them
+ * and load balancers take them: 200 or 503, and in words why not. `?verbose` lists what is well, too; `?exclude=NAME`
+ * leaves a check out.
+ */
+export function toolRoutes(sources: ToolSources): Routes {
+  return {
+    '/health': (_, response) => {
+      const { node, role, term, leader } = sources.status();
+      const healthy = sources.healthy();
+      sendJson(response, healthy ? 200 : 503, { healthy, node, role, term, leader });
+    },
+    '/status': (_, response) => sendJson(response, 200, sources.status()),
+    '/metrics': (_, response) => {
+      sources
+        .metrics()
+        .then(exposition)
+        .then(
+          (text) => send(response, 200, METRICS_TYPE, text),
+          (reason: unknown) => sendJson(response, 500, { error: String(reason) }),
+        );
+    },
+    '/livez': ({ url }, response) => tell(response, 'livez', url, sources.live()),
+    '/readyz': ({ url }, response) => tell(response, 'readyz', url, sources.ready()),
+  };
+}
+
+function tell(
+  response: ServerResponse,
+  name: string,
+  url: string | undefined,
+  all: readonly Check[],
+): void {
+  const asked = new URLSearchParams(url?.split('?')[1]);
+  const checks = all.filter((check) => !asked.getAll('exclude').includes(check.name));
+  const isWell = checks.every(({ problem }) => problem === null);
+  const lines = checks.map((check) =>
+    check.problem === null ? `[+]${check.name} ok` : `[-]${check.name} failed: ${check.problem}`,
+  );
+  lines.push(`${name} check ${isWell ? 'passed' : 'failed'}`, '');
+  const text = isWell && !asked.has('verbose') ? 'ok' : lines.join('\n');
+  send(response, isWell ? 200 : 503, 'text/plain; charset=utf-8', text);
+}
+
+/** This part of the package alone: as a whole it holds up every start for a tenth of a second. */
+const Registry: typeof PrometheusRegistry = createRequire(import.meta.url)(
+  'prom-client/lib/registry.js',
+);
+
+const METRICS_TYPE = Registry.PROMETHEUS_CONTENT_TYPE;
+
+/** In the text format of Prometheus. */
+export function exposition(numbers: Numbers): Promise<string> {
+  const registry = new Registry();
+  for (const [name, told] of Object.entries(numbers)) {
+    const all: readonly Labelled[] = Array.isArray(told) ? told : [[{}, told]];
+    const values = all.flatMap(([labels, value]) =>
+      value instanceof Durations ? value.samples(name, labels) : [{ labels, value }],
+    );
+    const steps = /_(?:duration|delay)_seconds$/.test(name) ? 'histogram' : 'gauge';
+    const type = name.endsWith('_total') ? 'counter' : steps;
+    const metric = { name, type, help: METRICS[name as keyof Numbers], values };
+    const collected = { ...metric, get: async () => metric };
+    registry.registerMetric(collected as unknown as Parameters<typeof registry.registerMetric>[0]);
+  }
+  return registry.metrics();
+}

@@ -1,0 +1,89 @@
+import { once } from 'node:events';
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { openPatiently } from '../../transport/bind-retry.ts';
+import { ListenError } from '../../transport/listen.ts';
+import type { Logger } from '../../util/logger.ts';
+
+/** Answers one request, at once or later. */
+export type Answer = (request: IncomingMessage, response: ServerResponse) => void;
+
+/**
+ * What is answered where: by path for `GET` and `HEAD`, and after the method for others (`POST /session`). A path
+ * that ends in `/` stands for all below it, but the root for itself alone.
+ * Parts of a node that have something to show give tables of their own.
+ */
+export type Routes = Readonly<Record<string, Answer>>;
+
+/** A scraper and a load balancer need a handful; more are turned away by closing them. */
+const CONNECTIONS_MAX = 64;
+/** A client that has not sent its request by then is closed, and so is one that does not read the answer. */
+const REQUEST_MS_MAX = 5_000;
+
+/**
+ * Opens the HTTP endpoint of a node. What is in the way and may pass is waited for (own-ports.ts).
+ *
+ * @param address `http://HOST:PORT`
+ * @returns also the address it listens on: of interest if port 0 was asked for.
+ * @throws {TransportError} if it cannot be bound.
+ */
+export function openHttp(
+  address: string,
+  routes: Routes,
+  logger: Logger,
+  requestMs = REQUEST_MS_MAX,
+) {
+  return openPatiently(() => listen(address, routes, requestMs), logger);
+}
+
+async function listen(address: string, routes: Routes, requestMs: number) {
+  // how long a request takes is only looked at now and then, every 30 s unless that is said
+  const times = { requestTimeout: requestMs, connectionsCheckingInterval: requestMs / 5 };
+  const server = createServer(times, (request, response) => {
+    answer(request, response, routes);
+  });
+  server.timeout = requestMs;
+  server.maxConnections = CONNECTIONS_MAX;
+  const { hostname, port } = new URL(address);
+  server.listen(Number(port || 80), hostname.replace(/^\[(.*)\]$/, '$1'));
+  try {
+    await once(server, 'listening');
+  } catch (cause) {
+    throw new ListenError({ endpoint: address, setting: '`http` of this node' }, cause);
+  }
+  const bound = server.address() as AddressInfo;
+  return { address: `http://${hostname}:${bound.port}`, close: () => close(server) };
+}
+
+function answer(request: IncomingMessage, response: ServerResponse, routes: Routes): void {
+  const { method = '', url = '' } = request;
+  const path = url.split('?')[0] as string;
+  const shows = method === 'GET' || method === 'HEAD';
+  const wanted = shows ? path : `${method} ${path}`;
+  const paths = Object.keys(routes).filter((route) => route.startsWith('/'));
+  const folder = paths.find((route) => /^.+\/$/.test(route) && wanted.startsWith(route));
+  const route = Object.hasOwn(routes, wanted) ? wanted : folder;
+  if (route !== undefined) return routes[route]?.(request, response);
+  if (shows || !paths.includes(path)) {
+    return sendJson(response, 404, { error: `there are ${paths.join(', ')}` });
+  }
+  response.setHeader('allow', 'GET, HEAD');
+  sendJson(response, 405, { error: 'this only shows: use GET' });
+}
+
+export function sendJson(response: ServerResponse, code: number, body: object): void {
+  send(response, code, 'application/json', `${JSON.stringify(body)}\n`);
+}
+
+/** Sends what is true now, and may be another thing when it is asked for again. */
+export function send(response: ServerResponse, code: number, type: string, body: string): void {
+  response.writeHead(code, { 'content-type': type, 'cache-control': 'no-store' });
+  response.end(body);
+}
+
+async function close(server: Server): Promise<void> {
+  const closed = once(server, 'close');
+  server.close();
+  server.closeAllConnections();
+  await closed;
+}

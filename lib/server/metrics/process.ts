@@ -1,0 +1,81 @@
+import { readdir, stat, statfs } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import type { DataDirectory } from '../../storage/data-dir/data-directory.ts';
+import { connectionsTo } from '../../transport/bind-retry.ts';
+import { countFiles, filesAllowed } from '../../transport/connection-gate.ts';
+import { parseEndpoint } from '../../util/endpoint.ts';
+import { by, type Numbers } from '../../util/metrics.ts';
+import type { Places } from '../context.ts';
+
+/**
+ * What the process uses, under the names that every client of Prometheus gives to it. Those that
+ * prom-client collects by itself take a timer that rings a hundred times a second, and two observers
+ * for each node that cannot be ended.
+ */
+export function processNumbers(): Numbers {
+  const { user, system } = process.cpuUsage();
+  const { rss, heapTotal, heapUsed, external } = process.memoryUsage();
+  const open = countFiles();
+  const max = filesAllowed();
+  return {
+    process_resident_memory_bytes: rss,
+    process_cpu_seconds_total: (user + system) / 1e6,
+    process_start_time_seconds: performance.timeOrigin / 1000,
+    nodejs_heap_size_total_bytes: heapTotal,
+    nodejs_heap_size_used_bytes: heapUsed,
+    nodejs_external_memory_bytes: external,
+    // nothing where the system has no /proc
+    ...(max !== null && open < Infinity && { process_open_fds: open, process_max_fds: max }),
+  };
+}
+
+export async function connectionNumbers(listens: Places): Promise<Numbers> {
+  const names = ['client', 'events', 'peer'] as const;
+  const ports = names.map((name) => {
+    const parsed = parseEndpoint(listens[name]);
+    return typeof parsed === 'string' ? 0 : parsed.port;
+  });
+  const counts = await connectionsTo(ports);
+  if (counts.length === 0) return {};
+  const counted = names.map((name, i) => [name, counts[i] ?? 0] as const);
+  return { raftmq_connections: by('port', counted) };
+}
+
+/** How long whoever asks waits for a disk that may have stalled; then what was seen last is shown. */
+const WAIT_MS = 200;
+
+/** @returns what looks at the disk of a node each time that it is called. */
+export function diskUse(directory: DataDirectory): () => Promise<Numbers> {
+  const { path, walPath: log, dbPath: database, snapshotsPath: snapshots } = directory;
+  const parts = Object.entries({ log, database, snapshots, recordings: directory.flightPath });
+  let seen: Numbers = {};
+  let looking: Promise<void> | null = null;
+  const look = async (): Promise<void> => {
+    const sizes = parts.map(async ([part, place]) => [part, await bytesIn(place)] as const);
+    const { bavail, blocks, bsize } = await statfs(path);
+    seen = {
+      raftmq_disk_used_bytes: by('part', await Promise.all(sizes)),
+      raftmq_disk_free_bytes: bavail * bsize,
+      raftmq_disk_size_bytes: blocks * bsize,
+    };
+  };
+  return async () => {
+    looking ??= look()
+      // a directory that cannot be read is no reason to show no numbers at all
+      .catch(() => {})
+      .finally(() => {
+        looking = null;
+      });
+    await Promise.race([looking, setTimeout(WAIT_MS, null, { ref: false })]);
+    return seen;
+  };
+}
+
+/** What the files of a directory take on the disk; one that is not there takes nothing. */
+async function bytesIn(path: string): Promise<number> {
+  const names = await readdir(path).catch(() => []);
+  // files come and go while this looks
+  const files = await Promise.all(names.map((name) => stat(join(path, name)).catch(() => null)));
+  return files.reduce((sum, file) => sum + (file?.isFile() ? file.blocks * 512 : 0), 0);
+}

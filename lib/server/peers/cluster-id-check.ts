@@ -1,0 +1,117 @@
+import type { Belongs } from '../../protocol/peer/handshake.ts';
+import { committedHistory } from '../../raft/state/configurations.ts';
+import type { View } from '../../raft/state/status.ts';
+import type { NodeId } from '../../raft/types.ts';
+import type { LoopWorld } from '../context.ts';
+import type { Peers } from './address-book.ts';
+
+/** The sender of a message: a node ID and the incarnation of its data directory. */
+type Sender = Pick<Belongs, 'from' | 'incarnation'>;
+
+/**
+ * Detects peers that belong to a different cluster with the same name. Node IDs and addresses
+ * cannot show this, because a re-created, restored or recovered cluster reuses them. Nodes
+ * therefore exchange cluster ID reports (`Belongs`, in which the ID is the field `history`).
+ */
+export class ClusterIdCheck {
+  readonly #context: Pick<LoopWorld, 'identity' | 'note'>;
+  readonly #peers: Peers;
+  /** The latest report received under each node ID. */
+  readonly #reports = new Map<NodeId, Belongs>();
+  /** For each node ID, the incarnation that rejected this node for a cluster ID mismatch. */
+  readonly #rejectedBy = new Map<NodeId, number>();
+  #clusterId: number | null;
+
+  constructor(context: Pick<LoopWorld, 'identity' | 'note'>, peers: Peers) {
+    this.#context = context;
+    this.#peers = peers;
+    this.#clusterId = context.identity.history ?? null;
+  }
+
+  /** The committed cluster ID, or null if the cluster has none or this node has not seen it yet. */
+  get clusterId(): number | null {
+    return this.#clusterId;
+  }
+
+  /** Adopts and persists a newly committed cluster ID. */
+  onConfigurationChanged(status: View): void {
+    const clusterId = committedHistory(status);
+    if (clusterId === null || clusterId === this.#clusterId) return;
+    this.#clusterId = clusterId;
+    this.#peers.nameHistory();
+    this.#context.note({ history: clusterId });
+  }
+
+  /** Creates this node's report for a peer. */
+  createReport(to: NodeId): Omit<Belongs, 'kind' | keyof Sender> {
+    return {
+      history: this.#clusterId,
+      origin: this.#context.identity.origin ?? null,
+      knows: this.#peers.member(to)?.incarnation ?? null,
+      isLed: this.#peers.view.leader !== null,
+    };
+  }
+
+  onReport(report: Belongs): void {
+    this.#reports.set(report.from, report);
+    this.checkMismatch(report);
+  }
+
+  /** Trusts a peer that found a mismatch: a leader can detect one before this node can. */
+  onRejectedBy({ from, incarnation }: Sender): void {
+    this.#rejectedBy.set(from, incarnation);
+    this.#peers.estrange(from, incarnation, true);
+  }
+
+  hasReported(sender: Sender): boolean {
+    return this.#findReport(sender) !== null;
+  }
+
+  /**
+   * Returns true if the sender is known to belong to a different cluster. Passes the result to the
+   * address book, which drops Raft messages from such a sender.
+   */
+  checkMismatch(sender: Sender): boolean {
+    const report = this.#findReport(sender);
+    if (report === null) return false;
+    const isMismatch = this.#isMismatch(report);
+    this.#peers.estrange(sender.from, sender.incarnation, isMismatch);
+    return isMismatch;
+  }
+
+  /** True if the sender has a different incarnation on record for this node's ID. */
+  expectsOtherIncarnation(sender: Sender): boolean {
+    const expected = this.#findReport(sender)?.knows ?? null;
+    return expected !== null && expected !== this.#context.identity.incarnation;
+  }
+
+  /**
+   * True if a node of another working cluster has taken over a member's ID. A new incarnation with
+   * this node's cluster ID does not count: that member was removed and added again.
+   */
+  isReplaced(id: NodeId): boolean {
+    const report = this.#reports.get(id);
+    const recorded = this.#peers.member(id)?.incarnation ?? null;
+    if (!report?.isLed || recorded === null || report.incarnation === recorded) return false;
+    return this.#clusterId === null || report.history !== this.#clusterId;
+  }
+
+  #findReport({ from, incarnation }: Sender): Belongs | null {
+    const report = this.#reports.get(from);
+    return report?.incarnation === incarnation ? report : null;
+  }
+
+  #isMismatch({ from, incarnation, history: peerClusterId, origin: peerOrigin }: Belongs): boolean {
+    if (this.#rejectedBy.get(from) === incarnation) return true;
+    const { role, configuration } = this.#peers.view;
+    const isLeader = role === 'leader';
+    // A leader's log holds every committed entry, even before the leader knows its commit index.
+    const clusterId = this.#clusterId ?? (isLeader ? configuration.history : null) ?? null;
+    if (peerClusterId !== null && clusterId !== null) return peerClusterId !== clusterId;
+    // A lagging node may lack the cluster ID, but it knows which backup it was restored from.
+    const origin = this.#context.identity.origin ?? null;
+    if (peerOrigin !== null && origin !== null && peerOrigin !== origin) return true;
+    // If the leader has no cluster ID, no node of its cluster can have one.
+    return peerClusterId !== null && isLeader;
+  }
+}

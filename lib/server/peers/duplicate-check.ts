@@ -1,0 +1,53 @@
+import type { Introduction, Speaks } from '../../protocol/peer/handshake.ts';
+import type { NodeId } from '../../raft/types.ts';
+import type { Clock } from '../context.ts';
+import type { Peers } from './address-book.ts';
+import { Duplicates } from './duplicate-detector.ts';
+
+/**
+ * Detects a second process that runs from a copy of a member's data directory. It has the member's
+ * ID and incarnation, so only its address and its process ID distinguish it.
+ */
+export class DuplicateCheck {
+  readonly #clock: Pick<Clock, 'now'>;
+  readonly #peers: Peers;
+  readonly #detectors = new Map<NodeId, Duplicates>();
+  readonly #confirmed = new Set<NodeId>();
+
+  constructor(clock: Pick<Clock, 'now'>, peers: Peers) {
+    this.#clock = clock;
+    this.#peers = peers;
+  }
+
+  /** Records the process ID that a version advertisement carries. */
+  recordProcessId(advertisement: Speaks): void {
+    const detector = this.#detectors.get(advertisement.from) ?? new Duplicates();
+    this.#detectors.set(advertisement.from, detector);
+    detector.onSpeaks(advertisement, this.#clock.now());
+  }
+
+  /** Returns the ID of the process to reject, if two are running and the newer one sent last. */
+  findDuplicateProcess(id: NodeId): number | null {
+    return this.#detectors.get(id)?.refusedAt(this.#clock.now()) ?? null;
+  }
+
+  /**
+   * Returns false if a member's hello names a new address while the member is still connected at
+   * its known one. The sender is then a copy, not a member that has moved. It must not receive
+   * Raft messages, or it would acknowledge entries that the real member lacks.
+   */
+  checkAddress(hello: Introduction, isLinkUp: boolean): boolean {
+    if (!this.#peers.isDialledAt(hello)) return !this.#confirmed.has(hello.from);
+    if (isLinkUp) this.#confirmed.add(hello.from);
+    return true;
+  }
+
+  /** True if the member has sent a hello from its known address since its link came up. */
+  isConfirmed(id: NodeId): boolean {
+    return this.#confirmed.has(id);
+  }
+
+  onDisconnected(id: NodeId): void {
+    this.#confirmed.delete(id);
+  }
+}

@@ -1,0 +1,190 @@
+import type { Refused } from '../../protocol/peer/handshake.ts';
+import { versionOf } from '../../raft/membership/cluster-version.ts';
+import { isQuorum } from '../../raft/membership/quorum.ts';
+import { committedConfiguration } from '../../raft/state/configurations.ts';
+import type { View } from '../../raft/state/status.ts';
+import type { Index, Millis, NodeId } from '../../raft/types.ts';
+import { IdentityError } from '../../util/errors.ts';
+import type { LoopWorld } from '../context.ts';
+import { isSame, type Peers } from './address-book.ts';
+import type { ClusterIdCheck } from './cluster-id-check.ts';
+import type { DuplicateCheck } from './duplicate-check.ts';
+import {
+  describeRejection,
+  describeReplacedQuorum,
+  describeUnsupportedVersion,
+} from './exit-messages.ts';
+import type { VersionNegotiation } from './version-negotiation.ts';
+
+/** After this long without a leader, a node accepts evidence that its own data is stale. */
+const LEADERLESS_TIMEOUT_MS = 5000;
+/** Nodes that were started together are all running after this long, even on a slow host. */
+const STARTUP_TIMEOUT_MS = 30_000;
+
+type ExitContext = Pick<LoopWorld, 'clock' | 'identity' | 'isJoining' | 'logger' | 'note'> & {
+  readonly peers: Peers;
+  readonly versions: Pick<VersionNegotiation, 'maxSupported'>;
+  readonly clusterIds: ClusterIdCheck;
+  readonly duplicates: Pick<DuplicateCheck, 'isConfirmed'>;
+};
+
+/**
+ * Decides whether this node must exit because of what the handshake found. A removed member shuts
+ * down gracefully; in every other case a method of this class throws an `IdentityError`.
+ *
+ * A rejection alone is not enough to exit. Its sender may lag behind, or may be the one with stale
+ * data, and a single such peer must not stop a healthy cluster.
+ */
+export class ExitPolicy {
+  readonly #context: ExitContext;
+  /** Null while a leader is known. */
+  #leaderlessSince: Millis | null;
+  /** The IDs under which another cluster has rejected this node since it lost its leader. */
+  readonly #rejectingNodes = new Set<NodeId>();
+  /** The configuration index at startup while this node waits to be added; otherwise null. */
+  #joiningFromIndex: Index | null;
+  #isRemoved = false;
+
+  constructor(context: ExitContext) {
+    this.#context = context;
+    this.#leaderlessSince = context.clock.now();
+    this.#joiningFromIndex = context.isJoining ? context.peers.view.configurationIndex : null;
+  }
+
+  onStatus({ leader, configurationIndex }: View): void {
+    if (leader !== null) this.#leaderlessSince = null;
+    else if (this.#leaderlessSince === null) {
+      this.#leaderlessSince = this.#context.clock.now();
+      this.#rejectingNodes.clear();
+    }
+    // A newer configuration can only come from a leader that has added this node.
+    if (this.#joiningFromIndex !== null && configurationIndex > this.#joiningFromIndex) {
+      this.#joiningFromIndex = null;
+    }
+  }
+
+  /** @throws {IdentityError} if the latest configuration, committed or not, is too new. */
+  exitIfVersionUnsupported({ configuration }: View): void {
+    const version = versionOf(configuration);
+    const { maxSupported } = this.#context.versions;
+    if (version <= maxSupported) return;
+    throw new IdentityError(describeUnsupportedVersion(version, maxSupported));
+  }
+
+  /** @throws {IdentityError} if a quorum of the members has been replaced by another cluster. */
+  exitIfQuorumReplaced(): void {
+    const { clusterIds, identity, peers } = this.#context;
+    if (!this.#isLeaderlessFor(LEADERLESS_TIMEOUT_MS)) return;
+    if (!isQuorum(peers.view.configuration, (id) => clusterIds.isReplaced(id))) return;
+    throw new IdentityError(describeReplacedQuorum(identity.node));
+  }
+
+  /** @throws {IdentityError} if the rejection shows that this node cannot continue. */
+  onRejection(rejection: Refused): void {
+    const { identity, versions } = this.#context;
+    // A rejection of another incarnation is meant for a different process with this node's ID.
+    if (rejection.refused !== identity.incarnation || this.#isRemoved) return;
+    if (!this.#handleRejection(rejection)) return;
+    throw new IdentityError(describeRejection(rejection, identity.node, versions.maxSupported));
+  }
+
+  /** This method and the four `#handle…` methods below return true if the rejection is fatal. */
+  #handleRejection(rejection: Refused): boolean {
+    const { identity, peers, versions } = this.#context;
+    switch (rejection.reason) {
+      case 'forgetful':
+        return peers.view.last < rejection.index;
+      case 'twin':
+        return rejection.run !== 0 && rejection.run === identity.run;
+      case 'outdated':
+        // The peer may have missed this node's version advertisement.
+        return rejection.version > versions.maxSupported;
+      case 'foreign':
+        return this.#handleClusterNameMismatch(rejection);
+      case 'history':
+        return this.#handleClusterIdMismatch(rejection);
+      case 'removed':
+        return this.#handleNotMember(rejection);
+      case 'wiped':
+        return this.#handleIncarnationMismatch(rejection);
+    }
+  }
+
+  #handleClusterNameMismatch({ from: id, cluster }: Refused): boolean {
+    const { logger, peers } = this.#context;
+    if (peers.view.last === 0) return true;
+    // An established cluster must not stop because another one has taken over a member's address.
+    logger.error('peer.foreign', { id, cluster });
+    return false;
+  }
+
+  #handleClusterIdMismatch(rejection: Refused): boolean {
+    const { clusterIds, logger } = this.#context;
+    clusterIds.onRejectedBy(rejection);
+    this.#rejectingNodes.add(rejection.from);
+    if (this.#isQuorumUnreachable(rejection.from)) return true;
+    logger.error('peer.history', { id: rejection.from });
+    return false;
+  }
+
+  #handleNotMember(rejection: Refused): boolean {
+    const { clusterIds, identity, peers } = this.#context;
+    // Another cluster sends this reason until it has received this node's cluster ID.
+    if (clusterIds.checkMismatch(rejection)) return false;
+    if (this.#joiningFromIndex !== null || peers.isAlone) return false;
+    const { configurationIndex, isRemoved, last } = peers.view;
+    // A snapshot can show the removal without the index at which it happened.
+    const isRemovedLocally = isRemoved && peers.member(identity.node) === null;
+    if (!isRemovedLocally && configurationIndex > rejection.index) return false;
+    // A node with an empty log was never a member, so it was started with the wrong options.
+    if (last === 0) return true;
+    this.#isRemoved = true;
+    this.#context.note({ removed: rejection.index });
+    return false;
+  }
+
+  #handleIncarnationMismatch({ from, incarnation, index }: Refused): boolean {
+    const { identity, peers } = this.#context;
+    const status = peers.view;
+    const self = peers.member(identity.node);
+    const isMember = self !== null && isSame(self, identity.incarnation);
+    if (isMember && status.configurationIndex > index) return false;
+    const isCommittedMember = committedConfiguration(status).configuration.members.some(
+      (member) => member.id === identity.node && member.incarnation === identity.incarnation,
+    );
+    if (!isCommittedMember || status.leader === from) return true;
+    // This node's cluster has accepted its incarnation, so the sender may be the stale one.
+    if (peers.member(from)?.incarnation === incarnation) {
+      return this.#isLeaderlessFor(LEADERLESS_TIMEOUT_MS);
+    }
+    this.#rejectingNodes.add(from);
+    return this.#isQuorumUnreachable(from);
+  }
+
+  /** True if this node's cluster cannot form a quorum, because another one has taken its place. */
+  #isQuorumUnreachable(rejectedBy: NodeId): boolean {
+    const { clusterIds, duplicates, identity, peers } = this.#context;
+    const { configuration } = peers.view;
+    if (!this.#isLeaderlessFor(LEADERLESS_TIMEOUT_MS)) return false;
+    if (clusterIds.clusterId === null) return true;
+    if (!isQuorum(configuration, (id) => !this.#rejectingNodes.has(id))) return true;
+
+    // The other members could still form a quorum, but after membership changes most of them may
+    // be gone permanently. Give them time to start.
+    if (!this.#isLeaderlessFor(STARTUP_TIMEOUT_MS)) return false;
+    const isRunning = (id: NodeId): boolean => id === identity.node || duplicates.isConfirmed(id);
+    if (isQuorum(configuration, isRunning)) return false;
+
+    // One rejecting member may be a stray node at that member's address. Require more evidence:
+    // several such members, or a rejection from a node that this one does not know.
+    const takenOver = configuration.members.filter(
+      ({ id }) => this.#rejectingNodes.has(id) || clusterIds.isReplaced(id),
+    );
+    return takenOver.length > 1 || peers.member(rejectedBy) === null;
+  }
+
+  #isLeaderlessFor(ms: Millis): boolean {
+    const since = this.#leaderlessSince;
+    return since !== null && this.#context.clock.now() - since >= ms;
+  }
+}

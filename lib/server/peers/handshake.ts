@@ -1,0 +1,272 @@
+import { encodeRefused, type Mail, mailOf } from '../../protocol/peer/envelope.ts';
+import type {
+  Belongs,
+  Introduction,
+  RefusalOfNode,
+  Speaks,
+} from '../../protocol/peer/handshake.ts';
+import type { Input } from '../../raft/input.ts';
+import { isOn, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import type { Forgetful, Outcome } from '../../raft/output.ts';
+import { isSameCommitted } from '../../raft/state/configurations.ts';
+import type { View } from '../../raft/state/status.ts';
+import type { Member, NodeId } from '../../raft/types.ts';
+import type { Link } from '../../transport/network.ts';
+import { type LogFields, type Logger, rateLimited } from '../../util/logger.ts';
+import type { LoopWorld } from '../context.ts';
+import { type Guest, isSame, type Peers } from './address-book.ts';
+import { ClusterIdCheck } from './cluster-id-check.ts';
+import { DuplicateCheck } from './duplicate-check.ts';
+import { ExitPolicy } from './exit-policy.ts';
+import { Registrar } from './member-info-updater.ts';
+import { VersionNegotiation } from './version-negotiation.ts';
+
+/**
+ * The peer handshake. A node sends three messages over each link, in this order:
+ *
+ * 1. a version advertisement (`Speaks`), for `VersionNegotiation` and `DuplicateCheck`;
+ * 2. a cluster ID report (`Belongs`), for `ClusterIdCheck`, if the peer understands it;
+ * 3. a hello (`Introduction`) with its addresses.
+ *
+ * The receiver accepts or rejects the sender when the hello arrives. It answers only to reject
+ * (`Refused`), and the rejected node's `ExitPolicy` then decides whether to exit.
+ */
+export class Handshake {
+  readonly #context: LoopWorld;
+  readonly #peers: Peers;
+  readonly #logger: Logger;
+  readonly #versions: VersionNegotiation;
+  readonly #clusterIds: ClusterIdCheck;
+  readonly #duplicates: DuplicateCheck;
+  readonly #exitPolicy: ExitPolicy;
+  readonly #memberUpdater: Registrar;
+  readonly #openLinks = new Set<number>();
+  /** Hellos that are waiting for their sender's cluster ID report. */
+  readonly #deferredHellos = new Map<NodeId, Introduction>();
+  #previousStatus: View;
+
+  /** @param submit passes an input to the Raft core. */
+  constructor(context: LoopWorld, peers: Peers, submit: (input: Input) => void) {
+    const logger = rateLimited(context.logger, { by: ['id', 'reason'], now: context.clock.now });
+    const versions = new VersionNegotiation(context);
+    const clusterIds = new ClusterIdCheck(context, peers);
+    const duplicates = new DuplicateCheck(context.clock, peers);
+    this.#context = context;
+    this.#peers = peers;
+    this.#logger = logger;
+    this.#versions = versions;
+    this.#clusterIds = clusterIds;
+    this.#duplicates = duplicates;
+    this.#exitPolicy = new ExitPolicy({
+      ...context,
+      logger,
+      peers,
+      versions,
+      clusterIds,
+      duplicates,
+    });
+    this.#memberUpdater = new Registrar(context, submit);
+    this.#previousStatus = peers.view;
+    this.#onConfigurationChanged(peers.view);
+  }
+
+  onOutput(output: Outcome): void {
+    const { view: status } = output;
+    const previous = this.#previousStatus;
+    this.#previousStatus = status;
+    if (previous.configuration !== status.configuration || !isSameCommitted(previous, status)) {
+      this.#onConfigurationChanged(status);
+    }
+    this.#exitPolicy.onStatus(status);
+    this.#memberUpdater.onDecided(output);
+    for (const regression of output.forgetful) this.#sendLogRegression(regression);
+  }
+
+  onLink({ peer: link, up }: Link): void {
+    if (!up) {
+      this.#openLinks.delete(link);
+      this.#versions.onDisconnected(link);
+      this.#duplicates.onDisconnected(link);
+      return;
+    }
+    this.#openLinks.add(link);
+    this.#sendHandshake(link);
+    for (const nonMember of this.#peers.guests) {
+      if (nonMember.link === link) this.#sendRejection(nonMember);
+    }
+  }
+
+  /** Expires old address book entries and repeats the handshake on every open link. */
+  onInterval(): void {
+    this.#peers.tidy();
+    for (const link of this.#openLinks) this.#sendHandshake(link);
+  }
+
+  onMessage(message: Mail): void {
+    if (message.kind === 'Speaks') this.#onAdvertisement(message);
+    if (message.kind === 'Belongs') this.#onClusterIdReport(message);
+    if (message.kind === 'Introduction') this.#onHello(message);
+    if (message.kind === 'Refused') this.#exitPolicy.onRejection(message);
+  }
+
+  #onConfigurationChanged(status: View): void {
+    this.#exitPolicy.exitIfVersionUnsupported(status);
+    this.#versions.onConfigurationChanged(status);
+    this.#clusterIds.onConfigurationChanged(status);
+  }
+
+  #onAdvertisement(advertisement: Speaks): void {
+    const { from, incarnation } = advertisement;
+    const wasSupported = this.#versions.peerSupportsClusterId(from);
+    this.#versions.recordCapabilities(advertisement);
+    // Report immediately, so that the peer has the cluster ID before an election starts.
+    if (!wasSupported && this.#openLinks.has(from)) this.#sendClusterIdIfSupported(from, from);
+    const member = this.#peers.member(from);
+    if (member && !isSame(member, incarnation)) return;
+    this.#versions.recordAdvertisement(advertisement);
+    this.#duplicates.recordProcessId(advertisement);
+  }
+
+  #onClusterIdReport(report: Belongs): void {
+    const hello = this.#deferredHellos.get(report.from);
+    this.#deferredHellos.delete(report.from);
+    this.#clusterIds.onReport(report);
+    if (hello?.incarnation === report.incarnation) this.#onHello(hello);
+  }
+
+  #onHello(hello: Introduction): void {
+    if (!this.#checkClusterAndNodeId(hello)) return;
+    const member = this.#peers.member(hello.from);
+    // Accepting a member for the first time pins its incarnation, so wait for its cluster ID.
+    if (member?.incarnation === null && this.#expectsClusterIdReport(hello)) {
+      this.#deferredHellos.set(hello.from, hello);
+      return;
+    }
+    const version = this.#versions.consumeAdvertisement(hello);
+    if (this.#isTooOld(version)) {
+      this.#logRejection(hello, 'outdated', { version, switched: this.#versions.clusterVersion });
+    }
+    if (!member) this.#onNonMemberHello(hello, version);
+    else if (!isSame(member, hello.incarnation)) this.#onIncarnationMismatch(hello);
+    else this.#onMemberHello(hello, member, version);
+  }
+
+  /** Returns false, after rejecting the sender, if it is in another cluster or has this node's ID. */
+  #checkClusterAndNodeId(hello: Introduction): boolean {
+    const { identity } = this.#context;
+    if (hello.cluster !== identity.cluster) {
+      this.#logRejection(hello, 'foreign', { cluster: hello.cluster });
+      this.#trackNonMember(hello, 'foreign');
+      return false;
+    }
+    if (hello.from === identity.node) {
+      this.#logRejection(hello, 'namesake');
+      return false;
+    }
+    if (this.#clusterIds.checkMismatch(hello)) {
+      // If two nodes with different cluster IDs both lack a leader, neither knows which is stale.
+      const canNotify = this.#clusterIds.clusterId === null || this.#peers.view.leader !== null;
+      this.#logRejection(hello, 'history');
+      this.#trackNonMember(hello, canNotify ? 'history' : null);
+      return false;
+    }
+    return true;
+  }
+
+  #onNonMemberHello(hello: Introduction, version: number): void {
+    if (this.#isTooOld(version)) return this.#trackNonMember(hello, 'outdated');
+    // Only a leader whose latest configuration is committed can be sure who is not a member.
+    const { role, commit, configurationIndex } = this.#peers.view;
+    const isCertain = role === 'leader' && commit >= configurationIndex;
+    this.#trackNonMember(hello, isCertain ? 'removed' : null);
+  }
+
+  #onIncarnationMismatch(hello: Introduction): void {
+    this.#exitPolicy.exitIfQuorumReplaced();
+    // A follower's member list may be out of date, so it leaves the rejection to its leader.
+    const { role, leader } = this.#peers.view;
+    const canNotify = role === 'leader' || leader === null;
+    this.#logRejection(hello, 'wiped');
+    this.#trackNonMember(hello, canNotify ? 'wiped' : null);
+  }
+
+  #onMemberHello(hello: Introduction, member: Member, version: number): void {
+    if (this.#duplicates.findDuplicateProcess(hello.from) !== null) {
+      this.#logRejection(hello, 'twin');
+      return this.#trackNonMember(hello, 'twin');
+    }
+    if (!this.#duplicates.checkAddress(hello, this.#openLinks.has(hello.from))) return;
+    this.#peers.meet(hello);
+    if (this.#isTooOld(version)) {
+      return this.#sendRejection({ link: hello.from, introduction: hello, refusal: 'outdated' });
+    }
+    // A sender that remembers another incarnation of this node has stale data, possibly from an
+    // earlier cluster. Do not pin it as the member.
+    if (member.incarnation === null && this.#clusterIds.expectsOtherIncarnation(hello)) return;
+    this.#memberUpdater.onIntroduction(hello, version);
+  }
+
+  #expectsClusterIdReport(hello: Introduction): boolean {
+    return (
+      this.#versions.supportsClusterId &&
+      this.#versions.peerSupportsClusterId(hello.from) &&
+      !this.#clusterIds.hasReported(hello)
+    );
+  }
+
+  #isTooOld(version: number): boolean {
+    return version < this.#versions.clusterVersion;
+  }
+
+  #logRejection(
+    hello: Introduction,
+    reason: RefusalOfNode | 'namesake',
+    details?: LogFields,
+  ): void {
+    this.#logger.warn('node.refused', { id: hello.from, reason, ...details, peer: hello.peer });
+  }
+
+  /** Dials a sender that is not accepted as a member, and sends it `rejection` unless that is null. */
+  #trackNonMember(hello: Introduction, rejection: RefusalOfNode | null): void {
+    this.#sendRejection(this.#peers.welcome(hello, rejection));
+  }
+
+  #sendHandshake(link: number): void {
+    const to = this.#peers.addressee(link);
+    if (to === null) return;
+    const { network, identity, listens } = this.#context;
+    const advertisement = { version: this.#versions.maxSupported, run: identity.run ?? 0 };
+    network.toPeer(link, mailOf('Speaks', advertisement, to, identity));
+    this.#sendClusterIdIfSupported(link, to);
+    network.toPeer(link, mailOf('Introduction', listens, to, identity));
+  }
+
+  #sendClusterIdIfSupported(link: number, to: NodeId): void {
+    if (!this.#versions.peerSupportsClusterId(to)) return;
+    const { network, identity } = this.#context;
+    network.toPeer(link, mailOf('Belongs', this.#clusterIds.createReport(to), to, identity));
+  }
+
+  /** Does nothing while the link is down; `onLink` retries for non-members when it comes up. */
+  #sendRejection({ link, refusal: reason, introduction: hello }: Omit<Guest, 'heardAt'>): void {
+    if (reason === null || !this.#openLinks.has(link)) return;
+    const { network, identity } = this.#context;
+    const details = {
+      index: this.#peers.view.configurationIndex,
+      version: this.#versions.clusterVersion,
+      run: this.#duplicates.findDuplicateProcess(hello.from) ?? 0,
+    };
+    network.toPeer(link, encodeRefused(hello, reason, details, identity));
+  }
+
+  /** Notifies a follower that has lost acknowledged entries, which only its leader can detect. */
+  #sendLogRegression({ id, owed: ackedIndex }: Forgetful): void {
+    const member = this.#peers.member(id);
+    // An older binary cannot decode this rejection reason.
+    if (!member?.incarnation || !isOn(member, 'forgetful') || !this.#openLinks.has(id)) return;
+    const { network, identity } = this.#context;
+    const to = { from: id, cluster: identity.cluster, incarnation: member.incarnation };
+    const details = { index: ackedIndex, version: OLDEST_VERSION, run: 0 };
+    network.toPeer(id, encodeRefused(to, 'forgetful', details, identity));
+  }
+}

@@ -1,0 +1,76 @@
+import type { Mail } from '../../protocol/peer/envelope.ts';
+import type { Outcome } from '../../raft/output.ts';
+import type { Millis, NodeId } from '../../raft/types.ts';
+import type { LoopWorld } from '../context.ts';
+
+/** The send times of this many heartbeat rounds are kept, which covers at least a second. */
+const TRACKED_ROUNDS = 256;
+/** The round-trip time is the minimum of this many samples, since a busy process delays some. */
+const SAMPLE_COUNT = 50;
+/**
+ * The election timeout must last at least this many round trips. An election takes two round trips
+ * and two fsyncs, and it should finish before the next candidate starts.
+ */
+const MIN_ROUND_TRIPS = 6;
+/** The recommended election timeout range, in round trips (docs/deployment.md, "Slow links"). */
+const RECOMMENDED_ROUND_TRIPS = [10, 20] as const;
+const ROUNDING_MS = 10;
+
+export type HeartbeatOutput = Pick<Outcome, 'beat' | 'view' | 'state'>;
+type DetectorContext = Pick<LoopWorld, 'logger' | 'clock'>;
+
+/**
+ * Measures round-trip times from the leader's heartbeats and their replies. Warns once, with
+ * recommended settings, if the link to a voter is too slow for the election timeouts.
+ */
+export class SlowLinkDetector {
+  readonly #context: DetectorContext;
+  readonly #heartbeats = new Map<number, { readonly round: number; readonly sentAt: Millis }>();
+  readonly #samples = new Map<NodeId, { readonly minMs: Millis; readonly count: number }>();
+  #latest: HeartbeatOutput | null = null;
+  #hasWarned = false;
+
+  constructor(context: DetectorContext) {
+    this.#context = context;
+  }
+
+  onOutput(output: HeartbeatOutput): void {
+    if (output.view.term !== this.#latest?.view.term) this.#samples.clear();
+    this.#latest = output;
+    if (!output.beat) return;
+    const { round } = output.beat;
+    this.#heartbeats.set(round % TRACKED_ROUNDS, { round, sentAt: this.#context.clock.now() });
+  }
+
+  onMessage(received: Mail): void {
+    if (this.#hasWarned || received.kind !== 'Received') return;
+    const { from, message } = received;
+    const latest = this.#latest;
+    if (message.kind !== 'HeartbeatReply' || latest?.view.role !== 'leader') return;
+    if (message.term !== latest.view.term) return;
+    const heartbeat = this.#heartbeats.get(message.round % TRACKED_ROUNDS);
+    // Rounds that confirm reads may be sent directly instead of being published, and are not timed.
+    if (heartbeat?.round !== message.round) return;
+    const previous = this.#samples.get(from);
+    const roundTripMs = this.#context.clock.now() - heartbeat.sentAt;
+    const minMs = Math.min(previous?.minMs ?? Number.POSITIVE_INFINITY, roundTripMs);
+    const count = (previous?.count ?? 0) + 1;
+    this.#samples.set(from, { minMs, count });
+    if (count === SAMPLE_COUNT) this.#warnIfSlow(from, minMs, latest);
+  }
+
+  #warnIfSlow(peer: NodeId, roundTripMs: Millis, { state, view }: HeartbeatOutput): void {
+    const { heartbeatMs, electionMsMin, electionMsMax } = state.settings;
+    const isVoter = view.configuration.voters.includes(peer);
+    if (!isVoter || roundTripMs * MIN_ROUND_TRIPS <= electionMsMin) return;
+    this.#hasWarned = true;
+    const roundedMs = Math.round(roundTripMs / ROUNDING_MS) * ROUNDING_MS;
+    this.#context.logger.warn('link.slow', {
+      peer,
+      ms: Math.round(roundTripMs),
+      now: [electionMsMin, electionMsMax],
+      heartbeat: Math.max(heartbeatMs, roundedMs),
+      election: RECOMMENDED_ROUND_TRIPS.map((count) => roundedMs * count),
+    });
+  }
+}

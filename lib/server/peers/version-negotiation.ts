@@ -1,0 +1,84 @@
+import type { Introduction, Speaks } from '../../protocol/peer/handshake.ts';
+import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import { committedVersion } from '../../raft/state/configurations.ts';
+import type { View } from '../../raft/state/status.ts';
+import type { NodeId } from '../../raft/types.ts';
+import type { LoopWorld } from '../context.ts';
+
+/** The first cluster version whose nodes send and understand cluster ID reports. */
+const CLUSTER_ID_VERSION = 3;
+/** An advertised version covers this many hellos, because the next advertisement may be lost. */
+const HELLOS_PER_ADVERTISEMENT = 3;
+
+type Advertisement = {
+  readonly incarnation: number;
+  readonly version: number;
+  hellosLeft: number;
+};
+
+/** Tracks the version that the cluster has enabled and the highest version each peer supports. */
+export class VersionNegotiation {
+  /** The highest cluster version that this node supports. */
+  readonly maxSupported: number;
+  readonly #context: Pick<LoopWorld, 'note'>;
+  readonly #advertisements = new Map<NodeId, Advertisement>();
+  readonly #peersWithClusterId = new Set<NodeId>();
+  #clusterVersion = OLDEST_VERSION;
+
+  constructor(context: Pick<LoopWorld, 'identity' | 'note'>) {
+    this.#context = context;
+    this.maxSupported = context.identity.version ?? NEWEST_VERSION;
+  }
+
+  /** The version of the latest committed configuration. */
+  get clusterVersion(): number {
+    return this.#clusterVersion;
+  }
+
+  /** Persists a newly committed version, so that an older binary cannot open this node's data. */
+  onConfigurationChanged(status: View): void {
+    const version = committedVersion(status);
+    if (version === this.#clusterVersion) return;
+    this.#clusterVersion = version;
+    this.#context.note({ version });
+  }
+
+  /** True if this node sends and understands cluster ID reports. */
+  get supportsClusterId(): boolean {
+    return this.maxSupported >= CLUSTER_ID_VERSION;
+  }
+
+  peerSupportsClusterId(id: NodeId): boolean {
+    return this.#peersWithClusterId.has(id);
+  }
+
+  /** Records which handshake messages the process behind a node ID understands. */
+  recordCapabilities({ from, version }: Speaks): void {
+    if (version >= CLUSTER_ID_VERSION) this.#peersWithClusterId.add(from);
+    else this.#peersWithClusterId.delete(from);
+  }
+
+  /** Records the version to assume for the sender's next hellos. */
+  recordAdvertisement({ from, incarnation, version }: Speaks): void {
+    this.#advertisements.set(from, { incarnation, version, hellosLeft: HELLOS_PER_ADVERTISEMENT });
+  }
+
+  /**
+   * Returns the highest version that the sender of a hello supports. Call it once per hello. A
+   * sender without a recent advertisement runs the oldest version, which does not send any.
+   */
+  consumeAdvertisement({ from, incarnation }: Introduction): number {
+    const advertisement = this.#advertisements.get(from);
+    if (advertisement?.incarnation !== incarnation || advertisement.hellosLeft === 0) {
+      return OLDEST_VERSION;
+    }
+    advertisement.hellosLeft -= 1;
+    return advertisement.version;
+  }
+
+  /** Forgets the peer's version, because the peer may come back with a different binary. */
+  onDisconnected(id: NodeId): void {
+    this.#advertisements.delete(id);
+    this.#peersWithClusterId.delete(id);
+  }
+}

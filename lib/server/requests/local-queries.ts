@@ -1,0 +1,138 @@
+import { newTicket, TICKET_MS } from '../../auth/dashboard-token.ts';
+import {
+  notSwitchedOn,
+  OPERATIONS,
+  type OperationsThat,
+  operationOf,
+} from '../../protocol/client/operations.ts';
+import { type Refusal, type Reply, refuse } from '../../protocol/client/request.ts';
+import type { EventFields } from '../../protocol/events.ts';
+import { spokenBy } from '../../raft/membership/cluster-version.ts';
+import { isVoter } from '../../raft/membership/quorum.ts';
+import {
+  committedConfiguration,
+  committedHistory,
+  committedVersion,
+  isSameCommitted,
+} from '../../raft/state/configurations.ts';
+import type { View } from '../../raft/state/status.ts';
+import type { Index } from '../../raft/types.ts';
+import type { Visitor } from '../../transport/authenticator.ts';
+import type { LoopWorld, ServiceWorld } from '../context.ts';
+import { SnapshotTraffic } from '../snapshots/transfers.ts';
+import { objectionIn } from './validate.ts';
+
+/** Answers what any node knows about itself, or null if `op` is not such a question. */
+export function answerAbout(
+  op: string,
+  world: ServiceWorld,
+  view: View | null,
+  asker: Visitor | null,
+): Reply | Refusal | null {
+  const { machine } = world;
+  // a machine of a user may have an operation of that name
+  const isTheirs = op === 'digest' ? !machine.digests : op === 'page' && machine.route(op) !== null;
+  if (!isAbout(op) || isTheirs) return null;
+  if (!view) return refuse('NOT_READY', 'this node is still starting: try again');
+  const { since } = OPERATIONS[op];
+  const objection = objectionIn(view, (version) => {
+    if (since <= version) return null;
+    return refuse('UNKNOWN_OP', notSwitchedOn(`the operation ${op}`, since, version));
+  });
+  return objection ?? ANSWERS[op](world, view, asker);
+}
+
+type About = OperationsThat<{ kind: 'about' }>;
+
+function isAbout(op: string): op is About {
+  return operationOf(op)?.kind === 'about';
+}
+
+const ANSWERS: {
+  readonly [Name in About]: (
+    world: ServiceWorld,
+    view: View,
+    asker: Visitor | null,
+  ) => Reply | Refusal;
+} = {
+  status: (world, view) => {
+    const { quorumId } = world;
+    return { ok: true, ...statusOf(world, view), ...(quorumId !== undefined && { quorumId }) };
+  },
+  members: (_, view) => ({ ok: true, ...membersOf(view) }),
+  digest: ({ machine }) => ({ ok: true, digests: machine.digests?.recent ?? [] }),
+  // whoever may read may see it
+  page: ({ page, identity: { node } }, _, asker) => {
+    if (!page)
+      return refuse('BAD_REQUEST', `node ${node} has no page: give it an address, \`http\``);
+    const ticket = newTicket(page.secret, node, asker?.name ?? null);
+    return { ok: true, link: `${page.http}/#${ticket}`, ttl: TICKET_MS };
+  },
+};
+
+/** The members of the `status` reply (docs/protocol.md); also what the HTTP endpoint shows. */
+export function statusOf(world: LoopWorld | ServiceWorld, view: View) {
+  const { identity, machine, clock, version, accessCounts } = world;
+  const { role, term, leader, commit, last, first, snapshot } = view;
+  const { configuration, configurationIndex } = view;
+  const { outgoing, incoming } = world.snapshots?.traffic ?? new SnapshotTraffic();
+  const history = committedHistory(view) ?? identity.history ?? null;
+  return {
+    node: identity.node,
+    cluster: identity.cluster,
+    ...(history !== null && { history }),
+    role,
+    term,
+    leader,
+    commit,
+    applied: machine.applied,
+    rev: machine.rev,
+    last,
+    first,
+    snapshot,
+    snapshots: { sending: [...outgoing.values()], receiving: incoming },
+    members: configuration.members.map(({ id }) => id),
+    membersIndex: configurationIndex,
+    voter: isVoter(configuration, identity.node),
+    clusterVersion: committedVersion(view),
+    differing: machine.digests?.differing ?? [],
+    uptime: Math.round(clock.now() - world.startedAt),
+    version,
+    packed: true,
+    ...(accessCounts && { keys: accessCounts.keys }),
+  };
+}
+
+/** Who takes part, as this node sees it: what `members` replies, and `raft.members` tells. */
+export function membersOf(view: View) {
+  const { configuration, configurationIndex, catchingUp, commit } = view;
+  const members = configuration.members.map((member) => {
+    const role = isVoter(configuration, member.id) ? 'voter' : 'learner';
+    return { role, ...member, version: spokenBy(member) } as const;
+  });
+  return {
+    members,
+    // a change of voters is under way: both the old and the new ones decide
+    joint: configuration.outgoing.length > 0,
+    index: configurationIndex,
+    committed: commit >= configurationIndex,
+    // what the leader knows of learners that do not hold the log yet
+    catchingUp: catchingUp.map(({ id, match, target, round }) => ({ id, match, target, round })),
+  };
+}
+
+/**
+ * Tells of each view whether the cluster has switched on another version. A node that starts hears anew what was
+ * committed before: what its log had then is no news.
+ */
+export function versionNews(): (past: View | null, view: View) => VersionNews | null {
+  let known: Index | null = null;
+  return (past, view) => {
+    known ??= view.last;
+    if (past === null || isSameCommitted(past, view)) return null;
+    const [from, to] = [committedVersion(past), committedVersion(view)];
+    return from === to || committedConfiguration(view).index <= known ? null : { from, to };
+  };
+}
+
+type VersionNews = EventFields['cluster.version'];

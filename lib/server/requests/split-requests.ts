@@ -1,0 +1,79 @@
+import { PlainRun, requestsIn } from '../../protocol/client/fast-batch.ts';
+import { FRAME_REQUESTS_MAX, hasTooManyMaps, mapsIn } from '../../protocol/client/multi-request.ts';
+import type { RefusedRequest, RequestId } from '../../protocol/client/request.ts';
+import { readRequestId, refuse } from '../../protocol/client/request.ts';
+import { asBuffer } from '../../protocol/msgpack/walk.ts';
+import type { DeskWorld } from './responder.ts';
+
+/** A fast-path batch, one request that is not parsed yet, or one that is already rejected. */
+export type FramePart = PlainRun | Uint8Array | RefusedRequest;
+
+type Context = Pick<DeskWorld, 'limits' | 'exceptions'>;
+
+const TOO_MANY: RefusedRequest = {
+  id: null,
+  refusal: refuse(
+    'TOO_LARGE',
+    `the frame holds more than ${FRAME_REQUESTS_MAX} requests, and none of them had an effect: send smaller frames`,
+  ),
+};
+
+/** Splits a frame from a client into its requests. */
+export function splitFrame(context: Context, frame: Buffer): readonly FramePart[] {
+  if (hasTooManyMaps(frame)) return [TOO_MANY];
+  try {
+    return requestsIn(frame, context.limits.valueBytes);
+  } catch {
+    // Parsing the requests one by one finds the one that throws, and reports it.
+    return mapsIn(frame).map((request) => parseAlone(context, request));
+  }
+}
+
+/** Returns exactly one request for each forwarded item, in fast-path batches where possible. */
+export function splitForwarded(
+  context: Context,
+  items: readonly Uint8Array[],
+): readonly FramePart[] {
+  const joined = Buffer.concat(items);
+  try {
+    const parts = hasTooManyMaps(joined) ? [] : requestsIn(joined, context.limits.valueBytes);
+    return hasSameBoundaries(parts, items) ? parts : items;
+  } catch {
+    return items.map((item) => parseAlone(context, item));
+  }
+}
+
+function parseAlone({ limits, exceptions }: Context, request: Uint8Array): FramePart {
+  try {
+    // The fast path runs again in apply, so a request that makes it throw must not reach the log.
+    if (!hasTooManyMaps(request)) requestsIn(asBuffer(request), limits.valueBytes);
+    return request;
+  } catch (error) {
+    return { id: recoverId(request), refusal: exceptions.report(error, null) };
+  }
+}
+
+/** A truncated item must not be completed by the bytes of the next one. */
+function hasSameBoundaries(
+  parts: readonly (PlainRun | Uint8Array)[],
+  items: readonly Uint8Array[],
+): boolean {
+  let next = 0;
+  for (const part of parts) {
+    let start = 0;
+    for (const end of part instanceof PlainRun ? part.ends : [part.length]) {
+      if (items[next++]?.length !== end - start) return false;
+      start = end;
+    }
+  }
+  return next === items.length;
+}
+
+/** Returns the ID of a request that made a parser throw, or null if reading the ID throws too. */
+export function recoverId(request: Uint8Array): RequestId | null {
+  try {
+    return readRequestId(request);
+  } catch {
+    return null;
+  }
+}

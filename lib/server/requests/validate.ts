@@ -1,0 +1,154 @@
+import { readAsked } from '../../protocol/client/command.ts';
+import {
+  isWithoutEffect,
+  operationOf,
+  ROLES,
+  type Role,
+} from '../../protocol/client/operations.ts';
+import { type Refusal, type Request, refuse } from '../../protocol/client/request.ts';
+import { lacksHistory } from '../../raft/membership/cluster-id.ts';
+import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import { committedHistory, committedVersion } from '../../raft/state/configurations.ts';
+import type { View } from '../../raft/state/status.ts';
+import type { StateMachine } from '../../storage/state-machine.ts';
+import type { Visitor } from '../../transport/authenticator.ts';
+import { type Logger, rateLimited } from '../../util/logger.ts';
+import type { ServiceWorld } from '../context.ts';
+import type { Kind } from './pending.ts';
+
+type Checks = Pick<StateMachine, 'route' | 'check' | 'logTime'>;
+
+/** What has to be done with a request, or why it cannot be taken. */
+export function kindOf(request: Request, machine: Checks, view: View | null): Kind | Refusal {
+  const { op } = request;
+  const kind = operationOf(op)?.kind;
+  // it takes no arguments, and never minded any
+  if (kind === 'snapshot') return kind;
+  if (kind === 'transfer' || kind === 'change') {
+    const objection = objectionIn(view, (version) => {
+      const asked = readAsked(request, undefined, version);
+      return 'ok' in asked ? asked : null;
+    });
+    return objection ?? kind;
+  }
+  // all others are the machine's: that of a user has operations of its own, maybe under the same names
+  const route = machine.route(op);
+  if (route === null) return refuse('UNKNOWN_OP', `no operation is called ${op}`);
+  if (route === 'write' && request.session !== null && !machine.logTime) {
+    // a promise that an effect happens once must not be broken in silence
+    return refuse('SESSION_EXPIRED', 'this state machine keeps no sessions; leave session out');
+  }
+  return objectionIn(view, (version) => machine.check(request, version)) ?? route;
+}
+
+/**
+ * Why a request is not for this cluster, or not yet, as far as histories tell (docs/protocol.md); mostly
+ * null. An address may have passed to another cluster, and a cluster to another history: what a client
+ * knows of sessions, leases and revs would be taken for something else here.
+ */
+export function strangerTo(
+  { history, op, session }: Pick<Request, 'history' | 'op' | 'session'>,
+  view: View,
+): Refusal | null {
+  const { configuration } = view;
+  // the one that is effective is the committed one, if any client knows it
+  if (history !== null && history !== configuration.history) {
+    const committed = committedHistory(view);
+    if (committed !== null && committed !== history) {
+      return refuse(
+        'OTHER_HISTORY',
+        `this cluster has the history ${committed}, and the request is for ${history}: it was founded anew or restored since, or its address passed to this one. Ask status, and begin anew: sessions, leases and revs of the other one mean nothing here`,
+      );
+    }
+    if (committed === null && operationOf(op)?.kind !== 'about') return NOT_KNOWN;
+  }
+  if (configuration.history !== undefined || !lacksHistory(configuration)) return null;
+  const isInSession = session !== null && !isWithoutEffect(op);
+  return isInSession || operationOf(op)?.prolongs ? NOT_BEGUN : null;
+}
+
+const NOT_KNOWN = refuse(
+  'NOT_READY',
+  'this node does not know yet which history its cluster has: ask again, or another node',
+);
+
+/**
+ * Numbers of sessions and leases come from the history, so none is given before there is one, and none is
+ * believed: in a cluster that was restored it could be that of another client by chance.
+ */
+const NOT_BEGUN = refuse(
+  'NOT_READY',
+  'the history of this cluster is about to begin, and with it sessions and leases: ask again',
+);
+
+/**
+ * Why a request cannot be taken, as far as that depends on what the cluster has switched on. What it has
+ * not is refused before it is in the log, where older programs would read it otherwise; only a committed
+ * configuration counts, because one that is not may be replaced.
+ *
+ * A cluster that has just begun, or was just upgraded, switches in a moment: as long as nobody is known to
+ * speak less, the client is told to ask again.
+ *
+ * @param check looks at the request as if that version were on.
+ */
+export function objectionIn(
+  view: View | null,
+  check: (version: number) => Refusal | null,
+): Refusal | null {
+  const version = view ? committedVersion(view) : OLDEST_VERSION;
+  const refusal = check(version);
+  if (refusal === null || !view) return refusal;
+  let needed = version + 1;
+  while (needed <= NEWEST_VERSION && check(needed) !== null) needed += 1;
+  if (needed > NEWEST_VERSION) return refusal;
+  const { members } = view.configuration;
+  const older = members.find((member) => (member.version ?? needed) < needed);
+  if (older) {
+    const why = `Node ${older.id} speaks version ${older.version} at most: start it with a newer program, or without the setting clusterVersion`;
+    return { ...refusal, message: `${refusal.message}. ${why}` };
+  }
+  const silent = members.filter((member) => member.version === undefined).map(({ id }) => id);
+  const who = silent.length === 0 ? 'All do' : `Not heard yet: ${silent.join(', ')}`;
+  return refuse('NOT_READY', `${refusal.message}. ${who}, so ask again in a moment`);
+}
+
+const STRANGER = refuse(
+  'UNAUTHORIZED',
+  'this node does not know whose connection this is: connect again',
+);
+
+/** Who may ask what, where clients have keys. */
+export class Rights {
+  readonly #world: Pick<ServiceWorld, 'machine' | 'accessCounts'>;
+  readonly #logger: Logger;
+
+  constructor(world: Pick<ServiceWorld, 'machine' | 'accessCounts' | 'logger' | 'clock'>) {
+    this.#world = world;
+    this.#logger = rateLimited(world.logger, { by: ['client'], now: world.clock.now });
+  }
+
+  /** Why whoever that is may not ask for `op`; null if it may. */
+  objection(visitor: Visitor, op: string): Refusal | null {
+    if (this.allow(visitor, op)) return null;
+    const { name, role } = visitor;
+    this.#world.accessCounts?.deny(role);
+    if (name === null) return STRANGER;
+    this.#logger.warn('access.denied', { client: name, op, role });
+    const why =
+      role === null
+        ? `the key of ${name} has been taken away`
+        : `${op} needs the role ${this.#neededFor(op)}, and ${name} has ${role}`;
+    return refuse('UNAUTHORIZED', why);
+  }
+
+  allow({ role }: Visitor, op: string): boolean {
+    if (role === null || role === 'admin') return role === 'admin';
+    return ROLES.indexOf(role) >= ROLES.indexOf(this.#neededFor(op));
+  }
+
+  /** A state machine of a user has writes of its own, maybe under the name of a read of ours. */
+  #neededFor(op: string): Role {
+    const known = operationOf(op)?.role ?? 'read';
+    return known !== 'admin' && this.#world.machine.route(op) === 'write' ? 'write' : known;
+  }
+}

@@ -1,0 +1,63 @@
+import { peersOf } from '../../raft/membership/quorum.ts';
+import type { Outcome, Shipment } from '../../raft/output.ts';
+import type { View } from '../../raft/state/status.ts';
+import type { NodeId } from '../../raft/types.ts';
+import type { SnapshotContext } from './context.ts';
+import { ReceiveSnapshots } from './receiver.ts';
+import { SendSnapshot } from './sender.ts';
+import { TakeSnapshots } from './snapshotter.ts';
+
+/**
+ * Owns the components that take, send and receive this node's snapshots. The Raft core decides
+ * which snapshot goes to which follower; these components handle the files and the bytes.
+ */
+export class SnapshotManager {
+  readonly snapshotter: TakeSnapshots;
+  readonly receiver: ReceiveSnapshots;
+  readonly #context: SnapshotContext;
+  readonly #senders = new Map<NodeId, SendSnapshot>();
+  #status: View;
+
+  constructor(context: Omit<SnapshotContext, 'view'>, initialStatus: View) {
+    this.#status = initialStatus;
+    this.#context = { ...context, view: () => this.#status };
+    this.snapshotter = new TakeSnapshots(this.#context);
+    this.receiver = new ReceiveSnapshots(this.#context);
+  }
+
+  /** Starts and stops outgoing transfers, and passes followers' replies to them. */
+  onOutput({ shipments: actions, view: status }: Outcome): void {
+    const previous = this.#status;
+    this.#status = status;
+    const isSameRole = status.role === previous.role && status.term === previous.term;
+    if (!isSameRole || status.configuration !== previous.configuration) {
+      this.#stopObsoleteSenders(status);
+    }
+    for (const action of actions) this.#perform(action);
+  }
+
+  stop(): void {
+    this.snapshotter.stop();
+    for (const to of [...this.#senders.keys()]) this.#stopSender(to);
+  }
+
+  /** Only the leader of the current term sends snapshots, and only to members. */
+  #stopObsoleteSenders(status: View): void {
+    const followers = status.role === 'leader' ? peersOf(status.configuration, status.id) : [];
+    for (const [to, { order }] of this.#senders) {
+      if (!followers.includes(to) || order.term !== status.term) this.#stopSender(to);
+    }
+  }
+
+  #perform(action: Shipment): void {
+    if (action.kind === 'reply') this.#senders.get(action.from)?.onReply(action.message);
+    if (action.kind !== 'send') return;
+    this.#stopSender(action.to);
+    this.#senders.set(action.to, new SendSnapshot(action, this.#context));
+  }
+
+  #stopSender(to: NodeId): void {
+    this.#senders.get(to)?.stop();
+    this.#senders.delete(to);
+  }
+}

@@ -1,0 +1,14 @@
+import type { Index } from '../../raft/types.ts';
+import { type LogStore, lastBefore } from '../../storage/log-store.ts';
+
+/**
+ * Returns the highest index that the log may discard if it keeps `keepBytes` of the entries that
+ * the snapshot at `index` covers. Returns 0 if those entries are smaller than `keepBytes` in total.
+ */
+export function outgrownBefore(
+  index: Index,
+  log: Pick<LogStore, 'bytesAfter'>,
+  keepBytes: number,
+): Index {
+  return lastBefore(log, log.bytesAfter(index) + keepBytes, 0, index);
+}

@@ -1,0 +1,138 @@
+import { isDeepStrictEqual } from 'node:util';
+import type { Outcome } from '../raft/output.ts';
+import type { View } from '../raft/state/status.ts';
+import type { NodeId } from '../raft/types.ts';
+import type { Link } from '../transport/network.ts';
+import { type LogFields, type Logger, rateLimited } from '../util/logger.ts';
+import { majority } from '../util/majority.ts';
+import type { LoopWorld } from './context.ts';
+import type { PauseDetector } from './pause-detector.ts';
+import { versionNews } from './requests/local-queries.ts';
+import { otherEnd, type SnapshotNews } from './snapshots/events.ts';
+import { ATTEMPTS_TOLD } from './snapshots/transfers.ts';
+
+type LoggerContext = Pick<LoopWorld, 'clock' | 'identity' | 'logger'>;
+type Pauses = Pick<PauseDetector, 'recentPauseMs'>;
+
+/** Writes one log line per change of the node's state. Events that can repeat are rate-limited. */
+export class StateLogger {
+  readonly #context: LoggerContext;
+  readonly #pauses: Pauses;
+  readonly #linkLogger: Logger;
+  readonly #alarmLogger: Logger;
+  readonly #connected = new Set<NodeId>();
+  readonly #findVersionChange = versionNews();
+  #previous: View | null = null;
+
+  constructor(context: LoggerContext, pauses: Pauses) {
+    const { logger, clock } = context;
+    this.#context = context;
+    this.#pauses = pauses;
+    // Without a burst, the log could end with "down" for a link that reconnected immediately.
+    this.#linkLogger = rateLimited(logger, { by: ['peer'], burst: 5, now: clock.now });
+    this.#alarmLogger = rateLimited(logger, { by: ['alarm', 'notice'], now: clock.now });
+  }
+
+  onOutput(output: Outcome): void {
+    logSnapshotActions(this.#context.logger, output);
+    for (const alarm of output.alarms) this.#alarmLogger.error('alarm', { alarm });
+    for (const notice of output.notices) this.#alarmLogger.warn('raft.notice', { notice });
+    if (output.view === this.#previous) return;
+    this.#logStatusChange(this.#previous, output);
+    this.#previous = output.view;
+  }
+
+  onSnapshotEvent(event: SnapshotNews): void {
+    const { logger } = this.#context;
+    if (event.kind === 'failed') return logger.warn('snapshot.failed', { reason: event.reason });
+    const { index, bytes } = event.snapshot;
+    const level = event.kind === 'damaged' ? 'warn' : 'info';
+    logger[level](`snapshot.${event.kind}`, { ...otherEnd(event), index, bytes });
+  }
+
+  /** Records which peers are connected, which helps to explain a lost leader. */
+  trackLink({ peer, up }: Link): void {
+    if (up) this.#connected.add(peer);
+    else this.#connected.delete(peer);
+  }
+
+  logLink({ peer, up }: Link): void {
+    if (up) this.#linkLogger.info('peer.up', { peer });
+    else this.#linkLogger.warn('peer.down', { peer });
+  }
+
+  #logStatusChange(previous: View | null, output: Outcome): void {
+    const { logger, identity } = this.#context;
+    const { view: status } = output;
+    const { role, term, leader } = status;
+    const hasLeaderChanged = leader !== (previous?.leader ?? null);
+    if (previous && hasLeaderChanged && leader === null) this.#logLostLeader(previous, output);
+    if (role !== previous?.role) logger.info('role', { role, term, last: status.last });
+    if (hasLeaderChanged && leader !== null && leader !== identity.node) {
+      logger.info('leader', { leader, term });
+    }
+    if (previous && status.configuration !== previous.configuration) {
+      const members = summarizeMembers(status);
+      // A configuration that only updates an address or a version is not a membership change.
+      if (!isDeepStrictEqual(members, summarizeMembers(previous))) {
+        logger.info('members', { index: status.configurationIndex, ...members });
+      }
+    }
+    const versionChange = this.#findVersionChange(previous, status);
+    if (versionChange) logger.info('cluster.version', versionChange);
+  }
+
+  #logLostLeader(previous: View, output: Outcome): void {
+    const { logger, identity } = this.#context;
+    const cause = this.#explainLostLeader(previous, output);
+    // The node that started the new election has already logged a warning.
+    const level = cause['why'] === 'term' ? 'info' : 'warn';
+    const { leader: former, term } = previous;
+    if (former === identity.node) logger[level]('leader.left', { term, ...cause });
+    else logger[level]('leader.lost', { term: output.view.term, former, ...cause });
+  }
+
+  /**
+   * Returns the most likely cause in the field `why`:
+   *
+   * - `term`: another node started an election.
+   * - `paused`: this process was paused.
+   * - `disk`: this node was the leader and its disk stalled.
+   * - `gone`: the leader is disconnected or, if this node was the leader, a majority is.
+   * - `silent`: the connections are up, but the peers did not respond.
+   */
+  #explainLostLeader({ id, leader, term, configuration }: View, output: Outcome): LogFields {
+    if (output.view.term > term) return { why: 'term' };
+    const pausedMs = this.#pauses.recentPauseMs(this.#context.clock.now());
+    if (pausedMs > 0) return { why: 'paused', pausedMs };
+    if (leader !== id) return { why: this.#connected.has(leader as NodeId) ? 'silent' : 'gone' };
+    const { now, unstoredSince, settings } = output.state;
+    if (now - (unstoredSince ?? now) >= settings.diskStallMs) return { why: 'disk' };
+    const { voters } = configuration;
+    const reachable = voters.filter((voter) => voter === id || this.#connected.has(voter));
+    return { why: reachable.length >= majority(voters.length) ? 'silent' : 'gone' };
+  }
+}
+
+/** Logs the snapshots that this node starts to send or to install. */
+function logSnapshotActions(logger: Logger, { shipments: actions, release }: Outcome): void {
+  for (const action of actions) {
+    if (action.kind !== 'send') continue;
+    const { to, snapshot, attempt } = action;
+    const { index, bytes } = snapshot;
+    if (attempt < ATTEMPTS_TOLD) logger.info('snapshot.send', { to, index, bytes, attempt });
+    else logger.warn('snapshot.again', { to, index, bytes, attempt });
+  }
+  if (!release?.install) return;
+  const { index, bytes } = release.install;
+  logger.info('snapshot.install', { index, bytes });
+}
+
+function summarizeMembers({ configuration }: View): LogFields {
+  const { voters, outgoing, learners } = configuration;
+  return {
+    voters,
+    ...(outgoing.length > 0 && { outgoing }),
+    ...(learners.length > 0 && { learners }),
+  };
+}

@@ -1,0 +1,75 @@
+import { type Entry, payloadOf } from '../../raft/log/entry.ts';
+import type { Configuration, ConfigurationAt, Index } from '../../raft/types.ts';
+
+/** A log with a running hash, so that whole prefixes are compared as two numbers. */
+export class History {
+  readonly entries: Entry[] = [];
+  readonly #hashes: number[] = [0];
+  /** That of the beginning is at 0. */
+  readonly configurations: ConfigurationAt[];
+
+  constructor(founded: Configuration, entries: readonly Entry[] = []) {
+    this.configurations = [{ index: 0, configuration: founded }];
+    this.put(entries);
+  }
+
+  get last(): Index {
+    return this.entries.length;
+  }
+
+  /** Entries take the place of whatever was at or after the first of them. */
+  put(entries: readonly Entry[]): void {
+    const [first] = entries;
+    if (!first) return;
+    if (first.index > this.last + 1) throw new Error(`a gap before entry ${first.index}`);
+    this.entries.length = first.index - 1;
+    this.#hashes.length = first.index;
+    while (this.latest.index >= first.index) this.configurations.pop();
+    for (const entry of entries) {
+      this.#hashes.push(hash(this.#hashes.at(-1) as number, entry));
+      this.entries.push(entry);
+      if (entry.kind === 'config') this.#adopt(entry);
+    }
+  }
+
+  #adopt(entry: Entry): void {
+    const configuration = JSON.parse(Buffer.from(payloadOf(entry)).toString()) as Configuration;
+    this.configurations.push({ index: entry.index, configuration });
+  }
+
+  get latest(): ConfigurationAt {
+    return this.configurations.at(-1) as ConfigurationAt;
+  }
+
+  /** The configuration in which the entry at `index` stands, and all later ones. */
+  since(index: Index): readonly ConfigurationAt[] {
+    return this.configurations.slice(
+      this.configurations.findLastIndex((one) => one.index <= index),
+    );
+  }
+
+  hashAt(index: Index): number | null {
+    return this.#hashes[index] ?? null;
+  }
+
+  termAt(index: Index): number {
+    return this.entries[index - 1]?.term ?? 0;
+  }
+
+  upTo(index: Index): History {
+    const [first] = this.configurations as [ConfigurationAt];
+    return new History(first.configuration, this.entries.slice(0, index));
+  }
+}
+
+/** A record's own checksum, at offset 4, stands for its bytes. */
+function hash(before: number, { index, term, record }: Entry): number {
+  const byte = (at: number): number => record[at] as number;
+  const sum = byte(4) | (byte(5) << 8) | (byte(6) << 16) | (byte(7) << 24);
+  return mixed(mixed(mixed(before, sum), term), index) >>> 0;
+}
+
+function mixed(before: number, part: number): number {
+  const hash = Math.imul(before ^ part, 0x9e3779b1);
+  return hash ^ (hash >>> 15);
+}

@@ -1,0 +1,180 @@
+import type { Span } from '../../kv/engine/byte-slice.ts';
+import {
+  KEY_BYTES_MAX,
+  type Order,
+  type Revision,
+  type Row,
+  reviseApart,
+  type Table,
+  type Tables,
+} from '../../kv/engine/store.ts';
+import { StagedTables, type StageLimits } from '../../kv/engine/write-back-store.ts';
+import { type Image, ReplaceableMachine } from '../../kv/snapshot-support.ts';
+import { type MachineLimits, openMachine } from '../../kv/state-machine.ts';
+import { unpack } from '../../protocol/msgpack/decode.ts';
+import { pack } from '../../protocol/msgpack/encode.ts';
+import type { CopiedState } from '../../storage/state-machine.ts';
+import { assert } from '../../util/assert.ts';
+import { StorageError } from '../../util/errors.ts';
+
+/** The twin of LMDB in memory: the same results in the same order, for up to a hundred thousand keys a table. */
+export class MemoryTables implements Tables {
+  readonly #tables = new Map<string, MemoryTable>();
+  /** Takes back each write of the running transaction; null outside of one. */
+  #undo: (() => void)[] | null = null;
+
+  open(name: string): Table {
+    assert(this.#undo === null, 'a table is opened outside of transactions');
+    const note = (undo: () => void): void => {
+      assert(this.#undo !== null, 'a write needs a transaction');
+      this.#undo.push(undo);
+    };
+    const table = this.#tables.get(name) ?? new MemoryTable(note);
+    this.#tables.set(name, table);
+    return table;
+  }
+
+  transaction(work: () => undefined, settle?: () => undefined): void {
+    assert(this.#undo === null, 'transactions do not nest');
+    const undo: (() => void)[] = [];
+    this.#undo = undo;
+    try {
+      work();
+      settle?.();
+    } catch (reason) {
+      for (const one of undo.reverse()) one();
+      throw reason;
+    } finally {
+      this.#undo = null;
+    }
+  }
+
+  image(): Buffer {
+    assert(this.#undo === null, 'tables are copied outside of transactions');
+    const tables = [...this.#tables].map(([name, table]) => {
+      return [name, [...table.rows(null, null)].map(({ key, value }) => [key, value])];
+    });
+    return pack(tables);
+  }
+
+  /** Puts what `image` gave in the place of everything, also in tables that are open. @returns false if it is none. */
+  restore(image: Buffer): boolean {
+    const unpacked = unpack(image);
+    if (typeof unpacked === 'string' || !Array.isArray(unpacked.value)) return false;
+    for (const table of this.#tables.values()) table.clear();
+    for (const [name, rows] of unpacked.value as [string, [Buffer, Buffer][]][]) {
+      const table = this.open(name) as MemoryTable;
+      for (const [key, value] of rows) table.set(latin1(key), value);
+    }
+    return true;
+  }
+
+  async close(): Promise<void> {
+    assert(this.#undo === null, 'the tables are closed outside of transactions');
+  }
+}
+
+/** Keys are kept as strings of one character a byte, which compare as the bytes do. */
+class MemoryTable implements Table {
+  readonly #note: (undo: () => void) => void;
+  readonly #values = new Map<string, Buffer>();
+  /** In order; null once there is another one, or one less. */
+  #names: readonly string[] | null = null;
+
+  /** @param note is told of each write how it is taken back. */
+  constructor(note: (undo: () => void) => void) {
+    this.#note = note;
+  }
+
+  get(key: Uint8Array): Buffer | null {
+    return this.#values.get(nameOf(key)) ?? null;
+  }
+
+  put(key: Uint8Array, value: Uint8Array): void {
+    this.#write(nameOf(key), Buffer.from(value));
+  }
+
+  revise(key: Span, length: number, revision: Revision): void {
+    reviseApart(this, key, length, revision);
+  }
+
+  remove(key: Uint8Array): void {
+    this.#write(nameOf(key), undefined);
+  }
+
+  *rows(from: Uint8Array | null, to: Uint8Array | null, order?: Order): Iterable<Row> {
+    for (const name of this.#between(from, to, order)) {
+      const value = this.#values.get(name);
+      assert(value !== undefined, 'a table is not written to while it is read');
+      yield { key: Buffer.from(name, 'latin1'), value: Buffer.from(value) };
+    }
+  }
+
+  *keys(from: Uint8Array | null, to: Uint8Array | null, order?: Order): Iterable<Buffer> {
+    for (const name of this.#between(from, to, order)) yield Buffer.from(name, 'latin1');
+  }
+
+  /** Writes or, given undefined, removes, without a word to the transaction. */
+  set(name: string, value: Buffer | undefined): void {
+    if (this.#values.has(name) !== (value !== undefined)) this.#names = null;
+    if (value === undefined) this.#values.delete(name);
+    else this.#values.set(name, value);
+  }
+
+  clear(): void {
+    this.#values.clear();
+    this.#names = null;
+  }
+
+  #write(name: string, value: Buffer | undefined): void {
+    const before = this.#values.get(name);
+    this.#note(() => this.set(name, before));
+    this.set(name, value);
+  }
+
+  #between(from: Uint8Array | null, to: Uint8Array | null, order?: Order): readonly string[] {
+    this.#names ??= [...this.#values.keys()].sort();
+    const low = from === null ? '' : latin1(from);
+    const high = to === null ? null : latin1(to);
+    const names = this.#names.filter((name) => name >= low && (high === null || name < high));
+    return order === 'falling' ? names.reverse() : names;
+  }
+}
+
+function nameOf(key: Uint8Array): string {
+  assert(key.length > 0 && key.length <= KEY_BYTES_MAX, `a key has 1 to ${KEY_BYTES_MAX} bytes`);
+  return latin1(key);
+}
+
+function latin1(key: Uint8Array): string {
+  return Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1');
+}
+
+/** Small, so that what is in memory and what is below it take turns in short runs as well. */
+const STAGED: StageLimits = { rows: 32, bytes: 64 * 1024, generationBytes: 4096 };
+
+const NO_PAUSE = async (): Promise<void> => {};
+
+/** The key-value database in memory. `tables` lack what was written last, until it is closed. */
+export function openInMemory(tables: MemoryTables, limits: MachineLimits): ReplaceableMachine {
+  let staged = new StagedTables(tables, STAGED);
+  let machine = openMachine(staged, limits);
+  const image: Image = {
+    copy: async (write): Promise<CopiedState> => {
+      const { applied: index, appliedTerm: term, rev } = machine;
+      await write(await staged.whole(() => tables.image(), NO_PAUSE));
+      return { applied: { index, term }, rev };
+    },
+    replace: async (content) => {
+      const parts: Uint8Array[] = [];
+      for await (const part of content) parts.push(Uint8Array.from(part));
+      if (!tables.restore(Buffer.concat(parts))) {
+        throw new StorageError('CORRUPT', 'a snapshot holds no tables');
+      }
+      staged = new StagedTables(tables, STAGED);
+      machine = openMachine(staged, limits);
+      return machine;
+    },
+  };
+  return new ReplaceableMachine(machine, image);
+}

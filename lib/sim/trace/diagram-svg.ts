@@ -1,0 +1,141 @@
+import type { Millis, NodeId } from '../../raft/types.ts';
+import { type Flight, type MailKind, type Scene, tellFlight, tellStand } from './recording.ts';
+
+/** Room at the sides and above, for names and captions; between lanes; half the height of a lane. */
+const SIDE = 64;
+const TOP = 120;
+const GAP = 120;
+const HALF = 7;
+/** Least and most width of the time, and how much of it mail should have. */
+const WIDTH_MIN = 1320;
+const WIDTH_MAX = 5000;
+const WIDTH_OF_LETTER = 2.5;
+const TICKS = 12;
+/** Words of what strikes one server stand in so many rows, one after the other. */
+const ROWS = 4;
+
+/** Colours that are seen on white and on black. */
+const STYLE = `
+text { font: 11px ui-sans-serif, system-ui, Helvetica, Arial, sans-serif; fill: #0f172a }
+.paper { fill: #ffffff }
+.title { font-size: 15px; font-weight: 600 }
+.grid { stroke: #94a3b8; stroke-opacity: 0.3 }
+.fault { fill: #ef4444 }
+.blow, .cross { stroke: #ef4444; stroke-width: 1.5; fill: none }
+.commit { stroke: #0f172a; stroke-width: 1.6 }
+.role { fill: #94a3b8 }
+.role.leader { fill: #16a34a }
+.role.precandidate { fill: #fcd34d }
+.role.candidate { fill: #f97316 }
+.role.down { fill: none; stroke: #94a3b8; stroke-dasharray: 2 4 }
+.mail { stroke: #a16207; stroke-width: 1.1 }
+.mail.lost { stroke-dasharray: 4 3 }
+.mail.votes { stroke: #c026d3 }
+.mail.append { stroke: #3b82f6 }
+.mail.snapshot { stroke: #8b5cf6 }
+.mail.beats { stroke: #94a3b8; stroke-width: 0.7 }
+.mail.damaged { stroke: #ef4444 }
+@media (prefers-color-scheme: dark) {
+.paper { fill: #0b1220 } text { fill: #e2e8f0 } .commit { stroke: #e2e8f0 } .fault { fill: #f87171 }
+}`;
+
+const LEGEND =
+  'green leads, orange stands for election, dotted is down; mail: pink votes, blue appends, violet snapshots, grey beats, brown requests and introductions; × never arrives; strokes in lanes are commits';
+
+/** Where things are: time goes to the right, every server has a lane. */
+type Layout = { readonly x: (at: Millis) => number; readonly y: (id: NodeId) => number };
+
+/** A space-time diagram as one SVG that needs nothing else, for light and dark. @param violation is told in red. */
+export function drawSvg(scene: Scene, title: string, violation: string | null): string {
+  const { from, to, servers, flights, marks } = scene;
+  const inner = Math.min(WIDTH_MAX, Math.max(WIDTH_MIN, flights.length * WIDTH_OF_LETTER));
+  const layout: Layout = {
+    x: (at) => SIDE + ((at - from) * inner) / Math.max(to - from, 0.001),
+    y: (id) => TOP + GAP * servers.indexOf(id),
+  };
+  const width = inner + 2 * SIDE;
+  const height = TOP + GAP * servers.length;
+  const ticks = Array.from({ length: TICKS + 1 }, (_, i) => from + ((to - from) * i) / TICKS);
+  const parts = [
+    `<style>${STYLE}</style>`,
+    `<rect class="paper" width="${width}" height="${height}"/>`,
+    words(SIDE, 26, 'title', title),
+    words(SIDE, 44, 'fault', violation?.split('\n')[0] ?? ''),
+    words(SIDE, 62, '', LEGEND),
+    ...ticks.flatMap((at) => [
+      line('grid', [layout.x(at), 76], [layout.x(at), height - 40], ''),
+      words(layout.x(at) - 20, height - 24, '', `${at.toFixed(0)} ms`),
+    ]),
+    ...flights.map((flight) => drawFlight(scene, layout, flight)),
+    ...servers.flatMap((id) => drawLane(scene, layout, id)),
+    ...marks.flatMap(({ at, id, kind, text }, i) => {
+      const [x, y] = [layout.x(at), layout.y(id)];
+      if (kind === 'commit') return line('commit', [x, y - HALF + 2], [x, y + HALF - 2], text);
+      const top = y - 20 - 12 * (i % ROWS);
+      return [line('blow', [x, top], [x, y + HALF], text), words(x + 3, top, 'fault', text)];
+    }),
+  ];
+  const size = `viewBox="0 0 ${width} ${height}" width="${width}" height="${height}"`;
+  return `<svg xmlns="http://www.w3.org/2000/svg" ${size}>\n${parts.join('\n')}\n</svg>\n`;
+}
+
+/** What a server is, piece by piece. */
+function drawLane(scene: Scene, { x, y }: Layout, id: NodeId): readonly string[] {
+  const all = scene.stands.filter((stand) => stand.id === id);
+  const pieces = all.map((stand, i) => {
+    const start = x(stand.at);
+    const length = Math.max(1, x(all[i + 1]?.at ?? scene.to) - start);
+    const place = `x="${round(start)}" y="${y(id) - HALF}" width="${round(length)}"`;
+    const told = `<title>${safe(tellStand(stand))}</title>`;
+    return `<rect class="role ${stand.role}" ${place} height="${2 * HALF}">${told}</rect>`;
+  });
+  const leads = all.filter(({ role }) => role === 'leader');
+  return [
+    words(SIDE - 56, y(id) + 4, 'title', `n${id}`),
+    ...pieces,
+    ...leads.map(({ at, term }) => words(x(at), y(id) + HALF + 12, '', `leads ${term}`)),
+  ];
+}
+
+/** From where it was sent to where it arrived; what never does ends on its way. */
+function drawFlight({ delayMs, from }: Scene, { x, y }: Layout, flight: Flight): string {
+  const { sentAt, at, isUnderWay, words: mail } = flight;
+  const until = at ?? (sentAt ?? from) + delayMs;
+  const side = Math.sign(y(flight.to) - y(flight.from)) * HALF;
+  const start = [x(sentAt ?? until - delayMs), y(flight.from) + side] as const;
+  const end = [x(until), y(flight.to) - side] as const;
+  const kinds = `mail ${groupOf(mail.kind)}`;
+  if (at !== null) return line(kinds, start, end, tellFlight(flight));
+  const [cx, cy] = [(start[0] + end[0]) / 2, (start[1] + end[1]) / 2];
+  const drawn = line(`${kinds} lost`, start, [cx, cy], tellFlight(flight));
+  if (isUnderWay) return drawn;
+  return `${drawn}<path class="cross" d="M${round(cx - 3)} ${round(cy - 3)}l6 6m0 -6l-6 6"/>`;
+}
+
+function groupOf(kind: MailKind): string {
+  if (/Vote|TimeoutNow/.test(kind)) return 'votes';
+  if (kind.startsWith('Append')) return 'append';
+  if (kind.startsWith('Install')) return 'snapshot';
+  if (kind.startsWith('Heartbeat')) return 'beats';
+  return kind === 'Unreadable' ? 'damaged' : 'passed';
+}
+
+type Point = readonly [x: number, y: number];
+
+/** @param told what is shown when one points at it. */
+function line(kinds: string, [x1, y1]: Point, [x2, y2]: Point, told: string): string {
+  const place = `x1="${round(x1)}" y1="${round(y1)}" x2="${round(x2)}" y2="${round(y2)}"`;
+  return `<line class="${kinds}" ${place}><title>${safe(told)}</title></line>`;
+}
+
+function words(x: number, y: number, kind: string, text: string): string {
+  return `<text class="${kind}" x="${round(x)}" y="${round(y)}">${safe(text)}</text>`;
+}
+
+function round(value: number): number {
+  return Math.round(value * 10) / 10;
+}
+
+function safe(text: string): string {
+  return text.replace(/[&<>"]/g, (letter) => `&#${letter.charCodeAt(0)};`);
+}

@@ -1,0 +1,34 @@
+import type { Turn } from '../../raft/input.ts';
+import type { Outcome } from '../../raft/output.ts';
+import type { Millis, NodeId, Term } from '../../raft/types.ts';
+import type { Simulation } from '../simulation.ts';
+import type { Watcher } from '../trace/tracer.ts';
+
+/**
+ * A workload that sends a quorum read to every leader as soon as it is elected.
+ *
+ * Until a new leader commits an entry of its own term, its commit index can be behind a write that an earlier
+ * leader acknowledged, so it must not serve reads from its state machine (thesis §6.4). That period lasts about
+ * one round trip. The regular clients almost never hit it, because they back off while there is no leader.
+ */
+export class NewLeaderReads implements Watcher {
+  readonly #sim: Simulation;
+  /** The last term in which each node was elected. */
+  readonly #terms = new Map<NodeId, Term>();
+
+  constructor(sim: Simulation) {
+    this.#sim = sim;
+  }
+
+  turn(_: Millis, id: NodeId, { inputs }: Turn, { view }: Outcome): void {
+    if (view.role !== 'leader' || view.hasCommitted) return;
+    const { agenda, clients, judge } = this.#sim;
+    if (this.#terms.get(id) !== view.term) {
+      this.#terms.set(id, view.term);
+      // The read is a separate event, so that the node's turn finishes first.
+      agenda.after(0, () => clients.sendQuorumRead(id));
+    }
+    const isBehind = view.commit < clients.acknowledgedIndex;
+    if (isBehind && inputs.some(({ kind }) => kind === 'Asked')) judge.places.readAtNewLeader += 1;
+  }
+}

@@ -1,0 +1,45 @@
+import { statSync } from 'node:fs';
+import type { Disk, DiskFile } from './disk.ts';
+
+export function isDirectory(path: string): boolean {
+  return statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
+}
+
+/** Has a file open for as long as `work` takes. */
+export async function withFile<T>(
+  disk: Disk,
+  name: string,
+  work: (file: DiskFile) => Promise<T>,
+): Promise<T> {
+  const file = await disk.open(name);
+  try {
+    return await work(file);
+  } finally {
+    await file.close();
+  }
+}
+
+/** All that is in a file; null if there is none. */
+export async function readFile(disk: Disk, name: string): Promise<Buffer | null> {
+  if (!(await disk.list()).includes(name)) return null;
+  return withFile(disk, name, async (file) => file.read(0, await file.size()));
+}
+
+/** Writes a file anew, by way of one called `temporary`: after a crash all of either is there. */
+export async function replaceFile(
+  disk: Disk,
+  name: string,
+  temporary: string,
+  text: string,
+): Promise<void> {
+  if ((await disk.list()).includes(temporary)) await disk.remove(temporary);
+  const file = await disk.create(temporary);
+  try {
+    file.write(0, [Buffer.from(`${text}\n`)]);
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+  await disk.rename(temporary, name);
+  await disk.syncDirectory();
+}

@@ -1,0 +1,189 @@
+import {
+  copyRecords,
+  type Entry,
+  peekRecord,
+  RECORD_HEADER_BYTES,
+  recordBytes,
+} from '../../raft/log/entry.ts';
+import { readConfiguration } from '../../raft/membership/codec.ts';
+import type { ConfigurationAt, EntryId, HardState, Index, Term } from '../../raft/types.ts';
+import { checksum, checksumOf } from '../../util/checksum.ts';
+import { putU32, putU48, u32At, u48At } from '../../util/little-endian.ts';
+import { corrupt, type LogPosition, SECTOR_BYTES } from './segment.ts';
+
+/**
+ * The file format of the write-ahead log, inner part: one batch is what one sync makes durable.
+ *
+ *     header    96 bytes, below
+ *     records   as they are everywhere (lib/raft/log/entry.ts), one run of consecutive indexes
+ *     zeros     up to the end of the last sector
+ *     end       the last 16 bytes of that sector
+ *
+ *     header  0  u32  magic "RMQB"         4  u32  CRC-32 of the rest of the header
+ *             8  u32  owner               12  u32  number of records
+ *            16  u48  segment id          22  u48  offset in the segment
+ *            28  u48  bytes of the batch  34  u48  sequence: counts batches from 1
+ *            40  u32  checksum of the batch before, 0 for the first of all
+ *            44  u48  index of the first record: it and all after it are replaced
+ *            50  u48  term                56  u48  vote, 0 for none
+ *            62  u48  segment that continues the log, 0 unless this batch ends its segment
+ *            68  u48  mark: segment       74  u48  mark: offset
+ *            80  u48  mark: last index    86  u48  mark: its term
+ *            92  u32  1 if the log begins with this batch: all that lies before it is gone, else 0
+ *     end     0  u32  CRC-32 of the batch up to here
+ *             4  u48  sequence            10  u16  zero
+ *            12  u32  magic "RMQE"
+ *
+ * The mark says what was durable before this batch was written. So whoever finds a batch, or only
+ * its header, knows that everything before the mark may have been acknowledged.
+ */
+export type BatchHeader = {
+  readonly owner: number;
+  readonly place: LogPosition;
+  readonly bytes: number;
+  readonly sequence: number;
+  readonly chain: number;
+  readonly count: number;
+  readonly first: Index;
+  readonly hard: HardState;
+  readonly next: number;
+  /** Everything before it is durable. A batch is written when that is so of all before it: so it is its place. */
+  readonly mark: LogPosition;
+  readonly before: EntryId;
+  readonly begins: boolean;
+};
+
+export const HEADER_BYTES = 96;
+export const END_BYTES = 16;
+const MAGIC = 0x42514d52;
+const END_MAGIC = 0x45514d52;
+
+export function batchBytes(entries: readonly Entry[]): number {
+  const bytes = HEADER_BYTES + recordBytes(entries) + END_BYTES;
+  return Math.ceil(bytes / SECTOR_BYTES) * SECTOR_BYTES;
+}
+
+/** What follows neither from the entries nor from the place. */
+type NewHeader = Omit<BatchHeader, 'bytes' | 'count' | 'first' | 'mark'>;
+
+/** Fills `into` with the whole batch. @returns its checksum, which the next batch carries on. */
+export function encodeBatch(header: NewHeader, entries: readonly Entry[], into: Buffer): number {
+  encodeHeader(header, entries, into);
+  const offset = copyRecords(entries, into, HEADER_BYTES);
+  const end = into.length - END_BYTES;
+  into.fill(0, offset, end);
+  const sum = checksum(into.subarray(0, end));
+  putU32(into, end, sum);
+  putU48(into, end + 4, header.sequence);
+  into[end + 10] = 0;
+  into[end + 11] = 0;
+  putU32(into, end + 12, END_MAGIC);
+  return sum;
+}
+
+function encodeHeader(header: NewHeader, entries: readonly Entry[], into: Buffer): void {
+  const { place, before, hard } = header;
+  putU32(into, 0, MAGIC);
+  putU32(into, 8, header.owner);
+  putU32(into, 12, entries.length);
+  putU48(into, 16, place.segment);
+  putU48(into, 22, place.offset);
+  putU48(into, 28, into.length);
+  putU48(into, 34, header.sequence);
+  putU32(into, 40, header.chain);
+  putU48(into, 44, entries[0]?.index ?? before.index + 1);
+  putU48(into, 50, hard.term);
+  putU48(into, 56, hard.vote ?? 0);
+  putU48(into, 62, header.next);
+  putU48(into, 68, place.segment);
+  putU48(into, 74, place.offset);
+  putU48(into, 80, before.index);
+  putU48(into, 86, before.term);
+  putU32(into, 92, header.begins ? 1 : 0);
+  putU32(into, 4, checksumOf(into, 8, HEADER_BYTES));
+}
+
+/** Null if that is no header of a batch of `owner` written to exactly `place`. */
+export function decodeHeader(
+  bytes: Buffer,
+  offset: number,
+  owner: number,
+  place: LogPosition,
+): BatchHeader | null {
+  // Cheapest first: this is asked of every sector when a log is searched for later batches.
+  if (bytes.length - offset < HEADER_BYTES || u32At(bytes, offset) !== MAGIC) return null;
+  if (u32At(bytes, offset + 4) !== checksumOf(bytes, offset + 8, offset + HEADER_BYTES))
+    return null;
+  if (u48At(bytes, offset + 16) !== place.segment) return null;
+  if (u48At(bytes, offset + 22) !== place.offset) return null;
+  if (u32At(bytes, offset + 8) !== owner) return null;
+  return {
+    owner,
+    place,
+    count: u32At(bytes, offset + 12),
+    bytes: u48At(bytes, offset + 28),
+    sequence: u48At(bytes, offset + 34),
+    chain: u32At(bytes, offset + 40),
+    first: u48At(bytes, offset + 44),
+    hard: { term: u48At(bytes, offset + 50), vote: u48At(bytes, offset + 56) || null },
+    next: u48At(bytes, offset + 62),
+    mark: { segment: u48At(bytes, offset + 68), offset: u48At(bytes, offset + 74) },
+    before: { index: u48At(bytes, offset + 80), term: u48At(bytes, offset + 86) },
+    begins: u32At(bytes, offset + 92) === 1,
+  };
+}
+
+/** Null if the batch is not complete, or not as it was written. */
+export function verifyBatch(batch: Buffer): number | null {
+  const end = batch.length - END_BYTES;
+  const sum = checksumOf(batch, 0, end);
+  return sum === u32At(batch, end) ? sum : null;
+}
+
+/**
+ * How much of the end of batch number `sequence` the last bytes of `sector` show. One flipped bit
+ * leaves a part, so a rotten batch does not pass for one that was never finished.
+ */
+export function endIn(sector: Buffer, sequence: number): 'whole' | 'part' | 'none' {
+  const end = sector.length - END_BYTES;
+  const hasSequence = u48At(sector, end + 4) === sequence;
+  const hasMagic = u32At(sector, end + 12) === END_MAGIC;
+  if (hasSequence && hasMagic) return 'whole';
+  return hasSequence || hasMagic ? 'part' : 'none';
+}
+
+/** The records must follow each other, before any of them counts. @returns the configurations among them. */
+export function checkRecords(
+  header: BatchHeader,
+  batch: Buffer,
+  termBefore: Term,
+  path: string,
+): readonly ConfigurationAt[] {
+  const configurations: ConfigurationAt[] = [];
+  const end = batch.length - END_BYTES;
+  let at = HEADER_BYTES;
+  let termMin = termBefore;
+  for (let i = 0; i < header.count; i += 1) {
+    const { bytes, kind, term, index } = peekRecord(batch, at);
+    const isInside = bytes >= RECORD_HEADER_BYTES && at + bytes <= end;
+    const follows = index === header.first + i && term >= termMin && term <= header.hard.term;
+    if (!isInside || !follows) {
+      throw corrupt(path, header.place.offset + at, 'the records of a batch do not fit together');
+    }
+    if (kind === 'config') {
+      const configuration = readConfiguration(batch.subarray(at + RECORD_HEADER_BYTES, at + bytes));
+      // none is ever stored that cannot be read
+      if (typeof configuration === 'string') {
+        throw corrupt(
+          path,
+          header.place.offset + at,
+          `entry ${index} of the log is ${configuration}`,
+        );
+      }
+      configurations.push({ index, configuration });
+    }
+    termMin = term;
+    at += bytes;
+  }
+  return configurations;
+}

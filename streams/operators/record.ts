@@ -1,0 +1,20 @@
+import type { Turn } from '../../lib/raft/input.ts';
+import type { Outcome } from '../../lib/raft/output.ts';
+import type { RaftState } from '../../lib/raft/state/state.ts';
+import type { TurnRecorder } from '../../lib/server/turn-recorder.ts';
+
+/** All that one turn hands to the next. */
+export type Fold = { readonly state: RaftState };
+
+/** `step` as a fold over turns, with what goes into it and what comes out of it written down. */
+export function recording(
+  step: (state: RaftState, turn: Turn) => Outcome,
+  recorder: TurnRecorder | null | undefined,
+): (past: Fold, turn: Turn) => Outcome {
+  return ({ state }, turn) => {
+    recorder?.before(state, turn);
+    const outcome = step(state, turn);
+    recorder?.after(outcome);
+    return outcome;
+  };
+}

@@ -1,0 +1,58 @@
+import { mergeMap, type Observable, type OperatorFunction } from 'rxjs';
+import type { Input } from '../lib/raft/input.ts';
+import { recordBytes } from '../lib/raft/log/entry.ts';
+import type { Outcome } from '../lib/raft/output.ts';
+import type { LoopWorld } from '../lib/server/context.ts';
+import type { LogStore } from '../lib/storage/log-store.ts';
+import { batchMap } from './operators/batch-map.ts';
+
+declare const durable: unique symbol;
+
+/** Proof that `T`, and everything decided before it, would survive a crash. Minted only here. */
+export type Durable<T> = T & { readonly [durable]: true };
+
+/** Bounded by what peers and clients may have in flight; far below this in any real trouble. */
+const PENDING_MAX = 65_536;
+/**
+ * Written and synced at a time: more gains nothing, holds up the loop, and would need larger segments of
+ * the log than those that are made in advance.
+ */
+const BATCH_BYTES_MAX = 4 << 20;
+
+/**
+ * Turns decisions into durable decisions, in order: one sync covers all that waited for the last.
+ *
+ * @throws {StorageError} through the stream, once and for all: a node that could not sync must
+ *   not guess what the disk holds. It stops, and recovers by reading its log back.
+ */
+export function groupCommit(
+  log: LogStore,
+  { clock, raftCounts }: Pick<LoopWorld, 'clock' | 'raftCounts'>,
+): OperatorFunction<Outcome, readonly Durable<Outcome>[]> {
+  return batchMap(
+    (outcomes: readonly Outcome[]) => {
+      const proven = outcomes as readonly Durable<Outcome>[];
+      const writes = outcomes.map(({ write }) => write).filter((write) => write !== null);
+      if (writes.length === 0) return proven;
+      const begunAt = clock.now();
+      const settled = (): typeof proven => {
+        raftCounts?.syncs.add(clock.now() - begunAt);
+        return proven;
+      };
+      return log.commit(writes)?.then(settled) ?? settled();
+    },
+    PENDING_MAX,
+    { weightOf: bytesOf, weightMax: BATCH_BYTES_MAX },
+  );
+}
+
+function bytesOf({ write }: Outcome): number {
+  return write === null ? 0 : recordBytes(write.entries);
+}
+
+/** The receipts of what has become durable: the core counts its own disk by them. */
+export function receipts(durable$: Observable<readonly Durable<Outcome>[]>): Observable<Input> {
+  return durable$.pipe(
+    mergeMap((outcomes) => outcomes.flatMap(({ write }) => (write ? [write.receipt] : []))),
+  );
+}

@@ -1,0 +1,76 @@
+import {
+  concatMap,
+  filter,
+  finalize,
+  map,
+  merge,
+  mergeMap,
+  type Observable,
+  Subject,
+  tap,
+} from 'rxjs';
+import type { Snapshot } from '../lib/raft/log/snapshot.ts';
+import type { Outcome, Shipment } from '../lib/raft/output.ts';
+import type { View } from '../lib/raft/state/status.ts';
+import type { LoopWorld, SnapshotWorld } from '../lib/server/context.ts';
+import type { SnapshotListener } from '../lib/server/snapshots/context.ts';
+import type { SnapshotNews } from '../lib/server/snapshots/events.ts';
+import { SnapshotManager } from '../lib/server/snapshots/manager.ts';
+import type { Chunk } from '../lib/server/snapshots/receiver.ts';
+import type { Applied } from '../lib/storage/state-machine.ts';
+import { compactLog } from './compaction.ts';
+import { effect } from './operators/effect.ts';
+
+/**
+ * The snapshot stage of the pipeline. It is started separately from its creation because the apply
+ * stage needs `install`, and this stage in turn needs the apply stage's output.
+ */
+export type Snapshots = {
+  /** Takes a snapshot on request. Resolves to null if none can be taken. */
+  readonly take: () => Promise<Snapshot | null>;
+  readonly install: (snapshot: Snapshot) => Promise<void>;
+  readonly run: (
+    decided$: Observable<Outcome>,
+    applied$: Observable<readonly Applied[]>,
+  ) => Observable<SnapshotNews>;
+};
+
+export function snapshotStage(
+  world: LoopWorld,
+  options: SnapshotWorld,
+  initialStatus: View,
+): Snapshots {
+  const event$ = new Subject<SnapshotNews>();
+  const listener: SnapshotListener = {
+    onEvent: (event) => event$.next(event),
+    onError: (error) => event$.error(error),
+  };
+  const context = { ...world, ...options, ...listener };
+  const manager = new SnapshotManager(context, initialStatus);
+  const { snapshotter, receiver } = manager;
+
+  const run: Snapshots['run'] = (decided$, applied$) => {
+    const received$ = decided$.pipe(
+      tap((output) => manager.onOutput(output)),
+      filter(({ shipments }) => shipments.length > 0 || receiver.isOvertaken),
+      map(({ shipments }) => shipments.filter(isChunk)),
+      concatMap((chunks) => receiver.takeAll(chunks)),
+      mergeMap((events) => events),
+    );
+    return merge(
+      event$,
+      received$,
+      applied$.pipe(effect(() => snapshotter.takeIfDue())),
+      compactLog(context, decided$, applied$),
+    ).pipe(finalize(() => manager.stop()));
+  };
+  return {
+    take: () => snapshotter.take(),
+    install: (snapshot) => snapshotter.install(snapshot),
+    run,
+  };
+}
+
+function isChunk(action: Shipment): action is Shipment & Chunk & { kind: 'chunk' } {
+  return action.kind === 'chunk';
+}

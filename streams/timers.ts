@@ -1,0 +1,47 @@
+import { finalize, type Observable } from 'rxjs';
+import type { Input } from '../lib/raft/input.ts';
+import type { Outcome } from '../lib/raft/output.ts';
+import type { Millis } from '../lib/raft/types.ts';
+import type { Clock } from '../lib/server/context.ts';
+import type { PauseDetector } from '../lib/server/pause-detector.ts';
+import { Timer } from '../lib/server/timer.ts';
+import type { TurnFilter } from '../lib/server/turn-filter.ts';
+import { effect, station } from './operators/effect.ts';
+
+/**
+ * Emits a `Tick` when the core's next deadline is due. Postponing a deadline does not touch the
+ * timer: the timer fires early and is restarted without a turn.
+ */
+export function wakeUps(
+  clock: Clock,
+  decided$: Observable<Outcome>,
+  pauses: Pick<PauseDetector, 'onTimerFired'>,
+  turnFilter: Pick<TurnFilter, 'electionDelayMs'>,
+): Observable<Input> {
+  return station((out) => {
+    let dueAt = Number.POSITIVE_INFINITY;
+    let firesAt = Number.POSITIVE_INFINITY;
+
+    const schedule = (at: Millis, now: Millis): void => {
+      firesAt = at;
+      timer.start(Math.max(0, at - now));
+    };
+
+    const timer = new Timer(clock, () => {
+      const now = clock.now();
+      pauses.onTimerFired(now - firesAt, now);
+      firesAt = Number.POSITIVE_INFINITY;
+      const at = dueAt + turnFilter.electionDelayMs;
+      if (at > now) schedule(at, now);
+      else out.next({ kind: 'Tick' });
+    });
+
+    return decided$.pipe(
+      effect(({ wakeAt }) => {
+        dueAt = wakeAt;
+        if (wakeAt < firesAt) schedule(wakeAt, clock.now());
+      }),
+      finalize(() => timer.stop()),
+    );
+  });
+}

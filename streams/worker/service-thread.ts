@@ -1,0 +1,43 @@
+import { Worker } from 'node:worker_threads';
+import { realClock } from '../../lib/server/clock.ts';
+import { END, type ServiceOrder } from '../../lib/server/worker/messages.ts';
+import { FAREWELL_MS } from '../../lib/transport/sockets.ts';
+import type { Logger } from '../../lib/util/logger.ts';
+import { ServiceProxy } from './service-proxy.ts';
+
+/** So long a process that ends waits for the thread to close its sockets: clients may be reading the last replies. */
+const LAST_MS = FAREWELL_MS + 500;
+
+/** Starts the thread that serves clients and applies entries. Closing its state machine ends it. */
+export async function openServiceThread(order: Omit<ServiceOrder, 'end'>, logger: Logger) {
+  const end = new SharedArrayBuffer(8);
+  // compiled, it lies beside this file
+  const program = new URL('./service-main.js', import.meta.url).href;
+  // As a text, because a file is refused under --input-type. The flags of Node hold for all threads:
+  // those that are passed on by name are refused if they are of the process.
+  const worker = new Worker(`import(${JSON.stringify(program)})`, {
+    eval: true,
+    workerData: { ...order, end } satisfies ServiceOrder,
+  });
+  const ended = new Promise<void>((resolve) => worker.on('exit', () => resolve()));
+  const service = new ServiceProxy(worker, realClock, logger, ended);
+  const onExit = (): void => {
+    const shared = new Int32Array(end);
+    Atomics.store(shared, END.now, 1);
+    void service.close();
+    Atomics.wait(shared, END.ready, 0, LAST_MS);
+  };
+  process.on('exit', onExit);
+  worker.on('error', (reason) => service.fail(reason));
+  worker.on('exit', () => {
+    process.off('exit', onExit);
+    service.fail(new Error('the thread that serves clients has ended'));
+  });
+  try {
+    service.begin(await service.line.ask('open'));
+  } catch (reason) {
+    await service.close();
+    throw reason;
+  }
+  return service;
+}

@@ -7,7 +7,7 @@ const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
   .map((path) => `dist/test/${path.replaceAll('\\', '/').replace(/\.ts$/, '.js')}`);
 
 /** What takes longest is begun first, so that nothing long is left alone at the end. */
-const LONGEST = ['e2e/', 'sim-tests/', 'explore-tests/', 'flight/', 'cli/start', 'sim-rows/'];
+const LONGEST = ['e2e/', 'simulation/', 'fuzz/', 'model-check/', 'diagnostics/', 'cli/start'];
 const place = (file) => {
   const found = LONGEST.findIndex((part) => file.includes(part));
   return found === -1 ? LONGEST.length : found;

@@ -6,8 +6,8 @@ import { dump } from '../../bench/write-tracker.ts';
 import type { Change } from '../../lib/client/client.ts';
 import { exposition } from '../../lib/server/http/routes.ts';
 import { AccessCounts } from '../../lib/transport/auth-metrics.ts';
-import { command } from '../cli/command.ts';
-import { wholeFile } from '../whole-file.ts';
+import { wholeFile } from '../support/file-context.ts';
+import { command } from '../unit/cli/command.ts';
 import { testCluster, untilDone } from './cluster.ts';
 
 /** Only a hang exceeds it. */
@@ -77,7 +77,7 @@ test.serial(
     // its name is older than the rule
     for (const found of linted) t.regex(`${found}`, /^raftmq_uptime_milliseconds .*\n$/);
     t.regex(`${promtool(['check', 'rules', 'monitoring/alerts.yaml'])}`, /SUCCESS/);
-    const tested = promtool(['test', 'rules', 'test/monitoring/alerts.test.yaml']);
+    const tested = promtool(['test', 'rules', 'test/unit/monitoring/alerts.test.yaml']);
     t.regex(`${tested}`, /SUCCESS/, `${tested}`);
   },
 );

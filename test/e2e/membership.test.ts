@@ -2,7 +2,7 @@ import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
 import { dump } from '../../bench/write-tracker.ts';
-import { wholeFile } from '../whole-file.ts';
+import { wholeFile } from '../support/file-context.ts';
 import { testCluster, untilDone } from './cluster.ts';
 import { untilChanged, untilPinned, untilVoters } from './members.ts';
 

@@ -14,8 +14,8 @@ import {
 import { readSecretFile } from '../../lib/auth/key-file.ts';
 import type { Client } from '../../lib/client/client.ts';
 import type { Logger } from '../../lib/util/logger.ts';
-import { realNodes } from '../client/watch/nodes.ts';
-import { temporaryDirectory } from '../store/temporary.ts';
+import { realNodes } from '../support/in-process-cluster.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
 
 /** Only a cluster that does not serve is silent for so long. */
 const GAP_MS_MAX = 10_000;

@@ -2,8 +2,8 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
 import { freePorts } from '../../lib/cli/bench/ports.ts';
-import { started } from '../cli/process.ts';
-import { temporaryDirectory } from '../store/temporary.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
+import { started } from '../unit/cli/process.ts';
 
 test('npm start, a pipe of commands, the event feed, and Ctrl-C', async (t) => {
   const directory = temporaryDirectory(t);

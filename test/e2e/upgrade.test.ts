@@ -1,6 +1,6 @@
 import test from 'ava';
 import { NEWEST_VERSION } from '../../lib/raft/membership/cluster-version.ts';
-import { wholeFile } from '../whole-file.ts';
+import { wholeFile } from '../support/file-context.ts';
 import { testCluster } from './cluster.ts';
 import { Rolling } from './rolling.ts';
 

@@ -3,7 +3,7 @@ import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { Raw } from '../../lib/protocol/msgpack/raw.ts';
-import { started } from '../cli/process.ts';
+import { started } from '../unit/cli/process.ts';
 import { testCluster, untilDone } from './cluster.ts';
 
 function runExample(t: ExecutionContext, name: string, ...argv: readonly string[]) {

@@ -1,0 +1,189 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { dirname, join, normalize, posix, sep } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+
+/** The layers of the product, lowest first. A folder may import only from the folders before it. */
+const LAYERS = [
+  'lib/util',
+  'lib/raft',
+  'config',
+  'lib/protocol',
+  'lib/auth',
+  'lib/storage',
+  'lib/transport',
+  'lib/kv',
+  'lib/diagnostics',
+  'lib/tools',
+  'lib/client',
+  'lib/server',
+  'streams',
+  'lib/sim',
+  'lib/cli',
+];
+
+/** The folders that each folder may import from, besides itself. */
+const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
+  ...Object.fromEntries(LAYERS.map((folder, index) => [folder, LAYERS.slice(0, index)])),
+  // The dashboard runs in the browser.
+  'lib/dashboard': ['lib/protocol', 'lib/util'],
+  // Examples import the package by its name, so that users can copy them.
+  examples: [],
+  bench: LAYERS,
+  test: [...LAYERS, 'lib/dashboard', 'examples', 'bench'],
+};
+
+/** The folders that may import each package. Tests, examples and benchmarks may import any. */
+const HOMES: Readonly<Record<string, readonly string[]>> = {
+  rxjs: ['streams'],
+  // The benchmark's raw-protocol driver bypasses the client library on purpose.
+  zeromq: ['lib/transport', 'lib/client', 'lib/cli/bench'],
+  lmdb: ['lib/kv/lmdb'],
+  'fs-native-extensions': ['lib/storage'],
+  msgpackr: ['lib/protocol/msgpack'],
+  nconf: ['config'],
+  pino: ['lib/cli'],
+  'prom-client': ['lib/server/http'],
+  'lit-html': ['lib/dashboard'],
+};
+
+/** The core is a function of its arguments, so the world has no name there. */
+const UNTOUCHABLE =
+  /\b(Date|performance|process|Promise|async|await|setTimeout|setInterval|setImmediate|queueMicrotask|console)\b|Math\.random|from 'node:/;
+
+type Source = {
+  readonly path: string;
+  readonly folder: string;
+  readonly text: string;
+  /** The text without comments. */
+  readonly code: string;
+  /** What it imports, as written. */
+  readonly imports: readonly string[];
+};
+
+const SOURCES: readonly Source[] = ['config', 'lib', 'streams', 'test', 'examples', 'bench']
+  .flatMap((folder) =>
+    readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((path) => join(folder, path)),
+  )
+  .map((path) => path.split(sep).join('/'))
+  .filter((path) => path.endsWith('.ts'))
+  .map((path) => {
+    const text = readFileSync(path, 'utf8');
+    const code = text.replace(/\/\*[\s\S]*?\*\/|(?<=^|\s)\/\/.*$/gm, '');
+    const imports = [...code.matchAll(/(?:from|import)\s*\(?\s*'([^']+)'/g)].map(
+      ([, target]) => target ?? '',
+    );
+    return { path, folder: folderOf(path), text, code, imports };
+  });
+
+function folderOf(path: string): string {
+  const [top = '', second = ''] = path.split('/');
+  return top === 'lib' ? `${top}/${second}` : top;
+}
+
+/** Fails with every offence there is, so that one run shows all there is to do. */
+function none(t: ExecutionContext, offences: (source: Source) => readonly string[]): void {
+  t.true(SOURCES.length > 50, 'the sources are found');
+  t.deepEqual(
+    SOURCES.flatMap((source) => offences(source).map((offence) => `${source.path}: ${offence}`)),
+    [],
+  );
+}
+
+test('imports point down the layers', (t) => {
+  none(t, ({ path, folder, imports }) =>
+    imports
+      .filter((target) => target.startsWith('.'))
+      .map((target) => folderOf(normalize(join(dirname(path), target))))
+      .filter((to) => to !== folder && !ALLOWED_IMPORTS[folder]?.includes(to))
+      .map((to) => `${folder} may not import ${to}`),
+  );
+});
+
+/** Returns one cycle for each back edge that a depth-first search of the graph finds. */
+function findCycles(graph: ReadonlyMap<string, readonly string[]>): readonly (readonly string[])[] {
+  const cycles: string[][] = [];
+  const visited = new Set<string>();
+  const visit = (node: string, ancestors: readonly string[]): void => {
+    const start = ancestors.indexOf(node);
+    if (start !== -1) cycles.push([...ancestors.slice(start), node]);
+    if (visited.has(node)) return;
+    visited.add(node);
+    for (const next of graph.get(node) ?? []) visit(next, [...ancestors, node]);
+  };
+  for (const node of graph.keys()) visit(node, []);
+  return cycles;
+}
+
+test('findCycles reports a cycle but not a shared dependency', (t) => {
+  const diamond = { a: ['b', 'c'], b: ['d'], c: ['d'] };
+  t.deepEqual(findCycles(new Map(Object.entries(diamond))), []);
+  t.deepEqual(findCycles(new Map(Object.entries({ ...diamond, d: ['b'] }))), [['b', 'd', 'b']]);
+});
+
+/** Folders that still contain type-only import cycles. Do not add to this list. */
+const FOLDERS_WITH_CYCLES: readonly string[] = ['lib/sim'];
+
+// Biome's noImportCycles rule skips type-only imports by default, so this test covers them.
+test('modules have no import cycles, including type-only and dynamic imports', (t) => {
+  const graph = new Map(
+    SOURCES.filter(({ folder }) => !FOLDERS_WITH_CYCLES.includes(folder)).map(
+      ({ path, imports }) => {
+        const relative = imports.filter((target) => target.startsWith('.'));
+        return [path, relative.map((target) => posix.join(posix.dirname(path), target))] as const;
+      },
+    ),
+  );
+  t.deepEqual(
+    findCycles(graph).map((cycle) => cycle.join(' -> ')),
+    [],
+  );
+});
+
+test('each package is used where it is at home', (t) => {
+  none(t, ({ path, folder, imports }) => {
+    if (['test', 'examples', 'bench'].includes(folder)) return [];
+    return Object.entries(HOMES)
+      .filter(([name, homes]) => {
+        const used = imports.some((target) => target === name || target.startsWith(`${name}/`));
+        return used && !homes.some((home) => path.startsWith(`${home}/`));
+      })
+      .map(([name, homes]) => `${name} is at home in ${homes.join(' and ')}`);
+  });
+});
+
+test('the core is pure', (t) => {
+  none(t, ({ folder, code }) => {
+    const found = folder === 'lib/raft' ? UNTOUCHABLE.exec(code) : null;
+    return found === null ? [] : [`uses ${found[0]}`];
+  });
+});
+
+test('no file only passes on what others export', (t) => {
+  none(t, ({ code }) => {
+    const own = code.replace(/^(?:import|export\s+(?:type\s+)?(?:\*|\{))[^;]*;/gm, '').trim();
+    return own === '' ? ['a barrel: import from where it is declared'] : [];
+  });
+});
+
+test('files are named in kebab-case', (t) => {
+  none(t, ({ path }) =>
+    /^(?:[a-z\d]+(?:[-.][a-z\d]+)*\/)*[a-z\d]+(?:[-.][a-z\d]+)*\.ts$/.test(path)
+      ? []
+      : ['its name'],
+  );
+});
+
+const LEFTOVERS: readonly (readonly [RegExp, string])[] = [
+  [/\b(?:TODO|FIXME|XXX|HACK)\b/, 'unfinished work'],
+  [/@ts-(?:ignore|nocheck|expect-error)/, 'the compiler is told to look away'],
+  [/\btest(?:\.\w+)?\.(?:only|skip)\(/, 'a test that keeps tests from running'],
+  [/\bcatch\s*(?:\([^)]*\)\s*)?\{\s*\}/, 'an empty catch: say why going on is right'],
+  [/(?<![\w.])\/(?:home|root|Users|work)\/\w/, 'a path of one machine'],
+];
+
+test('nothing is left lying about', (t) => {
+  none(t, ({ path, text }) => {
+    if (path === 'test/architecture.test.ts') return [];
+    return LEFTOVERS.filter(([pattern]) => pattern.test(text)).map(([, why]) => why);
+  });
+});

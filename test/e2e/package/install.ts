@@ -1,0 +1,127 @@
+/**
+ * Installs the package as users do, into empty projects without a lock file, and uses every feature from
+ * there. It covers the tarball and the git URL, hoisted and nested dependencies, and both this Node.js and
+ * the latest release. The git URL installs the last commit, not the working tree.
+ *
+ *     npm run installed
+ */
+import { equal } from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { readdirSync, statSync } from 'node:fs';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { inspect, promisify } from 'node:util';
+import { findBrowser } from '../dashboard/browser.ts';
+import * as cli from './cli-checks.ts';
+import { Cluster } from './cluster.ts';
+import * as http from './http-checks.ts';
+import * as library from './library-checks.ts';
+import { Project } from './project.ts';
+
+const OLDEST_TYPESCRIPT = '5.4';
+const CHROMIUM = findBrowser();
+const DASHBOARD = `the dashboard opens ${CHROMIUM ? 'in Chromium' : '(Chromium not found: HTML only)'}`;
+
+/** Runs one check and prints its result in ava's format, which CI counts. Returns true if it passed. */
+async function check(title: string, action: () => unknown): Promise<boolean> {
+  const start = performance.now();
+  try {
+    await action();
+    console.log(`  ✔ installed › ${title} (${((performance.now() - start) / 1000).toFixed(1)}s)`);
+    return true;
+  } catch (error) {
+    process.exitCode = 1;
+    console.log(`  ✘ [fail]: installed › ${title}\n${inspect(error)}`);
+    return false;
+  }
+}
+
+async function pack(destination: string): Promise<void> {
+  const main = 'dist/lib/cli/main.js';
+  const inode = statSync(main).ino;
+  await promisify(execFile)('npm', ['pack', '--loglevel=error', '--pack-destination', destination]);
+  equal(statSync(main).ino, inode, `packing replaced ${main}, which running nodes may need`);
+}
+
+async function checkRunningCluster(cluster: Cluster): Promise<void> {
+  await check('key-value commands work', () => cli.checkKeyValueCommands(cluster));
+  await check('lease commands work', () => cli.checkLeaseCommands(cluster));
+  await check('watch and events print a write', () => cli.checkStreamingCommands(cluster));
+  await check('health and metrics routes answer', () => http.checkMonitoring(cluster));
+  await check('every dashboard file is served', () => http.checkDashboardFiles(cluster));
+  await check(DASHBOARD, () => http.checkDashboardLink(cluster, CHROMIUM));
+  await check('the TypeScript examples run', () => library.checkExamples(cluster));
+  if (library.hasPython()) {
+    await check('the Python examples run', () => library.checkPythonExamples(cluster));
+  } else {
+    console.log('  - installed › the Python examples are skipped: pyzmq or msgpack is missing');
+  }
+  await check('membership commands work', () => cli.checkMembershipCommands(cluster));
+  await check('backup, restore, recover, doctor, log and replay work', () =>
+    cli.checkDataTools(cluster),
+  );
+}
+
+/** Uses every feature from the tarball, with hoisted dependencies and this Node.js. */
+async function checkTarball(project: Project, tarball: string): Promise<void> {
+  const install = () =>
+    project.install(tarball, `typescript@${OLDEST_TYPESCRIPT}`, '@types/node@20');
+  if (!(await check('the tarball installs', install))) return;
+  const cluster = await Cluster.configure(project, 'main', 3);
+  if (await check(`a cluster starts on Node.js ${process.version}`, () => cluster.start())) {
+    await checkRunningCluster(cluster);
+  }
+  await cluster.stop();
+  await check('help and version print', () => cli.checkHelp(project));
+  await check('the library and embedded nodes work', () => library.checkLibrary(project));
+  await check('CURVE keys and the threaded runtime work', () => checkSecureCluster(project));
+  await check('bench and simulate run', () => cli.checkBenchAndSimulate(project));
+  await check('every command was run', () => cli.checkAllCommandsRan(project));
+  await check(`the types compile with TypeScript ${OLDEST_TYPESCRIPT}`, () =>
+    library.checkTypes(project),
+  );
+  await check('the links in the manual resolve', () => library.checkLinks(project));
+}
+
+async function checkSecureCluster(project: Project): Promise<void> {
+  const cluster = await cli.startSecureCluster(project);
+  await cli.checkRoles(cluster);
+  await http.checkMonitoring(cluster);
+  await http.checkDashboardFiles(cluster);
+  await http.checkDashboardLink(cluster, CHROMIUM);
+  await cluster.stop();
+}
+
+/** Repeats the checks that load native addons or locate files, with nested dependencies and the latest Node.js. */
+async function checkGitUrl(project: Project, nodeProject: Project): Promise<void> {
+  const installNode = () => nodeProject.install('node@latest');
+  if (!(await check('the latest Node.js installs', installNode))) return;
+  project.node = join(nodeProject.path, 'node_modules/node/bin/node');
+  const version = (await project.spawn(project.node, ['--version']).succeeded()).trim();
+  const install = () => project.install('--install-strategy=nested', `git+file://${resolve('.')}`);
+  if (!(await check('the git URL installs with nested dependencies', install))) return;
+  await check(`the library and embedded nodes work on Node.js ${version}`, () =>
+    library.checkLibrary(project),
+  );
+  await check(`a cluster with CURVE keys works on Node.js ${version}`, () =>
+    checkSecureCluster(project),
+  );
+}
+
+const root = await mkdtemp(join(tmpdir(), 'raftmq-installed-'));
+const fromTarball = new Project(join(root, 'tarball'));
+const fromGit = new Project(join(root, 'git'));
+const latestNode = new Project(join(root, 'node'));
+try {
+  if (await check('the checkout packs', () => pack(root))) {
+    const tarball = readdirSync(root).find((name) => name.endsWith('.tgz')) ?? 'missing.tgz';
+    await Promise.all([
+      checkTarball(fromTarball, join(root, tarball)),
+      checkGitUrl(fromGit, latestNode),
+    ]);
+  }
+} finally {
+  await Promise.all([fromTarball, fromGit, latestNode].map((project) => project.stopAll()));
+  await rm(root, { recursive: true, force: true, maxRetries: 5 });
+}

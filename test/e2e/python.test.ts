@@ -1,0 +1,151 @@
+import { execFile, spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import test, { type ExecutionContext } from 'ava';
+import { addClient, makeClusterKeys } from '../../lib/auth/edit-keys.ts';
+import { realNodes } from '../support/in-process-cluster.ts';
+import { temporaryDirectory } from '../support/temporary.ts';
+import { started } from '../unit/cli/process.ts';
+import { type FakeNode, fakeCluster, refusal } from '../unit/client/fake-node.ts';
+
+/** The interpreter that Debian's packages are for; others may not have them. */
+const PYTHON = '/usr/bin/python3';
+const isThere = spawnSync(PYTHON, ['-c', 'import zmq, msgpack']).status === 0;
+
+async function start(t: ExecutionContext, count: number) {
+  const nodes = await fakeCluster(count);
+  t.teardown(() => {
+    for (const node of nodes) node.close();
+  });
+  const run = async (known: number, ...argv: string[]) => {
+    const endpoints = nodes.slice(0, known).map(({ endpoint }) => endpoint);
+    const script = ['examples/python/client.py', '--endpoints', endpoints.join(',')];
+    return await started(t, PYTHON, [...script, ...argv]).ended();
+  };
+  return { nodes, run };
+}
+
+const python = test.macro({
+  async exec(t, body: (t: ExecutionContext) => Promise<void>) {
+    if (isThere) return await body(t);
+    t.log('not run: python3-zmq and python3-msgpack are not installed');
+    t.pass();
+  },
+  title: (rule) => `the client in Python ${rule}`,
+});
+
+test('follows a refusal that names the leader', python, async (t) => {
+  const { nodes, run } = await start(t, 2);
+  const [one, two] = nodes as [FakeNode, FakeNode];
+  one.behaviour = () => refusal('NOT_LEADER', 'no', { id: 2, client: two.endpoint });
+  t.is((await run(1, 'put', 'a', '1')).code, 0);
+  t.is(two.requests.length, 1);
+});
+
+test('asks again what was refused, and names what nobody knows', python, async (t) => {
+  const { nodes, run } = await start(t, 1);
+  const [one] = nodes as [FakeNode];
+  let asked = 0;
+  one.behaviour = ({ op }) => {
+    if (op === 'status') return undefined;
+    return asked++ < 2 ? refusal('NO_LEADER') : refusal('LEADERSHIP_LOST', 'gone');
+  };
+  const { code, stderr } = await run(1, 'put', 'a', '1');
+  t.regex(stderr, /nobody knows whether it happened.*\nLEADERSHIP_LOST \(unknown\): gone/);
+  t.is(code, 1);
+  t.is(asked, 3);
+});
+
+test('does not send a write twice that got no reply', python, async (t) => {
+  const { nodes, run } = await start(t, 2);
+  for (const node of nodes) node.behaviour = ({ op }) => (op === 'put' ? 'silent' : undefined);
+  const { code, stderr } = await run(2, '--timeout', '0.3', 'put', 'a', '1');
+  t.regex(stderr, /TIMEOUT \(unknown\)/);
+  t.is(code, 1);
+  t.is(nodes.flatMap(({ requests }) => requests).length, 1);
+});
+
+test('asks nothing of a node that has another history since', python, async (t) => {
+  const { nodes, run } = await start(t, 2);
+  const [one, two] = nodes as [FakeNode, FakeNode];
+  one.store.history = 5;
+  one.behaviour = ({ op }) => (op === 'put' ? refusal('OTHER_HISTORY') : undefined);
+  t.is((await run(2, 'put', 'a', '1')).code, 0);
+  t.is(two.requests.at(-1)?.['history'], 5);
+});
+
+test('watches: every change once and in order, of one node or of several', python, async (t) => {
+  const cluster = await realNodes(t, 3);
+  const client = cluster.client();
+  const ports = (port: 'client' | 'events'): string =>
+    cluster.config.nodes.map((node) => node[port]).join(',');
+  const reach = ['--endpoints', ports('client'), '--events', ports('events')];
+  await client.put('a', 0);
+  const watch = ['examples/python/client.py', ...reach, 'watch', 'ä'];
+  const { child, said, ended } = started(t, PYTHON, watch);
+  await said('watching from rev 1 on');
+  for (let i = 1; i <= 50; i += 1) await client.put(i % 2 === 0 ? 'other' : `ä${i}`, i);
+  await client.delete('ä1');
+  await said('ä1 deleted');
+  child.kill();
+  const { stdout } = await ended();
+  const revs = [...stdout.matchAll(/^rev (\d+): ä(\d+) \d+$/gm)].map(([, rev]) => Number(rev));
+  t.deepEqual(
+    revs,
+    Array.from({ length: 25 }, (_, i) => 2 * i + 2),
+  );
+});
+
+/** What docs/keys.md says that any program does. */
+const KEYED = `
+import sys, msgpack, zmq, zmq.auth
+endpoint, own, cluster = sys.argv[1:]
+for kind in zmq.REQ, zmq.DEALER:
+    socket = zmq.Context.instance().socket(kind)
+    socket.linger = 0
+    socket.curve_publickey, socket.curve_secretkey = zmq.auth.load_certificate(own)
+    socket.curve_serverkey, _ = zmq.auth.load_certificate(cluster)
+    socket.connect(endpoint)
+    socket.send(msgpack.packb({"id": 1, "op": "get", "key": "a"}))
+    print(msgpack.unpackb(socket.recv_multipart()[-1])["value"])`;
+
+test('comes in with a key, as any other program does', python, async (t) => {
+  const here = temporaryDirectory(t);
+  const keys = join(here, 'keys');
+  makeClusterKeys(keys, 'cluster');
+  addClient(keys, 'alice', 'write', { publicFile: null, here });
+  const cluster = await realNodes(t, 1);
+  await cluster.stop(1);
+  await cluster.boot(1, { access: { keys, plain: 'never' } });
+  const endpoint = cluster.config.nodes[0]?.client ?? '';
+  const own = join(here, 'alice.key_secret');
+  const run = promisify(execFile);
+  const client = ['examples/python/client.py', '--endpoints', endpoint, '--keys', own];
+  await run(PYTHON, [...client, 'put', 'a', '"b"']);
+  const others = await run(PYTHON, ['-c', KEYED, endpoint, own, join(keys, 'cluster.key')]);
+  t.is(others.stdout, 'b\nb\n');
+});
+
+test(
+  'has short programs beside it, and a lock that programs in other languages wait for',
+  python,
+  async (t) => {
+    const cluster = await realNodes(t, 1);
+    const client = cluster.client();
+    const env = { ...process.env, RAFTMQ_ENDPOINTS: cluster.config.nodes[0]?.client };
+    const run = async (name: string): Promise<string> =>
+      (await promisify(execFile)(PYTHON, [`examples/python/${name}.py`], { env })).stdout;
+    t.regex(await run('hello'), /^hello, at rev 1$/m);
+    t.regex(await run('settings'), /^at rev 2 .* is green\nat rev 3 .* is blue$/m);
+
+    const lock = await client.lock('reports');
+    const waiting = run('lock');
+    const places = async (): Promise<number> => (await client.prefix('locks/')).entries.length;
+    while ((await places()) < 2);
+    await client.put('settings/last', 'written while it waits');
+    await lock.release();
+    const [, fence = ''] = /^writes page 3 with fence (\d+)$/m.exec(await waiting) ?? [];
+    t.true(Number(fence) > lock.fence);
+    t.is(await places(), 0);
+  },
+);

@@ -1,0 +1,65 @@
+import type { Request } from '../../lib/protocol/client/request.ts';
+import { readString } from '../../lib/protocol/msgpack/scan.ts';
+import type { OpenMachine } from '../../lib/server/open-state-machine.ts';
+import type { StateMachine } from '../../lib/storage/state-machine.ts';
+import { StorageError } from '../../lib/util/errors.ts';
+import { memoryMachine } from '../unit/kv/state-machine-fixture.ts';
+
+/** A value that cannot be encoded. */
+const CIRCULAR: unknown[] = [];
+CIRCULAR.push(CIRCULAR);
+
+function keyOf({ args }: Request): string | null {
+  const key = args.get('key');
+  return key ? readString(key) : null;
+}
+
+/** Throws if `key` names the step that is running. */
+function failIn(step: string, key: string | null): void {
+  if (key === step) throw new TypeError(`a bug in ${step}`);
+}
+
+/** The built-in database, with a bug in each step of request handling. The key selects the bug. */
+export const openMachine: OpenMachine = async (): Promise<StateMachine> => {
+  const database = memoryMachine();
+  const overrides: Partial<StateMachine> = {
+    check(request, version) {
+      failIn('check', keyOf(request));
+      return database.check(request, version);
+    },
+    read(request) {
+      failIn('read', keyOf(request));
+      if (keyOf(request) === 'storage') throw new StorageError('CORRUPT', 'a damaged page');
+      if (keyOf(request) === 'encode') return { ok: true, value: CIRCULAR };
+      return database.read(request);
+    },
+    apply(entries) {
+      const applied = database.apply(entries);
+      for (const { key } of applied.flatMap(({ changes }) => changes)) failIn('apply', key);
+      return applied;
+    },
+    keys: {
+      get rev() {
+        return database.rev;
+      },
+      find(key, found) {
+        failIn('find', Buffer.from(key).toString());
+        return database.keys.find(key, found);
+      },
+    },
+    logTime: Object.create(database.logTime, {
+      isTimed: {
+        value: (request: Request) => {
+          failIn('isTimed', keyOf(request));
+          return database.logTime.isTimed(request);
+        },
+      },
+    }),
+  };
+  return new Proxy(database, {
+    get(target, name) {
+      const value = Reflect.get(name in overrides ? overrides : target, name);
+      return typeof value === 'function' ? value.bind(target) : value;
+    },
+  });
+};

@@ -1,0 +1,155 @@
+import { spawnSync } from 'node:child_process';
+import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
+import { existsSync, mkdirSync, readdirSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { basename, join } from 'node:path';
+import test from 'ava';
+import { readArguments } from '../../../lib/cli/arguments.ts';
+import { type BenchCluster, RaftmqCluster } from '../../../lib/cli/bench/cluster.ts';
+import { withHarness } from '../../../lib/cli/bench/harness.ts';
+import { describeHost, readCpuMicros, readMemoryUsage } from '../../../lib/cli/bench/host-info.ts';
+import { parseBenchOptions } from '../../../lib/cli/bench/options.ts';
+import { freePorts } from '../../../lib/cli/bench/ports.ts';
+import { BENCH } from '../../../lib/cli/options.ts';
+import type { Child, Ending } from '../../../lib/cli/processes.ts';
+import { ConfigError } from '../../../lib/util/errors.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+
+const inDirectory = (parent: string) => parseBenchOptions(readArguments(['--data', parent], BENCH));
+
+test('describeHost reports cores, Node.js version, OS, file system and fsync latency', (t) => {
+  const line = describeHost(temporaryDirectory(t));
+  t.regex(line, /^\d+ cores .+, Node \d+\.\d+\.\d+, .+, fdatasync \d+\.\d\d ms/);
+});
+
+test('the harness rejects a data directory on an in-memory file system', async (t) => {
+  const inMemory = '/dev/shm';
+  if (process.platform !== 'linux' || !existsSync(inMemory)) {
+    t.pass('this platform has no /dev/shm');
+    return;
+  }
+  const error = await t.throwsAsync(
+    withHarness(inDirectory(inMemory), async () => true),
+    { instanceOf: ConfigError },
+  );
+  t.regex(error.message, /tmpfs is an in-memory file system/);
+});
+
+test('the harness closes resources and then removes the work directory when a benchmark fails', async (t) => {
+  const parent = temporaryDirectory(t);
+  const closed: boolean[] = [];
+  let directory = '';
+  const work = withHarness(inDirectory(parent), async (harness) => {
+    directory = harness.directory;
+    harness.use({ close: () => void closed.push(existsSync(directory)) });
+    throw new Error('benchmark failed');
+  });
+  await t.throwsAsync(work, { message: 'benchmark failed' });
+  t.deepEqual(closed, [true]);
+  t.false(existsSync(directory));
+});
+
+test('the harness removes the work directories of dead processes only', async (t) => {
+  const parent = temporaryDirectory(t);
+  const { pid: dead } = spawnSync(process.execPath, ['--version']);
+  const [orphaned, running, other] = [dead, process.pid, 'x'].map((pid) => {
+    return join(parent, `.raftmq-bench-${pid}-a`);
+  }) as [string, string, string];
+  for (const path of [orphaned, running, other]) mkdirSync(join(path, 'data'), { recursive: true });
+  await withHarness(inDirectory(parent), async () => true);
+  t.deepEqual(readdirSync(parent).sort(), [basename(running), basename(other)].sort());
+});
+
+test('readCpuMicros and readMemoryUsage report the resource use of a process', (t) => {
+  if (process.platform !== 'linux') {
+    t.pass('requires /proc');
+    return;
+  }
+  const before = readCpuMicros(process.pid);
+  const usageBefore = process.cpuUsage();
+  while (process.cpuUsage(usageBefore).user < 50_000);
+  const spent = readCpuMicros(process.pid) - before;
+  const { user, system } = process.cpuUsage(usageBefore);
+  t.true(spent > 25_000, `${spent} µs`);
+  t.true(spent < 3 * (user + system), `${spent} µs of ${user + system}`);
+  const { resident, anonymous } = readMemoryUsage(process.pid);
+  t.true(resident > anonymous && anonymous > 0);
+});
+
+test.serial('freePorts skips ports that are reserved or in use', async (t) => {
+  const [last = 0] = await freePorts(1);
+  const reserved = createSocket('udp4').bind(last + 1, '127.0.0.1');
+  await once(reserved, 'listening');
+  t.teardown(() => reserved.close());
+  const listener = createServer().listen(last + 2, '127.0.0.1');
+  await once(listener, 'listening');
+  t.teardown(() => listener.close());
+
+  const ports = await freePorts(3);
+  t.is(new Set([last, last + 1, last + 2, ...ports]).size, 6);
+});
+
+test.serial('freePorts keeps a port reserved while no server listens on it', async (t) => {
+  const [port] = await freePorts(1);
+  const another = createSocket('udp4').bind(port, '127.0.0.1');
+  t.teardown(() => another.close());
+  const [reason] = await once(another, 'error');
+  t.like(reason, { code: 'EADDRINUSE' });
+});
+
+/** Spawns fake nodes. Node `failingId` logs a line and exits; the others run until they are stopped. */
+function fakeSpawn(failingId: number, ending: Ending) {
+  return (id: number, _: readonly string[], onLine: (line: string) => void): Child => {
+    let end: (ending: Ending) => void = () => {};
+    const ended = new Promise<Ending>((resolve) => {
+      end = resolve;
+    });
+    const kill = (): void => end({ code: null, signal: 'SIGKILL' });
+    if (id === failingId) {
+      onLine('fatal: no space');
+      end(ending);
+    }
+    return { id, pid: undefined, ended, stop: kill, kill };
+  };
+}
+
+test('waiting for the leader fails with the last output of a node that exits', async (t) => {
+  const cluster: BenchCluster = await RaftmqCluster.start({
+    nodes: 3,
+    directory: 'nowhere',
+    settings: {},
+    configFile: null,
+    spawn: fakeSpawn(2, { code: 1, signal: null }),
+  });
+  t.teardown(() => cluster.close());
+  const error = await t.throwsAsync(cluster.leaderEndpoint());
+  t.regex(
+    error.message,
+    /^node 2 exited unexpectedly \(exit code 1\); last output:\nfatal: no space/,
+  );
+});
+
+test('every node gets the same settings and a node list with distinct ports', async (t) => {
+  const argvs: (readonly string[])[] = [];
+  const spawn = fakeSpawn(0, { code: 0, signal: null });
+  const cluster = await RaftmqCluster.start({
+    nodes: 3,
+    directory: 'there',
+    settings: { 'raft.heartbeat': '40', cluster: 'mine' },
+    configFile: 'some.json',
+    spawn: (id, argv, onLine) => {
+      argvs.push(argv);
+      return spawn(id, argv, onLine);
+    },
+  });
+  t.teardown(() => cluster.close());
+  const [first = [], ...others] = argvs;
+  t.deepEqual(others, [first, first]);
+  const settings = ['--config=some.json', '--cluster=mine', '--raft.heartbeat=40'];
+  t.deepEqual(first.slice(0, 3), settings);
+  t.is(first.at(-2), `--nodes=${JSON.stringify(cluster.addresses)}`);
+  t.is(first.at(-1), '--data=there');
+  const endpoints = cluster.addresses.flatMap(({ peer, client, events }) => [peer, client, events]);
+  t.is(new Set(endpoints).size, 9);
+});

@@ -1,0 +1,91 @@
+import test from 'ava';
+import { readArguments } from '../../../lib/cli/arguments.ts';
+import { type BenchOptions, parseBenchOptions } from '../../../lib/cli/bench/options.ts';
+import { BENCH } from '../../../lib/cli/options.ts';
+import { ConfigError } from '../../../lib/util/errors.ts';
+
+const parse = (argv: readonly string[]): BenchOptions =>
+  parseBenchOptions(readArguments(argv, BENCH));
+
+test('the defaults measure puts at four concurrency levels on three nodes', (t) => {
+  t.like(parse([]), {
+    op: 'put',
+    outstanding: [1, 64, 256, 1000],
+    seconds: 5,
+    size: 100,
+    keys: 100_000,
+    nodes: 3,
+    data: '.',
+    json: false,
+    settings: {},
+    configFile: null,
+  });
+});
+
+test('explicit options override the defaults', (t) => {
+  const argv =
+    '--op mixed --outstanding 2,8 --seconds 0.5 --size 10 --keys 7 --nodes 5 --data /tmp --json --library';
+  const options = parse(argv.split(' '));
+  t.regex(options.library ?? '', /client\.js$/);
+  t.like(options, {
+    op: 'mixed',
+    outstanding: [2, 8],
+    seconds: 0.5,
+    size: 10,
+    keys: 7,
+    nodes: 5,
+    data: '/tmp',
+    json: true,
+  });
+});
+
+test('node settings on the command line are passed to the nodes', (t) => {
+  const { settings, configFile } = parse(['--raft.heartbeat', '40', '--log', 'warn']);
+  t.deepEqual(settings, { 'raft.heartbeat': '40', 'log.level': 'warn' });
+  t.is(configFile, null);
+});
+
+test('--runtime sets a node setting with one value and requests a comparison with two', (t) => {
+  const single = parse(['--runtime', 'threaded']);
+  t.like(single, { settings: { runtime: 'threaded' }, comparison: null });
+  const both = parse(['--runtime', 'threaded,async', '--rounds', '3']);
+  const variants = ['threaded', 'async'].map((name) => ({ name, runtime: name }));
+  t.like(both, { settings: {}, comparison: { option: '--runtime', variants }, rounds: 3 });
+});
+
+const rejects = test.macro({
+  exec(t, line: string, problem: RegExp) {
+    const error = t.throws(() => parse(line.split(' ')), { instanceOf: ConfigError });
+    t.regex(error.message, problem);
+  },
+  title: (_, line) => `option parsing rejects ${line}`,
+});
+
+test(rejects, '--op write', /--op write: allowed is one of put, get, mixed/);
+test(
+  rejects,
+  '--outstanding 64,none',
+  /--outstanding 64,none: allowed is up to 20 integers from 1 to 10000/,
+);
+test(rejects, '--seconds 0', /--seconds 0: allowed is a number from 0.1/);
+test(rejects, '--seconds soon', /--seconds soon: allowed is a number/);
+test(rejects, '--size 100000000', /--size 100000000: .* integer from 1 to/);
+test(rejects, '--keys 0', /--keys 0: /);
+test(rejects, '--keys 10,20,30', /--keys 10,20,30: allowed is .*, or two to compare/);
+test(rejects, '--keys 10,10', /--keys 10,10: the two key counts must differ/);
+test(rejects, '--keys 10,20 --curve', /--keys and --curve: only one comparison can run at a time/);
+test(rejects, '--keys 10,20 --runtime async,threaded', /--runtime and --keys: only one comparison/);
+test(rejects, '--curve --runtime async,threaded', /--runtime and --curve: only one comparison/);
+test(rejects, '--runtime green', /--runtime green: allowed is async, threaded, or both/);
+test(rejects, '--runtime async,async', /--runtime async,async: allowed is/);
+test(rejects, '--rounds 0', /--rounds 0: /);
+test(rejects, '--nodes 99', /--nodes 99: .* from 1 to 15/);
+test(rejects, '--second 5', /--second is no option; did you mean --seconds\?/);
+test(rejects, '--raft.heartbeat 400', /raft\.election starts at 300 ms/);
+
+test('all invalid options and settings are reported in one error', (t) => {
+  const error = t.throws(() => parse(['--op', 'write', '--keys', '0', '--raft.heartbeat', '400']), {
+    instanceOf: ConfigError,
+  });
+  t.is(error.problems.length, 3);
+});

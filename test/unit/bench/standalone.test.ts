@@ -1,0 +1,56 @@
+import { spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+import test from 'ava';
+import { temporaryDirectory } from '../../support/temporary.ts';
+
+/** Runs the script behind `npm run bench:NAME`. */
+function run(name: string, ...argv: readonly string[]) {
+  const script = join(import.meta.dirname, `../../../bench/${name}.js`);
+  return spawnSync(process.execPath, [script, ...argv], { encoding: 'utf8' });
+}
+
+for (const name of ['compare', 'cost', 'restart', 'watch']) {
+  test(`bench:${name} rejects two key counts and points to npm run bench`, (t) => {
+    const { status, stderr } = run(name, '--keys', '10,20');
+    t.is(stderr, '--keys: this comparison is only available in npm run bench\n');
+    t.is(status, 2);
+  });
+}
+
+for (const comparison of ['--curve', '--runtime=async,threaded']) {
+  test(`bench:restart rejects ${comparison}`, (t) => {
+    const { status, stderr } = run('restart', comparison);
+    t.regex(stderr, /^--(?:curve|runtime): this comparison is only available in npm run bench$/m);
+    t.is(status, 2);
+  });
+}
+
+/** The last option of each command is invalid, so it exits after the header without starting a cluster. */
+const CLIENT_MODES: readonly (readonly [string, string])[] = [
+  ['compare --size 1048000', 'raw protocol'],
+  ['compare --library --size 1048000', 'client library'],
+  ['cost --other nowhere', 'raw protocol'],
+  ['cost --library --other nowhere', 'client library'],
+  ['failover --nodes 1', 'client library'],
+];
+
+for (const [line, mode] of CLIENT_MODES) {
+  test(`bench:${line} reports the client mode "${mode}"`, (t) => {
+    const [name = '', ...argv] = line.split(' ');
+    const { status, stdout } = run(name, '--data', temporaryDirectory(t), ...argv);
+    t.regex(stdout, new RegExp(`^Measures .*; raftmq load: ${mode}$`, 'm'));
+    t.is(status, 2);
+  });
+}
+
+test('bench:cost lists its options with --help', (t) => {
+  const { status, stdout } = run('cost', '--help');
+  t.regex(stdout, /--other DIR/);
+  t.is(status, 0);
+});
+
+test('bench:cost rejects an unknown operation in --ops', (t) => {
+  const { status, stderr } = run('cost', '--ops', 'put,scan');
+  t.regex(stderr, /^--ops put,scan: /);
+  t.is(status, 2);
+});

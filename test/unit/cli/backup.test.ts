@@ -1,0 +1,301 @@
+import { randomBytes } from 'node:crypto';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { ReplaceableMachine } from '../../../lib/kv/snapshot-support.ts';
+import { encodeRequest } from '../../../lib/protocol/client/request.ts';
+import { makeEntry } from '../../../lib/raft/log/entry.ts';
+import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
+import { encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
+import { foundedBy } from '../../../lib/raft/membership/quorum.ts';
+import { openDataDirectory } from '../../../lib/storage/data-dir/data-directory.ts';
+import { foundersOf } from '../../../lib/storage/data-dir/identity.ts';
+import { Closers } from '../../../lib/util/cleanup-stack.ts';
+import { fingerprint } from '../../support/fingerprint.ts';
+import { generatedEntries } from '../../support/generated-log.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { type FakeNode, fakeCluster } from '../client/fake-node.ts';
+import { memoryMachine } from '../kv/state-machine-fixture.ts';
+import { hard, write } from '../storage/wal-fixture.ts';
+import { startIn } from '../tools/node-directory.ts';
+import { command } from './command.ts';
+import { crampedRaftmq } from './process.ts';
+
+const OLD = { cluster: 'old', node: 1, members: founders([1, 2, 3]) };
+/** The entry by which the old cluster has switched to version 2. */
+const SWITCHED = 17;
+const CONFIGURATION = { ...foundedBy(OLD.members), version: 2 };
+const SNAPSHOT = 60;
+const LAST = 100;
+
+function founders(ids: readonly number[]) {
+  return foundersOf(ids.map(addressOf));
+}
+
+function addressOf(id: number) {
+  return { id, peer: `tcp://h:${id}1`, client: `tcp://h:${id}2`, events: `tcp://h:${id}3` };
+}
+
+/** Nothing that could be made smaller. */
+const LARGE = encodeRequest(1, 'put', { key: 'large', value: randomBytes(200_000) });
+
+/** What the old cluster has agreed on. */
+function agreed(from: number, to: number) {
+  return generatedEntries(from, to).map((entry) => {
+    if (entry.index === 1) return makeEntry(1, 1, 'command', LARGE);
+    if (entry.index !== SWITCHED) return entry;
+    return makeEntry(SWITCHED, 1, 'config', encodeConfiguration(CONFIGURATION));
+  });
+}
+
+/** A node of it that has stored and applied all that, and taken a snapshot on the way if it `takes` one. */
+async function oldNode(t: ExecutionContext, takes = true): Promise<string> {
+  const root = join(temporaryDirectory(t), 'data', '1');
+  const opened = new Closers();
+  const directory = opened.add(await openDataDirectory(root, OLD));
+  const owner = { ...OLD, incarnation: directory.incarnation };
+  const { log, machine, snapshots } = await startIn(directory, owner);
+  opened.add(log.store);
+  opened.add(machine);
+  await log.store.commit([write([], hard(1))]);
+  for (let first = 1; first <= LAST; first += 20) {
+    const entries = agreed(first, first + 19);
+    await log.store.commit([write(entries)]);
+    machine.apply(entries);
+    if (takes && first + 19 === SNAPSHOT) {
+      await snapshots.take(() => ({ index: SWITCHED, configuration: CONFIGURATION }));
+    }
+  }
+  await opened.close();
+  return root;
+}
+
+/** A configuration of a new cluster of these nodes, with data of its own. */
+function newCluster(t: ExecutionContext, ids: readonly number[], cluster = 'new') {
+  const directory = temporaryDirectory(t);
+  const file = join(directory, 'config.json');
+  const data = join(directory, 'data');
+  const nodes = ids.map(addressOf);
+  writeFileSync(file, JSON.stringify({ cluster, nodes, data }));
+  return { file, data };
+}
+
+/** What a start makes of the directory of a node of the new cluster. */
+async function started(data: string, node: number, voters: readonly number[]) {
+  const root = join(data, `${node}`);
+  const opened = new Closers();
+  const applicant = { cluster: 'new', node, members: founders(voters) };
+  const directory = opened.add(await openDataDirectory(root, applicant));
+  const owner = { ...applicant, incarnation: directory.incarnation };
+  const { log, machine, snapshot } = await startIn(directory, owner);
+  opened.add(log.store);
+  opened.add(machine);
+  const digest = machine instanceof ReplaceableMachine ? machine.digest() : '';
+  await opened.close();
+  const { configuration, configurationIndex } = snapshot ?? {};
+  const { voters: found, version } = configuration ?? {};
+  return { last: log.last.index, voters: found, version, named: configurationIndex, digest };
+}
+
+/** It has the keys as of entry `last`, and has switched on all that its program speaks. */
+function begun(last: number, voters: readonly number[]) {
+  const machine = memoryMachine();
+  machine.apply(agreed(1, last));
+  return { version: NEWEST_VERSION, last, named: last, digest: machine.digest(), voters };
+}
+
+async function backUp(t: ExecutionContext, root: string): Promise<string> {
+  const out = join(temporaryDirectory(t), 'backup');
+  const { code, stdout, stderr } = await command('backup', root, '--out', out).ended();
+  t.deepEqual([code, stderr], [0, '']);
+  t.regex(stdout, /backup: cluster "old" as of entry 60 of term 1, rev \d+, \d+ bytes/);
+  return out;
+}
+
+test('O03: a backup restored to a new cluster begins with the same state on every node', async (t) => {
+  const root = await oldNode(t);
+  const before = fingerprint(root);
+  const out = await backUp(t, root);
+  t.is(fingerprint(root), before);
+
+  const { file, data } = newCluster(t, [1, 2]);
+  const restore = ['restore', '--in', out, '--config', file];
+  const older = await command(...restore, '--clusterVersion', '1').ended();
+  t.is(older.code, 1);
+  t.regex(older.stderr, /switched to version 2, and this program speaks version 1 at most/);
+  t.false(existsSync(data));
+
+  const { code, stderr, lines } = await command(...restore).ended();
+  t.deepEqual([code, stderr, lines.length], [0, '', 2]);
+  for (const id of [1, 2]) {
+    t.deepEqual(await started(data, id, [1, 2]), begun(SNAPSHOT, [1, 2]));
+  }
+  const [first, second] = [1, 2].map((id) => {
+    return JSON.parse(readFileSync(join(data, `${id}`, 'identity.json'), 'utf8')).origin;
+  });
+  t.truthy(first);
+  t.is(first, second, 'nodes of one backup know each other');
+});
+
+test('O05: what one node has left becomes a cluster of one; without --yes it is only told', async (t) => {
+  const root = await oldNode(t);
+  const before = fingerprint(root);
+  const { file, data } = newCluster(t, [1]);
+  const dry = await command('recover', root, '--config', file).ended();
+  t.deepEqual([dry.code, dry.stderr], [0, '']);
+  t.regex(dry.stdout, /its snapshot of entry 60 and its log, up to entry 100 of term 1/);
+  t.regex(dry.stdout, /May be lost: .*\n.*\n.*\nNothing was done/);
+  t.false(existsSync(data));
+
+  const done = await command('recover', root, '--config', file, '--yes').ended();
+  t.deepEqual([done.code, done.stderr], [0, '']);
+  t.is(fingerprint(root), before);
+  t.deepEqual(readdirSync(data), ['1']);
+
+  const doctor = await command('doctor', join(data, '1')).ended();
+  t.regex(doctor.stdout, /identity +node 1 of cluster "new", .*, cluster version 4/);
+  const held = await command('doctor', join(data, '1'), '--clusterVersion', '1').ended();
+  t.is(held.code, 1);
+  t.regex(held.stdout, /refuses +identity .*version 4, and this program speaks version 1/);
+  t.deepEqual(await started(data, 1, [1]), begun(LAST, [1]));
+});
+
+for (const [what, spoil] of [
+  ['is damaged', rot],
+  ['was never taken', null],
+] as const) {
+  test(`O05: a node whose snapshot ${what} is recovered by its log, if that holds all`, async (t) => {
+    const root = await oldNode(t, spoil !== null);
+    spoil?.(root);
+    const { file, data } = newCluster(t, [1]);
+    const recover = ['recover', root, '--yes', '--config', file];
+    const older = await command(...recover, '--clusterVersion', '1').ended();
+    t.is(older.code, 1);
+    t.regex(older.stderr, /switched to version 2, and this program speaks version 1 at most/);
+    const done = await command(...recover).ended();
+    t.deepEqual([done.code, done.stderr], [0, '']);
+    t.regex(done.stdout, /its whole log, up to entry 100/);
+    t.deepEqual(await started(data, 1, [1]), begun(LAST, [1]));
+  });
+}
+
+/** Turns over a bit of the content of its snapshot. */
+function rot(root: string): void {
+  const directory = join(root, 'snapshots');
+  flipBit(join(directory, readdirSync(directory)[0] as string), 5000);
+}
+
+function flipBit(path: string, at: number): void {
+  const bytes = readFileSync(path);
+  bytes[at] = (bytes[at] as number) ^ 1;
+  writeFileSync(path, bytes);
+}
+
+test('what cannot be backed up, restored or recovered is told, and nothing is made or changed', async (t) => {
+  const root = await oldNode(t);
+  const out = await backUp(t, root);
+  const place = dirname(out);
+  const rotten = join(place, 'rotten');
+  writeFileSync(rotten, readFileSync(out));
+  flipBit(rotten, 100);
+  const { file, data } = newCluster(t, [1, 2]);
+  const same = newCluster(t, [1, 2], 'old');
+  const full = newCluster(t, [1, 2]);
+  mkdirSync(join(full.data, '2', 'wal'), { recursive: true });
+  const other = newCluster(t, [7]);
+  const before = [dirname(root), place, dirname(file), dirname(full.file)].map(fingerprint);
+  const nowhere = join(place, 'no', 'where');
+  for (const [argv, code, says] of [
+    [['backup', root, '--out', out], 1, /exists already/],
+    [['backup', root, '--out', nowhere], 1, /no such file or directory.*; correct the path/],
+    [['restore', '--in', nowhere, '--config', file], 1, /no such file.*; correct the path/],
+    [['restore', '--in', rotten, '--config', file], 1, /rotten is damaged: use another copy/],
+    [['restore', '--in', file, '--config', file], 1, /does not end like a snapshot; name a file/],
+    [['restore', '--in', out, '--config', same.file], 1, /needs a name of its own/],
+    [['restore', '--in', out, '--config', full.file], 1, /only an empty directory is filled/],
+    [['recover', root, '--config', other.file], 2, /does not name node 1/],
+    [['recover', root, '--yes', '--config', same.file], 1, /needs a name of its own/],
+  ] as const) {
+    const ended = await command(...argv).ended();
+    t.is(ended.code, code, argv.join(' '));
+    t.regex(ended.stderr, says, argv.join(' '));
+  }
+  t.deepEqual([dirname(root), place, dirname(file), dirname(full.file)].map(fingerprint), before);
+  t.false(existsSync(data));
+});
+
+test('of several directories all are made, or none', async (t) => {
+  const out = await backUp(t, await oldNode(t));
+  const { file, data } = newCluster(t, [1, 2, 3]);
+  mkdirSync(join(data, '3'), { recursive: true });
+  const inTheWay = join(data, '2');
+  for (const [make, says] of [
+    [() => writeFileSync(inTheWay, ''), /2 is no directory/],
+    [() => symlinkSync(join(data, 'nowhere'), inTheWay), /cannot make .*2/],
+  ] as const) {
+    make();
+    const before = readdirSync(data, { recursive: true });
+    const ended = await command('restore', '--in', out, '--config', file).ended();
+    t.deepEqual([ended.code, ended.stdout], [1, '']);
+    t.regex(ended.stderr, says);
+    t.deepEqual(readdirSync(data, { recursive: true }), before);
+    rmSync(inTheWay);
+  }
+  t.is((await command('restore', '--in', out, '--config', file).ended()).code, 0);
+});
+
+test('a node that runs is not recovered, and is asked for a snapshot before it is backed up', async (t) => {
+  const root = await oldNode(t);
+  const directory = await openDataDirectory(root, OLD);
+  const recover = ['recover', root, '--yes', '--config', newCluster(t, [1]).file];
+  const [stranger] = (await fakeCluster(1)) as [FakeNode];
+  t.teardown(() => stranger.close());
+  const mistaken = join(temporaryDirectory(t), 'config.json');
+  const nodes = [{ ...addressOf(1), client: stranger.endpoint }];
+  writeFileSync(mistaken, JSON.stringify({ cluster: 'old', nodes }));
+
+  const backup = ['backup', root, '--out', join(temporaryDirectory(t), 'backup')];
+  for (const [argv, code, says] of [
+    [recover, 1, /a node runs in/],
+    [
+      [...backup, '--config', newCluster(t, [7]).file],
+      2,
+      /can be asked for a snapshot, or say --as/,
+    ],
+    [[...backup, '--config', newCluster(t, [1]).file], 2, /the configuration is of cluster "new"/],
+    [[...backup, '--config', mistaken], 2, /there is node 1 of cluster "fake"/],
+    [[...backup, '--as-is'], 0, /^$/],
+  ] as const) {
+    const ended = await command(...argv).ended();
+    t.is(ended.code, code, argv.join(' '));
+    t.regex(ended.stderr, says, argv.join(' '));
+  }
+  await directory.close();
+});
+
+test('a disk that takes no more ends each of them, and nothing is left of it', async (t) => {
+  const root = await oldNode(t);
+  const out = await backUp(t, root);
+  const { file } = newCluster(t, [1]);
+  const folders = [dirname(dirname(root)), dirname(out), dirname(file)];
+  const before = folders.map(fingerprint);
+  for (const argv of [
+    ['backup', root, '--out', join(dirname(out), 'x')],
+    ['restore', '--in', out, '--config', file],
+    ['recover', root, '--yes', '--config', file],
+  ]) {
+    const { code, stderr } = await crampedRaftmq(t, ...argv).ended();
+    t.is(code, 1, `${argv.join(' ')}: ${stderr}`);
+    t.regex(stderr, /too large/, argv.join(' '));
+    t.notRegex(stderr, /a bug in raftmq/, argv.join(' '));
+    t.deepEqual(folders.map(fingerprint), before, argv.join(' '));
+  }
+});

@@ -1,0 +1,253 @@
+import { readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import type { ExecutionContext } from 'ava';
+import test from 'ava';
+import { InOrder } from '../../../lib/cli/request-runner.ts';
+import { complete, HISTORY_MAX, openHistory } from '../../../lib/cli/shell/lines.ts';
+import { connect } from '../../../lib/client/client.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { type FakeNode, fakeCluster, nobody, refusal } from '../client/fake-node.ts';
+import { command } from './command.ts';
+import { raftmq } from './process.ts';
+
+async function start(t: ExecutionContext) {
+  const nodes = await fakeCluster(1);
+  const [node] = nodes as [FakeNode];
+  t.teardown(() => node.close());
+  const reach = ['--endpoints', node.endpoint];
+  return {
+    node,
+    reach,
+    client: (...argv: string[]) => command('client', ...reach, ...argv),
+    shell: (input: string | Buffer) => command('shell', ...reach).ended(input),
+  };
+}
+
+const parsed = (lines: string[]) => lines.map((line) => JSON.parse(line));
+
+test('each command gets one reply, as a JSON map with its number, and all good is exit code 0', async (t) => {
+  const { client } = await start(t);
+  const { code, lines } = await client('--json').ended('put a 1\n\n# comment\nget a\nprefix b');
+  t.deepEqual(parsed(lines), [
+    { id: 1, ok: true, rev: 1, index: 1 },
+    { id: 2, ok: true, found: true, value: 1, rev: 1, created: 1, version: 1, at: 1 },
+    { id: 3, ok: true, entries: [], more: false, at: 1 },
+  ]);
+  t.is(code, 0);
+  t.deepEqual(await client().ended(), { code: 0, stdout: '', stderr: '', lines: [] });
+});
+
+test('without --json replies are short lines for people', async (t) => {
+  const { client } = await start(t);
+  const { stdout } = await client().ended('put a {"b":1}\nget a\nnonsense\n');
+  t.regex(stdout, /^ok {2}rev 1\n\{"b":1\} {2}rev 1, version 1\nerror BAD_REQUEST .*\n$/);
+});
+
+test('a key that is absent is spelled out, as one may be there that looks the same', async (t) => {
+  const { client } = await start(t);
+  const { lines } = await client().ended('put cafe\u0301 1\nget café\nget cafe\nprefix c\n');
+  const held = '1 key: "cafe\\u0301" = 1  rev 1';
+  t.deepEqual(lines.slice(1), ['absent under "caf\\u00e9"', 'absent', held]);
+});
+
+test('what stands behind a value is part of it, and that is said', async (t) => {
+  const { client } = await start(t);
+  const { lines } = await client().ended('put a 1 --ttl 10\nput a tea # mine\nput a #1 --\n');
+  t.deepEqual(lines, [
+    'ok  rev 1; all of this is the value: "1 --ttl 10"',
+    'ok  rev 2; all of this is the value: "tea # mine"',
+    'ok  rev 3',
+  ]);
+});
+
+test('a line that does not parse fails in its place, and the others are carried out: exit code 1', async (t) => {
+  const { client } = await start(t);
+  const { code, lines } = await client('--json').ended('put a 1\nput a\nwatch a\nget a\n');
+  const [, bad, endless, good] = parsed(lines);
+  t.like(bad, { id: 2, ok: false, code: 'BAD_REQUEST', outcome: 'rejected' });
+  t.regex(bad.message, /usage: put KEY VALUE/);
+  t.regex(endless.message, /a watch never ends/);
+  t.like(good, { id: 4, found: true });
+  t.is(code, 1);
+});
+
+test('a refusal is printed as it came, and makes the exit code 1', async (t) => {
+  const { node, client } = await start(t);
+  node.behaviour = ({ op }) =>
+    op === 'changes' ? { ...refusal('COMPACTED', 'gone'), oldest: 5 } : undefined;
+  const { code, lines } = await client('--json').ended('changes 1\nsnapshot\n');
+  t.like(parsed(lines)[0], { ok: false, code: 'COMPACTED', outcome: 'rejected', oldest: 5 });
+  t.like(parsed(lines)[1], { ok: false, code: 'UNKNOWN_OP' });
+  t.is(code, 1);
+});
+
+test('commands are pipelined, replies keep their order, and one key is written in order', async (t) => {
+  const { node, client } = await start(t);
+  let delayed = 0;
+  node.behaviour = ({ op, key }) =>
+    op === 'put' && key === 'k3' && delayed++ < 3 ? refusal('BUSY') : undefined;
+  const puts = Array.from({ length: 1000 }, (_, i) => `put k${i % 100} ${i}\n`);
+  const gets = Array.from({ length: 100 }, (_, i) => `get k${i}\n`);
+  const { code, lines } = await client('--json').ended([...puts, ...gets].join(''));
+  const replies = parsed(lines);
+  t.deepEqual(
+    replies.map(({ id }) => id),
+    Array.from({ length: 1100 }, (_, i) => i + 1),
+  );
+  t.deepEqual(
+    replies.slice(1000).map(({ value }) => value),
+    Array.from({ length: 100 }, (_, i) => 900 + i),
+  );
+  t.true(Math.max(...node.messages) > 10);
+  t.is(code, 0);
+});
+
+test('replies come while standard input is still open, and a reader that had enough ends it quietly', async (t) => {
+  const { reach } = await start(t);
+  const { child, said, ended } = raftmq(t, 'client', ...reach, '--json');
+  child.stdin.write('put a 1\n');
+  await said('"id":1');
+  child.stdin.write('get a\n');
+  await said('"id":2');
+
+  child.stdout.destroy();
+  child.stdin.on('error', () => {}); // it may be gone before it has read all of this
+  const { code, stderr } = await ended('put b 1\n'.repeat(100));
+  t.deepEqual([code, stderr], [0, '']);
+});
+
+test('a cluster that is not there fails every command by its deadline', async (t) => {
+  const client = command('client', '--endpoints', await nobody(), '--json', '--timeout', '200');
+  const { code, lines } = await client.ended('put a 1\nget a\n');
+  t.like(parsed(lines)[0], { code: 'UNREACHABLE', outcome: 'rejected' });
+  t.deepEqual([lines.length, code], [2, 1]);
+});
+
+test('shell: each line is answered in turn, faults do not end it, and it ends with exit code 0', async (t) => {
+  const { node, shell } = await start(t);
+  node.behaviour = ({ op }) => (op === 'snapshot' ? refusal('UNKNOWN_OP', 'not yet') : undefined);
+  const typed = ['put a 1', 'get a', 'put', 'snapshot', '', 'prefix a', 'exit', 'put b 1'];
+  const { code, lines } = await shell(`${typed.join('\n')}\n`);
+  t.deepEqual(lines, [
+    'ok  rev 1',
+    '1  rev 1, version 1',
+    'put: KEY is missing; usage: put KEY VALUE',
+    'error UNKNOWN_OP (rejected) not yet',
+    '1 key',
+    '  a = 1  rev 1',
+  ]);
+  t.is(code, 0);
+  t.is(node.requests.length, 4);
+});
+
+test('shell: a line that is no text is told, and the others are carried out up to the end of the input', async (t) => {
+  const { node, shell } = await start(t);
+  const { code, lines } = await shell(Buffer.from('get a\nput Müller 1\nget a', 'latin1'));
+  t.deepEqual(lines, [
+    'absent',
+    'line 2 is not UTF-8 (byte FC, column 6): save it as UTF-8',
+    'absent',
+  ]);
+  t.is(code, 0);
+  t.deepEqual(
+    node.requests.map(({ op }) => op),
+    ['get', 'get'],
+  );
+});
+
+test('shell: help lists every command, and explains one', async (t) => {
+  const { shell } = await start(t);
+  const { stdout } = await shell('help\nhelp cas\n');
+  t.regex(stdout, /^put KEY VALUE {2,}write VALUE/);
+  t.regex(stdout, /\ncas KEY EXPECT VALUE: write VALUE under KEY if/);
+});
+
+test('shell: names of commands complete, and keys from the cluster if there is one', async (t) => {
+  const { node } = await start(t);
+  const client = connect({ endpoints: [node.endpoint] });
+  const lost = connect({ endpoints: [await nobody()] });
+  t.teardown(() => Promise.all([client.close(), lost.close()]));
+  await Promise.all(['orders/1', 'orders/2', 'or der', 'x'].map((key) => client.put(key, 1)));
+
+  t.deepEqual(await complete('p', client), [['put ', 'prefix ', 'page ', 'promote '], 'p']);
+  t.deepEqual(await complete('help ca', client), [['cas '], 'ca']);
+  t.deepEqual(await complete('get or', client), [['orders/1', 'orders/2'], 'or']);
+  t.deepEqual(await complete('status x', client), [[], 'x']);
+  t.true((await complete('', client))[0].length > 20);
+  t.deepEqual(await complete('get a', lost), [[], 'a']);
+});
+
+test('shell: history is kept from one session to the next, bounded, and for its owner only', (t) => {
+  const folder = temporaryDirectory(t);
+  const file = join(folder, 'sub', 'history');
+  const latestFirst = Array.from({ length: HISTORY_MAX + 5 }, (_, i) => `get k${i}`);
+  t.is(openHistory(file).save(latestFirst), null);
+  t.deepEqual(openHistory(file).lines, latestFirst.slice(0, HISTORY_MAX));
+  t.is(readFileSync(file, 'utf8').split('\n').at(-2), 'get k0');
+  t.is(statSync(file).mode & 0o777, 0o600);
+
+  t.regex(openHistory('/dev/null/x').save(['get a']) ?? '', /could not be kept in \/dev\/null\/x/);
+  t.deepEqual(openHistory('/dev/null/x').lines, []);
+  t.is(openHistory('none').save(['get a']), null);
+});
+
+/** Which of the operations, each given as `op key`, have begun before any has ended. */
+async function begun(...operations: string[]): Promise<string[]> {
+  const inOrder = new InOrder();
+  const began: string[] = [];
+  for (const operation of operations) {
+    const [op = '', key] = operation.split(' ');
+    void inOrder.run(op, key === undefined ? {} : { key }, () => {
+      began.push(operation);
+      return new Promise(() => {});
+    });
+  }
+  await new Promise(setImmediate);
+  return began;
+}
+
+const together = test.macro({
+  async exec(t, ...operations: string[]) {
+    t.deepEqual(await begun(...operations), operations);
+  },
+  title: (_, ...operations) => `${operations.join(', ')} run side by side`,
+});
+
+test(together, 'put a', 'put b', 'get c', 'delete d', 'cas e');
+test(together, 'get a', 'get a', 'range', 'changes', 'status', 'members');
+
+const waits = test.macro({
+  async exec(t, first: string, second: string) {
+    t.deepEqual(await begun(first, second), [first]);
+  },
+  title: (_, first, second) => `${second} waits for ${first}`,
+});
+
+test(waits, 'put a', 'get a');
+test(waits, 'put a', 'put a');
+test(waits, 'get a', 'put a');
+test(waits, 'delete a', 'cas a');
+test(waits, 'put a', 'range');
+test(waits, 'put a', 'status');
+test(waits, 'range', 'put a');
+test(waits, 'put a', 'txn');
+test(waits, 'txn', 'get a');
+test(waits, 'txn', 'txn');
+test(waits, 'member.add', 'members');
+
+test('writes begin in their order, even if only the first of them has to wait', async (t) => {
+  t.deepEqual(await begun('get a', 'put a', 'put b', 'get c'), ['get a', 'get c']);
+});
+
+test('what waits runs when what it waits for is done, or has failed', async (t) => {
+  const inOrder = new InOrder();
+  let isDone = false;
+  const failed = inOrder.run('put', { key: 'a' }, async () => {
+    await new Promise(setImmediate);
+    isDone = true;
+    throw new Error('put');
+  });
+  const next = inOrder.run('get', { key: 'a' }, async () => isDone);
+  await t.throwsAsync(failed, { message: 'put' });
+  t.true(await next);
+});

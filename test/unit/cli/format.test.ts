@@ -1,0 +1,431 @@
+import { execFileSync } from 'node:child_process';
+import {
+  closeSync,
+  constants,
+  existsSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  readSync,
+  writeFileSync,
+} from 'node:fs';
+import { join, relative } from 'node:path';
+import { setTimeout as wait } from 'node:timers/promises';
+import test from 'ava';
+import { configOf, readArguments } from '../../../lib/cli/arguments.ts';
+import { showCommand } from '../../../lib/cli/commands/log.ts';
+import { News, showEvent } from '../../../lib/cli/events.ts';
+import { LineOutput, type Lost } from '../../../lib/cli/format/line-output.ts';
+import { openLogger, prettyLine, readRecord } from '../../../lib/cli/format/log.ts';
+import { onOneLine, showFailure, shownKey, showReply } from '../../../lib/cli/format/reply.ts';
+import { banner } from '../../../lib/cli/start/banner.ts';
+import { openLogFile } from '../../../lib/cli/start/console.ts';
+import { coloured, plain, screened } from '../../../lib/cli/terminal.ts';
+import { encodeRequest } from '../../../lib/protocol/client/request.ts';
+import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
+import { toJson } from '../../../lib/protocol/msgpack/to-text.ts';
+import { makeEntry } from '../../../lib/raft/log/entry.ts';
+import { encodeClock } from '../../../lib/raft/log-clock.ts';
+import { EVENTS, sentence } from '../../../lib/util/log-messages.ts';
+import type { LogFields } from '../../../lib/util/logger.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+
+const json = test.macro({
+  exec(t, value: unknown, expected: string) {
+    t.is(toJson(value), expected);
+  },
+  title: (_, __, expected) => `as JSON: ${expected}`,
+});
+
+test(json, { a: [1, 'two', null, true] }, '{"a":[1,"two",null,true]}');
+test(json, undefined, 'null');
+test(json, 2n ** 60n, '"1152921504606846976"');
+test(json, { a: Number.NaN, b: -Infinity }, '{"a":"NaN","b":"-Infinity"}');
+test(json, { b: Buffer.from([1, 2, 3]) }, '{"b":{"$bytes":"AQID"}}');
+test(json, new Uint8Array([1, 2, 3]).subarray(1), '{"$bytes":"AgM="}');
+test(json, new Map([[1, 'a']]), '{"$map":[[1,"a"]]}');
+test(json, new Date(0), '"1970-01-01T00:00:00.000Z"');
+test(json, [new Raw(Buffer.from([0xc1]))], '[{"$msgpack":"wQ=="}]');
+
+const shows = test.macro({
+  exec(t, op: string, reply: object, expected: string) {
+    t.is(onOneLine(showReply(op, { ok: true, ...reply }, plain)), expected);
+  },
+  title: (_, op, __, expected) => `${op}: ${expected}`,
+});
+
+test(shows, 'put', { rev: 3, index: 9 }, 'ok  rev 3');
+test(shows, 'get', { found: true, value: 'x', rev: 3, version: 1 }, '"x"  rev 3, version 1');
+test(shows, 'get', { found: false, at: 3 }, 'absent');
+test(
+  shows,
+  'cas',
+  { swapped: false, current: [2n ** 60n, Number.NaN, -0, Infinity, 'Infinity'] },
+  'not swapped, it is [1152921504606846976,NaN,-0,Infinity,"Infinity"]',
+);
+test(shows, 'transfer', { leader: 2, term: 5 }, 'node 2 leads  term 5');
+test(shows, 'lease.grant', { lease: 7, ttl: 5000 }, 'lease 7  lives for 5.0 s unless it is kept');
+test(shows, 'lease.keep', { lease: 7, ttl: 500 }, 'lease 7  lives for 0.5 s unless it is kept');
+test(shows, 'lease.revoke', { lease: 7, ttl: 5000, rev: 4 }, 'revoked lease 7  rev 4');
+test(shows, 'delete', { deleted: true, rev: 4 }, 'deleted  rev 4');
+test(shows, 'delete', { deleted: false, rev: 4 }, 'absent');
+test(shows, 'cas', { swapped: true, rev: 5 }, 'swapped  rev 5');
+test(shows, 'cas', { swapped: false, current: [1], rev: 5 }, 'not swapped, it is [1]');
+test(shows, 'cas', { swapped: false, rev: 5 }, 'not swapped, it is absent');
+test(shows, 'range', { entries: [], more: false }, '0 keys');
+test(
+  shows,
+  'range',
+  {
+    entries: [
+      { key: 'a', value: 1, rev: 1 },
+      { key: 'b c', value: 2, rev: 2 },
+    ],
+    more: true,
+  },
+  '2 keys, and more: a = 1  rev 1, "b c" = 2  rev 2',
+);
+test(
+  shows,
+  'changes',
+  { changes: [{ rev: 7, key: 'a', deleted: true }], more: false },
+  '1 change: a deleted  rev 7',
+);
+test(
+  shows,
+  'members',
+  { members: [{ id: 1, role: 'voter', client: 'tcp://h:1' }], joint: true },
+  '1 member (changing): 1 voter  tcp://h:1, speaks version 1',
+);
+test(
+  shows,
+  'status',
+  {
+    node: 2,
+    cluster: 'local',
+    role: 'follower',
+    term: 4,
+    leader: 1,
+    commit: 9,
+    applied: 8,
+    uptime: 1234,
+    version: '0.1.0',
+  },
+  'node 2 of "local" follows node 1 in term 4  commit 9, applied 8, up 1.2 s, version 0.1.0, cluster version 1',
+);
+test(shows, 'snapshot', { index: 7, bytes: 4096 }, 'snapshot up to entry 7  4096 bytes');
+test(shows, 'txn', { succeeded: true, results: [], rev: 1 }, 'succeeded true  results []  rev 1');
+test(shows, 'something.new', {}, 'ok');
+test(shows, 'changes', { changes: 'not a list' }, '0 changes');
+
+test(
+  shows,
+  'get',
+  { found: true, value: 2n ** 60n, rev: 1, version: 1 },
+  `${2n ** 60n}  rev 1, version 1`,
+);
+test(
+  shows,
+  'get',
+  { found: true, value: { id: -(2n ** 60n), as: `${2n ** 60n}` }, rev: 1, version: 1 },
+  `{"id":-${2n ** 60n},"as":"${2n ** 60n}"}  rev 1, version 1`,
+);
+
+test('nothing that others wrote reaches a terminal as it is, and JSON means the same', (t) => {
+  const nasty = 'x\u009b31m\u202egpj\u001b[31m\u2028\u200b\n';
+  const reply = {
+    value: nasty,
+    current: nasty,
+    cluster: nasty,
+    leader: 1,
+    joint: true,
+    found: true,
+    entries: [{ key: nasty, value: { [nasty]: 1 } }],
+    changes: [{ key: nasty, value: nasty }],
+    members: [{ id: 1, role: 'voter', client: nasty }],
+  };
+  const ops = ['put', 'get', 'cas', 'range', 'changes', 'status', 'members', 'txn'];
+  const failure = { ok: false, code: 'BUSY', outcome: 'rejected', message: nasty } as const;
+  const event = { node: 1, at: 0, seq: 1, value: nasty, alarm: nasty };
+  const printed = [
+    ...ops.map((op) => screened(onOneLine(showReply(op, reply, plain)))),
+    showFailure(failure, plain).head,
+    showEvent(`kv.${nasty}`, event, plain),
+    showEvent('raft.alarm', event, plain),
+    sentence('alarm', { alarm: nasty }).text,
+    screened(nasty.replace('\u001b[31m', '\u001b')).trimEnd(),
+    toJson(reply),
+  ];
+  for (const text of printed) t.notRegex(text, /[\p{Cc}\p{Cf}\u2028]/u);
+  t.deepEqual(JSON.parse(toJson(reply)), reply);
+});
+
+test('a start says which directory it is, and who begins anew', (t) => {
+  const data = temporaryDirectory(t);
+  const given = readArguments(['--nodes', '3', '--data', relative('', data)], {});
+  const lineup = { starting: [1, 2, 3], joining: [], running: new Map(), removed: [] };
+  const first = () => banner(configOf(given), lineup, plain).split('\n')[0];
+  const keep = (id: number): void => {
+    mkdirSync(join(data, `${id}`));
+    writeFileSync(join(data, `${id}`, 'identity.json'), '');
+  };
+  t.is(first(), `cluster local: 3 nodes, data in ${data}, where all begin anew`);
+  keep(1);
+  t.is(first(), `cluster local: 3 nodes, data in ${data}, where nodes 2, 3 begin anew`);
+  keep(2);
+  t.is(first(), `cluster local: 3 nodes, data in ${data}, where node 3 begins anew`);
+  keep(3);
+  t.is(first(), `cluster local: 3 nodes, data in ${data}`);
+  const said = sentence('node.start', { version: '1', isNew: true, data, term: 0, last: 0 });
+  t.is(said.text, `starts raftmq 1 anew: there was no data in ${data}`);
+});
+
+test('keys that look the same are shown differently', (t) => {
+  t.is(shownKey('café'), 'café');
+  t.is(shownKey('cafe\u0301'), '"cafe\\u0301"');
+  t.is(shownKey('a\u00a0b'), '"a\\u00a0b"');
+  t.is(shownKey('“a'), '"“a"');
+});
+
+test('a failure says its code, its outcome and why', (t) => {
+  const failure = { ok: false, code: 'BUSY', outcome: 'rejected', message: 'later' } as const;
+  t.is(showFailure(failure, plain).head, 'error BUSY (rejected) later');
+});
+
+test('an outcome that is unknown has another colour than one that is not', (t) => {
+  const colour = (outcome: 'rejected' | 'unknown') =>
+    showFailure({ ok: false, code: 'TIMEOUT', outcome, message: '' }, coloured).head.slice(0, 5);
+  t.not(colour('rejected'), colour('unknown'));
+});
+
+const event = test.macro({
+  exec(t, topic: string, fields: object, expected: RegExp) {
+    const at = Date.UTC(2024, 0, 1);
+    t.regex(showEvent(topic, { node: 2, at, seq: 1, ...fields }, plain), expected);
+  },
+  title: (_, topic, __, expected: RegExp) => `${JSON.stringify(topic)} shows as ${expected.source}`,
+});
+
+const TIME = '^\\d\\d:\\d\\d:00\\.000 ';
+test(
+  event,
+  'raft.role',
+  { role: 'leader', term: 3 },
+  RegExp(`${TIME}node 2  raft.role  role leader, term 3$`),
+);
+test(event, 'raft.heartbeat', { term: 3, check: 1 }, /raft\.heartbeat {2}term 3$/);
+test(event, 'kv.a', { key: 'a', value: { x: 1 }, rev: 7 }, /kv\.a {2}= \{"x":1\} {2}rev 7$/);
+test(event, 'kv.a', { key: 'a', deleted: true, rev: 8 }, /kv\.a {2}deleted {2}rev 8$/);
+test(event, 'kv.a\nb', { key: 'a\nb', deleted: true, rev: 8 }, /"kv\.a\\nb" {2}deleted/);
+test(event, 'raft.leader', { leader: null, term: 3, at: 1e300 }, /leader null, term 3$/);
+
+test('an entry of a session says where it stands, and a clock entry how much time it brings', (t) => {
+  const args = { key: 'a', value: 1, lease: 3, session: 9, seq: 2, acked: 1 };
+  const put = makeEntry(10, 1, 'command', encodeRequest(1, 'put', args));
+  t.is(showCommand(put), 'put a 1 {"lease":3} (session 9, seq 2)');
+  const keep = makeEntry(11, 1, 'command', encodeRequest(1, 'session.keep', { session: 9 }));
+  t.is(showCommand(keep), 'session.keep (session 9)');
+  t.is(showCommand(makeEntry(12, 1, 'clock', encodeClock(150))), '150 ms have passed');
+});
+
+const says = test.macro({
+  exec(t, event: string, fields: LogFields, text: string, rest?: string) {
+    const found = sentence(event, fields);
+    t.is(found.text, text);
+    t.is(found.rest.map(([name, value]) => `${name}=${String(value)}`).join(' '), rest ?? '');
+  },
+  title: (_, event, fields, text) => `${event} ${JSON.stringify(fields)} reads "${text}"`,
+});
+
+test(says, 'role', { role: 'leader', term: 3, last: 9 }, 'LEADER of term 3', 'last=9');
+test(says, 'role', { role: 'follower', term: 3 }, 'is a follower in term 3');
+test(says, 'role', { role: 'candidate', term: 4 }, 'stands for election in term 4');
+test(says, 'role', { role: 'regent', term: 4 }, 'is now regent in term 4');
+test(says, 'leader', { leader: 2, term: 3 }, 'follows node 2, the leader of term 3');
+test(says, 'leader.lost', { former: 2, term: 3 }, 'has lost its leader, node 2 (term 3)');
+test(says, 'leader.lost', { former: null, term: 3 }, 'knows no leader in term 3');
+test(
+  says,
+  'leader.left',
+  { term: 3, why: 'paused', pausedMs: 700 },
+  'no longer leads term 3: this process stood still for 700 ms',
+);
+test(
+  says,
+  'peer.down',
+  { peer: 3, suppressed: 120 },
+  'link to node 3 is down (120 more like this were not shown)',
+);
+test(says, 'something.new', { a: 1, b: 'x', c: undefined }, 'something.new', 'a=1 b=x');
+test(says, 'alarm', { alarm: 'line\n\u001b[2J' }, 'line\\u000a\\u001b[2J');
+test(says, 'alarm', { alarm: 'two leaders in term {term}' }, 'two leaders in term {term}');
+
+test('whatever a node logs has a sentence', (t) => {
+  const sources = ['lib', 'streams'].flatMap((folder) =>
+    readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((path) => join(folder, path)),
+  );
+  const logged = sources
+    .filter((path) => path.endsWith('.ts'))
+    .flatMap((path) => [
+      ...readFileSync(path, 'utf8').matchAll(/\.(?:debug|info|warn|error)\('([\w.]+)'/g),
+    ])
+    .map(([, event = '']) => event);
+  t.true(logged.includes('raft.notice'), 'the sources are found');
+  t.deepEqual(
+    logged.filter((event) => !EVENTS.includes(event)),
+    [],
+  );
+});
+
+function logged(level: 'debug' | 'warn', format: 'json' | 'pretty'): readonly string[] {
+  const lines: string[] = [];
+  const logger = openLogger({ level, format }, 2, { write: (line) => void lines.push(line) });
+  logger.debug('peer.up', { peer: 1 });
+  logger.error('alarm', { alarm: 'a "quoted"\nthing', at: { index: 1 } });
+  return lines;
+}
+
+test('JSON lines carry level, time, node, event, the facts and a sentence', (t) => {
+  const [first = '', second = ''] = logged('debug', 'json');
+  const { time, ...rest } = JSON.parse(first);
+  t.regex(time, /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/);
+  const msg = 'link to node 1 is up';
+  t.deepEqual(rest, { level: 'debug', node: 2, event: 'peer.up', peer: 1, msg });
+  t.like(JSON.parse(second), { level: 'error', alarm: 'a "quoted"\nthing', at: { index: 1 } });
+});
+
+test('what is below the level is not written', (t) => {
+  t.is(logged('warn', 'json').length, 1);
+  t.is(logged('debug', 'json').length, 2);
+});
+
+test('lines for people: time, level, node, sentence, the facts it leaves out', (t) => {
+  const [first] = logged('debug', 'pretty');
+  t.regex(first ?? '', /^\d\d:\d\d:\d\d\.\d{3} debug node 2 {2}link to node 1 is up\n$/);
+});
+
+const RECORD = {
+  level: 'info',
+  time: '2026-03-04T05:06:07.089Z',
+  node: 2,
+  event: 'role',
+  fields: { role: 'leader', term: 3, last: 9 },
+};
+
+test('colours mark the level and what a reader looks for', (t) => {
+  const line = prettyLine(RECORD, coloured, false);
+  const parts = [coloured('green', 'info '), coloured('bold', 'LEADER of term 3')];
+  t.true(line.endsWith([...parts, coloured('dim', 'last=9')].join(' ')));
+});
+
+test('a stack stands below its line', (t) => {
+  const fields = { reason: 'a bug', stack: 'Error: a bug\n    at x' };
+  const line = prettyLine({ ...RECORD, level: 'error', event: 'fatal', fields }, plain, true);
+  t.regex(line, /error node 2 {2}cannot go on: a bug\nError: a bug\n {4}at x$/);
+});
+
+test('a line of a JSON log is read back; anything else is not taken for one', (t) => {
+  const [line = ''] = logged('debug', 'json');
+  t.like(readRecord(line), { level: 'debug', node: 2, event: 'peer.up', fields: { peer: 1 } });
+  for (const other of ['', 'Segmentation fault', '{', '{"level":"info"}', '[1]', 'null']) {
+    t.is(readRecord(other), null);
+  }
+});
+
+const LINES = 3000;
+
+/** What there is to read, without waiting for more. */
+function drain(fd: number): string {
+  const parts: Buffer[] = [];
+  for (;;) {
+    const part = Buffer.alloc(1 << 16);
+    try {
+      parts.push(part.subarray(0, readSync(fd, part)));
+    } catch (fault) {
+      if ((fault as NodeJS.ErrnoException).code === 'EAGAIN')
+        return Buffer.concat(parts).toString();
+      throw fault;
+    }
+  }
+}
+
+test('lines that nobody reads wait, then are counted; when somebody reads again all is told in order', async (t) => {
+  const path = join(temporaryDirectory(t), 'pipe');
+  execFileSync('mkfifo', [path]);
+  const reader = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
+  const writer = openSync(path, constants.O_WRONLY | constants.O_NONBLOCK);
+  const told: Lost[] = [];
+  const output = new LineOutput((lost) => {
+    told.push(lost);
+    output.write(`lost ${lost.lines}\n`);
+  }, writer);
+  for (let line = 0; line < LINES; line += 1) output.write(`${line} ${'x'.repeat(1000)}\n`);
+  t.deepEqual(told, []);
+
+  let text = '';
+  for (let tries = 0; tries < 400 && told.length === 0; tries += 1) {
+    text += drain(reader);
+    await wait(10);
+  }
+  output.write('after\n');
+  text += drain(reader);
+  const lines = text.trimEnd().split('\n');
+  const lost = told[0]?.lines ?? 0;
+  t.true(lost > 0);
+  t.regex(told[0]?.reason ?? '', /did not keep up/);
+  const kept = Array.from({ length: LINES - lost }, (_, line) => `${line} ${'x'.repeat(1000)}`);
+  t.deepEqual(lines, [...kept, `lost ${lost}`, 'after']);
+  closeSync(reader);
+  closeSync(writer);
+});
+
+(existsSync('/dev/full') ? test : test.skip)('a full disk throws nothing', (t) => {
+  const full = openSync('/dev/full', 'w');
+  const output = new LineOutput(() => t.fail(), full);
+  t.notThrows(() => {
+    for (let line = 0; line < LINES; line += 1) output.write(`${'x'.repeat(1000)}\n`);
+  });
+});
+
+test('of what every node publishes people are told the news, each once', (t) => {
+  const news = new News();
+  const told = [
+    ['raft.heartbeat', { term: 1 }],
+    ['raft.leader', { leader: null, term: 1 }],
+    ['raft.leader', { leader: 2, term: 2 }, 'told'],
+    ['raft.leader', { leader: 2, term: 2 }],
+    ['kv.a', { rev: 1 }, 'told'],
+    ['kv.b', { rev: 2 }, 'told'],
+    ['kv.a', { rev: 1 }],
+    ['peer.up', { peer: 3 }, 'told'],
+    ['peer.down', { peer: 3 }, 'told'],
+    ['peer.down', { peer: 3 }],
+    ['peer.up', { peer: 3 }, 'told'],
+    ['raft.members', { index: 0 }, 'told'],
+    ['raft.members', { index: 0 }],
+    ['node.stop', {}, 'told'],
+  ] as const;
+  for (const [topic, fields, isTold] of told) {
+    const event = { node: 1, at: 0, seq: 1, ...fields };
+    t.is(news.isNew({ topic, event }), isTold === 'told', `${topic} ${JSON.stringify(fields)}`);
+  }
+});
+
+test('a log file keeps the newest lines, and is put aside before it grows too large', (t) => {
+  const folder = temporaryDirectory(t);
+  const path = join(folder, 'start.log');
+  for (const from of [0, 50]) {
+    const file = openLogFile(path, t.fail, 200);
+    for (let line = from; line < from + 50; line += 1) file.write(`line ${line}`);
+  }
+  const lines = [`${path}.old`, path].flatMap((one) =>
+    readFileSync(one, 'utf8').trim().split('\n'),
+  );
+  t.is(lines.at(-1), 'line 99');
+  t.deepEqual(
+    lines,
+    Array.from(lines, (_, i) => `line ${100 - lines.length + i}`),
+  );
+  t.true(lines.length > 20 && lines.length < 60);
+});

@@ -1,0 +1,385 @@
+import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import type { ExecutionContext } from 'ava';
+import test from 'ava';
+import { runCommand } from '../../../lib/cli/run-command.ts';
+import {
+  type BlockKind,
+  MAGIC_BYTES,
+  makeBlock,
+  readBlock,
+} from '../../../lib/diagnostics/recorder/segment.ts';
+import { encodeRequest } from '../../../lib/protocol/client/request.ts';
+import { makeEntry } from '../../../lib/raft/log/entry.ts';
+import { openDataDirectory } from '../../../lib/storage/data-dir/data-directory.ts';
+import { realDisk } from '../../../lib/storage/fs/node-disk.ts';
+import { SECTOR_BYTES } from '../../../lib/storage/wal/segment.ts';
+import { fingerprint } from '../../support/fingerprint.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { longestOf, tapesOf } from '../diagnostics/tape.ts';
+import { FIRST, flipped, THIRD } from '../storage/wal-corruption.ts';
+import { entries, hard, openLog, write } from '../storage/wal-fixture.ts';
+import { changeFile, lastBatch, SECOND_BATCH } from '../tools/corruption-cases.ts';
+import { changeLog, leftBy, NODE } from '../tools/node-directory.ts';
+import { command } from './command.ts';
+
+/** What `doctor` or `log` says of a directory; nothing below it is changed. */
+async function look(
+  t: ExecutionContext,
+  name: 'doctor' | 'log',
+  path: string,
+  ...options: string[]
+) {
+  const before = fingerprint(path);
+  const ended = await command(name, path, ...options).ended();
+  t.is(fingerprint(path), before);
+  return ended;
+}
+
+test('doctor: a healthy directory is 0, in a line each finding and a verdict', async (t) => {
+  const root = await leftBy(t, 'closed');
+  const { code, lines, stderr } = await look(t, 'doctor', root);
+  t.deepEqual([code, stderr, lines[0], lines.at(-1)], [0, '', root, '  healthy']);
+  t.true(lines.slice(1, -1).every((line) => /^ {2}ok {7}(\w+) {2,10}\S/.test(line)));
+  t.true(
+    lines.some((line) => /log +segments: 3, batches: \d+, .* entries 1 to 16, term 1/.test(line)),
+  );
+});
+
+test('doctor: a directory of several nodes is all of them, and one that is refused makes it 1', async (t) => {
+  const data = dirname(await leftBy(t, 'closed'));
+  const other = await openDataDirectory(join(data, '2'), { ...NODE, node: 2 });
+  await other.close();
+  t.is((await look(t, 'doctor', data)).code, 0);
+  changeLog(join(data, '1'), (files) => flipped(files, FIRST, (SECOND_BATCH + 300) * 8));
+  const { code, stdout } = await look(t, 'doctor', data);
+  t.is(code, 1);
+  t.regex(stdout, /^ {2}refuses {2}log +\S+000000000001\.wal at offset 1024: no intact batch/m);
+  t.regex(stdout, /^ {2}the node does not start with this directory$/m);
+  t.regex(stdout, /^ {2}healthy$/m);
+  const { lines } = await look(t, 'doctor', data, '--json');
+  const refused = lines
+    .map((line) => JSON.parse(line))
+    .filter(({ level }) => level === 'refuses')
+    .map(({ directory, part, code: why }) => [directory, part, why]);
+  t.deepEqual(refused, [[join(data, '1'), 'log', 'CORRUPT']]);
+});
+
+test('doctor: a configuration is held against the directory: cluster and node', async (t) => {
+  const root = await leftBy(t, 'closed');
+  const config = (cluster: string, ids: readonly number[]): string => {
+    const file = join(temporaryDirectory(t), 'config.json');
+    const nodes = ids.map((id) => ({
+      id,
+      peer: `tcp://h:${id}1`,
+      client: `tcp://h:${id}2`,
+      events: `tcp://h:${id}3`,
+    }));
+    writeFileSync(file, JSON.stringify({ cluster, nodes, data: dirname(root) }));
+    return file;
+  };
+  for (const [file, expected, says] of [
+    [config('test', [1, 2, 3]), 0, /healthy/],
+    [config('test', [1, 2]), 0, /healthy/], // the members of the log count
+    [config('prod', [1, 2, 3]), 1, /refuses .* belongs to node 1 of cluster "test"/],
+    [config('test', [7, 8, 9]), 1, /warning .* names the nodes 7, 8, 9, and none of them is 1/],
+  ] as const) {
+    const { code, stdout } = await look(t, 'doctor', root, '--config', file);
+    t.is(code, expected);
+    t.regex(stdout, says);
+  }
+  const named = await command('doctor', '--config', config('test', [1, 2, 3])).ended();
+  t.is(named.code, 0, 'the directory of the configuration is the one that is meant');
+});
+
+test('a node that runs need not be stopped, and that is said', async (t) => {
+  const root = await leftBy(t, 'closed');
+  const directory = await openDataDirectory(root, NODE);
+  const doctor = await look(t, 'doctor', root);
+  const log = await look(t, 'log', root);
+  writeFileSync(join(root, 'lock'), '');
+  const nameless = await look(t, 'log', root);
+  await directory.close();
+  t.deepEqual([doctor.code, log.code], [0, 0]);
+  t.true(doctor.stdout.includes(`note     lock        held by pid ${process.pid}: the node runs`));
+  t.true(log.stdout.includes(`running   held by pid ${process.pid}: it may write on`));
+  t.regex(nameless.stdout, /running {3}held by pid unknown: it may write on/);
+});
+
+const request = (index: number, term: number, op: string, args: Record<string, unknown>) =>
+  makeEntry(index, term, 'command', encodeRequest(index, op, args));
+
+/** The log of a node that led in term 1, and had a suffix replaced by the leader of term 3. */
+async function story(t: ExecutionContext): Promise<string> {
+  const root = join(temporaryDirectory(t), '1');
+  const directory = await openDataDirectory(root, NODE);
+  const owner = { ...NODE, incarnation: directory.incarnation };
+  const { store } = await openLog(realDisk(directory.walPath), { owner });
+  const nasty = '\u202e\u0007'.padEnd(300, 'y');
+  for (const one of [
+    write([makeEntry(1, 1, 'noop')], hard(1, 1)),
+    write([
+      request(2, 1, 'put', { key: 'a', value: 1 }),
+      request(3, 1, 'delete', { key: 'a b' }),
+      request(4, 1, 'put', { key: 'c', value: 'lost' }),
+    ]),
+    write(
+      [
+        makeEntry(4, 3, 'noop'),
+        request(5, 3, 'cas', { key: 'c', expect: { rev: 2 }, value: nasty }),
+        makeEntry(6, 3, 'command', Buffer.from('no msgpack at all')),
+      ],
+      hard(3),
+    ),
+  ]) {
+    await store.commit([one]);
+  }
+  await store.close();
+  await directory.close();
+  return root;
+}
+
+test('log: it is told in short whose it is, what it holds, and how it ends', async (t) => {
+  const root = await story(t);
+  // the last one as it is named from within
+  for (const path of [root, join(root, '..'), join(root, 'wal'), `${root}/wal/.`]) {
+    const { code, stdout, stderr } = await look(t, 'log', path);
+    t.deepEqual([code, stderr], [0, '']);
+    for (const line of [
+      /log of node 1 of cluster "test", incarnation \d+$/m,
+      /^ {2}segments {2}1, 1048576 bytes in all; the last one is written up to offset 3584$/m,
+      /^ {2}batches {3}5, of which 2 say nothing new; the last batch is a mark$/m,
+      /^ {2}entries {3}1 to 6, terms: 2$/m,
+      /^ {2}last {6}entry 6 of term 3$/m,
+      /^ {2}term {6}3, no vote$/m,
+      /^ {2}end {7}nothing follows$/m,
+    ]) {
+      t.regex(stdout, line);
+    }
+  }
+});
+
+test('log --entries says what each entry that counts asks for', async (t) => {
+  const { lines } = await look(t, 'log', await story(t), '--entries');
+  t.deepEqual(
+    lines.slice(7).map((line) => line.replace(/ +/g, ' ').replace(/\d+ bytes/, 'N bytes')),
+    [
+      '1/1 noop N bytes opens its term',
+      '2/1 command N bytes put a 1',
+      '3/1 command N bytes delete "a b"',
+      '4/3 noop N bytes opens its term',
+      `5/3 command N bytes cas c {"rev":2} "\\u202e\\u0007${'y'.repeat(71)}…`,
+      '6/3 command N bytes no request: bytes follow the end of the value',
+    ],
+  );
+});
+
+test('log: --from, --to, --term and --limit choose among the entries', async (t) => {
+  const root = await story(t);
+  for (const [options, expected] of [
+    ['--entries', [1, 2, 3, 4, 5, 6]],
+    ['--from 3 --to 4', [3, 4]],
+    ['--term 3', [4, 5, 6]],
+    ['--term 1 --from 2 --limit 1', [2]],
+    ['--term 2', []],
+    ['--from 7', []],
+  ] as const) {
+    const { code, lines } = await look(t, 'log', root, '--json', ...options.split(' '));
+    t.is(code, 0);
+    const told = lines.slice(1).map((line) => JSON.parse(line));
+    t.deepEqual(
+      told.map(({ index }) => index),
+      [...expected],
+      options,
+    );
+    if (told[0]?.index === 2) t.like(told[0].request, { op: 'put', key: 'a', value: 1 });
+  }
+});
+
+test('log --batches shows what each sync made durable, and what was replaced', async (t) => {
+  const root = await story(t);
+  const told = (await look(t, 'log', root, '--batches')).lines.slice(7);
+  t.is(told.length, 5);
+  t.regex(
+    told[2] ?? '',
+    /^1@1536 +batch 3 .* term 1 vote 1 {2}mark 1@1536 {2}entries 2 to 4, of which 4 was replaced later$/,
+  );
+  t.regex(told[3] ?? '', /batch 4 .* term 3 vote none .* entries 4 to 6, replaces 4$/);
+  t.regex(told[4] ?? '', /batch 5 .* a mark$/);
+  const json = (await look(t, 'log', root, '--batches', '--json', '--limit', '3')).lines.slice(1);
+  t.is(json.length, 3);
+  t.like(JSON.parse(json[2] ?? ''), { sequence: 3, first: 2, entries: 3, kept: 2, replaces: null });
+});
+
+test('log: a torn end is told and is no fault', async (t) => {
+  const root = await leftBy(t, 'killed');
+  changeFile(join(root, 'wal', THIRD), (bytes) => {
+    const end = lastBatch(bytes) + 1024;
+    bytes.fill(0, end - SECTOR_BYTES, end);
+  });
+  const { code, stdout } = await look(t, 'log', root);
+  t.is(code, 0);
+  t.regex(stdout, /entries {3}1 to 15/);
+  t.regex(
+    stdout,
+    /end {7}torn: 1024 bytes of an unfinished batch \(it has no end\), which a start drops/,
+  );
+});
+
+test('log: where it rots or is missing all that comes before is printed, and the place is named', async (t) => {
+  const root = await leftBy(t, 'closed');
+  changeLog(root, (files) => flipped(files, THIRD, (SECOND_BATCH + 900) * 8));
+  for (const [lines, last] of [
+    ['--entries', /^14\/1 .*\n$/m],
+    ['--batches', /batch 17 .* entry 14\n$/],
+  ] as const) {
+    const { code, stdout, stderr } = await look(t, 'log', root, lines);
+    t.is(code, 1);
+    t.regex(stderr, /^raftmq: \S+000000000003\.wal at offset \d+: no intact batch/);
+    t.regex(stdout, /end {7}it cannot be read any further/);
+    t.regex(stdout, last);
+  }
+  rmSync(join(root, 'wal', THIRD));
+  const missing = await look(t, 'log', root, '--entries');
+  t.is(missing.code, 1);
+  t.regex(missing.stderr, /000000000003\.wal at offset 0: the file is missing/);
+  t.regex(missing.stdout, /^13\/1 .*$/m);
+  rmSync(join(root, 'wal'), { recursive: true });
+  const none = await look(t, 'log', root);
+  t.is(none.code, 1);
+  t.regex(none.stderr, /wal holds no log\n$/);
+});
+
+test('log: without its identity it is shown all the same, one of another node is not', async (t) => {
+  const root = await leftBy(t, 'closed');
+  const copy = join(temporaryDirectory(t), 'copy');
+  cpSync(join(root, 'wal'), copy, { recursive: true });
+  const alone = await look(t, 'log', copy);
+  t.is(alone.code, 0);
+  t.regex(alone.stdout, /whose log it is cannot be told/);
+  const identity = join(root, 'identity.json');
+  writeFileSync(identity, readFileSync(identity, 'utf8').replace('"test"', '"other"'));
+  const { code, stderr } = await look(t, 'log', root);
+  t.is(code, 1);
+  t.regex(stderr, /belongs to the log of another node/);
+});
+
+test('log: of a node that runs it is read up to its moving end', async (t) => {
+  const root = await leftBy(t, 'closed');
+  const directory = await openDataDirectory(root, NODE);
+  const owner = { ...NODE, incarnation: directory.incarnation };
+  const { store } = await openLog(realDisk(directory.walPath), { owner });
+  let isDone = false;
+  const printing = command('log', root, '--entries').ended();
+  void printing.then(() => {
+    isDone = true;
+  });
+  for (let index = 17; !isDone; index += 1) {
+    await store.commit([write(entries(index, 1, 'z'))]);
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  const { code, stderr, lines } = await printing;
+  await store.close();
+  await directory.close();
+  t.deepEqual([code, stderr], [0, '']);
+  t.true(Number(/^\d+(?=\/1 )/.exec(lines.at(-1) ?? '')?.[0]) >= 16);
+});
+
+test.serial(
+  'log: however much there is, it waits for its reader, and keeps nothing of it in memory',
+  async (t) => {
+    const root = join(temporaryDirectory(t), '1');
+    const directory = await openDataDirectory(root, NODE);
+    const owner = { ...NODE, incarnation: directory.incarnation };
+    const { store } = await openLog(realDisk(directory.walPath), { owner });
+    for (let first = 1; first <= 3000; first += 100) {
+      const run = Array.from({ length: 100 }, (_, i) =>
+        request(first + i, 1, 'put', { key: 'k', value: 'x'.repeat(700) }),
+      );
+      await store.commit([write(run, first === 1 ? hard(1) : null)]);
+    }
+    await store.close();
+    await directory.close();
+
+    const { stdout, stderr } = process;
+    const own = [stdout.write, stderr.write] as const;
+    t.teardown(() => {
+      [stdout.write, stderr.write] = own;
+    });
+    const blocks: string[] = [];
+    const complaints: string[] = [];
+    stdout.write = (text: string | Uint8Array): boolean => blocks.push(String(text)) < 0;
+    stderr.write = (text: string | Uint8Array): boolean => complaints.push(String(text)) > 0;
+    const printing = runCommand(['log', root, '--entries']);
+    while (blocks.length === 0) await new Promise(setImmediate);
+    for (let i = 0; i < 10; i += 1) await new Promise(setImmediate);
+    t.is(blocks.length, 1);
+    // what was not printed yet is still to be read
+    changeFile(join(root, 'wal', THIRD), (bytes) => bytes.fill(0));
+    const reading = setInterval(() => stdout.emit('drain'), 1);
+    t.teardown(() => clearInterval(reading));
+    t.is(await printing, 1);
+    t.regex(complaints.join(''), /000000000003\.wal .* is damaged/);
+  },
+);
+
+const TAPES = tapesOf(6);
+
+/** The file of a recording without any node. */
+async function recording(t: ExecutionContext): Promise<string> {
+  const file = join(temporaryDirectory(t), '0000000001.flight');
+  writeFileSync(file, longestOf(await TAPES).bytes);
+  return file;
+}
+
+const replay = (...argv: readonly string[]) => command('replay', ...argv).ended();
+
+test('replay: --from and --to tell what happened, --find where something is said', async (t) => {
+  const file = await recording(t);
+  const { lines } = await replay(file, '--from', '2', '--to', '4');
+  t.deepEqual([...new Set(lines.map((line) => line.split(' ')[0]))], ['2', '3', '4']);
+  const found = await replay(file, '--find', '> sworn');
+  t.true(found.lines.length > 0);
+  t.true(found.lines.every((line) => line.includes('> sworn')));
+});
+
+test('replay: --at shows the last turn up to a moment, by the clock of either kind', async (t) => {
+  const file = await recording(t);
+  const all = (await replay(file, '--from', '1', '--json')).lines.map((line) => JSON.parse(line));
+  const told = all[20];
+  t.deepEqual(JSON.parse((await replay(file, '--turn', '21', '--json')).stdout), told);
+  t.is(JSON.parse((await replay(file, '--at', `${told.ms}`, '--json')).stdout).ms, told.ms);
+  const late = JSON.parse((await replay(file, '--at', '2100-01-01', '--json')).stdout);
+  t.is(late.turn, all.length);
+});
+
+test('replay: what is not there is a fault', async (t) => {
+  const file = await recording(t);
+  for (const [argv, problem] of [
+    [[file, '--turn', '99999'], /no turn 99999/],
+    [[file, '--find', 'no such words'], /nothing in .* says "no such words"/],
+    [['package.json'], /it is not a flight recording/],
+    [['docs'], /docs holds no flight recording/],
+  ] as const) {
+    const { code, stdout, stderr } = await replay(...argv);
+    t.deepEqual([code, stdout], [1, '']);
+    t.regex(stderr, problem);
+  }
+});
+
+test('replay: a turn that comes out otherwise is named, with the version that recorded it', async (t) => {
+  const file = await recording(t);
+  const bytes = readFileSync(file);
+  const blocks: Buffer[] = [];
+  for (let at = MAGIC_BYTES, block = readBlock(bytes, at); block; block = readBlock(bytes, at)) {
+    // the digest is what a block ends with
+    const body = Buffer.from(block.body);
+    if (blocks.length === 7) body[body.length - 1] = (body.at(-1) ?? 0) ^ 1;
+    blocks.push(makeBlock(block.kind as BlockKind, body));
+    at = block.end;
+  }
+  writeFileSync(file, Buffer.concat([bytes.subarray(0, MAGIC_BYTES), ...blocks]));
+  const { code, stdout, stderr } = await replay(file);
+  t.deepEqual([code, stdout], [1, '']);
+  t.regex(stderr, /: turn 7 differs from what was recorded by raftmq 0: it now comes to n/);
+});

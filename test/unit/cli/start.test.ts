@@ -1,0 +1,157 @@
+import { once } from 'node:events';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
+import { join } from 'node:path';
+import { setTimeout as wait } from 'node:timers/promises';
+import test, { type ExecutionContext } from 'ava';
+import { freePorts } from '../../../lib/cli/bench/ports.ts';
+import { connect } from '../../../lib/client/client.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { raftmqInTerminal } from './process.ts';
+
+/** A bound that only a hang exceeds. */
+const BOUND_MS = 90_000;
+
+/** `raftmq start` as a terminal would run it. */
+async function start(t: ExecutionContext, nodes: number, ...argv: string[]) {
+  const folder = temporaryDirectory(t);
+  const ports = await freePorts(nodes * 3);
+  const endpoint = (place: number): string => `tcp://127.0.0.1:${ports[place]}`;
+  const config = {
+    cluster: 'start',
+    data: join(folder, 'data'),
+    nodes: Array.from({ length: nodes }, (_, i) => ({
+      id: i + 1,
+      peer: endpoint(i * 3),
+      client: endpoint(i * 3 + 1),
+      events: endpoint(i * 3 + 2),
+    })),
+    raft: { heartbeat: 30, election: [150, 300] },
+    wal: { segmentBytes: 2 ** 21 },
+  };
+  const file = join(folder, 'config.json');
+  writeFileSync(file, JSON.stringify(config));
+  const run = (...options: string[]) => raftmqInTerminal(t, 'start', '--config', file, ...options);
+  return {
+    ...run(...argv),
+    config,
+    /** The same once more. */
+    again: run,
+    /** The process of a node, from its lock file. */
+    pidOf: (id: number) => Number(readFileSync(join(config.data, String(id), 'lock'), 'utf8')),
+  };
+}
+
+test.serial(
+  'it says where to connect and when there is a leader, misses those that end, and Ctrl-C stops all',
+  async (t) => {
+    const { signal, config, again, pidOf, said, ended } = await start(t, 4);
+    await said(/^raftmq │ node \d leads; the cluster is ready after \d+\.\d s$/);
+    const client = connect({ endpoints: config.nodes.map((node) => node.client) });
+    t.teardown(() => client.close());
+    const second = await again().ended();
+    t.deepEqual([second.code, second.stdout], [1, '']);
+    t.regex(
+      second.stderr,
+      /^raftmq: .* running already, as the nodes 1, 2, 3, 4\. .* kill \d+.*\n$/,
+    );
+    await client.removeMember(4);
+    t.regex(await said(/^raftmq │ node 4 has stopped/), /the others go on$/, 'it cannot come back');
+    process.kill(pidOf(2), 'SIGKILL');
+    const killed = await said(/^raftmq │ node 2 was ended by SIGKILL; the others go on/);
+    t.regex(killed, /To start it again: .*node .*--id 2 --config=/);
+
+    signal('SIGINT'); // a terminal signals the whole group
+    const { code, stdout } = await ended();
+    t.is(code, 0);
+    t.notRegex(stdout, /^node .* info /m, 'only what needs care is shown');
+    const details = readFileSync(join(config.data, 'start.log'), 'utf8');
+    for (const { id, client: asked, events } of config.nodes) {
+      t.regex(stdout, new RegExp(`^raftmq │ ${id} +${asked} +${events}$`, 'm'));
+      t.regex(details, new RegExp(`^[\\d-]+ \\S+ info  node ${id}  starts raftmq `, 'm'));
+      if (id !== 2) t.regex(details, new RegExp(`^\\S+ \\S+ info  node ${id}  stopped$`, 'm'));
+    }
+    t.regex(stdout, /^raftmq │ all nodes have stopped$/m);
+    t.false(signal(0));
+  },
+);
+
+test.serial(
+  'SIGTERM to the parent alone stops all, in threads too; --nodes K is a cluster of the first K, and grows when all are started',
+  async (t) => {
+    const options = ['--nodes', '1', '--runtime', 'threaded', '--log.format', 'json'];
+    const { child, signal, again, said, ended } = await start(t, 2, ...options);
+    await said(/"event":"role".*"role":"leader"/);
+    child.kill('SIGTERM');
+    const { code, stdout, stderr } = await ended();
+    t.is(code, 0);
+    // with log.format json standard output is the JSON of the nodes and nothing else
+    for (const line of stdout.trimEnd().split('\n')) t.is(JSON.parse(line).node, 1);
+    t.regex(stderr, /node 1 leads; the cluster is ready/);
+    t.false(signal(0));
+
+    const whole = again('--verbose');
+    await whole.said(/^raftmq │ node 2 has joined the cluster, and votes$/);
+    await whole.said(/^node 2 │ \S+ info {2}starts raftmq /);
+    whole.child.kill('SIGTERM');
+    t.is((await whole.ended()).code, 0);
+  },
+);
+
+test.serial('what is in the way is said before any node is started', async (t) => {
+  const squatter = createServer().listen(0, '127.0.0.1');
+  t.teardown(() => squatter.close());
+  await once(squatter, 'listening');
+  const { port } = squatter.address() as AddressInfo;
+  const taken = {
+    id: 1,
+    peer: `tcp://127.0.0.1:${port}`,
+    client: 'tcp://127.0.0.1:1',
+    events: 'tcp://127.0.0.1:2',
+  };
+  const { ended, again } = await start(t, 1, '--nodes', JSON.stringify([taken]));
+  const { code, stdout, stderr } = await ended();
+  t.deepEqual([code, stdout], [1, '']);
+  t.regex(
+    stderr,
+    new RegExp(`^raftmq: .*:${port} \\(peer of node 1\\): the port is in use; stop .*\\n$`),
+  );
+  const elsewhere = await again('--data', '/dev/null').ended();
+  t.deepEqual([elsewhere.code, elsewhere.stdout], [1, '']);
+  t.regex(elsewhere.stderr, /^raftmq: .*cannot write to \/dev\/null: .*--data DIR\n$/);
+});
+
+test.serial('a node that fails is named with its reason, and makes the exit code 1', async (t) => {
+  const { child, config, again, said, ended } = await start(t, 1);
+  await said(/is ready/);
+  child.kill('SIGTERM');
+  await ended();
+  writeFileSync(join(config.data, '1', 'identity.json'), 'nothing');
+  const { code, stdout } = await again().ended();
+  t.is(code, 1);
+  t.regex(stdout, /^node 1 │ .* cannot go on: .*identity\.json/m);
+  t.regex(stdout, /^raftmq │ node 1 has failed with exit code 1$/m);
+});
+
+test.serial('if the parent dies at once, its nodes stop by themselves', async (t) => {
+  const { child, signal, said } = await start(t, 1);
+  await said(/is ready/);
+  child.kill('SIGKILL');
+  const boundMs = performance.now() + BOUND_MS;
+  while (signal(0) && performance.now() < boundMs) await wait(20);
+  t.false(signal(0));
+});
+
+test.serial('a second Ctrl-C ends at once whatever hangs, and that is a 1', async (t) => {
+  const { child, signal, pidOf, said, ended } = await start(t, 1);
+  await said(/is ready/);
+  process.kill(pidOf(1), 'SIGSTOP'); // it will not answer
+  child.kill('SIGINT');
+  await said(/^raftmq │ stopping \(SIGINT\)/);
+  await wait(600); // less would be taken for the same press
+  child.kill('SIGINT');
+  const { code, stdout } = await ended();
+  t.is(code, 1);
+  t.regex(stdout, /^raftmq │ ends at once \(SIGINT again\)$/m);
+  t.false(signal(0));
+});

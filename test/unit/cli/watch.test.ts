@@ -1,0 +1,165 @@
+import test, { type ExecutionContext } from 'ava';
+import { Packr } from 'msgpackr';
+import { XPublisher } from 'zeromq';
+import { wholeFile } from '../../support/file-context.ts';
+import { realNodes } from '../../support/in-process-cluster.ts';
+import { nobody } from '../client/fake-node.ts';
+import { command } from './command.ts';
+import { raftmq } from './process.ts';
+
+const packr = new Packr({ useRecords: false });
+
+/** A node's event port, and the script listening to it. */
+async function listening(t: ExecutionContext, run: typeof command, ...argv: string[]) {
+  const socket = new XPublisher();
+  socket.linger = 0;
+  await socket.bind('tcp://127.0.0.1:*');
+  t.teardown(() => socket.close());
+  const script = run('events', '--endpoints', socket.lastEndpoint ?? '', ...argv);
+  const subscriptions = [];
+  do {
+    const [message] = await socket.receive();
+    subscriptions.push(message?.subarray(1).toString());
+  } while (subscriptions.length < Math.max(1, argv.filter((word) => !word.startsWith('-')).length));
+  const publish = (topic: string, event: object) => socket.send([topic, packr.pack(event)]);
+  return { script, publish, socket, subscriptions };
+}
+
+test('events: each is one JSON object a line with its topic; what is none is said to be none', async (t) => {
+  const { script, publish, socket, subscriptions } = await listening(t, command, '--json');
+  await publish('raft.role', { node: 1, at: 5, seq: 1, role: 'leader', term: 2 });
+  await socket.send(['kv.a', Buffer.from([0xc1])]);
+  await socket.send('alone');
+  await publish('kv.a', { node: 1, at: 6, seq: 2, rev: 1, key: 'a', value: { b: [1] } });
+  await script.said('kv.a');
+  script.signal('SIGINT');
+  const { code, lines, stderr } = await script.ended();
+  t.deepEqual(subscriptions, ['']);
+  t.deepEqual(
+    lines.map((line) => JSON.parse(line)),
+    [
+      { topic: 'raft.role', node: 1, at: 5, seq: 1, role: 'leader', term: 2 },
+      { topic: 'kv.a', node: 1, at: 6, seq: 2, rev: 1, key: 'a', value: { b: [1] } },
+    ],
+  );
+  t.is(stderr.match(/^what came is no event/gm)?.length, 2);
+  t.is(code, 0);
+});
+
+test('events: topics are subscribed to by their prefixes, and gaps are then no news', async (t) => {
+  const { script, publish, subscriptions } = await listening(t, command, 'raft.', 'kv.a');
+  await publish('peer.up', { node: 1, at: 0, seq: 1, peer: 2 });
+  await publish('kv.a1', { node: 1, at: 0, seq: 5, rev: 1, key: 'a1', deleted: true });
+  await publish('raft.leader', { node: 1, at: 0, seq: 9, leader: 1, term: 1 });
+  await script.said('raft.leader');
+  script.signal('SIGTERM');
+  const { lines, stderr, code } = await script.ended();
+  t.deepEqual(subscriptions.sort(), ['kv.a', 'raft.']);
+  t.deepEqual(
+    lines.map((line) => line.split('  ')[1]),
+    ['kv.a1', 'raft.leader'],
+  );
+  t.deepEqual([code, stderr], [0, '']);
+});
+
+test('events: those that were missed are reported, a node that starts anew is not', async (t) => {
+  const { script, publish } = await listening(t, command);
+  for (const [node, seq] of [
+    [1, 7],
+    [2, 1],
+    [1, 8],
+    [1, 12],
+    [2, 2],
+    [1, 1],
+    [1, 2],
+  ]) {
+    await publish('peer.up', { node, at: 0, seq, peer: 3 });
+  }
+  await publish('node.stop', { node: 1, at: 0, seq: 3, version: '1' });
+  await script.said('node.stop');
+  script.signal('SIGINT');
+  const { stderr, lines } = await script.ended();
+  t.is(stderr, 'node 1: 3 events were missed (9 to 11)\n');
+  t.is(lines.length, 2, 'and the news are told once');
+});
+
+for (const name of ['events', 'watch']) {
+  test(`${name}: that nobody is there is said after a while, and then it goes on trying`, async (t) => {
+    const endpoint = await nobody();
+    // a process of its own: it waits by the clock
+    const script = raftmq(t, name, '--endpoints', endpoint);
+    await script.complained(`no node could be reached yet at ${endpoint}; still trying`);
+    script.child.kill('SIGINT');
+    t.is((await script.ended()).code, 0);
+  });
+}
+
+const file = wholeFile();
+const cluster = realNodes(file, 1, 20);
+
+/** A node, and how commands reach it. */
+async function one() {
+  const node = await cluster;
+  return { client: node.client(), reach: ['--endpoints', node.config.nodes[0]?.client ?? ''] };
+}
+
+test.serial('watch: each change is one line, and the end says where to go on', async (t) => {
+  const { client, reach } = await one();
+  await client.put('orders/1', { apples: 3 });
+  await client.put('other', 1);
+  const script = command('watch', 'orders/', '--since', '0', '--json', ...reach);
+  await script.said('"rev":1');
+  await client.delete('orders/1');
+  await script.said('"rev":3');
+  script.signal('SIGINT');
+  // npm passes on what the terminal has told the whole group
+  script.signal('SIGINT');
+  const { code, lines, stderr } = await script.ended();
+  t.deepEqual(
+    lines.map((line) => JSON.parse(line)),
+    [
+      { rev: 1, key: 'orders/1', value: { apples: 3 } },
+      { rev: 3, key: 'orders/1', deleted: true },
+    ],
+  );
+  t.deepEqual([code, stderr], [0, '--since 3 goes on from here\n']);
+
+  const people = command('watch', 'orders/', '--since', '0', ...reach);
+  await people.said('deleted');
+  people.signal('SIGTERM');
+  const shown = ['orders/1 = {"apples":3}  rev 1', 'orders/1 deleted  rev 3'];
+  t.deepEqual((await people.ended()).lines, shown);
+});
+
+test.serial('watch: in the shell it goes on until the input ends', async (t) => {
+  const { client, reach } = await one();
+  const shell = command('shell', ...reach);
+  shell.stdin.write(`watch ${'x'.repeat(1025)}\nwatch a b\nwatch ot 0\n`);
+  await shell.said('rev 2');
+  await client.put('other', 2);
+  await shell.said('rev 4');
+  const [tooLong, since, ...changes] = (await shell.ended()).lines;
+  t.regex(tooLong ?? '', /prefix must be a string of at most 1024 bytes/);
+  t.is(since, 'watch: SINCE must be a whole number, found "b"; usage: watch [PREFIX] [SINCE]');
+  t.deepEqual(changes, ['other = 1  rev 2', 'other = 2  rev 4']);
+});
+
+test.serial(
+  'watch: changes that are gone end it with the remedy, or all keys are printed',
+  async (t) => {
+    const { client, reach } = await one();
+    for (let i = 0; i < 2; i += 1) {
+      await Promise.all(Array.from({ length: 500 }, () => client.put('a', 1)));
+    }
+    const { code, stderr } = await command('watch', 'o', '--since', '0', ...reach).ended();
+    t.is(code, 1);
+    t.regex(stderr, /no longer kept.* --since \d+ is the oldest that is left, and --reread begins/);
+
+    const script = command('watch', 'o', '--since', '0', '--reread', ...reach);
+    await script.said('changes after rev 1004:');
+    script.signal('SIGINT');
+    const [first, key] = (await script.ended()).lines;
+    t.regex(first ?? '', /changes up to rev \d+ are gone; all keys, as they are at rev 1004:/);
+    t.is(key, 'other = 2  rev 4');
+  },
+);

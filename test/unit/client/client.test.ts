@@ -1,0 +1,292 @@
+import test from 'ava';
+import {
+  type Client,
+  type ClientOptions,
+  connect,
+  RaftmqError,
+} from '../../../lib/client/client.ts';
+import { ConfigError } from '../../../lib/util/errors.ts';
+import { start } from './client-fixture.ts';
+import type { FakeNode } from './fake-node.ts';
+
+test('every operation gives the result that docs/protocol.md names', async (t) => {
+  const { client } = await start(t, 3);
+
+  t.like(await client.put('a', { deep: [1, 'two', null] }), { rev: 1, index: 1 });
+  t.like(await client.get('a'), { found: true, value: { deep: [1, 'two', null] }, rev: 1, at: 1 });
+  t.like(await client.get('b'), { found: false, at: 1 });
+  t.like(await client.cas('a', { rev: 1 }, 2), { swapped: true, rev: 2 });
+  t.like(await client.cas('a', { absent: true }, 3), { swapped: false, current: 2 });
+  t.like(await client.prefix('a'), { entries: [{ key: 'a', value: 2 }], more: false });
+  t.like(await client.range('a', 'b'), { entries: [{ key: 'a', version: 2 }] });
+  t.like(await client.range('b', null), { entries: [] });
+  t.like(await client.delete('a'), { deleted: true, rev: 3 });
+  t.like(await client.status(), { term: 1, leader: 1 });
+  t.like(await client.members(), { joint: false });
+  t.like(await client.request('put', { key: 'c', value: 1 }), { ok: true, rev: 4 });
+});
+
+test('what the protocol takes, the types take', async (t) => {
+  const { nodes, client } = await start(t, 1);
+  const order = { item: 'tea', count: 2 };
+  await client.put('a/1', order);
+
+  const { value } = await client.get<typeof order>('a/1', { timeoutMs: undefined });
+  t.is(value?.count, 2);
+  await client.prefix('a/', { from: 'a/1', to: 'a/2' });
+  await client.cas('a/1', { rev: 1 }, order, { lease: 'keep' });
+  const steps = [
+    { op: 'cas', key: 'a/1', expect: { absent: true }, value: 1, lease: 7 },
+    { op: 'range', prefix: 'a/', from: 'a/1' },
+  ] as const;
+  await t.throwsAsync(client.txn({ else: steps }), { message: /no operation is called txn/ });
+
+  const [, , range, cas, txn] = nodes[0]?.requests ?? [];
+  t.like(range, { prefix: 'a/', from: 'a/1', to: 'a/2' });
+  t.is(cas?.['lease'], 'keep');
+  t.deepEqual(txn?.['else'], steps);
+});
+
+test('options of an operation travel as its arguments, and those left out do not', async (t) => {
+  const { nodes, client } = await start(t, 1);
+
+  await client.get('a', { read: 'stale', timeoutMs: 1234 });
+  await client.range('a', null, { limit: 5 });
+
+  const [get, range] = nodes[0]?.requests ?? [];
+  t.deepEqual(Object.keys(get ?? {}).sort(), ['id', 'key', 'op', 'read', 'timeout']);
+  t.like(get, { read: 'stale', timeout: 1234 });
+  t.deepEqual(Object.keys(range ?? {}).sort(), ['from', 'id', 'limit', 'op']);
+});
+
+test('a message holds at most 256 requests', async (t) => {
+  const { nodes, client } = await start(t, 1, { silenceMs: 60_000 });
+  await client.get('first');
+  nodes[0]?.messages.splice(0);
+
+  await Promise.all(Array.from({ length: 600 }, (_, i) => client.put(`k${i}`, i)));
+
+  t.deepEqual(nodes[0]?.messages, [256, 256, 88]);
+});
+
+test('a message holds at most 1 MiB unless a single request is larger', async (t) => {
+  const { nodes, client } = await start(t, 1, { silenceMs: 60_000 });
+  await client.put('first', 0);
+  nodes[0]?.messages.splice(0);
+  const large = (mib: number) => Buffer.alloc(mib * 1024 * 1024);
+
+  await Promise.all([0.4, 0.4, 0.4, 1.5, 0.1].map((mib, i) => client.put(`k${i}`, large(mib))));
+
+  t.deepEqual(nodes[0]?.messages, [2, 1, 1, 1]);
+});
+
+test('one request more than pendingMax is rejected at once, and room is made by replies', async (t) => {
+  const { nodes, client } = await start(t, 1, { pendingMax: 2 });
+
+  const two = [client.put('a', 1), client.put('b', 1)];
+  const third = await t.throwsAsync(client.put('c', 1), { instanceOf: RaftmqError });
+  await Promise.all(two);
+  await client.put('d', 1);
+
+  t.like(third, { code: 'TOO_MANY_PENDING', outcome: 'rejected' });
+  t.is(nodes[0]?.requests.length, 3);
+});
+
+test('requests over pendingBytesMax are rejected, but a single one always fits', async (t) => {
+  const { client } = await start(t, 1, { pendingBytesMax: 1000 });
+
+  const large = client.put('a', 'x'.repeat(2000));
+  const small = await t.throwsAsync(client.put('b', 1), { instanceOf: RaftmqError });
+  await large;
+  await client.put('b', 1);
+
+  t.like(small, { code: 'TOO_MANY_PENDING', outcome: 'rejected' });
+});
+
+test('a request over requestBytesMax is rejected before anything is sent', async (t) => {
+  const { nodes, client } = await start(t, 1, { requestBytesMax: 1000 });
+
+  const error = await t.throwsAsync(client.put('a', 'x'.repeat(1000)), { instanceOf: RaftmqError });
+
+  t.like(error, { code: 'TOO_LARGE', outcome: 'rejected' });
+  t.is(nodes[0]?.requests.length, 0);
+});
+
+test('closing rejects what is unanswered: unknown if it was sent, else rejected', async (t) => {
+  const { nodes, client } = await start(t, 1);
+  const [node] = nodes as [FakeNode];
+  node.behaviour = ({ op }) => (op === 'put' ? 'silent' : undefined);
+
+  const sent = t.throwsAsync(client.put('a', 1), { instanceOf: RaftmqError });
+  await node.asked('put');
+  const unsent = t.throwsAsync(client.put('b', 1), { instanceOf: RaftmqError });
+  await client.close();
+  await client.close();
+
+  t.like(await sent, { code: 'CLOSED', outcome: 'unknown' });
+  t.like(await unsent, { code: 'CLOSED', outcome: 'rejected' });
+  const late = await t.throwsAsync(client.get('a'), { instanceOf: RaftmqError });
+  t.like(late, { code: 'CLOSED', outcome: 'rejected' });
+  t.is(node.requests.length, 1);
+});
+
+test('a client closes itself at the end of an await using', async (t) => {
+  const { nodes } = await start(t, 1);
+  let kept: Client;
+  {
+    await using client = connect({ endpoints: [nodes[0]?.endpoint ?? ''] });
+    await client.put('a', 1);
+    kept = client;
+  }
+  await t.throwsAsync(kept.put('a', 1), { message: /closed/ });
+});
+
+const badValue = test.macro({
+  async exec(t, value: unknown) {
+    const { nodes, client } = await start(t, 1);
+    const error = await t.throwsAsync(client.put('a', value), { instanceOf: RaftmqError });
+    t.like(error, { code: 'BAD_REQUEST', outcome: 'rejected', op: 'put' });
+    t.is(nodes[0]?.requests.length, 0);
+  },
+  title: (name) => `${name} is refused as a value before anything is sent`,
+});
+
+const loop: unknown[] = [];
+loop.push(loop);
+test('undefined', badValue, undefined);
+test('a function', badValue, () => 1);
+test('a value that holds itself', badValue, loop);
+
+const badOption = test.macro({
+  exec(t, options: Partial<ClientOptions>, problem: RegExp) {
+    const endpoints = ['tcp://127.0.0.1:7201'];
+    t.throws(() => connect({ endpoints, ...options }), {
+      instanceOf: ConfigError,
+      message: problem,
+    });
+  },
+  title: (_, options) => `${JSON.stringify(options)} is refused by name`,
+});
+
+test(badOption, { endpoints: [] }, /endpoints: none given/);
+test(badOption, { endpoints: 'tcp://127.0.0.1:7201' as never }, /endpoints: a list is needed/);
+test(badOption, { endpoints: ['127.0.0.1:7201'] }, /endpoints: found "127.0.0.1:7201"/);
+test(badOption, { endpoints: ['tcp://127.0.0.1'] }, /tcp:\/\/HOST:PORT/);
+test(badOption, { endpoints: ['tcp://127.0.0.1:70000'] }, /1 to 65535/);
+test(badOption, { timeoutMs: 0 }, /timeoutMs must be/);
+test(badOption, { timeoutMs: Number.POSITIVE_INFINITY }, /timeoutMs must be/);
+test(badOption, { silenceMs: 1.5 }, /silenceMs must be/);
+test(badOption, { pendingMax: 0 }, /pendingMax must be/);
+test(
+  badOption,
+  { endpoint: 'tcp://h:1' } as object,
+  /endpoint is no option; did you mean endpoints\?/,
+);
+test(badOption, { timeout: 5 } as object, /timeout is no option; did you mean timeoutMs\?/);
+
+test('an option that a call does not have is refused by name, where no compiler would have told', async (t) => {
+  const { client } = await start(t, 1);
+  const refusals = [
+    [() => client.put('a', 1, { ttl: 5 } as object), /^put: ttl is no option; did you mean ttlMs/],
+    [
+      () => client.get('a', { raed: 'stale' } as object),
+      /^get: raed is no option; did you mean read/,
+    ],
+    [
+      async () => client.watch({ prefixes: 'a' } as object),
+      /^prefixes is no option; did you mean prefix/,
+    ],
+  ] as const;
+  for (const [call, message] of refusals)
+    await t.throwsAsync(async () => await call(), { message });
+  t.like(await client.get('a', { read: 'stale', timeoutMs: 1000 }), { found: false });
+});
+
+test('a key with a time to live is written with a lease of its own', async (t) => {
+  const { nodes, client } = await start(t, 1);
+  const [node] = nodes as [FakeNode];
+  node.behaviour = ({ op }) => (op === 'lease.grant' ? { ok: true, lease: 7 } : undefined);
+  await client.put('a', 1, { ttlMs: 500 });
+  t.like(node.requests, [
+    { op: 'lease.grant', ttl: 500 },
+    { op: 'put', key: 'a', value: 1, lease: 7 },
+  ]);
+  t.false('ttlMs' in (node.requests[1] ?? {}));
+  await t.throwsAsync(client.put('a', 1, { ttlMs: 500, lease: 7 }), { message: /not both/ });
+});
+
+test('an error names who waited for the answer', async (t) => {
+  const { client } = await start(t, 1);
+  async function askForNothing() {
+    await client.txn({ if: [] });
+  }
+  const error = await t.throwsAsync(askForNothing);
+  t.regex(error?.stack ?? '', /^RaftmqError: txn: .*\n(?: +at .*\n)*? +at async askForNothing/);
+});
+
+test('a request whose signal is aborted is given up, and says whether it was sent', async (t) => {
+  const { nodes, client } = await start(t, 1);
+  const [node] = nodes as [FakeNode];
+  const gone = new AbortController();
+  const { signal } = gone;
+  node.behaviour = ({ op }) => (op === 'put' ? 'silent' : undefined);
+  const asked = node.asked('put');
+  const sent = t.throwsAsync(client.put('a', 1, { signal }), { instanceOf: RaftmqError });
+  await asked;
+  const waiting = t.throwsAsync(client.put('a', 2, { signal }), { instanceOf: RaftmqError });
+  gone.abort();
+  t.like(await sent, { code: 'ABORTED', outcome: 'unknown' });
+  t.like(await waiting, { code: 'ABORTED', outcome: 'rejected' });
+  t.like(await t.throwsAsync(client.get('a', { signal })), { code: 'ABORTED' });
+  t.like(await client.get('a'), { found: false });
+});
+
+test('requests made together share a frame where the node has said that it reads them', async (t) => {
+  const messages = [false, true].map(async (packs) => {
+    const { nodes, client } = await start(t, 1);
+    const [node] = nodes as [FakeNode];
+    node.store.packs = packs;
+    const written = [1, 2, 3].map((value) => client.put('a', value));
+    t.deepEqual((await Promise.all(written)).map(({ rev }) => rev).sort(), [1, 2, 3]);
+    return node.messages;
+  });
+  t.deepEqual(await Promise.all(messages), [[3], [1]]);
+});
+
+test('requests leave in the order in which they were made, however many there are', async (t) => {
+  const { nodes, client } = await start(t, 1);
+  const [node] = nodes as [FakeNode];
+  const came: unknown[] = [];
+  node.behaviour = ({ op, value }) => {
+    if (op === 'put') came.push(value);
+    return undefined;
+  };
+  for (const first of [0, 1300]) {
+    const values = Array.from({ length: 1300 }, (_, i) => first + i);
+    await Promise.all(values.map((value) => client.put('a', value)));
+  }
+  t.deepEqual(came, [...came.keys()]);
+});
+
+test('a value is changed as often as somebody else has written it meanwhile', async (t) => {
+  const { client } = await start(t, 1);
+  const add = (): Promise<number | undefined> => client.update<number>('a', (sum = 0) => sum + 1);
+  const sums = await Promise.all(Array.from({ length: 5 }, add));
+  t.deepEqual(sums.sort(), [1, 2, 3, 4, 5]);
+  t.is(await client.update<number>('a', () => undefined), 5);
+  t.is(await client.update('b', () => undefined), undefined);
+  t.like(await client.get('a'), { value: 5, version: 5 });
+});
+
+test('a client can wait for the answers that are missing before it closes', async (t) => {
+  const { nodes, client } = await start(t, 1);
+  const [node] = nodes as [FakeNode];
+  const written = [1, 2, 3].map((value) => client.put('a', value));
+  await client.close({ waitMs: 60_000 });
+  t.is((await Promise.all(written)).length, 3);
+  const other = connect({ endpoints: [node.endpoint], session: false });
+  node.behaviour = ({ op }) => (op === 'put' ? 'silent' : undefined);
+  const lost = t.throwsAsync(other.put('a', 1), { instanceOf: RaftmqError });
+  await other.close({ waitMs: 50 });
+  t.is((await lost)?.code, 'CLOSED');
+});

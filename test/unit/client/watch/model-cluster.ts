@@ -1,0 +1,128 @@
+import type { Change, Entries } from '../../../../lib/client/client.ts';
+import { prefixClaims } from '../../../../lib/client/watch/revision-range.ts';
+import type { Answer, Ask } from '../../../../lib/client/watch/watch-state.ts';
+import { batchTopic, markTopic } from '../../../../lib/protocol/events.ts';
+import { Marks } from '../../../../lib/server/events/watch-progress.ts';
+
+/** An event as it is published. */
+export type Event = {
+  readonly topic: string;
+  readonly event: { readonly node: number; readonly at: number; readonly seq: number } & {
+    readonly [field: string]: unknown;
+  };
+};
+
+/** A node: how far it is, and what it publishes. */
+class ModelNode {
+  rev = 0;
+  readonly #history: readonly Change[];
+  readonly #isBatching: boolean;
+  #marks = new Marks<Change>(0);
+  #marked: readonly string[] = [];
+  #batched: readonly string[] = [];
+
+  /** @param isBatching false for one of an older version. */
+  constructor(history: readonly Change[], isBatching: boolean) {
+    this.#history = history;
+    this.#isBatching = isBatching;
+  }
+
+  subscribe(prefixes: readonly string[]): void {
+    this.#marked = prefixes.map(markTopic);
+    this.#batched = prefixes.map(batchTopic);
+  }
+
+  /** Applies up to `count` changes. @returns what it publishes of them. */
+  apply(count: number): readonly Event[] {
+    this.#marks.watch(this.#marked, this.#batched);
+    const each = this.#history.slice(this.rev, this.rev + count).map((change) => {
+      this.rev = change.rev;
+      const after = this.#marks.note(change);
+      return told(`kv.${change.key}`, after.length === 0 ? change : { ...change, after });
+    });
+    const batches = this.#marks.takeBatches().map(({ prefix, after, changes }) => {
+      return told(batchTopic(prefix), { after, rev: changes.at(-1)?.rev, changes });
+    });
+    return this.#isBatching ? batches : each;
+  }
+
+  /** Installs a snapshot of the newest state: its changes are published by nobody. */
+  install(): void {
+    this.rev = this.#history.length;
+  }
+
+  /** A new process, which has what the old one had. */
+  restart(): void {
+    this.#marks = new Marks(this.rev);
+  }
+
+  marks(): readonly Event[] {
+    this.#marks.watch(this.#marked, this.#batched);
+    this.#marks.skipTo(this.rev);
+    return this.#marks.due().map(({ prefix, ...fields }) => told(markTopic(prefix), fields));
+  }
+}
+
+function told(topic: string, fields: object): Event {
+  return { topic, event: { node: 1, at: 0, seq: 1, ...fields } };
+}
+
+/** A history that grows and is forgotten from behind, and nodes that have some of it. */
+export class ModelCluster {
+  readonly history: Change[] = [];
+  readonly nodes: readonly ModelNode[];
+  /** The smallest `since` that is answered. */
+  oldest = 0;
+
+  constructor(count: number) {
+    this.nodes = Array.from({ length: count }, (_, i) => new ModelNode(this.history, i !== 1));
+  }
+
+  node(id: number): ModelNode {
+    return this.nodes[id % this.nodes.length] as ModelNode;
+  }
+
+  write(key: string, isDeletion = false): void {
+    const rev = this.history.length + 1;
+    this.history.push(isDeletion ? { rev, key, deleted: true } : { rev, key, value: rev });
+  }
+
+  changes(prefix: string, since: number): readonly Change[] {
+    return this.history.slice(since).filter(({ key }) => key.startsWith(prefix));
+  }
+
+  /** What node `id` says to `ask`, in pages of `limit`; it fails where it would have to wait. */
+  answer(id: number, ask: Ask, prefix: string, limit: number): Answer {
+    const { kind, args, atLeast } = ask;
+    // a linearizable read is one of the newest state
+    const at = atLeast === null ? this.history.length : this.node(id).rev;
+    if (at < (atLeast ?? 0)) return null;
+    if (kind === 'Keys') return this.#keys(args.from ?? '', prefix, at, limit);
+    const { since = 0 } = args;
+    if (since < this.oldest) {
+      const { oldest } = this;
+      return { ok: false, code: 'COMPACTED', outcome: 'rejected', message: 'gone', oldest };
+    }
+    const all = this.changes(prefix, since).filter(({ rev }) => rev <= at);
+    return { changes: all.slice(0, limit), at, more: all.length > limit };
+  }
+
+  #keys(from: string, prefix: string, at: number, limit: number): Entries {
+    const last = new Map<string, Change>();
+    for (const change of this.changes(prefix, 0))
+      if (change.rev <= at) last.set(change.key, change);
+    const all = [...last.values()]
+      .filter((change) => change.deleted !== true && change.key >= from)
+      .sort((a, b) => (a.key < b.key ? -1 : 1))
+      .map((change) => ({ ...change, value: change.rev, created: 1, version: 1 }));
+    const entries = all.slice(0, limit).map(({ deleted: _, ...entry }) => entry);
+    return { entries, at, more: all.length > limit };
+  }
+}
+
+/** What an event claims about `prefix`, if anything. */
+export function claimsIn({ topic, event }: Event, prefix: string) {
+  return prefixClaims({ topic, event }, 10)
+    .filter((hearing) => hearing.prefix === prefix)
+    .map(({ claim }) => claim);
+}

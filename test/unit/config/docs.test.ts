@@ -1,0 +1,29 @@
+import { readFileSync } from 'node:fs';
+import test from 'ava';
+import { describeSettings } from '../../../config/descriptions.ts';
+import { LINE_COMMANDS, usage } from '../../../lib/cli/request-parser.ts';
+import { EVENTS } from '../../../lib/util/log-messages.ts';
+
+test('docs/settings.md lists the default, description and valid values of every setting', (t) => {
+  const manual = readFileSync('docs/settings.md', 'utf8');
+  const [, table = ''] = manual.split('| Setting | Default | Description |');
+  const rows = (table.split('\n\n')[0] ?? '').trimEnd().split('\n').slice(2);
+  const expectedRows = describeSettings().map(({ path, defaultValue, description, expected }) => {
+    return `| \`${path}\` | ${defaultValue} | ${description} Allowed: ${expected}. |`;
+  });
+  t.deepEqual(rows, expectedRows);
+});
+
+test('docs/logs.md has a row for every log event', (t) => {
+  const logs = readFileSync('docs/logs.md', 'utf8');
+  for (const event of EVENTS) t.regex(logs, new RegExp(`^\\| .*\`${event}\`.* \\|`, 'm'), event);
+});
+
+test('docs/commands.md lists every command of the client and the shell', (t) => {
+  const lines = readFileSync('docs/commands.md', 'utf8').split('\n');
+  for (const command of LINE_COMMANDS) {
+    const synopsis = `    ${usage(command)}`;
+    const isListed = lines.some((line) => `${line}  `.startsWith(`${synopsis}  `));
+    t.true(isListed, `docs/commands.md is missing: ${synopsis.padEnd(36)} ${command.help}`);
+  }
+});

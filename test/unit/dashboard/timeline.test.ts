@@ -1,0 +1,74 @@
+import test from 'ava';
+import { sceneOf } from '../../../lib/dashboard/election-diagram.ts';
+import { Model } from '../../../lib/dashboard/model.ts';
+import { pastOf } from '../../../lib/dashboard/timeline.ts';
+import type { Happening, Letter, Report } from '../../../lib/protocol/dashboard-events.ts';
+
+/** Node 1 led term 3 until it was killed; node 2 leads term 4, by the vote of node 3, whose clock is 5 s ahead. */
+const AHEAD = 5000;
+const TOLD: Readonly<Record<number, { happenings: Happening[]; letters: Letter[] }>> = {
+  2: {
+    happenings: [
+      [1, 1000, 'info', 'leader', { leader: 1, term: 3 }],
+      [2, 9010, 'warn', 'peer.down', { peer: 1 }],
+      [3, 9350, 'warn', 'leader.lost', { former: 1, term: 3, why: 'gone' }],
+      [4, 9400, 'info', 'role', { role: 'leader', term: 4, last: 7 }],
+    ],
+    letters: [
+      [9000, 'from', 1, 'Heartbeat', 3, 70],
+      [9360, 'to', 1, 'RequestVote', 4, 0],
+      [9360, 'to', 3, 'RequestVote', 4, 0],
+      [9380, 'from', 3, 'RequestVoteReply', 4, 1],
+    ],
+  },
+  3: {
+    happenings: [[1, 9405 + AHEAD, 'info', 'leader', { leader: 2, term: 4 }]],
+    letters: [
+      [9368 + AHEAD, 'from', 2, 'RequestVote', 4, 0],
+      [9372 + AHEAD, 'to', 2, 'RequestVoteReply', 4, 1],
+    ],
+  },
+};
+
+function model(): Model {
+  const known = new Model();
+  const members = { index: 1, voters: [1, 2, 3], outgoing: [], learners: [] };
+  for (const [id, news] of Object.entries(TOLD)) {
+    known.take({ node: Number(id), news }, 0);
+    known.take({ node: Number(id), report: { members } as unknown as Report }, 0);
+  }
+  return known;
+}
+
+test('what several nodes have told is one story: who led, until when, and why no longer', (t) => {
+  const { leaderships, absences, items } = pastOf(model());
+  t.like(leaderships[0], { node: 1, term: 3, from: 1000, until: 9000 });
+  t.regex(leaderships[0]?.end ?? '', /its process or its machine ended/);
+  t.like(leaderships[1], { node: 2, term: 4, from: 9400, until: null, gapMs: 400 });
+  t.deepEqual(absences, [{ node: 1, from: 9010, until: null }]);
+  t.deepEqual(
+    items.map(({ text }) => text.replace(/:.*/, '')),
+    [
+      'Node 2 leads term 4, after 400 ms without a leader',
+      'Node 1 cannot be reached',
+      'Node 1 leads no longer, after 8 s',
+      'Node 1 leads term 3',
+    ],
+  );
+});
+
+test('messages of an election are put together by one clock, and those that never came are told', (t) => {
+  const known = model();
+  const { leaderships } = pastOf(known);
+  const [former = null, leadership] = leaderships;
+  t.truthy(leadership);
+  if (!leadership) return;
+  const { flights } = sceneOf(known, leadership, former);
+  const told = flights.map(({ from, to, kind, sentAt, at }) => [from, to, kind, sentAt, at]);
+  t.deepEqual(told, [
+    [1, 2, 'Heartbeat', null, 9000],
+    [2, 1, 'RequestVote', 9360, null],
+    [2, 3, 'RequestVote', 9360, 9368],
+    [3, 2, 'RequestVoteReply', 9372, 9380],
+  ]);
+});

@@ -1,0 +1,140 @@
+import { execFileSync } from 'node:child_process';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { Summary } from '../../../lib/cli/format/replay-summary.ts';
+import { compareDigest, digestOf } from '../../../lib/diagnostics/recorder/digest.ts';
+import { readSegment, type Segment } from '../../../lib/diagnostics/recorder/read-recording.ts';
+import { replay } from '../../../lib/diagnostics/recorder/replay.ts';
+import { MAGIC_BYTES, packStart, readBlock } from '../../../lib/diagnostics/recorder/segment.ts';
+import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
+import { pack } from '../../../lib/protocol/msgpack/encode.ts';
+import type { Outcome } from '../../../lib/raft/output.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { server, step, turn } from '../raft/builders.ts';
+
+/** Recordings that released versions wrote (test/fixtures/README.md). Never regenerate them to make a test pass. */
+
+type Fixture = { readonly bytes: Buffer; readonly segment: Segment };
+
+function readFixtures(t: ExecutionContext, format: number): readonly Fixture[] {
+  const directory = temporaryDirectory(t);
+  execFileSync('tar', ['-xzf', `test/fixtures/recordings-${format}.tar.gz`, '-C', directory]);
+  return readdirSync(directory)
+    .sort()
+    .map((name) => {
+      const bytes = readFileSync(join(directory, name));
+      return { bytes, segment: readSegment(bytes, name) };
+    });
+}
+
+function readNodes(t: ExecutionContext, format: number): readonly Fixture[] {
+  return readFixtures(t, format).filter(({ segment }) => segment.name.startsWith('node-'));
+}
+
+/** The only recorded turn with three distinct error messages. It cannot be verified once they are reworded. */
+const THREE_ERRORS = 'errors.flight: turn 6';
+
+test('replay verifies the digest of every turn in the format 7 recordings', (t) => {
+  const unverified: string[] = [];
+  let turns = 0;
+  for (const { segment } of readFixtures(t, 7)) {
+    t.is(segment.format, 7);
+    for (const { isProven, number } of replay([segment])) {
+      turns += 1;
+      if (!isProven) unverified.push(`${segment.name}: turn ${number}`);
+    }
+  }
+  t.deepEqual(
+    unverified.filter((one) => one !== THREE_ERRORS),
+    [],
+  );
+  t.is(turns, 1108);
+});
+
+test('replay follows the format 3 recordings of a cluster to their final state', (t) => {
+  const ends = readNodes(t, 3).map(({ segment }) => {
+    t.is(segment.format, 3);
+    const moments = [...replay([segment])];
+    t.true(moments.every(({ result }) => 'outcome' in result));
+    const state = moments.at(-1)?.state;
+    return [moments.length, state?.commit, state?.hard.term];
+  });
+  t.deepEqual(ends, [
+    [426, 25, 3],
+    [185, 25, 3],
+    [84, 25, 3],
+  ]);
+});
+
+test('the start block of a format 7 recording is decoded and encoded with its stored field names', (t) => {
+  const names = [
+    'cluster',
+    'node',
+    'incarnation',
+    'version',
+    'began',
+    'wall',
+    'now',
+    'turnsBefore',
+    'lost',
+    'state',
+  ];
+  const fieldsOf = (body: Buffer): readonly string[] => {
+    const map = unpackMap(body) as Record<string, unknown>;
+    return names.map((name) => `${name}=${pack(map[name]).toString('hex')}`);
+  };
+  for (const { bytes, segment } of readFixtures(t, 7)) {
+    const stored = readBlock(bytes, MAGIC_BYTES)?.body as Buffer;
+    t.deepEqual(fieldsOf(packStart(segment.start, segment.image)), fieldsOf(stored), segment.name);
+  }
+});
+
+test('the JSON summary of a replay keeps its released names for inputs', (t) => {
+  const summary = new Summary();
+  for (const { segment } of readFixtures(t, 7)) {
+    summary.begin(segment);
+    for (const moment of replay([segment])) summary.add(moment);
+  }
+  const names = new Set(summary.runs.flatMap(({ inputs }) => Object.keys(inputs)));
+  t.is(
+    [...names].sort().join(' '),
+    'AppendEntries AppendEntriesReply Asked Delivered Elapsed Fetched Heartbeat HeartbeatReply InstallSnapshot ' +
+      'InstallSnapshotReply Loaded PreVote PreVoteReply Proposed Reconfigured RequestVote RequestVoteReply ' +
+      'Snapshotted Stored Tick TimeoutNow TransferAsked Unreachable',
+  );
+});
+
+const OUTCOME = step(server(1), turn({ kind: 'Tick' }));
+
+function withTexts(changes: Partial<Outcome>): Outcome {
+  return { ...OUTCOME, ...changes };
+}
+
+function rejected(why: string): Partial<Outcome> {
+  return { refused: [{ tokens: [1], reason: 'BadChange', leader: 1, why }] };
+}
+
+for (const [what, recorded, replayed] of [
+  ['an error', { alarms: ['old'] }, { alarms: ['the new text'] }],
+  ['a warning', { notices: ['the old text'] }, { notices: ['new'] }],
+  ['the detail of a rejection', rejected('old'), rejected('the new text')],
+  [
+    'two errors, one of them repeated',
+    { alarms: ['a', 'bb', 'a'] },
+    { alarms: ['ccc', 'd', 'ccc'] },
+  ],
+] satisfies [string, Partial<Outcome>, Partial<Outcome>][]) {
+  test(`a turn matches its digest after rewording ${what}, unless something else differs`, (t) => {
+    const digest = digestOf(withTexts(recorded));
+    t.is(compareDigest(withTexts(replayed), digest), 'match');
+    t.is(compareDigest(withTexts({ ...replayed, wakeAt: OUTCOME.wakeAt + 1 }), digest), 'mismatch');
+    t.is(compareDigest(OUTCOME, digest), 'mismatch');
+  });
+}
+
+test('the comparison is undecided when a turn has three reworded texts', (t) => {
+  const recorded = withTexts({ alarms: ['a', 'b', 'c'] });
+  t.is(compareDigest(recorded, digestOf(recorded)), 'match');
+  t.is(compareDigest(withTexts({ alarms: ['aa', 'bb', 'cc'] }), digestOf(recorded)), 'unknown');
+});

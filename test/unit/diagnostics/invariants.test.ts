@@ -1,0 +1,153 @@
+import test from 'ava';
+import { tellWhy } from '../../../lib/diagnostics/explain.ts';
+import { tellInput, tellOutcome, tellState } from '../../../lib/diagnostics/format.ts';
+import { checkStep, factsOf } from '../../../lib/diagnostics/invariants.ts';
+import type { Input } from '../../../lib/raft/input.ts';
+import type { Message } from '../../../lib/raft/message.ts';
+import type { Outcome } from '../../../lib/raft/output.ts';
+import { InvariantViolation } from '../../../lib/util/errors.ts';
+import { append, entries, entryId, from, heartbeat, type Recovered } from '../raft/builders.ts';
+import { leader, OneServer, proposed, settledLeader } from '../raft/test-node.ts';
+
+/** The rules that are checked in every turn, here and in running nodes, and those that it tells. */
+
+const takesEntries = from(2, append(3, '1/1', '3 3'));
+const votes = from(2, { kind: 'RequestVote', term: 3, last: entryId('9/2') });
+const matched: Message = { kind: 'AppendEntriesReply', term: 3, result: 'matched', index: 9 };
+
+/** What a turn decides, told wrongly, and the rule that finds it. */
+const WRONG: readonly [rule: RegExp, input: Input, wrong: (right: Outcome) => Partial<Outcome>][] =
+  [
+    [/term or vote is written down/, votes, () => ({ write: null })],
+    [/is not stored yet/, takesEntries, () => ({ write: null })],
+    [
+      /new entries are written down/,
+      takesEntries,
+      ({ write }) => ({ write: write && { ...write, entries: write.entries.slice(0, 1) } }),
+    ],
+    [
+      /a receipt speaks of the state/,
+      takesEntries,
+      ({ write }) => ({ write: write && { ...write, receipt: { ...write.receipt, last: 9 } } }),
+    ],
+    [/free mail is free/, votes, ({ sworn }) => ({ free: sworn, sworn: [] })],
+    [
+      /the vote that is cast/,
+      votes,
+      ({ sworn }) => ({ sworn: sworn.map((mail) => ({ ...mail, to: 3 })) }),
+    ],
+    [
+      /entries that are in the log/,
+      takesEntries,
+      ({ sworn }) => ({ sworn: sworn.map((mail) => ({ ...mail, message: matched })) }),
+    ],
+    [
+      /released in order/,
+      takesEntries,
+      () => ({ release: { install: null, upTo: 1, entries: entries('1') } }),
+    ],
+    [/next turn is due/, votes, () => ({ wakeAt: 0 })],
+    [/the view shows the state/, votes, ({ view }) => ({ view: { ...view, term: 1 } })],
+  ];
+for (const [rule, input, wrong] of WRONG) {
+  test(`a turn is wrong unless ${rule.source}`, (t) => {
+    const n1 = new OneServer(1, { log: '1 1' });
+    const before = factsOf(n1.outcome.state);
+    const outcome = n1.turn(input);
+    t.notThrows(() => checkStep(before, outcome));
+    const error = t.throws(() => checkStep(before, { ...outcome, ...wrong(outcome) }), {
+      instanceOf: InvariantViolation,
+    });
+    t.regex(error?.message ?? '', rule);
+  });
+}
+
+const asks = (kind: 'RequestVote' | 'PreVote', term: number, last: string): Input =>
+  from(2, { kind, term, last: entryId(last) });
+
+/** A follower of whom n3 said that 2/1 is committed, which it lacks; its loyalty is over. */
+function outpaced(): OneServer {
+  const n1 = new OneServer(1, { log: '1' });
+  n1.hears(3, heartbeat(1, 1, '2/1'));
+  n1.after(300);
+  return n1;
+}
+
+function asked(): OneServer {
+  const n1 = settledLeader();
+  n1.isAsked(7);
+  return n1;
+}
+
+const confirms = from(2, { kind: 'HeartbeatReply', term: 1, round: 2, last: entryId('1/1') });
+
+/** A server in a situation, what happens to it, and the rules of the thesis that its turn went by. */
+const WHY: readonly (readonly [
+  what: string,
+  one: Recovered | (() => OneServer),
+  input: Input,
+  ...rules: string[],
+])[] = [
+  ['nothing', {}, { kind: 'Tick' }],
+  ['a vote', { log: '1 1' }, asks('RequestVote', 2, '2/1'), '§3.3', 'its log, up to 2/1'],
+  ['a log that is behind', { log: '1 2' }, asks('RequestVote', 3, '9/1'), '§3.3', '(§3.6.1)'],
+  ['a log that lacks', outpaced, asks('RequestVote', 2, '1/1'), '§3.3', '(§3.6.3)', 'n3'],
+  ['a term that is over', { term: 3 }, asks('RequestVote', 2, '0/0'), 'and this is term 3'],
+  ['another has it', { term: 3, vote: 3 }, asks('RequestVote', 3, '0/0'), 'of term 3 (§3.4)'],
+  ['a leader leads', leader, asks('PreVote', 9, '9/8'), 'a leader is heard'],
+  ['a leader that is heard', {}, from(2, heartbeat(4, 1)), '§3.3', 'n2 leads term 4'],
+  [
+    'logs that part',
+    { log: '1 1' },
+    from(2, append(1, '5/1')),
+    'n2 leads',
+    'conflict: the entry 5',
+  ],
+  ['replaced', { log: '1 1', term: 2 }, from(2, append(2, '1/1', '2')), 'n2 leads', '(§3.5)'],
+  ['a commit', leader, from(2, { ...matched, term: 1, index: 1 }), 'a quorum', 'released up to 1'],
+  ['a read that a round confirms', asked, confirms, 'reads may be served at 1'],
+  ['a refusal', {}, proposed([1]), 'no leader is known'],
+];
+for (const [what, one, input, ...rules] of WHY) {
+  test(`it is told why: ${what}`, (t) => {
+    const n1 = typeof one === 'function' ? one() : new OneServer(1, one);
+    const before = factsOf(n1.outcome.state);
+    const told = tellWhy(before, { now: n1.now, inputs: [input] }, n1.turn(input));
+    t.is(told.length, rules.length, told.join('\n'));
+    for (const [i, rule] of rules.entries()) t.true(told[i]?.includes(rule), told[i]);
+  });
+}
+
+test('why an office changes hands: a deadline, votes, and the silence of a quorum', (t) => {
+  const n1 = new OneServer(1);
+  const why = (act: () => Outcome): string => {
+    const before = factsOf(n1.outcome.state);
+    const outcome = act();
+    return tellWhy(before, { now: n1.now, inputs: [] }, outcome).join('\n');
+  };
+  t.regex(
+    why(() => n1.wakes()),
+    /the election deadline passed .* \(§9\.6\)/,
+  );
+  t.regex(
+    why(() => n1.wins()),
+    /a quorum voted for it in term 1/,
+  );
+  t.regex(
+    why(() => n1.after(600)),
+    /a quorum has not answered for 600\.0 ms: .* §6\.2\)/,
+  );
+});
+
+test('states, inputs and decisions are told in words, entries as runs of a term', (t) => {
+  const n1 = settledLeader({ log: '1 1 1' });
+  t.regex(tellState(n1.outcome.state), /^n1 leader term=2 .* log=1\.\.3\/1 4\/2 commit=4 /);
+  t.is(tellInput(proposed([5, 6])), 'Proposed tokens=5,6');
+  const told = tellOutcome(n1.proposes(5, 6));
+  t.regex(
+    told.join('\n'),
+    /^write entries=5\.\.6\/2 .*\nfree .* to=n2 AppendEntries .*\n.*\naccepted tokens=5,6 /,
+  );
+  n1.isToHandOver(2);
+  t.regex(tellState(n1.outcome.state), / transfer=n2 /);
+});

@@ -1,0 +1,287 @@
+import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { gunzipSync } from 'node:zlib';
+import type { ExecutionContext } from 'ava';
+import test from 'ava';
+import { tellOutcome, tellState } from '../../../lib/diagnostics/format.ts';
+import { itemsOfTurn, STATE, takeTurn } from '../../../lib/diagnostics/recorder/codecs.ts';
+import { digestOf } from '../../../lib/diagnostics/recorder/digest.ts';
+import {
+  RecordingFault,
+  readRecording,
+  readSegment,
+  type Segment,
+} from '../../../lib/diagnostics/recorder/read-recording.ts';
+import { replay } from '../../../lib/diagnostics/recorder/replay.ts';
+import { FORMAT, makeBlock } from '../../../lib/diagnostics/recorder/segment.ts';
+import { Fields, fieldsIn, valueIn } from '../../../lib/protocol/codec.ts';
+import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
+import { pack } from '../../../lib/protocol/msgpack/encode.ts';
+import type { Input, Turn } from '../../../lib/raft/input.ts';
+import type { Change } from '../../../lib/raft/membership/change.ts';
+import { foundedBy } from '../../../lib/raft/membership/quorum.ts';
+import type { Outcome } from '../../../lib/raft/output.ts';
+import { restore, type StateImage } from '../../../lib/raft/state/init.ts';
+import type { RaftState } from '../../../lib/raft/state/state.ts';
+import type { Millis, NodeId } from '../../../lib/raft/types.ts';
+import { play } from '../../../lib/sim/run-seed.ts';
+import { InvariantViolation } from '../../../lib/util/errors.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { server, step, turn } from '../raft/builders.ts';
+import { memberOf } from '../raft/membership-fixture.ts';
+import { fetched, naming } from '../raft/snapshot-fixture.ts';
+import { longestOf, SMALL, type Tape, tapesOf } from './tape.ts';
+
+const SEED = 6;
+const TAPES = await tapesOf(SEED);
+/** One life of a server, to cut, alter and spoil. */
+const LIFE = longestOf(TAPES.filter(receivesMessages), 200);
+
+function receivesMessages({ segment }: Tape): boolean {
+  return segment.turns.some(({ turn }) => turn.inputs.some(({ kind }) => kind === 'Received'));
+}
+
+/** A list as it comes back from a file. */
+function fromDisk(value: unknown): unknown[] {
+  const unpacked = unpack(pack(value));
+  if (typeof unpacked === 'string') throw new Error(unpacked);
+  return unpacked.value as unknown[];
+}
+
+function packState(state: StateImage): Buffer {
+  return pack(fieldsIn(STATE, state));
+}
+
+test('a state and a turn that were on disk give the same outcome and the same next state', async (t) => {
+  let turns = 0;
+  const roles = new Set<string>();
+  /** By server: its state as it was written down before the turn. */
+  const written = new Map<NodeId, Buffer>();
+  const began = (_: Millis, id: NodeId, state: RaftState) => void written.set(id, packState(state));
+  const turn = (_: Millis, id: NodeId, taken: Turn, outcome: Outcome): void => {
+    const before = unpack(written.get(id) as Buffer) as { value: unknown[] };
+    const state = restore(valueIn(STATE, new Fields(before.value as unknown[], FORMAT)));
+    const again = takeTurn(fromDisk(itemsOfTurn(taken)), FORMAT);
+    const replayed = step(state, again);
+    written.set(id, packState(outcome.state));
+    turns += 1;
+    roles.add(outcome.view.role);
+    const isSame =
+      digestOf(replayed) === digestOf(outcome) &&
+      replayed.wakeAt === outcome.wakeAt &&
+      tellOutcome(replayed).join() === tellOutcome(outcome).join() &&
+      packState(state).equals(written.get(id) as Buffer);
+    if (!isSame) t.fail(`${tellState(outcome.state)} is not ${tellState(state)}`);
+  };
+  const { violation } = await play(SEED, SMALL, [{ began, turn }]);
+  t.is(violation, null);
+  t.log(`${turns} turns`);
+  t.true(turns > 1000);
+  t.deepEqual([...roles].sort(), ['candidate', 'follower', 'leader', 'precandidate']);
+});
+
+test('every life of every server of a cluster in trouble replays to its end', (t) => {
+  for (const { segment } of TAPES) {
+    let last = 0;
+    for (const { number, isProven } of replay([segment])) {
+      last = number;
+      if (!isProven) t.fail(`turn ${number} is not proven`);
+    }
+    t.is(last, segment.turns.length);
+  }
+  t.true(TAPES.length > 3);
+});
+
+test('a turn that was altered is named, whichever part of it was', (t) => {
+  const { segment } = LIFE;
+  const { turns } = segment;
+  const at = turns.findIndex(({ turn }) => turn.inputs.some(({ kind }) => kind === 'Received'));
+  const altered = turns[at];
+  if (!altered) return t.fail('nothing was received');
+  const instead = [
+    { ...altered, turn: { ...altered.turn, now: altered.turn.now + 2 ** -20 } },
+    { ...altered, turn: { ...altered.turn, inputs: [] } },
+    { ...altered, digest: ((altered.digest ?? 0) ^ 1) >>> 0 },
+  ];
+  for (const one of instead) {
+    const forged = { ...segment, turns: turns.with(at, one) };
+    const error = t.throws(() => [...replay([forged])], { instanceOf: RecordingFault });
+    t.regex(error.message, new RegExp(`^tape: turn ${at + 1} differs from what was recorded`));
+  }
+});
+
+test('a turn that ends the node is the last one, and replays to the same end', (t) => {
+  const { segment } = LIFE;
+  const bad = { kind: 'Unheard' } as unknown as Input;
+  const turns = [{ turn: { now: 0, inputs: [bad] }, digest: null }];
+  const [moment] = [...replay([{ ...segment, turns }])];
+  t.false(moment?.isProven);
+  t.true(moment && 'thrown' in moment.result && moment.result.thrown instanceof InvariantViolation);
+});
+
+test('a next segment that begins with another state is named', (t) => {
+  const { segment } = LIFE;
+  const start = { ...segment.start, turnsBefore: segment.turns.length };
+  const { image } = segment;
+  const next = { ...segment, name: 'next', start, image: { ...image, random: image.random + 1 } };
+  const error = t.throws(() => [...replay([segment, next])], { instanceOf: RecordingFault });
+  t.regex(error.message, /^next: turn \d+ differs .* the state after it is n\d+ /);
+});
+
+test('whatever is cut off, what is left replays, and the rest is told', (t) => {
+  const { bytes, segment } = LIFE;
+  const whole = [];
+  for (let length = bytes.length; length > bytes.length - 300; length -= 7) {
+    const cut = readSegment(bytes.subarray(0, length), 'cut');
+    whole.push(cut.turns.length);
+    t.is([...replay([cut])].length, cut.turns.length);
+    if (cut.end.kind === 'torn') t.true(cut.end.bytes > 0);
+    else t.is(cut.end.kind, 'open');
+  }
+  t.true((whole.at(-1) ?? 0) < segment.turns.length);
+});
+
+test('a bit that flips ends the recording before its block, or makes it unreadable', (t) => {
+  const { bytes, segment } = LIFE;
+  for (let at = 0; at < bytes.length; at += 131) {
+    const rotten = Buffer.from(bytes);
+    rotten[at] = (rotten[at] as number) ^ 0x10;
+    try {
+      const read = readSegment(rotten, 'rotten');
+      t.true(read.turns.length < segment.turns.length);
+      t.is([...replay([read])].length, read.turns.length);
+    } catch (reason) {
+      if (!(reason instanceof RecordingFault)) return t.fail(`byte ${at}: ${reason}`);
+    }
+  }
+});
+
+test('garbage with sound checksums is refused, or replayed, but never an accident', (t) => {
+  const { bytes } = LIFE;
+  let random = 1;
+  const chance = (below: number): number => {
+    random = (Math.imul(random, 0x5bd1e995) + 0x3c6ef372) >>> 0;
+    return Math.floor((random / 2 ** 32) * below);
+  };
+  const startLength = bytes.readUInt32LE(16);
+  const head = bytes.subarray(0, 16);
+  const start = bytes.subarray(25, 25 + startLength);
+  const rest = bytes.subarray(25 + startLength);
+  let refused = 0;
+  for (let run = 0; run < 2000; run += 1) {
+    const body = Buffer.from(run % 2 === 0 ? start : rest.subarray(9, 9 + rest.readUInt32LE(0)));
+    for (let n = 1 + chance(3); n > 0; n -= 1) body[chance(body.length)] = chance(256);
+    const forged =
+      run % 2 === 0
+        ? Buffer.concat([head, makeBlock('S', body), rest])
+        : Buffer.concat([head, makeBlock('S', start), makeBlock('T', body)]);
+    try {
+      for (const moment of replay([readSegment(forged, 'forged')])) t.truthy(moment.number);
+    } catch (reason) {
+      refused += 1;
+      if (!(reason instanceof RecordingFault))
+        return t.fail(`run ${run}: ${(reason as Error).stack}`);
+    }
+  }
+  t.log(`${refused} refused`);
+  t.true(refused > 500);
+});
+
+for (const [what, received] of [
+  ['names', naming('9/1', 4, {})],
+  ['does not name', fetched('9/1')],
+] as const) {
+  test(`S26: a recording holds a snapshot that ${what} the entry of its configuration`, (t) => {
+    const { snapshot } = received;
+    const n2 = server(2, { term: 1 });
+    step(n2, turn(received));
+    const again = valueIn(STATE, new Fields(fromDisk(fieldsIn(STATE, n2)) as unknown[], FORMAT));
+    t.deepEqual(again.snapshot, snapshot);
+    t.is(again.hasTakenPart, true);
+    t.deepEqual(restore(again).view, n2.view);
+
+    const chunk = Buffer.alloc(0);
+    const message = { kind: 'InstallSnapshot', term: 1, snapshot, offset: 9, chunk } as const;
+    const inputs: readonly Input[] = [
+      received,
+      { kind: 'Snapshotted', snapshot },
+      { kind: 'Received', from: 1, message },
+    ];
+    const turned = takeTurn(fromDisk(itemsOfTurn({ now: 5, inputs })), FORMAT);
+    t.deepEqual(turned, { now: 5, inputs: [...inputs] });
+  });
+}
+
+const SPEAKING = { ...memberOf(2), version: 2 };
+
+test('a recording keeps what a member tells of its program', (t) => {
+  const changes: readonly Change[] = [
+    { kind: 'update', member: SPEAKING },
+    { kind: 'add', member: { ...memberOf(4), version: 3 }, as: 'learner' },
+    { kind: 'remove', id: 3 },
+  ];
+  const turn = { now: 1, inputs: [{ kind: 'Reconfigured', token: 7, changes }] } as const;
+  t.deepEqual(takeTurn(fromDisk(itemsOfTurn(turn)), FORMAT), turn);
+});
+
+test('a recording keeps what is switched on, from which entry on', (t) => {
+  const configurations = [
+    { index: 0, configuration: foundedBy([memberOf(1), SPEAKING]) },
+    { index: 7, configuration: foundedBy([{ ...memberOf(1), version: 2 }, SPEAKING], 2) },
+  ];
+  const fields = fieldsIn(STATE, { ...LIFE.segment.image, configurations });
+  const again = valueIn(STATE, new Fields(fields, FORMAT));
+  t.deepEqual(again.configurations, configurations);
+});
+
+/** The last file of a recording that was made long ago. */
+function olderSegment(t: ExecutionContext, name: string): Segment | undefined {
+  const file = `test/fixtures/${name}`;
+  if (name.endsWith('.flight.gz')) return readSegment(gunzipSync(readFileSync(file)), name);
+  const directory = temporaryDirectory(t);
+  execFileSync('tar', ['-xzf', file, '-C', directory]);
+  return [...readRecording(join(directory, 'flight'))].at(-1);
+}
+
+for (const [name, format, committed] of [
+  ['version-1.tar.gz', 3, 29],
+  ['version-2.tar.gz', 3, 33],
+  ['recording-4.flight.gz', 4, 6757],
+] as const) {
+  test(`a recording of format ${format} is shown to its end, and not taken for proven: ${name}`, (t) => {
+    const segment = olderSegment(t, name);
+    if (!segment) return t.fail('it is empty');
+    t.deepEqual([segment.format, segment.isOlder, segment.end.kind], [format, true, 'closed']);
+    let [turns, commit] = [0, 0];
+    const roles = new Set<string>();
+    for (const { isProven, result, state } of replay([segment])) {
+      turns += 1;
+      commit = state.commit;
+      roles.add(state.role.name);
+      t.false(isProven);
+      t.true('outcome' in result);
+    }
+    t.is(turns, segment.turns.length);
+    t.is([...roles].at(-1), 'leader');
+    t.is(commit, committed, 'as when it was recorded');
+  });
+}
+
+test('a leader of format 5 is read whatever states have gained since: a new member says since when', (t) => {
+  const segment = olderSegment(t, 'recording-5.flight.gz');
+  const { format, image, turns } = segment ?? {};
+  t.deepEqual([format, image?.commit, image?.log.last, turns?.length], [5, 31, LAST, 60]);
+  t.is(image?.role.name === 'leader' && image.role.progress.get(2)?.inflightBytes, 370);
+});
+
+const LAST = { index: 34, term: 2 };
+
+test('a recording of format 6 is shown to its end', (t) => {
+  const segment = olderSegment(t, 'recording-6.flight.gz');
+  if (!segment) return t.fail('it is empty');
+  t.deepEqual([segment.format, segment.end.kind, segment.turns.length], [6, 'closed', 104]);
+  const told = Array.from(replay([segment]), ({ state }) => `${state.role.name} ${state.commit}`);
+  t.true(told.some((one) => one.startsWith('leader')));
+  t.is(told.at(-1), 'follower 70');
+});

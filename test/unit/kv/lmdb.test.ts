@@ -1,0 +1,324 @@
+import { createHash } from 'node:crypto';
+import { EventEmitter } from 'node:events';
+import fs, { writeFileSync } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
+import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
+import test, { type ExecutionContext } from 'ava';
+import fc from 'fast-check';
+import { Span } from '../../../lib/kv/engine/byte-slice.ts';
+import type { Table } from '../../../lib/kv/engine/store.ts';
+import { StagedTables } from '../../../lib/kv/engine/write-back-store.ts';
+import { LmdbTables } from '../../../lib/kv/lmdb/store.ts';
+import { openDatabase } from '../../../lib/kv/open.ts';
+import { DRAFTS, KeyValues } from '../../../lib/kv/tables/keys.ts';
+import { readOnlyDisk } from '../../../lib/storage/fs/node-disk.ts';
+import { StorageError } from '../../../lib/util/errors.ts';
+import { generatedEntries } from '../../support/generated-log.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { LIMITS } from './state-machine-fixture.ts';
+
+const FALSE_ALARM =
+  'MDB_BAD_TXN: Transaction must abort, has a child, or is invalid: reserved freelist had a data entry with zero-size, last id 1\n';
+
+type Env = { abortTxn(): void };
+
+/** Makes the next commits of LMDB fail as a real one does: nothing of the transaction is left. */
+function failCommits(
+  t: { teardown(undo: () => void): void },
+  count: number,
+  message: string,
+  code = -30_782,
+): void {
+  const { emit } = EventEmitter.prototype;
+  t.teardown(() => {
+    EventEmitter.prototype.emit = emit;
+  });
+  let left = count;
+  EventEmitter.prototype.emit = function (this: EventEmitter & { env?: Env }, name, ...values) {
+    const { env } = this;
+    if (name === 'begin-transaction' && env && left > 0) {
+      left--;
+      const fail = (): never => {
+        Reflect.deleteProperty(env, 'commitTxn'); // what is native comes to light again
+        env.abortTxn();
+        throw Object.assign(new Error(message), { code });
+      };
+      Object.defineProperty(env, 'commitTxn', { value: fail, configurable: true });
+    }
+    return emit.call(this, name, ...values);
+  };
+}
+
+test.serial('a transaction that LMDB gives up by a false alarm is done once more', async (t) => {
+  let damages = 0;
+  const tables = new LmdbTables(join(temporaryDirectory(t), 'db'), () => damages++);
+  const [one, two] = [tables.open('one'), tables.open('two')];
+  const reused = Buffer.from('1');
+  const large = Buffer.alloc(600_000, 'x');
+  failCommits(t, 1, FALSE_ALARM);
+  tables.transaction(() => {
+    one.put(Buffer.from('a'), reused);
+    reused[0] = 0x32;
+    one.put(Buffer.from('b'), reused);
+    two.put(Buffer.from('c'), large);
+    one.remove(Buffer.from('a'));
+    two.put(Buffer.from('d'), reused);
+  });
+  t.deepEqual(
+    [...one.rows(null, null)].map(({ key, value }) => `${key}=${value}`),
+    ['b=2'],
+  );
+  t.deepEqual(
+    [...two.rows(null, null)].map(({ key }) => String(key)),
+    ['c', 'd'],
+  );
+  t.true(two.get(Buffer.from('c'))?.equals(large));
+  t.is(damages, 0);
+  await tables.close();
+});
+
+const GIVEN_UP = 'MDB_BAD_TXN: Transaction must abort, has a child, or is invalid';
+const REFUSALS: readonly (readonly [
+  count: number,
+  says: string,
+  code: number,
+  isDamage: boolean,
+])[] = [
+  [2, FALSE_ALARM, -30_782, true],
+  [1, GIVEN_UP, -30_782, true],
+  [1, 'MDB_NOTFOUND', -30_798, true],
+  [1, 'MDB_PAGE_FULL', -30_786, true],
+  [1, 'MDB_BAD_VALSIZE', -30_781, true],
+  [1, 'MDB_BAD_CHECKSUM', -30_778, true],
+  [1, 'MDB_MAP_FULL', -30_792, false],
+  [1, 'MDB_READERS_FULL', -30_790, false],
+];
+
+test.serial(
+  'of what LMDB refuses some means damage, a false alarm that comes again too, and some want of something',
+  async (t) => {
+    for (const [count, says, code, isDamage] of REFUSALS) {
+      let damages = 0;
+      const tables = new LmdbTables(join(temporaryDirectory(t), 'db'), () => damages++);
+      failCommits(t, count, says, code);
+      const fault = t.throws(() => putOne(tables), { instanceOf: StorageError });
+      t.deepEqual([fault?.code, damages], isDamage ? ['CORRUPT', 1] : ['IO', 0], says);
+      t.is(tables.open('t').get(Buffer.from('a')), null);
+      await tables.close();
+    }
+  },
+);
+
+function putOne(tables: LmdbTables): void {
+  const table = tables.open('t');
+  tables.transaction(() => {
+    table.put(Buffer.from('a'), Buffer.from('1'));
+  });
+}
+
+test.serial('what the work itself throws is not taken for an alarm', async (t) => {
+  const tables = new LmdbTables(join(temporaryDirectory(t), 'db'), () => t.fail());
+  const table = tables.open('t');
+  const fault = Object.assign(new Error('no space left'), { cause: FALSE_ALARM });
+  t.is(
+    t.throws(() =>
+      tables.transaction(() => {
+        table.put(Buffer.from('a'), Buffer.from('1'));
+        throw fault;
+      }),
+    ),
+    fault,
+  );
+  t.is(table.get(Buffer.from('a')), null);
+  await tables.close();
+});
+
+/** Lets reads return less than they are asked for, as a network file system or a signal may. */
+function shorten(bytesMax: number): () => void {
+  const { read, readSync } = fs;
+  const short = { read, readSync } as unknown as Record<string, (...given: never[]) => unknown>;
+  fs.read = ((fd: number, into: Buffer, offset: number, length: number, ...rest: never[]) =>
+    short['read']?.(
+      ...([fd, into, offset, Math.min(length, bytesMax), ...rest] as never[]),
+    )) as never;
+  fs.readSync = ((fd: number, into: Buffer, offset: number, length: number, at: number) =>
+    readSync(fd, into, offset, Math.min(length, bytesMax), at)) as never;
+  syncBuiltinESMExports();
+  return () => {
+    Object.assign(fs, { read, readSync });
+    syncBuiltinESMExports();
+  };
+}
+
+test.serial(
+  'a read that returns less than it was asked for leaves no hole in a copy',
+  async (t) => {
+    const path = join(temporaryDirectory(t), 'db');
+    const tables = new LmdbTables(path, () => t.fail());
+    const table = tables.open('t');
+    tables.transaction(() => {
+      for (let key = 0; key < 500; key += 1)
+        table.put(Buffer.from(`${key}`), Buffer.alloc(5000, key));
+    });
+    const copied = async (): Promise<string> => {
+      const hash = createHash('sha256');
+      await tables.copy(async (bytes) => void hash.update(bytes));
+      return hash.digest('hex');
+    };
+    const whole = await copied();
+    const restore = shorten(3000);
+    t.teardown(restore);
+    t.is(await copied(), whole);
+    const file = await readOnlyDisk(join(path, '..')).open('db');
+    t.is((await file.read(100, 20_000)).length, 20_000);
+    await file.close();
+    restore();
+    await tables.close();
+  },
+);
+
+test.serial('a database that could not be synced when it was closed is not trusted', async (t) => {
+  const directory = temporaryDirectory(t);
+  const open = () =>
+    openDatabase({ directory, logLast: 100, limits: LIMITS, cache: { boot: 'one', mount: 'one' } });
+  const { machine } = await open();
+  machine.apply(generatedEntries(1, 100));
+  const { fdatasync } = fs;
+  const fail = (_: number, done: (fault: Error) => void): void =>
+    done(Object.assign(new Error('EIO: i/o error, fdatasync'), { code: 'EIO' }));
+  Object.assign(fs, { fdatasync: fail });
+  syncBuiltinESMExports();
+  await t.throwsAsync(machine.close(), { message: /EIO/ });
+  Object.assign(fs, { fdatasync });
+  syncBuiltinESMExports();
+
+  const again = await open();
+  t.deepEqual([again.machine.applied, again.notes.length], [0, 1]);
+  await again.machine.close();
+});
+
+const PAGE_BYTES = 4096;
+const NAMES = ['short', 'long', 'empty'];
+
+function open(t: ExecutionContext, content?: Uint8Array): LmdbTables {
+  const path = join(temporaryDirectory(t), 'db');
+  if (content) writeFileSync(path, content);
+  return new LmdbTables(path, () => t.fail('no damage was expected'));
+}
+
+/** @param meanwhile called whenever a piece was taken. */
+async function copyOf(tables: LmdbTables, meanwhile = (): void => {}): Promise<Buffer> {
+  const pieces: Buffer[] = [];
+  await tables.copy(async (bytes) => {
+    pieces.push(Buffer.from(bytes));
+    meanwhile();
+  });
+  return Buffer.concat(pieces);
+}
+
+function rowsOf(tables: LmdbTables): string {
+  const rows = NAMES.map((name) =>
+    [...tables.open(name).rows(null, null)].map(({ key, value }) => [key, value]),
+  );
+  return JSON.stringify(
+    rows.map((all) => all.map((pair) => pair.map((part) => String(part?.toString('latin1'))))),
+  );
+}
+
+function write(
+  tables: LmdbTables,
+  table: Table,
+  from: number,
+  to: number,
+  bytes: number | null,
+): void {
+  tables.transaction(() => {
+    for (let i = from; i < to; i += 1) {
+      const key = Buffer.from(`key ${String(i).padStart(6, '0')}`);
+      if (bytes === null) table.remove(key);
+      else table.put(key, Buffer.alloc(bytes, `${i} `));
+    }
+  });
+}
+
+test('a copy holds what the file held when it was begun, whatever is written meanwhile', async (t) => {
+  const change = fc.record({
+    name: fc.constantFrom('short', 'long'),
+    from: fc.nat(100),
+    count: fc.nat(100),
+    // values in a leaf, values of one page of their own, and of several
+    bytes: fc.option(fc.constantFrom(0, 9, 900, 2100, 5000, 30_000)),
+  });
+  const changes = fc.array(change, { minLength: 1, maxLength: 6 });
+  await fc.assert(
+    fc.asyncProperty(changes, changes, async (before, during) => {
+      let tables = open(t);
+      // the second copy is one of the first, so what the first left must be a file to work with
+      for (const { name, from, count, bytes } of before)
+        write(tables, tables.open(name), from, from + count, bytes);
+      for (const round of [1, 2]) {
+        const rows = rowsOf(tables);
+        let isChanged = false;
+        const copy = await copyOf(tables, () => {
+          if (isChanged) return;
+          isChanged = true;
+          for (const { name, from, count, bytes } of during)
+            write(tables, tables.open(name), from, from + count, bytes);
+        });
+        await tables.close();
+        tables = open(t, copy);
+        if (rowsOf(tables) !== rows) throw new Error(`copy ${round} holds something else`);
+        for (const { name, from, count, bytes } of during)
+          write(tables, tables.open(name), from, from + count, bytes);
+      }
+      await tables.close();
+    }),
+    { numRuns: 8 },
+  );
+  t.pass();
+});
+
+test('what was removed takes no room in a copy', async (t) => {
+  const tables = open(t);
+  const table = tables.open('short');
+  for (let at = 0; at < 4000; at += 1000) write(tables, table, at, at + 1000, 500);
+  const full = (await copyOf(tables)).length;
+  for (let at = 0; at < 4000; at += 1000) write(tables, table, at, at + 1000, null);
+  const empty = (await copyOf(tables)).length;
+  await tables.close();
+  t.true(full > 4000 * 500);
+  t.true(empty <= 4 * PAGE_BYTES, `${empty} bytes`);
+});
+
+for (const behind of [0, 1, 3000]) {
+  test(`keys that count up fill their pages, with ${behind} others behind them`, async (t) => {
+    const file = open(t);
+    const tables = new StagedTables(file);
+    const table = tables.open('short', DRAFTS);
+    const values = new KeyValues(table);
+    const value = new Span(Buffer.alloc(100, 'v'));
+    let rev = 0;
+    const put = async (prefix: string, from: number, to: number): Promise<void> => {
+      tables.transaction(() => {
+        for (let i = from; i < to; i += 1) {
+          const key = new Span(Buffer.from(`${prefix}/${String(i).padStart(6, '0')}`));
+          values.put(key, value, ++rev, 0, true);
+        }
+      });
+      await tables.whole(() => {}, setImmediate);
+    };
+    await put('z', 0, behind);
+    const before = [...table.rows(null, null)];
+    await put('a', 0, 5000);
+    await put('a', 5000, 10_000);
+    const rows = [...file.open('short').rows(null, null)];
+    t.true(isDeepStrictEqual(rows.slice(10_000), before));
+    t.like(values.get(Buffer.from('a/009999')), { created: behind + 10_000, version: 1 });
+    const used = rows.reduce((sum, row) => sum + row.key.length + row.value.length, 0);
+    const { length } = await copyOf(file);
+    await tables.close();
+    t.true(length < 1.4 * used, `${length} bytes for ${used}`);
+  });
+}

@@ -1,0 +1,45 @@
+import test from 'ava';
+import { KeyOrder } from '../../../lib/kv/engine/sorted-index.ts';
+import { chance } from '../storage/wal-fixture.ts';
+
+const COUNT = 6000;
+
+const number = (i: number): string => String(i).padStart(8, '0');
+
+/** Different keys for different numbers. */
+const KINDS: Readonly<Record<string, (i: number) => string>> = {
+  'with a number at their end': (i) => `orders/${number(i)}`,
+  'of many kinds': (i) =>
+    `${['a', 'users/', 'users/by-mail/', 'z'.repeat(300)][i % 4]}${number(i)}`,
+  'that differ late': (i) => `${number(i % 10)}${'/'.repeat(20)}${i}`,
+  'that only differ by zeros at their end': (i) => `${i % 60}${'\0'.repeat(i / 60)}`,
+};
+
+for (const [kind, keyOf] of Object.entries(KINDS)) {
+  for (const isShuffled of [false, true]) {
+    const comes = isShuffled ? 'in any order' : 'one after the other';
+    test(`rows are in the order of their keys: keys ${kind}, which come ${comes}`, (t) => {
+      const random = chance(7);
+      const places = Array.from({ length: COUNT }, (_, i) => ({
+        i,
+        at: isShuffled ? random() : i,
+      }));
+      const keys = places.sort((a, b) => a.at - b.at).map(({ i }) => Buffer.from(keyOf(i)));
+      const order = new KeyOrder((row, key) => key.set(keys[row] as Buffer));
+      const sorted = (count: number): number[] =>
+        [...keys.slice(0, count).keys()].sort((a, b) => Buffer.compare(at(a), at(b)));
+      const at = (row: number): Buffer => keys[row] as Buffer;
+
+      for (let count = 0; count < COUNT; ) {
+        count = Math.min(COUNT, count + 1 + Math.floor(1500 * random() ** 3));
+        order.extend(count);
+        const [from, to] = [Math.floor(count / 3), Math.floor(count / 2)];
+        const expected = sorted(count);
+        const bounds = [at(expected[from] as number), at(expected[to] as number)] as const;
+        t.deepEqual([...order.between(...bounds, false)], expected.slice(from, to));
+        t.deepEqual([...order.between(...bounds, true)], expected.slice(from, to).reverse());
+      }
+      t.deepEqual([...order.all], sorted(COUNT));
+    });
+  }
+}

@@ -1,0 +1,354 @@
+import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import test from 'ava';
+import fc from 'fast-check';
+import type { Table, Tables } from '../../../lib/kv/engine/store.ts';
+import { LmdbTables } from '../../../lib/kv/lmdb/store.ts';
+import type { Members } from '../../../lib/kv/reads.ts';
+import { type KeyValueMachine, openMachine } from '../../../lib/kv/state-machine.ts';
+import { encodeReply } from '../../../lib/protocol/client/request.ts';
+import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
+import { makeEntry } from '../../../lib/raft/log/entry.ts';
+import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
+import { DatabaseModel } from '../../../lib/sim/history/database-model.ts';
+import type { Ask } from '../../../lib/sim/history/operation.ts';
+import { Chance } from '../../../lib/sim/prng.ts';
+import { type Applied, eachApplied } from '../../../lib/storage/state-machine.ts';
+import { generatedEntries } from '../../support/generated-log.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import {
+  type Asked,
+  apply,
+  entriesAfter,
+  LIMITS,
+  memoryMachine,
+  pass,
+  put,
+  read,
+  request,
+  txn,
+} from './state-machine-fixture.ts';
+
+const key = fc.constantFrom('a', 'b', 'ab', 'a/', 'é', '\uffff', '\u{1f600}');
+const bound = fc.option(fc.constantFrom('', 'a', 'a/', 'b', 'é', '\u{1f600}'), { nil: undefined });
+const value = fc.constantFrom<unknown>(null, 0, 1, 1.5, 'one', true, [1, 'x'], { a: { b: [] } });
+const expect = fc.oneof(
+  fc.record({ value }),
+  fc.record({ rev: fc.integer({ min: 1, max: 20 }) }),
+  fc.constant({ absent: true }),
+);
+const write: fc.Arbitrary<Asked> = fc.oneof(
+  { weight: 3, arbitrary: fc.tuple(key, value).map(([k, v]) => put(k, v)) },
+  { weight: 1, arbitrary: key.map((k) => ({ op: 'delete', key: k })) },
+  fc.record({ op: fc.constant('cas'), key, expect, value }),
+);
+const limit = fc.option(fc.integer({ min: 1, max: 5 }), { nil: undefined });
+const range: fc.Arbitrary<Asked> = fc.record({
+  op: fc.constant('range'),
+  from: bound,
+  to: bound,
+  prefix: bound,
+  limit,
+});
+const get: fc.Arbitrary<Asked> = fc.record({ op: fc.constant('get'), key });
+const steps = fc.array(fc.oneof(write, get, range), { maxLength: 4 });
+const conditions = fc.array(fc.record({ key, expect }), { maxLength: 2 });
+const anyTxn = fc.tuple(conditions, steps, steps).map((parts) => txn(...parts));
+const writes = fc.array(fc.oneof({ weight: 3, arbitrary: write }, anyTxn), { maxLength: 12 });
+const since = fc.integer({ min: 0, max: 40 });
+const changes: fc.Arbitrary<Asked> = fc.record({
+  op: fc.constant('changes'),
+  since,
+  prefix: bound,
+});
+const reads = fc.array(fc.oneof(get, range, changes), { maxLength: 6 });
+
+test('replies and reads are those of one map and one list', (t) => {
+  const rounds = fc.array(fc.record({ writes, reads }), { maxLength: 4 });
+  fc.assert(
+    fc.property(rounds, (played) => {
+      const machine = memoryMachine();
+      const model = new DatabaseModel();
+      for (const round of played) {
+        const index = machine.applied + 1;
+        const expected = round.writes.map((asked, i) => ({
+          ok: true,
+          ...model.apply(asked as unknown as Ask, index + i),
+        }));
+        same(apply(machine, ...round.writes), expected);
+        for (const asked of round.reads)
+          same(read(machine, asked), { ok: true, ...model.read(asked as unknown as Ask) });
+      }
+    }),
+    { numRuns: 200 },
+  );
+  t.pass();
+});
+
+/** A write in a session or outside, now and then under a lease; or the beginning or end of one of these. */
+function drawAsk(chance: Chance, sessions: readonly number[], leases: readonly number[]): Ask {
+  const session = chance.pick([...sessions, 99]);
+  const lease = chance.pick([...leases, 99]);
+  const ttl = chance.whole(1, 900);
+  const kind = chance.whole(0, 19);
+  if (kind === 0) return { op: 'session.open', ttl };
+  if (kind === 1) return { op: 'session.close', session };
+  if (kind < 4) return { op: 'lease.grant', ttl };
+  if (kind < 6) return { op: 'lease.keep', lease };
+  if (kind === 6) return { op: 'lease.revoke', lease };
+  const seq = chance.whole(1, 9);
+  const place = chance.happens(0.3) ? {} : { session, seq, acked: chance.whole(0, seq - 1) };
+  const key = chance.pick(['a', 'b', 'c', 'd']);
+  if (kind === 7) return { op: 'delete', key, ...place };
+  if (kind < 10) return { op: 'cas', key, expect: { absent: true }, value: seq, ...place };
+  return { op: 'put', key, value: seq, ...(chance.happens(0.5) && { lease }), ...place };
+}
+
+test('C01 C02 C03 C05: sessions, leases and time are as the simplest program has them, over restarts too', (t) => {
+  const codes = new Set<unknown>();
+  for (let seed = 1; seed <= 50; seed += 1) {
+    const chance = new Chance(seed);
+    const tables = new MemoryTables();
+    const model = new DatabaseModel();
+    const [sessions, leases]: [number[], number[]] = [[], []];
+    for (let round = 0; round < 25; round += 1) {
+      const machine = openMachine(tables, LIMITS);
+      const asked = Array.from({ length: chance.whole(1, 5) }, () =>
+        drawAsk(chance, sessions, leases),
+      );
+      const index = machine.applied + 1;
+      for (const [i, found] of apply(machine, ...asked).entries()) {
+        const { ok, code, ...reply } = found as Members;
+        const expected = model.apply(asked[i] as Ask, index + i);
+        if (ok) same(reply, expected);
+        else same(code, expected['code']);
+        codes.add(code);
+        if (asked[i]?.op === 'session.open') sessions.push(index + i);
+        if (asked[i]?.op === 'lease.grant') leases.push(index + i);
+      }
+      const ms = chance.whole(0, 300);
+      pass(machine, ms);
+      model.pass(ms);
+      for (const look of [{ op: 'range' }, { op: 'changes', since: 0 }] as const)
+        same(read(machine, look), { ok: true, ...model.read(look as Ask) });
+    }
+  }
+  t.deepEqual([...codes].sort(), ['LEASE_EXPIRED', 'SESSION_EXPIRED', 'TIMEOUT', undefined]);
+});
+
+test('LMDB and memory, one batch and many, and a restart between: the same bytes', async (t) => {
+  const directory = temporaryDirectory(t);
+  let run = 0;
+  await fc.assert(
+    fc.asyncProperty(fc.array(writes, { maxLength: 4 }), reads, async (batches, asked) => {
+      const path = join(directory, `${run++}`);
+      const all = batches.flat();
+      const whole = memoryMachine();
+      const lmdb = (): KeyValueMachine => openMachine(new LmdbTables(path, fail), LIMITS);
+      let batched = lmdb();
+      const [one, many] = [replies(whole, all), [] as string[]];
+      for (const batch of batches) {
+        many.push(...replies(batched, batch));
+        await batched.close();
+        batched = lmdb();
+      }
+      same(many, one);
+      same(
+        asked.map((ask) => encodeReply(1, batched.read(request(ask))).toString('hex')),
+        asked.map((ask) => encodeReply(1, whole.read(request(ask))).toString('hex')),
+      );
+      same(
+        [batched.digest(), batched.rev, batched.applied],
+        [whole.digest(), whole.rev, whole.applied],
+      );
+      await batched.close();
+    }),
+    { numRuns: 60 },
+  );
+  t.pass();
+});
+
+test('no bytes in the log make applying fail, and two nodes make the same of them', (t) => {
+  const bytes = fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 8 });
+  fc.assert(
+    fc.property(bytes, writes, (junk, good) => {
+      const [one, two] = [memoryMachine(), memoryMachine()];
+      const entries = [
+        ...entriesAfter(0, good),
+        ...junk.map((payload, i) => makeEntry(good.length + 1 + i, 1, 'command', payload)),
+      ];
+      same(
+        eachApplied(one.apply(entries)).map(shown),
+        entries.flatMap((entry) => two.apply([entry])).map(shown),
+      );
+      same(one.digest(), two.digest());
+    }),
+    { numRuns: 150 },
+  );
+  t.pass();
+});
+
+function replies(machine: KeyValueMachine, asked: readonly Asked[]): string[] {
+  return eachApplied(machine.apply(entriesAfter(machine.applied, asked))).map(shown);
+}
+
+function shown({ index, reply, changes }: Applied): string {
+  const bytes = reply === null ? '' : encodeReply(1, reply).toString('hex');
+  return JSON.stringify([index, bytes, changes]);
+}
+
+function same(actual: unknown, expected: unknown): void {
+  if (isDeepStrictEqual(actual, expected)) return;
+  throw new Error(`${JSON.stringify(actual)} where ${JSON.stringify(expected)} was expected`);
+}
+
+function fail(): void {
+  throw new Error('no damage was expected');
+}
+
+const zeros = (bytes: number): string => '00'.repeat(bytes);
+
+/** One or more of every format of msgpack, in encodings that no encoder of ours would choose. */
+const VALUES: readonly string[] = [
+  ...['c0', 'c2', 'c3', '7f', 'e0', 'cc01', 'cd0001', 'ce00000001', 'cf0000000000000001'],
+  ...['cfffffffffffffffff', 'd001', 'd1ffff', 'd2ffffffff', 'd38000000000000000'],
+  // floats, two of which are not a number, and minus zero
+  ...['ca3f000000', 'ca7fc00001', 'cb3fb999999999999a', 'cb7ff8000000000001', 'cb8000000000000000'],
+  // text, not all of it UTF-8, and bytes
+  ...['a0', 'd90161', 'da000161', 'db0000000161', 'a2ff80', 'c403010203', 'c50000', 'c60000000100'],
+  // arrays, and maps with keys of all kinds, the same name twice, and __proto__
+  ...[
+    '90',
+    'dc0002c0c2',
+    'dd00000001dc0001c0',
+    '80',
+    '8501a161c0a162ca3f000000a1639101a164a1ffa165',
+  ],
+  ...['82a16101a16102', '81a95f5f70726f746f5f5f80', 'de0001a161c0', 'df00000001a161c0'],
+  // extensions, a time and a record of msgpackr among them
+  ...['d40001', 'd5010102', 'd6ff00000000', `d77f${zeros(8)}`, `d880${zeros(16)}`, 'c70005'],
+  ...['c70372010203', 'c8000142ff', 'c90000000170ff'],
+  // large, and deep
+  ...[`c600011170${zeros(70_000)}`, `${'91'.repeat(20)}c0`],
+];
+
+for (const [side, make] of [
+  ['memory', () => new MemoryTables()],
+  ['LMDB', (directory: string) => new LmdbTables(join(directory, 'db'), () => {})],
+] as [string, (directory: string) => Tables][]) {
+  test(`${side}: values of every type come back byte for byte`, async (t) => {
+    const machine = openMachine(make(temporaryDirectory(t)), LIMITS);
+    const raws = VALUES.map((hex) => [hex.slice(0, 50), Buffer.from(hex, 'hex')] as const);
+    const entries = entriesAfter(
+      0,
+      raws.map(([name, bytes]) => put(name, new Raw(bytes))),
+    );
+    const applied = eachApplied(machine.apply(entries));
+    const cas = entriesAfter(
+      machine.applied,
+      raws.map(([name]) => ({ op: 'cas', key: name, expect: { absent: true }, value: 0 })),
+    );
+    const failed = machine.apply(cas).map(({ reply }) => reply as Members | null);
+    const ranged = membersOf(machine.read(request({ op: 'range' })), 'entries');
+    const changed = membersOf(machine.read(request({ op: 'changes', since: 0 })), 'changes');
+    raws.forEach(([name, bytes], i) => {
+      const read = machine.read(request({ op: 'get', key: name })) as Members;
+      for (const [how, found] of [
+        ['read', read['value']],
+        ['told by cas', failed[i]?.['current']],
+        ['ranged over', ranged.find(({ key }) => key === name)?.['value']],
+        ['in the history', changed[i]?.['value']],
+        ['told to watchers', new Raw(applied[i]?.changes[0]?.value ?? Buffer.alloc(0))],
+      ] as const) {
+        t.deepEqual(Buffer.from((found as Raw).bytes), bytes, `${name}, ${how}`);
+      }
+    });
+    await machine.close();
+  });
+}
+
+function membersOf(reply: object, name: string): readonly Members[] {
+  return (reply as Record<string, readonly Members[]>)[name] ?? [];
+}
+
+test('wherever a crash falls, data, rev, history and applied index are of one moment', (t) => {
+  let crashes = 0;
+  for (let steps = 0; ; steps++) {
+    const tables = new MemoryTables();
+    openMachine(tables, LIMITS).apply(generatedEntries(1, 40));
+    const doomed = openMachine(new CrashingTables(tables, steps), LIMITS);
+    const completed = isCompleted(() => {
+      doomed.apply(generatedEntries(41, 60));
+      doomed.apply(generatedEntries(61, 61));
+    });
+
+    const survivor = openMachine(tables, LIMITS);
+    const reference = memoryMachine();
+    for (const entry of generatedEntries(1, survivor.applied)) reference.apply([entry]);
+    t.is(survivor.rev, reference.rev);
+    t.is(survivor.digest(), reference.digest());
+    const all = { op: 'changes', since: 0 };
+    t.deepEqual(read(survivor, all), read(reference, all));
+    if (completed) break;
+    crashes += 1;
+  }
+  t.true(crashes > 20, 'there are many places to crash at');
+});
+
+class Crash extends Error {}
+
+function isCompleted(work: () => void): boolean {
+  try {
+    work();
+    return true;
+  } catch (reason) {
+    if (reason instanceof Crash) return false;
+    throw reason;
+  }
+}
+
+/** Tables whose process dies after a number of steps: writes, and ends of transactions. */
+class CrashingTables implements Tables {
+  readonly #tables: Tables;
+  #left: number;
+
+  constructor(tables: Tables, steps: number) {
+    this.#tables = tables;
+    this.#left = steps;
+  }
+
+  open(name: string): Table {
+    const table = this.#tables.open(name);
+    return {
+      get: (key) => table.get(key),
+      put: (key, value) => {
+        this.#step();
+        table.put(key, value);
+      },
+      revise: (key, length, revision) => {
+        this.#step();
+        table.revise(key, length, revision);
+      },
+      remove: (key) => {
+        this.#step();
+        table.remove(key);
+      },
+      rows: (from, to, order) => table.rows(from, to, order),
+      keys: (from, to, order) => table.keys(from, to, order),
+    };
+  }
+
+  transaction(work: () => undefined, settle?: () => undefined): void {
+    this.#tables.transaction(work, settle);
+    this.#step();
+  }
+
+  close(): Promise<void> {
+    return this.#tables.close();
+  }
+
+  #step(): void {
+    if (this.#left === 0) throw new Crash();
+    this.#left -= 1;
+  }
+}

@@ -1,0 +1,471 @@
+import test from 'ava';
+import { Packr, pack as packAsMsgpackr, unpack as unpackAsMsgpackr } from 'msgpackr';
+import { PlainRun, requestsIn } from '../../../lib/protocol/client/fast-batch.ts';
+import {
+  Found,
+  PlainReplies,
+  putKept,
+  REPLY_BYTES_MAX,
+} from '../../../lib/protocol/client/fast-reply.ts';
+import { PlainRequests } from '../../../lib/protocol/client/fast-request.ts';
+import {
+  CODES,
+  type Code,
+  decodeReplies,
+  decodeReply,
+  decodeRequest,
+  encodeReply,
+  encodeRequest,
+  NOWHERE,
+  type Place,
+  REQUEST_OVERHEAD_BYTES,
+  type RefusedRequest,
+  type Request,
+  refuse,
+} from '../../../lib/protocol/client/request.ts';
+import {
+  type Beat,
+  beatFields,
+  decodeBeat,
+  decodeEvent,
+  encodeEvent,
+  HEARTBEAT,
+  keyTopic,
+} from '../../../lib/protocol/events.ts';
+import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
+import { pack, packForAll } from '../../../lib/protocol/msgpack/encode.ts';
+import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
+import type { Identity } from '../../../lib/protocol/peer/envelope.ts';
+import type { Message } from '../../../lib/raft/message.ts';
+
+const limits = { valueBytes: 4096 };
+
+function taken(frame: Uint8Array): Request {
+  const request = decodeRequest(frame, limits);
+  if ('refusal' in request) throw new Error(request.refusal.message);
+  return request;
+}
+
+function refused(members: object): RefusedRequest {
+  const request = decodeRequest(pack(members), limits);
+  if ('refusal' in request) return request;
+  throw new Error('taken');
+}
+
+test('a request keeps its frame, and its arguments undecoded', (t) => {
+  const frame = encodeRequest(7, 'put', { key: 'a', value: [1, { b: null }] }, 250);
+  const request = taken(frame);
+  t.like(request, { id: 7, op: 'put', timeoutMs: 250, session: null, seq: null });
+  t.is(request.frame, frame);
+  t.deepEqual([...request.args.keys()], ['key', 'value']);
+  t.deepEqual(request.args.get('value')?.bytes, pack([1, { b: null }]));
+});
+
+test('a put or a get that says nothing unusual is known as plain, in a session as well', (t) => {
+  const put = { key: 'a', value: { b: [1] } };
+  for (const [args, isPlain] of [
+    [put, true],
+    [{ value: 'x'.repeat(4096 - 3), key: 'k'.repeat(1024) }, true],
+    [{ ...put, history: 2 ** 52, session: 2 ** 40, seq: 2 ** 33, acked: 2 ** 33 - 1 }, true],
+    [{ ...put, seq: 1, session: 5 }, true],
+    [{ ...put, lease: 4 }, false],
+    [{ ...put, session: 5 }, false],
+    [{ ...put, session: 5, seq: 4, acked: 4 }, false],
+    [{ ...put, acked: 0 }, false],
+    [{ ...put, key: 'é' }, false],
+    [{ ...put, key: '' }, false],
+    [{ ...put, key: 'k'.repeat(1025) }, false],
+    [{ ...put, value: 'x'.repeat(5000) }, false],
+    [{ ...put, other: 1 }, false],
+  ] as const) {
+    const [run] = requestsIn(encodeRequest(1, 'put', args), limits.valueBytes);
+    t.is(run instanceof PlainRun, isPlain, JSON.stringify(args).slice(0, 99));
+  }
+  for (const [args, isPlain] of [
+    [{ key: 'a' }, true],
+    [{ key: 'a', timeout: 5, history: 7 }, true],
+    [{ key: 'a', read: 'stale' }, false],
+    [{ key: 'a', atLeast: 0 }, false],
+    [{ key: 'a', value: 1 }, false],
+    [{}, false],
+  ] as const) {
+    const [run] = requestsIn(encodeRequest(1, 'get', args), limits.valueBytes);
+    t.is(run instanceof PlainRun && run.op === 'get', isPlain, JSON.stringify(args));
+  }
+});
+
+test('a plain request that is written quickly says what it would say otherwise', (t) => {
+  const requests = new PlainRequests();
+  const asked: [op: string, args: object, place?: Place, isPlain?: false][] = [
+    ['put', { key: 'a', value: { b: [1] } }],
+    ['get', { key: 'é' }],
+    ['put', { key: 'k'.repeat(300), value: null }, { session: 2 ** 40, seq: 1 }],
+    ['put', { value: 'x'.repeat(70_000), key: 'a' }, { session: 2 ** 40, seq: 2 ** 32 - 1 }],
+    ['put', { key: 'a', value: 1 }, { session: 9, seq: 300 }],
+    ['put', { key: 'a', value: 1 }, { history: 77 }],
+    ['put', { key: 'a', value: 1 }],
+    ['put', { key: 'a', value: 1 }, { session: 9, seq: 2 ** 32 }, false],
+    ['put', { key: 'a', value: 1 }, { session: 9, seq: 2, acked: 1 }, false],
+    ['put', { key: 'a', value: 1, lease: 5 }, {}, false],
+    ['put', { key: 'a', lease: 5 }, {}, false],
+    ['get', { key: 'a', read: 'stale' }, {}, false],
+    ['delete', { key: 'a' }, {}, false],
+    ['put', { key: 5, value: 1 }, {}, false],
+    ['put', { key: 'a', value: { b: () => 1 } }, {}, false],
+  ];
+  for (const [i, [op, args, place = NOWHERE, isPlain = true]] of asked.entries()) {
+    const written = requests.encode(i, op, { ...args }, place);
+    const otherwise = isPlain
+      ? unpackMap(encodeRequest(i, op, { ...args }, undefined, place))
+      : null;
+    t.deepEqual(written && unpackMap(written), otherwise);
+  }
+});
+
+test('replies to plain requests are the bytes that others would be', (t) => {
+  const replies = new PlainReplies();
+  const value = pack({ a: 'x'.repeat(300) });
+  const found = Object.assign(new Found(), { bytes: Buffer.concat([NOISE, value]), valueStart: 5 });
+  const edges = [0, 1, 7, 8, 16, 31, 32, 47].flatMap((bits) => [2 ** bits - 1, 2 ** bits]);
+  for (const count of edges) {
+    const id = count % 2 ** 32;
+    replies.written(id, count, count + 1);
+    const written = replies.take();
+    t.deepEqual(written, encodeReply(id, { ok: true, rev: count, index: count + 1 }));
+    const kept = pack({ ok: true, rev: new Raw(packForAll(count)), index: 1 });
+    const room = Buffer.alloc(REPLY_BYTES_MAX);
+    t.deepEqual(room.subarray(0, putKept(room, 0, count, 1)), kept);
+    Object.assign(found, { rev: count, created: 1, version: count });
+    replies.found(id, found, count);
+    replies.missing(id, count);
+    const numbers = { rev: count, created: 1, version: count, at: count };
+    const expected = [
+      encodeReply(id, { ok: true, found: true, value: new Raw(value), ...numbers }),
+      encodeReply(id, { ok: true, found: false, at: count }),
+    ];
+    t.deepEqual(replies.take(), Buffer.concat(expected));
+    const all = [written, ...expected, written];
+    t.deepEqual(decodeReplies(Buffer.concat(all)), all.map(decodeReply));
+    for (let end = 1; end < written.length; end += 1) {
+      t.deepEqual(decodeReplies(written.subarray(0, end)), ['bytes end before the value does']);
+    }
+  }
+});
+
+const NOISE = Buffer.from('noise');
+
+test('a request without a timeout has 5 seconds', (t) => {
+  t.is(taken(encodeRequest(0, 'status', {})).timeoutMs, 5000);
+});
+
+test('the bytes that docs/protocol.md shows are those that are exchanged', (t) => {
+  const request = Buffer.from('84a2696401a26f70a3707574a36b6579a161a576616c756505', 'hex');
+  t.deepEqual(encodeRequest(1, 'put', { key: 'a', value: 5 }), request);
+  const reply = Buffer.from('84a2696401a26f6bc3a372657601a5696e64657802', 'hex');
+  t.deepEqual(encodeReply(1, { ok: true, rev: 1, index: 2 }), reply);
+});
+
+test('a count may be written in whatever holds it exactly', (t) => {
+  for (const [hex, timeoutMs] of [
+    ['cc ff', 255],
+    ['cd 0100', 256],
+    ['cf 0000000000000001', 1],
+    ['d3 0000000000000001', 1],
+    ['ca 40000000', 2],
+    ['cb 4000000000000000', 2],
+    ['cb 3ff8000000000000', null],
+    ['cb 7ff0000000000000', null],
+    ['d0 80', null],
+    ['a1 31', null],
+  ] as const) {
+    const timeout = new Raw(Buffer.from(hex.replaceAll(' ', ''), 'hex'));
+    const request = decodeRequest(encodeRequest(1, 'get', { timeout }));
+    t.is('refusal' in request ? null : request.timeoutMs, timeoutMs, hex);
+  }
+});
+
+test('an argument that is undefined is not sent', (t) => {
+  t.deepEqual(
+    [...taken(encodeRequest(1, 'get', { key: 'a', read: undefined })).args.keys()],
+    ['key'],
+  );
+});
+
+test('an argument that is nil, or the undefined of msgpackr, is as if left out', (t) => {
+  const nothing = { timeout: null, session: undefined, seq: null, acked: undefined };
+  for (const write of [pack, packAsMsgpackr]) {
+    const request = taken(write({ id: 1, op: 'put', key: 'a', value: null, ...nothing }));
+    t.like(request, { timeoutMs: 5000, session: null, seq: null, acked: 0 });
+    t.true(request.args.has('value'));
+  }
+});
+
+test('a reply has the id that its request had, as every client reads and writes it', (t) => {
+  const echoed = (id: unknown, write: (value: unknown) => Buffer): Buffer => {
+    const request = taken(write({ id, op: 'status' }));
+    return encodeReply(request.id, { ok: true });
+  };
+  for (const id of [
+    0,
+    1,
+    2 ** 32 - 1,
+    2 ** 32,
+    Date.now(),
+    Number.MAX_SAFE_INTEGER,
+    2n ** 64n - 1n,
+  ]) {
+    t.is(unpackAsMsgpackr(echoed(id, packAsMsgpackr)).id, id);
+    t.deepEqual(echoed(id, pack), pack({ id, ok: true }));
+  }
+});
+
+test('numbers of a reply are numbers to msgpackr, whatever their size', (t) => {
+  const reply = { id: 1, ok: true, rev: 2 ** 32, at: Date.now(), low: -(2 ** 40) } as const;
+  const { id, ...members } = reply;
+  t.deepEqual(unpackAsMsgpackr(encodeReply(id, members)), reply);
+});
+
+test('who sends a record of msgpackr is told how to send a map', (t) => {
+  const { refusal } = decodeRequest(new Packr().pack({ id: 1, op: 'status' })) as RefusedRequest;
+  t.regex(refusal.message, /useRecords: false/);
+});
+
+const refuses = test.macro({
+  exec(t, members: object, code: Code, message: RegExp, id: number | null = 1) {
+    const { id: answered, refusal } = refused(members);
+    t.is(answered, id);
+    t.like(refusal, { ok: false, code, outcome: CODES[code] });
+    t.regex(refusal.message, message);
+  },
+  title: (_, members, code) => `${code} answers ${JSON.stringify(members)}`,
+});
+
+test(refuses, { op: 'get' }, 'BAD_REQUEST', /^id must be/, null);
+test(refuses, { id: -1, op: 'get' }, 'BAD_REQUEST', /^id must be/, null);
+test(refuses, { id: '1', op: 'get' }, 'BAD_REQUEST', /^id must be/, null);
+test(refuses, { id: 1 }, 'BAD_REQUEST', /^op must be/);
+test(refuses, { id: 1, op: 5 }, 'BAD_REQUEST', /^op must be/);
+for (const timeout of [0, -1, 1.5, 600_001, '5']) {
+  test(refuses, { id: 1, op: 'get', timeout }, 'BAD_REQUEST', /^timeout must be an integer from 1/);
+}
+test(refuses, { id: 1, op: 'put', session: 'x' }, 'BAD_REQUEST', /^session must be/);
+test(refuses, { id: 1, op: 'put', session: 4, seq: -1 }, 'BAD_REQUEST', /^seq must be/);
+test(refuses, { id: 1, op: 'put', session: 0, seq: 1 }, 'BAD_REQUEST', /^session must be/);
+test(refuses, { id: 1, op: 'put', session: 4, seq: 0 }, 'BAD_REQUEST', /^seq must be/);
+test(refuses, { id: 1, op: 'put', seq: 1 }, 'BAD_REQUEST', /^seq means nothing without session/);
+for (const acked of [3, 4, -1, 'x']) {
+  const asked = { id: 1, op: 'put', session: 4, seq: 3, acked };
+  test(refuses, asked, 'BAD_REQUEST', /^acked must be an integer below seq/);
+}
+
+test('a request says where it stands in its session', (t) => {
+  const asked = { id: 1, op: 'put', session: 4, seq: 3, acked: 2, key: 'a' };
+  const request = taken(pack(asked));
+  t.like(request, { session: 4, seq: 3, acked: 2 });
+  t.deepEqual([...request.args.keys()], ['key']);
+  const outside = taken(pack({ id: 1, op: 'put', acked: 2 }));
+  t.true(outside.args.has('acked'), 'outside of one it is an argument like any other');
+});
+
+test('a frame above the limit is refused by its size, and only where it enters', (t) => {
+  const bytes = limits.valueBytes + REQUEST_OVERHEAD_BYTES;
+  const around = encodeRequest(1, 'put', { value: Buffer.alloc(300) }).length - 300 + 2 - 2;
+  const largest = encodeRequest(1, 'put', { value: Buffer.alloc(bytes - around) });
+  t.is(largest.length, bytes);
+  t.is(taken(largest).op, 'put');
+  const above = encodeRequest(1, 'put', { value: Buffer.alloc(bytes - around + 1) });
+  const refusal = decodeRequest(above, limits);
+  t.like(refusal, { id: 1, refusal: { code: 'TOO_LARGE', outcome: 'rejected' } });
+  t.like(decodeRequest(above), { id: 1, op: 'put' }, 'what is in the log was let in already');
+});
+
+test('a reply carries raw values as they are, at any depth', (t) => {
+  const value = new Raw(Buffer.from('cf0000000000000001', 'hex'));
+  const frame = encodeReply(3, { ok: true, entries: [{ key: 'a', value }], more: false });
+  const expected = Buffer.concat([
+    Buffer.from('84a2696403a26f6bc3a7656e74726965739182a36b6579a161a576616c7565', 'hex'),
+    value.bytes,
+    Buffer.from('a46d6f7265c2', 'hex'),
+  ]);
+  t.deepEqual(frame, expected);
+});
+
+test('a reply comes back with its id, and values decoded', (t) => {
+  const reply = {
+    ok: true,
+    rev: 2 ** 40,
+    found: true,
+    value: { a: [Buffer.from('b'), null] },
+  } as const;
+  t.deepEqual(decodeReply(encodeReply(5, reply)), { id: 5, reply });
+  const refusal = refuse('NOT_LEADER', 'ask the leader', { id: 2, client: 'tcp://h:1' });
+  t.deepEqual(decodeReply(encodeReply(null, refusal)), { id: null, reply: refusal });
+  const compacted = { ...refuse('COMPACTED', 'gone'), oldest: 9 };
+  t.deepEqual(decodeReply(encodeReply(1, compacted)), { id: 1, reply: compacted });
+});
+
+test('a value nested as deep as a request takes comes back in any reply', (t) => {
+  const value = new Raw(Buffer.from(`${'91'.repeat(512)}c0`, 'hex'));
+  t.like(taken(encodeRequest(1, 'put', { value })), { op: 'put' });
+  const frame = encodeReply(1, { ok: true, results: [{ entries: [{ value }] }] });
+  t.is(typeof decodeReply(frame), 'object');
+  t.like(decodeRequest(encodeRequest(1, 'put', { value: [value] })), { id: null });
+});
+
+test('a refusal says by its code whether the request may have taken effect', (t) => {
+  t.deepEqual(refuse('TIMEOUT', 'late'), {
+    ok: false,
+    code: 'TIMEOUT',
+    message: 'late',
+    outcome: 'unknown',
+  });
+  t.false('leader' in refuse('NO_LEADER', 'none', null));
+});
+
+const isNoReply = test.macro({
+  exec(t, reply: unknown) {
+    t.is(typeof decodeReply(pack(reply)), 'string');
+  },
+  title: (_, reply) => `${JSON.stringify(reply)} is no reply`,
+});
+
+for (const reply of [
+  5,
+  [],
+  {},
+  { id: 1 },
+  { id: 'x', ok: true },
+  { ok: true },
+  { id: 1.5, ok: true },
+  { id: 1, ok: 1 },
+  { id: 1, ok: false },
+  { id: 1, ok: false, code: 5, message: 'm', outcome: 'rejected' },
+  { id: 1, ok: false, code: 'BUSY', message: 'm', outcome: 'perhaps' },
+  { id: 1, ok: false, code: 'BUSY', message: 'm', outcome: 'rejected', leader: 2 },
+  { id: 1, ok: false, code: 'BUSY', message: 'm', outcome: 'rejected', leader: { id: 2 } },
+]) {
+  test(isNoReply, reply);
+}
+
+test('a code of a newer node is still a refusal, with its outcome', (t) => {
+  const reply = { ok: false, code: 'NEW_CODE', message: 'm', outcome: 'unknown' };
+  t.deepEqual(decodeReply(pack({ id: 1, ...reply })), { id: 1, reply } as never);
+});
+
+test('messages repeat little of what strangers send, and nothing that could break a line', (t) => {
+  const { refusal } = refused({ id: 1, op: 'x\n'.repeat(1000) });
+  t.is(refusal.code, 'UNKNOWN_OP');
+  t.true(refusal.message.length < 200);
+  t.false(refusal.message.includes('\n'));
+});
+
+test('a request may say for which history it is; that is no argument of its operation', (t) => {
+  const history = 2 ** 47 + 5;
+  const request = taken(pack({ id: 1, op: 'get', key: 'a', history }));
+  t.is(request.history, history);
+  t.deepEqual([...request.args.keys()], ['key']);
+  t.is(taken(pack({ id: 1, op: 'get', history: null })).history, null);
+  for (const wrong of ['x', 0, -1, 1.5]) {
+    const refused = decodeRequest(pack({ id: 1, op: 'get', history: wrong }));
+    t.like(refused, { refusal: { code: 'BAD_REQUEST' } });
+  }
+  const own = taken(pack({ id: 1, op: 'visit', history: ['a'] }));
+  t.is(own.history, null, 'an operation of an embedded state machine has its own arguments');
+  t.deepEqual([...own.args.keys()], ['history']);
+});
+
+const one: Identity = { cluster: 'local', node: 1, incarnation: 2 ** 50 };
+const two: Identity = { cluster: 'local', node: 2, incarnation: 7 };
+const topic = Buffer.from(HEARTBEAT);
+const stamp = { node: 1, at: 1_700_000_000_000, seq: 5 };
+const heartbeat: Message<'Heartbeat'> = {
+  kind: 'Heartbeat',
+  term: 3,
+  commit: { index: 9, term: 2 },
+  round: 17,
+};
+
+const read = (event: object, at: Buffer = topic): Beat | string => decodeBeat(at, pack(event), two);
+const beat = { ...stamp, ...beatFields(heartbeat, one) };
+
+test('a beat is an event like any other, and comes back as the heartbeat it was', (t) => {
+  t.deepEqual(read(beat), { from: 1, incarnation: one.incarnation, heartbeat });
+  t.deepEqual(decodeEvent(topic, encodeEvent(beat)), { topic: 'raft.heartbeat', event: beat });
+  t.like(beat, { term: 3, leader: 1, round: 17, commit: 9, commitTerm: 2, cluster: 'local' });
+});
+
+test('a beat of a log where nothing is committed', (t) => {
+  const empty = { ...heartbeat, commit: { index: 0, term: 0 } };
+  t.like(read({ ...stamp, ...beatFields(empty, one) }), { heartbeat: empty });
+});
+
+test('members that a newer node adds do no harm', (t) => {
+  t.is(typeof read({ ...beat, more: [1, 2] }), 'object');
+});
+
+const refusesBeat = test.macro({
+  exec(t, change: Record<string, unknown>, reason: RegExp) {
+    const refusal = read({ ...beat, ...change });
+    t.is(typeof refusal, 'string');
+    t.regex(refusal as string, reason);
+  },
+  title: (_, change, reason) =>
+    `a beat with ${JSON.stringify(change).slice(0, 60)}: ${String(reason)}`,
+});
+
+test(refusesBeat, { cluster: 'prod' }, /of cluster "prod", where this is "local"/);
+test(refusesBeat, { leader: 2 }, /of server 2, which is this one/);
+test(refusesBeat, { leader: 3 }, /wrong checksum/);
+for (const bad of [0, -1, 1.5, null, 'x', 2 ** 41]) {
+  test(refusesBeat, { term: bad }, /term is not an integer/);
+  if (bad !== 2 ** 41) test(refusesBeat, { leader: bad }, /leader is not an integer/);
+}
+test(refusesBeat, { commit: 10 }, /wrong checksum/);
+test(refusesBeat, { commit: -1 }, /index is not an integer/);
+test(refusesBeat, { commitTerm: 4 }, /a term to come after/);
+test(refusesBeat, { commitTerm: 0 }, /an index or a term, but not both/);
+test(refusesBeat, { round: Number.MAX_SAFE_INTEGER }, /round is not an integer/);
+test(refusesBeat, { round: 18 }, /wrong checksum/);
+test(refusesBeat, { incarnation: 5 }, /wrong checksum/);
+test(refusesBeat, { check: undefined }, /check is not an integer/);
+test(refusesBeat, { padding: 'x'.repeat(2000) }, /a beat of \d+ bytes/);
+
+test('one bit of the meaning that flips is noticed', (t) => {
+  const body = encodeEvent(beat);
+  for (let bit = 0; bit < body.length * 8; bit += 1) {
+    const flipped = Buffer.from(body);
+    flipped[bit >> 3] = (flipped[bit >> 3] ?? 0) ^ (1 << (bit & 7));
+    const read = decodeBeat(topic, flipped, two);
+    if (typeof read !== 'string') t.deepEqual(read.heartbeat, heartbeat);
+  }
+});
+
+test('only the topic of beats is read as one', (t) => {
+  for (const other of ['', 'raft.heartbea', 'raft.heartbeat2', 'raft.role', 'kv.raft.heartbeat']) {
+    t.is(read(beat, Buffer.from(other)), 'an event that is no beat');
+  }
+});
+
+test('a key that changed is told with its value as it came', (t) => {
+  const value = new Raw(Buffer.from('cf0000000000000001', 'hex'));
+  const body = encodeEvent({ ...stamp, rev: 4, key: 'orders/é', value });
+  t.true(body.includes(Buffer.from(value.bytes)));
+  t.is(keyTopic('orders/é'), 'kv.orders/é');
+  t.deepEqual(decodeEvent(Buffer.from(keyTopic('orders/é')), body), {
+    topic: 'kv.orders/é',
+    event: { ...stamp, rev: 4, key: 'orders/é', value: 1 },
+  });
+});
+
+test('what has no stamp is no event', (t) => {
+  for (const event of [
+    5,
+    [],
+    {},
+    { node: 1, at: 5 },
+    { node: 0, at: 5, seq: 1 },
+    { node: 1, at: -5, seq: 1 },
+  ]) {
+    t.is(typeof decodeEvent(topic, pack(event)), 'string');
+  }
+});

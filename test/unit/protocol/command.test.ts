@@ -1,0 +1,404 @@
+import { readFileSync } from 'node:fs';
+import test from 'ava';
+import { CHANGES_MAX } from '../../../lib/protocol/client/arguments.ts';
+import { type Command, changesIn, parseCommand } from '../../../lib/protocol/client/command.ts';
+import {
+  OPERATIONS,
+  type Operation,
+  READ_OPTIONS,
+} from '../../../lib/protocol/client/operations.ts';
+import {
+  type Code,
+  decodeRequest,
+  encodeRequest,
+  type Refusal,
+} from '../../../lib/protocol/client/request.ts';
+import { pack } from '../../../lib/protocol/msgpack/encode.ts';
+import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
+
+const limits = { valueBytes: 1000 };
+
+function parse(op: string, args: Record<string, unknown>): Command | Refusal {
+  const request = decodeRequest(encodeRequest(1, op, args));
+  return 'refusal' in request ? request.refusal : parseCommand(request, limits);
+}
+
+const key = (text: string): object => ({ text, bytes: Buffer.from(text) });
+const raw = (value: unknown): Raw => new Raw(pack(value));
+
+const A = key('a');
+const all = { from: null, to: null, prefix: null };
+const fresh = { read: 'linearizable', atLeast: 0, quorum: null };
+const SWAP = { key: 'a', value: 1 };
+const SWAPS = { key: A, value: raw(1), lease: null };
+
+for (const [op, args, command] of [
+  ['put', { key: 'a', value: null }, { key: A, value: raw(null), lease: null }],
+  [
+    'put',
+    { key: 'é/ü', value: { b: [1] } },
+    { key: key('é/ü'), value: raw({ b: [1] }), lease: null },
+  ],
+  ['put', { key: '\0', value: 1, lease: 7 }, { key: key('\0'), value: raw(1), lease: 7 }],
+  ['put', { key: 'a', value: 1, lease: 'keep' }, { key: A, value: raw(1), lease: 'keep' }],
+  ['delete', { key: 'a' }, { key: A }],
+  ['get', { key: 'a', read: 'stale', atLeast: 4 }, { key: A, ...fresh, read: 'stale', atLeast: 4 }],
+  ['get', { key: 'a', quorum: [1, 2 ** 47] }, { key: A, ...fresh, quorum: [1, 2 ** 47] }],
+  ['get', { key: 'a', session: 4 }, { key: A, ...fresh }],
+  ['session.open', {}, { ttl: 60_000 }],
+  ['session.open', { ttl: 5 }, { ttl: 5 }],
+  ['session.keep', { session: 4 }, { session: 4 }],
+  ['session.close', { session: 4 }, { session: 4 }],
+  ['lease.grant', { ttl: 5, session: 4, seq: 1 }, { ttl: 5 }],
+  ['lease.keep', { lease: 4 }, { lease: 4 }],
+  ['lease.revoke', { lease: 4 }, { lease: 4 }],
+  ['range', {}, { ...all, limit: 1000, ...fresh }],
+  ['range', { from: '', limit: 10_000 }, { ...all, from: '', limit: 10_000, ...fresh }],
+  ['range', { to: 'b', prefix: 'é' }, { ...all, to: 'b', prefix: 'é', limit: 1000, ...fresh }],
+  ['changes', { since: 0 }, { since: 0, prefix: null, limit: 1000, ...fresh }],
+  [
+    'changes',
+    { since: 2 ** 40, prefix: 'a', limit: 1 },
+    { since: 2 ** 40, prefix: 'a', limit: 1, ...fresh },
+  ],
+  // biome-ignore lint/suspicious/noThenProperty: the protocol calls it so
+  ['txn', {}, { if: null, then: null, else: null }],
+  ['cas', { ...SWAP, expect: { absent: true } }, { ...SWAPS, expect: { kind: 'absent' } }],
+  ['cas', { ...SWAP, expect: { rev: 3 } }, { ...SWAPS, expect: { kind: 'rev', rev: 3 } }],
+  [
+    'cas',
+    { ...SWAP, expect: { value: 5 } },
+    { ...SWAPS, expect: { kind: 'value', value: raw(5) } },
+  ],
+] as const) {
+  test(`${op} takes ${JSON.stringify(args)}`, (t) => {
+    t.deepEqual(parse(op, args), { op, ...command } as never);
+  });
+}
+
+test('a txn holds conditions and steps', (t) => {
+  const read = { op: 'range', prefix: 'c' };
+  const args = {
+    if: [{ key: 'a', expect: { rev: 1 } }],
+    // biome-ignore lint/suspicious/noThenProperty: the protocol calls it so
+    then: [{ op: 'put', key: 'a', value: 1 }, read],
+    else: [{ op: 'delete', key: 'a' }],
+  };
+  t.deepEqual(parse('txn', args), {
+    op: 'txn',
+    if: [{ key: A, expect: { kind: 'rev', rev: 1 } }],
+    // biome-ignore lint/suspicious/noThenProperty: the protocol calls it so
+    then: [
+      { op: 'put', key: A, value: raw(1), lease: null },
+      { op: 'range', ...all, prefix: 'c', limit: 100 },
+    ],
+    else: [{ op: 'delete', key: A }],
+  } as never);
+});
+
+const refuses = test.macro({
+  exec(t, op: string, args: Record<string, unknown>, message: string, code: Code = 'BAD_REQUEST') {
+    const refusal = parse(op, args);
+    t.like(refusal, { ok: false, code });
+    t.true('message' in refusal && refusal.message.includes(message), JSON.stringify(refusal));
+  },
+  title: (_, op, args, message) => `${op} ${JSON.stringify(args).slice(0, 80)}: ${message}`,
+});
+
+test(refuses, 'nope', {}, 'no operation "nope"', 'UNKNOWN_OP');
+test(refuses, 'txn.', {}, 'no operation', 'UNKNOWN_OP');
+test(refuses, '__proto__', {}, 'no operation', 'UNKNOWN_OP');
+test(refuses, 'put', { key: 'a' }, 'argument value is missing');
+test(refuses, 'put', { value: 1 }, 'argument key is missing');
+test(refuses, 'put', { key: 1, value: 1 }, 'key must be a string');
+test(refuses, 'put', { key: Buffer.from('a'), value: 1 }, 'key must be a string');
+test(refuses, 'put', { key: '', value: 1 }, 'key must have 1 to 1024 bytes, not 0');
+test(refuses, 'put', { key: 'é'.repeat(513), value: 1 }, 'not 1026');
+test(refuses, 'put', { key: 'a', value: 1, ttl: 5 }, 'unknown argument "ttl"; known are key');
+test(refuses, 'put', { key: 'a', value: 1, lease: 0 }, 'lease must be an integer from 1');
+test(refuses, 'put', { key: 'a', value: 1, lease: 'x' }, 'an integer from 1, or "keep"');
+test(refuses, 'put', { key: 'a', value: 1, session: 4 }, 'a write within a session has a seq');
+test(refuses, 'session.open', { ttl: 0 }, 'ttl must be an integer from 1');
+test(refuses, 'session.open', { session: 4 }, 'not opened within another');
+test(refuses, 'session.keep', {}, 'argument session is missing');
+test(refuses, 'session.close', { session: 4, seq: 1 }, 'takes no seq');
+test(refuses, 'session.close', { session: 4, ttl: 1 }, 'unknown argument "ttl"; known are session');
+test(refuses, 'lease.grant', {}, 'ttl must be an integer from 1');
+test(refuses, 'lease.keep', { lease: 'x' }, 'lease must be an integer from 1');
+test(refuses, 'put', { key: 'a', value: 1, ['x'.repeat(64)]: 1 }, `"${'x'.repeat(40)}"…; known`);
+test(refuses, 'get', { key: 'a', read: 'fresh' }, 'read must be one of linearizable, lease, stale');
+test(refuses, 'get', { key: 'a', read: 1 }, 'read must be one of');
+test(refuses, 'get', { key: 'a', atLeast: -1 }, 'atLeast must be an integer from 0');
+for (const quorum of [5, ['a'], [-1], Array(65).fill(1)])
+  test(refuses, 'get', { key: 'a', quorum }, 'quorum must be a list of at most 64 integers');
+test(refuses, 'delete', { key: 'a', value: 1 }, 'unknown argument "value"');
+const expects = 'expect must be one of {value: v}, {rev: n} with n from 1, {absent: true}';
+for (const expect of [
+  {},
+  { value: 1, rev: 1 },
+  { rev: 0 },
+  { rev: 'x' },
+  { absent: false },
+  { no: 1 },
+  5,
+]) {
+  test(refuses, 'cas', { key: 'a', expect, value: 1 }, expects);
+}
+test(refuses, 'cas', { key: 'a', value: 1 }, 'argument expect is missing');
+const tooLarge = { value: 'x'.repeat(1001) };
+test(refuses, 'cas', { key: 'a', expect: tooLarge, value: 1 }, 'at most 1000', 'TOO_LARGE');
+for (const limit of [0, -1, 10_001, 1.5, 'x']) {
+  test(refuses, 'range', { limit }, 'limit must be an integer from 1 to 10000');
+}
+test(refuses, 'range', { from: 1 }, 'from must be a string of at most 1025 bytes');
+test(refuses, 'range', { to: 'a'.repeat(1026) }, 'to must be a string of at most 1025 bytes');
+test(refuses, 'changes', {}, 'since must be an integer');
+test(refuses, 'changes', { since: -1 }, 'since must be an integer');
+
+const items = (count: number): object[] =>
+  Array.from({ length: count }, () => ({ op: 'get', key: 'a' }));
+test(refuses, 'txn', { else: 5 }, 'else must be a list of at most 128 maps');
+test(refuses, 'txn', { else: items(129) }, 'else must be a list of at most 128 maps');
+test(refuses, 'txn', { else: [5] }, 'else[0] must be a map');
+test(refuses, 'txn', { else: [...items(1), { op: 'txn' }] }, 'else[1]: op must be one of');
+test(refuses, 'txn', { else: [{ op: 'changes', since: 1 }] }, 'not "changes"');
+test(refuses, 'txn', { else: [{ key: 'a' }] }, 'else[0]: op must be one of put, get, delete, cas');
+test(refuses, 'txn', { else: [{ op: 'put', key: 'a' }] }, 'else[0]: argument value is missing');
+test(refuses, 'txn', { else: [{ op: 'get', key: 'a', read: 'stale' }] }, 'unknown argument "read"');
+test(refuses, 'txn', { else: [{ op: 'range', limit: 101 }] }, 'an integer from 1 to 100');
+test(refuses, 'txn', { if: [{ op: 'get', key: 'a' }] }, 'unknown argument "op"');
+test(refuses, 'txn', { if: [{ key: 'a' }] }, 'if[0]: argument expect is missing');
+test(refuses, 'txn', { unless: [] }, 'known are if, then, else');
+
+test('half a character (a lone surrogate) is no text, wherever a key may stand', (t) => {
+  // what encoders write that do not look: U+D800 as if it were a character
+  const half = new Raw(Buffer.from('a3eda080', 'hex'));
+  const asked: readonly [op: string, args: Record<string, unknown>][] = [
+    ['put', { key: half, value: 1 }],
+    ['get', { key: half }],
+    ['range', { from: half }],
+    ['range', { prefix: half }],
+    ['changes', { since: 0, prefix: half }],
+    ['txn', { if: [{ key: half, expect: { absent: true } }] }],
+    ['txn', { else: [{ op: 'delete', key: half }] }],
+  ];
+  for (const [op, args] of asked) t.like(parse(op, args), { code: 'BAD_REQUEST' }, op);
+  t.like(parse('put', { key: 'a', value: half }), { op: 'put' }, 'a value is whatever it is');
+});
+
+test('as many steps as allowed are taken, and a range from right after the longest key', (t) => {
+  t.like(parse('txn', { else: items(128) }), { op: 'txn', else: { length: 128 } });
+  const from = `${'a'.repeat(1024)}\0`;
+  t.like(parse('range', { from }), { op: 'range', from });
+});
+
+test('the size of a value is checked where it enters only, so applying depends on no setting', (t) => {
+  const request = decodeRequest(encodeRequest(1, 'put', { key: 'a', value: 'x'.repeat(5000) }));
+  if ('refusal' in request) return t.fail();
+  t.like(parseCommand(request, limits), { code: 'TOO_LARGE' });
+  t.like(parseCommand(request), { op: 'put' });
+});
+
+const gated = test.macro({
+  exec(t, op: string, args: Record<string, unknown>, what: string) {
+    const request = decodeRequest(encodeRequest(1, op, args));
+    if ('refusal' in request) return t.fail();
+    const refusal = parseCommand(request, limits, 2);
+    t.like(refusal, { ok: false, code: 'BAD_REQUEST', outcome: 'rejected' });
+    const { message } = refusal as Refusal;
+    t.true(message.includes(`${what} needs version 3 of the cluster, which has 2`), message);
+    t.like(parseCommand(request, limits, 3), { op });
+    t.like(parseCommand(request), { op });
+  },
+  title: (_, op, args) => `${op} ${JSON.stringify(args)} is for clusters that have switched it on`,
+});
+
+const swap = { key: 'a', expect: { rev: 1 }, value: 1 };
+test(gated, 'cas', { ...swap, lease: 5 }, 'argument lease');
+test(gated, 'put', { key: 'a', value: 1, lease: 'keep' }, 'lease "keep"');
+test(gated, 'txn', { else: [{ op: 'cas', ...swap, lease: 5 }] }, 'argument lease');
+
+test('what says nothing needs no version', (t) => {
+  const request = decodeRequest(encodeRequest(1, 'cas', { ...swap, lease: null }));
+  t.like('refusal' in request ? request : parseCommand(request, limits, 1), { lease: null });
+});
+
+test('the largest str and bin have as many bytes as a value may, without their header', (t) => {
+  for (const fill of ['x', Buffer.from('x')]) {
+    const put = (bytes: number) => {
+      const value = typeof fill === 'string' ? fill.repeat(bytes) : Buffer.alloc(bytes, fill);
+      return parse('put', { key: 'a', value });
+    };
+    t.like(put(1000), { op: 'put' });
+    t.like(put(1001), { code: 'TOO_LARGE' });
+  }
+  t.like(parse('put', { key: 'a', value: new Array(997).fill(0) }), { op: 'put' });
+  t.like(parse('put', { key: 'a', value: new Array(998).fill(0) }), { code: 'TOO_LARGE' });
+});
+
+test('an option that is nil is as if left out, even one that there is not', (t) => {
+  const nothing = { from: null, to: null, limit: null, read: null, atLeast: null, key: null };
+  t.deepEqual(parse('range', { prefix: 'a', ...nothing }), parse('range', { prefix: 'a' }));
+  const step = { op: 'put', key: 'a', value: null };
+  const txn = { if: null, else: [{ ...step, lease: null }] };
+  t.deepEqual(parse('txn', txn), parse('txn', { else: [step] }));
+  t.like(parse('get', { key: null }), { code: 'BAD_REQUEST' });
+});
+
+const NODE = { id: 6, peer: 'tcp://h:1', client: 'tcp://h:2', events: 'tcp://h:3' };
+const MEMBER = { ...NODE, incarnation: null };
+
+function read(op: string, args: Readonly<Record<string, unknown>>, id = 7) {
+  const request = decodeRequest(encodeRequest(id, op, args));
+  if ('refusal' in request) throw new Error(request.refusal.message);
+  return changesIn(request);
+}
+
+const added = (as: string, more: object = {}) => ({
+  kind: 'add',
+  member: { ...MEMBER, ...more },
+  as,
+});
+const both = [
+  { op: 'add', node: NODE },
+  { op: 'remove', id: 3 },
+];
+for (const [op, args, ...changes] of [
+  ['member.add', { node: NODE }, added('voter')],
+  ['member.add', { node: NODE, learner: true }, added('learner')],
+  ['member.add', { node: { ...NODE, incarnation: 9 } }, added('voter', { incarnation: 9 })],
+  ['member.add', { node: { ...NODE, http: 'http://h:4' } }, added('voter')],
+  ['member.update', { node: NODE }, { kind: 'update', member: MEMBER }],
+  ['member.promote', { node: 3 }, { kind: 'promote', id: 3 }],
+  ['member.demote', { node: 3 }, { kind: 'demote', id: 3 }],
+  ['member.remove', { node: 3 }, { kind: 'remove', id: 3 }],
+  ['member.remove', {}, { kind: 'remove', id: 7 }],
+  ['member.change', { changes: both }, added('voter'), { kind: 'remove', id: 3 }],
+] as const) {
+  test(`${op} ${JSON.stringify(args)} is understood`, (t) => {
+    t.deepEqual(read(op, args) as unknown, changes);
+  });
+}
+
+test('what is no change of members is none', (t) => {
+  t.is(read('put', { key: 'a', value: 1 }), null);
+  t.is(read('member.unknown', {}), null);
+});
+
+const changed = (change: object) => ({ node: { ...NODE, ...change } });
+const NO_CHANGES: Readonly<
+  Record<string, readonly (readonly [args: Readonly<Record<string, unknown>>, reason: RegExp])[]>
+> = {
+  'member.add': [
+    [{}, /node must be a map \{id, peer, client, events\}/],
+    [{ node: 6 }, /node must be a map/],
+    [changed({ id: 0 }), /node: id must be an integer from 1 to 2147483647/],
+    [changed({ id: 1.5 }), /id must be an integer/],
+    [changed({ id: '6' }), /id must be an integer/],
+    [
+      changed({ peer: undefined }),
+      /node: argument peer is missing; peer must be an endpoint such as tcp/,
+    ],
+    [changed({ peer: 'h:1' }), /peer: found "h:1", allowed is tcp:/],
+    [changed({ events: 'tcp://0.0.0.0:1' }), /events: .* nobody can connect/],
+    [changed({ peer: 'tcp://h:2' }), /must be three endpoints, and two are/],
+    [changed({ http2: 'http://h:4' }), /unknown argument "http2"/],
+    [changed({ incarnation: -1 }), /incarnation must be an integer/],
+    [{ node: NODE, learner: 1 }, /learner must be true or false/],
+    [{ node: NODE, voter: true }, /unknown argument "voter"/],
+  ],
+  'member.update': [[{ node: NODE, learner: true }, /unknown argument "learner"/]],
+  'member.remove': [
+    [{ node: 0 }, /node must be an integer from 1/],
+    [{ node: '3' }, /node must be an integer from 1/],
+    [{ member: 3 }, /unknown argument "member"/],
+  ],
+  'member.change': [
+    [{}, /changes must be a list of 1 to 64 maps/],
+    [{ changes: [] }, /changes must be a list/],
+    [{ changes: Array(CHANGES_MAX + 1).fill({}) }, /must be a list/],
+    [{ changes: [3] }, /changes\[0\] must be a map/],
+    [
+      { changes: [{ op: 'put' }] },
+      /changes\[0\]: op must be one of add, promote, demote, remove, update, not "put"/,
+    ],
+    [{ changes: [{ op: 'remove' }] }, /changes\[0\]: argument id is missing/],
+    [
+      {
+        changes: [
+          { op: 'remove', id: 2 },
+          { op: 'remove', node: 3 },
+        ],
+      },
+      /changes\[1\]: unknown argument "node"/,
+    ],
+  ],
+};
+for (const [op, rows] of Object.entries(NO_CHANGES)) {
+  test(`a ${op} that makes no sense is refused with the reason`, (t) => {
+    for (const [args, reason] of rows) {
+      const refusal = read(op, args);
+      t.like(refusal, { ok: false, code: 'BAD_REQUEST', outcome: 'rejected' });
+      t.regex((refusal as { message?: string }).message ?? '', reason);
+    }
+  });
+}
+
+test('a request whose id can be no member must name one', (t) => {
+  t.like(read('member.remove', {}, 0), { code: 'BAD_REQUEST' });
+  t.deepEqual(read('member.remove', { node: 3 }, 0) as unknown, [{ kind: 'remove', id: 3 }]);
+});
+
+const page = readFileSync('docs/protocol.md', 'utf8');
+
+/** The rows of the table of operations in docs/protocol.md: names, and what it says of the arguments. */
+function documented(): ReadonlyMap<string, string> {
+  const section = page.split(/^## /m).find((part) => part.startsWith('Operations\n')) ?? '';
+  const rows = section.split('\n').filter((line) => line.startsWith('| `'));
+  return new Map(
+    rows.flatMap((row) => {
+      const [, names = '', args = ''] = row.split(' | ').length > 1 ? row.split('|') : [];
+      return [...names.matchAll(/`([^`]+)`/g)].map(([, name = '']) => [name, args] as const);
+    }),
+  );
+}
+
+/** What such a cell says: `key`, `lease? since 3`, … in its order; what is inside of an argument is left out. */
+function argumentsIn(cell: string): readonly string[] {
+  const [, listed = ''] = /`([^`]+)`/.exec(cell) ?? [];
+  const later = new Map(
+    [...cell.matchAll(/`(\w+)` since version (\d+)/g)].map(([, name, since]) => [name, since]),
+  );
+  const names = listed.replace(/: (?:\{[^}]*\}|\[[^\]]*\])/g, '').split(', ');
+  return names.filter(Boolean).map((name) => {
+    const since = later.get(name.replace('?', ''));
+    return since === undefined ? name : `${name} since ${since}`;
+  });
+}
+
+test('the table of operations in the documentation is that of the code', (t) => {
+  const rows = documented();
+  for (const [name, operation] of Object.entries(OPERATIONS) as [string, Operation][]) {
+    const { args, kind, since } = operation;
+    const own = Object.entries(args).filter(([argument]) => !(argument in READ_OPTIONS));
+    const written = own.map(([argument, { optional }]) => `${argument}${optional ? '?' : ''}`);
+    const later = since > 1 ? ` (since version ${since})` : '';
+    const line = `| \`${name}\`${later} | \`${written.join(', ')}\` | (its result) |`;
+    const cell = rows.get(name);
+    if (cell === undefined) return t.fail(`docs/protocol.md lacks under Operations: ${line}`);
+    const dated = own.map(([, one], i) => written[i] + (one.since ? ` since ${one.since}` : ''));
+    t.deepEqual(argumentsIn(cell), dated, name);
+    t.is(page.includes(`\`${name}\` (since version ${since})`), since > 1, name);
+    t.is(cell.includes('read options'), kind === 'read', name);
+  }
+  t.is(rows.size, Object.keys(OPERATIONS).length);
+});
+
+test('an operation that programs of the first version lack has a later version: a cluster that is upgraded would differ', (t) => {
+  const first = Object.entries(OPERATIONS as Readonly<Record<string, Operation>>)
+    .filter(([, { since }]) => since === 1)
+    .map(([name]) => name.replace(/^(lease|session|member)\..*/, '$1'));
+  const known =
+    'put get delete cas range txn changes lease session status members member transfer snapshot';
+  t.is([...new Set(first)].join(' '), known);
+});

@@ -1,0 +1,355 @@
+import vm from 'node:vm';
+import test from 'ava';
+import fc from 'fast-check';
+import { Packr, Unpackr } from 'msgpackr';
+import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
+import { pack, packForAll } from '../../../lib/protocol/msgpack/encode.ts';
+import { COMPARED_BYTES_MAX, sameValue } from '../../../lib/protocol/msgpack/equal.ts';
+import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
+import { anyValue } from './values.ts';
+
+const unpacked = (bytes: Uint8Array): unknown => {
+  const box = unpack(bytes);
+  if (typeof box === 'string') throw new Error(box);
+  return box.value;
+};
+const hex = (value: unknown): string => pack(value).toString('hex');
+
+test('every value comes back as it went in', (t) => {
+  fc.assert(
+    fc.property(anyValue, (value) => {
+      t.deepEqual(unpacked(pack(value)), value);
+    }),
+    { numRuns: 1000 },
+  );
+});
+
+test('msgpackr reads what we write, and we read what msgpackr writes', (t) => {
+  // its types do not know 'auto', which gives a bigint where a number would not be exact
+  const options: object = { useRecords: false, int64AsType: 'auto' };
+  const unpackr = new Unpackr(options);
+  const packr = new Packr({ useRecords: false, int64AsType: 'number' });
+  fc.assert(
+    fc.property(anyValue, (value) => {
+      // msgpackr renames a member that is called __proto__
+      fc.pre(!JSON.stringify(value, (_, v) => (typeof v === 'bigint' ? 0 : v)).includes('__proto'));
+      t.deepEqual(unpackr.unpack(pack(value)), value);
+      t.deepEqual(unpacked(packr.pack(value)), value);
+    }),
+    { numRuns: 500 },
+  );
+});
+
+const packsAs = test.macro({
+  exec(t, value: unknown, expected: string) {
+    t.is(hex(value), expected.replaceAll(' ', ''));
+  },
+  title: (_, value, expected) => `${typeof value} ${String(value).slice(0, 20)} is ${expected}`,
+});
+
+for (const [value, expected] of [
+  [0, '00'],
+  [127, '7f'],
+  [128, 'cc 80'],
+  [256, 'cd 0100'],
+  [65_536, 'ce 00010000'],
+  [2 ** 32, 'cf 0000000100000000'],
+  [Number.MAX_SAFE_INTEGER, 'cf 001fffffffffffff'],
+  [-1, 'ff'],
+  [-32, 'e0'],
+  [-33, 'd0 df'],
+  [-129, 'd1 ff7f'],
+  [-32_769, 'd2 ffff7fff'],
+  [-(2 ** 31) - 1, 'd3 ffffffff7fffffff'],
+  [1.5, 'cb 3ff8000000000000'],
+  [-0, 'cb 8000000000000000'],
+  [2 ** 60, 'cb 43b0000000000000'],
+  [5n, '05'],
+  [2n ** 63n, 'cf 8000000000000000'],
+  [-(2n ** 63n), 'd3 8000000000000000'],
+  ['é', 'a2 c3a9'],
+  [undefined, 'c0'],
+] as const) {
+  test(packsAs, value, expected);
+}
+
+test('raw values are embedded as they are, at any depth', (t) => {
+  const one = 'cf0000000000000001';
+  const raw = new Raw(Buffer.from(one, 'hex'));
+  t.is(hex(raw), one);
+  t.is(hex({ a: [raw], b: new Map([[1, raw]]) }), `82a16191${one}a1628101${one}`);
+});
+
+class Money {
+  cents = 5;
+  toJSON(): unknown {
+    return '0.05';
+  }
+}
+const self = {
+  cents: 5,
+  toJSON() {
+    return this;
+  },
+};
+const numbers = new Uint16Array([1, 2, 3]).subarray(1);
+const map = new Map<unknown, unknown>([
+  ['a', 1],
+  [2, [3]],
+  [null, new Map([[true, 'x']])],
+]);
+
+/** What JavaScript has, and how it comes back. */
+const COMES_BACK: readonly (readonly [what: string, value: unknown, back: unknown])[] = [
+  ['a member that is undefined', { a: undefined, b: 1 }, { b: 1 }],
+  ['an item that is undefined', [undefined, 1], [null, 1]],
+  ['an item that is not there', Object.assign([], { 0: 1, 2: 2 }), [1, null, 2]],
+  ['a view of memory', numbers, Buffer.from(numbers.buffer, 2, 4)],
+  ['another view', new DataView(numbers.buffer, 4, 2), Buffer.from(numbers.buffer, 4, 2)],
+  ['memory', new Uint16Array([1]).buffer, Buffer.from([1, 0])],
+  ['a map with keys that are not text', map, map],
+  ['a set', new Set([1, 'a']), [1, 'a']],
+  ['a regular expression', /a+/g, ['a+', 'g']],
+  ['an error', new RangeError('far', { cause: 5 }), ['RangeError', 'far', 5]],
+  [
+    'what has a toJSON',
+    { a: new Money(), b: [new URL('http://a/')] },
+    { a: '0.05', b: ['http://a/'] },
+  ],
+  ['a toJSON that gives what it belongs to', self, { cents: 5 }],
+  ['a toJSON that gives a date', { toJSON: () => new Date(5) }, new Date(5)],
+];
+
+test('what msgpack has no type for comes back as what is nearest', (t) => {
+  for (const [what, value, back] of COMES_BACK) t.deepEqual(unpacked(pack(value)), back, what);
+});
+
+test('a member may have any name without touching a prototype', (t) => {
+  const value = unpacked(
+    pack(JSON.parse('{"__proto__":{"polluted":1},"constructor":2,"toString":3}')),
+  );
+  t.is(Object.getPrototypeOf(value), Object.prototype);
+  t.deepEqual(Object.keys(value as object), ['__proto__', 'constructor', 'toString']);
+  t.false('polluted' in {});
+});
+
+test('dates are timestamps; other extensions stay as they came', (t) => {
+  for (const date of [new Date(0), new Date(1234), new Date(-1234), new Date(1e15)]) {
+    t.deepEqual(unpacked(pack(date)), date);
+  }
+  // msgpackr would take these for a record definition, a huge integer and a regular expression
+  for (const bytes of ['d40500', 'd47240', 'c70342ffffff', 'd47800', 'd80500'.padEnd(36, '0')]) {
+    const raw = new Raw(Buffer.from(bytes, 'hex'));
+    t.deepEqual(unpacked(raw.bytes), raw);
+  }
+  const nanos = Buffer.from('d7ff0000000400000001', 'hex');
+  t.deepEqual(unpack(nanos, false), { value: new Raw(nanos) });
+});
+
+test('what was packed is not touched by what is packed later', (t) => {
+  const first = pack(['first', 'x'.repeat(200)]);
+  const copy = Buffer.from(first);
+  for (let i = 0; i < 1000; i += 1) pack(['later', 'y'.repeat(i)]);
+  pack('z'.repeat(1 << 20));
+  t.deepEqual(first, copy);
+});
+
+class Document {
+  text = 'a';
+  note = undefined;
+  vector = new Float32Array([0.5, 1.5]);
+  get length() {
+    return 1;
+  }
+}
+
+test('an instance of a class is what the plain object with its members is, at any depth', (t) => {
+  pack('x'.repeat(1000)); // what was written before must not shine through
+  t.is(hex(new Document()), hex({ ...new Document() }));
+  t.is(hex([{ a: new Document() }]), hex([{ a: { ...new Document() } }]));
+  t.is(hex(new Document()), '82a474657874a161a6766563746f72c4080000003f0000c03f');
+});
+
+test('an object of another realm is what it is here', (t) => {
+  for (const source of [
+    '({ a: 1, b: undefined, c: [1, { d: 2 }] })',
+    'new Map([[1, 2]])',
+    'new Set([1])',
+    'new Date(5)',
+    'new Uint8Array([1, 2])',
+    'new Uint8Array([1, 2]).buffer',
+    '/a+/g',
+    "new TypeError('no')",
+  ]) {
+    t.is(hex(vm.runInNewContext(source)), hex(vm.runInThisContext(source)), source);
+  }
+});
+
+test('what cannot be kept is refused with its place', (t) => {
+  const at = (bad: unknown, place: string, value: unknown) =>
+    t.throws(
+      () => pack(value),
+      { instanceOf: RangeError, message: new RegExp(`^${place} is `) },
+      String(bad),
+    );
+  const bads: readonly unknown[] = [
+    () => 1,
+    Symbol('a'),
+    Promise.resolve(1),
+    new (class Query {
+      // biome-ignore lint/suspicious/noThenProperty: a query that runs when it is awaited
+      then(): void {}
+    })(),
+    Object(5),
+    Object('a'),
+    Object(true),
+    vm.runInNewContext('new Number(5)'),
+    new WeakMap(),
+    new URLSearchParams('a=1'),
+    new Date(Number.NaN),
+    'half \ud83d',
+    '\udc00'.repeat(50),
+    2n ** 64n,
+    -(2n ** 63n) - 1n,
+    new Raw(Buffer.from('0101', 'hex')),
+    new Raw(Buffer.from('92', 'hex')),
+  ];
+  for (const bad of bads) {
+    at(bad, 'the value', bad);
+    at(bad, 'value\\.items\\[1\\]\\["a b"\\]', { value: { items: [1, { 'a b': bad }] } });
+    at(bad, 'value\\[7\\]', { value: new Map([[7, bad]]) });
+  }
+  t.throws(() => pack({ value: { 'a\ud800': 1 } }), { message: /^value\["a\\ud800"\] is text/ });
+});
+
+test('an answer leaves whatever it says', (t) => {
+  const value = { a: () => 1, b: Promise.resolve(1), c: 'half \ud83d', d: 2 ** 40, e: 2n ** 64n };
+  const expected = { a: null, b: null, c: 'half \ufffd', d: 2 ** 40, e: null };
+  t.deepEqual(unpacked(packForAll(value)), expected);
+});
+
+test('a getter is read once, and may write something itself', (t) => {
+  let reads = 0;
+  const value = {
+    get first() {
+      reads += 1;
+      return reads > 1 ? 'again' : undefined;
+    },
+    get second() {
+      return pack({ inner: 'x'.repeat(40_000) }).length;
+    },
+    third: 3,
+  };
+  t.deepEqual(unpacked(pack(value)), { second: 40_010, third: 3 });
+  t.is(reads, 1);
+});
+
+test('a value that holds itself cannot be written', (t) => {
+  const loop: unknown[] = [];
+  loop.push(loop);
+  t.throws(() => pack(loop), { instanceOf: RangeError, message: /nested deeper than 512/ });
+  t.is(hex([1]), '9101', 'and the next one is written as if nothing had been');
+});
+
+const packr = new Packr({ useRecords: false, int64AsType: 'number' });
+const raw = (hex: string): Raw => new Raw(Buffer.from(hex.replaceAll(' ', ''), 'hex'));
+
+/** Bytes that mean the same, and what makes them differ. */
+const SAME: Readonly<Record<string, readonly [a: string, b: string]>> = {
+  'width of an integer': ['01', 'cf 0000000000000001'],
+  'signed or not': ['d3 0000000000000001', 'cc 01'],
+  negative: ['ff', 'd2 ffffffff'],
+  'a float that is whole': ['01', 'cb 3ff0000000000000'],
+  'width of a float': ['ca 3f800000', 'cb 3ff0000000000000'],
+  'zero has no sign': ['00', 'cb 8000000000000000'],
+  NaN: ['ca 7fc00000', 'cb 7ff8000000000001'],
+  'beyond 2^53, exactly': ['cf 1000000000000000', 'cb 43b0000000000000'],
+  'length of text': ['a1 61', 'db 00000001 61'],
+  'length of bytes': ['c4 01 61', 'c6 00000001 61'],
+  'length of an array': ['92 01 02', 'dc 0002 01 02'],
+  'order of a map': ['82 a161 01 a162 02', 'de 0002 a162 02 a161 01'],
+  'keys that are numbers': ['81 01 02', '81 cc01 02'],
+};
+
+/** Bytes that do not. */
+const OTHER: Readonly<Record<string, readonly [a: string, b: string]>> = {
+  '0.1 in two widths is two numbers': ['ca 3dcccccd', 'cb 3fb999999999999a'],
+  'beyond 2^53, off by one': ['cf 1000000000000001', 'cb 43b0000000000000'],
+  'text is not bytes': ['a1 61', 'c4 01 61'],
+  'true is not 1': ['c3', '01'],
+  'nil is not false': ['c0', 'c2'],
+  'nil is not an empty map': ['c0', '80'],
+  'an array is not a map': ['90', '80'],
+  'order of an array': ['92 01 02', '92 02 01'],
+  'a map with more': ['81 a161 01', '82 a161 01 a162 02'],
+  'other names': ['82 a161 01 a162 02', '82 a161 01 a163 02'],
+  'a name of every object': ['81 a161 01', '81 a8 746f537472696e67 01'],
+  'a number is not its text as a key': ['81 01 02', '81 a131 02'],
+  'extensions as they are': ['d4 05 01', 'd4 05 02'],
+  'nanoseconds count': ['d7ff 0000000400000001', 'd7ff 0000000800000001'],
+  'text that is not UTF-8, as it is': ['a1 ff', 'a1 fe'],
+  'no value at all': ['', '01'],
+  'bytes that are no value': ['c1', 'c101'],
+};
+
+test('values are the same by what they mean, not by their bytes', (t) => {
+  for (const [rows, isSame] of [
+    [SAME, true],
+    [OTHER, false],
+  ] as const) {
+    for (const [what, [a, b]] of Object.entries(rows)) {
+      t.is(sameValue(raw(a), raw(b)), isSame, what);
+      t.is(sameValue(raw(b), raw(a)), isSame, what);
+    }
+  }
+});
+
+test('a time is the same in each of its shapes, once all nodes read it so', (t) => {
+  const second = ['d6ff 00000001', 'd7ff 0000000000000001', 'c70cff 00000000 0000000000000001'];
+  const others = [
+    'd6ff 00000002',
+    'd7ff 0000000400000001',
+    'c70cff 00000001 0000000000000001',
+    'd601 00000001',
+  ];
+  for (const [i, a] of second.entries()) {
+    for (const [j, b] of second.entries()) {
+      t.true(sameValue(raw(a), raw(b), 'timestamps'));
+      t.true(sameValue(raw(`91 ${a}`), raw(`91 ${b}`), 'timestamps'));
+      t.is(sameValue(raw(a), raw(b)), i === j);
+    }
+    for (const b of others) t.false(sameValue(raw(a), raw(b), 'timestamps'), b);
+  }
+  t.true(
+    sameValue(raw('d7ff 0000000400000001'), raw('c70cff 00000001 0000000000000001'), 'timestamps'),
+  );
+});
+
+test('a value is the same as itself, however another encoder writes it', (t) => {
+  fc.assert(
+    fc.property(anyValue, anyValue, (value, other) => {
+      const [a, b] = [new Raw(pack(value)), new Raw(packr.pack(value))];
+      fc.pre(Math.max(a.bytes.length, b.bytes.length) <= COMPARED_BYTES_MAX);
+      // msgpackr writes integers beyond 32 bits as floats, and lengths wider than they need
+      t.true(sameValue(a, b));
+      const c = new Raw(pack(other));
+      t.is(sameValue(a, c), sameValue(c, a));
+    }),
+    { numRuns: 500 },
+  );
+});
+
+test('long values are compared byte by byte', (t) => {
+  const [long, short] = ['x'.repeat(COMPARED_BYTES_MAX), 'x'.repeat(100)];
+  for (const [text, same] of [
+    [long, false],
+    [short, true],
+  ] as const) {
+    const [a, b] = [
+      { a: 1, text },
+      { text, a: 1 },
+    ];
+    t.true(sameValue(new Raw(pack(a)), new Raw(pack(a))));
+    t.is(sameValue(new Raw(pack(a)), new Raw(pack(b))), same);
+  }
+});

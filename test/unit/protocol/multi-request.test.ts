@@ -1,0 +1,67 @@
+import test from 'ava';
+import { mapsIn, PACKED_BYTES_MAX, packed } from '../../../lib/protocol/client/multi-request.ts';
+import { encodeRequest } from '../../../lib/protocol/client/request.ts';
+import { ALICE, get, nodeWorld, put, REQ } from '../streams/node-fixture.ts';
+
+const bytes = (maps: readonly Uint8Array[]): readonly string[] =>
+  maps.map((map) => Buffer.from(map).toString('hex'));
+
+const SMALL = put(1);
+const LARGE = encodeRequest(2, 'put', { key: 'a', value: 'x'.repeat(PACKED_BYTES_MAX) });
+
+const ROWS: readonly (readonly [string, readonly Buffer[], number])[] = [
+  ['nothing', [], 0],
+  ['one map', [SMALL], 1],
+  ['several', [SMALL, encodeRequest(70_000, 'get', { key: 'b' }), SMALL], 1],
+  ['a large one between', [SMALL, LARGE, SMALL, SMALL], 3],
+  ['more than a frame is filled with', Array.from({ length: 5000 }, () => SMALL), 2],
+];
+
+for (const [what, maps, frames] of ROWS) {
+  test(`${what}: packed and read back in ${frames} frames`, (t) => {
+    const together = packed(maps);
+    t.is(together.length, frames);
+    t.deepEqual(bytes(together.flatMap(mapsIn)), bytes(maps));
+  });
+}
+
+for (const [what, tail] of [
+  ['a line end', Buffer.from('\n')],
+  ['half a map', SMALL.subarray(0, -1)],
+  ['no msgpack', Buffer.from([0xc1])],
+] as const) {
+  test(`a request with ${what} behind it is refused as a whole`, async (t) => {
+    const { ask, lead, running, machine } = nodeWorld();
+    await lead();
+    const replies = await ask(ALICE, Buffer.concat([SMALL, SMALL, tail]));
+    t.like(replies, [{ id: null, code: 'BAD_REQUEST', outcome: 'rejected' }]);
+    t.is(machine.rev, 0);
+    running.stop();
+  });
+}
+
+for (const client of [ALICE, REQ]) {
+  test(`${client.route} packs its requests, and gets one frame of replies`, async (t) => {
+    const sent: unknown[] = [];
+    const { ask, lead, running, network } = nodeWorld();
+    await lead();
+    network.toClient = (to, frames) => void sent.push([to.route, frames.length]);
+    await ask(client, Buffer.concat([put(1), put(2)]));
+    t.deepEqual(sent, [[client.route, 1]]);
+    running.stop();
+  });
+}
+
+test('packed replies fill frames of the same size, however many belong together', async (t) => {
+  const sizes: number[] = [];
+  const { ask, lead, running, network } = nodeWorld();
+  await lead();
+  await ask(ALICE, put(1, { value: 'x'.repeat(10_000) }));
+  network.toClient = (_, frames) => void sizes.push(...frames.map(({ length }) => length));
+  await ask(ALICE, Buffer.concat(Array.from({ length: 50 }, (_, id) => get(id))));
+  const total = sizes.reduce((sum, size) => sum + size, 0);
+  t.true(total > 500_000 && total < 505_000);
+  t.true(Math.max(...sizes) <= PACKED_BYTES_MAX);
+  t.true(sizes.length < 20);
+  running.stop();
+});

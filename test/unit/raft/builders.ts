@@ -1,0 +1,177 @@
+import { checkStep, factsOf } from '../../../lib/diagnostics/invariants.ts';
+import type { Input, Turn } from '../../../lib/raft/input.ts';
+import { isUrgent } from '../../../lib/raft/input-priority.ts';
+import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
+import type { LogImage, TermStart } from '../../../lib/raft/log/log.ts';
+import type { Message } from '../../../lib/raft/message.ts';
+import type { Outcome } from '../../../lib/raft/output.ts';
+import type { Settings } from '../../../lib/raft/settings.ts';
+import { configurationsIn } from '../../../lib/raft/state/configurations.ts';
+import { begin } from '../../../lib/raft/state/init.ts';
+import type { RaftState } from '../../../lib/raft/state/state.ts';
+import type { View } from '../../../lib/raft/state/status.ts';
+import { step as plainStep } from '../../../lib/raft/step.ts';
+import { nextDeadline } from '../../../lib/raft/timeouts.ts';
+import {
+  type ConfigurationAt,
+  type EntryId,
+  type Member,
+  type NodeId,
+  ORIGIN,
+  type Term,
+} from '../../../lib/raft/types.ts';
+
+/** Small words to write tests of the core with. A log is its terms as in the paper's figure 7. */
+
+export const SETTINGS: Settings = {
+  heartbeatMs: 50,
+  electionMsMin: 300,
+  electionMsMax: 600,
+  leaseMs: 270,
+  diskStallMs: 2000,
+  inflightMessagesMax: 8,
+  inflightBytesMax: 1 << 20,
+  messageBytesMax: 1 << 16,
+  windowBytesMax: 1 << 20,
+  uncommittedBytesMax: 1 << 20,
+  keepEntries: 0,
+};
+
+/** The entries `from`, `from + 1`, … of the terms in `log`: `entries('1 1 3')`. */
+export function entries(log: string, from = 1): readonly Entry[] {
+  return termsIn(log).map((term, i) => makeEntry(from + i, term, 'command', PAYLOAD));
+}
+
+/** What a command carries where it does not matter. */
+export const PAYLOAD = new Uint8Array([0x80]);
+
+/** The terms in `1 1 3` or `1,1,3`. */
+export function termsIn(log: string): readonly Term[] {
+  return log.split(/[ ,]+/).filter(Boolean).map(Number);
+}
+
+/** Entries as `2/1 3/1`. */
+export function told(all: readonly EntryId[] = []): string {
+  return all.map(({ index, term }) => `${index}/${term}`).join(' ');
+}
+
+/** What recovery would find of `all`, with the last `tail` of them in memory. */
+export function imageOf(all: readonly Entry[], tail = all.length, base = ORIGIN): LogImage {
+  const terms: TermStart[] = [];
+  for (const { index, term } of all) {
+    if (terms.at(-1)?.term !== term) terms.push({ term, first: index });
+  }
+  const last = all.at(-1);
+  return {
+    base,
+    last: last ? { index: last.index, term: last.term } : base,
+    terms,
+    tail: all.slice(all.length - tail),
+  };
+}
+
+/** The configurations that recovery would find among `all`. */
+export function configurationsOf(all: readonly Entry[]): readonly ConfigurationAt[] {
+  const found = configurationsIn(all);
+  if (typeof found === 'string') throw new Error(found);
+  return found;
+}
+
+/** `'3/2'` is the entry 3 of term 2. */
+export function entryId(text: string): EntryId {
+  const [index = 0, term = 0] = text.split('/').map(Number);
+  return { index, term };
+}
+
+export type Recovered = {
+  readonly term?: Term;
+  readonly vote?: NodeId | null;
+  readonly log?: string;
+  /** How many entries are in memory; all if not said. */
+  readonly tail?: number;
+  readonly applied?: number;
+  readonly voters?: readonly NodeId[];
+  readonly outgoing?: readonly NodeId[];
+  readonly learners?: readonly NodeId[];
+  readonly promoting?: readonly NodeId[];
+  readonly members?: readonly Member[];
+  readonly settings?: Partial<Settings>;
+  readonly seed?: number;
+  /** When it may last have heard a leader; never if not said. */
+  readonly heardAt?: number;
+};
+
+/** A server that has just started, at time 0, with what is given on its disk. */
+export function server(id: NodeId, recovered: Recovered = {}): RaftState {
+  const { log = '', vote = null, voters = [1, 2, 3], outgoing = [], learners = [] } = recovered;
+  const { members = [], promoting = [] } = recovered;
+  const all = entries(log);
+  return begin({
+    id,
+    configurations: [
+      { index: 0, configuration: { voters, outgoing, learners, promoting, members } },
+    ],
+    settings: { ...SETTINGS, ...recovered.settings },
+    seed: recovered.seed ?? id,
+    hard: { term: recovered.term ?? all.at(-1)?.term ?? 0, vote },
+    log: imageOf(all, recovered.tail),
+    applied: recovered.applied ?? 0,
+    ...(recovered.heardAt !== undefined && { heardAt: recovered.heardAt }),
+  });
+}
+
+/**
+ * One turn, with every invariant of one server checked. What it decided never changes afterwards. An input that
+ * may wait for another decides nothing.
+ */
+export function step(state: RaftState, turn: Turn): Outcome {
+  const before = factsOf(state);
+  const { view } = state;
+  const mayWait =
+    turn.now < nextDeadline(state) && !turn.inputs.some((one) => isUrgent(state, one));
+  const outcome = plainStep(state, turn);
+  checkStep(before, outcome);
+  if (turn.inputs.length === 1 && mayWait && saysAnything(outcome, view)) {
+    throw new Error(`what may wait decides something: ${JSON.stringify(turn)}`);
+  }
+  freeze({ ...outcome, state: null });
+  return outcome;
+}
+
+function saysAnything({ state, wakeAt, view, ...decisions }: Outcome, before: View): boolean {
+  const isThere = (one: unknown) => (Array.isArray(one) ? one.length > 0 : one !== null);
+  return view !== before || Object.values(decisions).some(isThere);
+}
+
+/** Freezes everything but bytes: whoever edits any of it later throws. */
+function freeze(value: unknown): void {
+  if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return;
+  if (Object.isFrozen(value)) return;
+  Object.freeze(value);
+  for (const part of Object.values(value)) freeze(part);
+}
+
+/** A turn at a time that has come already. */
+export function turn(...inputs: readonly Input[]): Turn {
+  return { now: 0, inputs };
+}
+
+export function from(id: NodeId, message: Message): Input<'Received'> {
+  return { kind: 'Received', from: id, message };
+}
+
+/** `append(3, '3/1', '3 3')`: the leader of term 3 sends the entries 4/3 and 5/3. */
+export function append(term: Term, prev: string, log = '', commit = 0): Message<'AppendEntries'> {
+  const before = entryId(prev);
+  return {
+    kind: 'AppendEntries',
+    term,
+    prev: before,
+    entries: entries(log, before.index + 1),
+    commit,
+  };
+}
+
+export function heartbeat(term: Term, round: number, commit = '0/0'): Message<'Heartbeat'> {
+  return { kind: 'Heartbeat', term, round, commit: entryId(commit) };
+}

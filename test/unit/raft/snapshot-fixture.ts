@@ -1,0 +1,31 @@
+import type { Input } from '../../../lib/raft/input.ts';
+import type { Snapshot } from '../../../lib/raft/log/snapshot.ts';
+import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
+import type { Configuration, Index } from '../../../lib/raft/types.ts';
+import { entryId } from './builders.ts';
+
+/** `snapshot('7/2')` ends with the entry 7 of term 2. */
+export function snapshot(
+  end: string,
+  configuration: Configuration = votersOnly([1, 2, 3]),
+): Snapshot {
+  return { ...entryId(end), configuration, rev: 0, bytes: 100, checksum: 7 };
+}
+
+/** One that names the entry of its configuration, as of a cluster that has switched that on. */
+export function naming(
+  end: string,
+  configurationIndex: Index,
+  configuration: Partial<Configuration>,
+): Input<'Fetched'> {
+  const members = { ...votersOnly([1, 2]), ...configuration, version: 2 };
+  return { kind: 'Fetched', snapshot: { ...snapshot(end, members), configurationIndex } };
+}
+
+export function taken(end: string): Input<'Snapshotted'> {
+  return { kind: 'Snapshotted', snapshot: snapshot(end) };
+}
+
+export function fetched(end: string, configuration?: Configuration): Input<'Fetched'> {
+  return { kind: 'Fetched', snapshot: snapshot(end, configuration) };
+}

@@ -1,0 +1,95 @@
+import { once } from 'node:events';
+import { get, type IncomingMessage } from 'node:http';
+import { join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { addClient, makeClusterKeys, removeKeys } from '../../../lib/auth/edit-keys.ts';
+import { freePorts } from '../../../lib/cli/bench/ports.ts';
+import { connect } from '../../../lib/client/client.ts';
+import { SILENT } from '../../../lib/util/logger.ts';
+import { configured } from '../../../streams/index.ts';
+import { runNode } from '../../../streams/run-node.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+
+/** A node by itself that has a page. */
+async function start(t: ExecutionContext, settings: Record<string, unknown> = {}) {
+  const [peer, client, events, http] = await freePorts(4);
+  const at = (port?: number): string => `tcp://127.0.0.1:${port}`;
+  const page = `http://127.0.0.1:${http}`;
+  const node = { id: 1, peer: at(peer), client: at(client), events: at(events), http: page };
+  const data = temporaryDirectory(t);
+  const running = await runNode(configured({ data, nodes: [node], ...settings }), 1, SILENT);
+  t.teardown(() => running.stop());
+  return { page, endpoint: node.client };
+}
+
+/** What a page is told first, or the code of the refusal. */
+async function hello(t: ExecutionContext, url: string, headers: Record<string, string> = {}) {
+  const request = get(`${url}/live`, { headers, agent: false });
+  const [response] = (await once(request, 'response')) as [IncomingMessage];
+  t.teardown(() => request.destroy());
+  if (response.statusCode !== 200) return response.statusCode;
+  const [data] = await once(response, 'data');
+  // it is read on, so that its end is noticed
+  response.resume();
+  return {
+    ...JSON.parse(String(data).slice('data: '.length).split('\n')[0] ?? '').hello,
+    response,
+  };
+}
+
+test('without keys, what users have written is shown on this machine only', async (t) => {
+  const { page, endpoint } = await start(t);
+  const { port } = new URL(page);
+  const visitors: readonly (readonly [Record<string, string>, boolean])[] = [
+    [{}, true],
+    [{ host: `localhost:${port}` }, true],
+    [{ host: `[::1]:${port}` }, true],
+    // another page that has its own name stand for this machine
+    [{ host: `elsewhere.example:${port}` }, false],
+    // somebody behind a proxy
+    [{ 'x-forwarded-for': '192.0.2.7' }, false],
+    [{ authorization: 'Bearer e30.made-up' }, true],
+  ];
+  for (const [headers, seesKeys] of visitors) {
+    t.like(await hello(t, page, headers), { node: 1, seesKeys }, JSON.stringify(headers));
+  }
+  const headers = { 'x-forwarded-for': '192.0.2.7' };
+  const unseen = await fetch(`${page}/look?prefix=`, { method: 'POST', headers });
+  t.is(unseen.status, 403);
+  const client = connect({ endpoints: [endpoint] });
+  t.teardown(() => client.close());
+  const { link } = await client.request('page');
+  const authorization = `Bearer ${(await enter(String(link))).session}`;
+  t.like(await hello(t, page, { host: 'elsewhere.example', authorization }), { seesKeys: true });
+});
+
+test('with keys, only who comes by a link sees anything, once, and for as long as the key is good', async (t) => {
+  const root = temporaryDirectory(t);
+  const keys = join(root, 'keys');
+  makeClusterKeys(keys, 'cluster');
+  addClient(keys, 'alice', 'read', { publicFile: null, here: root });
+  const { page, endpoint } = await start(t, { access: { keys } });
+  t.is(await hello(t, page), 401);
+  const client = connect({ endpoints: [endpoint], keys: join(root, 'alice.key_secret') });
+  t.teardown(() => client.close());
+  const { link } = await client.request('page');
+  t.true(String(link).startsWith(`${page}/#`), 'no server on the way sees what is behind the #');
+  const { session } = await enter(String(link));
+  t.regex((await enter(String(link))).error ?? '', /was used/);
+  const authorization = `Bearer ${session}`;
+  const { response, seesKeys } = await hello(t, page, { authorization });
+  t.true(seesKeys);
+  removeKeys(keys, 'alice');
+  await once(response, 'end', { signal: AbortSignal.timeout(30_000) });
+  t.is(await hello(t, page, { authorization }), 401);
+});
+
+async function enter(
+  link: string,
+): Promise<{ readonly session?: string; readonly error?: string }> {
+  const { origin, hash } = new URL(link);
+  const headers = { authorization: `Bearer ${hash.slice(1)}` };
+  return (await (await fetch(`${origin}/session`, { method: 'POST', headers })).json()) as {
+    session?: string;
+  };
+}

@@ -1,0 +1,152 @@
+import { Subject } from 'rxjs';
+import { decodeMail, type Identity, type Mail } from '../../../lib/protocol/peer/envelope.ts';
+import type { Belongs, Introduction, Refused } from '../../../lib/protocol/peer/handshake.ts';
+import type { Input } from '../../../lib/raft/input.ts';
+import { foundedBy } from '../../../lib/raft/membership/quorum.ts';
+import type { Forgetful, Outcome, Refused as RefusedByCore } from '../../../lib/raft/output.ts';
+import type { View } from '../../../lib/raft/state/status.ts';
+import type { Member } from '../../../lib/raft/types.ts';
+import type { World } from '../../../lib/server/context.ts';
+import { Peers } from '../../../lib/server/peers/address-book.ts';
+import { REGISTRAR } from '../../../lib/server/peers/member-info-updater.ts';
+import type { Link } from '../../../lib/transport/network.ts';
+import { SILENT } from '../../../lib/util/logger.ts';
+import { introduceNodes } from '../../../streams/handshake.ts';
+import { FakeNetwork } from '../../support/fake-network.ts';
+import { manualClock } from '../../support/manual-clock.ts';
+
+export const at = (id: number) => ({
+  peer: `tcp://h:${id}1`,
+  client: `tcp://h:${id}2`,
+  events: `tcp://h:${id}3`,
+});
+export const member = (id: number, incarnation: number | null = null, version?: number): Member => {
+  const one = { id, ...at(id), incarnation };
+  return version === undefined ? one : { ...one, version };
+};
+export const speaks = (from: number, version: number, run = 0): Mail => {
+  return { kind: 'Speaks', from, incarnation: from * 11, version, run };
+};
+export const belongs = (from: number, change: Partial<Belongs> = {}): Belongs => ({
+  kind: 'Belongs',
+  from,
+  incarnation: from * 11,
+  history: null,
+  origin: null,
+  knows: null,
+  isLed: true,
+  ...change,
+});
+export const introduction = (from: number, change: Partial<Introduction> = {}): Introduction => ({
+  kind: 'Introduction',
+  cluster: 'test',
+  from,
+  incarnation: from * 11,
+  ...at(from),
+  ...change,
+});
+export const refused = (reason: Refused['reason'], change: Partial<Refused> = {}): Refused => ({
+  kind: 'Refused',
+  from: 2,
+  incarnation: 22,
+  reason,
+  refused: 11,
+  index: 7,
+  cluster: 'test',
+  version: 1,
+  run: 0,
+  ...change,
+});
+
+/** Node 1 of a cluster, as it gets to know others. */
+export function setUp({
+  members = [member(1), member(2), member(3)],
+  isJoining = false,
+  version = 2,
+  switchedOn = 1,
+  belongs = {} as Pick<Identity, 'history' | 'origin'>,
+  logger = SILENT,
+} = {}) {
+  const network = new FakeNetwork();
+  const clock = manualClock(0);
+  const removed: number[] = [];
+  const noted: number[] = [];
+  const world = {
+    network,
+    clock,
+    identity: { cluster: 'test', node: 1, incarnation: 11, version, run: 111, ...belongs },
+    listens: at(1),
+    configured: [],
+    isJoining,
+    note: (news: { removed?: number; version?: number }) => {
+      if (news.removed) removed.push(news.removed);
+      if (news.version) noted.push(news.version);
+    },
+    logger,
+    limits: { recordBytes: 1000 },
+  } as unknown as World;
+  let view = { role: 'follower', term: 1, leader: 2, commit: 5, last: 5 } as View;
+  const configuration = foundedBy(members, switchedOn);
+  const configurations = [{ index: 3, configuration }];
+  view = { ...view, configuration, configurationIndex: 3, configurations };
+  const peers = new Peers(world, view);
+  const [mail$, link$, decided$] = [
+    new Subject<Mail>(),
+    new Subject<Link>(),
+    new Subject<Outcome>(),
+  ];
+  const inputs: Input[] = [];
+  const errors: unknown[] = [];
+  introduceNodes(world, peers, mail$, link$, decided$).subscribe({
+    next: (input) => inputs.push(input),
+    error: (reason: unknown) => errors.push(reason),
+  });
+  const decide = (
+    change: Partial<View>,
+    refusals: readonly RefusedByCore[] = [],
+    forgetful: readonly Forgetful[] = [],
+  ): void => {
+    view = { ...view, ...change };
+    const { configuration, configurationIndex: index } = view;
+    const founding = { index: 0, configuration: foundedBy(members) };
+    view = { ...view, configurations: [founding, { index, configuration }] };
+    peers.follow(view);
+    decided$.next({ view, refused: refusals, forgetful } as unknown as Outcome);
+  };
+  decide({});
+  /** What was sent since the last time, as its receiver reads it. */
+  const sent = (): unknown[] =>
+    network.mail.splice(0).map(({ to, frames }) => {
+      for (const [cluster, node] of [
+        ['test', to],
+        ['test', 2],
+        ['test', 3],
+        ['other', 9],
+      ] as const) {
+        const mail = decodeMail(frames, { cluster, node, incarnation: 0 }, { recordBytes: 1000 });
+        if (typeof mail !== 'string')
+          return mail.kind === 'Refused' ? [node, mail.reason] : [node, mail.kind];
+      }
+      return 'unreadable';
+    });
+  return {
+    world,
+    network,
+    clock,
+    peers,
+    mail$,
+    link$,
+    decide,
+    inputs,
+    errors,
+    removed,
+    noted,
+    sent,
+  };
+}
+
+export const update = (...members: readonly Member[]): Input => ({
+  kind: 'Reconfigured',
+  token: REGISTRAR,
+  changes: members.map((one) => ({ kind: 'update', member: one })),
+});

@@ -1,0 +1,293 @@
+import test from 'ava';
+import { foundedBy } from '../../../lib/raft/membership/quorum.ts';
+import type { View } from '../../../lib/raft/state/status.ts';
+import type { Member } from '../../../lib/raft/types.ts';
+import { REGISTRAR } from '../../../lib/server/peers/member-info-updater.ts';
+import { IdentityError } from '../../../lib/util/errors.ts';
+import { SILENT } from '../../../lib/util/logger.ts';
+import { becomeMember, type Joining } from '../../../streams/join.ts';
+import type { RunningNode } from '../../../streams/run-node.ts';
+import { server, step, turn } from '../raft/builders.ts';
+import { fetched, naming } from '../raft/snapshot-fixture.ts';
+import { at, introduction, member, refused, setUp, speaks, update } from './handshake-fixture.ts';
+
+const INTRODUCED = [
+  [2, 'Speaks'],
+  [2, 'Introduction'],
+];
+
+test('a node introduces itself when a link comes up, and every two seconds', (t) => {
+  const { link$, clock, sent } = setUp();
+  link$.next({ peer: 2, up: true });
+  t.deepEqual(sent(), INTRODUCED);
+  clock.advance(2000);
+  t.deepEqual(sent(), INTRODUCED);
+  link$.next({ peer: 2, up: false });
+  clock.advance(2000);
+  t.deepEqual(sent(), []);
+});
+
+test('the leader writes down which processes its members are, itself included, once', (t) => {
+  const { mail$, decide, inputs } = setUp();
+  mail$.next(introduction(2));
+  t.deepEqual(inputs, [], 'a follower writes nothing down');
+  decide({ role: 'leader', leader: 1 });
+  t.deepEqual(inputs.splice(0), [update(member(1, 11, 2), member(2, 22, 1))]);
+  mail$.next(introduction(2));
+  decide({ commit: 6 });
+  const configuration = foundedBy([member(1, 11, 2), member(2, 22), member(3)]);
+  decide({ configuration, configurationIndex: 7, commit: 7 });
+  inputs.splice(0);
+  mail$.next(introduction(2));
+  t.deepEqual(inputs, [], 'nothing is left to write');
+  mail$.next(introduction(3));
+  t.deepEqual(inputs, [update(member(3, 33, 1))]);
+});
+
+test('what another change holds up is written down after it', (t) => {
+  const { decide, inputs } = setUp();
+  decide({ role: 'leader', leader: 1 });
+  inputs.splice(0);
+  decide({}, [{ tokens: [REGISTRAR], reason: 'ConfigInProgress', leader: 1 }]);
+  t.deepEqual(inputs, []);
+  decide({ commit: 6 });
+  t.deepEqual(inputs, [update(member(1, 11, 2))]);
+});
+
+test('a member that has moved is written down where it is', (t) => {
+  const members = [member(1, 11, 2), member(2, 22), member(3, 33)];
+  const { mail$, decide, inputs } = setUp({ members });
+  decide({ role: 'leader', leader: 1 });
+  mail$.next(introduction(2, at(8)));
+  t.deepEqual(inputs, [update({ id: 2, ...at(8), incarnation: 22, version: 1 })]);
+});
+
+test('an address that cannot be written down is told', (t) => {
+  const told: unknown[] = [];
+  const warn = (event: string, fields?: object) => told.push([event, fields]);
+  const { decide } = setUp({ logger: { ...SILENT, warn } });
+  const why = 'server 3 is reached at an address of server 2';
+  decide({ role: 'leader' }, [{ tokens: [REGISTRAR], reason: 'BadChange', leader: 1, why }]);
+  t.deepEqual(told, [['members.wrong', { reason: why }]]);
+});
+
+test('a wiped member is told by the leader, over a link of its own', (t) => {
+  const { mail$, link$, decide, peers, sent } = setUp({ members: [member(1), member(2, 5)] });
+  mail$.next(introduction(2));
+  t.is(peers.guests[0]?.refusal, null, 'a follower may be wrong about it');
+  decide({ role: 'leader', leader: 1 });
+  mail$.next(introduction(2));
+  link$.next({ peer: peers.guests[0]?.link ?? 0, up: true });
+  t.deepEqual(sent(), [[2, 'wiped']]);
+  mail$.next(introduction(2));
+  t.deepEqual(sent(), [[2, 'wiped']]);
+});
+
+test('a node of another cluster is told so, in the name of its own', (t) => {
+  const { mail$, link$, peers, sent } = setUp();
+  mail$.next(introduction(9, { cluster: 'other' }));
+  link$.next({ peer: peers.guests[0]?.link ?? 0, up: true });
+  t.deepEqual(sent(), [[9, 'foreign']]);
+});
+
+test('the leader tells a node that is no member, a follower does not know', (t) => {
+  const { mail$, link$, decide, sent } = setUp({ members: [member(1), member(2)] });
+  mail$.next(introduction(3));
+  link$.next({ peer: 3, up: true });
+  t.deepEqual(sent(), [
+    [3, 'Speaks'],
+    [3, 'Introduction'],
+  ]);
+  decide({ role: 'leader', leader: 1 });
+  mail$.next(introduction(3));
+  t.deepEqual(sent(), [[3, 'removed']]);
+});
+
+test('a node that is refused as wiped ends with the reason and what to do', (t) => {
+  const { mail$, errors } = setUp({ members: [member(1, 4), member(2)] });
+  mail$.next(refused('wiped'));
+  t.true(errors[0] instanceof IdentityError);
+  t.regex(String(errors[0]), /incarnation mismatch: node 2 knows member 1 .*raftmq remove 1/);
+});
+
+test('what is about another process under its name does not concern it', (t) => {
+  const { mail$, errors } = setUp();
+  mail$.next(refused('wiped', { refused: 12 }));
+  mail$.next(refused('foreign', { refused: 12 }));
+  t.deepEqual(errors, []);
+});
+
+test('a refusal that rests on an older configuration than its own does not concern it', (t) => {
+  const { mail$, errors, removed } = setUp();
+  mail$.next(refused('wiped', { index: 2 }));
+  mail$.next(refused('removed', { index: 2 }));
+  t.deepEqual([errors, removed], [[], []]);
+});
+
+test('a node that was removed is told so once, and leaves in order', (t) => {
+  const { mail$, errors, removed } = setUp();
+  mail$.next(refused('removed'));
+  mail$.next(refused('removed'));
+  t.deepEqual([errors, removed], [[], [7]]);
+});
+
+for (const [what, received] of [
+  ['since when', naming('60/1', 7, { voters: [2, 3], members: [member(2), member(3)] })],
+  ['not since when', fetched('60/1', foundedBy([member(2), member(3)]))],
+] as const) {
+  test(`M38: a node that a snapshot has told that it is out, and ${what}, leaves when the leader says so`, (t) => {
+    const { mail$, decide, removed } = setUp();
+    const n1 = server(1, { term: 1 });
+    decide(n1.view);
+    mail$.next(refused('removed', { index: -1 }));
+    t.deepEqual(removed, [], 'it is still in');
+    decide(step(n1, turn(received)).view);
+    mail$.next(refused('removed'));
+    t.deepEqual(removed, [7]);
+  });
+}
+
+test('a node that never was a member is told how to become one', (t) => {
+  const { mail$, decide, errors } = setUp();
+  decide({ commit: 0, last: 0 });
+  mail$.next(refused('removed'));
+  t.regex(String(errors[0]), /not a cluster member: .* node 1 is not an initial .* --join/);
+});
+
+test('a node that asks to be added is not told that it is no member, until it has been', (t) => {
+  const { mail$, decide, removed } = setUp({ isJoining: true });
+  mail$.next(refused('removed'));
+  t.deepEqual(removed, []);
+  decide({ configurationIndex: 6, last: 6 });
+  mail$.next(refused('removed', { index: 8 }));
+  t.deepEqual(removed, [8]);
+});
+
+test('of two clusters only a node that has nothing yet gives way', (t) => {
+  const { mail$, decide, errors } = setUp();
+  mail$.next(refused('foreign', { cluster: 'other' }));
+  t.deepEqual(errors, []);
+  decide({ commit: 0, last: 0 });
+  mail$.next(refused('foreign', { cluster: 'other' }));
+  t.regex(String(errors[0]), /cluster name mismatch: .* belongs to the cluster "other"/);
+});
+
+test('the leader tells a member that its disk has forgotten something, if its program understands', (t) => {
+  const members = [member(1), member(2, 22, 3), member(3, 33, 2)];
+  const { link$, decide, sent } = setUp({ members });
+  for (const peer of [2, 3]) link$.next({ peer, up: true });
+  sent();
+  const lacking = [2, 3].map((id) => ({ id, owed: 7 }));
+  decide({ role: 'leader', leader: 1 }, [], lacking);
+  t.deepEqual(sent(), [[2, 'forgetful']]);
+});
+
+test('who has forgotten what it had acknowledged ends with the remedy; who has it does not', (t) => {
+  const { mail$, decide, errors } = setUp();
+  decide({ last: 7 });
+  mail$.next(refused('forgetful', { index: 7 }));
+  t.deepEqual(errors, []);
+  decide({ last: 6 });
+  mail$.next(refused('forgetful', { index: 7 }));
+  t.regex(String(errors[0]), /acknowledged entry 7 .* Put the current directory back/);
+});
+
+/** What is switched on, in a configuration that is committed. */
+const switched = (version: number, ...members: readonly Member[]): Partial<View> => ({
+  configuration: { ...foundedBy(members), version },
+  configurationIndex: 4,
+  commit: 5,
+});
+
+test('a member that tells what it speaks is written down with that, and once', (t) => {
+  const members = [member(1, 11, 2), member(2, 22), member(3, 33)];
+  const { mail$, decide, inputs } = setUp({ members });
+  decide({ role: 'leader', leader: 1 });
+  mail$.next(introduction(3));
+  mail$.next(speaks(2, 2));
+  mail$.next(introduction(2));
+  t.deepEqual(inputs, [update(member(2, 22, 2))]);
+});
+
+test('a member that comes back as an older program is written down as that, at once', (t) => {
+  const members = [member(1, 11, 2), member(2, 22, 2)];
+  const { mail$, link$, decide, inputs } = setUp({ members });
+  decide({ role: 'leader', leader: 1 });
+  mail$.next(speaks(2, 2));
+  link$.next({ peer: 2, up: false });
+  link$.next({ peer: 2, up: true });
+  mail$.next(introduction(2));
+  t.deepEqual(inputs, [update(member(2, 22, 1))]);
+});
+
+test('of what a member says one word may be lost, not three', (t) => {
+  const { mail$, decide, inputs } = setUp({ members: [member(1, 11, 2), member(2, 22, 2)] });
+  decide({ role: 'leader', leader: 1 });
+  mail$.next(speaks(2, 2));
+  for (let i = 0; i < 3; i += 1) mail$.next(introduction(2));
+  t.deepEqual(inputs, []);
+  mail$.next(introduction(2));
+  t.deepEqual(inputs, [update(member(2, 22, 1))]);
+});
+
+test('N04: a program that does not speak what is switched on is told so, and is not written down', (t) => {
+  const { mail$, link$, decide, inputs, sent } = setUp();
+  decide({ role: 'leader', leader: 1, ...switched(2, member(1, 11, 2), member(2, 22, 2)) });
+  link$.next({ peer: 2, up: true });
+  sent();
+  mail$.next(speaks(2, 1));
+  mail$.next(introduction(2));
+  t.deepEqual([sent(), inputs], [[[2, 'outdated']], []]);
+});
+
+test('N04: a program that is refused for what it speaks ends, if that is true', (t) => {
+  const { mail$, errors } = setUp();
+  mail$.next(refused('outdated', { version: 2 }));
+  t.deepEqual(errors, [], 'it speaks that: its word was lost');
+  mail$.next(refused('outdated', { version: 5 }));
+  t.regex(
+    String(errors[0]),
+    /switched to version 5, but this node supports at most version 2; .* newer program/,
+  );
+});
+
+test('what is switched on is noted once it is committed; who does not speak it ends at once', (t) => {
+  const { decide, noted, errors } = setUp();
+  decide({ ...switched(2, member(1, 11, 2)), configurationIndex: 6 });
+  t.deepEqual(noted, []);
+  decide({ commit: 6 });
+  decide({ commit: 7 });
+  t.deepEqual([noted, errors], [[2], []]);
+  decide({ ...switched(3, member(1, 11, 3)), configurationIndex: 9 });
+  t.regex(String(errors[0]), /switched to version 3/);
+});
+
+/** Node 2 joins a cluster that has it already, at the place of `there`. */
+async function join(there: number): Promise<readonly unknown[]> {
+  const said: unknown[] = [];
+  const client = {
+    members: async () => ({ members: [{ role: 'learner', ...member(2), ...at(there) }] }),
+    updateMember: async (node: unknown) => said.push(node),
+    status: async () => ({ commit: 1 }),
+  };
+  const logger = {
+    ...SILENT,
+    warn: (event: string, fields?: object) => said.push([event, fields]),
+  };
+  const node = {
+    ended: new Promise<void>(() => {}),
+    isJoining: true,
+    listens: { id: 2, ...at(2) },
+    incarnation: 22,
+    view: () => ({ configuration: foundedBy([member(1), member(2)]) }),
+  };
+  const joining = { id: 2, client, logger } as unknown as Joining;
+  await becomeMember(joining, node as unknown as RunningNode);
+  return said;
+}
+
+test('a node that was added with a mistyped address tells the cluster where it is', async (t) => {
+  const [was, is] = [8, 2].map((id) => Object.values(at(id)).join(' '));
+  t.deepEqual(await join(8), [{ id: 2, ...at(2), incarnation: 22 }, ['join.moved', { was, is }]]);
+  t.deepEqual(await join(2), []);
+});

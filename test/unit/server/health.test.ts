@@ -1,0 +1,67 @@
+import test from 'ava';
+import type { RaftState } from '../../../lib/raft/state/state.ts';
+import type { Clock } from '../../../lib/server/context.ts';
+import { NodeHealth } from '../../../lib/server/metrics/health.ts';
+import { RaftCounts } from '../../../lib/server/metrics/raft.ts';
+import { ShutdownSignal } from '../../../lib/server/shutdown-signal.ts';
+import { quietOutcome } from '../../support/idle-output.ts';
+
+const MEMBERS = [{ id: 1, peer: '', client: '', events: '', incarnation: null }];
+
+/** A node of three at the time 10 s, which has followed server 2 for long. */
+function patient() {
+  const clock = { now: () => 10_000 } as Clock;
+  const raftCounts = new RaftCounts();
+  const shutdown = new ShutdownSignal();
+  const machine = { applied: 0, rev: 0 };
+  const health = new NodeHealth(clock);
+  const { state, view } = quietOutcome({ leader: 2 });
+  const configuration = { ...state.configuration, members: MEMBERS };
+  const turn = (change: Partial<RaftState>, leader: number | null = 2): void => {
+    const changed = { ...state, configuration, ...change, view: { ...view, leader } };
+    raftCounts.turned({ state: changed, view: changed.view });
+    raftCounts.look(changed.now, machine.applied);
+  };
+  const service = { stillSeconds: 0 };
+  const counts = { loops: { service } };
+  const begin = () =>
+    health.begin({ clock, counts, raftCounts, shutdown, machine, identity: { node: 1 } } as never);
+  const problems = () =>
+    health
+      .ready()
+      .flatMap(({ name, problem }) => (problem === null ? [] : [`${name}: ${problem}`]));
+  return { service, raftCounts, shutdown, turn, begin, problems };
+}
+
+const COMMITTED = { heardCommit: { index: 9, term: 1 } };
+
+test('a node is ready when it can serve, and says what keeps it from that', (t) => {
+  const { service, raftCounts, shutdown, turn, begin, problems } = patient();
+  t.regex(problems().join(), /^start: it has been reading back its log/);
+  begin();
+  t.regex(problems().join(), /^start: /);
+  turn({ now: 9900 });
+  t.deepEqual(problems(), []);
+  raftCounts.link({ peer: 2, up: false });
+  t.deepEqual(problems(), ['leader: server 2 leads, and there is no connection to it']);
+  raftCounts.link({ peer: 2, up: true });
+  service.stillSeconds = 5;
+  t.deepEqual(problems(), ['thread: the thread that serves clients has stood still for 5.0 s']);
+  service.stillSeconds = 0;
+  turn({ now: 9000 }, null);
+  t.regex(problems().join(), /^leader: it has known of no leader for 1\.0 s/);
+  turn({ now: 9950, configuration: quietOutcome().state.configuration });
+  t.regex(problems().join(), /^member: /);
+  turn({ now: 9950, unstoredSince: 4000 });
+  t.deepEqual(problems(), ['disk: its disk has not stored what it was given 6.0 s ago']);
+  shutdown.request();
+  turn({ now: 9950 });
+  t.deepEqual(problems(), ['stop: this node is stopping']);
+});
+
+test('a node whose database lacks what was committed for long is not ready', (t) => {
+  const { turn, begin, problems } = patient();
+  begin();
+  for (const now of [4000, 5000, 5050, 9950]) turn({ now, ...(now > 4000 && COMMITTED) });
+  t.deepEqual(problems(), ['database: its state is that of 6.0 s ago: entry 0 of 9 is applied']);
+});

@@ -1,0 +1,326 @@
+import {
+  closeSync,
+  cpSync,
+  existsSync,
+  openSync,
+  readFileSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { createRequire } from 'node:module';
+import { dirname, join } from 'node:path';
+import type { ExecutionContext } from 'ava';
+import test from 'ava';
+import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
+import { KeptIdentity, openDataDirectory } from '../../../lib/storage/data-dir/data-directory.ts';
+import {
+  type Applicant,
+  establishIdentity,
+  foundersOf,
+} from '../../../lib/storage/data-dir/identity.ts';
+import { dataBeside } from '../../../lib/storage/data-dir/misplaced.ts';
+import { StorageError } from '../../../lib/util/errors.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { chance, entries, hard, openLog, write } from './wal-fixture.ts';
+
+const MEMBERS = foundersOf([1, 2, 3].map(at));
+const NODE: Applicant = { cluster: 'test', node: 3, members: MEMBERS };
+
+function at(id: number) {
+  const port = (base: number): string => `tcp://127.0.0.1:${base + id}`;
+  return { id, peer: port(7100), client: port(7200), events: port(7300) };
+}
+
+async function refused(t: ExecutionContext, path: string, node = NODE): Promise<StorageError> {
+  const opening = openDataDirectory(path, node);
+  return (await t.throwsAsync(opening, { instanceOf: StorageError })) as StorageError;
+}
+
+test('a new directory is made with all above it, and keeps its incarnation', async (t) => {
+  const path = join(temporaryDirectory(t), 'a', 'b', '3');
+  const first = await openDataDirectory(path, NODE);
+  t.is(first.path, path);
+  t.is(first.walPath, join(path, 'wal'));
+  t.is(first.dbPath, join(path, 'db'));
+  t.true(Number.isSafeInteger(first.incarnation) && first.incarnation > 0);
+  t.true(first.isNew);
+  await first.close();
+
+  const again = await openDataDirectory(path, NODE);
+  t.is(again.incarnation, first.incarnation);
+  t.false(again.isNew);
+  await again.close();
+  const other = await openDataDirectory(join(dirname(path), 'other'), {
+    ...NODE,
+    cluster: 'other',
+  });
+  t.not(other.incarnation, first.incarnation);
+  await other.close();
+});
+
+test('a directory is held by one opener at a time', async (t) => {
+  const path = temporaryDirectory(t);
+  const directory = await openDataDirectory(path, NODE);
+  const { code, message } = await refused(t, path);
+  t.is(code, 'LOCKED');
+  t.regex(message, new RegExp(`another process holds ${path} \\(pid ${process.pid}\\)`));
+  await directory.close();
+  await (await openDataDirectory(path, NODE)).close();
+});
+
+test('a directory is let go once what is to be kept in it is written', async (t) => {
+  const path = temporaryDirectory(t);
+  const directory = await openDataDirectory(path, NODE);
+  const changes = [1, 2, 3].map((history) => directory.change({ history }));
+  await directory.close();
+  t.is(JSON.parse(readFileSync(join(path, 'identity.json'), 'utf8')).history, 3);
+  await Promise.all(changes);
+});
+
+test('the lock is the one that earlier programs take, with the loader of the addon', async (t) => {
+  const { tryLock } = createRequire(import.meta.url)('fs-native-extensions');
+  const path = temporaryDirectory(t);
+  const earlier = openSync(join(path, 'lock'), 'a+');
+  t.true(tryLock(earlier));
+  t.is((await refused(t, path)).code, 'LOCKED');
+  closeSync(earlier);
+
+  const directory = await openDataDirectory(path, NODE);
+  const late = openSync(join(path, 'lock'), 'a+');
+  t.false(tryLock(late));
+  t.is(readFileSync(late, 'utf8'), `${process.pid}\n`);
+  closeSync(late);
+  await directory.close();
+  t.is(
+    readFileSync(join(path, 'lock'), 'utf8'),
+    '',
+    'a number that may be given to another process',
+  );
+});
+
+test('the directory of another node or cluster is refused', async (t) => {
+  const path = temporaryDirectory(t);
+  await (await openDataDirectory(path, NODE)).close();
+
+  for (const node of [
+    { ...NODE, node: 4 },
+    { ...NODE, cluster: 'prod' },
+  ]) {
+    const { code, message } = await refused(t, path, node);
+    t.is(code, 'FOREIGN');
+    t.regex(
+      message,
+      /belongs to node 3 of cluster "test", not to node \d of "\w+": give this node/,
+    );
+  }
+  await (await openDataDirectory(path, NODE)).close();
+});
+
+test('the members that a directory began with count, whatever the configuration names later', async (t) => {
+  const path = temporaryDirectory(t);
+  const first = await openDataDirectory(path, NODE);
+  t.deepEqual(first.members, MEMBERS);
+  await first.close();
+  for (const ids of [[3], [1, 2, 3, 4, 5], [1, 3, 4], []]) {
+    const members = foundersOf(ids.map(at));
+    const again = await openDataDirectory(path, { ...NODE, members });
+    t.deepEqual(again.members, MEMBERS);
+    t.is(again.incarnation, first.incarnation);
+    await again.close();
+  }
+});
+
+test('a node that is added to a cluster begins without members, and keeps where it listens', async (t) => {
+  const path = temporaryDirectory(t);
+  const joins = { peer: 'tcp://a:1', client: 'tcp://a:2', events: 'tcp://a:3' };
+  const first = await openDataDirectory(path, { ...NODE, joins });
+  t.deepEqual(first.members, []);
+  t.deepEqual(first.listens, joins);
+  await first.close();
+  const again = await openDataDirectory(path, NODE);
+  t.deepEqual([again.members, again.listens], [[], joins]);
+  await again.close();
+});
+
+test('a removed node does not start from its directory again, unless it joins anew', async (t) => {
+  const path = temporaryDirectory(t);
+  const directory = await openDataDirectory(path, NODE);
+  await directory.change({ removed: 12 });
+  await directory.close();
+  const { code, message } = await refused(t, path);
+  t.is(code, 'REMOVED');
+  t.regex(message, /was removed from its cluster \(entry 12\): start it with --join/);
+
+  const joins = { peer: 'tcp://a:1', client: 'tcp://a:2', events: 'tcp://a:3' };
+  const back = await openDataDirectory(path, { ...NODE, joins });
+  t.is(back.incarnation, directory.incarnation);
+  t.deepEqual(back.members, MEMBERS);
+  await back.close();
+  await (await openDataDirectory(path, NODE)).close();
+});
+
+test('an identity of format 1, which names ids only, is read and written anew', async (t) => {
+  const path = temporaryDirectory(t);
+  const { incarnation, ...made } = await openDataDirectory(path, NODE);
+  await made.close();
+  const file = join(path, 'identity.json');
+  const old = { format: 1, cluster: 'test', node: 3, incarnation, voters: [1, 2, 3], hasLog: true };
+  writeFileSync(file, JSON.stringify(old));
+
+  const { code, message } = await refused(t, path, { ...NODE, members: foundersOf([at(3)]) });
+  t.is(code, 'FOREIGN');
+  t.regex(message, /of nodes 1, 2, 3, and the configuration does not say where node 1 is/);
+  const read = await openDataDirectory(path, NODE);
+  t.deepEqual([read.members, read.incarnation], [MEMBERS, incarnation]);
+  await read.close();
+  t.like(JSON.parse(readFileSync(file, 'utf8')), { format: 2, members: MEMBERS });
+  await (await openDataDirectory(path, { ...NODE, members: [] })).close();
+});
+
+test('no node begins anew where its data lies a level too deep, or inside of another node', async (t) => {
+  const data = temporaryDirectory(t);
+  const path = join(data, '3');
+  await (await openDataDirectory(path, NODE)).close();
+
+  const inside = await refused(t, join(path, '3'));
+  t.is(inside.code, 'FOREIGN');
+  t.true(inside.message.includes(`name the directory above it, ${data}`), inside.message);
+  t.true((await refused(t, join(path, 'wal', '3'))).message.includes(`above it, ${data}`));
+
+  cpSync(path, join(data, 'copy', '3', '3'), { recursive: true });
+  const nested = await refused(t, join(data, 'copy', '3'));
+  t.regex(nested.message, /copy\/3 is empty, and there is a node in .*copy\/3\/3: move/);
+
+  const above = temporaryDirectory(t);
+  cpSync(path, join(above, 'data', '3'), { recursive: true });
+  t.is(dataBeside(join(above, '3'), NODE), join(above, 'data', '3'));
+  t.is(dataBeside(join(above, '3'), { ...NODE, cluster: 'other' }), null);
+});
+
+test('the path of a file, or one that may not be made, is an error that names it', async (t) => {
+  const path = temporaryDirectory(t);
+  writeFileSync(join(path, 'file'), '');
+  const { code, message } = await refused(t, join(path, 'file', 'x'));
+  t.is(code, 'IO');
+  t.regex(message, /cannot make .*file\/x\/wal: ENOTDIR/);
+});
+
+/**
+ * Calls `play` again and again with a disk on which another operation fails, and all after it, until
+ * none is left to fail. Operations count from when `isArmed` is set.
+ */
+async function failAtEach(
+  seeds: number,
+  play: (
+    fault: { isArmed: boolean; disk: () => MemoryDisk },
+    random: () => number,
+  ) => Promise<void>,
+): Promise<void> {
+  for (let number = 1; ; number += 1) {
+    let count = 0;
+    for (let seed = 0; seed < seeds; seed += 1) {
+      count = 0;
+      const fault = () => {
+        if (failing.isArmed) count += 1;
+        return failing.isArmed && count >= number ? ('io' as const) : null;
+      };
+      const failing = { isArmed: false, disk: () => new MemoryDisk({ fault }) };
+      await play(failing, chance(number * 10 + seed));
+    }
+    if (count < number) return;
+  }
+}
+
+/** True if it is done, false if the disk failed. */
+function isDone(work: Promise<unknown>): Promise<boolean> {
+  return work.then(
+    () => true,
+    (reason: unknown) => {
+      if (!(reason instanceof StorageError)) throw reason;
+      return false;
+    },
+  );
+}
+
+test('D09: a first start that is cut short at any operation can be repeated, and a later loss is still seen', async (t) => {
+  let states = 0;
+  await failAtEach(2, async (failing, random) => {
+    const [root, wal] = [failing.disk(), failing.disk()];
+    failing.isArmed = true;
+    await isDone(establishIdentity(root, wal, NODE, 1));
+    const crash = { kept: random(), torn: 0 };
+    const [root2, wal2] = [root.crash(random, crash), wal.crash(random, crash)];
+    const owner = await establishIdentity(root2, wal2, NODE, 2);
+    const { store, last } = await openLog(wal2, { owner });
+    t.is(last.index, 0);
+    await store.commit([write(entries(1, 1, 'a'), hard(1))]);
+    await store.close();
+    states += 1;
+
+    const gone = establishIdentity(root2.restart(), new MemoryDisk(), NODE, 3);
+    await t.throwsAsync(gone, { instanceOf: StorageError, code: 'CORRUPT' });
+  });
+  t.true(states > 25, `${states}`);
+});
+
+// The one device that is always full exists on Linux only.
+(existsSync('/dev/full') ? test : test.skip)(
+  'a lock that cannot be written to is not held',
+  async (t) => {
+    const path = temporaryDirectory(t);
+    symlinkSync('/dev/full', join(path, 'lock'));
+    for (const _ of ['first', 'again']) t.not((await refused(t, path)).code, 'LOCKED');
+  },
+);
+
+const OLDER = { ...NODE, version: 1 };
+
+async function textOf(root: MemoryDisk): Promise<Record<string, unknown>> {
+  const file = await root.open('identity.json');
+  return JSON.parse((await file.read(0, await file.size())).toString());
+}
+
+test('O02: a directory has the first format until the cluster switches on more, and then a newer one', async (t) => {
+  const [root, wal] = [new MemoryDisk(), new MemoryDisk()];
+  const kept = new KeptIdentity(root, await establishIdentity(root, wal, NODE, 7));
+  t.like(await textOf(root), { format: 2, version: undefined });
+  await kept.change({ version: 2 });
+  t.like(await textOf(root), { format: 3, version: 2, node: 3, incarnation: 7 });
+  t.is((await establishIdentity(root, wal, NODE, 8)).version, 2);
+  const refused = establishIdentity(root, wal, OLDER, 8);
+  const { code, message } = (await t.throwsAsync(refused, {
+    instanceOf: StorageError,
+  })) as StorageError;
+  t.is(code, 'TOO_NEW');
+  t.regex(
+    message,
+    /switched to version 2, and this program speaks version 1 .* without the setting/,
+  );
+});
+
+test('changes that are asked for at once are all made', async (t) => {
+  const [root, wal] = [new MemoryDisk(), new MemoryDisk()];
+  const kept = new KeptIdentity(root, await establishIdentity(root, wal, NODE, 7));
+  await Promise.all([kept.change({ version: 2 }), kept.change({ removed: 9 })]);
+  t.like(await textOf(root), { version: 2, removed: 9 });
+});
+
+test('O02: a crash while a directory is brought to a new format leaves what opens again', async (t) => {
+  const outcomes = new Set<string>();
+  await failAtEach(4, async (failing, random) => {
+    const [root, wal] = [failing.disk(), new MemoryDisk()];
+    const kept = new KeptIdentity(root, await establishIdentity(root, wal, NODE, 7));
+    failing.isArmed = true;
+    const isChanged = await isDone(kept.change({ version: 2 }));
+    const crashed = root.crash(random, { kept: random(), torn: 0 });
+    const found = await establishIdentity(crashed, wal, NODE, 8);
+    t.is(found.incarnation, 7);
+    if (isChanged) t.is(found.version, 2);
+    // an older program takes it back as long as it does not say more, and refuses it from then on
+    const older = establishIdentity(crashed.restart(), wal, OLDER, 9);
+    if (found.version === 1) t.is((await older).incarnation, 7);
+    else await t.throwsAsync(older, { instanceOf: StorageError, code: 'TOO_NEW' });
+    outcomes.add(`${isChanged} ${found.version}`);
+  });
+  t.true(outcomes.has('false 1') && outcomes.has('true 2'), [...outcomes].join());
+});

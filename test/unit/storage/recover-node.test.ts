@@ -1,0 +1,220 @@
+import type { ExecutionContext } from 'ava';
+import test from 'ava';
+import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
+import { type Crash, kills, powerCuts } from '../../verification/crash-states/faults.ts';
+import { newSite, restarted, ServerProcess, type Site } from './node-fixture.ts';
+
+/** Snapshots at 20 and 40, entries up to 50; the log begins at or before `base`. */
+async function seasoned(base: number): Promise<Site> {
+  const site = newSite();
+  const server = await ServerProcess.start(site);
+  await server.store(20);
+  await server.snapshot();
+  await server.store(40);
+  await server.snapshot();
+  await server.store(50);
+  if (base > 0) await server.compact(base);
+  await server.log.store.close();
+  return restarted(site);
+}
+
+/** The same after a power cut: the database is lost. */
+function withoutDatabase(site: Site): Site {
+  return { ...site, tables: new MemoryTables() };
+}
+
+/** Turns over a bit of the content of the newest snapshot. */
+function rotNewest({ snapshots }: Site): void {
+  const [newest] = snapshots.names
+    .filter((name) => name.endsWith('.snapshot'))
+    .sort()
+    .reverse();
+  snapshots.flip(newest as string, 100, 3);
+}
+
+test('rule 18: for a damaged snapshot the one before it steps in, if the log goes on from it', async (t) => {
+  const site = withoutDatabase(await seasoned(20));
+  rotNewest(site);
+  const server = await ServerProcess.start(site);
+  t.is(server.machine.applied, 20);
+  t.is(await server.fault(50), null);
+  t.regex(server.found.notes.join(), /its content is damaged/);
+  t.is(server.found.snapshots.newest?.index, 20);
+});
+
+test('S12: a snapshot that was received is gone on from, wherever the process ended', async (t) => {
+  const leader = await ServerProcess.start(await seasoned(40));
+  for (const stop of ['received', 'begun', 'installed'] as const) {
+    const site = newSite();
+    const server = await ServerProcess.start(site);
+    await server.store(5);
+    await server.receive(leader);
+    if (stop !== 'received') {
+      const { newest } = leader.found.snapshots;
+      const base = { index: newest?.index ?? 0, term: 1 };
+      await server.log.store.commit([{ hard: null, entries: [], receipt: RECEIPT, base }]);
+    }
+    if (stop === 'installed') await server.beginAnew(leader);
+    const next = restarted(site);
+    const again = await ServerProcess.start(next);
+    t.is(await again.fault(40), null, stop);
+    await again.store(45);
+    t.is(await (await ServerProcess.start(restarted(next))).fault(45), null, stop);
+  }
+});
+
+const RECEIPT = { kind: 'Stored', last: 40, term: 1, epoch: 1 } as const;
+
+test('a snapshot that rotted before the log made way for it never came', async (t) => {
+  const leader = await ServerProcess.start(await seasoned(40));
+  const site = newSite();
+  const server = await ServerProcess.start(site);
+  await server.store(5);
+  await server.receive(leader);
+  rotNewest(site);
+  const again = await ServerProcess.start(restarted(site));
+  t.is(await again.fault(5), null);
+  t.is(again.found.snapshot, null);
+  t.is(again.found.snapshots.newest, null);
+  // it can be sent again
+  await again.takeOver(leader);
+  t.is(again.found.snapshots.newest?.index, 40);
+  t.is(again.machine.applied, 40);
+});
+
+/** Of each disk so many of the things that a power cut may leave are tried, spread over all of them. */
+const CUTS_MAX = 25;
+
+/** What a next process may find, and where the log then has to end: one of these. */
+type Found = { readonly site: Site; readonly lasts: readonly number[]; readonly told: string };
+
+/**
+ * Does `work` in a process that `site` belongs to, and takes down what a kill or a power cut may
+ * leave before every operation of either disk, and at the end.
+ */
+async function cutAtEachStep(
+  start: Site,
+  lasts: readonly number[],
+  work: (server: ServerProcess) => Promise<void>,
+): Promise<readonly Found[]> {
+  const found: Found[] = [];
+  let isCut = false;
+  const cut = (name: string): null => {
+    if (isCut)
+      for (const one of crashesOf(site))
+        found.push({ ...one, lasts, told: `${name}, ${one.told}` });
+    return null;
+  };
+  const options = {
+    fault: ({ kind, name }: { kind: string; name: string }) => cut(`${kind} ${name}`),
+  };
+  const site: Site = {
+    wal: start.wal.restart(options),
+    snapshots: start.snapshots.restart(options),
+    tables: start.tables,
+  };
+  const server = await ServerProcess.start(site);
+  await server.applyAll();
+  isCut = true;
+  await work(server);
+  cut('the end');
+  return found;
+}
+
+function* crashesOf({ wal, snapshots, tables }: Site): Generator<{ site: Site; told: string }> {
+  const copy = new MemoryTables();
+  copy.restore(tables.image());
+  const [a, b] = [first(kills(wal, null)), first(kills(snapshots, null))];
+  yield { site: { wal: a.start({}), snapshots: b.start({}), tables: copy }, told: 'killed' };
+  const [logs, files] = [spread(powerCuts(wal)), spread(powerCuts(snapshots))];
+  // either disk in all that may be left of it, with the other one in two ways: as little, as much
+  for (const log of logs) for (const file of ends(files)) yield lost(log, file);
+  for (const file of files) for (const log of ends(logs)) yield lost(log, file);
+}
+
+function lost(log: Crash, file: Crash): { site: Site; told: string } {
+  const site = { wal: log.start({}), snapshots: file.start({}), tables: new MemoryTables() };
+  return { site, told: `log: ${log.told()}; snapshots: ${file.told()}` };
+}
+
+function first<T>(all: Iterable<T>): T {
+  for (const one of all) return one;
+  throw new Error('there is none');
+}
+
+/** Different ones, the first and the last among them. */
+function spread(crashes: Iterable<Crash>): readonly Crash[] {
+  const all = [...new Map([...crashes].map((crash) => [crash.key, crash])).values()];
+  const step = Math.max(1, all.length / CUTS_MAX);
+  const chosen = Array.from(
+    { length: Math.min(all.length, CUTS_MAX) },
+    (_, i) => all[Math.floor(i * step)] as Crash,
+  );
+  return [...new Set([...chosen, all.at(-1) as Crash])];
+}
+
+function ends(crashes: readonly Crash[]): readonly Crash[] {
+  return [...new Set([crashes[0] as Crash, crashes.at(-1) as Crash])];
+}
+
+/** Starts a process on everything that was found, checks it, and sees that it goes on. */
+async function recoverAll(t: ExecutionContext, all: readonly Found[]): Promise<void> {
+  for (const { site, lasts, told } of all) {
+    try {
+      const server = await ServerProcess.start(site);
+      const { last } = server.log;
+      t.true(lasts.includes(last.index), `${told}: the log ends at ${last.index}`);
+      t.is(await server.fault(last.index), null, told);
+      await server.store(last.index + 1);
+      await server.snapshot();
+      await server.compact(last.index);
+      const again = await ServerProcess.start({ ...restarted(site), tables: new MemoryTables() });
+      t.is(await again.fault(last.index + 1), null, `${told}, and once more`);
+    } catch (reason) {
+      return t.fail(`${told}: ${reason}`);
+    }
+  }
+}
+
+async function grown(last: number, snapshotAt: readonly number[]): Promise<Site> {
+  const site = newSite();
+  const server = await ServerProcess.start(site);
+  for (const index of snapshotAt) {
+    await server.store(index);
+    await server.snapshot();
+    await server.compact(index);
+  }
+  await server.store(last);
+  return restarted(site);
+}
+
+test('S17 D18: a snapshot is taken and the log compacted, whatever a crash leaves of it', async (t) => {
+  const found = await cutAtEachStep(await grown(24, [8]), [24], async (server) => {
+    await server.snapshot();
+    await server.compact(20);
+    await server.compact(24);
+  });
+  t.true(found.length > 100, `${found.length}`);
+  await recoverAll(t, found);
+});
+
+test('S17 D18: entries are stored while the log is compacted, whatever a crash leaves of it', async (t) => {
+  const found = await cutAtEachStep(await grown(24, [8, 24]), [24, 25, 26], async (server) => {
+    await Promise.all([server.store(26), server.compact(24)]);
+  });
+  t.true(found.length > 80, `${found.length}`);
+  await recoverAll(t, found);
+});
+
+test('S22: a snapshot is received and gone on from, whatever a crash leaves of it', async (t) => {
+  const leader = await ServerProcess.start(await grown(40, [40]));
+  for (const before of [await grown(6, []), await grown(24, [8, 20])]) {
+    const { last } = (await ServerProcess.start(restarted(before))).log;
+    const found = await cutAtEachStep(before, [last.index, 40, 41], async (server) => {
+      await server.takeOver(leader);
+      await server.store(41);
+    });
+    t.true(found.length > 200, `${found.length}`);
+    await recoverAll(t, found);
+  }
+});

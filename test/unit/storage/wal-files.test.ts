@@ -1,0 +1,364 @@
+import { createHash } from 'node:crypto';
+import test from 'ava';
+import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
+import { END_BYTES, HEADER_BYTES } from '../../../lib/storage/wal/batch.ts';
+import { FIRST_BATCH, ownerCheck, SECTOR_BYTES } from '../../../lib/storage/wal/segment.ts';
+import { checksum } from '../../../lib/util/checksum.ts';
+import { StorageError } from '../../../lib/util/errors.ts';
+import {
+  changed,
+  FIRST,
+  flipped,
+  OPTIONS,
+  refusal,
+  threeEntries,
+  verdict,
+} from './wal-corruption.ts';
+import {
+  chance,
+  diskWith,
+  entries,
+  fileBytes,
+  hard,
+  OWNER,
+  openLog,
+  readAll,
+  told,
+  write,
+} from './wal-fixture.ts';
+
+/**
+ * Files of a log: what can be damaged in thousands of ways, where a log may begin, and its bytes. Single
+ * damages, and what is said of them: doctor/damages.ts.
+ */
+
+const ACKNOWLEDGED = ['1/1 one', '2/1 two'];
+
+/** A log with two acknowledged entries, as it was before the last batch, and after. */
+async function withLastBatch(...payloads: string[]) {
+  const disk = new MemoryDisk();
+  const { store } = await openLog(disk, OPTIONS);
+  await store.commit([write(entries(1, 1, 'one', 'two'), hard(1))]);
+  const before = await fileBytes(disk, FIRST);
+  await store.commit([write(entries(3, 2, ...payloads), hard(2, 3))]);
+  const after = await fileBytes(disk, FIRST);
+  const start = before.findIndex((byte, i) => byte !== after[i]);
+  const sectors = Math.ceil((96 + payloads.join('').length + payloads.length * 24 + 16) / 512);
+  return { before, after, start, end: start + sectors * SECTOR_BYTES };
+}
+
+/** Recovers the segment, stores one more entry, recovers again, and tells what was there. */
+async function survivors(segment: Buffer): Promise<{ found: string[]; term: number }> {
+  const disk = await diskWith({ [FIRST]: segment });
+  const recovered = await openLog(disk, OPTIONS);
+  const found = await readAll(recovered);
+  const next = found.length + 1;
+  await recovered.store.commit([write(entries(next, 9, 'later'), hard(9))]);
+  const again = await readAll(await openLog(disk.restart(), OPTIONS));
+  if (again.join() !== [...found, `${next}/9 later`].join()) throw new Error(again.join());
+  return { found, term: recovered.hard.term };
+}
+
+/** What may lie where a batch was not written: what was there before, zeros, garbage. */
+const FILLS: readonly ((before: Buffer) => Buffer)[] = [
+  (before) => before,
+  ({ length }) => Buffer.alloc(length),
+  ({ length }) => {
+    const random = chance(5);
+    return Buffer.from(Array.from({ length }, () => Math.floor(random() * 256)));
+  },
+];
+
+test('D01: a last batch cut at every byte, whatever follows, is kept whole or dropped whole', async (t) => {
+  const payloads = ['three', 'x'.repeat(700), 'five'];
+  const { before, after, start, end } = await withLastBatch(...payloads);
+  const whole = [...ACKNOWLEDGED, ...payloads.map((payload, i) => `${3 + i}/2 ${payload}`)];
+  let kept = 0;
+  for (let cut = start; cut <= end; cut += 1) {
+    const fill = FILLS[cut % FILLS.length] as (before: Buffer) => Buffer;
+    const rest = fill(before.subarray(cut, end));
+    const segment = Buffer.concat([after.subarray(0, cut), rest, after.subarray(end)]);
+    const { found, term } = await survivors(segment);
+    const isWhole = found.length > ACKNOWLEDGED.length;
+    t.deepEqual(found, isWhole ? whole : ACKNOWLEDGED, `cut at byte ${cut - start}`);
+    t.is(term, isWhole ? 2 : 1);
+    if (isWhole) kept += 1;
+    if (cut < end - 12) t.false(isWhole);
+  }
+  t.true(kept > 0);
+});
+
+test('D02: a last batch of which any subset of sectors arrived is dropped, unless all did', async (t) => {
+  const payloads = ['a'.repeat(900), 'b'.repeat(1800), '\0'.repeat(900)];
+  const { before, after, start, end } = await withLastBatch(...payloads);
+  const sectors = (end - start) / SECTOR_BYTES;
+  t.is(sectors, 8);
+  for (let subset = 0; subset < 2 ** sectors; subset += 1) {
+    const segment = Buffer.from(before);
+    for (let sector = 0; sector < sectors; sector += 1) {
+      const at = start + sector * SECTOR_BYTES;
+      if (subset & (1 << sector)) after.copy(segment, at, at, at + SECTOR_BYTES);
+    }
+    const { found } = await survivors(segment);
+    t.is(found.length, subset === 2 ** sectors - 1 ? 5 : 2, `subset ${subset.toString(2)}`);
+  }
+});
+
+test('what is dropped is told with its place, and gone for good before anything new is stored', async (t) => {
+  const { before, after, start } = await withLastBatch('x'.repeat(1000));
+  const torn = Buffer.concat([after.subarray(0, start + 512), before.subarray(start + 512)]);
+  const disk = await diskWith({ [FIRST]: torn });
+  const { notes } = await openLog(disk);
+  t.is(notes.length, 1);
+  t.regex(notes[0] ?? '', RegExp(`^memory/${FIRST} at offset ${start}: dropped 512 bytes`));
+  const afterCrash = disk.crash(() => 1, { kept: 0, torn: 0 });
+  t.true((await fileBytes(afterCrash, FIRST)).equals(before));
+});
+
+test('D03: every bit that rots in a last batch without a mark is refused, or does not matter', async (t) => {
+  const files = await threeEntries(false);
+  const whole = await verdict(files);
+  let refused = 0;
+  const start = 6 * SECTOR_BYTES * 8;
+  for (let bit = start; bit < start + SECTOR_BYTES * 8; bit += 1) {
+    const found = await verdict(flipped(files, FIRST, bit));
+    if (found instanceof StorageError) refused += 1;
+    else t.deepEqual(found, whole, `bit ${bit - start}`);
+  }
+  // The last 12 bytes tell where a batch ends; its checksum does without them.
+  t.is(refused, (SECTOR_BYTES - 12) * 8);
+});
+
+test('D06: any length that rots is refused at its place, and nothing of that size is allocated', async (t) => {
+  const files = await threeEntries(true);
+  const before = process.memoryUsage().arrayBuffers;
+  // the length of a batch, 6 bytes at 28, and that of its first record, 4 bytes at 96
+  for (const [field, bytes] of [
+    [28, 6],
+    [96, 4],
+  ] as const) {
+    for (let bit = 0; bit < bytes * 8; bit += 1) {
+      const found = await refusal(flipped(files, FIRST, (2 * SECTOR_BYTES + field) * 8 + bit));
+      t.is(found.code, 'CORRUPT');
+      t.regex(found.message, /000000000001\.wal at offset 1024/);
+    }
+  }
+  t.true(process.memoryUsage().arrayBuffers - before < 64 * 1024 * 1024);
+});
+
+test('a last batch is not taken for an unfinished one if there is a part of its end, or anything after it', async (t) => {
+  const files = await threeEntries(false);
+  const end = 7 * SECTOR_BYTES - END_BYTES;
+  for (const damage of [
+    (bytes: Buffer) => bytes.fill(7, end, end + 5),
+    (bytes: Buffer) => bytes.fill(7, end, end + 1).fill(7, end + 12, end + 13),
+    (bytes: Buffer) => bytes.fill(0, 5 * SECTOR_BYTES, 6 * SECTOR_BYTES).fill(7, end - 99, end),
+  ]) {
+    t.is((await refusal(changed(files, FIRST, damage))).code, 'CORRUPT');
+  }
+});
+
+test('a stored entry that rots while the log is open is refused when it is read', async (t) => {
+  const disk = new MemoryDisk();
+  const { store } = await openLog(disk, OPTIONS);
+  await store.commit([write(entries(1, 1, 'x'.repeat(600), 'y'), hard(1))]);
+  disk.flip(FIRST, FIRST_BATCH + SECTOR_BYTES + HEADER_BYTES + 30, 3);
+  await t.throwsAsync(store.read(1, 1000), {
+    code: 'CORRUPT',
+    message: /000000000001\.wal at offset 1120: entry 1 is damaged \(checksum\)/,
+  });
+});
+
+const SMALL = { segmentBytes: 2048 };
+
+/** A log of many segments: entries 1 to `last`, one a batch, each of a sector. */
+async function longLog(disk: MemoryDisk, last: number) {
+  const log = await openLog(disk, SMALL);
+  await log.store.commit([write([], hard(1))]);
+  for (let index = 1; index <= last; index += 1) {
+    await log.store.commit([write(entries(index, 1, `${index}`))]);
+  }
+  return log.store;
+}
+
+test('compaction gives back whole segments, and never more than was asked for', async (t) => {
+  const disk = new MemoryDisk();
+  const store = await longLog(disk, 12);
+  const segments = disk.names.length;
+  for (const upTo of [0, 1, 4, 5, 9, 12]) {
+    const base = await store.compact(upTo);
+    t.true(base.index <= upTo, `asked for ${upTo}, got ${base.index}`);
+    t.true(upTo - base.index <= 4, 'a segment holds three entries at most');
+    t.deepEqual(await store.read(base.index, 1), [], 'what is gone reads as nothing');
+    t.deepEqual((await store.read(base.index + 1, 1)).map(told), [
+      `${base.index + 1}/1 ${base.index + 1}`,
+    ]);
+  }
+  t.true(disk.names.length < segments);
+  await store.close();
+});
+
+test('a compacted log is found as it was left, if a snapshot stands for what is gone', async (t) => {
+  const disk = new MemoryDisk();
+  const store = await longLog(disk, 12);
+  const base = await store.compact(8);
+  t.true(base.index > 0);
+  await store.close();
+
+  const refused = await t.throwsAsync(openLog(disk.restart(), SMALL), { instanceOf: StorageError });
+  t.regex(refused.message, /the log begins after entry \d+, and no snapshot stands for/);
+
+  const found = await openLog(disk.restart(), {
+    ...SMALL,
+    snapshots: [{ index: 8, term: 1, isReceived: false, isDamaged: false }],
+  });
+  t.deepEqual(found.base, base);
+  t.deepEqual(found.last, { index: 12, term: 1 });
+  t.deepEqual(
+    await readAll(found),
+    [...Array(12).keys()].map((i) => `${i + 1}/1 ${i + 1}`).slice(base.index),
+  );
+  t.deepEqual(found.terms, [{ term: 1, first: base.index + 1 }]);
+  await found.store.commit([write(entries(13, 1, 'next'))]);
+  t.deepEqual((await found.store.read(13, 1)).map(told), ['13/1 next']);
+  await found.store.close();
+});
+
+test('a log is not made to begin where later batches replace what lay before', async (t) => {
+  const disk = new MemoryDisk();
+  const log = await openLog(disk, SMALL);
+  await log.store.commit([write(entries(1, 1, 'a', 'b', 'c', 'd'), hard(1))]);
+  await log.store.commit([write(entries(5, 1, 'e'))]);
+  await log.store.commit([write(entries(6, 1, 'f'))]);
+  // a new leader replaces 3 to 6 from a segment that began when 6 was the last entry
+  await log.store.commit([write(entries(3, 2, 'C', 'D', 'E', 'F'), hard(2))]);
+  for (let index = 7; index <= 12; index += 1) {
+    await log.store.commit([write(entries(index, 2, `${index}`))]);
+    const base = await log.store.compact(6);
+    const again = await openLog(disk.fork(), {
+      ...SMALL,
+      snapshots: [{ index: 6, term: 2, isReceived: false, isDamaged: false }],
+    });
+    t.deepEqual(again.base, base);
+    t.deepEqual(again.last, { index, term: 2 });
+    await again.store.close();
+  }
+  await log.store.close();
+});
+
+test('wherever a crash comes between the removals of segments, the log is found', async (t) => {
+  const disk = new MemoryDisk();
+  const log = await openLog(disk, SMALL);
+  await log.store.commit([write(entries(1, 1, 'a', 'b', 'c', 'd'), hard(1))]);
+  for (let index = 5; index <= 8; index += 1) {
+    await log.store.commit([write(entries(index, 3, `${index}`), hard(3))]);
+  }
+  // a leader that never heard of term 3 replaces what it brought
+  await log.store.commit([write(entries(5, 2, 'E', 'F', 'G', 'H'), hard(4))]);
+  for (let index = 9; index <= 16; index += 1) {
+    await log.store.commit([write(entries(index, 4, `${index}`))]);
+  }
+  const last = { index: 16, term: 4 };
+  const all = await readAll({ ...log, last });
+  await log.store.close();
+
+  const snapshots = [{ ...last, isReceived: false, isDamaged: false }];
+  const bases: string[] = [];
+  // the newest is the one that was made in advance
+  for (const name of [...disk.names].sort().slice(0, -2)) {
+    await disk.remove(name);
+    const found = await openLog(disk.fork(), { ...SMALL, snapshots });
+    const { base } = found;
+    bases.push(`${base.index}/${base.term}`);
+    t.deepEqual([found.last, found.hard], [last, hard(4)]);
+    t.deepEqual(await readAll(found), all.slice(base.index));
+    t.deepEqual(
+      found.tail.map(({ index }) => index),
+      [...Array(16 - base.index).keys()].map((i) => base.index + 1 + i),
+    );
+    await found.store.commit([write(entries(17, 4, 'next'))]);
+    t.true((await found.store.compact(16)).index >= base.index);
+    t.deepEqual((await found.store.read(17, 1)).map(told), ['17/4 next']);
+    await found.store.close();
+  }
+  t.true(bases.includes('8/2'), `one begins behind what was replaced: ${bases}`);
+});
+
+test('entries that are being read stay until they were read', async (t) => {
+  const disk = new MemoryDisk();
+  const store = await longLog(disk, 12);
+  const reading = store.read(1, 1);
+  await store.compact(12);
+  t.deepEqual((await reading).map(told), ['1/1 1']);
+  await store.close();
+});
+
+test('rule 15: a log that has lost what this node took a snapshot of is refused', async (t) => {
+  const disk = new MemoryDisk();
+  await (await longLog(disk, 5)).close();
+  for (const [index, term, message] of [
+    [6, 1, /ends at entry 5, although this node took a snapshot at 6/],
+    [4, 2, /entry 4 is not of term 2, although this node took a snapshot of it/],
+  ] as const) {
+    const snapshots = [{ index, term, isReceived: false, isDamaged: false }];
+    const refused = openLog(disk.fork(), { ...SMALL, snapshots });
+    await t.throwsAsync(refused, { instanceOf: StorageError, message });
+  }
+});
+
+test('how much the log holds after an index is known without reading it', async (t) => {
+  const store = await longLog(new MemoryDisk(), 12);
+  const bytes = [0, 3, 6, 9, 12, 20].map((index) => store.bytesAfter(index));
+  t.deepEqual(
+    bytes,
+    [...bytes].sort((a, b) => b - a),
+  );
+  t.true((bytes[0] as number) > 512 * 4);
+  t.is(bytes.at(-1), 0);
+  await store.close();
+});
+
+const U32 = 4;
+const U48 = 6;
+
+/** Older programs read what newer ones write, so nothing of this may change (docs/durability.md). */
+test('the bytes of a log are those that every program of this format writes', async (t) => {
+  const disk = new MemoryDisk();
+  const { store } = await openLog(disk, { segmentBytes: 4096 });
+  await store.commit([write(entries(1, 3, 'one'), hard(3, 2))]);
+  await store.commit([write(entries(2, 3, 'two'))]);
+  const bytes = await fileBytes(disk, '000000000001.wal');
+  const owner = ownerCheck(OWNER);
+  const at = 1536; // after the header, the batch that begins the log, and that of entry 1
+  const fields: readonly (readonly [place: number, size: number, value: number, name: string])[] = [
+    [8, U32, 1, 'format of the segment'],
+    [12, U32, owner, 'owner'],
+    [16, U48, 1, 'id of the segment'],
+    [22, U48, 4096, 'its bytes'],
+    [at + 8, U32, owner, 'owner of the batch'],
+    [at + 12, U32, 1, 'records'],
+    [at + 16, U48, 1, 'its segment'],
+    [at + 22, U48, at, 'its offset'],
+    [at + 28, U48, 512, 'its bytes'],
+    [at + 34, U48, 3, 'sequence'],
+    [at + 40, U32, checksum(bytes.subarray(1024, at - 16)), 'checksum of the batch before'],
+    [at + 44, U48, 2, 'first index'],
+    [at + 50, U48, 3, 'term'],
+    [at + 56, U48, 2, 'vote'],
+    [at + 62, U48, 0, 'next segment'],
+    [at + 68, U48, 1, 'mark: segment'],
+    [at + 74, U48, at, 'mark: offset'],
+    [at + 80, U48, 1, 'mark: last index'],
+    [at + 86, U48, 3, 'mark: its term'],
+    [at + 512 - 16, U32, checksum(bytes.subarray(at, at + 512 - 16)), 'checksum of the batch'],
+    [at + 512 - 12, U48, 3, 'sequence, at its end'],
+  ];
+  for (const [place, size, value, name] of fields) t.is(bytes.readUIntLE(place, size), value, name);
+  const magic = [0, at, at + 512 - 4].map((place) => bytes.toString('latin1', place, place + 4));
+  t.deepEqual(magic, ['RMQS', 'RMQB', 'RMQE']);
+  // records, and the blank sectors that tell a torn batch from a rotten one
+  t.is(
+    createHash('sha256').update(bytes).digest('hex'),
+    'f9a6732aa5c62d0865f6e7a8aa1c644e7a951825d8501a8fcd702e540b0fcd45',
+  );
+});

@@ -1,0 +1,358 @@
+import test from 'ava';
+import { Subject } from 'rxjs';
+import { readSegment } from '../../../lib/diagnostics/recorder/read-recording.ts';
+import { FlightRecorder } from '../../../lib/diagnostics/recorder/recorder.ts';
+import { Ring } from '../../../lib/diagnostics/recorder/ring.ts';
+import { segmentName } from '../../../lib/diagnostics/recorder/segment.ts';
+import type { Input } from '../../../lib/raft/input.ts';
+import { makeEntry } from '../../../lib/raft/log/entry.ts';
+import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
+import type { Outcome } from '../../../lib/raft/output.ts';
+import { begin } from '../../../lib/raft/state/init.ts';
+import type { View } from '../../../lib/raft/state/status.ts';
+import { step } from '../../../lib/raft/step.ts';
+import { realClock } from '../../../lib/server/clock.ts';
+import {
+  type Decided,
+  decidedOf,
+  isUrgent,
+  mergeDecided,
+} from '../../../lib/server/output-summary.ts';
+import { PauseDetector } from '../../../lib/server/pause-detector.ts';
+import { Timer } from '../../../lib/server/timer.ts';
+import { TurnFilter } from '../../../lib/server/turn-filter.ts';
+import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
+import { InvariantViolation } from '../../../lib/util/errors.ts';
+import { SILENT } from '../../../lib/util/logger.ts';
+import { takeTurns } from '../../../streams/operators/batch-inputs.ts';
+import { batchMap } from '../../../streams/operators/batch-map.ts';
+import { bytesIn, readAll } from '../../../streams/operators/from-socket.ts';
+import { recording } from '../../../streams/operators/record.ts';
+import { wakeUps } from '../../../streams/timers.ts';
+import { quietOutcome } from '../../support/idle-output.ts';
+import { manualClock } from '../../support/manual-clock.ts';
+import { from, heartbeat, SETTINGS, server } from '../raft/builders.ts';
+
+const tick: Input = { kind: 'Tick' };
+const lost = (peer: number): Input => ({ kind: 'Unreachable', peer });
+
+test('a turn holds at most so many inputs; the rest keep their order and their place', (t) => {
+  const clock = manualClock();
+  const source = new Subject<Input>();
+  const peers: number[][] = [];
+  source.pipe(takeTurns(clock, 2)).subscribe(({ inputs }) => {
+    peers.push(inputs.map((input) => (input.kind === 'Unreachable' ? input.peer : 0)));
+  });
+
+  for (const peer of [1, 2, 3, 4, 5]) source.next(lost(peer));
+  clock.runDeferred();
+  source.next(lost(6));
+  clock.runDeferred();
+  clock.runDeferred();
+
+  t.deepEqual(peers, [
+    [1, 2],
+    [3, 4],
+    [5, 6],
+  ]);
+});
+
+test('who comes alone has a turn before the loop goes on; who came in company waits for it', (t) => {
+  const manual = manualClock();
+  const atOnce: (() => void)[] = [];
+  const clock = { ...manual, next: (task: () => void) => void atOnce.push(task) };
+  const source = new Subject<Input>();
+  source.pipe(takeTurns(clock, 9)).subscribe();
+  const come = (count: number): string => {
+    for (let peer = 1; peer <= count; peer += 1) source.next(lost(peer));
+    const isAtOnce = atOnce.length > 0;
+    atOnce.pop()?.();
+    manual.runDeferred();
+    return isAtOnce ? 'at once' : 'later';
+  };
+  const rest = (): void => {
+    for (let i = 0; i < 16; i += 1) come(1);
+    manual.advance(1);
+  };
+
+  t.is(come(1), 'later', 'there may be load');
+  rest();
+  t.is(come(1), 'at once');
+  t.is(come(1), 'later', 'right behind another');
+  manual.advance(1);
+  t.is(come(9), 'at once');
+  manual.advance(1);
+  t.is(come(1), 'later', 'the last ones were many');
+  rest();
+  t.is(come(1), 'at once');
+});
+
+const breathe = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+
+test('large messages wait for the next trip of the loop sooner than small ones', async (t) => {
+  const clock = manualClock();
+  const frames = (bytes: number): readonly Uint8Array[] => [new Uint8Array(bytes)];
+  async function* socket() {
+    for (let i = 0; i < 6; i += 1) yield frames(1 << 20);
+    for (let i = 0; i < 300; i += 1) yield frames(10);
+  }
+  const read: number[] = [];
+  const bursts: number[] = [];
+  readAll(socket(), clock, bytesIn, bytesIn).subscribe((bytes) => read.push(bytes));
+  for (let i = 0; i < 6; i += 1) {
+    await breathe();
+    bursts.push(read.length);
+    clock.runDeferred();
+  }
+  t.deepEqual(bursts, [2, 4, 6, 262, 306, 306]);
+});
+
+/** Work that is done when it is told to. */
+function manualWork(): {
+  readonly work: (batch: readonly number[]) => Promise<string>;
+  readonly batches: (readonly number[])[];
+  readonly finish: () => Promise<void>;
+  readonly fail: (reason: Error) => Promise<void>;
+} {
+  const batches: (readonly number[])[] = [];
+  let settle: { resolve: (value: string) => void; reject: (reason: Error) => void } | null = null;
+  const breathe = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+  return {
+    batches,
+    work: (batch) => {
+      batches.push(batch);
+      return new Promise((resolve, reject) => {
+        settle = { resolve, reject };
+      });
+    },
+    finish: () => {
+      settle?.resolve(`did ${batches.at(-1)?.join(' ')}`);
+      return breathe();
+    },
+    fail: (reason) => {
+      settle?.reject(reason);
+      return breathe();
+    },
+  };
+}
+
+test('what is too heavy for one batch makes several, and nothing is too heavy alone', async (t) => {
+  const { work, batches, finish } = manualWork();
+  const source = new Subject<number>();
+  const limit = { weightOf: (value: number) => value, weightMax: 5 };
+  source.pipe(batchMap(work, 10, limit)).subscribe();
+  for (const value of [1, 2, 3, 4, 9, 0, 5]) source.next(value);
+  for (let i = 0; i < 5; i += 1) await finish();
+  t.deepEqual(batches, [[1], [2, 3], [4], [9], [0, 5]]);
+});
+
+test('whoever unsubscribes while a batch is in flight has no other begun', async (t) => {
+  const { work, batches, finish } = manualWork();
+  const source = new Subject<number>();
+  const subscription = source.pipe(batchMap(work, 10)).subscribe();
+  source.next(1);
+  source.next(2);
+  subscription.unsubscribe();
+  await finish();
+  t.is(batches.length, 1);
+});
+
+test('a source that outruns the limit is a bug, and is called one', (t) => {
+  const { work } = manualWork();
+  const source = new Subject<number>();
+  const errors: unknown[] = [];
+  source.pipe(batchMap(work, 2)).subscribe({ error: (reason) => errors.push(reason) });
+  for (const value of [1, 2, 3]) source.next(value);
+  t.deepEqual(errors, []);
+  source.next(4);
+  t.true(errors[0] instanceof InvariantViolation);
+});
+
+test('a recorded fold gives what the fold gives, and a turn that kills it is written down', async (t) => {
+  const disk = new MemoryDisk();
+  const owner = { cluster: 'test', node: 1, incarnation: 1 };
+  const options = { owner, version: '0', clock: manualClock(), logger: SILENT };
+  const recorder = new FlightRecorder(await Ring.open(disk, 1 << 20), options);
+  const configurations = [{ index: 0, configuration: votersOnly([1, 2, 3]) }];
+  const boot = begin({ id: 1, configurations, settings: SETTINGS, seed: 1 });
+  const recorded = recording(step, recorder);
+
+  const first = recorded({ state: boot }, { now: 1, inputs: [tick] });
+  t.is(first.state, boot);
+  const reason = new Error('a bug');
+  const broken = recording(() => {
+    throw reason;
+  }, recorder);
+  t.is(
+    t.throws(() => broken(first, { now: 2, inputs: [tick, tick] })),
+    reason,
+  );
+  await recorder.close();
+
+  const file = await disk.open(segmentName(1));
+  const { turns } = readSegment(await file.read(0, await file.size()), 'it');
+  t.deepEqual(
+    turns.map(({ turn }) => turn),
+    [
+      { now: 1, inputs: [tick] },
+      { now: 2, inputs: [tick, tick] },
+    ],
+  );
+  t.not(turns[0]?.digest, null);
+  t.is(turns[1]?.digest, null);
+});
+
+const { after } = realClock;
+
+const DAY_MS = 24 * 60 * 60 * 1000;
+
+test('a timer of months does not ring at once', async (t) => {
+  const rung: string[] = [];
+  const cancels = [30 * DAY_MS, 2 ** 31, 365 * DAY_MS, Number.MAX_SAFE_INTEGER].map((ms) =>
+    after(ms, () => rung.push(`${ms}`)),
+  );
+  await new Promise<void>((resolve) => void after(20, resolve));
+  t.deepEqual(rung, []);
+  for (const cancel of cancels) cancel();
+});
+
+test('a timer does not ring before its time, or its owner would have to wake up twice', async (t) => {
+  let early = 0;
+  for (let i = 0; i < 10; i += 1) {
+    const due = realClock.now() + 1.9;
+    await new Promise<void>((resolve) => void after(1.9, resolve));
+    if (realClock.now() < due) early += 1;
+  }
+  // a process that is held up between two lines may still see one
+  t.true(early < 5);
+});
+
+test('a timer that is called off does not ring', async (t) => {
+  let rung = 0;
+  const count = (): void => {
+    rung += 1;
+  };
+  after(1, count)();
+  after(1, count);
+  await new Promise<void>((resolve) => void after(30, resolve));
+  t.is(rung, 1);
+});
+
+test('Timer keeps one timeout pending: start replaces it and stop cancels it', (t) => {
+  const clock = manualClock(0);
+  const firedAt: number[] = [];
+  const timer = new Timer(clock, () => firedAt.push(clock.now()));
+  timer.start(10);
+  timer.start(20);
+  t.true(timer.isPending);
+  clock.advance(20);
+  t.false(timer.isPending);
+  timer.start(5);
+  clock.advance(5);
+  timer.start(5);
+  timer.stop();
+  clock.advance(100);
+  t.deepEqual(firedAt, [20, 25]);
+});
+
+test('a repeated beat takes no turn, and puts off the election by as much as it came later', (t) => {
+  const clock = manualClock();
+  const state = server(1);
+  const turnFilter = new TurnFilter(clock);
+  const decided$ = new Subject<Outcome>();
+  decided$.subscribe((output) => turnFilter.onOutput(output));
+  const ticks: number[] = [];
+  wakeUps(clock, decided$, new PauseDetector(), turnFilter).subscribe(() =>
+    ticks.push(clock.now()),
+  );
+  const isTaken = (term: number, round: number, by = 2): boolean => {
+    const beat = from(by, heartbeat(term, round));
+    if (!turnFilter.acceptHeartbeat(beat)) return false;
+    decided$.next(step(state, { now: clock.now(), inputs: [beat] }));
+    return true;
+  };
+  t.true(isTaken(1, 1));
+  const dueAt = state.electionDeadline;
+  clock.advance(50);
+  t.false(isTaken(1, 1));
+  clock.advance(dueAt - 50);
+  t.deepEqual(ticks, []);
+  clock.advance(50);
+  t.deepEqual(ticks, [dueAt + 50]);
+  t.true(isTaken(1, 2), 'the next one');
+  t.true(isTaken(2, 2, 3), 'that of another leader');
+  t.true(isTaken(1, 2), 'an old one, which has to be told of the term');
+  decided$.next(step(state, { now: clock.now() + 1000, inputs: [] }));
+  t.true(isTaken(2, 2, 3), 'who stands for election hears its leader again');
+  clock.advance(50);
+  t.false(isTaken(2, 2, 3));
+  step(state, { now: clock.now() + 1000, inputs: [] });
+  const refusal = from(2, { kind: 'PreVoteReply', term: 3, granted: false });
+  decided$.next(step(state, { now: clock.now(), inputs: [refusal] }));
+  t.is(turnFilter.electionDelayMs, 0, 'the sign of a leader that is none any more');
+});
+
+test('an input that is fed back from inside a turn waits for the next one', (t) => {
+  const clock = manualClock();
+  const source = new Subject<Input>();
+  const story: string[] = [];
+  const turns = source.pipe(takeTurns(clock, 100));
+  turns.subscribe(({ inputs }) => {
+    story.push(`first sees ${inputs.length}`);
+    if (inputs.includes(tick)) source.next(lost(7));
+    story.push('first is done');
+  });
+
+  source.next(tick);
+  clock.runDeferred();
+  t.deepEqual(story, ['first sees 1', 'first is done']);
+  clock.runDeferred();
+  t.deepEqual(story.slice(2), ['first sees 1', 'first is done']);
+});
+
+test('completion waits for the batch in flight and for those behind it', async (t) => {
+  const { work, finish } = manualWork();
+  const source = new Subject<number>();
+  const story: string[] = [];
+  source
+    .pipe(batchMap(work, 10))
+    .subscribe({ next: (result) => story.push(result), complete: () => story.push('end') });
+  source.next(1);
+  source.next(2);
+  source.complete();
+  t.deepEqual(story, []);
+  await finish();
+  await finish();
+  t.deepEqual(story, ['did 1', 'did 2', 'end']);
+});
+
+const LEADS: Partial<View> = { role: 'leader', term: 2, leader: 1, commit: 5, last: 9 };
+const outcome = (change: Partial<View> = {}): Outcome => quietOutcome({ ...LEADS, ...change });
+const decided = (change: Partial<Decided> = {}, view: Partial<View> = {}): Decided => ({
+  ...decidedOf(outcome(view)),
+  ...change,
+});
+
+test('two decisions in one: all of both lists, the newer of the rest, entries from the log', (t) => {
+  const older = decided({
+    accepted: [{ tokens: [1], first: 6, term: 2 }],
+    release: { upTo: 5, entries: [makeEntry(5, 2, 'noop')], install: null },
+  });
+  const newer = decided({
+    accepted: [{ tokens: [2, 3], first: 7, term: 2 }],
+    readable: [{ tokens: [9], index: 6 }],
+    view: outcome({ commit: 6 }).view,
+  });
+  t.deepEqual(mergeDecided(older, newer), {
+    ...newer,
+    accepted: [...older.accepted, ...newer.accepted],
+    release: { upTo: 5, entries: [], install: null },
+  });
+});
+
+for (const change of [{ role: 'follower' }, { term: 3 }, { leader: 2 }] as Partial<View>[]) {
+  test(`nobody may miss that a lead was lost: ${JSON.stringify(change)}`, (t) => {
+    t.true(isUrgent(decided({}, change), decided()));
+    t.is(mergeDecided(decided(), decided({}, change)), null);
+  });
+}

@@ -1,0 +1,364 @@
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync } from 'node:fs';
+import { type AddressInfo, createConnection, createServer } from 'node:net';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import test, { type ExecutionContext } from 'ava';
+import { Dealer, Subscriber } from 'zeromq';
+import { loadConfig } from '../../../config/load.ts';
+import type { Config } from '../../../config/schema.ts';
+import { freePorts } from '../../../lib/cli/bench/ports.ts';
+import { Client, connect } from '../../../lib/client/client.ts';
+import { encodeRequest } from '../../../lib/protocol/client/request.ts';
+import { decodeEvent } from '../../../lib/protocol/events.ts';
+import { decodeMail, encodeMail } from '../../../lib/protocol/peer/envelope.ts';
+import { makeEntry } from '../../../lib/raft/log/entry.ts';
+import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
+import { ORIGIN } from '../../../lib/raft/types.ts';
+import { bootState, configurationsFrom, startOf } from '../../../lib/server/boot.ts';
+import { limitsOf } from '../../../lib/server/limits.ts';
+import type { StateMachine } from '../../../lib/storage/state-machine.ts';
+import { ConfigError, TransportError } from '../../../lib/util/errors.ts';
+import { SILENT } from '../../../lib/util/logger.ts';
+import { configured } from '../../../streams/index.ts';
+import { runNode } from '../../../streams/run-node.ts';
+import { openMachine } from '../../support/counting-machine.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+
+/** A node by itself, on ports of its own. */
+async function aloneIn(data: string) {
+  const [peer, client, events] = (await freePorts(3)).map((free) => `tcp://127.0.0.1:${free}`);
+  const nodes = JSON.stringify([{ id: 1, peer, client, events }]);
+  return loadConfig({ flags: { data, nodes } });
+}
+
+test('a node that dies tells why, and lets go of everything, though its state machine cannot be closed', async (t) => {
+  const config = await aloneIn(temporaryDirectory(t));
+  const fail = (what: string) => (): never => {
+    throw new Error(what);
+  };
+  const machine: StateMachine = {
+    applied: 0,
+    rev: 0,
+    route: () => null,
+    check: () => null,
+    apply: fail('it cannot be applied'),
+    read: fail('it cannot be read'),
+    close: async () => fail('it cannot be closed')(),
+  };
+  for (const _ of ['first', 'again']) {
+    const { ended } = await runNode(config, 1, SILENT, async () => machine);
+    await t.throwsAsync(ended, { message: 'it cannot be applied' });
+  }
+});
+
+test('a node whose HTTP address is taken never begins its loop', async (t) => {
+  const other = createServer().listen(0, '127.0.0.1');
+  await once(other, 'listening');
+  t.teardown(() => other.close());
+  const { port } = other.address() as AddressInfo;
+  const [peer, client, events] = (await freePorts(3)).map((free) => `tcp://127.0.0.1:${free}`);
+  const node = { id: 1, peer, client, events, http: `http://127.0.0.1:${port}` };
+  const settings = { data: temporaryDirectory(t), nodes: JSON.stringify([node]) };
+  const config = loadConfig({ flags: settings });
+  const said: string[] = [];
+  const logger = { ...SILENT, info: (event: string) => said.push(event) };
+  await t.throwsAsync(runNode(config, 1, logger), {
+    instanceOf: TransportError,
+    message: /cannot listen on http:.* in use/,
+  });
+  t.false(said.includes('role'), 'no turn was taken');
+});
+
+test('a node that still reads back what it has says over HTTP that it lives, and why it does not serve', async (t) => {
+  const [peer, client, events, http] = await freePorts(4);
+  const at = (port?: number): string => `tcp://127.0.0.1:${port}`;
+  const page = `http://127.0.0.1:${http}`;
+  const node = { id: 1, peer: at(peer), client: at(client), events: at(events), http: page };
+  const config = configured({ data: temporaryDirectory(t), nodes: [node] });
+  const seen: unknown[] = [];
+  const { stop } = await runNode(config, 1, SILENT, async (...args) => {
+    for (const path of ['/livez', '/readyz', '/health', '/metrics']) {
+      const reply = await fetch(page + path);
+      seen.push([path, reply.status, /reading back|raftmq_ready 0/.test(await reply.text())]);
+    }
+    return await openMachine(...args);
+  });
+  t.teardown(stop);
+  t.deepEqual(seen, [
+    ['/livez', 200, false],
+    ['/readyz', 503, true],
+    ['/health', 503, false],
+    ['/metrics', 200, true],
+  ]);
+  while ((await fetch(`${page}/readyz`)).status !== 200) await pause(5);
+});
+
+const MACHINE = new URL('../../support/counting-machine.js', import.meta.url);
+
+async function threaded(t: ExecutionContext): Promise<Config> {
+  const [peer, client, events] = (await freePorts(3)).map((free) => `tcp://127.0.0.1:${free}`);
+  const flags = {
+    data: temporaryDirectory(t),
+    nodes: JSON.stringify([{ id: 1, peer, client, events }]),
+    runtime: 'threaded',
+    'wal.segmentBytes': `${1 << 21}`,
+    'raft.heartbeat': '20',
+    'raft.election': '60,120',
+  };
+  return loadConfig({ flags });
+}
+
+test('it serves clients and watchers, stops when told to, and finds its data again', async (t) => {
+  const config = await threaded(t);
+  const [{ client: endpoint, events }] = config.nodes as [Config['nodes'][0]];
+  const client = connect({ endpoints: [endpoint] });
+  t.teardown(() => client.close());
+  const watcher = new Subscriber({ linger: 0 });
+  t.teardown(() => watcher.close());
+  watcher.connect(events);
+
+  const node = await runNode(config, 1, SILENT);
+  watcher.subscribe('kv.b');
+  await client.put('a', 1);
+  const heard = watcher.receive();
+  let told: readonly Buffer[] | null = null;
+  void heard.then((frames) => {
+    told = frames;
+  });
+  // until the subscription has arrived nobody is told
+  while (told === null) await client.put('b', 2);
+  const [topic, body] = (await heard) as [Buffer, Buffer];
+  const event = decodeEvent(topic, body);
+  t.like(event, { topic: 'kv.b', event: { node: 1, key: 'b', value: 2 } });
+  await node.stop();
+
+  const again = await runNode(config, 1, SILENT);
+  const { value } = (await client.get('a')) as { value: unknown };
+  t.is(value, 1);
+  const { applied, uptime } = await client.status();
+  t.true(applied > 0);
+  t.true(uptime >= 0 && uptime < 60_000, 'the thread counts from the start of the node');
+  await again.stop();
+});
+
+test('a client port that is taken is told as by a node of one thread, and nothing stays open', async (t) => {
+  const config = await threaded(t);
+  const port = Number(new URL(config.nodes[0]?.client ?? '').port);
+  const squatter = createServer().listen(port, '127.0.0.1');
+  await once(squatter, 'listening');
+  await t.throwsAsync(runNode(config, 1, SILENT), {
+    instanceOf: TransportError,
+    message: /cannot listen on tcp:\S+ \(client of node 1\): the port is in use/,
+  });
+  squatter.close();
+  await once(squatter, 'close');
+  const node = await runNode(config, 1, SILENT);
+  await node.stop();
+});
+
+test('a state machine comes as a module; a function cannot go to another thread', async (t) => {
+  const config = await threaded(t);
+  await t.throwsAsync(runNode(config, 1, SILENT, openMachine), {
+    instanceOf: ConfigError,
+    message: /give the URL of a module that exports it as openMachine/,
+  });
+  const nothing = new URL('data:text/javascript,export const other = 1;');
+  await t.throwsAsync(runNode(config, 1, SILENT, nothing), {
+    instanceOf: ConfigError,
+    message: /must export a function openMachine/,
+  });
+  const said: string[] = [];
+  const logger = { ...SILENT, info: (event: string) => said.push(event) };
+  for (const runtime of ['threaded', 'async'] as const) {
+    const node = await runNode({ ...config, runtime }, 1, logger, MACHINE);
+    const client = connect({ endpoints: config.nodes.map((address) => address.client) });
+    await client.request('add', {});
+    t.like(await client.request('sum', {}), { sum: runtime === 'threaded' ? 1 : 2 });
+    await client.close();
+    await node.stop();
+  }
+  t.is(said.filter((event) => event === 'machine.open').length, 2);
+});
+
+/** Flags of the whole process, which a thread refuses if it is given them. */
+const FLAGS = ['--max-old-space-size=1000', '--title=raftmq', '--stack-trace-limit=50'];
+
+/** Runs `config` in a process of its own, which does `then` with the `node`. */
+function spawnNode(config: Config, then: string) {
+  const run = new URL('../../../streams/run-node.js', import.meta.url).href;
+  const program = `
+    const { runNode } = await import(${JSON.stringify(run)});
+    const quiet = { debug() {}, info() {}, warn() {}, error() {} };
+    const node = await runNode(${JSON.stringify(config)}, 1, quiet);
+    ${then}`;
+  const child = spawn(process.execPath, [...FLAGS, '--input-type=module', '--eval', program], {
+    stdio: ['pipe', 'ignore', 'pipe'],
+  });
+  let stderr = '';
+  child.stderr.setEncoding('utf8').on('data', (text: string) => {
+    stderr += text;
+  });
+  return { child, stderr: () => stderr };
+}
+
+test('a process that exits at once while the thread has sockets open exits as it wants', async (t) => {
+  const { child, stderr } = spawnNode(await threaded(t), 'process.exit(7);');
+  t.deepEqual(await once(child, 'close'), [7, null], stderr());
+});
+
+test('so does one that exits while the thread waits for a client to read the last replies', async (t) => {
+  const config = await threaded(t);
+  const { child, stderr } = spawnNode(
+    config,
+    `process.stdin.once('data', () => {
+      void node.stop();
+      process.stdin.once('data', () => process.exit(7));
+    });`,
+  );
+  const port = Number(new URL(config.nodes[0]?.client ?? '').port);
+  const client = new Dealer({ receiveHighWaterMark: 1, linger: 0 });
+  t.teardown(() => client.close());
+  client.connect(config.nodes[0]?.client ?? '');
+  await client.send(encodeRequest(1, 'put', { key: 'a', value: 'x'.repeat(1_000_000) }));
+  await client.receive();
+  // taken together, and answered with a few at a time, of which it reads the first
+  await client.send(new Array(50).fill(encodeRequest(2, 'get', { key: 'a', read: 'stale' })));
+  await client.receive();
+  child.stdin.write('stop');
+  while (await isListening(port)) await pause(10);
+  child.stdin.write('exit');
+  t.deepEqual(await once(child, 'close'), [7, null], stderr());
+});
+
+function isListening(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = createConnection(port, '127.0.0.1', () => {
+      socket.destroy();
+      resolve(true);
+    });
+    socket.once('error', () => resolve(false));
+  });
+}
+
+/** What the replies of the older program said (test/fixtures/README.md). */
+const WRITTEN = [
+  { name: 'version-1', lease: 9, session: 16, onceAt: 18 },
+  { name: 'version-2', lease: 11, session: 19, onceAt: 21 },
+  { name: 'version-3', lease: 146241398818648, session: 146241398818655, onceAt: 22 },
+];
+
+for (const { name, lease, session, onceAt } of WRITTEN) {
+  test(`O01: data of an older program open whole: ${name}`, async (t) => {
+    const data = temporaryDirectory(t);
+    const root = join(data, '1');
+    mkdirSync(root);
+    execFileSync('tar', ['-xzf', `test/fixtures/${name}.tar.gz`, '-C', root]);
+    const [peer, events, http] = (await freePorts(3)).map((free) => `tcp://127.0.0.1:${free}`);
+    const endpoint = String(http);
+    const nodes = JSON.stringify([{ id: 1, peer, client: endpoint, events }]);
+    const flags = { cluster: 'kept', data, nodes, 'wal.segmentBytes': '1048576' };
+    const limits = { 'client.valueBytes': '32768' };
+    const config = loadConfig({ flags: { ...flags, ...limits } });
+    const node = await runNode(config, 1, SILENT);
+    const client = new Client({ endpoints: [endpoint] });
+    try {
+      t.like(await client.range(null, null), {
+        entries: [
+          { key: 'a', value: 'second', rev: 4, created: 1, version: 2 },
+          { key: 'b', value: [1, 2.5, null, true], rev: 5, created: 5, version: 1 },
+          { key: 'leased', value: 'until it ends', rev: 2, created: 2, version: 1 },
+        ],
+      });
+      const { changes } = await client.changes(0);
+      t.deepEqual(
+        changes.map(({ rev, key }) => `${rev} ${key}`),
+        ['1 a', '2 leased', '3 once', '4 a', '5 b', '6 once'],
+      );
+      // what was numbered before its cluster had a history goes on in it
+      for (let tries = 0; (await client.status()).history === undefined; tries += 1) {
+        if (tries === 600) throw new Error('the cluster gets no history');
+        await pause(50);
+      }
+      const again = { key: 'once', value: 1, session, seq: 1 };
+      t.like(await client.request('put', again), { rev: 3, index: onceAt }, 'it was written');
+      await client.revokeLease(lease);
+      t.false((await client.get('leased')).found);
+      const { members } = await client.members();
+      t.deepEqual(
+        members.map(({ id }) => id),
+        [1],
+      );
+    } finally {
+      await client.close();
+      await node.stop();
+    }
+  });
+}
+
+const FOUNDING = votersOnly([1]);
+const LATER = votersOnly([1, 2, 3]);
+const SNAPSHOT = { index: 20, term: 3, configuration: LATER, rev: 9, bytes: 100, checksum: 7 };
+const BASE = { index: 12, term: 2 };
+
+test('a log that holds everything begins with the configuration that the cluster began with', (t) => {
+  const whole = { base: ORIGIN, configurations: [{ index: 5, configuration: LATER }] };
+  t.deepEqual(configurationsFrom(FOUNDING, SNAPSHOT, whole), [
+    { index: 0, configuration: FOUNDING },
+    { index: 5, configuration: LATER },
+  ]);
+});
+
+test('a log that has let go of entries goes on at its base, wherever its snapshot ends', (t) => {
+  const compacted = { base: BASE, configurations: [] };
+  t.deepEqual(configurationsFrom(FOUNDING, SNAPSHOT, compacted), [
+    { index: 12, configuration: LATER },
+  ]);
+});
+
+test('S26: it goes by the entry of the configuration, if the snapshot names that and the log does not hold it', (t) => {
+  const compacted = { base: BASE, configurations: [] };
+  const named = (configurationIndex: number) =>
+    configurationsFrom(FOUNDING, { ...SNAPSHOT, configurationIndex }, compacted)[0]?.index;
+  t.is(named(7), 7);
+  t.is(named(12), 12);
+});
+
+test('S26: a snapshot that brings what the log holds too says nothing of what was before that', (t) => {
+  const configurations = [
+    { index: 15, configuration: LATER },
+    { index: 18, configuration: { ...LATER, version: 2 } },
+  ];
+  const snapshot = { ...SNAPSHOT, configuration: { ...LATER, version: 2 }, configurationIndex: 18 };
+  t.deepEqual(configurationsFrom(FOUNDING, snapshot, { base: BASE, configurations }), [
+    { index: 12, configuration: LATER },
+    ...configurations,
+  ]);
+});
+
+test('a server that has run before may have promised its loyalty, also if it has stored no term', (t) => {
+  const log = { base: ORIGIN, last: ORIGIN, terms: [], tail: [], configurations: [] };
+  const recovered = {
+    log: { ...log, hard: { term: 0, vote: null } },
+    snapshot: null,
+    machine: { applied: 0 },
+  } as unknown as Parameters<typeof bootState>[1];
+  const [fresh, again] = [true, false].map((isNew) => {
+    return bootState({ id: 1, founders: [], isNew, ...startOf(configured({})) }, recovered);
+  });
+  t.like(fresh?.role, { name: 'follower', heardAt: Number.NEGATIVE_INFINITY });
+  t.like(again?.role, { name: 'follower', heardAt: again?.now });
+});
+
+test('a follower takes the largest value that any node may be set to take, whatever its own settings', (t) => {
+  const flags = { 'client.valueBytes': '1024' };
+  const limits = limitsOf(loadConfig({ flags }));
+  const entries = [makeEntry(1, 1, 'command', Buffer.alloc(64 << 20))];
+  const prev = { index: 0, term: 0 };
+  const message = { kind: 'AppendEntries', term: 1, prev, entries, commit: 0 } as const;
+  const of = (node: number) => ({ cluster: 'test', node, incarnation: node });
+  const frames = encodeMail({ from: 1, to: 2, message }, of(1));
+  t.like(decodeMail(frames, of(2), limits), { kind: 'Received', from: 1 });
+  t.true(frames.every(({ length }) => length <= limits.peerFrameBytes));
+});

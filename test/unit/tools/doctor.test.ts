@@ -1,0 +1,363 @@
+import {
+  chmodSync,
+  chownSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statfsSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import test from 'ava';
+import { makeEntry } from '../../../lib/raft/log/entry.ts';
+import { encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
+import { foundedBy } from '../../../lib/raft/membership/quorum.ts';
+import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
+import { openDataDirectory } from '../../../lib/storage/data-dir/data-directory.ts';
+import type { Disk, DiskFile } from '../../../lib/storage/fs/disk.ts';
+import { readOnlyDisk, realDisk } from '../../../lib/storage/fs/node-disk.ts';
+import { examineLog } from '../../../lib/storage/wal/recover.ts';
+import { ownerCheck, segmentName } from '../../../lib/storage/wal/segment.ts';
+import { SegmentFiles } from '../../../lib/storage/wal/segment-files.ts';
+import { checkDirectory } from '../../../lib/tools/doctor/check-directory.ts';
+import { checkRecordings, checkRights, checkSpace } from '../../../lib/tools/doctor/check-files.ts';
+import type { Finding } from '../../../lib/tools/doctor/finding.ts';
+import { findLostIdentity, readLog } from '../../../lib/tools/doctor/read-log.ts';
+import { Closers } from '../../../lib/util/cleanup-stack.ts';
+import { fingerprint } from '../../support/fingerprint.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { OPTIONS, SECOND } from '../storage/wal-corruption.ts';
+import { chance, entries, hard, openLog, write } from '../storage/wal-fixture.ts';
+import { changeFile, DAMAGES } from './corruption-cases.ts';
+import {
+  EXPECTED,
+  findings,
+  LAST,
+  leftBy,
+  membersOf,
+  NODE,
+  refusalOfStart,
+} from './node-directory.ts';
+
+for (const [name, { how = 'closed', damage, said, last = LAST }] of Object.entries(DAMAGES)) {
+  test(`of ${name} doctor and log say what a start makes of it`, async (t) => {
+    const root = await leftBy(t, how);
+    damage(root);
+    const found = (await findings(root)).filter(({ level }) => level !== 'ok');
+    t.is(found.length, said.length, JSON.stringify(found));
+    for (const [level, part, says, code = null] of said) {
+      const isTold = found.some(
+        (one) => one.part === part && one.level === level && one.says.includes(says),
+      );
+      t.true(isTold, `${part}: ${says} in ${JSON.stringify(found)}`);
+      t.true(found.some((one) => one.level === level && one.code === code));
+    }
+    const refusal = found.find(({ level }) => level === 'refuses');
+    if (refusal?.part !== 'identity') t.is(await faultOfLog(root), messageOfLog(refusal));
+    const reason = await refusalOfStart(root, last);
+    t.deepEqual([refusal?.code, refusal?.says], [reason?.code, reason?.message]);
+  });
+}
+
+/** Why `raftmq log` cannot show all of a log; null if it can, or there is none. */
+async function faultOfLog(root: string): Promise<string | null> {
+  const log = await readLog(join(root, 'wal'));
+  await log?.close();
+  return log?.fault?.message ?? null;
+}
+
+function messageOfLog(refusal: Finding | undefined): string | null {
+  return refusal?.part === 'log' ? refusal.says : null;
+}
+
+test('a snapshot is told with what it says about itself', async (t) => {
+  const told = (await findings(await leftBy(t, 'compacted'))).find(
+    ({ part }) => part === 'snapshots',
+  );
+  t.regex(
+    told?.says ?? '',
+    /\.snapshot: taken here, entry 16 of term 1, rev 16, \d+ bytes as they were written, voters 1, 2, 3.* \(entry 3\)$/,
+  );
+});
+
+test('a directory that the configuration does not name is a warning, one of another cluster is refused', async (t) => {
+  const root = await leftBy(t, 'closed');
+  const among = (ids: number[], name = 'test') =>
+    findings(root, { ...EXPECTED, cluster: { name, nodes: membersOf(ids) } });
+  const strange = (await among([4, 5])).filter(({ level }) => level === 'warning');
+  t.regex(strange[0]?.says ?? '', /names the nodes 4, 5, and none of them is 1/);
+  const foreign = (await among([1, 2, 3], 'prod')).filter(({ level }) => level === 'refuses');
+  t.deepEqual(
+    foreign.map(({ part, code }) => [part, code]),
+    [['identity', 'FOREIGN']],
+  );
+  const alone = await findings(root, { ...EXPECTED, cluster: null });
+  t.true(alone.every(({ level }) => level === 'ok' || level === 'note'));
+});
+
+/** What is free on a disk, what its log takes, and what is said of both. */
+const ROOM: readonly (readonly [disk: object, log: object | null, level: string, says: RegExp])[] =
+  [
+    [{}, {}, 'ok', /./],
+    [
+      {},
+      { activeBytes: 2 ** 60 },
+      'warning',
+      /bytes free on the disk of .* takes \d+: .*; make room/,
+    ],
+    [{}, { activeBytes: 2 ** 60, spareBytes: 2 ** 60 }, 'ok', /./],
+    [{ bavail: 0, bfree: 0 }, {}, 'refuses', /^0 bytes free .* make room/],
+    [{ bavail: 0, bfree: 0 }, null, 'refuses', /^0 bytes free .* make room/],
+    [{ ffree: 0 }, {}, 'refuses', /^no inodes free/],
+    // a file system that counts none
+    [{ files: 0, ffree: 0 }, {}, 'ok', /./],
+  ];
+
+test('no room for the next segment is a warning before it is an end, as of a start', (t) => {
+  const root = temporaryDirectory(t);
+  const whole = { ...statfsSync(root), bsize: 4096, bavail: 99, bfree: 99, files: 9, ffree: 9 };
+  for (const [disk, log, level, says] of ROOM) {
+    const facts = log && { last: LAST, activeBytes: 0, spareBytes: 0, ...log };
+    const segmentBytes = log && 'activeBytes' in log ? 2 ** 60 : 8192;
+    const [found] = checkSpace(root, facts, segmentBytes, () => ({ ...whole, ...disk }));
+    t.like(found, { level, code: level === 'refuses' ? 'FULL' : null } as never);
+    t.regex(found?.says ?? '', says);
+  }
+});
+
+test('a disk that takes no writes is refused', (t) => {
+  const [found, ...others] = checkRights(temporaryDirectory(t), () => {
+    throw Object.assign(new Error('read-only'), { code: 'EROFS' });
+  });
+  t.deepEqual([found?.level, others], ['refuses', []]);
+  t.regex(found?.says ?? '', /mounted read-only.*remount,rw/);
+});
+
+test('the database of a node that starts meanwhile is not looked into', async (t) => {
+  const root = await leftBy(t, 'closed');
+  const parts: string[] = [];
+  for await (const { part } of checkDirectory(root, EXPECTED)) {
+    parts.push(part);
+    if (part !== 'space') continue;
+    const directory = await openDataDirectory(root, NODE);
+    t.teardown(() => directory.close());
+  }
+  t.deepEqual(parts, ['rights', 'lock', 'identity', 'log', 'space']);
+});
+
+test('whatever is in the files, it comes to the verdict of a start', async (t) => {
+  const random = chance(7);
+  const verdicts = new Map<string, number>();
+  for (let round = 0; round < 30; round += 1) {
+    const root = await leftBy(t, random() < 0.5 ? 'closed' : 'killed');
+    // LMDB itself reads data.mdb, and ends the process over what a stamp wrongly vouches for
+    const names = ['identity.json', 'lock', 'db/stamp.json'].concat(
+      readdirSync(join(root, 'wal')).flatMap((name) => [`wal/${name}`, `wal/${name}`]),
+    );
+    const name = names[Math.floor(random() * names.length)] as string;
+    changeFile(join(root, name), (bytes) => {
+      const used = Math.max(1, bytes.length);
+      for (let i = 0; i < 1 + random() * 40; i += 1) {
+        bytes[Math.floor(random() * used)] = Math.floor(random() * 256);
+      }
+    });
+    const refused = (await findings(root)).find(({ level }) => level === 'refuses');
+    const reason = await refusalOfStart(root);
+    t.deepEqual([refused?.code, refused?.says], [reason?.code, reason?.message], name);
+    const verdict = reason?.code ?? 'starts';
+    verdicts.set(verdict, (verdicts.get(verdict) ?? 0) + 1);
+  }
+  t.true((verdicts.get('starts') ?? 0) > 3 && (verdicts.get('CORRUPT') ?? 0) > 5);
+});
+
+const isRoot = process.getuid?.() === 0;
+
+test('files of another user are a warning', async (t) => {
+  const root = await leftBy(t, 'closed');
+  if (!isRoot) {
+    t.pass('only root can give files away');
+    return;
+  }
+  chownSync(join(root, 'wal', SECOND), 12_345, 12_345);
+  const [found] = (await findings(root)).filter(({ level }) => level === 'warning');
+  t.regex(found?.says ?? '', /000000000002\.wal: owned by another user .* chown them alike/);
+});
+
+test('what may not be written is refused, as a start would', async (t) => {
+  const root = await leftBy(t, 'closed');
+  if (isRoot) {
+    t.pass('root may do everything');
+    return;
+  }
+  chmodSync(join(root, 'wal', SECOND), 0o400);
+  const before = fingerprint(root);
+  const refused = (await findings(root)).find(({ level }) => level === 'refuses');
+  t.regex(refused?.says ?? '', /cannot open .*000000000002\.wal.*give this user the right/);
+  t.is(fingerprint(root), before);
+  t.is((await refusalOfStart(root))?.code, 'IO');
+});
+
+test('recordings that may not be read or written are a warning: the node starts without them', async (t) => {
+  if (isRoot) {
+    t.pass('root may do everything');
+    return;
+  }
+  const root = await leftBy(t, 'closed');
+  const flight = join(root, 'flight');
+  mkdirSync(flight);
+  writeFileSync(join(flight, '0000000001.flight'), '');
+  for (const path of [join(flight, '0000000001.flight'), flight]) {
+    chmodSync(path, 0);
+    t.is(await refusalOfStart(root), null);
+    const levels: string[] = [];
+    const warned: string[] = [];
+    for await (const { level, says } of checkDirectory(root, EXPECTED)) {
+      levels.push(level);
+      if (level === 'warning') warned.push(says);
+    }
+    t.false(levels.includes('refuses'));
+    t.deepEqual([warned.length, warned[0]?.startsWith(`cannot open ${path}: `)], [1, true]);
+    chmodSync(path, 0o700);
+  }
+});
+
+test('a recording that its node removes just then is no fault', (t) => {
+  const root = temporaryDirectory(t);
+  mkdirSync(join(root, 'flight'));
+  symlinkSync(join(root, 'gone'), join(root, 'flight', '0000000001.flight'));
+  t.deepEqual(
+    [...checkRecordings(root)].map(({ level }) => level),
+    ['ok'],
+  );
+});
+
+test.serial(
+  'without a place for temporary files the database is not looked into, which is no refusal',
+  async (t) => {
+    const root = await leftBy(t, 'closed');
+    process.env['TMPDIR'] = '/no/where';
+    const found = (await findings(root)).filter(({ level }) => level !== 'ok');
+    delete process.env['TMPDIR'];
+    t.deepEqual(
+      found.map(({ level, part }) => [level, part]),
+      [['warning', 'database']],
+    );
+  },
+);
+
+/** A disk whose log goes on, as `goOn` does it, whenever a reader turns to what follows the end. */
+function moving(disk: Disk, goOn: () => Promise<void>): Disk {
+  return {
+    ...disk,
+    path: disk.path,
+    list: () => disk.list(),
+    open: async (name) => {
+      const file = await disk.open(name);
+      let sizes = 0;
+      return {
+        name,
+        // asked for once to check the header, and once more before the rest is searched
+        size: async () => {
+          sizes += 1;
+          if (sizes === 2) await goOn();
+          return file.size();
+        },
+        read: (position, length) => file.read(position, length),
+        close: () => file.close(),
+      } as DiskFile;
+    },
+  };
+}
+
+test('what a running node writes between two looks is damage to a hasty reader, not to a patient one', async (t) => {
+  const directory = await openDataDirectory(join(temporaryDirectory(t), '1'), NODE);
+  t.teardown(() => directory.close());
+  const owner = { ...NODE, incarnation: directory.incarnation };
+  for (const times of [1, 3, 100]) {
+    const disk = new MemoryDisk();
+    const { store } = await openLog(disk, { segmentBytes: 1 << 20, owner });
+    let index = 1;
+    let left = times;
+    const goOn = async (): Promise<void> => {
+      for (let i = 0; i < 2 && left > 0; i += 1) {
+        await store.commit([write(entries(index, 1, 'x'), hard(1))]);
+        index += 1;
+      }
+      left -= 1;
+    };
+    const seen = moving(disk, goOn);
+    const hasty = await examineLog(new SegmentFiles(seen, ownerCheck(owner)), []);
+    t.regex(hasty.fault?.message ?? '', /no intact batch, although .* was written after it/);
+    left = times;
+    const patient = await readLog(directory.walPath, seen);
+    t.deepEqual([patient?.fault, patient?.torn], [null, null]);
+    t.true((patient?.scan?.positions.last.index ?? 0) >= 2, `${times}`);
+    await store.close();
+  }
+});
+
+test('what a node that starts while its log is read does to it is not taken for damage', async (t) => {
+  const root = await leftBy(t, 'killed');
+  const directory = await openDataDirectory(root, NODE);
+  await directory.close();
+  const owner = { ...NODE, incarnation: directory.incarnation };
+  const path = join(root, 'wal');
+  // as one that was made in advance: a start removes it
+  writeFileSync(join(path, segmentName(4)), '');
+  const running = new Closers();
+  t.teardown(() => running.close());
+  const disk = readOnlyDisk(path);
+  const seen: Disk = {
+    ...disk,
+    open: async (name) => {
+      if (name === segmentName(4)) {
+        running.add(await openDataDirectory(root, NODE));
+        running.add((await openLog(realDisk(path), { ...OPTIONS, owner })).store);
+      }
+      return disk.open(name);
+    },
+  };
+  const found = await readLog(path, seen);
+  await found?.close();
+  t.deepEqual([found?.fault, found?.holder], [null, `${process.pid}`]);
+  t.is(found?.scan?.positions.last.index, LAST);
+});
+
+test('the log tells what a lost identity has to say, and proves it', async (t) => {
+  const root = join(temporaryDirectory(t), '1');
+  const directory = await openDataDirectory(root, NODE);
+  const { incarnation } = directory;
+  const { store } = await openLog(realDisk(directory.walPath), { owner: { ...NODE, incarnation } });
+  // whom a leader has heard it names by their incarnations
+  const heard = NODE.members.map((one) => ({
+    ...one,
+    incarnation: one.id === 1 ? incarnation : 7,
+  }));
+  const payload = encodeConfiguration(foundedBy(heard));
+  await store.commit([write([makeEntry(1, 1, 'config', payload)], hard(1))]);
+  await store.close();
+  await directory.close();
+  const file = join(root, 'identity.json');
+  const lost = JSON.parse(readFileSync(file, 'utf8'));
+  rmSync(file);
+
+  t.is(await findLostIdentity(root, ['another']), null);
+  const text = await findLostIdentity(root, ['another', 'test']);
+  t.deepEqual(JSON.parse(text ?? ''), lost);
+  const said: Finding[] = [];
+  for await (const found of checkDirectory(root, EXPECTED)) {
+    if (found.part === 'identity') said.push(found);
+  }
+  t.deepEqual(
+    said.map(({ level }) => level),
+    ['refuses', 'note'],
+  );
+  t.true(said[1]?.says.endsWith(`identity.json has to say: ${text}`));
+
+  writeFileSync(file, text ?? '');
+  const again = await openDataDirectory(root, NODE);
+  t.is(again.incarnation, incarnation);
+  await again.close();
+});

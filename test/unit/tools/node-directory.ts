@@ -1,0 +1,186 @@
+import { deepEqual } from 'node:assert/strict';
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test from 'ava';
+import { openDatabase } from '../../../lib/kv/open.ts';
+import { encodeRequest } from '../../../lib/protocol/client/request.ts';
+import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
+import { foundedBy } from '../../../lib/raft/membership/quorum.ts';
+import type { Member } from '../../../lib/raft/types.ts';
+import {
+  type DataDirectory,
+  openDataDirectory,
+} from '../../../lib/storage/data-dir/data-directory.ts';
+import { foundersOf } from '../../../lib/storage/data-dir/identity.ts';
+import { realDisk } from '../../../lib/storage/fs/node-disk.ts';
+import type { Recovered } from '../../../lib/storage/log-store.ts';
+import { type RecoveredServer, recoverServer } from '../../../lib/storage/recover-node.ts';
+import type { StateMachine } from '../../../lib/storage/state-machine.ts';
+import type { Owner } from '../../../lib/storage/wal/segment.ts';
+import { checkDirectory, type Expectation } from '../../../lib/tools/doctor/check-directory.ts';
+import type { Finding } from '../../../lib/tools/doctor/finding.ts';
+import { Closers } from '../../../lib/util/cleanup-stack.ts';
+import { StorageError } from '../../../lib/util/errors.ts';
+import { fingerprint } from '../../support/fingerprint.ts';
+import { temporaryDirectory } from '../../support/temporary.ts';
+import { LIMITS, memoryMachine, read } from '../kv/state-machine-fixture.ts';
+import type { Files } from '../storage/wal-corruption.ts';
+import { OPTIONS } from '../storage/wal-corruption.ts';
+import { hard, ManualTimer, openLog, readRange, write } from '../storage/wal-fixture.ts';
+
+/** Data directories of a node on a real disk: to damage, to look into and to start. */
+
+/** Nodes on loopback, as a cluster begins with them. */
+export function membersOf(ids: readonly number[]): readonly Member[] {
+  const at = (port: number): string => `tcp://127.0.0.1:${port}`;
+  const places = (id: number) => ({
+    peer: at(7100 + id),
+    client: at(7200 + id),
+    events: at(7300 + id),
+  });
+  return foundersOf(ids.map((id) => ({ id, ...places(id) })));
+}
+
+export const NODE = { cluster: 'test', node: 1, members: membersOf([1, 2, 3]) };
+export const EXPECTED: Expectation = {
+  cluster: { name: NODE.cluster, nodes: NODE.members },
+  segmentBytes: OPTIONS.segmentBytes,
+};
+export const LAST = 16;
+
+const templates = mkdtempSync(join(tmpdir(), 'raftmq-templates-'));
+test.after.always(() => rmSync(templates, { recursive: true, force: true }));
+
+/** A put of some 600 bytes: a batch of two sectors. */
+function entryAt(index: number): Entry {
+  const put = { key: `k${index % 7}`, value: `${index}`.padEnd(560, 'x') };
+  return makeEntry(index, 1, 'command', encodeRequest(index, 'put', put));
+}
+
+/** Made once: sixteen entries in three segments, applied; `closed` in order, as of a kill, or compacted. */
+const made = makeTemplates();
+
+async function makeTemplates(): Promise<void> {
+  const root = join(templates, 'closed');
+  const directory = await openDataDirectory(root, NODE);
+  // the log that a directory comes with has a large first segment
+  for (const name of readdirSync(directory.walPath)) rmSync(join(directory.walPath, name));
+  const owner = { ...NODE, incarnation: directory.incarnation };
+  const { store } = await openLog(realDisk(directory.walPath), { ...OPTIONS, owner });
+  const { machine } = await openDatabase({
+    directory: directory.dbPath,
+    logLast: LAST,
+    limits: LIMITS,
+  });
+  for (let index = 1; index <= LAST; index += 1) {
+    const stored = [entryAt(index)];
+    await store.commit([write(stored, hard(1))]);
+    machine.apply(stored);
+  }
+  // a copy brings the file to where the database is
+  await machine.copy(async () => {});
+  cpSync(root, join(templates, 'killed'), { recursive: true });
+  await machine.close();
+  await store.close();
+  await directory.close();
+  await compact();
+}
+
+/** The same with a snapshot of all there is, and a log that begins as late as it may. */
+async function compact(): Promise<void> {
+  const root = join(templates, 'compacted');
+  cpSync(join(templates, 'closed'), root, { recursive: true });
+  const opened = new Closers();
+  const directory = opened.add(await openDataDirectory(root, NODE));
+  const owner = { ...NODE, incarnation: directory.incarnation };
+  const { log, machine, snapshots } = await startIn(directory, owner);
+  opened.add(log.store);
+  opened.add(machine);
+  const configuration = { ...foundedBy(NODE.members), version: 2 };
+  await snapshots.take(() => ({ index: 3, configuration }));
+  const base = await log.store.compact(LAST);
+  if (base.index === 0) throw new Error('nothing was compacted');
+  await opened.close();
+}
+
+/** A copy of one of them, in a directory by the number of the node. */
+export async function leftBy(
+  t: { teardown(undo: () => void): void },
+  how: 'closed' | 'killed' | 'compacted',
+): Promise<string> {
+  await made;
+  const root = join(temporaryDirectory(t), '1');
+  cpSync(join(templates, how), root, { recursive: true });
+  return root;
+}
+
+/** Changes the files of the log. */
+export function changeLog(root: string, change: (files: Files) => Files): void {
+  const wal = join(root, 'wal');
+  const before = Object.fromEntries(
+    readdirSync(wal).map((name) => [name, readFileSync(join(wal, name))]),
+  );
+  for (const name of Object.keys(before)) rmSync(join(wal, name));
+  for (const [name, bytes] of Object.entries(change(before))) {
+    writeFileSync(join(wal, name), bytes);
+  }
+}
+
+/** What the doctor says; nothing is changed by it. */
+export async function findings(root: string, expected = EXPECTED): Promise<readonly Finding[]> {
+  const before = fingerprint(root);
+  const found: Finding[] = [];
+  for await (const one of checkDirectory(root, expected)) found.push(one);
+  if (fingerprint(root) !== before) throw new Error(`${root} was changed`);
+  return found;
+}
+
+/** What a start makes of the files of a node. */
+export function startIn(
+  { walPath, snapshotsPath, dbPath }: DataDirectory,
+  owner: Owner,
+): Promise<RecoveredServer> {
+  const files = {
+    wal: realDisk(walPath),
+    snapshots: realDisk(snapshotsPath),
+    openMachine: async (logLast: number) =>
+      (await openDatabase({ directory: dbPath, logLast, limits: LIMITS })).machine,
+  };
+  return recoverServer(files, { ...OPTIONS, owner, tailBytes: 1 << 20, timer: new ManualTimer() });
+}
+
+/**
+ * Starts as a node does, without its sockets.
+ *
+ * @param last the newest entry that has to be there then, and in the database.
+ * @returns why it does not start, or null.
+ */
+export async function refusalOfStart(root: string, last?: number): Promise<StorageError | null> {
+  const opened = new Closers();
+  try {
+    const directory = opened.add(await openDataDirectory(root, NODE));
+    const owner = { ...NODE, incarnation: directory.incarnation };
+    const { log, machine } = await startIn(directory, owner);
+    opened.add(log.store);
+    opened.add(machine);
+    if (last !== undefined) await mustHold(log, machine, last);
+    return null;
+  } catch (reason) {
+    if (!(reason instanceof StorageError)) throw reason;
+    return reason;
+  } finally {
+    await opened.close();
+  }
+}
+
+async function mustHold(log: Recovered, machine: StateMachine, last: number): Promise<void> {
+  if (log.last.index !== last) throw new Error(`the log ends at ${log.last.index}, not at ${last}`);
+  if (machine.applied < last) {
+    machine.apply(await readRange(log.store, machine.applied + 1, last));
+  }
+  const whole = memoryMachine();
+  whole.apply(Array.from({ length: last }, (_, i) => entryAt(i + 1)));
+  const all = { op: 'changes', since: 0 };
+  deepEqual(read(machine, all), read(whole, all));
+}

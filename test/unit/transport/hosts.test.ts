@@ -1,0 +1,32 @@
+import { setTimeout } from 'node:timers/promises';
+import test from 'ava';
+import { Dealer, Router } from 'zeromq';
+import { freePorts } from '../../../lib/cli/bench/ports.ts';
+import { Hosts } from '../../../lib/util/hosts.ts';
+
+test('a name without an answer holds up no other, and a host that has moved is found', async (t) => {
+  const [port] = await freePorts(1);
+  const there = { gone: new Promise<never>(() => {}), here: ['127.0.0.2', '127.0.0.1'] };
+  const hosts = new Hosts(2, async (name) => there[name as keyof typeof there], 1);
+  const endpoint = `tcp://here:${port}`;
+  const router = new Router({ linger: 0 });
+  await router.bind(`tcp://127.0.0.1:${port}`);
+  const received = router.receive();
+  const [stuck, first, second] = [new Dealer(), new Dealer(), new Dealer()] as const;
+  t.teardown(() => {
+    for (const socket of [router, stuck, first, second]) socket.close();
+  });
+
+  hosts.connect(stuck, `tcp://gone:${port}`);
+  hosts.connect(first, endpoint);
+  t.false(await hosts.hasMoved(stuck, `tcp://gone:${port}`), 'nobody knows where it is');
+  let hasMoved = false;
+  for (let asked = 0; asked < 3 && !hasMoved; asked++) {
+    await setTimeout(1);
+    hasMoved = await hosts.hasMoved(first, endpoint);
+  }
+  t.true(hasMoved);
+  hosts.connect(second, endpoint);
+  await second.send('found');
+  t.is(String((await received)[1]), 'found');
+});

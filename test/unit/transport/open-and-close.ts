@@ -1,0 +1,19 @@
+/** Opens two nodes that talk, closes them, and leaves nothing that keeps the process alive. */
+
+import type { Addresses } from '../../../lib/transport/network.ts';
+import { openNetwork } from '../../../lib/transport/open-network.ts';
+import { SILENT } from '../../../lib/util/logger.ts';
+import { LIMITS } from './network-fixture.ts';
+
+const all: readonly Addresses[] = JSON.parse(process.argv[2] ?? '[]');
+const networks = await Promise.all(
+  all.map((self) => openNetwork({ self, limits: LIMITS, logger: SILENT })),
+);
+process.disconnect();
+for (const [i, { setPeers }] of networks.entries()) setPeers(all.filter((_, j) => j !== i));
+const [one, two] = networks;
+if (!one || !two) throw new Error('give two nodes');
+for await (const { up } of one.links) if (up) break;
+one.toPeer(2, [Buffer.alloc(1000)]);
+for await (const frames of two.fromPeers) if (frames.length === 1) break;
+await Promise.all(networks.map((network) => network.close()));

@@ -1,0 +1,129 @@
+import {
+  type Argument,
+  type ArgumentTable,
+  CONDITION,
+  OPERATIONS,
+  type Operation,
+} from '../../../../../lib/protocol/client/operations.ts';
+import { pack } from '../../../../../lib/protocol/msgpack/encode.ts';
+import { Raw } from '../../../../../lib/protocol/msgpack/raw.ts';
+import { Chance } from '../../../../../lib/sim/prng.ts';
+
+type Fields = Record<string, unknown>;
+
+const raw = (hex: string): Raw => new Raw(Buffer.from(hex, 'hex'));
+export const nested = (depth: number): Raw => raw(`${'91'.repeat(depth)}01`);
+
+/** The IDs of the session and the lease that the first two entries of a new database create. */
+export const SESSION = 1;
+export const LEASE = 2;
+export const KEYS = ['a', 'b', 'deep', 'orders/1', 'k'.repeat(40), 'k'.repeat(300), 'é'];
+
+const NUMBERS: readonly unknown[] = [
+  ...[0, 1, 2, -1, 1.5, 127, 128, 65_536, 600_000, 600_001, Number.NaN, Number.POSITIVE_INFINITY],
+  ...[31, 32, 48, 53].flatMap((bits) => [2 ** bits - 1, 2 ** bits]),
+  ...[2 ** 48 + SESSION, 2 ** 48 + LEASE, 2n ** 64n - 1n, -(2n ** 63n)],
+  // Negative zero, and the number 1 in every wider encoding.
+  ...['cb8000000000000000', 'cc01', 'cd0001', 'ce00000001', 'cf0000000000000001', 'd001'].map(raw),
+  ...['d30000000000000001', 'ca3f800000', 'cb3ff0000000000000'].map(raw),
+];
+
+const OTHER_VALUES: readonly unknown[] = [
+  ...[null, true, false, '', '\0', 'keep', '__proto__', 'constructor', '😀'.repeat(41), [], {}],
+  ...[1024, 1025, 1026, 5000].map((length) => 'x'.repeat(length)),
+  ...[Buffer.alloc(0), Buffer.from('a'), new Date(0), [[]], [null], [{}], { value: 1, rev: 1 }],
+  ...[...[509, 510, 511, 512].map(nested), [nested(512)]],
+  // Invalid UTF-8, wide strings, extensions, bad timestamps and unusual map keys.
+  ...['a1ff', 'a3eda080', 'd90161', 'da000161', 'db0000000161', 'd40000', 'd47240'].map(raw),
+  ...['d4ff00', 'd7ffffffffffffffffff', `c70cff${'7f'.repeat(12)}`, '820101c0c0'].map(raw),
+  ...['81a95f5f70726f746f5f5f80', '82a16101a16102'].map(raw),
+];
+
+/** A valid msgpack value that is at a limit, or that an argument is unlikely to expect. */
+export function hostileValue(random: Chance): unknown {
+  return random.pick(random.happens(0.5) ? NUMBERS : OTHER_VALUES);
+}
+
+function listOf(random: Chance, item: () => unknown): unknown[] {
+  const length = random.happens(0.02) ? random.pick([64, 65, 128, 129]) : random.whole(0, 3);
+  return length > 3 ? new Array(length).fill(item()) : Array.from({ length }, item);
+}
+
+const TABLE: Readonly<Record<string, Operation>> = OPERATIONS;
+const NAMES = Object.keys(TABLE);
+const STEPS = NAMES.filter((name) => TABLE[name]?.isStep);
+
+function step(random: Chance): Fields {
+  const op = random.pick(STEPS);
+  const { read, atLeast, quorum, ...args } = TABLE[op]?.args ?? {};
+  return { op, ...argumentsFor(args, random) };
+}
+
+function memberChange(random: Chance): Fields {
+  const op = random.pick(['add', 'update', 'promote', 'demote', 'remove']);
+  const { node, ...rest } = argumentsFor(TABLE[`member.${op}`]?.args ?? {}, random);
+  return op === 'add' || op === 'update' ? { op, node, ...rest } : { op, id: node };
+}
+
+const PLAUSIBLE: Record<Argument['type'], (random: Chance, argument: Argument) => unknown> = {
+  key: (random) => random.pick(KEYS),
+  value: hostileValue,
+  expect: (random) => random.pick([{ absent: true }, { rev: 1 }, { value: hostileValue(random) }]),
+  holder: (random) => random.pick([LEASE, 'keep']),
+  bound: (random) => random.pick(['', ...KEYS]),
+  uint: (random, { min, max }) => random.pick([min, max, SESSION, LEASE]),
+  boolean: (random) => random.happens(0.5),
+  mode: (random) => random.pick(['linearizable', 'lease', 'stale']),
+  quorum: (random) => listOf(random, () => random.pick(NUMBERS)),
+  member: (random) => random.whole(1, 3),
+  endpoint: (random) => `tcp://node.invalid:${random.whole(0, 66_000)}`,
+  node: (random, { members = {} }) => argumentsFor(members, random),
+  conditions: (random) => listOf(random, () => argumentsFor(CONDITION, random)),
+  steps: (random) => listOf(random, () => step(random)),
+  changes: (random) => listOf(random, () => memberChange(random)),
+};
+
+function argumentsFor(table: ArgumentTable, random: Chance): Fields {
+  const fields: Fields = {};
+  for (const [name, argument] of Object.entries(table)) {
+    if (random.happens(argument.optional ? 0.6 : 0.02)) continue;
+    const generate = random.happens(0.12) ? hostileValue : PLAUSIBLE[argument.type];
+    fields[name] = generate(random, argument);
+  }
+  return fields;
+}
+
+/** A well-formed request for any operation, some of whose arguments have hostile values. */
+export function generateRequest(random: Chance): Buffer {
+  const op = random.pick(random.happens(0.4) ? ['put', 'put', 'get'] : NAMES);
+  const number = (usual: number): unknown => (random.happens(0.12) ? random.pick(NUMBERS) : usual);
+  const args = argumentsFor(TABLE[op]?.args ?? {}, random);
+  const fields = Object.entries({
+    id: number(random.whole(0, 70_000)),
+    op,
+    ...((random.happens(0.2) || 'atLeast' in args) && { timeout: number(50) }),
+    ...(random.happens(0.05) && { history: number(7) }),
+    ...(random.happens(0.35) && { session: number(SESSION), seq: number(random.whole(1, 5)) }),
+    ...(random.happens(0.05) && { acked: number(0) }),
+    ...args,
+  });
+  // Any field can come last, where a parser is most likely to read past the end.
+  fields.push(...fields.splice(0, random.whole(0, fields.length)));
+  return pack(Object.fromEntries(fields));
+}
+
+/** A frame of one or more such requests. */
+export function generateFrame(random: Chance): Buffer {
+  const length = random.pick([1, 1, 1, 2, 5]);
+  return Buffer.concat(Array.from({ length }, () => generateRequest(random)));
+}
+
+export function sampleFrames(): readonly Buffer[] {
+  const random = new Chance(1);
+  const fastPath = KEYS.flatMap((key) => [
+    pack({ id: 1, op: 'get', key }),
+    pack({ id: 300, op: 'put', value: { list: [1, 'x'] }, key }),
+    pack({ key, value: 'v', op: 'put', timeout: 50, session: SESSION, seq: 2, acked: 1, id: 2 }),
+  ]);
+  return [...fastPath, ...Array.from({ length: 30 }, () => generateFrame(random))];
+}

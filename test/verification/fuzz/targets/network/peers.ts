@@ -1,0 +1,135 @@
+import { deepStrictEqual, ok } from 'node:assert/strict';
+import { beatFields, decodeBeat, HEARTBEAT } from '../../../../../lib/protocol/events.ts';
+import { unpack, unpackAt } from '../../../../../lib/protocol/msgpack/decode.ts';
+import { pack } from '../../../../../lib/protocol/msgpack/encode.ts';
+import {
+  decodeMail,
+  encodeAnswer,
+  encodeForward,
+  encodeMail,
+  encodeRefused,
+  mailOf,
+  OPCODES,
+} from '../../../../../lib/protocol/peer/envelope.ts';
+import { decodeItems, encodeItems } from '../../../../../lib/protocol/peer/forwarded-batch.ts';
+import { makeEntry } from '../../../../../lib/raft/log/entry.ts';
+import { foundedBy } from '../../../../../lib/raft/membership/quorum.ts';
+import type { Message } from '../../../../../lib/raft/message.ts';
+import { checksum } from '../../../../../lib/util/checksum.ts';
+import { identityOf, member } from '../../../../unit/streams/node-fixture.ts';
+import { mutate } from '../../mutate.ts';
+import type { FuzzTarget } from '../../target.ts';
+import { hostileValue } from './generate-request.ts';
+import { withHostileFields } from './replies.ts';
+
+const [SENDER, RECEIVER] = [identityOf(1), identityOf(2)];
+const LIMITS = { recordBytes: 1 << 20 };
+const CHECKSUM_BYTES = 4;
+const ITEMS = [1, 2].map((token) => ({ token, frame: Buffer.from('a request') }));
+const last = { index: 3, term: 1 };
+const BEAT = { kind: 'Heartbeat', term: 2, commit: last, round: 4 } as const;
+
+function raftMessages(): readonly Message[] {
+  const entries = [4, 5].map((index) => makeEntry(index, 2, 'command', Buffer.from('payload')));
+  const configuration = foundedBy([1, 2].map(member));
+  const snapshot = { ...last, configuration, configurationIndex: 1, rev: 2, bytes: 9, checksum: 7 };
+  const progress = { index: 3, checksum: 7, offset: 4, granted: 9 };
+  return [
+    BEAT,
+    { kind: 'PreVote', term: 2, last },
+    { kind: 'PreVoteReply', term: 2, granted: true },
+    { kind: 'RequestVote', term: 2, last, isTransfer: true },
+    { kind: 'RequestVoteReply', term: 2, granted: false },
+    { kind: 'AppendEntries', term: 2, prev: last, entries, commit: 3 },
+    { kind: 'AppendEntriesReply', term: 2, result: 'matched', index: 5 },
+    { kind: 'AppendEntriesReply', term: 2, result: 'conflict', rejected: 5, hint: last },
+    { kind: 'HeartbeatReply', term: 2, round: 4, last },
+    { kind: 'InstallSnapshot', term: 2, snapshot, offset: 0, chunk: Buffer.alloc(4) },
+    { kind: 'InstallSnapshotReply', term: 2, ...progress, result: 'continue' },
+    { kind: 'TimeoutNow', term: 2 },
+  ];
+}
+
+function sampleMessages(): readonly (readonly Uint8Array[])[] {
+  const refused = { from: 2, cluster: SENDER.cluster, incarnation: 5 };
+  return [
+    ...raftMessages().map((message) => encodeMail({ from: 1, to: 2, message }, SENDER)),
+    ...encodeForward(ITEMS, 2, SENDER),
+    ...encodeAnswer(ITEMS, 2, SENDER),
+    mailOf('AskIndex', { token: 1, byLease: false }, 2, SENDER),
+    mailOf('Index', { token: 1, index: 3 }, 2, SENDER),
+    mailOf('Introduction', member(1), 2, SENDER),
+    mailOf('Speaks', { version: 3, run: 9 }, 2, SENDER),
+    mailOf('Belongs', { history: 7, origin: null, knows: 5, isLed: true }, 2, SENDER),
+    ...(['twin', 'outdated', 'wiped'] as const).map((reason) =>
+      encodeRefused(refused, reason, { index: 1, version: 3, run: 9 }, SENDER),
+    ),
+  ];
+}
+
+/** Appends the right checksum to a header, so that the damage reaches the parsers behind that check. */
+function withChecksum(header: Buffer, body: Uint8Array | undefined): readonly Uint8Array[] {
+  const decoded = unpackAt(header, 0);
+  const opcode = typeof decoded === 'object' && Array.isArray(decoded.value) && decoded.value[5];
+  const coversBody = [OPCODES.Forward, OPCODES.Answer, OPCODES.InstallSnapshot].includes(opcode);
+  const sum = Buffer.alloc(CHECKSUM_BYTES);
+  sum.writeUInt32LE(body && coversBody ? checksum(body, checksum(header)) : checksum(header));
+  return [Buffer.concat([header, sum]), ...(body ? [body] : [])];
+}
+
+/** Raft messages, handshakes and forwarded batches. The input is the header without its checksum. */
+export const peerMessages: FuzzTarget = {
+  name: 'peer-messages',
+  start() {
+    const messages = sampleMessages().map(([header, body]) => {
+      return { header: Buffer.from(header as Uint8Array).subarray(0, -CHECKSUM_BYTES), body };
+    });
+    const decode = (frames: readonly Uint8Array[]) => decodeMail(frames, RECEIVER, LIMITS);
+    for (const { header, body } of messages) {
+      ok(typeof decode(withChecksum(header, body)) === 'object', 'a sample message is rejected');
+    }
+    const bodies = messages.flatMap(({ body }) => (body ? [body] : []));
+    return {
+      samples: messages.map(({ header }) => header),
+      generate(random) {
+        const { value } = unpack(random.pick(messages).header) as { value: unknown[] };
+        return pack(value.with(random.whole(0, value.length - 1), hostileValue(random)));
+      },
+      check(input, random) {
+        decode([input]);
+        for (const body of [undefined, ...bodies]) decode(withChecksum(input, body));
+        const { header, body = input } = random.pick(messages);
+        decode(withChecksum(header, mutate(body, random, bodies)));
+      },
+    };
+  },
+};
+
+export const forwardedBatches: FuzzTarget = {
+  name: 'peer-forwarded-batches',
+  start: () => ({
+    samples: [encodeItems(ITEMS), encodeItems(ITEMS.slice(1))],
+    check(input) {
+      for (const count of [1, 2, 3, 65_536]) {
+        const items = decodeItems(input, count);
+        if (typeof items !== 'string') deepStrictEqual(encodeItems(items), input);
+      }
+    },
+  }),
+};
+
+export const heartbeats: FuzzTarget = {
+  name: 'peer-heartbeats',
+  start() {
+    const event = { node: 1, at: 1, seq: 1, ...beatFields(BEAT, SENDER) };
+    return {
+      samples: [pack(event)],
+      generate: (random) => withHostileFields(event, random),
+      check(input) {
+        const beat = decodeBeat(Buffer.from(HEARTBEAT), input, RECEIVER);
+        // The checksum rejects any change to what the heartbeat says.
+        if (typeof beat !== 'string') deepStrictEqual(beat.heartbeat, BEAT);
+      },
+    };
+  },
+};

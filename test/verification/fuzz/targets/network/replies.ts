@@ -1,0 +1,125 @@
+import { deepStrictEqual } from 'node:assert/strict';
+import { prefixClaims } from '../../../../../lib/client/watch/revision-range.ts';
+import {
+  decodeReplies,
+  decodeReply,
+  encodeReply,
+  peekReply,
+  refuse,
+} from '../../../../../lib/protocol/client/request.ts';
+import { BATCH, batchPrefix, decodeEvent, MARK } from '../../../../../lib/protocol/events.ts';
+import { unpack } from '../../../../../lib/protocol/msgpack/decode.ts';
+import { pack } from '../../../../../lib/protocol/msgpack/encode.ts';
+import { sameValue } from '../../../../../lib/protocol/msgpack/equal.ts';
+import { Raw } from '../../../../../lib/protocol/msgpack/raw.ts';
+import { toJson, toText } from '../../../../../lib/protocol/msgpack/to-text.ts';
+import { DEPTH_MAX_AROUND, valueEnd } from '../../../../../lib/protocol/msgpack/walk.ts';
+import { Marks } from '../../../../../lib/server/events/watch-progress.ts';
+import type { Chance } from '../../../../../lib/sim/prng.ts';
+import { Subscriptions } from '../../../../../lib/transport/subscriptions.ts';
+import { mutate, randomBytes } from '../../mutate.ts';
+import type { FuzzTarget } from '../../target.ts';
+import { hostileValue } from './generate-request.ts';
+
+/** Encodes `fields` after replacing some of their values with hostile ones. */
+export function withHostileFields(fields: object, random: Chance): Buffer {
+  const entries = Object.entries(fields).map(([name, value]) => {
+    return [name, random.happens(0.2) ? hostileValue(random) : value];
+  });
+  return pack(Object.fromEntries(entries));
+}
+
+export const values: FuzzTarget = {
+  name: 'msgpack-values',
+  start: () => ({
+    samples: [pack({ a: [1, -200, 1.5, 'text', null, Buffer.alloc(3), new Date(1), 2n ** 60n] })],
+    generate: (random) => pack([hostileValue(random), { key: hostileValue(random) }]),
+    check(input, random) {
+      const decoded = unpack(input);
+      const larger = Buffer.concat([input, randomBytes(random, 16)]);
+      const again = unpack(larger.subarray(0, input.length));
+      deepStrictEqual(toText(again), toText(decoded));
+      toJson(decoded);
+      const [a, b] = [new Raw(input), new Raw(mutate(input, random))];
+      deepStrictEqual(sameValue(a, b, 'canonical'), sameValue(b, a, 'canonical'));
+    },
+  }),
+};
+
+/** Decodes a frame of replies without the fast reader. */
+function decodeEach(frame: Buffer): readonly unknown[] {
+  const replies: unknown[] = [];
+  let start = 0;
+  do {
+    const found = valueEnd(frame, start, DEPTH_MAX_AROUND);
+    const end = found < 0 ? frame.length : found;
+    replies.push(decodeReply(frame.subarray(start, end)));
+    start = end;
+  } while (start < frame.length);
+  return replies;
+}
+
+const PUT_REPLY = { id: 7, ok: true, rev: 300, index: 70_000 };
+
+export const replies: FuzzTarget = {
+  name: 'client-replies',
+  start: () => ({
+    samples: [
+      pack(PUT_REPLY),
+      encodeReply(2 ** 31, { ok: true, rev: 2 ** 40, index: 2 ** 41 }),
+      encodeReply(3, { ok: true, found: true, value: { a: [1] }, rev: 1, at: 2 }),
+      encodeReply(4, refuse('NOT_LEADER', 'ask node 2', { id: 2, client: 'tcp://node.invalid:1' })),
+    ],
+    generate: (random) => Buffer.concat([0, 1].map(() => withHostileFields(PUT_REPLY, random))),
+    check(input) {
+      deepStrictEqual(decodeReplies(input), decodeEach(input));
+      peekReply(input);
+    },
+  }),
+};
+
+const STAMP = { node: 1, at: 1_700_000_000_000, seq: 9 };
+const CHANGE = { rev: 5, key: 'a/é', value: [1] };
+const EVENTS = [
+  { ...STAMP, ...CHANGE, after: [[2, 4]] },
+  { ...STAMP, after: 4, rev: 5, changes: [CHANGE] },
+  { ...STAMP, rev: 5, last: 4, every: 100, batches: true },
+];
+const TOPICS = ['kv.a/é', 'batch.2.a/', 'mark.a/', 'raft.', ''].map((text) => Buffer.from(text));
+
+export const events: FuzzTarget = {
+  name: 'client-events',
+  start: () => ({
+    samples: EVENTS.map((event) => pack(event)),
+    generate: (random) => withHostileFields(random.pick(EVENTS), random),
+    check(input, random) {
+      for (const topic of [...TOPICS, mutate(random.pick(TOPICS), random)]) {
+        const event = decodeEvent(topic, input);
+        if (typeof event !== 'string') prefixClaims(event, input.length);
+      }
+    },
+  }),
+};
+
+export const subscriptions: FuzzTarget = {
+  name: 'subscriptions',
+  start: () => ({
+    samples: TOPICS.map((topic) => Buffer.concat([Buffer.of(1), topic])),
+    check(input) {
+      const table = new Subscriptions();
+      table.take(input);
+      for (const topic of TOPICS) {
+        const prefix = input.subarray(1);
+        const matches = input[0] === 1 && topic.subarray(0, prefix.length).equals(prefix);
+        deepStrictEqual(table.wants(topic.toString()), matches);
+      }
+      const marks = new Marks(0);
+      marks.watch(table.startingWith(MARK), table.startingWith(BATCH));
+      marks.note({ rev: 1, key: 'a/é' });
+      marks.takeBatches();
+      table.startingWith(BATCH).map(batchPrefix);
+      table.take(Buffer.concat([Buffer.of(0), input.subarray(1)]));
+      deepStrictEqual(table.startingWith(''), []);
+    },
+  }),
+};

@@ -1,0 +1,115 @@
+import { ok } from 'node:assert/strict';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Journal } from '../../../../../lib/kv/engine/journal.ts';
+import { Blocks, Rows } from '../../../../../lib/kv/engine/memtable.ts';
+import { u48 } from '../../../../../lib/kv/engine/u48.ts';
+import { copyFile } from '../../../../../lib/kv/lmdb/compacting-copy.ts';
+import { faultOfHeader } from '../../../../../lib/kv/lmdb/file-checks.ts';
+import { readStamp, STAMP_NAME } from '../../../../../lib/kv/lmdb/shutdown-marker.ts';
+import { LmdbTables } from '../../../../../lib/kv/lmdb/store.ts';
+import { MemoryDisk } from '../../../../../lib/sim/env/disk-memory.ts';
+import { MemoryTables } from '../../../../../lib/sim/env/tables-memory.ts';
+import type { Chance } from '../../../../../lib/sim/prng.ts';
+import { StorageError } from '../../../../../lib/util/errors.ts';
+import type { FuzzTarget } from '../../target.ts';
+import { allowError, jsonBytes, mutateValue } from './support.ts';
+
+const STAMP = { boot: 'b', mount: 'm', format: 3, now: { format: 4, state: 'closed' } };
+
+const stamp: FuzzTarget = {
+  name: 'database-stamp',
+  quickInputs: 500,
+  start: () => ({
+    samples: [jsonBytes(STAMP)],
+    generate: (random) => jsonBytes(mutateValue(STAMP, random)),
+    async check(input) {
+      const read = await readStamp(MemoryDisk.holding([[STAMP_NAME, input]]));
+      ok(typeof read === 'string' ? read.includes(STAMP_NAME) : Number.isInteger(read?.format));
+    },
+  }),
+};
+
+/** Reads a journal that consists of the given runs, by their keys, into `rows`. */
+export function readJournal(runs: readonly (readonly [Buffer, Buffer])[], rows: Rows): void {
+  const tables = new MemoryTables();
+  const table = tables.open('journal');
+  tables.transaction(() => {
+    for (const [key, run] of runs) table.put(key, run);
+  });
+  new Journal(table, new Blocks()).read(rows);
+}
+
+/** A row with a value, a removed row, and a row whose value is in the table. */
+const RUN = Buffer.from('000100000002617879' + '0001ffffffff62' + '0001fffffffe61', 'hex');
+
+const journal: FuzzTarget = {
+  name: 'database-journal',
+  start() {
+    const rows = new Rows(new Blocks());
+    return {
+      samples: [RUN],
+      check: (input) =>
+        allowError(StorageError, 'journal', () => {
+          rows.clear();
+          readJournal([[u48(1), input]], rows);
+          ok(rows.bytes <= input.length, 'the rows are no larger than the run');
+        }),
+    };
+  },
+};
+
+/** Writes an LMDB file with branch pages, leaf pages and long values, and returns its bytes. */
+export async function createLmdbFile(path: string): Promise<Buffer> {
+  const tables = new LmdbTables(path, () => {});
+  const table = tables.open('keys');
+  tables.transaction(() => {
+    for (let i = 0; i < 40; i += 1) table.put(u48(i), Buffer.alloc(i % 20 === 0 ? 9000 : 300, i));
+  });
+  await tables.close();
+  return readFileSync(path);
+}
+
+/** Changes numbers at the start or the end of a page, where its header and its first node are. */
+function withDamagedPage(file: Buffer, pageBytes: number, random: Chance): Buffer {
+  const copy = Buffer.from(file);
+  const page = random.whole(0, file.length / pageBytes - 1) * pageBytes;
+  for (let left = random.whole(1, 3); left > 0; left -= 1) {
+    const offset = 2 * random.whole(0, random.pick([16, 80]));
+    const at = page + (random.happens(0.7) ? offset : pageBytes - 2 - offset);
+    copy.writeUInt16LE(random.pick([0, 1, 2, 3, 4, 5, pageBytes - 26, 0xffff]), at);
+  }
+  return copy;
+}
+
+/** Covers the parser that copies pages into a snapshot. LMDB itself never opens the damaged file. */
+const pages: FuzzTarget = {
+  name: 'lmdb-pages',
+  quickInputs: 60,
+  async start() {
+    const directory = mkdtempSync(join(tmpdir(), 'raftmq-'));
+    const path = join(directory, 'data.mdb');
+    const file = await createLmdbFile(path);
+    const pageBytes = file.readUInt32LE(48);
+    const damaged = (what: string) => new StorageError('CORRUPT', `${path}: ${what}`);
+    const source = { path, pageBytes, pages: file.length / pageBytes, damaged };
+    return {
+      samples: [file],
+      generate: (random) => withDamagedPage(file, pageBytes, random),
+      async check(input) {
+        writeFileSync(path, input);
+        faultOfHeader(path);
+        let copied = 0;
+        const count = async ({ length }: Uint8Array): Promise<void> => {
+          copied += length;
+          ok(copied <= file.length, 'the copy is no larger than the file');
+        };
+        await allowError(StorageError, path, () => copyFile(source, count));
+      },
+      close: () => rmSync(directory, { recursive: true }),
+    };
+  },
+};
+
+export const DATABASE_TARGETS: readonly FuzzTarget[] = [stamp, journal, pages];

@@ -1,0 +1,89 @@
+import { readFileSync } from 'node:fs';
+import { gunzipSync } from 'node:zlib';
+import { Summary, showRun, tellMoment } from '../../../../../lib/cli/format/replay-summary.ts';
+import {
+  RecordingFault,
+  readSegment,
+} from '../../../../../lib/diagnostics/recorder/read-recording.ts';
+import { replay } from '../../../../../lib/diagnostics/recorder/replay.ts';
+import {
+  type Block,
+  type BlockKind,
+  MAGIC_BYTES,
+  makeBlock,
+  readBlock,
+} from '../../../../../lib/diagnostics/recorder/segment.ts';
+import { unpackAt } from '../../../../../lib/protocol/msgpack/decode.ts';
+import { pack } from '../../../../../lib/protocol/msgpack/encode.ts';
+import type { Chance } from '../../../../../lib/sim/prng.ts';
+import { mutate } from '../../mutate.ts';
+import type { FuzzTarget } from '../../target.ts';
+import { allowError, mutateValue } from './support.ts';
+
+const BLOCKS_MAX = 60;
+
+function blocksOf(file: Buffer): readonly Block[] {
+  const blocks: Block[] = [];
+  let block = readBlock(file, MAGIC_BYTES);
+  for (; block && blocks.length < BLOCKS_MAX; block = readBlock(file, block.end))
+    blocks.push(block);
+  return blocks;
+}
+
+/** Changes one msgpack value in a block, or the bytes of a binary field in it. */
+function mutateBody(body: Buffer, random: Chance): Buffer {
+  const values: unknown[] = [];
+  for (let at = 0; at < body.length; ) {
+    const unpacked = unpackAt(body, at);
+    if (typeof unpacked === 'string') break;
+    values.push(unpacked.value);
+    at = unpacked.end;
+  }
+  const chosen = random.whole(0, values.length - 1);
+  const { state } = Object(values[chosen]) as { state?: unknown };
+  if (state && random.happens(0.7))
+    Object.assign(Object(values[chosen]), { state: mutateValue(state, random) });
+  else values[chosen] = mutateValue(values[chosen], random);
+  return Buffer.concat(values.map((value) => Buffer.from(pack(value))));
+}
+
+/** Damages one block of a recording and gives it a correct checksum. */
+function withDamagedBlock(file: Buffer, random: Chance): Buffer {
+  const blocks = blocksOf(file);
+  const chosen = random.happens(0.4) ? blocks[0] : random.pick(blocks);
+  const damage = random.pick([mutateBody, mutateBody, mutate]);
+  const sealed = blocks.map((block) =>
+    makeBlock(block.kind as BlockKind, block === chosen ? damage(block.body, random) : block.body),
+  );
+  const header = file.subarray(0, MAGIC_BYTES);
+  return Buffer.concat([header, ...sealed]);
+}
+
+/** Replays and formats a recording as `raftmq replay` does. */
+function showRecording(file: Buffer): void {
+  const segment = readSegment(file, 'fuzzed.flight');
+  const summary = new Summary();
+  summary.begin(segment);
+  for (const moment of replay([segment])) {
+    summary.add(moment);
+    tellMoment(moment, 0);
+  }
+  for (const run of summary.runs) showRun(run, (_, text) => text);
+}
+
+export const RECORDING_TARGET: FuzzTarget = {
+  name: 'flight-recordings',
+  quickInputs: 60,
+  start() {
+    // Replay does not compare the digests of older formats, so it continues past the damaged turn.
+    const samples = [5, 6].map((format) => {
+      const file = gunzipSync(readFileSync(`test/fixtures/recording-${format}.flight.gz`));
+      return file.subarray(0, blocksOf(file).at(-1)?.end);
+    });
+    return {
+      samples,
+      generate: (random) => withDamagedBlock(random.pick(samples), random),
+      check: (input) => allowError(RecordingFault, 'fuzzed.flight', () => showRecording(input)),
+    };
+  },
+};

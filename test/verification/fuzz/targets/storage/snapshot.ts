@@ -1,0 +1,78 @@
+import { deepEqual, ok } from 'node:assert/strict';
+import { MemoryDisk } from '../../../../../lib/sim/env/disk-memory.ts';
+import { withFile } from '../../../../../lib/storage/fs/files.ts';
+import { HeldSnapshot, writeSnapshot } from '../../../../../lib/storage/snapshot/content.ts';
+import { END_BYTES, readLabel, snapshotName } from '../../../../../lib/storage/snapshot/format.ts';
+import { beginning } from '../../../../../lib/tools/backup/backup.ts';
+import { membersIn } from '../../../../../lib/tools/doctor/check-snapshots.ts';
+import { checksum } from '../../../../../lib/util/checksum.ts';
+import { StorageError } from '../../../../../lib/util/errors.ts';
+import type { FuzzTarget } from '../../target.ts';
+import { allowError, CONFIGURATION, jsonBytes, MEMBERS, mutateValue } from './support.ts';
+
+const CONTENT = Buffer.from('the content of a snapshot');
+
+export const DESCRIPTION = {
+  cluster: 'old',
+  index: 9,
+  term: 2,
+  rev: 5,
+  bytes: CONTENT.length,
+  configurationIndex: 3,
+  configuration: CONFIGURATION,
+};
+
+/** Builds a snapshot file with any description and with correct checksums. */
+export function snapshotWith(description: Buffer): Buffer {
+  const sums = Buffer.alloc(4);
+  sums.writeUInt32LE(checksum(CONTENT));
+  const end = Buffer.alloc(END_BYTES);
+  end.write('RMQP');
+  end.writeUInt32LE(3, 8);
+  end.writeUInt32LE(checksum(Buffer.concat([sums, description])), 12);
+  end.writeUIntLE(CONTENT.length, 16, 6);
+  end.writeUInt32LE(description.length, 22);
+  return resealEnd(Buffer.concat([CONTENT, sums, description, end]));
+}
+
+function resealEnd(file: Buffer): Buffer {
+  const end = file.subarray(-END_BYTES);
+  if (end.length === END_BYTES) end.writeUInt32LE(checksum(end.subarray(8)), 4);
+  return file;
+}
+
+/** Reads a file as `raftmq doctor` reads a snapshot, and copies it as `raftmq restore` copies a backup. */
+async function checkFile(file: Buffer): Promise<void> {
+  const disk = MemoryDisk.holding([['backup', file]]);
+  const label = await withFile(disk, 'backup', readLabel);
+  if (typeof label === 'string') return;
+  ok(/^[\da-f]{12}-[\da-f]{12}-/.test(snapshotName(label.snapshot)) && membersIn(label.snapshot));
+  const held = new HeldSnapshot(disk, label, 'backup');
+  const isWhole = await held.isWhole();
+  await allowError(StorageError, held.path, async () => {
+    const about = beginning({ cluster: 'new', members: MEMBERS }, label.snapshot);
+    const restored = await writeSnapshot(disk, 'restored', held.source(about));
+    ok(isWhole, 'damaged content is not restored');
+    deepEqual(await withFile(disk, 'restored', readLabel), restored);
+  });
+}
+
+export const SNAPSHOT_TARGETS: readonly FuzzTarget[] = [
+  {
+    name: 'snapshot-and-backup-files',
+    quickInputs: 500,
+    start: () => ({
+      samples: [snapshotWith(jsonBytes(DESCRIPTION))],
+      check: (input, random) => checkFile(random.happens(0.8) ? resealEnd(input) : input),
+    }),
+  },
+  {
+    name: 'snapshot-descriptions',
+    quickInputs: 500,
+    start: () => ({
+      samples: [jsonBytes(DESCRIPTION)],
+      generate: (random) => jsonBytes(mutateValue(DESCRIPTION, random)),
+      check: (input) => checkFile(snapshotWith(input)),
+    }),
+  },
+];

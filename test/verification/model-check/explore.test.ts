@@ -1,0 +1,65 @@
+import { execFile } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import test from 'ava';
+import { BOUNDS, type Bounds } from './bounds.ts';
+import { explore } from './explore.ts';
+import { keyOf, Worlds } from './global-state.ts';
+import { rest, wake } from './node-state.ts';
+
+const NONE: Bounds = { ...BOUNDS, terms: 1, values: 0, crashes: 0 };
+const LIMITS = { states: 1_000_000, seconds: 60 };
+const timeless = (): number => 0;
+
+/** Worlds that are explored to the end, and how far the log is committed in some of them. */
+const EXHAUSTED: readonly (readonly [string, Partial<Bounds>, committed: number])[] = [
+  ['one server alone', { nodes: 1, terms: 2, values: 2, crashes: 2 }, 4],
+  ['two servers, two terms and a crash of each', { nodes: 2, terms: 2, crashes: 1 }, 2],
+  ['an election, an entry and a crash of each', { crashes: 1 }, 1],
+  ['a value on its way to all', { values: 1 }, 2],
+  ['two values, in flight together', { nodes: 2, values: 2, duplicates: 1, drops: 1 }, 3],
+  ['a beat that is heard, mail that is lost', { beats: 1, drops: 1, resignations: 1 }, 1],
+  ['mail that comes twice', { duplicates: 1 }, 1],
+];
+
+for (const [name, some, committed] of EXHAUSTED) {
+  test(`R20: no rule of Raft is broken: ${name}`, (t) => {
+    const worlds = new Worlds({ ...NONE, ...some });
+    const { found, isExhausted, states } = explore(worlds, LIMITS, timeless);
+    t.is(found, null);
+    t.true(isExhausted, `${states} states`);
+    const most = (what: 'committed' | 'leaders'): number =>
+      Math.max(...worlds.pasts.all.map((past) => past[what].length));
+    t.is(most('committed'), committed, 'as much is committed as can be');
+    t.is(most('leaders'), some.terms ?? 1, 'and every term is led');
+  });
+}
+
+test('a still that wakes and rests again is the same', (t) => {
+  const worlds = new Worlds({ ...NONE, nodes: 2, terms: 2, values: 1, crashes: 1 });
+  explore(worlds, { ...LIMITS, states: 20_000 }, timeless);
+  const { all } = worlds.stills;
+  t.true(all.length > 100);
+  const again = all.map((still) => rest(wake(still, worlds.configuration), still));
+  t.deepEqual(again.map(keyOf), all.map(keyOf));
+});
+
+test('it ends when the time is over, and says that there is more', (t) => {
+  let seconds = 0;
+  const clock = (): number => {
+    seconds += 1;
+    return seconds;
+  };
+  const explored = explore(new Worlds(BOUNDS), { ...LIMITS, seconds: 3 }, clock);
+  t.false(explored.isExhausted);
+  t.true(explored.states > 1000 && explored.states < LIMITS.states);
+});
+
+test('the program tells in words what it explored, and refuses what it does not understand', async (t) => {
+  const main = fileURLToPath(new URL('./main.js', import.meta.url));
+  const run = (...options: readonly string[]) =>
+    promisify(execFile)(process.execPath, [main, ...options]);
+  const { stdout } = await run('--nodes', '2', '--terms', '1', '--values', '0');
+  t.regex(stdout, /distinct worlds, all there is within these bounds/);
+  await t.throwsAsync(run('--nodes', '0'), { message: /from 1 to 5/ });
+});

@@ -1,0 +1,27 @@
+import { performance } from 'node:perf_hooks';
+import { BOUNDS, type Bounds } from '../model-check/bounds.ts';
+import { explore } from '../model-check/explore.ts';
+import { Worlds } from '../model-check/global-state.ts';
+import type { Hunt } from './finding.ts';
+
+/** Worlds that are looked at within one set of bounds, at most. */
+const WORLDS = 3_000_000;
+
+/** From small to wide: from empty disks, from disks that earlier terms have left, and with all that can go wrong. */
+const SPACES: readonly Bounds[] = [
+  BOUNDS,
+  { ...BOUNDS, crashes: 0, disks: ['1'] },
+  { ...BOUNDS, crashes: 0, disks: ['1', '2'], terms: 4 },
+  { ...BOUNDS, crashes: 0, values: 0, disks: ['1 1 1', '2', '2'], terms: 4 },
+  { ...BOUNDS, terms: 3, drops: 1, duplicates: 1, beats: 1, resignations: 1 },
+];
+
+/** Hunts with every order of events within small bounds, breadth first. */
+export const huntExplore: Hunt = async ({ seconds }) => {
+  for (const bounds of SPACES) {
+    const limits = { states: WORLDS, seconds: seconds / SPACES.length };
+    const { found } = explore(new Worlds(bounds), limits, () => performance.now() / 1000);
+    if (found) return { kind: found.kind === 'error' ? 'crash' : 'invariant', rule: found.rule };
+  }
+  return null;
+};

@@ -1,0 +1,46 @@
+import { parseArgs } from 'node:util';
+import { cpuUsedMs } from '../../../lib/sim/shrink.ts';
+import { HUNTERS } from './detector.ts';
+import type { Finding } from './finding.ts';
+import { isReached } from './registry.ts';
+
+/**
+ * One hunter against the program as it is built here, usually with a bug in it:
+ *
+ *     node dist/test/verification/mutation/run-detector.js sim --seconds 30 --first-seed 1
+ *
+ * Prints one line of JSON, a Caught, as the last thing before it ends.
+ */
+export type Caught = {
+  readonly finding: Finding | null;
+  /** False if the hunt never came by what is planted. */
+  readonly isReached: boolean;
+  /** Processor time of the whole process. */
+  readonly cpuMs: number;
+};
+
+const { positionals, values } = parseArgs({
+  allowPositionals: true,
+  options: {
+    seconds: { type: 'string', default: '30' },
+    'first-seed': { type: 'string', default: '1' },
+  },
+});
+const [name = ''] = positionals;
+const load = HUNTERS[name];
+if (!load) throw new Error(`no hunter is called ${name}: ${Object.keys(HUNTERS).join(', ')}`);
+
+const finding = await found();
+const caught: Caught = { finding, isReached: isReached(), cpuMs: Math.round(cpuUsedMs()) };
+process.stdout.write(`${JSON.stringify(caught)}\n`, () => process.exit(0));
+
+/** A mutant that throws where nobody expects it is found as well. */
+async function found(): Promise<Finding | null> {
+  try {
+    const hunt = await load?.();
+    const seconds = Number(values.seconds);
+    return (await hunt?.({ firstSeed: Number(values['first-seed']), seconds })) ?? null;
+  } catch (error) {
+    return { kind: 'crash', rule: String(error) };
+  }
+}

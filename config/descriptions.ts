@@ -49,7 +49,7 @@ const DESCRIPTIONS: Readonly<Record<SettingPath, string>> = {
     'The maximum number of client sessions. Above it, new sessions are rejected with BUSY.',
   'client.leases': 'The maximum number of leases. Above it, new leases are rejected with BUSY.',
   'access.keys':
-    'The directory of CURVE keys, identical on every node (docs/keys.md). If empty, authentication is off and any client that can reach a node has full access.',
+    'The directory of CURVE keys, identical on every node (docs/security.md). If empty, authentication is off and any client that can reach a node has full access.',
   'access.plain':
     'Plaintext connections while a running cluster migrates to CURVE. listen accepts them, and opens them to nodes that have no keys yet; dial only opens them; never does neither.',
   'record.bytes':

@@ -35,7 +35,7 @@ export type Command = {
   load(): Promise<{ readonly run: (given: Arguments) => Promise<number> }>;
 };
 
-/** All that it takes, in the order in which it is typed. docs/keys.md has the rest. */
+/** All that it takes, in the order in which it is typed. docs/security.md has the rest. */
 const KEYS_MANUAL = `
 Without keys whoever reaches a port of a node may do everything. To let in only who has a key:
 
@@ -51,7 +51,7 @@ Without keys whoever reaches a port of a node may do everything. To let in only 
   list           who may come in; --endpoints also asks nodes whether they go by the same keys
   switch         the next key becomes that of the cluster, from the next start of each node on
 
-A cluster that runs without keys moves to them node by node, with --access.plain: docs/keys.md says how.
+A cluster that runs without keys moves to them node by node, with --access.plain: docs/security.md says how.
 `;
 
 const TYPED_MANUAL = `

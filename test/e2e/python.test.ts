@@ -96,7 +96,7 @@ test('watches: every change once and in order, of one node or of several', pytho
   );
 });
 
-/** What docs/keys.md says that any program does. */
+/** What docs/security.md says that any program does. */
 const KEYED = `
 import sys, msgpack, zmq, zmq.auth
 endpoint, own, cluster = sys.argv[1:]

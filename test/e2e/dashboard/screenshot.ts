@@ -8,9 +8,9 @@ import { findBrowser, openBrowser } from './browser.ts';
  * Takes the picture of the page that the manual shows, of a cluster that runs: clients write and read, and the
  * leader is killed.
  *
- *     npm run picture [FILE]        docs/page.png if left out
+ *     npm run picture [FILE]        docs/dashboard.png if left out
  */
-const FILE = process.argv[2] ?? 'docs/page.png';
+const FILE = process.argv[2] ?? 'docs/dashboard.png';
 const SIZE = { width: 1280, height: 1400 };
 const MARGIN = 28;
 /** How long clients work before and after the leader is killed, in ms. */

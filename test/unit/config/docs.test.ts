@@ -14,8 +14,8 @@ test('docs/settings.md lists the default, description and valid values of every 
   t.deepEqual(rows, expectedRows);
 });
 
-test('docs/logs.md has a row for every log event', (t) => {
-  const logs = readFileSync('docs/logs.md', 'utf8');
+test('docs/logging.md has a row for every log event', (t) => {
+  const logs = readFileSync('docs/logging.md', 'utf8');
   for (const event of EVENTS) t.regex(logs, new RegExp(`^\\| .*\`${event}\`.* \\|`, 'm'), event);
 });
 

@@ -9,7 +9,7 @@ import {
   type Observable,
   tap,
 } from 'rxjs';
-import type { Outcome } from '../lib/raft/output.ts';
+import type { Output } from '../lib/raft/output.ts';
 import type { SnapshotContext } from '../lib/server/snapshots/context.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
 
@@ -19,7 +19,7 @@ import type { Applied } from '../lib/storage/state-machine.ts';
  */
 export function compactLog(
   { log, machine, store }: Pick<SnapshotContext, 'log' | 'machine' | 'store'>,
-  decided$: Observable<Outcome>,
+  decided$: Observable<Output>,
   applied$: Observable<readonly Applied[]>,
 ): Observable<never> {
   let upTo = 0;

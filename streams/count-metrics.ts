@@ -1,5 +1,5 @@
 import { EMPTY, merge, type Observable } from 'rxjs';
-import type { Outcome } from '../lib/raft/output.ts';
+import type { Output } from '../lib/raft/output.ts';
 import type { LoopWorld } from '../lib/server/context.ts';
 import type { SnapshotNews } from '../lib/server/snapshots/events.ts';
 import type { Link } from '../lib/transport/network.ts';
@@ -8,7 +8,7 @@ import { effect } from './operators/effect.ts';
 /** Updates the Raft metrics. Subscribes to nothing if the node does not serve metrics. */
 export function countMetrics(
   { raftCounts: metrics }: Pick<LoopWorld, 'raftCounts'>,
-  decided$: Observable<Outcome>,
+  decided$: Observable<Output>,
   link$: Observable<Link>,
   news$: Observable<SnapshotNews>,
 ): Observable<never> {

@@ -1,5 +1,5 @@
 import { merge, type Observable } from 'rxjs';
-import type { Outcome } from '../lib/raft/output.ts';
+import type { Output } from '../lib/raft/output.ts';
 import type { Feed } from '../lib/server/events/publisher.ts';
 import type { SnapshotNews } from '../lib/server/snapshots/events.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
@@ -9,7 +9,7 @@ import { effect } from './operators/effect.ts';
 /** Connects the event publisher to the streams that it reports on. */
 export function publishEvents(
   feed: Feed,
-  decided$: Observable<Outcome>,
+  decided$: Observable<Output>,
   applied$: Observable<readonly Applied[]>,
   link$: Observable<Link>,
   news$: Observable<SnapshotNews>,

@@ -14,9 +14,9 @@ export function logTime(
 ): Observable<Input> {
   if (!world.machine.logTime) return EMPTY;
   return station((out) => {
-    const scheduler = new ExpiryScheduler(world, () => out.next({ kind: 'Elapsed' }));
+    const scheduler = new ExpiryScheduler(world, () => out.next({ kind: 'ExpiryDue' }));
     return merge(
-      decided$.pipe(effect(({ view }) => scheduler.onStatus(view))),
+      decided$.pipe(effect(({ status }) => scheduler.onStatus(status))),
       applied$.pipe(effect(() => scheduler.onApplied())),
     ).pipe(finalize(() => scheduler.stop()));
   });

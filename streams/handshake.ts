@@ -1,7 +1,7 @@
 import { finalize, merge, type Observable } from 'rxjs';
 import type { Mail } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
-import type { Outcome } from '../lib/raft/output.ts';
+import type { Output } from '../lib/raft/output.ts';
 import type { LoopWorld } from '../lib/server/context.ts';
 import type { Peers } from '../lib/server/peers/address-book.ts';
 import { Handshake } from '../lib/server/peers/handshake.ts';
@@ -21,7 +21,7 @@ export function introduceNodes(
   peers: Peers,
   mail$: Observable<Mail>,
   link$: Observable<Link>,
-  decided$: Observable<Outcome>,
+  decided$: Observable<Output>,
 ): Observable<Input> {
   return station((out) => {
     const handshake = new Handshake(world, peers, (input) => out.next(input));

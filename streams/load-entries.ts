@@ -1,6 +1,6 @@
 import { concatMap, EMPTY, filter, from, map, mergeMap, type Observable, tap } from 'rxjs';
 import type { Input } from '../lib/raft/input.ts';
-import type { Outcome } from '../lib/raft/output.ts';
+import type { Output } from '../lib/raft/output.ts';
 import type { Term } from '../lib/raft/types.ts';
 import type { LogStore } from '../lib/storage/log-store.ts';
 
@@ -8,19 +8,19 @@ import type { LogStore } from '../lib/storage/log-store.ts';
  * Reads old entries back from disk for followers that are far behind, one read at a time. Nobody waits
  * for what a leader wanted that leads no more, and its entries may have been replaced by fewer.
  */
-export function readBack(log: Pick<LogStore, 'read'>, decided$: Observable<Outcome>) {
+export function readBack(log: Pick<LogStore, 'read'>, decided$: Observable<Output>) {
   /** The term in which this node leads, or null. */
   let office: Term | null = null;
   return decided$.pipe(
-    tap(({ view }) => {
-      office = view.role === 'leader' ? view.term : null;
+    tap(({ status }) => {
+      office = status.role === 'leader' ? status.term : null;
     }),
     filter(({ loads }) => loads.length > 0),
-    mergeMap(({ loads, view: { term } }) => loads.map((load) => ({ ...load, term }))),
+    mergeMap(({ loads, status: { term } }) => loads.map((load) => ({ ...load, term }))),
     concatMap(({ to, from: first, bytesMax, term }) => {
       if (term !== office) return EMPTY;
       return from(log.read(first, bytesMax)).pipe(
-        map((entries): Input => ({ kind: 'Loaded', to, entries })),
+        map((entries): Input => ({ kind: 'EntriesLoaded', to, entries })),
       );
     }),
   );

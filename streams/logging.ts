@@ -1,5 +1,5 @@
 import { merge, type Observable, takeUntil } from 'rxjs';
-import type { Outcome } from '../lib/raft/output.ts';
+import type { Output } from '../lib/raft/output.ts';
 import type { LoopWorld } from '../lib/server/context.ts';
 import type { PauseDetector } from '../lib/server/pause-detector.ts';
 import type { SnapshotNews } from '../lib/server/snapshots/events.ts';
@@ -11,7 +11,7 @@ import { fromShutdown } from './operators/from-shutdown.ts';
 /** Logs changes of role, leader, membership, links and snapshots. */
 export function narrate(
   world: LoopWorld,
-  decided$: Observable<Outcome>,
+  decided$: Observable<Output>,
   link$: Observable<Link>,
   news$: Observable<SnapshotNews>,
   pauses: Pick<PauseDetector, 'recentPauseMs'>,

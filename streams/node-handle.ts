@@ -1,5 +1,5 @@
 import type { Observable } from 'rxjs';
-import type { Outcome } from '../lib/raft/output.ts';
+import type { Output } from '../lib/raft/output.ts';
 import type { RaftState } from '../lib/raft/state/state.ts';
 import type { LoopWorld, World } from '../lib/server/context.ts';
 import { raftLoop, raftNode } from './node.ts';
@@ -15,7 +15,7 @@ export type NodeHandle = {
 
 export type NodeListener = {
   /** Called with the output of each Raft turn. */
-  readonly onOutput?: (output: Outcome) => void;
+  readonly onOutput?: (output: Output) => void;
   /** Called when a fatal error has ended the pipeline. */
   readonly onError: (error: unknown) => void;
   /** Called when a graceful shutdown has finished. */
@@ -37,7 +37,7 @@ export function startNodeWithService(
   return start(raftLoop(boot, context, service), listener);
 }
 
-function start(node$: Observable<Outcome>, listener: NodeListener): NodeHandle {
+function start(node$: Observable<Output>, listener: NodeListener): NodeHandle {
   const { onOutput, onError, onComplete } = listener;
   const subscription = node$.subscribe({
     ...(onOutput && { next: onOutput }),

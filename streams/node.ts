@@ -13,7 +13,7 @@ import {
 } from 'rxjs';
 import { MARK } from '../lib/protocol/events.ts';
 import type { Input, Turn } from '../lib/raft/input.ts';
-import type { Outcome } from '../lib/raft/output.ts';
+import type { Output } from '../lib/raft/output.ts';
 import type { RaftState } from '../lib/raft/state/state.ts';
 import { step } from '../lib/raft/step.ts';
 import type { LoopWorld, World } from '../lib/server/context.ts';
@@ -62,17 +62,17 @@ const TURN_INPUTS_MAX = 4096;
  * The loop is closed in one line, and always through the mailbox of `takeTurns`. The order of the
  * merged effects is deliberate: mail leaves first, then the disk starts, then the database.
  */
-export function raftNode(boot: RaftState, world: World): Observable<Outcome> {
+export function raftNode(boot: RaftState, world: World): Observable<Output> {
   const quorumId = world.machine.keys && world.identity.incarnation;
   return raftLoop(boot, world, serviceHere({ ...world, quorumId }));
 }
 
 /** The same with another `service`: whatever applies what is released, and serves clients. */
-export function raftLoop(boot: RaftState, world: LoopWorld, service: Service): Observable<Outcome> {
+export function raftLoop(boot: RaftState, world: LoopWorld, service: Service): Observable<Output> {
   const { clock, log, network } = world;
   const echo$ = new Subject<Input>();
   // The fold takes ownership of `boot`. All other stages get the state from its output.
-  const { view: initialView } = boot;
+  const { status: initialView } = boot;
   const peers = new Peers(world, initialView);
   const mail$ = mailFromPeers(world, peers).pipe(share());
   const anyLink$ = readAll(network.links, clock).pipe(share());
@@ -86,11 +86,11 @@ export function raftLoop(boot: RaftState, world: LoopWorld, service: Service): O
 
   const decided$ = merge(of(AWAKE), received(mail$), beat$, echo$).pipe(
     takeTurns(clock, TURN_INPUTS_MAX, turnFilter.isUrgent),
-    scan<Turn, Outcome, Fold>(recording(step, world.recorder), { state: boot }),
+    scan<Turn, Output, Fold>(recording(step, world.recorder), { state: boot }),
     // These two run before the effects, which feed inputs back and may send to a new member.
     tap((output) => {
       turnFilter.onOutput(output);
-      peers.follow(output.view);
+      peers.follow(output.status);
     }),
     share(),
   );
@@ -125,6 +125,6 @@ export function raftLoop(boot: RaftState, world: LoopWorld, service: Service): O
 const AWAKE: Input = { kind: 'Tick' };
 
 /** What must be durable, or rests on something that must be. The rest need not wait for the disk. */
-function needsDisk({ write, sworn }: Outcome): boolean {
-  return write !== null || sworn.length > 0;
+function needsDisk({ write, messagesAfterSync }: Output): boolean {
+  return write !== null || messagesAfterSync.length > 0;
 }

@@ -2,9 +2,9 @@ import { merge, type Observable } from 'rxjs';
 import { encodeMail } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
 import type { Envelope } from '../lib/raft/message.ts';
-import type { Outcome } from '../lib/raft/output.ts';
+import type { Output } from '../lib/raft/output.ts';
 import { committedVersion } from '../lib/raft/state/configurations.ts';
-import type { View } from '../lib/raft/state/status.ts';
+import type { RaftStatus } from '../lib/raft/state/status.ts';
 import type { NodeId } from '../lib/raft/types.ts';
 import type { LoopWorld } from '../lib/server/context.ts';
 import type { Feed } from '../lib/server/events/publisher.ts';
@@ -19,12 +19,12 @@ import type { Durable } from './persist.ts';
 export function post(
   world: LoopWorld,
   feed: Feed,
-  decided$: Observable<Outcome>,
-  durable$: Observable<readonly Durable<Outcome>[]>,
+  decided$: Observable<Output>,
+  durable$: Observable<readonly Durable<Output>[]>,
 ): Observable<Input> {
   const { identity, network } = world;
   return station((out) => {
-    const send = (mail: readonly Envelope[], view: View): void => {
+    const send = (mail: readonly Envelope[], view: RaftStatus): void => {
       if (mail.length === 0) return;
       const version = committedVersion(view);
       const lost = new Set<NodeId>();
@@ -36,14 +36,14 @@ export function post(
     };
     return merge(
       decided$.pipe(
-        effect(({ free, beat, view }) => {
-          send(free, view);
-          if (beat) feed.beat(beat);
+        effect(({ messages, heartbeat, status }) => {
+          send(messages, status);
+          if (heartbeat) feed.beat(heartbeat);
         }),
       ),
       durable$.pipe(
         effect((outcomes) => {
-          for (const { sworn, view } of outcomes) send(sworn, view);
+          for (const { messagesAfterSync, status } of outcomes) send(messagesAfterSync, status);
         }),
       ),
     );

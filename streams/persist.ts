@@ -1,7 +1,7 @@
 import { mergeMap, type Observable, type OperatorFunction } from 'rxjs';
 import type { Input } from '../lib/raft/input.ts';
 import { recordBytes } from '../lib/raft/log/entry.ts';
-import type { Outcome } from '../lib/raft/output.ts';
+import type { Output } from '../lib/raft/output.ts';
 import type { LoopWorld } from '../lib/server/context.ts';
 import type { LogStore } from '../lib/storage/log-store.ts';
 import { batchMap } from './operators/batch-map.ts';
@@ -28,10 +28,10 @@ const BATCH_BYTES_MAX = 4 << 20;
 export function groupCommit(
   log: LogStore,
   { clock, raftCounts }: Pick<LoopWorld, 'clock' | 'raftCounts'>,
-): OperatorFunction<Outcome, readonly Durable<Outcome>[]> {
+): OperatorFunction<Output, readonly Durable<Output>[]> {
   return batchMap(
-    (outcomes: readonly Outcome[]) => {
-      const proven = outcomes as readonly Durable<Outcome>[];
+    (outcomes: readonly Output[]) => {
+      const proven = outcomes as readonly Durable<Output>[];
       const writes = outcomes.map(({ write }) => write).filter((write) => write !== null);
       if (writes.length === 0) return proven;
       const begunAt = clock.now();
@@ -46,13 +46,13 @@ export function groupCommit(
   );
 }
 
-function bytesOf({ write }: Outcome): number {
+function bytesOf({ write }: Output): number {
   return write === null ? 0 : recordBytes(write.entries);
 }
 
 /** The receipts of what has become durable: the core counts its own disk by them. */
-export function receipts(durable$: Observable<readonly Durable<Outcome>[]>): Observable<Input> {
+export function receipts(durable$: Observable<readonly Durable<Output>[]>): Observable<Input> {
   return durable$.pipe(
-    mergeMap((outcomes) => outcomes.flatMap(({ write }) => (write ? [write.receipt] : []))),
+    mergeMap((outcomes) => outcomes.flatMap(({ write }) => (write ? [write.onPersisted] : []))),
   );
 }

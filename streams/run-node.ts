@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import type { Observable } from 'rxjs';
 import type { Config } from '../config/schema.ts';
 import type { FlightRecorder } from '../lib/diagnostics/recorder/recorder.ts';
-import { versionOf } from '../lib/raft/membership/cluster-version.ts';
-import type { Outcome } from '../lib/raft/output.ts';
-import type { View } from '../lib/raft/state/status.ts';
+import { enabledVersion } from '../lib/raft/membership/cluster-version.ts';
+import type { Output } from '../lib/raft/output.ts';
+import type { RaftStatus } from '../lib/raft/state/status.ts';
 import type { NodeId } from '../lib/raft/types.ts';
 import { bootState, type Ground, recoverFiles, snapshotsOf, startOf } from '../lib/server/boot.ts';
 import { realClock } from '../lib/server/clock.ts';
@@ -54,7 +54,7 @@ export type RunningNode = {
   /** Of its data directory. */
   readonly incarnation: number;
   /** What it last decided, as far as that may be seen; null until its first turn. */
-  view(): View | null;
+  view(): RaftStatus | null;
   /** Takes nothing new, answers or refuses what is pending, flushes and closes. */
   stop(): Promise<void>;
 };
@@ -123,7 +123,7 @@ async function start(
   opened.add(recovered.machine);
   const founders = await foundersFor(place, directory, recovered.log.last.index);
   const boot = bootState({ id, founders, isNew: directory.isNew, ...startOf(config) }, recovered);
-  refuseIfOutdated(directory.path, versionOf(boot.configuration), speaks);
+  refuseIfOutdated(directory.path, enabledVersion(boot.configuration), speaks);
   const { members } = boot.configuration;
   const listens = place.listens ?? known ?? memberIn(members, id) ?? directory.listens;
   if (!listens) throw unknownNode(config, id);
@@ -154,7 +154,7 @@ async function start(
   };
   if (keys) opened.add(keys);
   const { world, run } = await runtime.open(common, opened);
-  const { last, term } = boot.view;
+  const { last, term } = boot.status;
   const { path: data, isNew } = directory;
   logger.info('node.start', { version: world.version, ...places, term, last, data, isNew });
   const beside = isNew ? dataBeside(data, { cluster, node: id }) : null;
@@ -186,14 +186,14 @@ async function startRecorder(
 
 /** Runs the loop; whatever ends it, everything is closed before `ended` settles. */
 function supervise(
-  node$: Observable<Outcome>,
+  node$: Observable<Output>,
   world: LoopWorld,
   shutdown: ShutdownSignal,
   opened: Closers,
 ): RunningNode {
-  let view: View | null = null;
+  let view: RaftStatus | null = null;
   const looped = node$.forEach((outcome) => {
-    view = outcome.view;
+    view = outcome.status;
   });
   const ended = looped.then(
     () => opened.close(),

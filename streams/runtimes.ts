@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
 import type { Observable } from 'rxjs';
-import type { Outcome } from '../lib/raft/output.ts';
+import type { Output } from '../lib/raft/output.ts';
 import type { RaftState } from '../lib/raft/state/state.ts';
 import type { Index } from '../lib/raft/types.ts';
 import type { Ground } from '../lib/server/boot.ts';
@@ -27,7 +27,7 @@ export type Runtime = {
 type CommonWorld = Omit<LoopWorld, 'network' | 'machine'>;
 
 /** A world around a loop, and the loop in it. */
-type Node = { readonly world: LoopWorld; run(boot: RaftState): Observable<Outcome> };
+type Node = { readonly world: LoopWorld; run(boot: RaftState): Observable<Output> };
 
 export function runtimeOf(ground: Ground): Runtime {
   return ground.config.runtime === 'threaded' ? threaded(ground) : async(ground);

@@ -10,8 +10,8 @@ import {
   tap,
 } from 'rxjs';
 import type { Snapshot } from '../lib/raft/log/snapshot.ts';
-import type { Outcome, Shipment } from '../lib/raft/output.ts';
-import type { View } from '../lib/raft/state/status.ts';
+import type { Output, SnapshotAction } from '../lib/raft/output.ts';
+import type { RaftStatus } from '../lib/raft/state/status.ts';
 import type { LoopWorld, SnapshotWorld } from '../lib/server/context.ts';
 import type { SnapshotListener } from '../lib/server/snapshots/context.ts';
 import type { SnapshotNews } from '../lib/server/snapshots/events.ts';
@@ -30,7 +30,7 @@ export type Snapshots = {
   readonly take: () => Promise<Snapshot | null>;
   readonly install: (snapshot: Snapshot) => Promise<void>;
   readonly run: (
-    decided$: Observable<Outcome>,
+    decided$: Observable<Output>,
     applied$: Observable<readonly Applied[]>,
   ) => Observable<SnapshotNews>;
 };
@@ -38,7 +38,7 @@ export type Snapshots = {
 export function snapshotStage(
   world: LoopWorld,
   options: SnapshotWorld,
-  initialStatus: View,
+  initialStatus: RaftStatus,
 ): Snapshots {
   const event$ = new Subject<SnapshotNews>();
   const listener: SnapshotListener = {
@@ -52,8 +52,8 @@ export function snapshotStage(
   const run: Snapshots['run'] = (decided$, applied$) => {
     const received$ = decided$.pipe(
       tap((output) => manager.onOutput(output)),
-      filter(({ shipments }) => shipments.length > 0 || receiver.isOvertaken),
-      map(({ shipments }) => shipments.filter(isChunk)),
+      filter(({ snapshotActions }) => snapshotActions.length > 0 || receiver.isOvertaken),
+      map(({ snapshotActions }) => snapshotActions.filter(isChunk)),
       concatMap((chunks) => receiver.takeAll(chunks)),
       mergeMap((events) => events),
     );
@@ -71,6 +71,6 @@ export function snapshotStage(
   };
 }
 
-function isChunk(action: Shipment): action is Shipment & Chunk & { kind: 'chunk' } {
+function isChunk(action: SnapshotAction): action is SnapshotAction & Chunk & { kind: 'chunk' } {
   return action.kind === 'chunk';
 }

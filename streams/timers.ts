@@ -1,6 +1,6 @@
 import { finalize, type Observable } from 'rxjs';
 import type { Input } from '../lib/raft/input.ts';
-import type { Outcome } from '../lib/raft/output.ts';
+import type { Output } from '../lib/raft/output.ts';
 import type { Millis } from '../lib/raft/types.ts';
 import type { Clock } from '../lib/server/context.ts';
 import type { PauseDetector } from '../lib/server/pause-detector.ts';
@@ -14,7 +14,7 @@ import { effect, station } from './operators/effect.ts';
  */
 export function wakeUps(
   clock: Clock,
-  decided$: Observable<Outcome>,
+  decided$: Observable<Output>,
   pauses: Pick<PauseDetector, 'onTimerFired'>,
   turnFilter: Pick<TurnFilter, 'electionDelayMs'>,
 ): Observable<Input> {

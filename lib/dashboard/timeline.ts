@@ -115,13 +115,13 @@ function whyEnded(
   const isNear = (at: number): boolean => at > begin && at <= next;
   const near = lines.filter(({ at }) => isNear(at));
   const letters = [...(model.nodes.get(node)?.letters.values() ?? [])];
-  const hasNominated = letters.some(([at, way, , kind]) => {
+  const sentTimeoutNow = letters.some(([at, way, , kind]) => {
     return kind === 'TimeoutNow' && way === 'to' && isNear(at);
   });
   if (near.some((line) => line.event === 'stopping' && line.node === node)) {
     return 'it was stopped, and handed over';
   }
-  if (hasNominated) return 'it handed over';
+  if (sentTimeoutNow) return 'it handed over';
   const left = near.find((line) => line.event === 'leader.left' && line.node === node);
   const own = LEFT[String(left?.fields['why'])];
   if (own) return own;

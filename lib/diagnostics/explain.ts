@@ -1,11 +1,11 @@
 import type { Turn } from '../raft/input.ts';
-import { versionOf } from '../raft/membership/cluster-version.ts';
+import { enabledVersion } from '../raft/membership/cluster-version.ts';
 import { isVoter } from '../raft/membership/quorum.ts';
 import type { Message } from '../raft/message.ts';
-import { type Outcome, REFUSALS } from '../raft/output.ts';
+import { type Output, REJECTION_MESSAGES } from '../raft/output.ts';
 import { committedConfiguration, latestConfiguration } from '../raft/state/configurations.ts';
-import { mayLead, type RaftState } from '../raft/state/state.ts';
-import { type Millis, type NodeId, upToDate } from '../raft/types.ts';
+import { isElectable, type RaftState } from '../raft/state/state.ts';
+import { isUpToDate, type Millis, type NodeId } from '../raft/types.ts';
 import { formatNodeList, tellConfiguration, tellEntry } from './format.ts';
 import type { Facts } from './invariants.ts';
 
@@ -15,19 +15,19 @@ type Case = {
   readonly before: Facts;
   readonly mail: readonly { readonly from: NodeId; readonly message: Message }[];
   readonly turn: Turn;
-  readonly outcome: Outcome;
+  readonly outcome: Output;
   readonly state: RaftState;
 };
 
 const NEWS = [whyTerm, whyRole, whyVote, whyLeader, whyLog, whyMembers, whyTransfer, whySnapshot];
 
 /** One sentence for each thing that happened in the turn; none if nothing changed. */
-export function tellWhy(before: Facts, turn: Turn, outcome: Outcome): readonly string[] {
+export function tellWhy(before: Facts, turn: Turn, outcome: Output): readonly string[] {
   return tellNews(before, turn, outcome, [...NEWS, whyCommit, whyReads, whyRefused, whyBeat]);
 }
 
 /** The same without routine: what a person who looks for a cause wants to know. */
-export function tellNews(before: Facts, turn: Turn, outcome: Outcome, rules = NEWS) {
+export function tellNews(before: Facts, turn: Turn, outcome: Output, rules = NEWS) {
   const mail = turn.inputs.flatMap((input) => (input.kind === 'Received' ? [input] : []));
   const told: Case = { before, mail, turn, outcome, state: outcome.state };
   return rules.flatMap((rule) => [...rule(told)]);
@@ -78,14 +78,17 @@ function whyFollower({ before, state }: Case): string {
   if (!isVoter(state.configuration, state.id)) {
     return 'that it does not vote any more is committed: it leaves the office to others (§4.2.2)';
   }
-  if (now - (before.unstoredSince ?? now) >= settings.diskStallMs) {
+  if (now - (before.unpersistedSince ?? now) >= settings.diskStallMs) {
     return `its disk has not finished a write for ${ms(settings.diskStallMs)}`;
   }
   return `a quorum has not answered for ${ms(settings.electionMsMax)}: it could only keep others waiting (check-quorum, §6.2)`;
 }
 
 function* whyVote(told: Case): Iterable<string> {
-  for (const { to, message: reply } of [...told.outcome.sworn, ...told.outcome.free]) {
+  for (const { to, message: reply } of [
+    ...told.outcome.messagesAfterSync,
+    ...told.outcome.messages,
+  ]) {
     if (reply.kind !== 'RequestVoteReply' && reply.kind !== 'PreVoteReply') continue;
     const asked = told.mail.find(({ from, message: { kind } }) => {
       return from === to && (kind === 'RequestVote' || kind === 'PreVote');
@@ -109,11 +112,11 @@ function whyAnswered(
   if (term < before.hard.term || own > term) {
     return `it asks for term ${term}, and this is term ${own} (§3.3)`;
   }
-  if (!upToDate(last, state.log.last)) {
+  if (!isUpToDate(last, state.log.last)) {
     return `its log ends with ${theirs}, ours with ${ours} (§3.6.1)`;
   }
-  if (!mayLead(state, last)) {
-    return `its log ends with ${theirs}, and ${tellEntry(state.heardCommit)} is committed (§3.6.3)`;
+  if (!isElectable(state, last)) {
+    return `its log ends with ${theirs}, and ${tellEntry(state.leaderCommit)} is committed (§3.6.3)`;
   }
   if (kind === 'PreVoteReply') return 'a leader is heard (§4.2.3, §9.6)';
   return `n${state.hard.vote ?? '?'} has the one of term ${own} (§3.4)`;
@@ -133,7 +136,7 @@ function* whyLog({ before, outcome, state }: Case): Iterable<string> {
   } else if (state.log.epoch !== before.epoch) {
     yield `entries after a conflict were replaced by the leader's (§3.5)`;
   }
-  for (const { to, message: m } of outcome.sworn) {
+  for (const { to, message: m } of outcome.messagesAfterSync) {
     if (m.kind !== 'AppendEntriesReply' || m.result !== 'conflict') continue;
     yield `n${to} is told of a conflict: the entry ${m.rejected} before its entries is not in this log; ${tellEntry(m.hint)} may be common (§3.5)`;
   }
@@ -152,21 +155,21 @@ function* whyMembers({ before, outcome, state }: Case): Iterable<string> {
     yield configuration.outgoing.length > 0
       ? `other voters are to decide, so both sets must agree from now on (§4.3): ${told}`
       : `the configuration of ${changed} is committed, and another follows it (§4.3): ${told}`;
-    const version = versionOf(configuration);
-    if (past && version > versionOf(past.configuration)) {
+    const version = enabledVersion(configuration);
+    if (past && version > enabledVersion(past.configuration)) {
       yield `all members speak version ${version}: what it brings may be used once that is committed`;
     }
   }
-  for (const { token, index: at } of outcome.reconfigured) {
-    yield `the change ${token} is complete: the configuration of ${at} is committed (§4.3)`;
+  for (const { requestId, index: at } of outcome.reconfigured) {
+    yield `the change ${requestId} is complete: the configuration of ${at} is committed (§4.3)`;
   }
-  if (state.view.isRemoved && committedConfiguration(state).index > before.commit) {
+  if (state.status.isRemoved && committedConfiguration(state).index > before.commit) {
     yield 'its removal is committed: it takes part no more (§4.2.2)';
   }
 }
 
 function* whyTransfer({ outcome, state }: Case): Iterable<string> {
-  for (const { to } of outcome.free.filter(isNomination)) {
+  for (const { to } of outcome.messages.filter(isNomination)) {
     yield `n${to} is told to stand for election: it has all up to ${state.log.last.index}, and that is committed (§3.10)`;
   }
   for (const { leader, term } of outcome.transferred) {
@@ -175,7 +178,7 @@ function* whyTransfer({ outcome, state }: Case): Iterable<string> {
 }
 
 function* whySnapshot({ outcome, state }: Case): Iterable<string> {
-  for (const shipment of outcome.shipments) {
+  for (const shipment of outcome.snapshotActions) {
     if (shipment.kind !== 'send') continue;
     const { to, snapshot, attempt } = shipment;
     const again = attempt > 1 ? `; it is the ${attempt}th since it last kept up` : '';
@@ -188,18 +191,18 @@ function* whyCommit({ before, outcome, state }: Case): Iterable<string> {
   const { commit, role, log, snapshot } = state;
   if (commit !== before.commit && role.name === 'leader') {
     const each = [...role.progress].map(([peer, { match }]) => ` n${peer}=${match}`);
-    yield `committed up to ${commit}: a quorum has it on disk, and it is of this term (n${state.id}=${log.stored}${each.join('')}; §3.6.2)`;
+    yield `committed up to ${commit}: a quorum has it on disk, and it is of this term (n${state.id}=${log.persisted}${each.join('')}; §3.6.2)`;
   } else if (commit !== before.commit) {
     yield snapshot?.index === commit
       ? `committed up to ${commit}: a snapshot of the leader ends there (§5.3)`
       : `committed up to ${commit}: the leader said so, of entries that are in this log (§3.5)`;
   }
-  const { release, loads, compact } = outcome;
-  if (release) {
-    yield `released up to ${release.upTo}: committed up to ${commit}, and stored here up to ${log.stored}`;
+  const { applyBatch, loads, compact } = outcome;
+  if (applyBatch) {
+    yield `released up to ${applyBatch.upTo}: committed up to ${commit}, and stored here up to ${log.persisted}`;
   }
   for (const { to, from } of loads) {
-    yield `n${to} needs entry ${from}, and memory begins at ${log.windowFirst}: it is read from disk`;
+    yield `n${to} needs entry ${from}, and memory begins at ${log.firstCached}: it is read from disk`;
   }
   if (compact) {
     yield `the log lets go of entries up to ${compact.index}: a durable snapshot stands for all up to ${snapshot?.index} (§5.1)`;
@@ -207,9 +210,11 @@ function* whyCommit({ before, outcome, state }: Case): Iterable<string> {
 }
 
 function* whyReads({ turn, outcome, state }: Case): Iterable<string> {
-  for (const { tokens, index } of outcome.readable) {
+  for (const { requestIds, index } of outcome.readable) {
     // a round takes another turn
-    const isByLease = turn.inputs.some((one) => one.kind === 'Asked' && one.tokens === tokens);
+    const isByLease = turn.inputs.some(
+      (one) => one.kind === 'ReadIndexRequested' && one.requestIds === requestIds,
+    );
     const why = isByLease
       ? `followed it less than ${ms(state.settings.leaseMs)} ago, so nobody else can lead yet (§6.4.1)`
       : 'has answered a beat that left after they came (§6.4)';
@@ -218,22 +223,26 @@ function* whyReads({ turn, outcome, state }: Case): Iterable<string> {
 }
 
 function* whyRefused({ outcome }: Case): Iterable<string> {
-  for (const { tokens, reason, leader, why } of outcome.refused) {
+  for (const { requestIds, reason, leader, detail } of outcome.rejected) {
     const known = leader === null ? 'no leader is known' : `n${leader} leads`;
-    const told = reason === 'NotLeader' ? known : (why ?? REFUSALS[reason]);
-    yield `${tokens.length} requests are refused (${reason}): ${told}`;
+    const told = reason === 'NotLeader' ? known : (detail ?? REJECTION_MESSAGES[reason]);
+    yield `${requestIds.length} requests are refused (${reason}): ${told}`;
   }
 }
 
-function* whyBeat({ before, outcome: { beat, free }, state: { role } }: Case): Iterable<string> {
+function* whyBeat({
+  before,
+  outcome: { heartbeat, messages },
+  state: { role },
+}: Case): Iterable<string> {
   if (role.name !== 'leader') return;
-  const asked = free.filter(({ message }) => message.kind === 'Heartbeat').map(({ to }) => to);
-  if (!beat && asked.length > 0) {
+  const asked = messages.filter(({ message }) => message.kind === 'Heartbeat').map(({ to }) => to);
+  if (!heartbeat && asked.length > 0) {
     yield `beat ${role.round} begins a round for reads: ${formatNodeList(asked)} answered the last one first (§6.4)`;
   }
-  if (!beat) return;
-  const { round, commit } = beat;
-  if (role.reads.attached?.round === round) yield `beat ${round} begins a round for reads (§6.4)`;
+  if (!heartbeat) return;
+  const { round, commit } = heartbeat;
+  if (role.reads.inflight?.round === round) yield `beat ${round} begins a round for reads (§6.4)`;
   else if (before.role !== 'leader') yield `beat ${round} tells everybody who leads (§3.4)`;
   else if (commit.index > before.commit)
     yield `beat ${round} tells that ${commit.index} is committed`;

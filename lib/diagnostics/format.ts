@@ -1,9 +1,9 @@
 import type { Input } from '../raft/input.ts';
 import type { Log } from '../raft/log/log.ts';
-import { OLDEST_VERSION, versionOf } from '../raft/membership/cluster-version.ts';
+import { enabledVersion, OLDEST_VERSION } from '../raft/membership/cluster-version.ts';
 import type { Message } from '../raft/message.ts';
-import type { Outcome } from '../raft/output.ts';
-import { proposedTokens } from '../raft/proposals.ts';
+import type { Output } from '../raft/output.ts';
+import { proposedRequestIds } from '../raft/proposals.ts';
 import { latestConfiguration } from '../raft/state/configurations.ts';
 import type { Progress } from '../raft/state/progress.ts';
 import type { Leader, RaftState } from '../raft/state/state.ts';
@@ -13,11 +13,11 @@ import type { Configuration, EntryId, NodeId, Term } from '../raft/types.ts';
 
 /** One line: who this server is, what it holds, and as a leader what it knows of the others. */
 export function tellState(state: RaftState): string {
-  const { id, role, hard, log, commit, released } = state;
+  const { id, role, hard, log, commit, applyingIndex } = state;
   const base = log.base.index > 0 ? ` base=${tellEntry(log.base)}` : '';
   const facts = `${tellMessage(hard)}${base} log=${tellLog(log)} commit=${commit}`;
-  const stored = log.stored === log.last.index ? '' : ` stored=${log.stored}`;
-  const behind = released === commit ? '' : ` released=${released}`;
+  const stored = log.persisted === log.last.index ? '' : ` stored=${log.persisted}`;
+  const behind = applyingIndex === commit ? '' : ` released=${applyingIndex}`;
   const duty = role.name === 'leader' ? tellLeader(role) : '';
   const members = `${tellMembers(state)}${tellTransfer(state)}`;
   return `${server(id)} ${tellRole(state)} ${facts}${stored}${behind}${members}${duty}`;
@@ -25,7 +25,7 @@ export function tellState(state: RaftState): string {
 
 function tellTransfer({ transfer }: RaftState): string {
   if (!transfer) return '';
-  return ` transfer=${transfer.to === null ? 'anybody' : server(transfer.to)}${transfer.isSent ? '(sent)' : ''}`;
+  return ` transfer=${transfer.to === null ? 'anybody' : server(transfer.to)}${transfer.sentTimeoutNow ? '(sent)' : ''}`;
 }
 
 function tellRole({ role }: RaftState): string {
@@ -38,20 +38,20 @@ function tellRole({ role }: RaftState): string {
 }
 
 function tellLeader({ round, reads, progress }: Leader): string {
-  const { waiting, attached } = reads;
+  const { waiting, inflight } = reads;
   const parts = [` round=${round}`];
   if (waiting.length > 0) parts.push(` waiting=${waiting.join()}`);
-  if (attached) parts.push(` reads=${attached.tokens.join()}@${attached.round}`);
+  if (inflight) parts.push(` reads=${inflight.requestIds.join()}@${inflight.round}`);
   for (const [id, one] of progress) parts.push(` | ${server(id)} ${tellProgress(one)}`);
   return parts.join('');
 }
 
 export function tellProgress(progress: Progress): string {
-  const { mode, match, next, pending, inflight, waiting, loading } = progress;
+  const { mode, match, next, pendingSnapshot, inflight, probeSent, loading } = progress;
   const parts = [`${mode} match=${match} next=${next}`];
-  if (pending > 0) parts.push(`${mode === 'snapshot' ? mode : 'kept'}=${pending}`);
+  if (pendingSnapshot > 0) parts.push(`${mode === 'snapshot' ? mode : 'kept'}=${pendingSnapshot}`);
   if (inflight.length > 0) parts.push(`inflight=${inflight.length}`);
-  if (waiting) parts.push('waiting');
+  if (probeSent) parts.push('waiting');
   if (loading) parts.push('loading');
   return parts.join(' ');
 }
@@ -109,13 +109,13 @@ function tellValue(name: string, value: unknown): string {
 
 export function tellInput(input: Input): string {
   if (input.kind !== 'Proposed') return tellMessage(input);
-  return `Proposed tokens=${proposedTokens(input.proposals).join()}`;
+  return `Proposed tokens=${proposedRequestIds(input.proposals).join()}`;
 }
 
-const NO_DECISIONS: ReadonlySet<string> = new Set(['state', 'view', 'wakeAt']);
+const NO_DECISIONS: ReadonlySet<string> = new Set(['state', 'status', 'wakeAt']);
 
 /** One line a decision, in the order in which they may be carried out; none if nothing is to do. */
-export function tellOutcome(outcome: Outcome): readonly string[] {
+export function tellOutcome(outcome: Output): readonly string[] {
   return Object.entries(outcome).flatMap(([name, decided]) => {
     const each = NO_DECISIONS.has(name) ? [] : [decided ?? []].flat();
     return each.map((one) => `${name} ${typeof one === 'object' ? tellMessage(one) : one}`);
@@ -156,7 +156,8 @@ export function tellConfiguration(configuration: Configuration): string {
   const parts = [voters.map(name).join()];
   if (outgoing.length > 0) parts.push(`<${outgoing.map(name).join()}`);
   if (learners.length > 0) parts.push(`+${learners.map(name).join()}`);
-  if (versionOf(configuration) > OLDEST_VERSION) parts.push(` v${versionOf(configuration)}`);
+  if (enabledVersion(configuration) > OLDEST_VERSION)
+    parts.push(` v${enabledVersion(configuration)}`);
   if (configuration.history !== undefined) parts.push(` h${configuration.history}`);
   return parts.join('');
 }

@@ -1,18 +1,18 @@
 import { recordBytes } from '../raft/log/entry.ts';
 import type { Log } from '../raft/log/log.ts';
-import { versionOf } from '../raft/membership/cluster-version.ts';
+import { enabledVersion } from '../raft/membership/cluster-version.ts';
 import { isMember, peersOf } from '../raft/membership/quorum.ts';
-import { SWORN } from '../raft/message.ts';
-import type { Outcome, Write } from '../raft/output.ts';
-import { show } from '../raft/state/build-status.ts';
+import { REQUIRES_SYNC } from '../raft/message.ts';
+import type { LogWrite, Output } from '../raft/output.ts';
+import { buildStatus } from '../raft/state/build-status.ts';
 import {
   committedConfiguration,
-  isOut,
+  hasLostVote,
   latestConfiguration,
 } from '../raft/state/configurations.ts';
-import { hasRoom, type Progress } from '../raft/state/progress.ts';
+import { canSend, type Progress } from '../raft/state/progress.ts';
 import type { Leader, RaftState } from '../raft/state/state.ts';
-import type { View } from '../raft/state/status.ts';
+import type { RaftStatus } from '../raft/state/status.ts';
 import type { Index } from '../raft/types.ts';
 import { InvariantViolation } from '../util/errors.ts';
 import { tellState } from './format.ts';
@@ -25,8 +25,9 @@ type Rule<Subject extends readonly unknown[]> = (...subject: Subject) => boolean
 
 /** What must be remembered of a state to judge and explain the next one, because `step` edits it in place. */
 export function factsOf(state: RaftState) {
-  const { id, role, hard, now, commit, released, electionDeadline, unstoredSince, log } = state;
-  const { base, stored, last, epoch, windowFirst } = log;
+  const { id, role, hard, now, commit, applyingIndex, electionDeadline, unpersistedSince, log } =
+    state;
+  const { base, persisted, last, epoch, firstCached } = log;
   const progress = role.name === 'leader' ? [...role.progress] : [];
   const votes = role.name === 'candidate' ? [...role.votes] : [];
   return {
@@ -34,24 +35,24 @@ export function factsOf(state: RaftState) {
     hard,
     now,
     commit,
-    released,
+    released: applyingIndex,
     electionDeadline,
-    unstoredSince,
+    unpersistedSince,
     base,
-    stored,
+    stored: persisted,
     last,
     epoch,
-    windowFirst,
+    windowFirst: firstCached,
     role: role.name,
     round: role.name === 'leader' ? role.round : 0,
     /** Whom a follower follows, and when it last heard a leader. */
     leader: role.name === 'follower' ? role.leader : null,
-    heardAt: role.name === 'follower' ? role.heardAt : Number.NEGATIVE_INFINITY,
+    heardAt: role.name === 'follower' ? role.lastContactAt : Number.NEGATIVE_INFINITY,
     /** Who has voted for a candidate. */
     voters: votes.flatMap(([voter, isGranted]) => (isGranted ? [voter] : [])),
     /** Of the effective configuration. */
     configurationIndex: latestConfiguration(state).index,
-    isRemoved: state.view.isRemoved,
+    isRemoved: state.status.isRemoved,
     matches: new Map(progress.map(([peer, { match }]) => [peer, match])),
   };
 }
@@ -59,7 +60,7 @@ export function factsOf(state: RaftState) {
 export type Facts = Readonly<ReturnType<typeof factsOf>>;
 
 /** @throws {InvariantViolation} naming the first rule that does not hold. */
-export function checkStep(before: Facts, outcome: Outcome): void {
+export function checkStep(before: Facts, outcome: Output): void {
   checkState(outcome.state);
   const { state } = outcome;
   check(TURN_RULES, [outcome, before], state);
@@ -94,18 +95,18 @@ function check<Subject extends readonly unknown[]>(
 }
 
 const STATE_RULES = Object.entries<Rule<[RaftState]>>({
-  'stored is at most last': ({ log }) => log.stored <= end(log),
+  'stored is at most last': ({ log }) => log.persisted <= end(log),
   'commit is at most last': ({ commit, log }) => commit <= end(log),
-  'released is as far as the log is committed and stored': ({ released, commit, log }) =>
-    released === Math.min(commit, log.stored),
+  'released is as far as the log is committed and stored': ({ applyingIndex, commit, log }) =>
+    applyingIndex === Math.min(commit, log.persisted),
   'a snapshot stands for whatever the log has let go, and all that was released': (state) => {
     const { index } = state.log.base;
-    return index === 0 || ((state.snapshot?.index ?? 0) >= index && index <= state.released);
+    return index === 0 || ((state.snapshot?.index ?? 0) >= index && index <= state.applyingIndex);
   },
   'the log holds whatever a snapshot stands for': ({ snapshot, log }) =>
     (snapshot?.index ?? 0) <= end(log),
   'no entry is of a term to come': ({ log, hard }) => log.last.term <= hard.term,
-  'memory holds whatever is not stored': ({ log }) => log.windowFirst <= log.stored + 1,
+  'memory holds whatever is not stored': ({ log }) => log.firstCached <= log.persisted + 1,
   'only a vote of a term can be cast': ({ hard }) => hard.vote === null || hard.term > 0,
   'a candidate or leader has voted for itself': ({ role, hard, id }) =>
     (role.name !== 'candidate' && role.name !== 'leader') || hard.vote === id,
@@ -120,32 +121,33 @@ const STATE_RULES = Object.entries<Rule<[RaftState]>>({
     now.promoting.every((id) => now.learners.includes(id)) &&
     now.learners.every((id) => !now.voters.includes(id)),
   'what is switched on is spoken by every member that has told': ({ configuration: now }) =>
-    now.members.every(({ version = versionOf(now) }) => version >= versionOf(now)),
+    now.members.every(({ version = enabledVersion(now) }) => version >= enabledVersion(now)),
   // what the log starts from may be of later than its place: that of a snapshot
   'what is switched on is never switched off': ({ configurations: [, ...all] }) =>
     all.every((one, i) => {
       const before = all[i - 1] ?? one;
-      return versionOf(one.configuration) >= versionOf(before.configuration);
+      return enabledVersion(one.configuration) >= enabledVersion(before.configuration);
     }),
   // an office that is handed over
-  'a transfer is given up in time': ({ transfer, now }) => !transfer || transfer.until > now,
+  'a transfer is given up in time': ({ transfer, now }) => !transfer || transfer.deadline > now,
   'only an office that was held is handed over': ({ transfer, hard }) =>
     !transfer || transfer.term <= hard.term,
-  'who is told to stand has a name': ({ transfer }) => !transfer?.isSent || transfer.to !== null,
+  'who is told to stand has a name': ({ transfer }) =>
+    !transfer?.sentTimeoutNow || transfer.to !== null,
 });
 
 const LEADER_RULES = Object.entries<Rule<[state: RaftState, role: Leader]>>({
   'a leader has an entry of its own term at its end': ({ log, hard }) =>
     log.last.term === hard.term,
   'uncommittedBytes are those of the entries after commit': ({ log, commit }, role) =>
-    role.uncommittedBytes === recordBytes(log.held(commit + 1, end(log))),
-  'a beat tells no more than is committed': (state, role) => role.told <= state.commit,
+    role.uncommittedBytes === recordBytes(log.cached(commit + 1, end(log))),
+  'a beat tells no more than is committed': (state, role) => role.announcedCommit <= state.commit,
   'reads are attached to a beat that was published, at an index that is committed': (
     { commit },
-    { reads: { attached }, round },
-  ) => !attached || (attached.round <= round && attached.index <= commit),
+    { reads: { inflight }, round },
+  ) => !inflight || (inflight.round <= round && inflight.index <= commit),
   'reads are attached only once an entry of the term is committed': (state, { reads }) =>
-    !reads.attached || hasCommittedOwn(state),
+    !reads.inflight || hasCommittedOwn(state),
   // who takes part
   'a leader replicates to every member but itself, and to nobody else but those that depart': (
     { configuration, id },
@@ -167,25 +169,25 @@ const LEADER_RULES = Object.entries<Rule<[state: RaftState, role: Leader]>>({
   'a joint configuration is left as soon as it is committed': (state) =>
     state.configuration.outgoing.length === 0 || !hasCommittedOwn(state) || isUnderWay(state),
   'a leader votes, until it is committed that it does not; then it hands over': (state) =>
-    !isOut(state) || state.transfer !== null,
+    !hasLostVote(state) || state.transfer !== null,
   // what is known of a quorum
-  'contact is not of the future': ({ now }, { contact }) =>
-    contact.electedAt <= now && contact.at <= now,
-  'beats are noted in their order, and were published': ({ now }, { contact, round }) =>
-    contact.beats.every((beat, i) => {
-      const before = contact.beats[i - 1];
+  'contact is not of the future': ({ now }, { lease }) =>
+    lease.electedAt <= now && lease.confirmedAt <= now,
+  'beats are noted in their order, and were published': ({ now }, { lease, round }) =>
+    lease.unconfirmed.every((beat, i) => {
+      const before = lease.unconfirmed[i - 1];
       const isLater = !before || (before.round < beat.round && before.sentAt <= beat.sentAt);
       return isLater && beat.round <= round && beat.sentAt <= now;
     }),
   'whoever was told to stand is remembered': ({ transfer, hard }, role) =>
-    !transfer?.isSent || transfer.term !== hard.term || role.hasNominated,
+    !transfer?.sentTimeoutNow || transfer.term !== hard.term || role.sentTimeoutNow,
 });
 
 const PROGRESS_RULES = Object.entries<Rule<[of: Progress, state: RaftState, role: Leader]>>({
   'match is less than next': ({ match, next }) => match < next,
   'next is at most one past the end': ({ next }, { log }) => next <= end(log) + 1,
   'nobody answers a beat to come': (progress, _state, role) => progress.round <= role.round,
-  'nobody is heard in the future': (progress, state) => progress.heardAt <= state.now,
+  'nobody is heard in the future': (progress, state) => progress.lastContactAt <= state.now,
   'inflightBytes are those of the messages in flight': ({ inflight, inflightBytes }) =>
     inflightBytes === inflight.reduce((sum, { bytes }) => sum + bytes, 0),
   'messages in flight are as many as may be': ({ inflight }, { settings }) =>
@@ -194,28 +196,31 @@ const PROGRESS_RULES = Object.entries<Rule<[of: Progress, state: RaftState, role
     inflight.every(({ last }, i) => last > (inflight[i - 1]?.last ?? match)) &&
     (inflight.at(-1)?.last ?? next - 1) === next - 1,
   'a snapshot is on its way to whoever waits for one, and the log goes on where it ends': (
-    { mode, pending },
+    { mode, pendingSnapshot },
     { log },
-  ) => mode !== 'snapshot' || (pending > 0 && pending >= log.base.index),
+  ) => mode !== 'snapshot' || (pendingSnapshot > 0 && pendingSnapshot >= log.base.index),
   'what is kept for a follower after its snapshot is in the log, and missing there': (
-    { mode, pending, match },
+    { mode, pendingSnapshot, match },
     { log },
-  ) => mode === 'snapshot' || pending === 0 || (pending > match && pending <= end(log)),
+  ) =>
+    mode === 'snapshot' ||
+    pendingSnapshot === 0 ||
+    (pendingSnapshot > match && pendingSnapshot <= end(log)),
   'a probe has nothing else in flight': ({ mode, inflight }) =>
     mode === 'replicate' || inflight.length === 0,
-  'only a probe waits for its answer': ({ mode, waiting }) => mode === 'probe' || !waiting,
+  'only a probe waits for its answer': ({ mode, probeSent }) => mode === 'probe' || !probeSent,
   'whoever lacks entries and has room was sent some': (progress, { log, settings }) =>
-    progress.next > end(log) || !hasRoom(progress, settings),
+    progress.next > end(log) || !canSend(progress, settings),
 });
 
-const TURN_RULES = Object.entries<Rule<[Outcome, before: Facts]>>({
+const TURN_RULES = Object.entries<Rule<[Output, before: Facts]>>({
   'time never goes back': ({ state }, before) => before.now <= state.now,
   'the term never falls': ({ state }, before) => before.hard.term <= state.hard.term,
   'a vote stands as long as its term': ({ state }, { hard }) =>
     hard.term !== state.hard.term || hard.vote === null || hard.vote === state.hard.vote,
   'commit never falls': ({ state }, before) => before.commit <= state.commit,
   'what was committed is never replaced': ({ state }, before) =>
-    state.log.last.index >= before.commit && state.log.stored >= before.released,
+    state.log.last.index >= before.commit && state.log.persisted >= before.released,
   'entries are replaced only in a new epoch of the log': ({ state: { log } }, before) =>
     log.epoch !== before.epoch || log.has(before.last),
   'what replaces entries is not stored yet, unless it is a snapshot': (
@@ -223,10 +228,10 @@ const TURN_RULES = Object.entries<Rule<[Outcome, before: Facts]>>({
     before,
   ) =>
     log.epoch === before.epoch ||
-    log.stored === write?.base?.index ||
-    log.stored < (write?.entries[0]?.index ?? 0),
-  'memory lets go of nothing that is not released': ({ state: { log, released } }, before) =>
-    log.windowFirst <= Math.max(before.windowFirst, released + 1),
+    log.persisted === write?.base?.index ||
+    log.persisted < (write?.entries[0]?.index ?? 0),
+  'memory lets go of nothing that is not released': ({ state: { log, applyingIndex } }, before) =>
+    log.firstCached <= Math.max(before.windowFirst, applyingIndex + 1),
   'a new term or vote is written down in its turn': ({ write, state: { hard } }, before) =>
     (hard.term === before.hard.term && hard.vote === before.hard.vote) || write?.hard === hard,
   'new entries are written down in their turn, to the end of the log': (
@@ -238,51 +243,53 @@ const TURN_RULES = Object.entries<Rule<[Outcome, before: Facts]>>({
     (write?.base !== undefined && isWhole(write, log.last.index)),
   'a receipt speaks of the state that its write left': ({ write, state: { log, hard } }) =>
     write === null ||
-    (write.receipt.term === hard.term &&
-      write.receipt.last === log.last.index &&
-      write.receipt.epoch === log.epoch),
-  'free mail is free': (outcome) => outcome.free.every(({ message }) => !SWORN[message.kind]),
-  'sworn mail is sworn': (outcome) => outcome.sworn.every(({ message }) => SWORN[message.kind]),
+    (write.onPersisted.term === hard.term &&
+      write.onPersisted.last === log.last.index &&
+      write.onPersisted.epoch === log.epoch),
+  'free mail is free': (outcome) =>
+    outcome.messages.every(({ message }) => !REQUIRES_SYNC[message.kind]),
+  'sworn mail is sworn': (outcome) =>
+    outcome.messagesAfterSync.every(({ message }) => REQUIRES_SYNC[message.kind]),
   'nobody speaks for a term ahead of its own, but to ask before an election': ({
-    free,
-    sworn,
-    beat,
+    messages,
+    messagesAfterSync,
+    heartbeat,
     state: { hard },
   }) =>
-    [...free, ...sworn].every(
+    [...messages, ...messagesAfterSync].every(
       ({ message: { kind, term } }) =>
         term <= hard.term || kind === 'PreVote' || kind === 'PreVoteReply',
     ) &&
-    (beat === null || beat.term === hard.term),
-  'a vote that is granted is the vote that is cast': ({ sworn, state: { hard } }) =>
-    sworn.every(
+    (heartbeat === null || heartbeat.term === hard.term),
+  'a vote that is granted is the vote that is cast': ({ messagesAfterSync, state: { hard } }) =>
+    messagesAfterSync.every(
       ({ to, message: m }) =>
         m.kind !== 'RequestVoteReply' || !m.granted || m.term < hard.term || hard.vote === to,
     ),
-  'an acknowledgement is of entries that are in the log': ({ sworn, state }) =>
-    sworn.every(
+  'an acknowledgement is of entries that are in the log': ({ messagesAfterSync, state }) =>
+    messagesAfterSync.every(
       ({ message: m }) =>
         m.kind !== 'AppendEntriesReply' ||
         m.term < state.hard.term ||
         m.result === 'conflict' ||
         m.index <= state.log.last.index,
     ),
-  'entries are released in order, none twice': ({ release, state }, before) =>
-    (release?.upTo ?? before.released) === state.released &&
-    (release === null ||
-      release.entries.every((entry, i) => {
-        const index = release.upTo - release.entries.length + 1 + i;
-        const past = Math.max(before.released, release.install?.index ?? 0);
+  'entries are released in order, none twice': ({ applyBatch, state }, before) =>
+    (applyBatch?.upTo ?? before.released) === state.applyingIndex &&
+    (applyBatch === null ||
+      applyBatch.entries.every((entry, i) => {
+        const index = applyBatch.upTo - applyBatch.entries.length + 1 + i;
+        const past = Math.max(before.released, applyBatch.install?.index ?? 0);
         return index > past && entry.index === index && state.log.has(entry);
       })),
   'a log begins anew after a snapshot of more than was committed, which is installed': (
-    { write, release, state },
+    { write, applyBatch, state },
     before,
   ) =>
     (write?.base ?? null) === null
-      ? !release?.install
-      : release?.install === state.snapshot &&
-        write?.base?.index === release?.install?.index &&
+      ? !applyBatch?.install
+      : applyBatch?.install === state.snapshot &&
+        write?.base?.index === applyBatch?.install?.index &&
         (write?.base?.index ?? 0) > before.commit,
   'the log lets go only of what it says, in its turn': (
     { compact, write, state: { log } },
@@ -293,19 +300,19 @@ const TURN_RULES = Object.entries<Rule<[Outcome, before: Facts]>>({
     configurations.some(({ index }) => index >= before.configurationIndex),
   'who was removed stays so until it is a member again for good': ({ state }, before) =>
     !before.isRemoved ||
-    state.view.isRemoved ||
+    state.status.isRemoved ||
     isMember(committedConfiguration(state).configuration, state.id),
   'who is told to stand holds all, and all is committed': isNominatedRightly,
   'who hands over takes nothing new': isClosedToProposals,
   'the next turn is due after this one': ({ wakeAt, state }) =>
     wakeAt > state.now && wakeAt < Number.POSITIVE_INFINITY,
-  'the view shows the state': ({ view, state }) => {
-    const shown = Object.entries(show(state)) as [keyof View, unknown][];
-    return shown.every(([name, value]) => view[name] === value);
+  'the view shows the state': ({ status, state }) => {
+    const shown = Object.entries(buildStatus(state)) as [keyof RaftStatus, unknown][];
+    return shown.every(([name, value]) => status[name] === value);
   },
 });
 
-function isWhole({ base, entries }: Write, last: Index): boolean {
+function isWhole({ base, entries }: LogWrite, last: Index): boolean {
   const from = base?.index ?? 0;
   return from + entries.length === last && entries.every(({ index }, i) => index === from + 1 + i);
 }
@@ -315,7 +322,7 @@ function endsWhereItBegan(before: Facts, entries: readonly { readonly index: Ind
   return from > before.commit && from <= before.last.index + 1;
 }
 
-const OFFICE_RULES = Object.entries<Rule<[Outcome, before: Facts, role: Leader]>>({
+const OFFICE_RULES = Object.entries<Rule<[Output, before: Facts, role: Leader]>>({
   'a leader only appends to its log': ({ state: { log } }, before) =>
     log.epoch === before.epoch && log.has(before.last),
   'a leader changes who takes part only once the change before is committed, and an entry of its term':
@@ -325,7 +332,7 @@ const OFFICE_RULES = Object.entries<Rule<[Outcome, before: Facts, role: Leader]>
         return index <= before.last.index || (past <= state.commit && hasCommittedOwn(state));
       }),
   'no read at a leader waits for its disk': ({ readable, state }) =>
-    readable.every(({ index }) => index <= state.released),
+    readable.every(({ index }) => index <= state.applyingIndex),
   'rounds never fall': (_outcome, before, role) => before.round <= role.round,
   'a leader commits by counting only entries of its own term': ({ state }, before) =>
     state.commit === before.commit || hasCommittedOwn(state),
@@ -334,16 +341,16 @@ const OFFICE_RULES = Object.entries<Rule<[Outcome, before: Facts, role: Leader]>
 });
 
 /** Nothing is proposed to a leader that has begun to hand over, but in the turn in which it begins. */
-function isClosedToProposals({ accepted, state }: Outcome): boolean {
+function isClosedToProposals({ accepted, state }: Output): boolean {
   const { transfer, settings, now } = state;
   if (transfer === null || accepted.length === 0) return true;
-  return transfer.until - settings.electionMsMax >= now;
+  return transfer.deadline - settings.electionMsMax >= now;
 }
 
 /** Only who holds all, when all is committed, is told to stand: at least by a leader that stays. */
-function isNominatedRightly({ free, state }: Outcome): boolean {
+function isNominatedRightly({ messages, state }: Output): boolean {
   const { role, log, commit } = state;
-  return free.every(({ to, message }) => {
+  return messages.every(({ to, message }) => {
     if (message.kind !== 'TimeoutNow' || role.name !== 'leader') return true;
     return commit === log.last.index && role.progress.get(to)?.match === log.last.index;
   });

@@ -1,5 +1,5 @@
 import type { Equality } from '../protocol/msgpack/equal.ts';
-import { isOn, versionOf } from '../raft/membership/cluster-version.ts';
+import { enabledVersion, isFeatureEnabled } from '../raft/membership/cluster-version.ts';
 import type { Configuration } from '../raft/types.ts';
 import { StorageError } from '../util/errors.ts';
 import type { Table } from './engine/store.ts';
@@ -21,12 +21,13 @@ const KEY = Buffer.from('version');
 
 /** Records the version of a configuration entry that is being applied. */
 export function followVersion(database: Expiring, configuration: Configuration): void {
-  if (isOn(configuration, 'canonicalEquality')) database.appliedVersion = versionOf(configuration);
+  if (isFeatureEnabled(configuration, 'canonicalEquality'))
+    database.appliedVersion = enabledVersion(configuration);
 }
 
 /** Returns the rules by which the next entry compares values. */
 export function equalityOf({ appliedVersion: version, clusterHistory }: Expiring): Equality {
-  if (version !== null && isOn({ version }, 'canonicalEquality')) return 'canonical';
+  if (version !== null && isFeatureEnabled({ version }, 'canonicalEquality')) return 'canonical';
   // The rules of version 3 start at the entry that assigns the cluster ID.
   return clusterHistory === 0 ? 'basic' : 'timestamps';
 }

@@ -8,8 +8,8 @@ import {
   STORED_NUMBER_MAX,
 } from '../protocol/client/request.ts';
 import { type Entry, payloadOf } from '../raft/log/entry.ts';
-import { readClock } from '../raft/log-clock.ts';
-import { readConfiguration } from '../raft/membership/codec.ts';
+import { decodeClock } from '../raft/log-clock.ts';
+import { decodeConfiguration } from '../raft/membership/codec.ts';
 import type { Index } from '../raft/types.ts';
 import type { Applied } from '../storage/state-machine.ts';
 import { followVersion } from './applied-version.ts';
@@ -56,13 +56,13 @@ function takeDigest(expiring: Expiring, index: Index): void {
 function applyAny(expiring: Expiring, entry: Entry): Applied {
   let reply: Reply | Refusal | null = null;
   if (entry.kind === 'command') reply = applyCommand(expiring, entry);
-  else if (entry.kind === 'clock') passTime(expiring, readClock(payloadOf(entry)));
+  else if (entry.kind === 'clock') passTime(expiring, decodeClock(payloadOf(entry)));
   else if (entry.kind === 'config') applyConfiguration(expiring, entry);
   return { index: entry.index, reply, changes: expiring.state.takeChanges() };
 }
 
 function applyConfiguration(expiring: Expiring, entry: Entry): void {
-  const configuration = readConfiguration(payloadOf(entry));
+  const configuration = decodeConfiguration(payloadOf(entry));
   if (typeof configuration === 'string') return;
   followHistory(expiring, configuration);
   followVersion(expiring, configuration);

@@ -1,5 +1,5 @@
-import { reachedByQuorum } from './membership/quorum.ts';
-import { heldBy } from './state/progress.ts';
+import { quorumValue } from './membership/quorum.ts';
+import { trustedMatch } from './state/progress.ts';
 import type { Leader, RaftState } from './state/state.ts';
 
 /**
@@ -9,11 +9,11 @@ import type { Leader, RaftState } from './state/state.ts';
  */
 export function advanceCommit(state: RaftState, leader: Leader): void {
   const { log, configuration, id } = state;
-  const reached = reachedByQuorum(configuration, (server) =>
-    server === id ? log.stored : heldBy(leader.progress.get(server)),
+  const quorumIndex = quorumValue(configuration, (node) =>
+    node === id ? log.persisted : trustedMatch(leader.progress.get(node)),
   );
-  const commit = Math.min(reached, log.last.index);
+  const commit = Math.min(quorumIndex, log.last.index);
   if (commit <= state.commit || log.termAt(commit) !== state.hard.term) return;
-  leader.uncommittedBytes -= log.heldBytes(state.commit + 1, commit);
+  leader.uncommittedBytes -= log.cachedBytes(state.commit + 1, commit);
   state.commit = commit;
 }

@@ -1,10 +1,10 @@
 import { becomeFollower } from './election.ts';
-import { followClock } from './log-clock.ts';
-import type { Draft, OnMessage } from './output.ts';
+import { trackLeaderClock } from './log-clock.ts';
+import type { MessageHandler, OutputBuilder } from './output.ts';
 import {
-  configurationsIn,
-  followConfigurations,
-  forgottenVersion,
+  checkVersionDowngrade,
+  extractConfigurations,
+  spliceConfigurations,
 } from './state/configurations.ts';
 import { leaderOf, type RaftState, restartElectionTimer } from './state/state.ts';
 import type { NodeId } from './types.ts';
@@ -17,62 +17,68 @@ import type { NodeId } from './types.ts';
  *
  * @see Raft thesis §3.5 (log matching), §3.8 (why the reply is sworn)
  */
-export const onAppendEntries: OnMessage<'AppendEntries'> = (state, from, m, out) => {
-  if (!follow(state, from, out)) return;
+export const onAppendEntries: MessageHandler<'AppendEntries'> = (state, from, m, out) => {
+  if (!acceptLeader(state, from, out)) return;
   const { term } = state.hard;
   const rejected = m.prev.index;
 
   // Whatever is committed here the leader holds as well. Of what the log has let go no more can be
   // said, and to refuse it would send the leader back for ever.
   if (rejected < state.log.base.index) {
-    out.say(from, { kind: 'AppendEntriesReply', term, result: 'matched', index: state.commit });
+    out.send(from, { kind: 'AppendEntriesReply', term, result: 'matched', index: state.commit });
     return;
   }
   if (!state.log.has(m.prev)) {
     const hint = state.log.lastNotAfter(m.prev.index, m.prev.term);
-    out.say(from, { kind: 'AppendEntriesReply', term, result: 'conflict', rejected, hint });
+    out.send(from, { kind: 'AppendEntriesReply', term, result: 'conflict', rejected, hint });
     return;
   }
-  const found = configurationsIn(m.entries);
-  if (typeof found === 'string') return out.alarm(`server ${from} sends what cannot be: ${found}`);
-  const forgotten = forgottenVersion(state, rejected, found);
-  if (forgotten !== null) return out.alarm(`server ${from} is not followed: ${forgotten}`);
+  const configurations = extractConfigurations(m.entries);
+  if (typeof configurations === 'string')
+    return out.reportProtocolError(`server ${from} sends what cannot be: ${configurations}`);
+  const downgrade = checkVersionDowngrade(state, rejected, configurations);
+  if (downgrade !== null)
+    return out.reportProtocolError(`server ${from} is not followed: ${downgrade}`);
   const { epoch, last } = state.log;
   if (!state.log.splice(m.entries, state.commit)) {
-    out.alarm(`server ${from} would replace committed entries after index ${m.prev.index}`);
+    out.reportProtocolError(
+      `server ${from} would replace committed entries after index ${m.prev.index}`,
+    );
     return;
   }
   const isReplaced = state.log.epoch !== epoch;
-  followConfigurations(state, found, isReplaced ? rejected + 1 : Number.POSITIVE_INFINITY);
+  spliceConfigurations(state, configurations, isReplaced ? rejected + 1 : Number.POSITIVE_INFINITY);
   const index = m.prev.index + m.entries.length;
-  followClock(state, m.entries, isReplaced ? m.entries.length : index - last.index);
+  trackLeaderClock(state, m.entries, isReplaced ? m.entries.length : index - last.index);
   state.commit = Math.max(state.commit, Math.min(m.commit, index));
-  out.say(from, { kind: 'AppendEntriesReply', term, result: 'matched', index });
+  out.send(from, { kind: 'AppendEntriesReply', term, result: 'matched', index });
 };
 
 /**
  * The beat of the leader. Its commit names an entry: by Log Matching, who holds that entry holds
  * everything before it as the leader does.
  */
-export const onHeartbeat: OnMessage<'Heartbeat'> = (state, from, m, out) => {
-  if (!follow(state, from, out)) return;
-  if (m.commit.index > state.heardCommit.index) state.heardCommit = m.commit;
+export const onHeartbeat: MessageHandler<'Heartbeat'> = (state, from, m, out) => {
+  if (!acceptLeader(state, from, out)) return;
+  if (m.commit.index > state.leaderCommit.index) state.leaderCommit = m.commit;
   if (state.log.has(m.commit)) state.commit = Math.max(state.commit, m.commit.index);
   const { term } = state.hard;
-  out.say(from, { kind: 'HeartbeatReply', term, round: m.round, last: state.log.last });
+  out.send(from, { kind: 'HeartbeatReply', term, round: m.round, last: state.log.last });
 };
 
 /** @returns false if `from` cannot be the leader of our term. */
-export function follow(state: RaftState, from: NodeId, out: Draft): boolean {
+export function acceptLeader(state: RaftState, from: NodeId, out: OutputBuilder): boolean {
   const { role } = state;
   if (role.name === 'follower' && role.leader === from) {
-    role.heardAt = state.now;
+    role.lastContactAt = state.now;
     restartElectionTimer(state);
     return true;
   }
-  const other = leaderOf(state);
-  if (other !== null) {
-    out.alarm(`server ${from} claims to lead term ${state.hard.term}, which server ${other} leads`);
+  const currentLeader = leaderOf(state);
+  if (currentLeader !== null) {
+    out.reportProtocolError(
+      `server ${from} claims to lead term ${state.hard.term}, which server ${currentLeader} leads`,
+    );
     return false;
   }
   becomeFollower(state, state.hard.term, from, out);

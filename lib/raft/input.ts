@@ -1,6 +1,6 @@
 import type { Entry, Payloads } from './log/entry.ts';
 import type { Snapshot } from './log/snapshot.ts';
-import type { Change } from './membership/change.ts';
+import type { MembershipChange } from './membership/change.ts';
 import type { Message } from './message.ts';
 import type { Index, Millis, NodeId, Term } from './types.ts';
 
@@ -16,36 +16,36 @@ type Inputs = {
    * Linearizable reads need an index (thesis §6.4). `byLease`: they trust clocks, so no round is needed if the
    * leader has a lease (§6.4.1).
    */
-  Asked: { tokens: readonly number[]; byLease?: true };
+  ReadIndexRequested: { requestIds: readonly number[]; byLease?: true };
   /** Something ends by log time about now (log-clock.ts). */
-  Elapsed: unknown;
+  ExpiryDue: unknown;
   /** Another server should lead (thesis §3.10). `to`: null for the first that is ready. */
-  TransferAsked: { token: number; to: NodeId | null };
+  TransferRequested: { requestId: number; to: NodeId | null };
   /**
    * A write is durable. Made together with the write, so it cannot speak of a later state: `term` is the one that
    * the write carried, or that was durable before it, `last` the last index that it covered, and `epoch` that of the
    * log when it was decided; a log that was rewritten ignores older ones.
    */
-  Stored: { term: Term; last: Index; epoch: number };
+  LogPersisted: { term: Term; last: Index; epoch: number };
   /** Entries that were no longer in memory, read back from the log on disk for a follower. */
-  Loaded: { to: NodeId; entries: readonly Entry[] };
+  EntriesLoaded: { to: NodeId; entries: readonly Entry[] };
   /** Mail to a peer was not taken: its link is down or full. */
   Unreachable: { peer: NodeId };
   /**
    * This server has taken a snapshot of its own state machine; the file is durable. Of the entries before it those
    * up to `outgrown` are more than the disk is to keep; none if left out.
    */
-  Snapshotted: { snapshot: Snapshot; outgrown?: Index };
+  SnapshotCreated: { snapshot: Snapshot; retentionIndex?: Index };
   /** The snapshot of a leader is here: every byte of it is checked and durable, none is in use yet. */
-  Fetched: { snapshot: Snapshot };
+  SnapshotReceived: { snapshot: Snapshot };
   /** The transfer of a snapshot, decided in `term`, has ended: `to` has all of it, or the file could not be sent. */
-  Delivered: { to: NodeId; term: Term; index: Index; ok: boolean };
+  SnapshotSendFinished: { to: NodeId; term: Term; index: Index; ok: boolean };
   /**
    * Who takes part shall change, by all of `changes` as one step. The answer is a `reconfigured` or a
    * `refused` of the outcome. None comes if this server stops leading first: then whoever asked
    * cannot know, and looks at the configuration that there is then.
    */
-  Reconfigured: { token: number; changes: readonly Change[] };
+  ReconfigureRequested: { requestId: number; changes: readonly MembershipChange[] };
 };
 
 /** Any of these, or one: `Input<'Received'>`. */
@@ -58,7 +58,7 @@ export type Input<Kind extends keyof Inputs = keyof Inputs> = {
  * numbers that follow; the core only hands them back. What is `timed` begins or prolongs the life of something that
  * ends by log time (log-clock.ts).
  */
-export type Proposal = Payloads & { readonly token: number; readonly timed?: boolean };
+export type Proposal = Payloads & { readonly requestId: number; readonly timed?: boolean };
 
 /** What arrived during one trip round the event loop, with one reading of the clock. */
 export type Turn = { readonly now: Millis; readonly inputs: readonly Input[] };

@@ -1,45 +1,47 @@
-import { reachedByQuorum } from './membership/quorum.ts';
+import { quorumValue } from './membership/quorum.ts';
 import type { Leader, RaftState } from './state/state.ts';
 import type { Millis } from './types.ts';
 
 /** Beats are noted at most so often in an interval: reads make many. */
-const NOTED_IN_INTERVAL = 2;
+const SAMPLES_PER_INTERVAL = 2;
 
 /** The beat of `round` is published in this turn. */
-export function noteBeat(state: RaftState, { contact, round }: Leader): void {
+export function recordHeartbeatSent(state: RaftState, { lease, round }: Leader): void {
   const { heartbeatMs, electionMsMax } = state.settings;
-  const { beats } = contact;
-  const since = state.now - (beats.at(-1)?.sentAt ?? Number.NEGATIVE_INFINITY);
-  if (since < heartbeatMs / NOTED_IN_INTERVAL) return;
-  while (state.now - (beats[0]?.sentAt ?? state.now) > electionMsMax) beats.shift();
-  beats.push({ round, sentAt: state.now });
+  const { unconfirmed } = lease;
+  const elapsedMs = state.now - (unconfirmed.at(-1)?.sentAt ?? Number.NEGATIVE_INFINITY);
+  if (elapsedMs < heartbeatMs / SAMPLES_PER_INTERVAL) return;
+  while (state.now - (unconfirmed[0]?.sentAt ?? state.now) > electionMsMax) unconfirmed.shift();
+  unconfirmed.push({ round, sentAt: state.now });
 }
 
 /** Answers have come: perhaps those of a quorum. */
-export function noteContact(state: RaftState, leader: Leader): void {
+export function renewLease(state: RaftState, leader: Leader): void {
   const confirmed = confirmedRound(state, leader);
-  const { contact } = leader;
-  const { beats } = contact;
-  while ((beats[0]?.round ?? Number.POSITIVE_INFINITY) <= confirmed) {
-    contact.at = beats.shift()?.sentAt ?? contact.at;
+  const { lease } = leader;
+  const { unconfirmed } = lease;
+  while ((unconfirmed[0]?.round ?? Number.POSITIVE_INFINITY) <= confirmed) {
+    lease.confirmedAt = unconfirmed.shift()?.sentAt ?? lease.confirmedAt;
   }
 }
 
 /** The newest beat that a quorum has answered; our own answer is that we published it. */
 export function confirmedRound(state: RaftState, leader: Leader): number {
-  return reachedByQuorum(state.configuration, (id) =>
+  return quorumValue(state.configuration, (id) =>
     id === state.id ? leader.round : (leader.progress.get(id)?.round ?? 0),
   );
 }
 
 /** Since when nobody has answered this leader: its last contact, or its election. */
-export function lastContactAt(state: RaftState, leader: Leader): Millis {
-  return Math.max(leader.contact.electedAt, contactAt(state, leader));
+export function lastQuorumContactAt(state: RaftState, leader: Leader): Millis {
+  return Math.max(leader.lease.electedAt, leaseStartAt(state, leader));
 }
 
 /** Now, for a leader that is a quorum by itself. */
-function contactAt(state: RaftState, { contact }: Leader): Millis {
-  return reachedByQuorum(state.configuration, (id) => (id === state.id ? state.now : contact.at));
+function leaseStartAt(state: RaftState, { lease }: Leader): Millis {
+  return quorumValue(state.configuration, (id) =>
+    id === state.id ? state.now : lease.confirmedAt,
+  );
 }
 
 /**
@@ -50,6 +52,6 @@ function contactAt(state: RaftState, { contact }: Leader): Millis {
  */
 export function holdsLease(state: RaftState, leader: Leader): boolean {
   const { now, settings, transfer } = state;
-  if (transfer !== null || leader.hasNominated) return false;
-  return now < contactAt(state, leader) + settings.leaseMs;
+  if (transfer !== null || leader.sentTimeoutNow) return false;
+  return now < leaseStartAt(state, leader) + settings.leaseMs;
 }

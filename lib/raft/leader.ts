@@ -1,10 +1,16 @@
 import { advanceCommit } from './commit.ts';
-import { beatIfDue } from './heartbeat.ts';
-import { inheritMembers, mindMembership } from './membership/reconfigure.ts';
-import type { Draft, OnMessage } from './output.ts';
-import { allowReads, askOthers, startRound } from './read-index.ts';
-import { askAgain, replicate } from './replication.ts';
-import { holdsOwed, noteConflict, noteLost, noteMatched, type Progress } from './state/progress.ts';
+import { sendHeartbeatIfDue } from './heartbeat.ts';
+import { advanceMembership, initFollowers } from './membership/reconfigure.ts';
+import type { MessageHandler, OutputBuilder } from './output.ts';
+import { confirmReads, dropFromFastQuorum, startReadRound } from './read-index.ts';
+import { replicate, sendEmptyAppend } from './replication.ts';
+import {
+  hasAckedEntries,
+  type Progress,
+  recordConflict,
+  recordMatch,
+  recordMessageLoss,
+} from './state/progress.ts';
 import type { Leader, RaftState } from './state/state.ts';
 import type { EntryId, NodeId } from './types.ts';
 
@@ -14,51 +20,53 @@ import type { EntryId, NodeId } from './types.ts';
  */
 export function becomeLeader(state: RaftState): void {
   const { log, hard, commit } = state;
-  const office = newOffice(state);
+  const leader = createLeaderState(state);
   log.append(hard.term, 'noop', [{ payload: new Uint8Array(0) }]);
-  office.uncommittedBytes = log.heldBytes(commit + 1, log.last.index);
-  state.role = office;
+  leader.uncommittedBytes = log.cachedBytes(commit + 1, log.last.index);
+  state.role = leader;
 }
 
 /** One in which nothing has been done yet. */
-export function newOffice(state: RaftState): Leader {
+export function createLeaderState(state: RaftState): Leader {
   return {
     name: 'leader',
-    ...inheritMembers(state),
+    ...initFollowers(state),
     change: null,
     round: 0,
-    beatAt: state.now,
-    lastBeatAt: Number.NEGATIVE_INFINITY,
-    told: state.commit,
+    nextHeartbeatAt: state.now,
+    lastHeartbeatAt: Number.NEGATIVE_INFINITY,
+    announcedCommit: state.commit,
     uncommittedBytes: 0,
-    reads: { waiting: [], attached: null, askAllAt: Number.POSITIVE_INFINITY, quick: [] },
-    contact: { electedAt: state.now, at: Number.NEGATIVE_INFINITY, beats: [] },
-    hasNominated: false,
+    reads: { waiting: [], inflight: null, broadcastAt: Number.POSITIVE_INFINITY, fastQuorum: [] },
+    lease: { electedAt: state.now, confirmedAt: Number.NEGATIVE_INFINITY, unconfirmed: [] },
+    sentTimeoutNow: false,
   };
 }
 
 /** What a leader does at the end of every turn, once for all that the turn brought. */
-export function lead(state: RaftState, leader: Leader, out: Draft): void {
+export function advanceLeader(state: RaftState, leader: Leader, out: OutputBuilder): void {
   advanceCommit(state, leader);
-  mindMembership(state, leader, out);
-  allowReads(state, leader, out);
+  advanceMembership(state, leader, out);
+  confirmReads(state, leader, out);
   replicate(state, leader, out);
-  startRound(state, leader, out);
-  beatIfDue(state, leader, out);
+  startReadRound(state, leader, out);
+  sendHeartbeatIfDue(state, leader, out);
   // A leader that is alone has confirmed its own beat by publishing it.
-  allowReads(state, leader, out);
+  confirmReads(state, leader, out);
 }
 
-export const onAppendEntriesReply: OnMessage<'AppendEntriesReply'> = (state, from, m, out) => {
-  const progress = hear(state, from);
+export const onAppendEntriesReply: MessageHandler<'AppendEntriesReply'> = (state, from, m, out) => {
+  const progress = recordContact(state, from);
   if (!progress) return;
-  if (m.result === 'conflict') return noteConflict(progress, state.log, m.rejected, m.hint);
+  if (m.result === 'conflict') return recordConflict(progress, state.log, m.rejected, m.hint);
   if (m.index > state.log.last.index) {
-    return out.alarm(`server ${from} acknowledges index ${m.index}, which was never sent`);
+    return out.reportProtocolError(
+      `server ${from} acknowledges index ${m.index}, which was never sent`,
+    );
   }
-  noteMatched(progress, m.index, state.log);
-  if (m.index >= progress.owed) progress.lacksSince = Number.POSITIVE_INFINITY;
-  if (progress.match >= state.commit) progress.attempts = 0;
+  recordMatch(progress, m.index, state.log);
+  if (m.index >= progress.ackedIndex) progress.regressedSince = Number.POSITIVE_INFINITY;
+  if (progress.match >= state.commit) progress.snapshotAttempts = 0;
 };
 
 /**
@@ -67,24 +75,26 @@ export const onAppendEntriesReply: OnMessage<'AppendEntriesReply'> = (state, fro
  * acknowledged all, its disk may be slow or its word was lost: ask. And a probe that was lost is
  * followed by another.
  */
-export const onHeartbeatReply: OnMessage<'HeartbeatReply'> = (state, from, m, out) => {
+export const onHeartbeatReply: MessageHandler<'HeartbeatReply'> = (state, from, m, out) => {
   const { role } = state;
-  const progress = hear(state, from);
+  const progress = recordContact(state, from);
   if (!progress || role.name !== 'leader') return;
   if (m.round > role.round) {
-    return out.alarm(`server ${from} answers beat ${m.round}, which was never published`);
+    return out.reportProtocolError(
+      `server ${from} answers beat ${m.round}, which was never published`,
+    );
   }
   progress.round = Math.max(progress.round, m.round);
-  progress.missed = 0;
-  if (m.round > progress.owedAfter) holdToWord(state, role, from, m.last, out);
+  progress.missedHeartbeats = 0;
+  if (m.round > progress.ackedAtRound) checkLogRegression(state, role, from, m.last, out);
   // over a long way the answers to earlier beats are still coming
-  if (m.round <= progress.sentAfter) return;
+  if (m.round <= progress.sentAtRound) return;
   if (state.now - progress.sentAt < state.settings.heartbeatMs) return;
   const sent = progress.next - 1;
   if (progress.mode === 'snapshot') return;
-  if (progress.mode === 'probe') progress.waiting = false;
-  else if (m.last.index < sent) noteLost(progress);
-  else if (progress.match < sent) askAgain(state, from, progress, out);
+  if (progress.mode === 'probe') progress.probeSent = false;
+  else if (m.last.index < sent) recordMessageLoss(progress);
+  else if (progress.match < sent) sendEmptyAppend(state, from, progress, out);
 };
 
 /**
@@ -92,37 +102,37 @@ export const onHeartbeatReply: OnMessage<'HeartbeatReply'> = (state, from, m, ou
  * or another process answers that has an older copy of its data. Where both answer that is found out
  * otherwise (lib/server/peers/duplicate-detector.ts), so nobody is blamed who shows within a while that it has all.
  */
-function holdToWord(
+function checkLogRegression(
   state: RaftState,
   leader: Leader,
   from: NodeId,
   last: EntryId,
-  out: Draft,
+  out: OutputBuilder,
 ): void {
   const progress = leader.progress.get(from) as Progress;
-  const { owed } = progress;
-  if (holdsOwed(progress, last, state.log)) {
-    progress.owed = progress.match;
-    progress.owedAfter = leader.round;
-    progress.lacksSince = Number.POSITIVE_INFINITY;
+  const { ackedIndex } = progress;
+  if (hasAckedEntries(progress, last, state.log)) {
+    progress.ackedIndex = progress.match;
+    progress.ackedAtRound = leader.round;
+    progress.regressedSince = Number.POSITIVE_INFINITY;
     return;
   }
-  progress.lacksSince = Math.min(progress.lacksSince, state.now);
+  progress.regressedSince = Math.min(progress.regressedSince, state.now);
   // sooner than it votes after a restart
-  const isCertain = state.now - progress.lacksSince >= state.settings.electionMsMin / 2;
+  const isCertain = state.now - progress.regressedSince >= state.settings.electionMsMin / 2;
   if (!isCertain) return;
-  out.forgetful.push({ id: from, owed });
-  out.alarm(
-    `server ${from} has lost what was on its disk: its log ends at entry ${last.index}, and it had acknowledged entry ${owed}. Either an older copy of its data was put in place or runs besides it, or the disk loses writes in a power cut. Bring the data back as they were, or remove server ${from} and add it anew, with an empty directory`,
+  out.logRegressions.push({ id: from, ackedIndex });
+  out.reportProtocolError(
+    `server ${from} has lost what was on its disk: its log ends at entry ${last.index}, and it had acknowledged entry ${ackedIndex}. Either an older copy of its data was put in place or runs besides it, or the disk loses writes in a power cut. Bring the data back as they were, or remove server ${from} and add it anew, with an empty directory`,
   );
 }
 
 /** @returns null if this server does not lead, or `from` is not of its cluster. */
-export function hear(state: RaftState, from: NodeId): Progress | null {
+export function recordContact(state: RaftState, from: NodeId): Progress | null {
   if (state.role.name !== 'leader') return null;
   const progress = state.role.progress.get(from);
   if (!progress) return null;
-  progress.heardAt = state.now;
+  progress.lastContactAt = state.now;
   return progress;
 }
 
@@ -132,10 +142,10 @@ export function onUnreachable(state: RaftState, peer: NodeId): void {
   if (role.name !== 'leader') return;
   const progress = role.progress.get(peer);
   if (!progress) return;
-  askOthers(state, role, peer);
-  noteLost(progress);
-  progress.waiting = progress.mode === 'probe';
+  dropFromFastQuorum(state, role, peer);
+  recordMessageLoss(progress);
+  progress.probeSent = progress.mode === 'probe';
   progress.sentAt = state.now;
   // nothing is under way, so the answer to any beat is a sign of life
-  progress.sentAfter = 0;
+  progress.sentAtRound = 0;
 }

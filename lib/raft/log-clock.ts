@@ -33,14 +33,14 @@ export function encodeClock(ms: number): Uint8Array {
 }
 
 /** How many ms a clock entry adds; 0 if the payload is none. */
-export function readClock(payload: Uint8Array): number {
+export function decodeClock(payload: Uint8Array): number {
   if (payload.length !== PAYLOAD_BYTES) return 0;
   const { buffer, byteOffset } = payload;
   return Buffer.from(buffer, byteOffset, PAYLOAD_BYTES).readUIntLE(0, PAYLOAD_BYTES);
 }
 
 /** Brings log time up to date in front of proposals that need it. */
-export function clockProposals(
+export function appendClockBeforeProposals(
   state: RaftState,
   leader: Leader,
   proposals: readonly Proposal[],
@@ -54,20 +54,21 @@ export function clockProposals(
  * server was told to stand, which could not win without that entry: if nothing comes of it, the log is
  * told then (transfer.ts).
  */
-export function onElapsed(state: RaftState): void {
-  if (state.role.name === 'leader' && !state.transfer?.isSent) appendClock(state, state.role);
+export function onExpiryDue(state: RaftState): void {
+  if (state.role.name === 'leader' && !state.transfer?.sentTimeoutNow)
+    appendClock(state, state.role);
 }
 
 /**
  * The leader is about to hand over: whoever leads next may be of an older program, or have begun only
  * now. Where this leadership has written no time nothing ends, and none is needed.
  */
-export function clockHandover(state: RaftState, leader: Leader): void {
-  if (state.clockAt > leader.contact.electedAt) appendClock(state, leader);
+export function appendClockBeforeTransfer(state: RaftState, leader: Leader): void {
+  if (state.clockAt > leader.lease.electedAt) appendClock(state, leader);
 }
 
 /** A follower holds the last `count` of these entries from now on: they were written before. */
-export function followClock(state: RaftState, entries: readonly Entry[], count: number): void {
+export function trackLeaderClock(state: RaftState, entries: readonly Entry[], count: number): void {
   for (let i = entries.length - count; i < entries.length; i += 1) {
     const { kind } = entries[i] as Entry;
     if (kind === 'command' || kind === 'config') continue;

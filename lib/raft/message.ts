@@ -68,7 +68,7 @@ export type Envelope = { readonly from: NodeId; readonly to: NodeId; readonly me
  * of their turn is durable (thesis §3.8). Free ones leave at once: a leader may even send entries
  * that its own disk has not stored yet, as long as it does not count itself (§10.2.1).
  */
-export const SWORN = {
+export const REQUIRES_SYNC = {
   PreVote: false, // nothing has changed yet
   PreVoteReply: false,
   RequestVote: true, // a candidate has already voted, for itself

@@ -1,10 +1,10 @@
 import type { Input } from './input.ts';
 import type { Entry } from './log/entry.ts';
 import type { Snapshot } from './log/snapshot.ts';
-import { type Envelope, type Message, SWORN } from './message.ts';
-import { showAgain } from './state/build-status.ts';
-import { leaderOf, type RaftState, shownUpTo } from './state/state.ts';
-import type { View } from './state/status.ts';
+import { type Envelope, type Message, REQUIRES_SYNC } from './message.ts';
+import { refreshStatus } from './state/build-status.ts';
+import { durableCommitIndex, leaderOf, type RaftState } from './state/state.ts';
+import type { RaftStatus } from './state/status.ts';
 import type { EntryId, HardState, Index, Millis, NodeId, Term } from './types.ts';
 
 /**
@@ -12,69 +12,69 @@ import type { EntryId, HardState, Index, Millis, NodeId, Term } from './types.ts
  * Every part is a closed value: whatever it needs from the state was copied when it was decided, so it
  * stays true however late it is carried out.
  */
-export class Draft {
+export class OutputBuilder {
   /** The live state, valid only until the next turn. Use `view` for a value that stays valid. */
   readonly state: RaftState;
-  view: View;
+  status: RaftStatus;
   /** Null when nothing that must survive a crash has changed. */
-  write: Write | null = null;
+  write: LogWrite | null = null;
   /** The beat to publish to everybody at once, if one is due. */
-  beat: Message<'Heartbeat'> | null = null;
+  heartbeat: Message<'Heartbeat'> | null = null;
   /** Mail that may leave at once. */
-  readonly free: Envelope[] = [];
+  readonly messages: Envelope[] = [];
   /** Mail that rests on `write`, and on every write before it. */
-  readonly sworn: Envelope[] = [];
+  readonly messagesAfterSync: Envelope[] = [];
   /** Proposals that became entries in this turn: `tokens[i]` the entry `first + i` of `term`. */
-  readonly accepted: Accepted[] = [];
+  readonly accepted: AcceptedProposals[] = [];
   /** What this server did not take. But for `TransferUnknown` it had no effect and never will. */
-  readonly refused: Refused[] = [];
+  readonly rejected: RejectedRequests[] = [];
   /**
    * Changes of who takes part that are complete: the configuration of the entry `index` is committed, and no
    * joint one is left. Who was added as a voter is a learner by then, and votes once it has caught up.
    */
-  readonly reconfigured: { readonly token: number; readonly index: Index }[] = [];
+  readonly reconfigured: { readonly requestId: number; readonly index: Index }[] = [];
   /** Transfers that are done: `leader` leads `term`. */
-  readonly transferred: (Answer & { readonly leader: NodeId; readonly term: Term })[] = [];
+  readonly transferred: (RequestIds & { readonly leader: NodeId; readonly term: Term })[] = [];
   /** Reads that may be served as soon as `index` is applied. */
-  readonly readable: (Answer & { readonly index: Index })[] = [];
+  readonly readable: (RequestIds & { readonly index: Index })[] = [];
   /** Entries that have become safe to apply, or null. */
-  release: Release | null = null;
+  applyBatch: ApplyBatch | null = null;
   /** Entries to read back from the log on disk; the answer is a `Loaded`. */
   readonly loads: { readonly to: NodeId; readonly from: Index; readonly bytesMax: number }[] = [];
   /** What is to be done about snapshots on their way between servers, in order. */
-  readonly shipments: Shipment[] = [];
+  readonly snapshotActions: SnapshotAction[] = [];
   /** Entries up to this one may go from the disk: a snapshot stands for them. Or null. */
   compact: EntryId | null = null;
   /** What should never happen but did, from outside: for the operator. Nothing was changed by it. */
-  readonly alarms: string[] = [];
+  readonly protocolErrors: string[] = [];
   /** Followers that do not hold the entry at `owed`, which they had acknowledged: they must end. */
-  readonly forgetful: Forgetful[] = [];
+  readonly logRegressions: LogRegression[] = [];
   /** What this server did by itself that an operator should know of. */
-  readonly notices: string[] = [];
+  readonly warnings: string[] = [];
   /** When the next deadline falls. A turn at or after it will see to it. */
   wakeAt: Millis = 0;
-  readonly #before: HardState;
+  readonly #previousHardState: HardState;
   #installed: Snapshot | null = null;
 
   constructor(state: RaftState) {
     this.state = state;
-    this.view = state.view;
-    this.#before = state.hard;
+    this.status = state.status;
+    this.#previousHardState = state.hard;
   }
 
-  say(to: NodeId, message: Message): void {
-    const mail = SWORN[message.kind] ? this.sworn : this.free;
-    mail.push({ from: this.state.id, to, message });
+  send(to: NodeId, message: Message): void {
+    const queue = REQUIRES_SYNC[message.kind] ? this.messagesAfterSync : this.messages;
+    queue.push({ from: this.state.id, to, message });
   }
 
-  refuse(tokens: readonly number[], reason: RefusalReason, why?: string): void {
-    if (tokens.length === 0) return;
+  reject(requestIds: readonly number[], reason: RaftRejectionReason, detail?: string): void {
+    if (requestIds.length === 0) return;
     const leader = leaderOf(this.state);
-    this.refused.push({ tokens, reason, leader, ...(why !== undefined && { why }) });
+    this.rejected.push({ requestIds, reason, leader, ...(detail !== undefined && { detail }) });
   }
 
-  alarm(sentence: string): void {
-    this.alarms.push(sentence);
+  reportProtocolError(message: string): void {
+    this.protocolErrors.push(message);
   }
 
   /** The log and the state machine begin anew with `snapshot`. */
@@ -82,65 +82,65 @@ export class Draft {
     this.#installed = snapshot;
   }
 
-  settle(wakeAt: Millis): Outcome {
+  build(wakeAt: Millis): Output {
     const { state } = this;
-    this.write = this.#write();
-    this.release = this.#release();
-    state.view = showAgain(state);
-    this.view = state.view;
+    this.write = this.#buildWrite();
+    this.applyBatch = this.#buildApplyBatch();
+    state.status = refreshStatus(state);
+    this.status = state.status;
     this.wakeAt = wakeAt;
     return this;
   }
 
   /** Persistence is derived by comparison, so no handler can forget it. */
-  #write(): Write | null {
+  #buildWrite(): LogWrite | null {
     const { state } = this;
     const { hard, log } = state;
     const { last, epoch } = log;
-    const hasMoved = hard !== this.#before;
+    const hardStateChanged = hard !== this.#previousHardState;
     const entries = log.takeUnwritten();
     const base = this.#installed && log.base;
-    if (!hasMoved && !base && entries.length === 0) return null;
-    state.unstoredSince ??= state.now;
-    const receipt = { kind: 'Stored', term: hard.term, last: last.index, epoch } as const;
-    const write = { hard: hasMoved ? hard : null, entries, receipt };
+    if (!hardStateChanged && !base && entries.length === 0) return null;
+    state.unpersistedSince ??= state.now;
+    const onPersisted = { kind: 'LogPersisted', term: hard.term, last: last.index, epoch } as const;
+    const write = { hard: hardStateChanged ? hard : null, entries, onPersisted };
     return base ? { base, ...write } : write;
   }
 
-  #release(): Release | null {
+  #buildApplyBatch(): ApplyBatch | null {
     const { state } = this;
-    const upTo = shownUpTo(state);
-    if (upTo <= state.released) return null;
+    const upTo = durableCommitIndex(state);
+    if (upTo <= state.applyingIndex) return null;
     const install = this.#installed;
-    const entries = state.log.held(Math.max(state.released, install?.index ?? 0) + 1, upTo);
-    state.released = upTo;
-    state.log.settle(upTo, state.settings.windowBytesMax);
+    const entries = state.log.cached(Math.max(state.applyingIndex, install?.index ?? 0) + 1, upTo);
+    state.applyingIndex = upTo;
+    state.log.trimCache(upTo, state.settings.windowBytesMax);
     return { install, upTo, entries };
   }
 }
 
 /** What an input does to a server (step.ts). */
-export type OnInput<Kind extends Input['kind']> = (
+export type InputHandler<Kind extends Input['kind']> = (
   state: RaftState,
   input: Input<Kind>,
-  out: Draft,
+  out: OutputBuilder,
 ) => void;
 
 /** What a message means to who receives it, once its term is settled. */
-export type OnMessage<Kind extends Message['kind']> = (
+export type MessageHandler<Kind extends Message['kind']> = (
   state: RaftState,
   from: NodeId,
   m: Message<Kind>,
-  out: Draft,
+  out: OutputBuilder,
 ) => void;
 
-type Method = (...given: never) => unknown;
+type Method = (...args: never) => unknown;
 
 /** A draft that is settled: nothing changes any more. */
-export type Outcome = {
-  readonly [Part in keyof Draft as Draft[Part] extends Method
+export type Output = {
+  readonly [Key in keyof OutputBuilder as OutputBuilder[Key] extends Method
     ? never
-    : Part]: Draft[Part] extends (infer One)[] ? readonly One[] : Draft[Part];
+    : Key]: OutputBuilder[Key] extends (infer Item)[] ? readonly Item[] : OutputBuilder[Key];
 };
 
 /**
@@ -148,30 +148,30 @@ export type Outcome = {
  * `base` the log begins anew after it, and what was stored before is gone: a durable snapshot
  * stands for it.
  */
-export type Write = {
+export type LogWrite = {
   readonly base?: EntryId;
   readonly hard: HardState | null;
   readonly entries: readonly Entry[];
   /** The input to hand back once this is durable. Fixed now, because the state moves on. */
-  readonly receipt: Input<'Stored'>;
+  readonly onPersisted: Input<'LogPersisted'>;
 };
 
 /** To those who asked, by the names that the shell gave them. */
-type Answer = { readonly tokens: readonly number[] };
+type RequestIds = { readonly requestIds: readonly number[] };
 
-export type Accepted = Answer & { readonly first: Index; readonly term: Term };
+export type AcceptedProposals = RequestIds & { readonly first: Index; readonly term: Term };
 
-export type Forgetful = { readonly id: NodeId; readonly owed: Index };
+export type LogRegression = { readonly id: NodeId; readonly ackedIndex: Index };
 
-export type Refused = Answer & {
-  readonly reason: RefusalReason;
+export type RejectedRequests = RequestIds & {
+  readonly reason: RaftRejectionReason;
   readonly leader: NodeId | null;
   /** More about it, in a sentence for the operator. */
-  readonly why?: string;
+  readonly detail?: string;
 };
 
 /** Why something is refused, and what there is to say of it unless `Refused.why` says more. */
-export const REFUSALS = {
+export const REJECTION_MESSAGES = {
   NotLeader: 'this server does not lead',
   Busy: 'the leader holds as many uncommitted bytes as it may',
   Transferring: 'the leader is handing over its office: try again in a moment',
@@ -184,7 +184,7 @@ export const REFUSALS = {
   TransferUnknown:
     'the node that was to lead was told so, but has not been heard as leader; it may yet lead',
 } as const;
-export type RefusalReason = keyof typeof REFUSALS;
+export type RaftRejectionReason = keyof typeof REJECTION_MESSAGES;
 
 /**
  * Everything up to `upTo` is committed and stored here. If `install` is there, the state machine
@@ -192,14 +192,14 @@ export type RefusalReason = keyof typeof REFUSALS;
  * `entries` is the end of that range as far as memory still holds it; what comes before is to be
  * read from the log on disk.
  */
-export type Release = {
+export type ApplyBatch = {
   readonly install: Snapshot | null;
   readonly upTo: Index;
   readonly entries: readonly Entry[];
 };
 
 /** About a snapshot on its way. The bytes are not the core's business, whose they are is. */
-export type Shipment =
+export type SnapshotAction =
   /** Send it to a follower, in place of any other. `attempt` counts those since it last kept up. */
   | {
       readonly kind: 'send';

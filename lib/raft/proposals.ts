@@ -1,7 +1,7 @@
 import type { Proposal } from './input.ts';
-import { recordBytesOf } from './log/entry.ts';
-import { clockProposals } from './log-clock.ts';
-import type { OnInput } from './output.ts';
+import { encodedBytes } from './log/entry.ts';
+import { appendClockBeforeProposals } from './log-clock.ts';
+import type { InputHandler } from './output.ts';
 
 /**
  * Clients want commands in the log. A leader appends them (they are stored and sent when the turn
@@ -10,30 +10,30 @@ import type { OnInput } from './output.ts';
  * At least one proposal is taken whenever no client's command is uncommitted, however large it is and
  * whatever the leader's own entries weigh: none of them may keep a client out for good.
  */
-export const onProposed: OnInput<'Proposed'> = (state, { proposals }, out) => {
-  const tokens = proposedTokens(proposals);
+export const onProposed: InputHandler<'Proposed'> = (state, { proposals }, out) => {
+  const requestIds = proposedRequestIds(proposals);
   const { role, settings, log } = state;
-  if (role.name !== 'leader') return out.refuse(tokens, 'NotLeader');
+  if (role.name !== 'leader') return out.reject(requestIds, 'NotLeader');
 
-  if (state.transfer !== null) return out.refuse(tokens, 'Transferring');
+  if (state.transfer !== null) return out.reject(requestIds, 'Transferring');
 
   let bytes = role.uncommittedBytes;
-  for (const proposal of proposals) bytes += recordBytesOf(proposal);
+  for (const proposal of proposals) bytes += encodedBytes(proposal);
   if (bytes > settings.uncommittedBytesMax && log.hasCommandAfter(state.commit)) {
-    return out.refuse(tokens, 'Busy');
+    return out.reject(requestIds, 'Busy');
   }
-  clockProposals(state, role, proposals);
+  appendClockBeforeProposals(state, role, proposals);
   const first = log.last.index + 1;
   const { term } = state.hard;
   role.uncommittedBytes += log.append(term, 'command', proposals);
-  out.accepted.push({ tokens, first, term });
+  out.accepted.push({ requestIds, first, term });
 };
 
 /** Of all their commands. */
-export function proposedTokens(proposals: readonly Proposal[]): number[] {
-  const tokens: number[] = [];
-  for (const { token, ends } of proposals) {
-    for (let i = 0; i < (ends?.length ?? 1); i += 1) tokens.push(token + i);
+export function proposedRequestIds(proposals: readonly Proposal[]): number[] {
+  const requestIds: number[] = [];
+  for (const { requestId, ends } of proposals) {
+    for (let i = 0; i < (ends?.length ?? 1); i += 1) requestIds.push(requestId + i);
   }
-  return tokens;
+  return requestIds;
 }

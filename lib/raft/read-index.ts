@@ -1,12 +1,18 @@
-import { beatOf } from './heartbeat.ts';
+import { createHeartbeat } from './heartbeat.ts';
 import { confirmedRound, holdsLease } from './leader-lease.ts';
 import { isQuorum, isVoter } from './membership/quorum.ts';
-import type { Draft, OnInput } from './output.ts';
-import { hasCommitted, type Leader, type RaftState, type Reads, shownUpTo } from './state/state.ts';
+import type { InputHandler, OutputBuilder } from './output.ts';
+import {
+  durableCommitIndex,
+  hasCommitted,
+  type Leader,
+  type RaftState,
+  type ReadIndexState,
+} from './state/state.ts';
 import type { NodeId } from './types.ts';
 
 /** Whoever is quick has answered within this part of an interval. */
-const ANSWERED_PART = 25;
+const FAST_REPLY_DIVISOR = 25;
 
 /**
  * Linearizable reads without the log (thesis §6.4): note up to where anybody can have seen what is
@@ -22,38 +28,42 @@ const ANSWERED_PART = 25;
  * Those who made up the last quorum are asked by themselves, by mail: others would only be kept from their
  * work. If they do not answer soon, or have entries to read first, a beat asks everybody.
  */
-export const onAsked: OnInput<'Asked'> = (state, { tokens, byLease }, out) => {
+export const onReadIndexRequested: InputHandler<'ReadIndexRequested'> = (
+  state,
+  { requestIds, byLease },
+  out,
+) => {
   const { role } = state;
-  if (role.name !== 'leader') return out.refuse(tokens, 'NotLeader');
+  if (role.name !== 'leader') return out.reject(requestIds, 'NotLeader');
   if (byLease && hasCommitted(state) && holdsLease(state, role)) {
-    out.readable.push({ tokens, index: shownUpTo(state) });
+    out.readable.push({ requestIds, index: durableCommitIndex(state) });
     return;
   }
-  for (const token of tokens) role.reads.waiting.push(token);
+  for (const requestId of requestIds) role.reads.waiting.push(requestId);
 };
 
 /** Lets go the reads whose round a quorum has answered. */
-export function allowReads(state: RaftState, leader: Leader, out: Draft): void {
-  const { attached } = leader.reads;
-  if (!attached || confirmedRound(state, leader) < attached.round) return;
-  leader.reads.attached = null;
-  leader.reads.quick = quorumOf(state, leader, attached.round);
-  out.readable.push({ tokens: attached.tokens, index: attached.index });
+export function confirmReads(state: RaftState, leader: Leader, out: OutputBuilder): void {
+  const { inflight } = leader.reads;
+  if (!inflight || confirmedRound(state, leader) < inflight.round) return;
+  leader.reads.inflight = null;
+  leader.reads.fastQuorum = findQuorum(state, leader, inflight.round);
+  out.readable.push({ requestIds: inflight.requestIds, index: inflight.index });
 }
 
 /** As many of those that have answered `round` as it takes. */
-function quorumOf(state: RaftState, { progress }: Leader, round: number): readonly NodeId[] {
+function findQuorum(state: RaftState, { progress }: Leader, round: number): readonly NodeId[] {
   const quorum: NodeId[] = [];
-  for (const [id, { round: answered }] of progress) {
-    if (isEnough(state, quorum)) break;
-    if (answered >= round && isVoter(state.configuration, id)) quorum.push(id);
+  for (const [id, { round: repliedRound }] of progress) {
+    if (formsQuorumWith(state, quorum)) break;
+    if (repliedRound >= round && isVoter(state.configuration, id)) quorum.push(id);
   }
   return quorum;
 }
 
 /** Whether these and this server are a quorum. */
-function isEnough({ configuration, id }: RaftState, others: readonly NodeId[]): boolean {
-  return isQuorum(configuration, (server) => server === id || others.includes(server));
+function formsQuorumWith({ configuration, id }: RaftState, others: readonly NodeId[]): boolean {
+  return isQuorum(configuration, (node) => node === id || others.includes(node));
 }
 
 /**
@@ -61,30 +71,39 @@ function isEnough({ configuration, id }: RaftState, others: readonly NodeId[]): 
  * entry of this term is committed the commit index may lag behind what an earlier leader acknowledged,
  * so reads wait for it.
  */
-export function startRound(state: RaftState, leader: Leader, out: Draft): void {
+export function startReadRound(state: RaftState, leader: Leader, out: OutputBuilder): void {
   const { reads } = leader;
-  if (reads.waiting.length === 0 || reads.attached) return;
+  if (reads.waiting.length === 0 || reads.inflight) return;
   if (!hasCommitted(state)) return;
-  reads.attached = { round: leader.round + 1, index: shownUpTo(state), tokens: reads.waiting };
+  reads.inflight = {
+    round: leader.round + 1,
+    index: durableCommitIndex(state),
+    requestIds: reads.waiting,
+  };
   reads.waiting = [];
-  reads.askAllAt = state.now;
-  const isFree = (id: NodeId): boolean => leader.progress.get(id)?.inflight.length === 0;
-  const isDue = state.now >= leader.beatAt;
-  if (isDue || !isEnough(state, reads.quick) || !reads.quick.every(isFree)) return;
-  reads.askAllAt += state.settings.heartbeatMs / ANSWERED_PART;
+  reads.broadcastAt = state.now;
+  const isIdle = (id: NodeId): boolean => leader.progress.get(id)?.inflight.length === 0;
+  const isHeartbeatDue = state.now >= leader.nextHeartbeatAt;
+  if (
+    isHeartbeatDue ||
+    !formsQuorumWith(state, reads.fastQuorum) ||
+    !reads.fastQuorum.every(isIdle)
+  )
+    return;
+  reads.broadcastAt += state.settings.heartbeatMs / FAST_REPLY_DIVISOR;
   leader.round += 1;
-  const beat = beatOf(state, leader);
-  for (const id of reads.quick) out.say(id, beat);
+  const heartbeat = createHeartbeat(state, leader);
+  for (const id of reads.fastQuorum) out.send(id, heartbeat);
 }
 
 /** Mail to `peer` is lost. */
-export function askOthers({ now }: RaftState, { reads }: Leader, peer: NodeId): void {
-  if (!reads.quick.includes(peer)) return;
-  reads.quick = [];
-  reads.askAllAt = now;
+export function dropFromFastQuorum({ now }: RaftState, { reads }: Leader, peer: NodeId): void {
+  if (!reads.fastQuorum.includes(peer)) return;
+  reads.fastQuorum = [];
+  reads.broadcastAt = now;
 }
 
 /** This server no longer leads: its reads had no effect, and may be asked elsewhere. */
-export function refuseReads(reads: Reads, out: Draft): void {
-  out.refuse([...(reads.attached?.tokens ?? []), ...reads.waiting], 'NotLeader');
+export function rejectReads(reads: ReadIndexState, out: OutputBuilder): void {
+  out.reject([...(reads.inflight?.requestIds ?? []), ...reads.waiting], 'NotLeader');
 }

@@ -1,7 +1,7 @@
 import type { Millis } from './types.ts';
 
 /** Times in ms, sizes in bytes of records. */
-export type Settings = {
+export type RaftSettings = {
   readonly heartbeatMs: Millis;
   /** Shortest and longest wait for a leader; the shortest is also how long voters stay loyal. */
   readonly electionMsMin: Millis;

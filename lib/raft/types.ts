@@ -60,6 +60,6 @@ export type Configuration = {
 export type ConfigurationAt = { readonly index: Index; readonly configuration: Configuration };
 
 /** True if `a` is at least as up to date as `b`: term first, then index (thesis §3.6.1). */
-export function upToDate(a: EntryId, b: EntryId): boolean {
+export function isUpToDate(a: EntryId, b: EntryId): boolean {
   return a.term > b.term || (a.term === b.term && a.index >= b.index);
 }

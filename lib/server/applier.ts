@@ -1,6 +1,6 @@
 import { type Entry, recordBytes } from '../raft/log/entry.ts';
 import type { Snapshot } from '../raft/log/snapshot.ts';
-import type { View } from '../raft/state/status.ts';
+import type { RaftStatus } from '../raft/state/status.ts';
 import type { Index } from '../raft/types.ts';
 import type { Applied } from '../storage/state-machine.ts';
 import { assert } from '../util/assert.ts';
@@ -54,27 +54,27 @@ export class Applier {
     this.#upTo = world.machine.applied;
   }
 
-  take({ release, view }: Decided): void {
-    if (!release) return;
-    if (release.install) {
-      this.#snapshot = release.install;
+  take({ applyBatch, status }: Decided): void {
+    if (!applyBatch) return;
+    if (applyBatch.install) {
+      this.#snapshot = applyBatch.install;
       this.#waiting.length = 0;
       this.#waitingBytes = 0;
     }
-    this.#upTo = release.upTo;
-    const bytes = recordBytes(release.entries);
+    this.#upTo = applyBatch.upTo;
+    const bytes = recordBytes(applyBatch.entries);
     if (bytes > 0 && this.#waitingBytes + bytes <= WAITING_BYTES_MAX) {
-      this.#waiting.push([...release.entries]);
+      this.#waiting.push([...applyBatch.entries]);
       this.#waitingBytes += bytes;
     }
-    if (!this.#isBusy) this.#begin(view);
+    if (!this.#isBusy) this.#begin(status);
   }
 
   /** An operator hands its errors down the stream, where they end the node. */
   readonly fail = (reason: unknown): void => this.#out.error(reason);
 
   /** The leader waits for what a follower writes, and nobody for what it applies: so that comes afterwards. */
-  #begin({ role }: View): void {
+  #begin({ role }: RaftStatus): void {
     const { log, clock } = this.#world;
     const writing = role === 'leader' ? null : log.underWay;
     if (!writing) return this.#goOn();

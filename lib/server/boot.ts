@@ -1,10 +1,10 @@
 import { randomInt } from 'node:crypto';
 import type { Config } from '../../config/schema.ts';
 import type { Identity } from '../protocol/peer/envelope.ts';
-import { configurationOf, type Snapshot } from '../raft/log/snapshot.ts';
-import { foundedBy } from '../raft/membership/quorum.ts';
-import type { Settings } from '../raft/settings.ts';
-import { begin } from '../raft/state/init.ts';
+import { type Snapshot, snapshotConfiguration } from '../raft/log/snapshot.ts';
+import { bootstrapConfiguration } from '../raft/membership/quorum.ts';
+import type { RaftSettings } from '../raft/settings.ts';
+import { createState } from '../raft/state/init.ts';
 import type { RaftState } from '../raft/state/state.ts';
 import type { Configuration, ConfigurationAt, Index, Member, NodeId } from '../raft/types.ts';
 import type { DataDirectory } from '../storage/data-dir/data-directory.ts';
@@ -88,20 +88,20 @@ export function bootState(
   { log, snapshot, machine: { applied } }: RecoveredServer<Recoverable>,
 ): RaftState {
   const { hard, base, last, terms, tail, store } = log;
-  return begin({
+  return createState({
     id,
-    configurations: configurationsFrom(foundedBy(founders), snapshot, log),
-    hasTakenPart: memberIn(founders, id) !== null,
+    configurations: configurationsFrom(bootstrapConfiguration(founders), snapshot, log),
+    wasMember: memberIn(founders, id) !== null,
     settings,
     seed,
     hard,
     log: { base, last, terms, tail },
     snapshot,
-    outgrown: snapshot ? outgrownBefore(snapshot.index, store, keepBytes) : 0,
+    retentionIndex: snapshot ? outgrownBefore(snapshot.index, store, keepBytes) : 0,
     applied,
     now,
     // it may have answered a beat before it had stored as much as the term of that
-    heardAt: isNew ? Number.NEGATIVE_INFINITY : now,
+    lastContactAt: isNew ? Number.NEGATIVE_INFINITY : now,
   });
 }
 
@@ -121,11 +121,11 @@ export function configurationsFrom(
   }
   if (held && held.index <= snapshot.index)
     return [{ ...held, index: base.index }, ...configurations];
-  const { index, configuration } = configurationOf(snapshot);
+  const { index, configuration } = snapshotConfiguration(snapshot);
   return [{ index: Math.min(index, base.index), configuration }, ...configurations];
 }
 
-function settingsOf({ raft, snapshot }: Config): Settings {
+function settingsOf({ raft, snapshot }: Config): RaftSettings {
   return {
     heartbeatMs: raft.heartbeat,
     electionMsMin: raft.election[0],

@@ -1,5 +1,5 @@
 import { CLOCK_STEP_MS } from '../raft/log-clock.ts';
-import type { View } from '../raft/state/status.ts';
+import type { RaftStatus } from '../raft/state/status.ts';
 import type { Millis, Term } from '../raft/types.ts';
 import type { LogTime } from '../storage/state-machine.ts';
 import type { ServiceWorld } from './context.ts';
@@ -45,7 +45,7 @@ export class ExpiryScheduler {
     });
   }
 
-  onStatus({ role, term }: View): void {
+  onStatus({ role, term }: RaftStatus): void {
     const leaderTerm = role === 'leader' ? term : null;
     if (leaderTerm === this.#leaderTerm) return;
     this.#leaderTerm = leaderTerm;

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { Outcome } from '../raft/output.ts';
-import type { View } from '../raft/state/status.ts';
+import type { Output } from '../raft/output.ts';
+import type { RaftStatus } from '../raft/state/status.ts';
 import type { NodeId } from '../raft/types.ts';
 import type { Link } from '../transport/network.ts';
 import { type LogFields, type Logger, rateLimited } from '../util/logger.ts';
@@ -22,7 +22,7 @@ export class StateLogger {
   readonly #alarmLogger: Logger;
   readonly #connected = new Set<NodeId>();
   readonly #findVersionChange = versionNews();
-  #previous: View | null = null;
+  #previous: RaftStatus | null = null;
 
   constructor(context: LoggerContext, pauses: Pauses) {
     const { logger, clock } = context;
@@ -33,13 +33,13 @@ export class StateLogger {
     this.#alarmLogger = rateLimited(logger, { by: ['alarm', 'notice'], now: clock.now });
   }
 
-  onOutput(output: Outcome): void {
+  onOutput(output: Output): void {
     logSnapshotActions(this.#context.logger, output);
-    for (const alarm of output.alarms) this.#alarmLogger.error('alarm', { alarm });
-    for (const notice of output.notices) this.#alarmLogger.warn('raft.notice', { notice });
-    if (output.view === this.#previous) return;
+    for (const alarm of output.protocolErrors) this.#alarmLogger.error('alarm', { alarm });
+    for (const notice of output.warnings) this.#alarmLogger.warn('raft.notice', { notice });
+    if (output.status === this.#previous) return;
     this.#logStatusChange(this.#previous, output);
-    this.#previous = output.view;
+    this.#previous = output.status;
   }
 
   onSnapshotEvent(event: SnapshotNews): void {
@@ -61,9 +61,9 @@ export class StateLogger {
     else this.#linkLogger.warn('peer.down', { peer });
   }
 
-  #logStatusChange(previous: View | null, output: Outcome): void {
+  #logStatusChange(previous: RaftStatus | null, output: Output): void {
     const { logger, identity } = this.#context;
-    const { view: status } = output;
+    const { status } = output;
     const { role, term, leader } = status;
     const hasLeaderChanged = leader !== (previous?.leader ?? null);
     if (previous && hasLeaderChanged && leader === null) this.#logLostLeader(previous, output);
@@ -82,14 +82,14 @@ export class StateLogger {
     if (versionChange) logger.info('cluster.version', versionChange);
   }
 
-  #logLostLeader(previous: View, output: Outcome): void {
+  #logLostLeader(previous: RaftStatus, output: Output): void {
     const { logger, identity } = this.#context;
     const cause = this.#explainLostLeader(previous, output);
     // The node that started the new election has already logged a warning.
     const level = cause['why'] === 'term' ? 'info' : 'warn';
     const { leader: former, term } = previous;
     if (former === identity.node) logger[level]('leader.left', { term, ...cause });
-    else logger[level]('leader.lost', { term: output.view.term, former, ...cause });
+    else logger[level]('leader.lost', { term: output.status.term, former, ...cause });
   }
 
   /**
@@ -101,13 +101,13 @@ export class StateLogger {
    * - `gone`: the leader is disconnected or, if this node was the leader, a majority is.
    * - `silent`: the connections are up, but the peers did not respond.
    */
-  #explainLostLeader({ id, leader, term, configuration }: View, output: Outcome): LogFields {
-    if (output.view.term > term) return { why: 'term' };
+  #explainLostLeader({ id, leader, term, configuration }: RaftStatus, output: Output): LogFields {
+    if (output.status.term > term) return { why: 'term' };
     const pausedMs = this.#pauses.recentPauseMs(this.#context.clock.now());
     if (pausedMs > 0) return { why: 'paused', pausedMs };
     if (leader !== id) return { why: this.#connected.has(leader as NodeId) ? 'silent' : 'gone' };
-    const { now, unstoredSince, settings } = output.state;
-    if (now - (unstoredSince ?? now) >= settings.diskStallMs) return { why: 'disk' };
+    const { now, unpersistedSince, settings } = output.state;
+    if (now - (unpersistedSince ?? now) >= settings.diskStallMs) return { why: 'disk' };
     const { voters } = configuration;
     const reachable = voters.filter((voter) => voter === id || this.#connected.has(voter));
     return { why: reachable.length >= majority(voters.length) ? 'silent' : 'gone' };
@@ -115,7 +115,10 @@ export class StateLogger {
 }
 
 /** Logs the snapshots that this node starts to send or to install. */
-function logSnapshotActions(logger: Logger, { shipments: actions, release }: Outcome): void {
+function logSnapshotActions(
+  logger: Logger,
+  { snapshotActions: actions, applyBatch }: Output,
+): void {
   for (const action of actions) {
     if (action.kind !== 'send') continue;
     const { to, snapshot, attempt } = action;
@@ -123,12 +126,12 @@ function logSnapshotActions(logger: Logger, { shipments: actions, release }: Out
     if (attempt < ATTEMPTS_TOLD) logger.info('snapshot.send', { to, index, bytes, attempt });
     else logger.warn('snapshot.again', { to, index, bytes, attempt });
   }
-  if (!release?.install) return;
-  const { index, bytes } = release.install;
+  if (!applyBatch?.install) return;
+  const { index, bytes } = applyBatch.install;
   logger.info('snapshot.install', { index, bytes });
 }
 
-function summarizeMembers({ configuration }: View): LogFields {
+function summarizeMembers({ configuration }: RaftStatus): LogFields {
   const { voters, outgoing, learners } = configuration;
   return {
     voters,

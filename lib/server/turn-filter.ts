@@ -1,6 +1,6 @@
 import type { Input } from '../raft/input.ts';
-import { isSignOfLife, isUrgent } from '../raft/input-priority.ts';
-import type { Outcome } from '../raft/output.ts';
+import { isRepeatedHeartbeat, isUrgent } from '../raft/input-priority.ts';
+import type { Output } from '../raft/output.ts';
 import type { RaftState } from '../raft/state/state.ts';
 import type { Millis } from '../raft/types.ts';
 import type { Clock } from './context.ts';
@@ -23,7 +23,7 @@ export class TurnFilter {
   }
 
   /** Must receive each output before any stage that can feed an input back into the pipeline. */
-  onOutput({ state }: Pick<Outcome, 'state'>): void {
+  onOutput({ state }: Pick<Output, 'state'>): void {
     this.#state = state;
   }
 
@@ -36,7 +36,10 @@ export class TurnFilter {
    * skips such a heartbeat and extends its election timeout by `electionDelayMs` instead.
    */
   acceptHeartbeat(heartbeat: Input<'Received'>): boolean {
-    if (this.#state !== null && isSignOfLife(this.#state, heartbeat, this.#lastAcceptedHeartbeat)) {
+    if (
+      this.#state !== null &&
+      isRepeatedHeartbeat(this.#state, heartbeat, this.#lastAcceptedHeartbeat)
+    ) {
       this.#lastSkippedAt = this.#clock.now();
       return false;
     }
@@ -49,6 +52,6 @@ export class TurnFilter {
     const role = this.#state?.role;
     // A follower without a leader may have no contact time at all.
     if (role?.name !== 'follower' || role.leader === null) return 0;
-    return Math.max(0, this.#lastSkippedAt - role.heardAt);
+    return Math.max(0, this.#lastSkippedAt - role.lastContactAt);
   }
 }

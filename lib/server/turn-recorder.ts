@@ -1,5 +1,5 @@
 import type { Turn } from '../raft/input.ts';
-import type { Outcome } from '../raft/output.ts';
+import type { Output } from '../raft/output.ts';
 import type { RaftState } from '../raft/state/state.ts';
 
 /** Observes every Raft turn. The flight recorder and the simulator implement it. */
@@ -7,5 +7,5 @@ export type TurnRecorder = {
   /** Called before `step` runs, so that a turn that throws is still recorded. */
   readonly before: (state: RaftState, turn: Turn) => void;
   /** Called after `step` returns, before any stage acts on the output. */
-  readonly after: (output: Outcome) => void;
+  readonly after: (output: Output) => void;
 };

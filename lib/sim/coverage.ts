@@ -1,8 +1,8 @@
 import type { Facts } from '../diagnostics/invariants.ts';
 import type { Turn } from '../raft/input.ts';
-import { versionOf } from '../raft/membership/cluster-version.ts';
-import type { Outcome } from '../raft/output.ts';
-import { proposedTokens } from '../raft/proposals.ts';
+import { enabledVersion } from '../raft/membership/cluster-version.ts';
+import type { Output } from '../raft/output.ts';
+import { proposedRequestIds } from '../raft/proposals.ts';
 import type { Configuration } from '../raft/types.ts';
 import { isSpare } from './identity.ts';
 
@@ -71,7 +71,7 @@ export const PLACE_OF_CODE: Readonly<Record<string, Place>> = {
 };
 
 /** A turn, and what was so before it. */
-type Seen = Outcome & {
+type Seen = Output & {
   readonly before: Facts;
   readonly inputs: Turn['inputs'];
   /** A leader has ceased to lead. */
@@ -82,11 +82,13 @@ type Seen = Outcome & {
 
 /** How a turn shows that it came to one; the judge counts the others. */
 const SHOWN: { readonly [P in Place]?: (turn: Seen) => boolean } = {
-  conflict: ({ sworn }) =>
-    sworn.some(({ message: m }) => m.kind === 'AppendEntriesReply' && m.result === 'conflict'),
+  conflict: ({ messagesAfterSync }) =>
+    messagesAfterSync.some(
+      ({ message: m }) => m.kind === 'AppendEntriesReply' && m.result === 'conflict',
+    ),
   replaced: ({ state, before }) => state.log.epoch > before.epoch,
   lateReceipt: ({ state, inputs }) =>
-    inputs.some((input) => input.kind === 'Stored' && input.epoch < state.log.epoch),
+    inputs.some((input) => input.kind === 'LogPersisted' && input.epoch < state.log.epoch),
   readBack: ({ loads }) => loads.length > 0,
   indirectCommit: ({ state: { role, hard, log, commit }, before }) =>
     role.name === 'leader' &&
@@ -96,39 +98,44 @@ const SHOWN: { readonly [P in Place]?: (turn: Seen) => boolean } = {
   resigned: ({ state, before, isOver }) => isOver && state.hard.term === before.hard.term,
   splitVote: ({ state, before }) =>
     before.role === 'candidate' && state.role.name === 'precandidate',
-  refusedPreVote: ({ free, view }) =>
-    view.leader !== null &&
-    free.some(({ message: m }) => m.kind === 'PreVoteReply' && m.granted === false),
-  staleLeader: ({ free }) =>
-    free.some(({ message: m }) => m.kind === 'HeartbeatReply' && m.round === 0),
-  busy: ({ refused }) => refused.some(({ reason }) => reason === 'Busy'),
+  refusedPreVote: ({ messages, status }) =>
+    status.leader !== null &&
+    messages.some(({ message: m }) => m.kind === 'PreVoteReply' && m.granted === false),
+  staleLeader: ({ messages }) =>
+    messages.some(({ message: m }) => m.kind === 'HeartbeatReply' && m.round === 0),
+  busy: ({ rejected }) => rejected.some(({ reason }) => reason === 'Busy'),
   // a round takes more than the turn in which it was asked for
   leaseRead: ({ readable, inputs }) =>
     inputs.some(
       (input) =>
-        input.kind === 'Asked' &&
+        input.kind === 'ReadIndexRequested' &&
         input.byLease === true &&
-        readable.some(({ tokens }) => tokens === input.tokens),
+        readable.some(({ requestIds }) => requestIds === input.requestIds),
     ),
   transferred: ({ transferred, state }) => transferred.some(({ leader }) => leader !== state.id),
   // what came with the turn itself was not under way
-  refusedRead: ({ refused, isOver, inputs }) => {
+  refusedRead: ({ rejected, isOver, inputs }) => {
     const fresh = new Set(isOver ? inputs.flatMap(tokensOf) : []);
-    return isOver && refused.some(({ tokens }) => tokens.some((token) => !fresh.has(token)));
+    return (
+      isOver && rejected.some(({ requestIds }) => requestIds.some((token) => !fresh.has(token)))
+    );
   },
-  switchedOn: ({ change }) => change !== null && versionOf(change.now) > versionOf(change.past),
+  switchedOn: ({ change }) =>
+    change !== null && enabledVersion(change.now) > enabledVersion(change.past),
   joint: ({ change }) => change !== null && change.now.outgoing.length > 0,
   changed: ({ change }) => change?.now.outgoing.length === 0 && change.past.outgoing.length > 0,
   joined: ({ change }) => change?.now.outgoing.length === 0 && change.now.voters.some(isSpare),
-  snapshotSent: ({ shipments }) => shipments.some(({ kind }) => kind === 'send'),
-  snapshotAgain: ({ shipments }) =>
-    shipments.some((shipment) => shipment.kind === 'send' && shipment.attempt > 1),
-  snapshotResumed: ({ shipments }) =>
-    shipments.some(
+  snapshotSent: ({ snapshotActions }) => snapshotActions.some(({ kind }) => kind === 'send'),
+  snapshotAgain: ({ snapshotActions }) =>
+    snapshotActions.some((shipment) => shipment.kind === 'send' && shipment.attempt > 1),
+  snapshotResumed: ({ snapshotActions }) =>
+    snapshotActions.some(
       (one) => one.kind === 'reply' && one.message.result === 'resume' && one.message.offset > 0,
     ),
-  snapshotDropped: ({ inputs }) => inputs.some((input) => input.kind === 'Delivered' && !input.ok),
-  logReplaced: ({ release, before }) => !!release?.install && before.last.index > before.released,
+  snapshotDropped: ({ inputs }) =>
+    inputs.some((input) => input.kind === 'SnapshotSendFinished' && !input.ok),
+  logReplaced: ({ applyBatch, before }) =>
+    !!applyBatch?.install && before.last.index > before.released,
 };
 
 const ENTRIES = Object.entries(SHOWN) as [Place, NonNullable<(typeof SHOWN)[Place]>][];
@@ -138,7 +145,7 @@ export function countPlaces(
   counts: Record<Place, number>,
   before: Facts,
   { inputs }: Turn,
-  outcome: Outcome,
+  outcome: Output,
 ): void {
   const { role, configurations, configuration: now } = outcome.state;
   const leads = role.name === 'leader';
@@ -150,6 +157,6 @@ export function countPlaces(
 }
 
 function tokensOf(input: Turn['inputs'][number]): readonly number[] {
-  if (input.kind === 'Asked') return input.tokens;
-  return input.kind === 'Proposed' ? proposedTokens(input.proposals) : [];
+  if (input.kind === 'ReadIndexRequested') return input.requestIds;
+  return input.kind === 'Proposed' ? proposedRequestIds(input.proposals) : [];
 }

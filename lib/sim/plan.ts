@@ -1,5 +1,5 @@
 import { NEWEST_VERSION } from '../raft/membership/cluster-version.ts';
-import type { Settings } from '../raft/settings.ts';
+import type { RaftSettings } from '../raft/settings.ts';
 import type { NodeId } from '../raft/types.ts';
 import { FAULT_NAMES, type Fault } from './faults/kinds.ts';
 import { drawScript } from './faults/schedule.ts';
@@ -112,7 +112,7 @@ export function changed(
   };
 }
 
-function drawSettings(chance: Chance): Settings {
+function drawSettings(chance: Chance): RaftSettings {
   const heartbeatMs = chance.pick([10, 20, 50]);
   const electionMsMin = heartbeatMs * chance.pick([4, 6]);
   return {

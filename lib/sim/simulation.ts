@@ -1,8 +1,8 @@
 import { unpackMap } from '../protocol/msgpack/decode.ts';
 import { type Entry, payloadOf } from '../raft/log/entry.ts';
-import { readClock } from '../raft/log-clock.ts';
+import { decodeClock } from '../raft/log-clock.ts';
 import { NEWEST_VERSION } from '../raft/membership/cluster-version.ts';
-import { readConfiguration } from '../raft/membership/codec.ts';
+import { decodeConfiguration } from '../raft/membership/codec.ts';
 import type { Millis, NodeId } from '../raft/types.ts';
 import { IdentityError } from '../util/errors.ts';
 import { Judge } from './checkers/cluster-checker.ts';
@@ -197,9 +197,9 @@ export class Simulation {
 function committedIn(entry: Entry): Committed<unknown> {
   const { index, kind } = entry;
   const none = { index, id: null, ask: null };
-  if (kind === 'clock') return { ...none, clockMs: readClock(payloadOf(entry)) };
+  if (kind === 'clock') return { ...none, clockMs: decodeClock(payloadOf(entry)) };
   if (kind === 'config') {
-    const configuration = readConfiguration(payloadOf(entry));
+    const configuration = decodeConfiguration(payloadOf(entry));
     const history = typeof configuration === 'string' ? undefined : configuration.history;
     return history === undefined ? none : { ...none, history };
   }

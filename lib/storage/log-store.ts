@@ -1,5 +1,5 @@
 import type { Entry } from '../raft/log/entry.ts';
-import type { Write } from '../raft/output.ts';
+import type { LogWrite } from '../raft/output.ts';
 import type { ConfigurationAt, EntryId, HardState, Index, Term } from '../raft/types.ts';
 
 /** The log on disk: the only place where a promise becomes keepable. */
@@ -15,7 +15,7 @@ export interface LogStore {
    *   failed sync the kernel may have dropped the dirty pages, so trying again would lie.
    * @see Raft thesis §3.8 (what must be stored before answering), §10.2.1 (writing in parallel)
    */
-  commit(writes: readonly Write[]): Promise<void> | void;
+  commit(writes: readonly LogWrite[]): Promise<void> | void;
 
   /** The commit that is under way; null if there is none. Left out by logs that do not say. */
   readonly underWay?: Promise<void> | null;

@@ -1,5 +1,5 @@
 import type { Turn } from '../../lib/raft/input.ts';
-import type { Outcome } from '../../lib/raft/output.ts';
+import type { Output } from '../../lib/raft/output.ts';
 import type { RaftState } from '../../lib/raft/state/state.ts';
 import type { TurnRecorder } from '../../lib/server/turn-recorder.ts';
 
@@ -8,9 +8,9 @@ export type Fold = { readonly state: RaftState };
 
 /** `step` as a fold over turns, with what goes into it and what comes out of it written down. */
 export function recording(
-  step: (state: RaftState, turn: Turn) => Outcome,
+  step: (state: RaftState, turn: Turn) => Output,
   recorder: TurnRecorder | null | undefined,
-): (past: Fold, turn: Turn) => Outcome {
+): (past: Fold, turn: Turn) => Output {
   return ({ state }, turn) => {
     recorder?.before(state, turn);
     const outcome = step(state, turn);

@@ -130,7 +130,7 @@ export class ServiceProxy implements Recoverable {
     if (this.line.isFull) {
       return this.#hold({
         ...decided,
-        release: decided.release && withoutEntries(decided.release),
+        applyBatch: decided.applyBatch && withoutEntries(decided.applyBatch),
       });
     }
     const letter = this.#letterOf(decided);

@@ -2,117 +2,118 @@ import type { Input } from '../../lib/raft/input.ts';
 import type { Envelope } from '../../lib/raft/message.ts';
 import type { NodeId } from '../../lib/raft/types.ts';
 import { from } from '../unit/raft/builders.ts';
-import { tellMail, tellNews, tellReign } from './format.ts';
-import type { ModelServer } from './model-node.ts';
-import { isOn, type Link } from './script.ts';
+import { describeLeadershipChange, describeTurn, formatEnvelope } from './format.ts';
+import type { ModelNode } from './model-node.ts';
+import { isOnLink, type ScriptLink } from './script.ts';
 
 /** Servers with their disks and clocks, and the post between them: each thing that one can do. */
-export class Actors {
-  readonly post = new Post();
+export class ScenarioCluster {
+  readonly queue = new MessageQueue();
   /** All that was told of since the stage was set. */
-  readonly news: string[] = [];
+  readonly events: string[] = [];
   /** Of that, who began or ceased to lead. */
-  readonly reigns: string[] = [];
+  readonly leadershipChanges: string[] = [];
   /** Told before anything happens while servers live together. */
   beforeStep: () => void = () => {};
-  readonly all = new Map<NodeId, ModelServer>();
+  readonly nodes = new Map<NodeId, ModelNode>();
 
   get ids(): readonly NodeId[] {
-    return [...this.all.keys()];
+    return [...this.nodes.keys()];
   }
 
   isUp(id: NodeId): boolean {
-    return this.all.get(id)?.isUp === true;
+    return this.nodes.get(id)?.isUp === true;
   }
 
-  server(id: NodeId): ModelServer {
-    const server = this.all.get(id);
-    if (!server?.isUp) throw new Error(server ? `n${id} is down` : `there is no server n${id}`);
-    return server;
+  node(id: NodeId): ModelNode {
+    const node = this.nodes.get(id);
+    if (!node?.isUp) throw new Error(node ? `n${id} is down` : `there is no server n${id}`);
+    return node;
   }
 
   /** Clocks go on, also of servers that are down. */
   wait(ms: number, ids: readonly NodeId[]): void {
-    for (const [id, server] of this.all) if (ids.includes(id)) server.now += ms;
+    for (const [id, node] of this.nodes) if (ids.includes(id)) node.now += ms;
   }
 
   /** How long until the server has to have a turn. */
-  restOf(id: NodeId): number {
-    const { now, wakeAt } = this.server(id);
+  msUntilDeadline(id: NodeId): number {
+    const { now, wakeAt } = this.node(id);
     return Math.max(0, wakeAt - now);
   }
 
   /** Its clock goes on to the deadline that it waits for. */
-  wake(id: NodeId): void {
-    this.wait(this.restOf(id), [id]);
+  timeout(id: NodeId): void {
+    this.wait(this.msUntilDeadline(id), [id]);
     this.turn(id, []);
   }
 
   turn(id: NodeId, inputs: readonly Input[]): void {
-    const server = this.server(id);
-    const { view, now } = server;
-    const told = server.done.length;
-    const outcome = server.take({ now, inputs });
-    const { beat, free } = outcome;
-    this.post.send(free);
-    if (beat) this.post.send(this.#others(id).map((to) => ({ from: id, to, message: beat })));
-    const news = tellNews(view, outcome, server.done.slice(told));
-    this.news.push(...news.map((line) => `  ${line}`));
-    const reign = tellReign(view, outcome.view);
-    if (reign !== null) this.reigns.push(reign);
+    const node = this.node(id);
+    const { status, now } = node;
+    const doneBefore = node.done.length;
+    const output = node.runTurn({ now, inputs });
+    const { heartbeat, messages } = output;
+    this.queue.send(messages);
+    if (heartbeat)
+      this.queue.send(this.#others(id).map((to) => ({ from: id, to, message: heartbeat })));
+    const events = describeTurn(status, output, node.done.slice(doneBefore));
+    this.events.push(...events.map((line) => `  ${line}`));
+    const change = describeLeadershipChange(status, output.status);
+    if (change !== null) this.leadershipChanges.push(change);
   }
 
   #others(id: NodeId): readonly NodeId[] {
     return this.ids.filter((other) => other !== id);
   }
 
-  deliver(to: NodeId, mail: readonly Envelope[]): void {
-    this.news.push(...mail.map(tellMail));
+  deliver(to: NodeId, envelopes: readonly Envelope[]): void {
+    this.events.push(...envelopes.map(formatEnvelope));
     this.turn(
       to,
-      mail.map((one) => from(one.from, one.message)),
+      envelopes.map((one) => from(one.from, one.message)),
     );
   }
 
   /** The disk does its first `jobs`. @returns the mail that waited for them, and leaves now. */
   sync(id: NodeId, jobs?: number): readonly Envelope[] {
-    const { receipts, oaths } = this.server(id).sync(jobs);
-    const mail = oaths.map(({ envelope }) => envelope);
-    this.post.send(mail);
-    if (receipts.length > 0) this.turn(id, receipts);
-    return mail;
+    const { acks, deferred } = this.node(id).sync(jobs);
+    const envelopes = deferred.map(({ envelope }) => envelope);
+    this.queue.send(envelopes);
+    if (acks.length > 0) this.turn(id, acks);
+    return envelopes;
   }
 }
 
 /** The mail between servers: it waits to be delivered, is held up, or is lost where a link is cut. */
-export class Post {
+export class MessageQueue {
   #waiting: Envelope[] = [];
   #held: Envelope[] = [];
-  #cut: Link[] = [];
+  #cut: ScriptLink[] = [];
   /** All that was ever sent, arrived or not. */
   readonly sent: Envelope[] = [];
 
   /** Mail over a link that is cut is sent, but never arrives. */
-  send(mail: readonly Envelope[]): void {
-    this.sent.push(...mail);
-    const isLost = (one: Envelope): boolean => this.#cut.some((link) => isOn(one, link));
-    this.#waiting.push(...mail.filter((one) => !isLost(one)));
+  send(envelopes: readonly Envelope[]): void {
+    this.sent.push(...envelopes);
+    const isLost = (one: Envelope): boolean => this.#cut.some((link) => isOnLink(one, link));
+    this.#waiting.push(...envelopes.filter((one) => !isLost(one)));
   }
 
   /** Takes out what `isMeant`, in the order in which it was sent. */
-  take(isMeant: (envelope: Envelope) => boolean): readonly Envelope[] {
-    const taken = this.#waiting.filter(isMeant);
-    this.#waiting = this.#waiting.filter((envelope) => !isMeant(envelope));
+  take(matches: (envelope: Envelope) => boolean): readonly Envelope[] {
+    const taken = this.#waiting.filter(matches);
+    this.#waiting = this.#waiting.filter((envelope) => !matches(envelope));
     return taken;
   }
 
   /** Puts back what was taken; it waits behind all the rest. */
-  putBack(mail: readonly Envelope[]): void {
-    this.#waiting.push(...mail);
+  requeue(envelopes: readonly Envelope[]): void {
+    this.#waiting.push(...envelopes);
   }
 
-  hold(mail: readonly Envelope[]): void {
-    this.#held.push(...mail);
+  hold(envelopes: readonly Envelope[]): void {
+    this.#held.push(...envelopes);
   }
 
   release(): void {
@@ -120,63 +121,63 @@ export class Post {
   }
 
   /** What is sent over `links` from now on is lost; what waits already still arrives. */
-  cut(links: readonly Link[]): void {
+  cut(links: readonly ScriptLink[]): void {
     this.#cut.push(...links);
   }
 
   /** Mends `links`, or whatever is cut if none is named. */
-  heal(links: readonly Link[]): void {
-    const isMended = ({ from, to }: Link): boolean =>
+  heal(links: readonly ScriptLink[]): void {
+    const isHealed = ({ from, to }: ScriptLink): boolean =>
       links.length === 0 || links.some((link) => link.from === from && link.to === to);
-    this.#cut = this.#cut.filter((link) => !isMended(link));
+    this.#cut = this.#cut.filter((link) => !isHealed(link));
   }
 }
 
 const SETTLE_MAX = 200;
 
 /** Mail among these is delivered and their disks sync until all is quiet; no clock goes on. */
-export function settle(actors: Actors, ids: readonly NodeId[]): void {
-  for (let round = 0; ids.filter((id) => stir(actors, id, ids)).length > 0; round += 1) {
+export function settle(cluster: ScenarioCluster, ids: readonly NodeId[]): void {
+  for (let round = 0; ids.filter((id) => stepNode(cluster, id, ids)).length > 0; round += 1) {
     if (round === SETTLE_MAX) throw new Error('they never settle');
   }
 }
 
 /** @returns false if nothing waited for this server. */
-function stir(actors: Actors, id: NodeId, ids: readonly NodeId[]): boolean {
-  const may = (): boolean => {
-    actors.beforeStep();
-    return actors.isUp(id);
+function stepNode(cluster: ScenarioCluster, id: NodeId, ids: readonly NodeId[]): boolean {
+  const isStillUp = (): boolean => {
+    cluster.beforeStep();
+    return cluster.isUp(id);
   };
-  if (!may()) return false;
-  const mail = actors.post.take(({ from, to }) => to === id && ids.includes(from));
-  if (mail.length > 0) actors.deliver(id, mail);
-  const owes = may() && actors.server(id).jobs > 0;
-  if (owes) actors.sync(id);
-  return mail.length > 0 || owes;
+  if (!isStillUp()) return false;
+  const envelopes = cluster.queue.take(({ from, to }) => to === id && ids.includes(from));
+  if (envelopes.length > 0) cluster.deliver(id, envelopes);
+  const hasWrites = isStillUp() && cluster.node(id).jobs > 0;
+  if (hasWrites) cluster.sync(id);
+  return envelopes.length > 0 || hasWrites;
 }
 
 /**
  * These live together for `ms`: whoever's time has come has a turn, and what comes of it settles at
  * once, as if mail and disks took no time.
  */
-export function run(actors: Actors, ms: number, ids: readonly NodeId[]): void {
-  settle(actors, ids);
+export function run(cluster: ScenarioCluster, ms: number, ids: readonly NodeId[]): void {
+  settle(cluster, ids);
   for (let left = ms; ; ) {
-    const next = soonest(actors, ids);
-    const rest = next === null ? left : Math.min(left, actors.restOf(next));
-    actors.wait(rest, ids);
-    left -= rest;
+    const next = findNextToWake(cluster, ids);
+    const delay = next === null ? left : Math.min(left, cluster.msUntilDeadline(next));
+    cluster.wait(delay, ids);
+    left -= delay;
     if (next === null || left === 0) return;
-    actors.wake(next);
-    settle(actors, ids);
+    cluster.timeout(next);
+    settle(cluster, ids);
   }
 }
 
 /** Whoever has to have a turn first. */
-function soonest(actors: Actors, ids: readonly NodeId[]): NodeId | null {
-  const up = ids.filter((id) => actors.isUp(id));
-  const rests = up.map((id) => actors.restOf(id));
-  return up[rests.indexOf(Math.min(...rests))] ?? null;
+function findNextToWake(cluster: ScenarioCluster, ids: readonly NodeId[]): NodeId | null {
+  const up = ids.filter((id) => cluster.isUp(id));
+  const delays = up.map((id) => cluster.msUntilDeadline(id));
+  return up[delays.indexOf(Math.min(...delays))] ?? null;
 }
 
 /**
@@ -185,27 +186,27 @@ function soonest(actors: Actors, ids: readonly NodeId[]): NodeId | null {
  *
  * @returns true if it leads now.
  */
-export function elect(actors: Actors, id: NodeId, voters: readonly NodeId[]): boolean {
-  const leads = (): boolean => actors.server(id).view.role === 'leader';
+export function elect(cluster: ScenarioCluster, id: NodeId, voters: readonly NodeId[]): boolean {
+  const leads = (): boolean => cluster.node(id).status.role === 'leader';
   for (let tries = 0; tries < 3 && !leads(); tries += 1) {
-    actors.wake(id);
+    cluster.timeout(id);
     for (const kind of ['PreVote', 'RequestVote']) {
-      actors.sync(id);
+      cluster.sync(id);
       for (const voter of voters) {
-        pass(actors, id, voter, kind);
-        actors.sync(voter);
-        pass(actors, voter, id, `${kind}Reply`);
+        deliverKind(cluster, id, voter, kind);
+        cluster.sync(voter);
+        deliverKind(cluster, voter, id, `${kind}Reply`);
       }
-      actors.post.take(({ from, message }) => from === id && message.kind === kind);
+      cluster.queue.take(({ from, message }) => from === id && message.kind === kind);
     }
   }
   return leads();
 }
 
 /** Delivers what there is of a kind on one link, if anything. */
-function pass(actors: Actors, from: NodeId, to: NodeId, kind: string): void {
-  const isMeant = (envelope: Envelope): boolean =>
+function deliverKind(cluster: ScenarioCluster, from: NodeId, to: NodeId, kind: string): void {
+  const matches = (envelope: Envelope): boolean =>
     envelope.from === from && envelope.to === to && envelope.message.kind === kind;
-  const mail = actors.post.take(isMeant);
-  if (mail.length > 0) actors.deliver(to, mail);
+  const envelopes = cluster.queue.take(matches);
+  if (envelopes.length > 0) cluster.deliver(to, envelopes);
 }

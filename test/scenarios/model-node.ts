@@ -2,36 +2,36 @@ import { checkStep, factsOf } from '../../lib/diagnostics/invariants.ts';
 import type { Input, Turn } from '../../lib/raft/input.ts';
 import { isMember } from '../../lib/raft/membership/quorum.ts';
 import type { Envelope } from '../../lib/raft/message.ts';
-import type { Outcome, Release, Write } from '../../lib/raft/output.ts';
-import type { Settings } from '../../lib/raft/settings.ts';
-import { begin } from '../../lib/raft/state/init.ts';
+import type { ApplyBatch, LogWrite, Output } from '../../lib/raft/output.ts';
+import type { RaftSettings } from '../../lib/raft/settings.ts';
+import { createState } from '../../lib/raft/state/init.ts';
 import type { RaftState } from '../../lib/raft/state/state.ts';
-import type { View } from '../../lib/raft/state/status.ts';
+import type { RaftStatus } from '../../lib/raft/state/status.ts';
 import { step } from '../../lib/raft/step.ts';
 import type { Configuration, Index, Millis, NodeId, Term } from '../../lib/raft/types.ts';
 import type { History } from '../../lib/sim/checkers/hashed-log.ts';
 import type { Oath, Oracle, Promised, Watched } from '../../lib/sim/checkers/safety.ts';
 import { assert } from '../../lib/util/assert.ts';
-import { configurationsOf, imageOf } from '../unit/raft/builders.ts';
+import { createLogState, findConfigurations } from '../unit/raft/builders.ts';
 
-export type Setup = {
+export type ModelNodeSetup = {
   readonly id: NodeId;
   readonly configuration: Configuration;
-  readonly settings: Settings;
+  readonly settings: RaftSettings;
   readonly disk: Promised;
 };
 
 /** What is written to the disk together, and the mail that may leave then. */
-type Job = { readonly write: Write | null; readonly oaths: readonly Oath[] };
+type Job = { readonly write: LogWrite | null; readonly deferred: readonly Oath[] };
 
 /** The core of one server with a disk and a client's desk, under the eyes of an oracle. */
-export class ModelServer implements Watched {
+export class ModelNode implements Watched {
   readonly id: NodeId;
   disk: Promised;
   /** What its own clock shows. */
   now: Millis = 0;
   isUp = true;
-  readonly #setup: Setup;
+  readonly #setup: ModelNodeSetup;
   readonly #oracle: Oracle;
   log: History;
   state: RaftState;
@@ -41,24 +41,24 @@ export class ModelServer implements Watched {
   /** What the disk has still to do, strictly in this order. */
   #jobs: Job[] = [];
   /** Proposals that became entries, by index, until that index is applied. */
-  readonly #pending = new Map<Index, { readonly token: number; readonly term: Term }>();
+  readonly #pending = new Map<Index, { readonly requestId: number; readonly term: Term }>();
   /** Tokens that the core has been given and has not answered yet, with what a read must see. */
   readonly #open = new Map<number, { readonly floor: Index }>();
   /** Tokens whose commands have taken effect, as far as clients of this server were told. */
   readonly done: number[] = [];
 
-  constructor(setup: Setup, oracle: Oracle) {
+  constructor(setup: ModelNodeSetup, oracle: Oracle) {
     this.id = setup.id;
     this.disk = setup.disk;
     this.log = setup.disk.log;
     this.#setup = setup;
     this.#oracle = oracle;
-    this.state = this.#begin();
+    this.state = this.#boot();
     this.wakeAt = this.state.electionDeadline;
   }
 
-  get view(): View {
-    return this.state.view;
+  get status(): RaftStatus {
+    return this.state.status;
   }
 
   /** How much its disk has still to do. */
@@ -66,7 +66,7 @@ export class ModelServer implements Watched {
     return this.#jobs.length;
   }
 
-  #begin(): RaftState {
+  #boot(): RaftState {
     const { id, settings, configuration } = this.#setup;
     const { hard, log } = this.disk;
     this.log = log.upTo(log.last);
@@ -74,55 +74,58 @@ export class ModelServer implements Watched {
     this.#pending.clear();
     this.#open.clear();
     const { entries } = this.log;
-    return begin({
+    return createState({
       id,
-      configurations: [{ index: 0, configuration }, ...configurationsOf(entries)],
-      hasTakenPart: isMember(configuration, id),
+      configurations: [{ index: 0, configuration }, ...findConfigurations(entries)],
+      wasMember: isMember(configuration, id),
       settings,
       seed: id,
       hard,
-      log: imageOf(entries),
+      log: createLogState(entries),
       applied: 0,
       now: this.now,
     });
   }
 
   /** One turn. Everything is carried out but the mail: `outcome.free` may go, oaths wait. */
-  take(turn: Turn): Outcome {
+  runTurn(turn: Turn): Output {
     for (const input of turn.inputs) {
-      if (input.kind === 'TransferAsked' || input.kind === 'Reconfigured') this.#opens(input.token);
-      if (input.kind === 'Asked') for (const token of input.tokens) this.#opens(token);
-      if (input.kind === 'Proposed') for (const { token } of input.proposals) this.#opens(token);
+      if (input.kind === 'TransferRequested' || input.kind === 'ReconfigureRequested')
+        this.#openRequest(input.requestId);
+      if (input.kind === 'ReadIndexRequested')
+        for (const requestId of input.requestIds) this.#openRequest(requestId);
+      if (input.kind === 'Proposed')
+        for (const { requestId } of input.proposals) this.#openRequest(requestId);
     }
     const before = factsOf(this.state);
-    const outcome = step(this.state, turn);
-    this.state = outcome.state;
-    this.wakeAt = outcome.wakeAt;
-    const { write, release, free, sworn } = outcome;
+    const output = step(this.state, turn);
+    this.state = output.state;
+    this.wakeAt = output.wakeAt;
+    const { write, applyBatch, messages, messagesAfterSync } = output;
     this.log.put(write?.entries ?? []);
-    checkStep(before, outcome);
-    this.#oracle.judge(this, before, outcome);
-    for (const envelope of free) this.#oracle.leaves(this, this.#swear(envelope));
-    const oaths = sworn.map((envelope) => this.#swear(envelope));
-    if (write || oaths.length > 0) this.#jobs.push({ write, oaths });
-    this.#answer(outcome);
-    if (release) this.#apply(release);
-    return outcome;
+    checkStep(before, output);
+    this.#oracle.judge(this, before, output);
+    for (const envelope of messages) this.#oracle.leaves(this, this.#withProof(envelope));
+    const deferred = messagesAfterSync.map((envelope) => this.#withProof(envelope));
+    if (write || deferred.length > 0) this.#jobs.push({ write, deferred });
+    this.#checkResults(output);
+    if (applyBatch) this.#apply(applyBatch);
+    return output;
   }
 
   /** One sync covers the first `count` jobs. @returns news for the core, and mail that may leave. */
   sync(count = this.jobs): {
-    readonly receipts: readonly Input<'Stored'>[];
-    readonly oaths: readonly Oath[];
+    readonly acks: readonly Input<'LogPersisted'>[];
+    readonly deferred: readonly Oath[];
   } {
     const done = this.#jobs.splice(0, count);
     for (const { write } of done) this.#write(write);
-    const oaths = done.flatMap((job) => job.oaths);
-    for (const oath of oaths) this.#oracle.leaves(this, oath);
-    return { receipts: done.flatMap(({ write }) => (write ? [write.receipt] : [])), oaths };
+    const deferred = done.flatMap((job) => job.deferred);
+    for (const outgoing of deferred) this.#oracle.leaves(this, outgoing);
+    return { acks: done.flatMap(({ write }) => (write ? [write.onPersisted] : [])), deferred };
   }
 
-  #write(write: Write | null): void {
+  #write(write: LogWrite | null): void {
     if (write?.hard) this.disk = { ...this.disk, hard: write.hard };
     this.disk.log.put(write?.entries ?? []);
   }
@@ -136,31 +139,31 @@ export class ModelServer implements Watched {
   restart(): void {
     if (this.isUp) throw new Error(`n${this.id} is not down`);
     this.isUp = true;
-    this.state = this.#begin();
+    this.state = this.#boot();
     this.wakeAt = this.state.electionDeadline;
   }
 
   /** An acknowledgement is of the log as it is now; one of a term that is over proves nothing. */
-  #swear(envelope: Envelope): Oath {
+  #withProof(envelope: Envelope): Oath {
     const { message: m } = envelope;
     const isAcknowledgement = m.kind === 'AppendEntriesReply' && m.result === 'matched';
-    const isCurrent = m.term === this.view.term;
+    const isCurrent = m.term === this.status.term;
     return { envelope, proof: isAcknowledgement && isCurrent ? this.log.hashAt(m.index) : null };
   }
 
-  #answer({ accepted, refused, readable, reconfigured, transferred }: Outcome): void {
-    for (const { tokens, first, term } of accepted) {
-      tokens.forEach((token, i) => {
-        this.#closes(token);
-        this.#pending.set(first + i, { token, term });
+  #checkResults({ accepted, rejected, readable, reconfigured, transferred }: Output): void {
+    for (const { requestIds, first, term } of accepted) {
+      requestIds.forEach((requestId, i) => {
+        this.#closeRequest(requestId);
+        this.#pending.set(first + i, { requestId, term });
       });
     }
-    for (const { tokens } of [...refused, ...transferred])
-      for (const one of tokens) this.#closes(one);
-    for (const { token } of reconfigured) this.#closes(token);
-    for (const { tokens, index } of readable) {
-      for (const token of tokens) {
-        const floor = this.#closes(token);
+    for (const { requestIds } of [...rejected, ...transferred])
+      for (const one of requestIds) this.#closeRequest(one);
+    for (const { requestId } of reconfigured) this.#closeRequest(requestId);
+    for (const { requestIds, index } of readable) {
+      for (const requestId of requestIds) {
+        const floor = this.#closeRequest(requestId);
         assert(
           index >= floor,
           `n${this.id} serves a read at ${index}; ${floor} was committed before`,
@@ -169,23 +172,23 @@ export class ModelServer implements Watched {
     }
   }
 
-  #opens(token: number): void {
-    this.#open.set(token, { floor: this.#oracle.committed });
+  #openRequest(requestId: number): void {
+    this.#open.set(requestId, { floor: this.#oracle.committed });
   }
 
-  #closes(token: number): Index {
-    const opened = this.#open.get(token);
-    assert(opened !== undefined, `n${this.id} answers token ${token} twice, or unasked`);
-    this.#open.delete(token);
+  #closeRequest(requestId: number): Index {
+    const opened = this.#open.get(requestId);
+    assert(opened !== undefined, `n${this.id} answers token ${requestId} twice, or unasked`);
+    this.#open.delete(requestId);
     return opened.floor;
   }
 
-  #apply({ upTo }: Release): void {
+  #apply({ upTo }: ApplyBatch): void {
     for (let index = this.applied + 1; index <= upTo; index += 1) {
       this.#oracle.applies(this, index);
       const pending = this.#pending.get(index);
       this.#pending.delete(index);
-      if (pending?.term === this.log.termAt(index)) this.done.push(pending.token);
+      if (pending?.term === this.log.termAt(index)) this.done.push(pending.requestId);
     }
     this.applied = upTo;
   }

@@ -1,27 +1,27 @@
 import type { Input } from '../../lib/raft/input.ts';
-import type { Change } from '../../lib/raft/membership/change.ts';
+import type { MembershipChange } from '../../lib/raft/membership/change.ts';
 import { votersOnly } from '../../lib/raft/membership/quorum.ts';
 import type { Envelope } from '../../lib/raft/message.ts';
-import type { Settings } from '../../lib/raft/settings.ts';
+import type { RaftSettings } from '../../lib/raft/settings.ts';
 import type { NodeId } from '../../lib/raft/types.ts';
 import { History } from '../../lib/sim/checkers/hashed-log.ts';
 import { Oracle } from '../../lib/sim/checkers/safety.ts';
 import { entries, SETTINGS } from '../unit/raft/builders.ts';
 import { add } from '../unit/raft/membership-fixture.ts';
 import { proposed } from '../unit/raft/test-node.ts';
-import { Actors, elect, run, settle } from './commands.ts';
-import { tellMail, tellServer } from './format.ts';
-import { ModelServer } from './model-node.ts';
+import { elect, run, ScenarioCluster, settle } from './commands.ts';
+import { formatEnvelope, formatNode } from './format.ts';
+import { ModelNode } from './model-node.ts';
 import {
-  type Command,
-  type Line,
-  type Link,
-  linkIn,
+  createFilter,
   linksBetween,
-  meantBy,
   parse,
-  serverIn,
-  tokensIn,
+  parseLink,
+  parseNodeId,
+  parseRequestIds,
+  type ScriptCommand,
+  type ScriptLine,
+  type ScriptLink,
 } from './script.ts';
 
 /**
@@ -63,180 +63,189 @@ import {
  *
  * A line may have several commands, with a `;` between them. After `quietly` they print nothing.
  */
-export class Stage {
-  readonly actors = new Actors();
+export class ScenarioRunner {
+  readonly cluster = new ScenarioCluster();
   #oracle: Oracle | null = null;
 
   /** Plays a script, and gives it back with what really happened after each `----`. */
-  tell(script: string): string {
-    const told = parse(script).map(({ written, lines }) => {
-      const happened = lines.flatMap((line) => this.#perform(line));
-      return [...written, ...(happened.length > 0 ? ['----', ...happened] : [])].join('\n');
+  transcribe(script: string): string {
+    const printed = parse(script).map(({ written, lines }) => {
+      const results = lines.flatMap((line) => this.#runLine(line));
+      return [...written, ...(results.length > 0 ? ['----', ...results] : [])].join('\n');
     });
-    return `${told.join('\n\n')}\n`;
+    return `${printed.join('\n\n')}\n`;
   }
 
   /** Does all that a script says. */
-  play(script: string): void {
-    for (const { lines } of parse(script)) for (const line of lines) this.#perform(line);
+  run(script: string): void {
+    for (const { lines } of parse(script)) for (const line of lines) this.#runLine(line);
   }
 
   /** @throws {InvariantViolation} if one of these lacks anything that was ever committed. */
-  checkMemory(ids: readonly NodeId[]): void {
-    for (const id of ids) this.#oracle?.remembers(this.actors.server(id));
+  checkCommittedEntries(ids: readonly NodeId[]): void {
+    for (const id of ids) this.#oracle?.remembers(this.cluster.node(id));
   }
 
   /** Who leads, as far as it believes itself. */
   get leaders(): readonly NodeId[] {
-    const { actors } = this;
-    const isLeader = (id: NodeId): boolean => actors.server(id).view.role === 'leader';
-    return actors.ids.filter((id) => actors.isUp(id) && isLeader(id));
+    const { cluster } = this;
+    const isLeader = (id: NodeId): boolean => cluster.node(id).status.role === 'leader';
+    return cluster.ids.filter((id) => cluster.isUp(id) && isLeader(id));
   }
 
-  #perform({ isQuiet, commands }: Line): readonly string[] {
-    const told = commands.flatMap((command) => {
-      const { news } = this.actors;
-      const past = news.length;
-      const does = DO[command.verb];
-      if (!does) throw new Error(`no such command: ${command.verb}`);
-      const shown = does(this, command);
-      return Array.isArray(shown) ? shown : news.slice(past);
+  #runLine({ isQuiet, commands }: ScriptLine): readonly string[] {
+    const printed = commands.flatMap((command) => {
+      const { events } = this.cluster;
+      const start = events.length;
+      const handler = COMMANDS[command.verb];
+      if (!handler) throw new Error(`no such command: ${command.verb}`);
+      const shown = handler(this, command);
+      return Array.isArray(shown) ? shown : events.slice(start);
     });
-    return isQuiet ? [] : told;
+    return isQuiet ? [] : printed;
   }
 
   /** Sets up the servers. */
-  found(size: number, options: ReadonlyMap<string, string>): void {
+  bootstrap(size: number, options: ReadonlyMap<string, string>): void {
     const voters = Array.from({ length: size }, (_, i) => i + 1);
     const spares = Number(options.get('spares') ?? 0);
     const configuration = votersOnly(voters);
-    const oracle = new Oracle(this.actors.all, new Set(), configuration);
+    const oracle = new Oracle(this.cluster.nodes, new Set(), configuration);
     this.#oracle = oracle;
-    const settings = { ...SETTINGS, ...settingsOf(options) };
+    const settings = { ...SETTINGS, ...parseSettings(options) };
     for (let id = 1; id <= size + spares; id += 1) {
       const log = entries(options.get(`n${id}`) ?? '');
       const term = Number(options.get(`n${id}.term`) ?? log.at(-1)?.term ?? 0);
       const vote = options.get(`n${id}.vote`);
-      const hard = { term, vote: vote ? serverIn(vote) : null };
+      const hard = { term, vote: vote ? parseNodeId(vote) : null };
       const known = id <= size ? configuration : votersOnly([]);
       const disk = { hard, log: new History(configuration, log) };
       const setup = { id, configuration: known, settings, disk };
-      this.actors.all.set(id, new ModelServer(setup, oracle));
+      this.cluster.nodes.set(id, new ModelNode(setup, oracle));
     }
   }
 
   /** How the servers stand that are named, or all, and are up. */
-  show(words: readonly string[]): readonly string[] {
-    const { actors } = this;
-    const ids = this.all(words).filter((id) => actors.isUp(id));
+  show(args: readonly string[]): readonly string[] {
+    const { cluster } = this;
+    const ids = this.parseNodes(args).filter((id) => cluster.isUp(id));
     return ids.map((id) => {
-      const { view, log } = actors.server(id);
-      return tellServer(view, (index) => log.termAt(index));
+      const { status, log } = cluster.node(id);
+      return formatNode(status, (index) => log.termAt(index));
     });
   }
 
   /** The servers that are named; all if none is. */
-  all(words: readonly string[]): readonly NodeId[] {
-    return words.length > 0 ? words.map(serverIn) : this.actors.ids;
+  parseNodes(args: readonly string[]): readonly NodeId[] {
+    return args.length > 0 ? args.map(parseNodeId) : this.cluster.ids;
   }
 
   /** `n1->n2` is one link, `n1-n2` are both between them, `n1` are all to and from it. */
-  links(words: readonly string[]): readonly Link[] {
-    return words.flatMap((word) => {
-      if (word.includes('->')) return [linkIn(word)];
-      const [one, other] = word.split('-').map(serverIn) as [NodeId, NodeId?];
-      const others = other === undefined ? this.actors.ids.filter((id) => id !== one) : [other];
+  links(args: readonly string[]): readonly ScriptLink[] {
+    return args.flatMap((word) => {
+      if (word.includes('->')) return [parseLink(word)];
+      const [one, other] = word.split('-').map(parseNodeId) as [NodeId, NodeId?];
+      const others = other === undefined ? this.cluster.ids.filter((id) => id !== one) : [other];
       return linksBetween(one, others);
     });
   }
 
-  take(words: readonly string[]): readonly Envelope[] {
-    const taken = this.actors.post.take(meantBy(words));
-    if (taken.length === 0) throw new Error(`no mail ${words.join(' ')}`);
+  take(args: readonly string[]): readonly Envelope[] {
+    const taken = this.cluster.queue.take(createFilter(args));
+    if (taken.length === 0) throw new Error(`no mail ${args.join(' ')}`);
     return taken;
   }
 
-  deliver([link = '']: readonly string[], mail: readonly Envelope[]): void {
-    this.actors.deliver(linkIn(link).to as NodeId, mail);
+  deliver([link = '']: readonly string[], envelopes: readonly Envelope[]): void {
+    this.cluster.deliver(parseLink(link).to as NodeId, envelopes);
   }
 
-  ask([server]: readonly string[], input: Input): void {
-    this.actors.turn(serverIn(server), [input]);
+  submit([node]: readonly string[], input: Input): void {
+    this.cluster.turn(parseNodeId(node), [input]);
   }
 }
 
 /** What a command does; it prints what it returns, or what is new with the servers. */
-type Do = (stage: Stage, command: Command) => unknown;
+type CommandHandler = (runner: ScenarioRunner, command: ScriptCommand) => unknown;
 
-const DO: Readonly<Record<string, Do>> = {
-  cluster: (stage, { words, options }) => stage.found(Number(words[0]), options),
+const COMMANDS: Readonly<Record<string, CommandHandler>> = {
+  cluster: (runner, { args, options }) => runner.bootstrap(Number(args[0]), options),
 
-  wake: ({ actors }, { words }) => actors.wake(serverIn(words[0])),
-  propose: (stage, { words }) => stage.ask(words, proposed(tokensIn(words.slice(1)))),
-  read: (stage, { words }) => stage.ask(words, { kind: 'Asked', tokens: tokensIn(words.slice(1)) }),
-  transfer: (stage, { words }) =>
-    stage.ask(words, { kind: 'TransferAsked', token: Number(words[2]), to: serverIn(words[1]) }),
-  change: (stage, { words }) => {
-    const changes = words.slice(2).map(changeIn);
-    stage.ask(words, { kind: 'Reconfigured', token: Number(words[1]), changes });
+  wake: ({ cluster }, { args }) => cluster.timeout(parseNodeId(args[0])),
+  propose: (runner, { args }) => runner.submit(args, proposed(parseRequestIds(args.slice(1)))),
+  read: (runner, { args }) =>
+    runner.submit(args, { kind: 'ReadIndexRequested', requestIds: parseRequestIds(args.slice(1)) }),
+  transfer: (runner, { args }) =>
+    runner.submit(args, {
+      kind: 'TransferRequested',
+      requestId: Number(args[2]),
+      to: parseNodeId(args[1]),
+    }),
+  change: (runner, { args }) => {
+    const changes = args.slice(2).map(parseChange);
+    runner.submit(args, { kind: 'ReconfigureRequested', requestId: Number(args[1]), changes });
   },
-  sync: ({ actors }, { words: [id, jobs] }) => {
-    const past = actors.news.length;
-    const mail = actors.sync(serverIn(id), jobs === undefined ? undefined : Number(jobs));
-    return [...mail.map((one) => `  now leaves ${tellMail(one)}`), ...actors.news.slice(past)];
+  sync: ({ cluster }, { args: [id, jobs] }) => {
+    const start = cluster.events.length;
+    const envelopes = cluster.sync(parseNodeId(id), jobs === undefined ? undefined : Number(jobs));
+    return [
+      ...envelopes.map((one) => `  now leaves ${formatEnvelope(one)}`),
+      ...cluster.events.slice(start),
+    ];
   },
-  crash: ({ actors }, { words: [id, jobs = 0] }) => actors.server(serverIn(id)).crash(Number(jobs)),
-  restart: (stage, { words }) => {
-    stage.actors.all.get(serverIn(words[0]))?.restart();
-    return stage.show(words);
+  crash: ({ cluster }, { args: [id, jobs = 0] }) =>
+    cluster.node(parseNodeId(id)).crash(Number(jobs)),
+  restart: (runner, { args }) => {
+    runner.cluster.nodes.get(parseNodeId(args[0]))?.restart();
+    return runner.show(args);
   },
 
-  deliver: (stage, { words }) => stage.deliver(words, stage.take(words)),
-  repeat: (stage, { words }) => {
-    const mail = stage.take(words);
-    stage.actors.post.putBack(mail);
-    stage.deliver(words, mail);
+  deliver: (runner, { args }) => runner.deliver(args, runner.take(args)),
+  repeat: (runner, { args }) => {
+    const envelopes = runner.take(args);
+    runner.cluster.queue.requeue(envelopes);
+    runner.deliver(args, envelopes);
   },
-  drop: (stage, { words }) => void stage.take(words),
-  lose: ({ actors }, { words }) => {
-    const ids = words.map(serverIn);
-    actors.post.take(({ from, to }) => ids.includes(from) || ids.includes(to));
+  drop: (runner, { args }) => void runner.take(args),
+  lose: ({ cluster }, { args }) => {
+    const ids = args.map(parseNodeId);
+    cluster.queue.take(({ from, to }) => ids.includes(from) || ids.includes(to));
   },
-  hold: (stage, { words }) => stage.actors.post.hold(stage.take(words)),
-  release: ({ actors }) => actors.post.release(),
-  cut: (stage, { words }) => stage.actors.post.cut(stage.links(words)),
-  heal: (stage, { words }) => stage.actors.post.heal(stage.links(words)),
+  hold: (runner, { args }) => runner.cluster.queue.hold(runner.take(args)),
+  release: ({ cluster }) => cluster.queue.release(),
+  cut: (runner, { args }) => runner.cluster.queue.cut(runner.links(args)),
+  heal: (runner, { args }) => runner.cluster.queue.heal(runner.links(args)),
 
-  wait: (stage, { words: [ms, ...ids] }) => stage.actors.wait(Number(ms), stage.all(ids)),
-  run: (stage, { words: [ms, ...ids] }) => {
-    const { reigns } = stage.actors;
-    const past = reigns.length;
-    run(stage.actors, Number(ms), stage.all(ids));
-    return reigns.slice(past);
+  wait: (runner, { args: [ms, ...ids] }) => runner.cluster.wait(Number(ms), runner.parseNodes(ids)),
+  run: (runner, { args: [ms, ...ids] }) => {
+    const { leadershipChanges } = runner.cluster;
+    const start = leadershipChanges.length;
+    run(runner.cluster, Number(ms), runner.parseNodes(ids));
+    return leadershipChanges.slice(start);
   },
-  elect: (stage, { words }) => {
-    const [id, ...voters] = words.map(serverIn) as [NodeId, ...NodeId[]];
-    if (!elect(stage.actors, id, voters)) throw new Error(`n${id} was not elected`);
-    return stage.show(words.slice(0, 1));
+  elect: (runner, { args }) => {
+    const [id, ...voters] = args.map(parseNodeId) as [NodeId, ...NodeId[]];
+    if (!elect(runner.cluster, id, voters)) throw new Error(`n${id} was not elected`);
+    return runner.show(args.slice(0, 1));
   },
-  settle: (stage, { words }) => {
-    settle(stage.actors, stage.all(words));
-    return stage.show(words);
+  settle: (runner, { args }) => {
+    settle(runner.cluster, runner.parseNodes(args));
+    return runner.show(args);
   },
-  exchange: (stage, { words }) => settle(stage.actors, stage.all(words)),
-  show: (stage, { words }) => stage.show(words),
+  exchange: (runner, { args }) => settle(runner.cluster, runner.parseNodes(args)),
+  show: (runner, { args }) => runner.show(args),
 };
 
-function settingsOf(options: ReadonlyMap<string, string>): Partial<Settings> {
+function parseSettings(options: ReadonlyMap<string, string>): Partial<RaftSettings> {
   const named = [...options].filter(([name]) => !/^(n\d|spares$)/.test(name));
   for (const [name] of named) if (!(name in SETTINGS)) throw new Error(`no such setting: ${name}`);
   return Object.fromEntries(named.map(([name, value]) => [name, Number(value)]));
 }
 
 /** `voter:n4` and `learner:n4` add a server, `promote:n4`, `demote:n4` and `remove:n4` are as named. */
-function changeIn(word: string): Change {
-  const [kind, server] = word.split(':');
-  const id = serverIn(server);
+function parseChange(word: string): MembershipChange {
+  const [kind, node] = word.split(':');
+  const id = parseNodeId(node);
   switch (kind) {
     case 'voter':
     case 'learner':

@@ -2,7 +2,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
 import type { NodeId } from '../../lib/raft/types.ts';
-import { Stage } from './runner.ts';
+import { ScenarioRunner } from './runner.ts';
 
 /** The scripts stand beside the source of this file; compiled, it lies under dist/. */
 const FOLDER = join(import.meta.dirname, '../../../test/scenarios');
@@ -12,12 +12,12 @@ const TITLE = /^# ((?:[A-Z]\d\d ?)+: .*(?:\n# .*)*)/;
 /** `ACCEPT=1` writes down what happened; the difference is what there is to review. */
 for (const name of readdirSync(FOLDER).filter((file) => file.endsWith('.txt'))) {
   const path = join(FOLDER, name);
-  const stories = readFileSync(path, 'utf8').split(/\n(?=# (?:[A-Z]\d\d ?)+: )/);
-  const tell = (story: string): string => new Stage().tell(story);
-  if (process.env['ACCEPT']) writeFileSync(path, stories.map(tell).join('\n'));
-  for (const story of stories) {
-    const [, title = ''] = TITLE.exec(story) ?? [];
-    test(title.replaceAll('\n# ', ' '), (t) => t.is(tell(story), story));
+  const scenarios = readFileSync(path, 'utf8').split(/\n(?=# (?:[A-Z]\d\d ?)+: )/);
+  const transcribe = (scenario: string): string => new ScenarioRunner().transcribe(scenario);
+  if (process.env['ACCEPT']) writeFileSync(path, scenarios.map(transcribe).join('\n'));
+  for (const scenario of scenarios) {
+    const [, title = ''] = TITLE.exec(scenario) ?? [];
+    test(title.replaceAll('\n# ', ' '), (t) => t.is(transcribe(scenario), scenario));
   }
 }
 
@@ -27,7 +27,7 @@ type Crash = {
   readonly step: number;
   readonly survivors: number;
   /** It comes back at once, in time for what goes on; or when the others have gone on without it. */
-  readonly isBackAtOnce: boolean;
+  readonly restartsImmediately: boolean;
 };
 
 /**
@@ -37,23 +37,27 @@ type Crash = {
  *
  * @returns how many steps there were, and how many jobs the disk had when the server crashed.
  */
-function live(stage: Stage, story: string, crash: Crash): { steps: number; jobs: number } {
-  const { actors } = stage;
+function runWithCrash(
+  runner: ScenarioRunner,
+  scenario: string,
+  crash: Crash,
+): { steps: number; jobs: number } {
+  const { cluster } = runner;
   let steps = 0;
   let jobs = 0;
-  actors.beforeStep = () => {
+  cluster.beforeStep = () => {
     steps += 1;
     if (steps !== crash.step) return;
-    ({ jobs } = actors.server(crash.id));
-    actors.server(crash.id).crash(crash.survivors);
-    if (crash.isBackAtOnce) actors.all.get(crash.id)?.restart();
+    ({ jobs } = cluster.node(crash.id));
+    cluster.node(crash.id).crash(crash.survivors);
+    if (crash.restartsImmediately) cluster.nodes.get(crash.id)?.restart();
   };
-  for (const line of story.split('\n')) {
+  for (const line of scenario.split('\n')) {
     // nobody asks a server that is down
-    const asked = / n(\d)/.exec(line)?.[1];
-    if (asked === undefined || actors.isUp(Number(asked))) stage.play(line);
+    const target = / n(\d)/.exec(line)?.[1];
+    if (target === undefined || cluster.isUp(Number(target))) runner.run(line);
   }
-  actors.beforeStep = () => {};
+  cluster.beforeStep = () => {};
   return { steps, jobs };
 }
 
@@ -64,30 +68,34 @@ function live(stage: Stage, story: string, crash: Crash): { steps: number; jobs:
  * @param sizes how many members there may be.
  * @returns what is wrong, or null.
  */
-function whatIsWrong(stage: Stage, id: NodeId, sizes: readonly number[]): string | null {
-  const { actors } = stage;
-  stage.play('run 1500');
-  if (!actors.isUp(id)) actors.all.get(id)?.restart();
-  stage.play('run 1500');
-  const [leader, ...others] = stage.leaders;
-  if (leader === undefined || others.length > 0) return `leaders: ${stage.leaders}`;
-  stage.play(`propose n${leader} 9\nrun 100`);
-  const { voters, learners } = actors.server(leader).view.configuration;
+function checkRecovery(
+  runner: ScenarioRunner,
+  id: NodeId,
+  sizes: readonly number[],
+): string | null {
+  const { cluster } = runner;
+  runner.run('run 1500');
+  if (!cluster.isUp(id)) cluster.nodes.get(id)?.restart();
+  runner.run('run 1500');
+  const [leader, ...others] = runner.leaders;
+  if (leader === undefined || others.length > 0) return `leaders: ${runner.leaders}`;
+  runner.run(`propose n${leader} 9\nrun 100`);
+  const { voters, learners } = cluster.node(leader).status.configuration;
   const ids = [...voters, ...learners];
   if (!sizes.includes(ids.length)) return `members: ${ids}`;
-  stage.checkMemory(ids);
-  const servers = ids.map((one) => actors.server(one));
-  if (new Set(servers.map(({ log }) => log.hashAt(log.last))).size !== 1) return 'logs differ';
-  if (servers.some(({ log, applied }) => applied !== log.last)) return 'not all is committed';
-  const done = actors.ids.flatMap((one) => actors.server(one).done);
+  runner.checkCommittedEntries(ids);
+  const nodes = ids.map((one) => cluster.node(one));
+  if (new Set(nodes.map(({ log }) => log.hashAt(log.last))).size !== 1) return 'logs differ';
+  if (nodes.some(({ log, applied }) => applied !== log.last)) return 'not all is committed';
+  const done = cluster.ids.flatMap((one) => cluster.node(one).done);
   if (!done.includes(9)) return 'the last command has not taken effect';
   return new Set(done).size === done.length ? null : `a command took effect twice: ${done}`;
 }
 
 /** An election, commands and a read, a few ms apart; n3 is the first whose timeout comes. */
-const LIFE = 'run 440\npropose n3 1\nrun 5\npropose n3 2 3\nread n3 4\nrun 60';
+const WORKLOAD = 'run 440\npropose n3 1\nrun 5\npropose n3 2 3\nread n3 4\nrun 60';
 /** Three voters, and five learners that have the log. */
-const LEARNED = `
+const WITH_LEARNERS = `
 cluster 3 spares=5
 elect n1 n2 n3
 settle
@@ -95,36 +103,36 @@ change n1 1 learner:n4 learner:n5 learner:n6 learner:n7 learner:n8
 settle
 `;
 /** All voters are replaced in one step (thesis figure 4.8). */
-const REPLACED =
+const REPLACE_VOTERS =
   'change n1 7 promote:n4 promote:n5 promote:n6 promote:n7 promote:n8 remove:n1 remove:n2 remove:n3\nrun 300';
 
-for (const [rule, ids, before, story, sizes] of [
+for (const [title, ids, before, scenario, sizes] of [
   [
     'E32 P09: wherever a server crashes, nothing that was promised is forgotten, and all comes right',
     [1, 3],
     'cluster 3',
-    LIFE,
+    WORKLOAD,
     [3],
   ],
   [
     'M23 M33: wherever a server crashes while all voters are replaced, neither half decides alone',
     [1, 2, 4],
-    LEARNED,
-    REPLACED,
+    WITH_LEARNERS,
+    REPLACE_VOTERS,
     [5, 8],
   ],
 ] as const) {
-  test(rule, (t) => {
+  test(title, (t) => {
     let crashes = 0;
     for (let step = 1, steps = 1; step <= Math.min(steps, 60); step += 1) {
       const id = ids[step % ids.length] as NodeId;
       for (let survivors = 0, jobs = 0; survivors <= jobs; survivors += 1) {
-        const stage = new Stage();
-        stage.play(before);
-        const crash = { id, step, survivors, isBackAtOnce: (step + survivors) % 2 === 0 };
-        ({ steps, jobs } = live(stage, story, crash));
-        const wrong = whatIsWrong(stage, id, sizes);
-        if (wrong !== null) return t.fail(`${JSON.stringify(crash)}: ${wrong}`);
+        const runner = new ScenarioRunner();
+        runner.run(before);
+        const crash = { id, step, survivors, restartsImmediately: (step + survivors) % 2 === 0 };
+        ({ steps, jobs } = runWithCrash(runner, scenario, crash));
+        const error = checkRecovery(runner, id, sizes);
+        if (error !== null) return t.fail(`${JSON.stringify(crash)}: ${error}`);
         crashes += 1;
       }
     }
@@ -133,22 +141,22 @@ for (const [rule, ids, before, story, sizes] of [
 }
 
 test('R02 R10: an election, ten commands and a second of quiet take few messages', (t) => {
-  const stage = new Stage();
-  const { sent } = stage.actors.post;
+  const runner = new ScenarioRunner();
+  const { sent } = runner.cluster.queue;
   /** How many messages, and entries in them, `script` takes. */
   const cost = (script: string): { messages: number; entries: number } => {
-    const past = sent.length;
-    stage.play(script);
-    const mail = sent.slice(past).map(({ message }) => message);
-    const entries = mail.flatMap((m) => (m.kind === 'AppendEntries' ? m.entries : []));
-    return { messages: mail.length, entries: entries.length };
+    const start = sent.length;
+    runner.run(script);
+    const envelopes = sent.slice(start).map(({ message }) => message);
+    const entries = envelopes.flatMap((m) => (m.kind === 'AppendEntries' ? m.entries : []));
+    return { messages: envelopes.length, entries: entries.length };
   };
   t.true(cost('cluster 3\nrun 480').messages <= 30, 'one asks, two answer, twice; then it beats');
-  stage.play('run 500');
+  runner.run('run 500');
   const commands = cost(Array.from({ length: 10 }, (_, i) => `propose n3 ${i + 1}`).join('\n'));
   const rest = cost('settle');
   t.is(commands.entries + rest.entries, 20, 'each command crosses each link once');
   t.true(commands.messages + rest.messages <= 42);
-  stage.play('run 200');
+  runner.run('run 200');
   t.true(cost('run 1000').messages <= 80, 'twenty beats for two followers, and their answers');
 });

@@ -1,11 +1,11 @@
 import { votersOnly } from '../../lib/raft/membership/quorum.ts';
-import type { Outcome } from '../../lib/raft/output.ts';
-import type { Settings } from '../../lib/raft/settings.ts';
-import { begin } from '../../lib/raft/state/init.ts';
-import type { View } from '../../lib/raft/state/status.ts';
+import type { Output } from '../../lib/raft/output.ts';
+import type { RaftSettings } from '../../lib/raft/settings.ts';
+import { createState } from '../../lib/raft/state/init.ts';
+import type { RaftStatus } from '../../lib/raft/state/status.ts';
 import { step } from '../../lib/raft/step.ts';
 
-const SETTINGS: Settings = {
+const SETTINGS: RaftSettings = {
   heartbeatMs: 50,
   electionMsMin: 300,
   electionMsMax: 600,
@@ -20,9 +20,9 @@ const SETTINGS: Settings = {
 };
 
 /** What a turn of server 1 comes to in which nothing happened, but for its view. */
-export function quietOutcome(view: Partial<View> = {}): Outcome {
+export function quietOutcome(view: Partial<RaftStatus> = {}): Output {
   const configurations = [{ index: 0, configuration: votersOnly([1, 2, 3]) }];
-  const boot = begin({ id: 1, configurations, settings: SETTINGS, seed: 7 });
+  const boot = createState({ id: 1, configurations, settings: SETTINGS, seed: 7 });
   const outcome = step(boot, { now: 0, inputs: [] });
-  return { ...outcome, view: { ...outcome.view, ...view } };
+  return { ...outcome, status: { ...outcome.status, ...view } };
 }

@@ -1,7 +1,7 @@
 import { unpackMap } from '../../protocol/msgpack/decode.ts';
 import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
 import { type Entry, payloadOf, RECORD_HEADER_BYTES } from '../../raft/log/entry.ts';
-import { readClock } from '../../raft/log-clock.ts';
+import { decodeClock } from '../../raft/log-clock.ts';
 import { pathsIn } from '../../storage/data-dir/data-directory.ts';
 import type { ReplayedBatch, Scan } from '../../storage/wal/scan.ts';
 import { segmentId } from '../../storage/wal/segment.ts';
@@ -261,7 +261,7 @@ const SHOWN_CHARACTERS_MAX = 100;
 export function showCommand(entry: Entry): string {
   if (entry.kind === 'noop') return 'opens its term';
   if (entry.kind === 'config') return printable(`configuration ${payloadOf(entry)}`);
-  if (entry.kind === 'clock') return `${readClock(payloadOf(entry))} ms have passed`;
+  if (entry.kind === 'clock') return `${decodeClock(payloadOf(entry))} ms have passed`;
   const request = unpackMap(payloadOf(entry));
   if (typeof request === 'string') return `no request: ${request}`;
   const shown = printable(inWords(request));

@@ -12,16 +12,16 @@ const SHOWN_MAX = 100;
 const INPUT_LABELS: Readonly<Record<Exclude<Input['kind'], 'Received'>, string>> = {
   Tick: 'Tick',
   Proposed: 'Proposed',
-  Asked: 'Asked',
-  Stored: 'Stored',
-  Loaded: 'Loaded',
+  ReadIndexRequested: 'Asked',
+  LogPersisted: 'Stored',
+  EntriesLoaded: 'Loaded',
   Unreachable: 'Unreachable',
-  TransferAsked: 'TransferAsked',
-  Reconfigured: 'Reconfigured',
-  Snapshotted: 'Snapshotted',
-  Fetched: 'Fetched',
-  Delivered: 'Delivered',
-  Elapsed: 'Elapsed',
+  TransferRequested: 'TransferAsked',
+  ReconfigureRequested: 'Reconfigured',
+  SnapshotCreated: 'Snapshotted',
+  SnapshotReceived: 'Fetched',
+  SnapshotSendFinished: 'Delivered',
+  ExpiryDue: 'Elapsed',
 };
 
 /** Something that a reader looks for, and the turn to look at. */
@@ -98,7 +98,7 @@ export class Summary {
     const role = `${state.role.name} in term ${state.hard.term}`;
     if (role !== this.#role) run.roles.push({ turn: number, ms, what: role });
     this.#role = role;
-    const alarms = 'outcome' in result ? result.outcome.alarms : [String(result.thrown)];
+    const alarms = 'outcome' in result ? result.outcome.protocolErrors : [String(result.thrown)];
     for (const what of alarms) run.alarms.push({ turn: number, ms, what });
     if ('thrown' in result) {
       const who = segment.isOlder ? 'this program cannot go on' : 'the node ended';

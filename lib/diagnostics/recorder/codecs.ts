@@ -9,9 +9,9 @@ import {
 import type { Input, Proposal, Turn } from '../../raft/input.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import type { Message } from '../../raft/message.ts';
-import { proposedTokens } from '../../raft/proposals.ts';
-import type { StateImage } from '../../raft/state/init.ts';
-import type { Leader, Role } from '../../raft/state/state.ts';
+import { proposedRequestIds } from '../../raft/proposals.ts';
+import type { SavedState } from '../../raft/state/init.ts';
+import type { Leader, RaftRole } from '../../raft/state/state.ts';
 import { type NodeId, ORIGIN } from '../../raft/types.ts';
 import { blank, ENTRIES, ENTRIES_MAX } from './entry-runs.ts';
 import { CHANGES } from './membership-changes.ts';
@@ -37,24 +37,24 @@ const SNAPSHOT: is.Shape<Snapshot> = {
 
 const LEADER = is.record<Omit<Leader, 'name'>>({
   round: is.number,
-  beatAt: is.number,
-  lastBeatAt: is.since(6, is.number, Number.NEGATIVE_INFINITY),
-  told: is.number,
+  nextHeartbeatAt: is.number,
+  lastHeartbeatAt: is.since(6, is.number, Number.NEGATIVE_INFINITY),
+  announcedCommit: is.number,
   uncommittedBytes: is.number,
   reads: is.record({
     // before format 4 a leader had a clock of its own, which stood here
     waiting: is.after(4, is.number, is.list(is.number)),
-    attached: is.orNull(
-      is.record({ round: is.number, index: is.number, tokens: is.list(is.number) }),
+    inflight: is.orNull(
+      is.record({ round: is.number, index: is.number, requestIds: is.list(is.number) }),
     ),
-    askAllAt: is.since(6, is.number, Number.POSITIVE_INFINITY),
-    quick: is.since<readonly NodeId[]>(6, is.list(is.number), []),
+    broadcastAt: is.since(6, is.number, Number.POSITIVE_INFINITY),
+    fastQuorum: is.since<readonly NodeId[]>(6, is.list(is.number), []),
   }),
-  hasNominated: is.flag,
-  contact: is.record({
+  sentTimeoutNow: is.flag,
+  lease: is.record({
     electedAt: is.number,
-    at: is.number,
-    beats: is.list(is.record({ round: is.number, sentAt: is.number })),
+    confirmedAt: is.number,
+    unconfirmed: is.list(is.record({ round: is.number, sentAt: is.number })),
   }),
   progress: is.map(
     is.number,
@@ -62,23 +62,23 @@ const LEADER = is.record<Omit<Leader, 'name'>>({
       mode: is.word('probe', 'replicate', 'snapshot'),
       match: is.number,
       next: is.number,
-      waiting: is.flag,
+      probeSent: is.flag,
       loading: is.flag,
-      pending: is.number,
-      attempts: is.number,
+      pendingSnapshot: is.number,
+      snapshotAttempts: is.number,
       inflightBytes: is.number,
       sentAt: is.number,
-      sentAfter: is.number,
-      heardAt: is.number,
+      sentAtRound: is.number,
+      lastContactAt: is.number,
       round: is.number,
-      missed: is.since(6, is.number, 0),
-      owed: is.since(4, is.number, 0),
-      owedAfter: is.since(4, is.number, 0),
-      lacksSince: is.since(4, is.number, Number.POSITIVE_INFINITY),
+      missedHeartbeats: is.since(6, is.number, 0),
+      ackedIndex: is.since(4, is.number, 0),
+      ackedAtRound: is.since(4, is.number, 0),
+      regressedSince: is.since(4, is.number, Number.POSITIVE_INFINITY),
       inflight: is.list(is.record({ last: is.number, bytes: is.number })),
     }),
   ),
-  change: is.orNull(is.record({ token: is.number, index: is.number })),
+  change: is.orNull(is.record({ requestId: is.number, index: is.number })),
   catchUps: is.list(
     is.record({
       id: is.number,
@@ -94,7 +94,7 @@ const LEADER = is.record<Omit<Leader, 'name'>>({
 const CANDIDATE = is.record({ votes: is.map(is.number, is.flag) });
 
 /** A new member of the state is added behind the others of its type, `since` the format that has it (segment.ts). */
-export const STATE = is.record<StateImage>({
+export const STATE = is.record<SavedState>({
   id: is.number,
   settings: is.record({
     heartbeatMs: is.number,
@@ -110,42 +110,42 @@ export const STATE = is.record<StateImage>({
     keepEntries: is.number,
   }),
   configurations: is.list(is.record({ index: is.number, configuration: CONFIGURATION })),
-  hasTakenPart: is.flag,
+  wasMember: is.flag,
   now: is.number,
   random: is.number,
   hard: is.record({ term: is.number, vote: is.nodeOrNobody }),
   commit: is.number,
-  released: is.number,
+  applyingIndex: is.number,
   electionDeadline: is.number,
-  unstoredSince: is.millisOrNever,
+  unpersistedSince: is.millisOrNever,
   clockAt: is.since(4, is.number, 0),
-  heardCommit: is.since(4, is.entryId, ORIGIN),
+  leaderCommit: is.since(4, is.entryId, ORIGIN),
   snapshot: is.orNull(SNAPSHOT),
   transfer: is.orNull(
     is.record({
       to: is.nodeOrNobody,
       term: is.number,
-      until: is.number,
+      deadline: is.number,
       round: is.number,
-      isSent: is.flag,
-      tokens: is.list(is.number),
+      sentTimeoutNow: is.flag,
+      requestIds: is.list(is.number),
     }),
   ),
   log: is.record({
     base: is.entryId,
     last: is.entryId,
-    stored: is.number,
+    persisted: is.number,
     epoch: is.number,
     terms: is.list(is.record({ term: is.number, first: is.number })),
     tail: ENTRIES,
   }),
-  role: is.variant<Role, 'name'>('name', {
-    follower: is.record({ leader: is.nodeOrNobody, heardAt: is.number }),
+  role: is.variant<RaftRole, 'name'>('name', {
+    follower: is.record({ leader: is.nodeOrNobody, lastContactAt: is.number }),
     precandidate: CANDIDATE,
     candidate: CANDIDATE,
     leader: LEADER,
   }),
-  outgrown: is.last(is.number, 0),
+  retentionIndex: is.last(is.number, 0),
 });
 
 /**
@@ -181,19 +181,19 @@ export function countEntries(input: Input): number {
 
 /** Tokens count up, mostly by one: each is written as what it is more than the one before. */
 const TOKENS: is.Shape<number[]> = {
-  put(fields, tokens) {
-    fields.push(tokens.length);
+  put(fields, requestIds) {
+    fields.push(requestIds.length);
     let before = 0;
-    for (const token of tokens) {
-      fields.push(token - before);
-      before = token;
+    for (const requestId of requestIds) {
+      fields.push(requestId - before);
+      before = requestId;
     }
   },
   take(fields) {
-    let token = 0;
+    let requestId = 0;
     return NUMBERS.take(fields).map((more) => {
-      token += more;
-      return token;
+      requestId += more;
+      return requestId;
     });
   },
 };
@@ -204,7 +204,7 @@ const PAYLOAD = is.whole(0, 1 << 28);
 /** The tokens of all commands, and then of each the bytes of its payload, doubled, and one more if it is timed. */
 const PROPOSALS: is.Shape<Proposal[]> = {
   put(fields, proposals) {
-    TOKENS.put(fields, proposedTokens(proposals));
+    TOKENS.put(fields, proposedRequestIds(proposals));
     for (const { payload, ends = [payload.length], timed } of proposals) {
       let start = 0;
       for (const end of ends) {
@@ -214,10 +214,10 @@ const PROPOSALS: is.Shape<Proposal[]> = {
     }
   },
   take(fields) {
-    return TOKENS.take(fields).map((token) => {
+    return TOKENS.take(fields).map((requestId) => {
       const length = PAYLOAD.take(fields);
       const payload = blank(length >>> 1);
-      return length % 2 === 0 ? { token, payload } : { token, payload, timed: true };
+      return length % 2 === 0 ? { requestId, payload } : { requestId, payload, timed: true };
     });
   },
 };
@@ -250,14 +250,19 @@ const INPUT = is.variant<Input, 'kind'>('kind', {
   Tick: is.record({}),
   Received: RECEIVED,
   Proposed: is.record({ proposals: PROPOSALS }),
-  Asked: is.record({ byLease: is.ifTrue, tokens: TOKENS }),
-  Stored: is.record({ term: is.number, last: is.number, epoch: is.number }),
-  Loaded: is.record({ to: is.number, entries: ENTRIES }),
+  ReadIndexRequested: is.record({ byLease: is.ifTrue, requestIds: TOKENS }),
+  LogPersisted: is.record({ term: is.number, last: is.number, epoch: is.number }),
+  EntriesLoaded: is.record({ to: is.number, entries: ENTRIES }),
   Unreachable: is.record({ peer: is.number }),
-  TransferAsked: is.record({ token: is.number, to: is.nodeOrNobody }),
-  Reconfigured: is.record({ token: is.number, changes: CHANGES }),
-  Snapshotted: is.record({ snapshot: SNAPSHOT, outgrown: is.last(is.number) }),
-  Fetched: is.record({ snapshot: SNAPSHOT }),
-  Delivered: is.record({ to: is.number, term: is.number, index: is.number, ok: is.flag }),
-  Elapsed: is.record({}),
+  TransferRequested: is.record({ requestId: is.number, to: is.nodeOrNobody }),
+  ReconfigureRequested: is.record({ requestId: is.number, changes: CHANGES }),
+  SnapshotCreated: is.record({ snapshot: SNAPSHOT, retentionIndex: is.last(is.number) }),
+  SnapshotReceived: is.record({ snapshot: SNAPSHOT }),
+  SnapshotSendFinished: is.record({
+    to: is.number,
+    term: is.number,
+    index: is.number,
+    ok: is.flag,
+  }),
+  ExpiryDue: is.record({}),
 });

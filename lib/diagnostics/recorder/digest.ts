@@ -3,17 +3,24 @@ import type { Log, TermStart } from '../../raft/log/log.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import type { Envelope, Message } from '../../raft/message.ts';
 import type {
-  Accepted,
-  Forgetful,
-  Outcome,
-  RefusalReason,
-  Refused,
-  Release,
-  Shipment,
-  Write,
+  AcceptedProposals,
+  ApplyBatch,
+  LogRegression,
+  LogWrite,
+  Output,
+  RaftRejectionReason,
+  RejectedRequests,
+  SnapshotAction,
 } from '../../raft/output.ts';
 import type { CatchUp, Progress } from '../../raft/state/progress.ts';
-import type { Contact, Leader, RaftState, Reads, Role, Transfer } from '../../raft/state/state.ts';
+import type {
+  Leader,
+  LeaderLease,
+  LeadershipTransfer,
+  RaftRole,
+  RaftState,
+  ReadIndexState,
+} from '../../raft/state/state.ts';
 import type { ConfigurationAt, EntryId, HardState } from '../../raft/types.ts';
 import { hashScalar, hashString, list, map, mix, numbers, object, scalar, tag } from './hashers.ts';
 
@@ -27,10 +34,10 @@ const { imul } = Math;
  * of recording format 7: keep them when you rename a field or a tag. Hashing a new field requires a new format.
  * Settings, configurations and the view are left out, because they never change or are derived from the rest.
  */
-export function digestOf(outcome: Outcome): number {
-  const { base, last, stored, epoch, windowFirst } = outcome.state.log;
+export function digestOf(outcome: Output): number {
+  const { base, last, persisted, epoch, firstCached } = outcome.state.log;
   const ends = mix(mix(mix(base.index, base.term), last.index), last.term);
-  const log = mix(mix(mix(ends, stored), epoch), windowFirst);
+  const log = mix(mix(mix(ends, persisted), epoch), firstCached);
   return (
     (mix(log, hashState(outcome.state)) + hashOutcome(outcome) + hashTexts(outcome, ownLength)) >>>
     0
@@ -51,13 +58,12 @@ const SEARCHED_TEXTS_MAX = 2;
  *
  * @returns `unknown` if the digests differ and the output has too many distinct texts to search.
  */
-export function compareDigest(
-  outcome: Outcome,
-  recorded: number,
-): 'match' | 'mismatch' | 'unknown' {
+export function compareDigest(outcome: Output, recorded: number): 'match' | 'mismatch' | 'unknown' {
   if (digestOf(outcome) === recorded) return 'match';
-  const { alarms, notices, refused } = outcome;
-  const texts = [...new Set([...alarms, ...notices, ...refused.flatMap(({ why }) => why ?? [])])];
+  const { protocolErrors, warnings, rejected } = outcome;
+  const texts = [
+    ...new Set([...protocolErrors, ...warnings, ...rejected.flatMap(({ detail }) => detail ?? [])]),
+  ];
   if (texts.length > SEARCHED_TEXTS_MAX) return 'unknown';
   // The digest is a sum, so the search needs to recompute only the part that has the texts.
   const lengths = texts.map(({ length }) => length);
@@ -74,7 +80,7 @@ export function compareDigest(
   return search(0) ? 'match' : 'mismatch';
 }
 
-const ROLES: Readonly<Record<Role['name'], number>> = {
+const ROLES: Readonly<Record<RaftRole['name'], number>> = {
   follower: 8,
   precandidate: 12,
   candidate: 9,
@@ -101,11 +107,11 @@ const RESULTS: Readonly<
   Record<Message<'AppendEntriesReply' | 'InstallSnapshotReply'>['result'], number>
 > = { matched: 7, conflict: 8, continue: 8, resume: 6, complete: 8 };
 
-const SHIPMENTS: Readonly<Record<Shipment['kind'], number>> = { send: 4, chunk: 5, reply: 5 };
+const SHIPMENTS: Readonly<Record<SnapshotAction['kind'], number>> = { send: 4, chunk: 5, reply: 5 };
 
-const PERSIST_ACKS: Readonly<Record<Write['receipt']['kind'], number>> = { Stored: 6 };
+const PERSIST_ACKS: Readonly<Record<LogWrite['onPersisted']['kind'], number>> = { LogPersisted: 6 };
 
-const REJECTIONS: Readonly<Record<RefusalReason, number>> = {
+const REJECTIONS: Readonly<Record<RaftRejectionReason, number>> = {
   NotLeader: 9,
   Busy: 4,
   Transferring: 12,
@@ -121,19 +127,19 @@ function hashState(state: RaftState): number {
   return (
     (mix(2, state.id) +
       list(14, state.configurations, hashConfigurationAt) +
-      scalar(12, state.hasTakenPart) +
+      scalar(12, state.wasMember) +
       mix(3, state.now) +
       mix(6, state.random) +
       object(4, state.hard, hashHardState) +
       object(3, state.log, hashLog) +
       mix(6, state.commit) +
-      object(11, state.heardCommit, hashEntryId) +
-      mix(8, state.released) +
+      object(11, state.leaderCommit, hashEntryId) +
+      mix(8, state.applyingIndex) +
       object(8, state.snapshot, hashSnapshot) +
-      mix(8, state.outgrown) +
+      mix(8, state.retentionIndex) +
       object(4, state.role, hashRole) +
       mix(16, state.electionDeadline) +
-      scalar(13, state.unstoredSince) +
+      scalar(13, state.unpersistedSince) +
       mix(7, state.clockAt) +
       object(8, state.transfer, hashTransfer)) |
     0
@@ -156,7 +162,7 @@ function hashLog(log: Log): number {
   return (
     (object(4, log.base, hashEntryId) +
       object(4, log.last, hashEntryId) +
-      mix(6, log.stored) +
+      mix(6, log.persisted) +
       list(5, log.terms, hashTermStart) +
       mix(5, log.epoch)) |
     0
@@ -179,23 +185,23 @@ function hashSnapshot(snapshot: Snapshot): number {
   );
 }
 
-function hashTransfer(transfer: Transfer): number {
+function hashTransfer(transfer: LeadershipTransfer): number {
   return (
     (scalar(2, transfer.to) +
-      numbers(6, transfer.tokens) +
+      numbers(6, transfer.requestIds) +
       mix(4, transfer.term) +
-      mix(5, transfer.until) +
+      mix(5, transfer.deadline) +
       mix(5, transfer.round) +
-      scalar(6, transfer.isSent)) |
+      scalar(6, transfer.sentTimeoutNow)) |
     0
   );
 }
 
-function hashRole(role: Role): number {
+function hashRole(role: RaftRole): number {
   const common = tag(4, ROLES[role.name]);
   switch (role.name) {
     case 'follower':
-      return (common + scalar(6, role.leader) + mix(7, role.heardAt)) | 0;
+      return (common + scalar(6, role.leader) + mix(7, role.lastContactAt)) | 0;
     case 'precandidate':
     case 'candidate':
       return (common + map(5, role.votes, hashScalar)) | 0;
@@ -208,16 +214,16 @@ function hashLeader(leader: Leader): number {
   return (
     (map(8, leader.progress, hashProgress) +
       mix(5, leader.round) +
-      mix(6, leader.beatAt) +
-      mix(10, leader.lastBeatAt) +
-      mix(4, leader.told) +
+      mix(6, leader.nextHeartbeatAt) +
+      mix(10, leader.lastHeartbeatAt) +
+      mix(4, leader.announcedCommit) +
       mix(16, leader.uncommittedBytes) +
       object(5, leader.reads, hashReads) +
       object(6, leader.change, hashChange) +
       list(8, leader.catchUps, hashCatchUp) +
       map(9, leader.departing, hashScalar) +
-      object(7, leader.contact, hashContact) +
-      scalar(12, leader.hasNominated)) |
+      object(7, leader.lease, hashContact) +
+      scalar(12, leader.sentTimeoutNow)) |
     0
   );
 }
@@ -227,20 +233,20 @@ function hashProgress(progress: Progress): number {
     (tag(4, MODES[progress.mode]) +
       mix(5, progress.match) +
       mix(4, progress.next) +
-      scalar(7, progress.waiting) +
+      scalar(7, progress.probeSent) +
       scalar(7, progress.loading) +
-      mix(7, progress.pending) +
-      mix(8, progress.attempts) +
+      mix(7, progress.pendingSnapshot) +
+      mix(8, progress.snapshotAttempts) +
       list(8, progress.inflight, hashInflight) +
       mix(13, progress.inflightBytes) +
       mix(6, progress.sentAt) +
-      mix(9, progress.sentAfter) +
-      mix(7, progress.heardAt) +
+      mix(9, progress.sentAtRound) +
+      mix(7, progress.lastContactAt) +
       mix(5, progress.round) +
-      mix(6, progress.missed) +
-      mix(4, progress.owed) +
-      mix(9, progress.owedAfter) +
-      mix(10, progress.lacksSince)) |
+      mix(6, progress.missedHeartbeats) +
+      mix(4, progress.ackedIndex) +
+      mix(9, progress.ackedAtRound) +
+      mix(10, progress.regressedSince)) |
     0
   );
 }
@@ -249,22 +255,22 @@ function hashInflight(batch: Progress['inflight'][number]): number {
   return (mix(4, batch.last) + mix(5, batch.bytes)) | 0;
 }
 
-function hashReads(reads: Reads): number {
+function hashReads(reads: ReadIndexState): number {
   return (
     (numbers(7, reads.waiting) +
-      object(8, reads.attached, hashReadRound) +
-      mix(8, reads.askAllAt) +
-      numbers(5, reads.quick)) |
+      object(8, reads.inflight, hashReadRound) +
+      mix(8, reads.broadcastAt) +
+      numbers(5, reads.fastQuorum)) |
     0
   );
 }
 
-function hashReadRound(reads: NonNullable<Reads['attached']>): number {
-  return (mix(5, reads.round) + mix(5, reads.index) + numbers(6, reads.tokens)) | 0;
+function hashReadRound(reads: NonNullable<ReadIndexState['inflight']>): number {
+  return (mix(5, reads.round) + mix(5, reads.index) + numbers(6, reads.requestIds)) | 0;
 }
 
 function hashChange(change: NonNullable<Leader['change']>): number {
-  return (mix(5, change.token) + mix(5, change.index)) | 0;
+  return (mix(5, change.requestId) + mix(5, change.index)) | 0;
 }
 
 function hashCatchUp(catchUp: CatchUp): number {
@@ -278,32 +284,35 @@ function hashCatchUp(catchUp: CatchUp): number {
   );
 }
 
-function hashContact(contact: Contact): number {
+function hashContact(contact: LeaderLease): number {
   return (
-    (mix(9, contact.electedAt) + mix(2, contact.at) + list(5, contact.beats, hashSentHeartbeat)) | 0
+    (mix(9, contact.electedAt) +
+      mix(2, contact.confirmedAt) +
+      list(5, contact.unconfirmed, hashSentHeartbeat)) |
+    0
   );
 }
 
-function hashSentHeartbeat(heartbeat: Contact['beats'][number]): number {
+function hashSentHeartbeat(heartbeat: LeaderLease['unconfirmed'][number]): number {
   return (mix(5, heartbeat.round) + mix(6, heartbeat.sentAt)) | 0;
 }
 
 /** Hashes the fields of an output that have no texts. */
-function hashOutcome(outcome: Outcome): number {
+function hashOutcome(outcome: Output): number {
   return (
     (object(5, outcome.write, hashWrite) +
-      object(4, outcome.beat, hashMessage) +
-      list(4, outcome.free, hashEnvelope) +
-      list(5, outcome.sworn, hashEnvelope) +
+      object(4, outcome.heartbeat, hashMessage) +
+      list(4, outcome.messages, hashEnvelope) +
+      list(5, outcome.messagesAfterSync, hashEnvelope) +
       list(8, outcome.accepted, hashAccepted) +
       list(12, outcome.reconfigured, hashReconfigured) +
       list(11, outcome.transferred, hashTransferred) +
       list(8, outcome.readable, hashReadable) +
-      object(7, outcome.release, hashRelease) +
+      object(7, outcome.applyBatch, hashRelease) +
       list(5, outcome.loads, hashLoad) +
-      list(9, outcome.shipments, hashShipment) +
+      list(9, outcome.snapshotActions, hashShipment) +
       object(7, outcome.compact, hashEntryId) +
-      list(9, outcome.forgetful, hashLogRegression) +
+      list(9, outcome.logRegressions, hashLogRegression) +
       mix(6, outcome.wakeAt)) |
     0
   );
@@ -311,19 +320,22 @@ function hashOutcome(outcome: Outcome): number {
 
 /** Hashes the fields of an output that have texts for operators. */
 function hashTexts(
-  { alarms, notices, refused }: Outcome,
+  { protocolErrors, warnings, rejected }: Output,
   lengthOf: (text: string) => number,
 ): number {
-  if (alarms.length + notices.length + refused.length === 0) return 0;
+  if (protocolErrors.length + warnings.length + rejected.length === 0) return 0;
   const hashText = (text: string): number => hashString(lengthOf(text));
-  const hashRejection = (one: Refused): number =>
-    (numbers(6, one.tokens) +
+  const hashRejection = (one: RejectedRequests): number =>
+    (numbers(6, one.requestIds) +
       tag(6, REJECTIONS[one.reason]) +
       scalar(6, one.leader) +
-      object(3, one.why, hashText)) |
+      object(3, one.detail, hashText)) |
     0;
   return (
-    (list(6, alarms, hashText) + list(7, notices, hashText) + list(7, refused, hashRejection)) | 0
+    (list(6, protocolErrors, hashText) +
+      list(7, warnings, hashText) +
+      list(7, rejected, hashRejection)) |
+    0
   );
 }
 
@@ -331,17 +343,17 @@ function ownLength(text: string): number {
   return text.length;
 }
 
-function hashWrite(write: Write): number {
+function hashWrite(write: LogWrite): number {
   return (
     (object(4, write.base, hashEntryId) +
       object(4, write.hard, hashHardState) +
       imul(7, write.entries.length) +
-      object(7, write.receipt, hashPersistAck)) |
+      object(7, write.onPersisted, hashPersistAck)) |
     0
   );
 }
 
-function hashPersistAck(ack: Input<'Stored'>): number {
+function hashPersistAck(ack: Input<'LogPersisted'>): number {
   return (
     (tag(4, PERSIST_ACKS[ack.kind]) + mix(4, ack.term) + mix(4, ack.last) + mix(5, ack.epoch)) | 0
   );
@@ -406,23 +418,23 @@ function hashAppendResult(m: Message<'AppendEntriesReply'>): number {
   }
 }
 
-function hashAccepted(one: Accepted): number {
-  return (numbers(6, one.tokens) + mix(5, one.first) + mix(4, one.term)) | 0;
+function hashAccepted(one: AcceptedProposals): number {
+  return (numbers(6, one.requestIds) + mix(5, one.first) + mix(4, one.term)) | 0;
 }
 
-function hashReconfigured(one: Outcome['reconfigured'][number]): number {
-  return (mix(5, one.token) + mix(5, one.index)) | 0;
+function hashReconfigured(one: Output['reconfigured'][number]): number {
+  return (mix(5, one.requestId) + mix(5, one.index)) | 0;
 }
 
-function hashTransferred(one: Outcome['transferred'][number]): number {
-  return (numbers(6, one.tokens) + mix(6, one.leader) + mix(4, one.term)) | 0;
+function hashTransferred(one: Output['transferred'][number]): number {
+  return (numbers(6, one.requestIds) + mix(6, one.leader) + mix(4, one.term)) | 0;
 }
 
-function hashReadable(one: Outcome['readable'][number]): number {
-  return (numbers(6, one.tokens) + mix(5, one.index)) | 0;
+function hashReadable(one: Output['readable'][number]): number {
+  return (numbers(6, one.requestIds) + mix(5, one.index)) | 0;
 }
 
-function hashRelease(release: Release): number {
+function hashRelease(release: ApplyBatch): number {
   return (
     (object(7, release.install, hashSnapshot) +
       mix(4, release.upTo) +
@@ -431,11 +443,11 @@ function hashRelease(release: Release): number {
   );
 }
 
-function hashLoad(load: Outcome['loads'][number]): number {
+function hashLoad(load: Output['loads'][number]): number {
   return (mix(2, load.to) + mix(4, load.from) + mix(8, load.bytesMax)) | 0;
 }
 
-function hashShipment(shipment: Shipment): number {
+function hashShipment(shipment: SnapshotAction): number {
   const common = tag(4, SHIPMENTS[shipment.kind]);
   switch (shipment.kind) {
     case 'send':
@@ -453,6 +465,6 @@ function hashShipment(shipment: Shipment): number {
   }
 }
 
-function hashLogRegression(one: Forgetful): number {
-  return (mix(2, one.id) + mix(4, one.owed)) | 0;
+function hashLogRegression(one: LogRegression): number {
+  return (mix(2, one.id) + mix(4, one.ackedIndex)) | 0;
 }

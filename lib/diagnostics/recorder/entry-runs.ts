@@ -1,5 +1,11 @@
 import * as is from '../../protocol/codec.ts';
-import { Entry, KINDS, makeEntry, payloadOf, RECORD_HEADER_BYTES } from '../../raft/log/entry.ts';
+import {
+  ENTRY_KINDS,
+  Entry,
+  makeEntry,
+  payloadOf,
+  RECORD_HEADER_BYTES,
+} from '../../raft/log/entry.ts';
 
 /**
  * Entries in a recording: what the core reads of them, which is everything but their payload, and of
@@ -36,7 +42,7 @@ function putEntries(fields: unknown[], given: Iterable<Entry>): void {
     if (room > bytes.length) bytes = Buffer.concat([bytes.subarray(0, end)], 2 * room);
     end = putNumber(bytes, end, next - i);
     end = putNumber(bytes, end, entry.term);
-    end = putNumber(bytes, end, entry.bytes * KINDS.length + KINDS.indexOf(entry.kind));
+    end = putNumber(bytes, end, entry.bytes * ENTRY_KINDS.length + ENTRY_KINDS.indexOf(entry.kind));
     bytes.set(payload, end);
     end += payload.length;
   }
@@ -72,7 +78,10 @@ function takeEntries(fields: is.Fields): readonly Entry[] {
   };
   while (at < runs.length) {
     const [count, term, rest] = [take(), take(), take()];
-    const [kind, bytes] = [KINDS[rest % KINDS.length], Math.floor(rest / KINDS.length)];
+    const [kind, bytes] = [
+      ENTRY_KINDS[rest % ENTRY_KINDS.length],
+      Math.floor(rest / ENTRY_KINDS.length),
+    ];
     const payload = runs.subarray(at, kind === 'config' ? at + bytes - RECORD_HEADER_BYTES : at);
     const isSound = kind && count >= 1 && term >= 1 && bytes >= RECORD_HEADER_BYTES;
     if (!isSound || bytes > RECORD_BYTES_MAX || entries.length + count > ENTRIES_MAX)

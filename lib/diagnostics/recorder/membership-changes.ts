@@ -1,8 +1,8 @@
 import * as is from '../../protocol/codec.ts';
-import type { Change } from '../../raft/membership/change.ts';
+import type { MembershipChange } from '../../raft/membership/change.ts';
 import {
   fromStoredMember,
-  isMember,
+  isStoredMember,
   type StoredMember,
   toStoredMember,
 } from '../../raft/membership/codec.ts';
@@ -14,7 +14,7 @@ type StoredChange =
   | { readonly kind: 'promote' | 'demote' | 'remove'; readonly id: number };
 
 /** Codec for the membership changes of one input. Changes are rare, so the list is stored as JSON. */
-export const CHANGES: is.Shape<readonly Change[]> = {
+export const CHANGES: is.Shape<readonly MembershipChange[]> = {
   put: (fields, changes) => void fields.push(Buffer.from(JSON.stringify(changes.map(toStored)))),
   take(fields) {
     const changes: unknown = JSON.parse(Buffer.from(is.bytes.take(fields)).toString());
@@ -23,14 +23,14 @@ export const CHANGES: is.Shape<readonly Change[]> = {
   },
 };
 
-function toStored(change: Change): StoredChange {
+function toStored(change: MembershipChange): StoredChange {
   if (change.kind === 'add')
     return { kind: 'add', member: toStoredMember(change.member), as: change.as };
   if (change.kind === 'update') return { kind: 'update', member: toStoredMember(change.member) };
   return { kind: change.kind, id: change.id };
 }
 
-function fromStored(stored: StoredChange): Change {
+function fromStored(stored: StoredChange): MembershipChange {
   if (stored.kind === 'add')
     return { kind: 'add', member: fromStoredMember(stored.member), as: stored.as };
   if (stored.kind === 'update') return { kind: 'update', member: fromStoredMember(stored.member) };
@@ -39,7 +39,7 @@ function fromStored(stored: StoredChange): Change {
 
 function isStoredChange(value: unknown): value is StoredChange {
   const { kind, id, member, as } = Object(value) as Record<string, unknown>;
-  if (kind === 'add') return isMember(member) && (as === 'voter' || as === 'learner');
-  if (kind === 'update') return isMember(member);
+  if (kind === 'add') return isStoredMember(member) && (as === 'voter' || as === 'learner');
+  if (kind === 'update') return isStoredMember(member);
   return (kind === 'promote' || kind === 'demote' || kind === 'remove') && is.isUint(id);
 }

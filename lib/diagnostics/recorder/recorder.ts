@@ -1,7 +1,7 @@
 import { pack } from '../../protocol/msgpack/encode.ts';
 import type { Identity } from '../../protocol/peer/envelope.ts';
 import type { Turn } from '../../raft/input.ts';
-import type { Outcome } from '../../raft/output.ts';
+import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { DiskFile, Timer } from '../../storage/fs/disk.ts';
 import { makeDirectory, realDisk } from '../../storage/fs/node-disk.ts';
@@ -71,7 +71,7 @@ export class FlightRecorder {
     }
   }
 
-  after(outcome: Outcome): void {
+  after(outcome: Output): void {
     this.#try((segment) => {
       this.#waiting.add(pack(digestOf(outcome)));
       if (this.#waiting.size >= BLOCK_BYTES) this.#write(segment);

@@ -1,8 +1,8 @@
 import { fieldsIn } from '../../protocol/codec.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
 import type { Turn } from '../../raft/input.ts';
-import type { Outcome } from '../../raft/output.ts';
-import { restore } from '../../raft/state/init.ts';
+import type { Output } from '../../raft/output.ts';
+import { restoreState } from '../../raft/state/init.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import { step } from '../../raft/step.ts';
 import { tellState } from '../format.ts';
@@ -47,7 +47,7 @@ export function follows(last: Segment, next: Segment): boolean {
 
 function begin({ image, name, format }: Segment): RaftState {
   try {
-    const state = restore(image);
+    const state = restoreState(image);
     if (format < 4) state.clockAt = state.now;
     checkState(state);
     return state;
@@ -71,7 +71,7 @@ function take(segment: Segment, state: RaftState, { turn, digest }: RecordedTurn
     state,
     hasDigest: digest !== null,
   };
-  let outcome: Outcome;
+  let outcome: Output;
   try {
     outcome = segment.isOlder ? stepAsBefore(state, turn, segment.format) : step(state, turn);
   } catch (reason) {
@@ -88,7 +88,7 @@ function take(segment: Segment, state: RaftState, { turn, digest }: RecordedTurn
 }
 
 /** As programs did that wrote an older format, as far as others answered otherwise for it. */
-function stepAsBefore(state: RaftState, turn: Turn, format: number): Outcome {
+function stepAsBefore(state: RaftState, turn: Turn, format: number): Output {
   const { role, hard } = state;
   for (const input of turn.inputs) {
     if (role.name !== 'leader' || input.kind !== 'Received') continue;
@@ -104,10 +104,10 @@ function stepAsBefore(state: RaftState, turn: Turn, format: number): Outcome {
  * In format 3 time counted from when a leader took office, and none was written before a transfer. Else
  * there would be entries that its disk never heard of.
  */
-function stepByLeadersClock(state: RaftState, turn: Turn): Outcome {
+function stepByLeadersClock(state: RaftState, turn: Turn): Output {
   const { role, clockAt } = state;
-  const isAsked = turn.inputs.some(({ kind }) => kind === 'TransferAsked');
-  if (isAsked && role.name === 'leader') state.clockAt = role.contact.electedAt;
+  const isAsked = turn.inputs.some(({ kind }) => kind === 'TransferRequested');
+  if (isAsked && role.name === 'leader') state.clockAt = role.lease.electedAt;
   const outcome = step(state, turn);
   if (isAsked) state.clockAt = clockAt;
   if (role.name !== 'leader' && state.role.name === 'leader') state.clockAt = state.now;

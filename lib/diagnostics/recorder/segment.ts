@@ -2,7 +2,7 @@ import * as is from '../../protocol/codec.ts';
 import { unpackMap } from '../../protocol/msgpack/decode.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
 import type { Identity } from '../../protocol/peer/envelope.ts';
-import type { StateImage } from '../../raft/state/init.ts';
+import type { SavedState } from '../../raft/state/init.ts';
 import type { Millis } from '../../raft/types.ts';
 import { checksum } from '../../util/checksum.ts';
 import { STATE } from './codecs.ts';
@@ -98,7 +98,7 @@ export function readBlock(bytes: Buffer, offset: number): Block | null {
   return { kind, body: bytes.subarray(offset + BLOCK_HEADER_BYTES, end), end };
 }
 
-export function packStart(start: Start, image: StateImage): Buffer {
+export function packStart(start: Start, image: SavedState): Buffer {
   const values = is.fieldsIn(START, start);
   const stored = Object.fromEntries(START_KEYS.map((key, i) => [key, values[i]]));
   return pack({ ...stored, state: is.fieldsIn(STATE, image) });
@@ -108,7 +108,7 @@ export function packStart(start: Start, image: StateImage): Buffer {
 export function unpackStart(
   body: Buffer,
   format: number,
-): { readonly start: Start; readonly image: StateImage } {
+): { readonly start: Start; readonly image: SavedState } {
   const map = unpackMap(body);
   if (typeof map === 'string') throw new TypeError(map);
   const { state } = map;

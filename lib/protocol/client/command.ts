@@ -1,4 +1,4 @@
-import type { Change } from '../../raft/membership/change.ts';
+import type { MembershipChange } from '../../raft/membership/change.ts';
 import { shown } from '../quote.ts';
 import { needs, refuseFor, take } from './arguments.ts';
 import {
@@ -72,14 +72,14 @@ function misplacedIn({ op, session, seq }: Readable, { args }: Operation): strin
 }
 
 /** The changes of members that a request asks for, why it cannot be taken, or null if it asks for none. */
-export function changesIn(request: Request): readonly Change[] | Refusal | null {
+export function changesIn(request: Request): readonly MembershipChange[] | Refusal | null {
   if (operationOf(request.op)?.kind !== 'change') return null;
   const asked = readAsked<OperationsThat<{ kind: 'change' }>>(request);
   if ('ok' in asked) return asked;
   return (asked.op === 'member.change' ? asked.changes : [asked]).map(changeOf);
 }
 
-function changeOf(asked: MemberChange): Change {
+function changeOf(asked: MemberChange): MembershipChange {
   if (asked.op === 'member.update') return { kind: 'update', member: asked.node };
   if (asked.op === 'member.add') {
     return { kind: 'add', member: asked.node, as: asked.learner ? 'learner' : 'voter' };

@@ -1,5 +1,5 @@
 import type { Input } from '../../raft/input.ts';
-import { readRun } from '../../raft/log/entry.ts';
+import { readRecords } from '../../raft/log/entry.ts';
 import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { Envelope, Message } from '../../raft/message.ts';
 import type { Index, NodeId } from '../../raft/types.ts';
@@ -64,7 +64,7 @@ function inRun<T extends { readonly length: number }>(
 
 const NO_BYTES = Buffer.alloc(0);
 /** Their checksums were made by their leader. */
-const ENTRIES = inRun('entries', (run, _, { recordBytesMax }) => readRun(run, recordBytesMax));
+const ENTRIES = inRun('entries', (run, _, { recordBytesMax }) => readRecords(run, recordBytesMax));
 const CHUNK = inRun<Uint8Array>('bytes', (run) => run);
 /** Requests or replies of clients; `token` is the name that a follower has for each. */
 const ITEMS = inRun<readonly ReceivedItem[]>('items', decodeItems, is.whole(1, ITEMS_IN_RUN_MAX));

@@ -1,6 +1,6 @@
-import { type Entry, recordsOf } from '../../raft/log/entry.ts';
+import { concatRecords, type Entry } from '../../raft/log/entry.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
-import { encodeConfiguration, readConfiguration } from '../../raft/membership/codec.ts';
+import { decodeConfiguration, encodeConfiguration } from '../../raft/membership/codec.ts';
 import type { Message } from '../../raft/message.ts';
 import type { Configuration, EntryId, Term } from '../../raft/types.ts';
 import * as is from '../codec.ts';
@@ -8,7 +8,7 @@ import * as is from '../codec.ts';
 export const CONFIGURATION: is.Shape<Configuration> = {
   put: (fields, configuration) => void fields.push(encodeConfiguration(configuration)),
   take(fields) {
-    const configuration = readConfiguration(is.bytes.take(fields));
+    const configuration = decodeConfiguration(is.bytes.take(fields));
     if (typeof configuration !== 'string') return configuration;
     throw new is.FieldFault(configuration);
   },
@@ -139,7 +139,7 @@ export function runOf(m: Message): Uint8Array | null {
   if (m.kind !== 'AppendEntries' || m.entries.length === 0) return null;
   const { entries } = m;
   if (entries !== lastEntries) {
-    lastRun = recordsOf(entries);
+    lastRun = concatRecords(entries);
     lastEntries = entries;
   }
   return lastRun;

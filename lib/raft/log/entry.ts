@@ -52,49 +52,56 @@ export type EntryKind = 'noop' | 'command' | 'config' | 'clock';
 export const RECORD_HEADER_BYTES = 24;
 const RECORD_FORMAT = 1;
 /** By the number that stands for each in a record. */
-export const KINDS: readonly EntryKind[] = ['noop', 'command', 'config', 'clock'];
+export const ENTRY_KINDS: readonly EntryKind[] = ['noop', 'command', 'config', 'clock'];
 
 /** Makes an entry and its record. `payload` is copied. */
 export function makeEntry(
   index: Index,
   term: Term,
   kind: EntryKind,
-  payload: Uint8Array = NOTHING,
+  payload: Uint8Array = EMPTY_PAYLOAD,
 ): Entry {
-  return makeRun(index, term, kind, [{ payload }])[0] as Entry;
+  return makeEntries(index, term, kind, [{ payload }])[0] as Entry;
 }
 
 /** What one entry carries; or, with `ends`, what several carry, side by side, and where each of these ends. */
 export type Payloads = { readonly payload: Uint8Array; readonly ends?: readonly number[] };
 
 /** The bytes of their records. */
-export function recordBytesOf({ payload, ends }: Payloads): number {
+export function encodedBytes({ payload, ends }: Payloads): number {
   return payload.length + RECORD_HEADER_BYTES * (ends?.length ?? 1);
 }
 
 /** Makes entries of one kind, from `first` on, whose records are one piece of memory. */
-export function makeRun(
+export function makeEntries(
   first: Index,
   term: Term,
   kind: EntryKind,
-  all: readonly Payloads[],
+  payloadGroups: readonly Payloads[],
 ): readonly Entry[] {
   let size = 0;
-  for (const payloads of all) size += recordBytesOf(payloads);
+  for (const payloads of payloadGroups) size += encodedBytes(payloads);
   const run = Buffer.allocUnsafe(size);
   const entries: Entry[] = [];
   let start = 0;
-  for (const { payload, ends = [payload.length] } of all) {
+  for (const { payload, ends = [payload.length] } of payloadGroups) {
     // they are copied at once, behind where the last header will be, and each moves to its place from there
-    const copied = start + ends.length * RECORD_HEADER_BYTES;
-    run.set(payload, copied);
-    let from = copied;
+    const stagedAt = start + ends.length * RECORD_HEADER_BYTES;
+    run.set(payload, stagedAt);
+    let from = stagedAt;
     for (const last of ends) {
-      const to = copied + last;
-      const place = start + RECORD_HEADER_BYTES;
-      if (place !== from) run.copyWithin(place, from, to);
-      const entry = new Entry(first + entries.length, term, kind, run, start, place + to - from);
-      putHeader(entry);
+      const to = stagedAt + last;
+      const payloadAt = start + RECORD_HEADER_BYTES;
+      if (payloadAt !== from) run.copyWithin(payloadAt, from, to);
+      const entry = new Entry(
+        first + entries.length,
+        term,
+        kind,
+        run,
+        start,
+        payloadAt + to - from,
+      );
+      writeHeader(entry);
       entries.push(entry);
       start = entry.end;
       from = to;
@@ -104,9 +111,9 @@ export function makeRun(
 }
 
 /** Completes a record whose payload is there. */
-function putHeader({ index, term, kind, run, start, end }: Entry): void {
+function writeHeader({ index, term, kind, run, start, end }: Entry): void {
   putU32(run, start, end - start);
-  run[start + 8] = KINDS.indexOf(kind);
+  run[start + 8] = ENTRY_KINDS.indexOf(kind);
   run[start + 9] = RECORD_FORMAT;
   run[start + 10] = 0;
   run[start + 11] = 0;
@@ -115,7 +122,7 @@ function putHeader({ index, term, kind, run, start, end }: Entry): void {
   putU32(run, start + 4, checksumOf(run, start + 8, end));
 }
 
-const NOTHING = new Uint8Array(0);
+const EMPTY_PAYLOAD = new Uint8Array(0);
 
 /** What the entry carries; for a command the client's request frame. A view, not a copy. */
 export function payloadOf(entry: Entry): Uint8Array {
@@ -123,7 +130,7 @@ export function payloadOf(entry: Entry): Uint8Array {
 }
 
 /** Why bytes are not a record: `short` means the bytes end before the record does. */
-export type RecordFault = 'short' | 'length' | 'checksum' | 'kind' | 'format';
+export type RecordError = 'short' | 'length' | 'checksum' | 'kind' | 'format';
 
 /**
  * Reads the record that starts at `offset`. Nothing is copied: the entry's record is a view.
@@ -134,7 +141,7 @@ export function readRecord(
   bytes: Buffer,
   offset: number,
   recordBytesMax: number,
-): Entry | RecordFault {
+): Entry | RecordError {
   if (bytes.length - offset < RECORD_HEADER_BYTES) return 'short';
   const length = u32At(bytes, offset);
   if (length < RECORD_HEADER_BYTES || length > recordBytesMax) return 'length';
@@ -143,7 +150,7 @@ export function readRecord(
   if (u32At(bytes, offset + 4) !== checksumOf(bytes, offset + 8, end)) {
     return 'checksum';
   }
-  const kind = KINDS[bytes[offset + 8] as number];
+  const kind = ENTRY_KINDS[bytes[offset + 8] as number];
   if (kind === undefined) return 'kind';
   if (bytes[offset + 9] !== RECORD_FORMAT) return 'format';
   const term = u48At(bytes, offset + 12);
@@ -158,24 +165,24 @@ export function peekRecord(bytes: Buffer, offset: number) {
   return {
     bytes: u32At(bytes, offset),
     /** Undefined for one that this version does not know. */
-    kind: KINDS[bytes[offset + 8] as number],
+    kind: ENTRY_KINDS[bytes[offset + 8] as number],
     term: u48At(bytes, offset + 12),
     index: u48At(bytes, offset + 18),
   };
 }
 
 /** The entry whose record lies in `run` from `start` on, and was checked when it came. */
-export function entryIn(run: Buffer, start: number): Entry {
-  const kind = KINDS[run[start + 8] as number] as EntryKind;
+export function decodeEntry(run: Buffer, start: number): Entry {
+  const kind = ENTRY_KINDS[run[start + 8] as number] as EntryKind;
   const end = start + u32At(run, start);
   return new Entry(u48At(run, start + 18), u48At(run, start + 12), kind, run, start, end);
 }
 
 /** The `count` entries whose records lie there one behind the other. */
-export function entriesIn(run: Buffer, start: number, count: number): readonly Entry[] {
+export function decodeEntries(run: Buffer, start: number, count: number): readonly Entry[] {
   const entries: Entry[] = [];
   for (let i = 0; i < count; i += 1) {
-    const entry = entryIn(run, start);
+    const entry = decodeEntry(run, start);
     entries.push(entry);
     start = entry.end;
   }
@@ -190,9 +197,9 @@ export function recordBytes(entries: readonly Entry[]): number {
 }
 
 /** The records of `entries`, one behind the other: a view if they lie so already. */
-export function recordsOf(entries: readonly Entry[]): Buffer {
+export function concatRecords(entries: readonly Entry[]): Buffer {
   const [first] = entries;
-  if (first && endOfRun(entries, 0) === entries.length) {
+  if (first && endOfContiguous(entries, 0) === entries.length) {
     return first.run.subarray(first.start, (entries.at(-1) as Entry).end);
   }
   const records = Buffer.allocUnsafe(recordBytes(entries));
@@ -201,12 +208,12 @@ export function recordsOf(entries: readonly Entry[]): Buffer {
 }
 
 /** Copies the records of `entries` to `at` of `into`, one behind the other. @returns where they end. */
-export function copyRecords(entries: readonly Entry[], into: Uint8Array, at: number): number {
+export function copyRecords(entries: readonly Entry[], target: Uint8Array, at: number): number {
   for (let from = 0; from < entries.length; ) {
     const { run, start } = entries[from] as Entry;
-    const to = endOfRun(entries, from);
+    const to = endOfContiguous(entries, from);
     const { end } = entries[to - 1] as Entry;
-    into.set(run.subarray(start, end), at);
+    target.set(run.subarray(start, end), at);
     at += end - start;
     from = to;
   }
@@ -214,7 +221,7 @@ export function copyRecords(entries: readonly Entry[], into: Uint8Array, at: num
 }
 
 /** The place after the last of `entries` whose records lie behind that of `from` without a gap. */
-export function endOfRun(entries: readonly Entry[], from: number): number {
+export function endOfContiguous(entries: readonly Entry[], from: number): number {
   let last = entries[from] as Entry;
   let to = from + 1;
   for (; to < entries.length; to += 1) {
@@ -230,14 +237,14 @@ export function endOfRun(entries: readonly Entry[], from: number): number {
  *
  * @returns the entries, or a sentence saying what is wrong with the run.
  */
-export function readRun(bytes: Buffer, recordBytesMax: number): readonly Entry[] | string {
+export function readRecords(bytes: Buffer, recordBytesMax: number): readonly Entry[] | string {
   const entries: Entry[] = [];
   let offset = 0;
   while (offset < bytes.length) {
     const entry = readRecord(bytes, offset, recordBytesMax);
     if (typeof entry === 'string') return `record ${entries.length} of the run: bad ${entry}`;
-    const before = entries.at(-1);
-    if (before && (entry.index !== before.index + 1 || entry.term < before.term)) {
+    const previous = entries.at(-1);
+    if (previous && (entry.index !== previous.index + 1 || entry.term < previous.term)) {
       return `record ${entries.length} of the run does not follow the one before it`;
     }
     entries.push(entry);

@@ -1,20 +1,20 @@
 import { assert } from '../../util/assert.ts';
 import { type EntryId, type Index, ORIGIN, type Term } from '../types.ts';
-import { type Entry, type EntryKind, makeRun, type Payloads } from './entry.ts';
-import { Window } from './entry-cache.ts';
+import { type Entry, type EntryKind, makeEntries, type Payloads } from './entry.ts';
+import { EntryCache } from './entry-cache.ts';
 
 /** Where a term begins in the log. Terms rise along the log, so a few of these know every term. */
 export type TermStart = { readonly term: Term; readonly first: Index };
 
 /** What a log starts from: what recovery found on disk, or a log of which the disk has been handed everything. */
-export type LogImage = {
+export type LogState = {
   readonly base: EntryId;
   readonly last: EntryId;
   readonly terms: readonly TermStart[];
   /** The newest entries, ending with `last`; may be fewer than there are. */
   readonly tail: Iterable<Entry>;
   /** How far it is on disk; all of it if left out. */
-  readonly stored?: Index;
+  readonly persisted?: Index;
   /** How often entries were replaced; 0 if left out. */
   readonly epoch?: number;
 };
@@ -33,25 +33,25 @@ export class Log {
   base: EntryId;
   last: EntryId;
   /** Everything up to here is on this server's disk. */
-  stored: Index;
+  persisted: Index;
   /** Where the terms begin. */
   terms: TermStart[];
   /** Changes whenever entries are replaced, so that news of an older write is recognised. */
   epoch: number;
-  #window: Window;
-  #unwritten: Index;
+  #cache: EntryCache;
+  #firstUnwritten: Index;
   /** What was asked for last. */
-  #sliced: { entries: readonly Entry[]; last: EntryId; bytesMax: number } | null = null;
+  #lastSlice: { entries: readonly Entry[]; last: EntryId; bytesMax: number } | null = null;
 
-  constructor(image: LogImage = { base: ORIGIN, last: ORIGIN, terms: [], tail: [] }) {
-    this.base = image.base;
-    this.terms = [...image.terms];
-    const tail = [...image.tail];
-    this.#window = new Window(image.last.index - tail.length + 1, tail);
-    this.last = image.last;
-    this.stored = image.stored ?? image.last.index;
-    this.#unwritten = image.last.index + 1;
-    this.epoch = image.epoch ?? 0;
+  constructor(initial: LogState = { base: ORIGIN, last: ORIGIN, terms: [], tail: [] }) {
+    this.base = initial.base;
+    this.terms = [...initial.terms];
+    const tail = [...initial.tail];
+    this.#cache = new EntryCache(initial.last.index - tail.length + 1, tail);
+    this.last = initial.last;
+    this.persisted = initial.persisted ?? initial.last.index;
+    this.#firstUnwritten = initial.last.index + 1;
+    this.epoch = initial.epoch ?? 0;
   }
 
   get first(): Index {
@@ -60,12 +60,12 @@ export class Log {
 
   /** The entries in memory. Whoever looks at each of them once spares hundreds of thousands of objects. */
   get tail(): Iterable<Entry> {
-    return this.#window;
+    return this.#cache;
   }
 
   /** First index that is still in memory; `last.index + 1` if none is. */
-  get windowFirst(): Index {
-    return this.#window.first;
+  get firstCached(): Index {
+    return this.#cache.first;
   }
 
   /** The term of the entry at `index`, or null if the log does not know it. */
@@ -108,9 +108,9 @@ export class Log {
 
   /** Adds entries of a leader. @returns the bytes of their records. */
   append(term: Term, kind: EntryKind, payloads: readonly Payloads[]): number {
-    const before = this.#window.bytes;
-    this.#push(makeRun(this.last.index + 1, term, kind, payloads));
-    return this.#window.bytes - before;
+    const before = this.#cache.bytes;
+    this.#push(makeEntries(this.last.index + 1, term, kind, payloads));
+    return this.#cache.bytes - before;
   }
 
   /**
@@ -121,21 +121,21 @@ export class Log {
    * @see Raft thesis §3.5
    */
   splice(entries: readonly Entry[], commit: Index): boolean {
-    const news = entries.findIndex((entry) => this.termAt(entry.index) !== entry.term);
-    if (news === -1) return true;
-    const from = (entries[news] as Entry).index;
+    const firstNew = entries.findIndex((entry) => this.termAt(entry.index) !== entry.term);
+    if (firstNew === -1) return true;
+    const from = (entries[firstNew] as Entry).index;
     if (from <= commit) return false;
     if (from <= this.last.index) this.#truncate(from);
-    this.#push(news === 0 ? entries : entries.slice(news));
+    this.#push(firstNew === 0 ? entries : entries.slice(firstNew));
     return true;
   }
 
   #truncate(from: Index): void {
     while ((this.terms.at(-1)?.first ?? 0) >= from) this.terms.pop();
-    this.#window.truncate(from);
+    this.#cache.truncate(from);
     this.last = { index: from - 1, term: this.terms.at(-1)?.term ?? this.base.term };
-    this.stored = Math.min(this.stored, from - 1);
-    this.#unwritten = Math.min(this.#unwritten, from);
+    this.persisted = Math.min(this.persisted, from - 1);
+    this.#firstUnwritten = Math.min(this.#firstUnwritten, from);
     this.epoch += 1;
   }
 
@@ -148,7 +148,7 @@ export class Log {
       }
       ({ index, term } = entry);
     }
-    this.#window.push(entries);
+    this.#cache.push(entries);
     this.last = { index, term };
   }
 
@@ -160,74 +160,74 @@ export class Log {
    * @returns null if `from` is no longer in memory.
    */
   slice(from: Index, bytesMax: number): readonly Entry[] | null {
-    if (from < this.#window.first) return null;
-    const sliced = this.#sliced;
-    const isSame = sliced?.last === this.last && sliced.bytesMax === bytesMax;
-    if (isSame && sliced.entries[0]?.index === from) return sliced.entries;
-    const entries = this.#window.between(from, this.#window.endWithin(from, bytesMax));
-    this.#sliced = { entries, last: this.last, bytesMax };
+    if (from < this.#cache.first) return null;
+    const lastSlice = this.#lastSlice;
+    const isSame = lastSlice?.last === this.last && lastSlice.bytesMax === bytesMax;
+    if (isSame && lastSlice.entries[0]?.index === from) return lastSlice.entries;
+    const entries = this.#cache.between(from, this.#cache.lastIndexWithin(from, bytesMax));
+    this.#lastSlice = { entries, last: this.last, bytesMax };
     return entries;
   }
 
   /** The entries from `from` to `to` that are in memory: the end of that range. */
-  held(from: Index, to: Index): readonly Entry[] {
-    return this.#window.between(from, to);
+  cached(from: Index, to: Index): readonly Entry[] {
+    return this.#cache.between(from, to);
   }
 
   /** What the records of those weigh, in bytes. */
-  heldBytes(from: Index, to: Index): number {
-    return this.#window.bytesBetween(from, to);
+  cachedBytes(from: Index, to: Index): number {
+    return this.#cache.bytesBetween(from, to);
   }
 
   /** True if of the entries after `index` that are in memory one is a client's. */
   hasCommandAfter(index: Index): boolean {
-    return this.held(index + 1, this.last.index).some(({ kind }) => kind === 'command');
+    return this.cached(index + 1, this.last.index).some(({ kind }) => kind === 'command');
   }
 
   /** Lets go of all entries up to `index`, which this log knows and has on disk. */
   compact(index: Index): void {
     const term = this.termAt(index);
-    assert(term !== null && index <= this.stored, 'only what is stored can be compacted');
+    assert(term !== null && index <= this.persisted, 'only what is stored can be compacted');
     while ((this.terms[1]?.first ?? Number.POSITIVE_INFINITY) <= index + 1) this.terms.shift();
     const [oldest] = this.terms;
     if (index === this.last.index) this.terms = [];
     else if (oldest) this.terms[0] = { term: oldest.term, first: index + 1 };
-    this.#window.dropBefore(index + 1);
+    this.#cache.dropBefore(index + 1);
     this.base = { index, term };
-    this.#sliced = null;
+    this.#lastSlice = null;
   }
 
   /** Begins anew after `base`, the last entry of a snapshot that is durable: nothing else is left. */
-  restart(base: EntryId): void {
+  reset(base: EntryId): void {
     this.base = base;
     this.terms = [];
-    this.#window = new Window(base.index + 1, []);
+    this.#cache = new EntryCache(base.index + 1, []);
     this.last = base;
-    this.stored = base.index;
-    this.#unwritten = base.index + 1;
+    this.persisted = base.index;
+    this.#firstUnwritten = base.index + 1;
     this.epoch += 1;
-    this.#sliced = null;
+    this.#lastSlice = null;
   }
 
   /** Entries that nobody has handed to the disk yet. Each is returned once. */
   takeUnwritten(): readonly Entry[] {
-    if (this.#unwritten > this.last.index) return [];
-    const entries = this.held(this.#unwritten, this.last.index);
-    this.#unwritten = this.last.index + 1;
+    if (this.#firstUnwritten > this.last.index) return [];
+    const entries = this.cached(this.#firstUnwritten, this.last.index);
+    this.#firstUnwritten = this.last.index + 1;
     return entries;
   }
 
   /** A write is durable. One that was decided before entries were replaced proves nothing now. */
-  markStored(last: Index, epoch: number): void {
-    if (epoch === this.epoch) this.stored = Math.max(this.stored, last);
+  markPersisted(last: Index, epoch: number): void {
+    if (epoch === this.epoch) this.persisted = Math.max(this.persisted, last);
   }
 
   /**
    * All up to `upTo` was handed over for applying: it stays in memory only for followers that are behind, and
    * only as far as `bytesMax` allows.
    */
-  settle(upTo: Index, bytesMax: number): void {
-    this.#window.settle(upTo);
-    this.#window.evict(upTo, bytesMax);
+  trimCache(upTo: Index, bytesMax: number): void {
+    this.#cache.pack(upTo);
+    this.#cache.evict(upTo, bytesMax);
   }
 }

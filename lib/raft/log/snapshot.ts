@@ -1,4 +1,4 @@
-import { forSnapshot, isOn } from '../membership/cluster-version.ts';
+import { forSnapshot, isFeatureEnabled } from '../membership/cluster-version.ts';
 import type { Configuration, ConfigurationAt, Index, Term } from '../types.ts';
 
 /**
@@ -22,17 +22,22 @@ export type Snapshot = {
   readonly checksum: number;
 };
 
-type Members = Pick<Snapshot, 'configuration' | 'configurationIndex'>;
+type SnapshotMembership = Pick<Snapshot, 'configuration' | 'configurationIndex'>;
 
 /** What a snapshot says of who takes part, as far as all members can read it (features.ts). */
-export function inSnapshot({ index, configuration }: ConfigurationAt): Members {
-  return isOn(configuration, 'configurationIndex')
+export function toSnapshotMembership({
+  index,
+  configuration,
+}: ConfigurationAt): SnapshotMembership {
+  return isFeatureEnabled(configuration, 'configurationIndex')
     ? { configuration, configurationIndex: index }
     : { configuration: forSnapshot(configuration) };
 }
 
 /** The configuration of a snapshot. One without its index counts from the end of the snapshot on. */
-export function configurationOf(snapshot: Members & Pick<Snapshot, 'index'>): ConfigurationAt {
+export function snapshotConfiguration(
+  snapshot: SnapshotMembership & Pick<Snapshot, 'index'>,
+): ConfigurationAt {
   const { index, configuration, configurationIndex = index } = snapshot;
   return { index: configurationIndex, configuration };
 }

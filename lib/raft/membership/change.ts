@@ -1,12 +1,17 @@
 import type { Configuration, Member, NodeId } from '../types.ts';
-import { NEWEST_VERSION, OLDEST_VERSION, spokenByAll, versionOf } from './cluster-version.ts';
+import {
+  enabledVersion,
+  maxCommonVersion,
+  NEWEST_VERSION,
+  OLDEST_VERSION,
+} from './cluster-version.ts';
 import { isMember } from './quorum.ts';
 
 /**
  * What may be changed about who takes part. An address or the incarnation of a member is changed by
  * `update`; its id never.
  */
-export type Change =
+export type MembershipChange =
   | { readonly kind: 'add'; readonly member: Member; readonly as: 'voter' | 'learner' }
   | { readonly kind: 'promote'; readonly id: NodeId }
   | { readonly kind: 'demote'; readonly id: NodeId }
@@ -14,14 +19,14 @@ export type Change =
   | { readonly kind: 'update'; readonly member: Member };
 
 /** Why a change cannot be made to the configuration as it is. */
-export type ChangeFault = {
+export type ChangeError = {
   readonly reason: 'NotAMember' | 'BadChange';
   /** A sentence for the operator. */
-  readonly why: string;
+  readonly detail: string;
 };
 
 /** Whom a change is about. */
-export function subjectOf(change: Change): NodeId {
+export function changedNodeId(change: MembershipChange): NodeId {
   return change.kind === 'add' || change.kind === 'update' ? change.member.id : change.id;
 }
 
@@ -33,122 +38,147 @@ export function subjectOf(change: Change): NodeId {
  * @returns `now` itself if it is so already.
  */
 export function applyChanges(
-  now: Configuration,
-  changes: readonly Change[],
-): Configuration | ChangeFault {
-  const ids = changes.map(subjectOf);
-  const twice = ids.find((id, i) => ids.indexOf(id) !== i);
-  if (twice !== undefined) return bad(`server ${twice} is named twice in one change`);
-  let next = now;
+  current: Configuration,
+  changes: readonly MembershipChange[],
+): Configuration | ChangeError {
+  const ids = changes.map(changedNodeId);
+  const duplicate = ids.find((id, i) => ids.indexOf(id) !== i);
+  if (duplicate !== undefined)
+    return invalidChange(`server ${duplicate} is named twice in one change`);
+  let next = current;
   for (const change of changes) {
-    const known = now.members.find(({ id }) => id === subjectOf(change));
-    const fault = faultOf(now, change, known);
-    if (fault !== null) return fault;
-    next = apply(next, change, known);
+    const existing = current.members.find(({ id }) => id === changedNodeId(change));
+    const error = validateChange(current, change, existing);
+    if (error !== null) return error;
+    next = applyChange(next, change, existing);
   }
-  if (next === now) return now;
-  if (next.voters.length === 0) return bad('no voter would be left');
+  if (next === current) return current;
+  if (next.voters.length === 0) return invalidChange('no voter would be left');
   // of all changes together: two members may have changed places
-  const stays = next.members.filter(({ id }) => isMember(next, id));
-  for (const member of stays) {
-    const other = now.members.includes(member) ? undefined : stays.find(sharesWith(member));
-    if (other) return bad(`server ${other.id} is reached at an address of server ${member.id}`);
+  const remaining = next.members.filter(({ id }) => isMember(next, id));
+  for (const member of remaining) {
+    const other = current.members.includes(member)
+      ? undefined
+      : remaining.find(sharesEndpointWith(member));
+    if (other)
+      return invalidChange(`server ${other.id} is reached at an address of server ${member.id}`);
   }
-  return withMembers({ ...next, outgoing: next.voters === now.voters ? [] : now.voters });
+  return pruneMembers({ ...next, outgoing: next.voters === current.voters ? [] : current.voters });
 }
 
 /** Why one change cannot be made, or null. @param known the member as it is. */
-function faultOf(now: Configuration, change: Change, known?: Member): ChangeFault | null {
-  const id = subjectOf(change);
-  const isNew = !isMember(now, id);
+function validateChange(
+  current: Configuration,
+  change: MembershipChange,
+  existing?: Member,
+): ChangeError | null {
+  const id = changedNodeId(change);
+  const isNew = !isMember(current, id);
   if (change.kind !== 'add') {
-    if (isNew) return { reason: 'NotAMember', why: `server ${id} is not a member` };
+    if (isNew) return { reason: 'NotAMember', detail: `server ${id} is not a member` };
     if (change.kind !== 'update') return null;
     const { incarnation } = change.member;
-    if (known?.incarnation && incarnation !== null && known.incarnation !== incarnation) {
-      return bad(
+    if (existing?.incarnation && incarnation !== null && existing.incarnation !== incarnation) {
+      return invalidChange(
         `server ${id} has another incarnation: it has lost what it promised; remove it, and add it anew`,
       );
     }
-    return whyOutdated(now, change.member);
+    return validateVersion(current, change.member);
   }
   const { member } = change;
   if (isNew) {
     // who names its data could have named its version: only a program of the first one does not
-    const isSilent = member.version === undefined && member.incarnation !== null;
-    return whyOutdated(now, isSilent ? { ...member, version: OLDEST_VERSION } : member);
+    const isUnversioned = member.version === undefined && member.incarnation !== null;
+    return validateVersion(
+      current,
+      isUnversioned ? { ...member, version: OLDEST_VERSION } : member,
+    );
   }
-  if (known && !isThere(known, member)) {
-    return bad(`server ${id} is a member already, with other data: update it, or remove it first`);
+  if (existing && !matchesMember(existing, member)) {
+    return invalidChange(
+      `server ${id} is a member already, with other data: update it, or remove it first`,
+    );
   }
-  const isVoting = change.as === 'learner' && now.voters.includes(id);
-  return isVoting ? bad(`server ${id} is a voter already: demote it to make it a learner`) : null;
+  const isAlreadyVoter = change.as === 'learner' && current.voters.includes(id);
+  return isAlreadyVoter
+    ? invalidChange(`server ${id} is a voter already: demote it to make it a learner`)
+    : null;
 }
 
 /** What is switched on must be read by every member; whoever has told no version may yet do so. */
-function whyOutdated(now: Configuration, { id, version: spoken }: Member): ChangeFault | null {
-  const version = versionOf(now);
-  if (spoken === undefined || spoken >= version) return null;
-  return bad(
-    `the program of server ${id} speaks version ${spoken}, and the cluster has switched to version ${version}: start it with a program that speaks that (and without clusterVersion, if that holds it back)`,
+function validateVersion(
+  current: Configuration,
+  { id, version: supported }: Member,
+): ChangeError | null {
+  const version = enabledVersion(current);
+  if (supported === undefined || supported >= version) return null;
+  return invalidChange(
+    `the program of server ${id} speaks version ${supported}, and the cluster has switched to version ${version}: start it with a program that speaks that (and without clusterVersion, if that holds it back)`,
   );
 }
 
 /** A null incarnation says nothing, so it contradicts nothing. */
-function isThere(known: Member, wanted: Member): boolean {
+function matchesMember(existing: Member, wanted: Member): boolean {
   return (
-    known.peer === wanted.peer &&
-    known.client === wanted.client &&
-    known.events === wanted.events &&
-    (wanted.incarnation === null || known.incarnation === wanted.incarnation)
+    existing.peer === wanted.peer &&
+    existing.client === wanted.client &&
+    existing.events === wanted.events &&
+    (wanted.incarnation === null || existing.incarnation === wanted.incarnation)
   );
 }
 
-function sharesWith({ id, peer, client, events }: Member) {
-  const places = [peer, client, events];
-  return (one: Member): boolean =>
-    one.id !== id && [one.peer, one.client, one.events].some((place) => places.includes(place));
+function sharesEndpointWith({ id, peer, client, events }: Member) {
+  const endpoints = [peer, client, events];
+  return (other: Member): boolean =>
+    other.id !== id &&
+    [other.peer, other.client, other.events].some((endpoint) => endpoints.includes(endpoint));
 }
 
 /** A change that can be made. The same configuration if it is so already. */
-function apply(now: Configuration, change: Change, known?: Member): Configuration {
-  const id = subjectOf(change);
-  const { voters, learners, promoting, members } = now;
+function applyChange(
+  current: Configuration,
+  change: MembershipChange,
+  existing?: Member,
+): Configuration {
+  const id = changedNodeId(change);
+  const { voters, learners, promoting, members } = current;
   const others = { learners: without(learners, id), promoting: without(promoting, id) };
   const isLearner = learners.includes(id);
   const isVoter = voters.includes(id);
   switch (change.kind) {
     case 'add': {
-      const isToVote = change.as === 'voter' && !promoting.includes(id);
-      if (isVoter || (isLearner && !isToVote)) return now;
-      const all = isLearner
-        ? now
+      const shouldPromote = change.as === 'voter' && !promoting.includes(id);
+      if (isVoter || (isLearner && !shouldPromote)) return current;
+      const added = isLearner
+        ? current
         : { learners: [...learners, id], members: [...members, change.member] };
-      return { ...now, ...all, promoting: isToVote ? [...promoting, id] : promoting };
+      return { ...current, ...added, promoting: shouldPromote ? [...promoting, id] : promoting };
     }
     case 'promote':
-      return isVoter ? now : { ...now, ...others, voters: [...voters, id] };
+      return isVoter ? current : { ...current, ...others, voters: [...voters, id] };
     case 'demote':
-      if (isLearner) return promoting.includes(id) ? { ...now, promoting: others.promoting } : now;
-      return { ...now, voters: without(voters, id), learners: [...learners, id] };
+      if (isLearner)
+        return promoting.includes(id) ? { ...current, promoting: others.promoting } : current;
+      return { ...current, voters: without(voters, id), learners: [...learners, id] };
     case 'remove':
-      return { ...now, ...others, voters: isVoter ? without(voters, id) : voters };
+      return { ...current, ...others, voters: isVoter ? without(voters, id) : voters };
     case 'update': {
       const { member } = change;
       const next = {
-        ...known,
+        ...existing,
         ...member,
-        incarnation: member.incarnation ?? known?.incarnation ?? null,
+        incarnation: member.incarnation ?? existing?.incarnation ?? null,
       };
-      if (known && isThere(known, member) && known.version === next.version) return now;
-      const rest = members.map((one) => (one === known ? next : one));
-      return { ...now, members: known ? rest : [...members, next] };
+      if (existing && matchesMember(existing, member) && existing.version === next.version)
+        return current;
+      const updated = members.map((other) => (other === existing ? next : other));
+      return { ...current, members: existing ? updated : [...members, next] };
     }
   }
 }
 
 function without(ids: readonly NodeId[], id: NodeId): readonly NodeId[] {
-  return ids.filter((one) => one !== id);
+  return ids.filter((other) => other !== id);
 }
 
 /**
@@ -157,23 +187,23 @@ function without(ids: readonly NodeId[], id: NodeId): readonly NodeId[] {
  *
  * @returns null if there is nothing to switch on.
  */
-export function withMore(now: Configuration): Configuration | null {
+export function raiseClusterVersion(current: Configuration): Configuration | null {
   // asked every turn: mostly there is nothing more that this program could switch on
-  if (now.outgoing.length > 0 || versionOf(now) >= NEWEST_VERSION) return null;
-  const version = spokenByAll(now);
-  return version > versionOf(now) ? { ...now, version } : null;
+  if (current.outgoing.length > 0 || enabledVersion(current) >= NEWEST_VERSION) return null;
+  const version = maxCommonVersion(current);
+  return version > enabledVersion(current) ? { ...current, version } : null;
 }
 
-function bad(why: string): ChangeFault {
-  return { reason: 'BadChange', why };
+function invalidChange(detail: string): ChangeError {
+  return { reason: 'BadChange', detail };
 }
 
 /** What follows a joint configuration: the outgoing voters have no more to say (thesis §4.3). */
-export function withoutOutgoing(joint: Configuration): Configuration {
-  return withMembers({ ...joint, outgoing: [] });
+export function leaveJoint(joint: Configuration): Configuration {
+  return pruneMembers({ ...joint, outgoing: [] });
 }
 
-function withMembers(configuration: Configuration): Configuration {
+function pruneMembers(configuration: Configuration): Configuration {
   const members = configuration.members.filter(({ id }) => isMember(configuration, id));
   return { ...configuration, members };
 }

@@ -21,9 +21,9 @@ const FEATURES = {
   /** A snapshot names the entry of its configuration. */
   configurationIndex: 2,
   /** The cluster is known by its history, which its configuration names (history.ts). */
-  history: 3,
+  clusterId: 3,
   /** A member is told that its disk has lost what it had acknowledged, once its own program speaks this. */
-  forgetful: 3,
+  logRegression: 3,
   /** `cas` and `txn` ignore the order of map entries for keys of any type (same-value.ts). */
   canonicalEquality: 4,
 } as const satisfies Record<string, number>;
@@ -31,7 +31,7 @@ const FEATURES = {
 export type Feature = keyof typeof FEATURES;
 
 /** The version that a configuration has switched on. */
-export function versionOf({ version }: Pick<Configuration, 'version'>): number {
+export function enabledVersion({ version }: Pick<Configuration, 'version'>): number {
   return version ?? OLDEST_VERSION;
 }
 
@@ -42,22 +42,25 @@ export function versionOf({ version }: Pick<Configuration, 'version'>): number {
  *   promise that every member can read what the feature writes; one that is committed is in the log
  *   of every leader to come, so a feature that was used once is never switched off again.
  */
-export function isOn(configuration: Pick<Configuration, 'version'>, feature: Feature): boolean {
-  return versionOf(configuration) >= FEATURES[feature];
+export function isFeatureEnabled(
+  configuration: Pick<Configuration, 'version'>,
+  feature: Feature,
+): boolean {
+  return enabledVersion(configuration) >= FEATURES[feature];
 }
 
 /** Up to which version a member's program speaks, as far as it has told: the oldest, if it has not. */
-export function spokenBy({ version }: Pick<Member, 'version'>): number {
+export function maxSupportedVersion({ version }: Pick<Member, 'version'>): number {
   return version ?? OLDEST_VERSION;
 }
 
 /** The version that all members speak, voters and learners. */
-export function spokenByAll(configuration: Configuration): number {
+export function maxCommonVersion(configuration: Configuration): number {
   const { members, voters, learners } = configuration;
   const isKnown = (id: NodeId): boolean => members.some((member) => member.id === id);
-  const isWhole = voters.every(isKnown) && learners.every(isKnown);
-  if (members.length === 0 || !isWhole) return OLDEST_VERSION;
-  return Math.min(...members.map(spokenBy));
+  const areAllKnown = voters.every(isKnown) && learners.every(isKnown);
+  if (members.length === 0 || !areAllKnown) return OLDEST_VERSION;
+  return Math.min(...members.map(maxSupportedVersion));
 }
 
 /**
@@ -66,14 +69,14 @@ export function spokenByAll(configuration: Configuration): number {
  * no versions read none, so that the checksum would not be the same.
  */
 export function forSnapshot(configuration: Configuration): Configuration {
-  if (isOn(configuration, 'memberVersions')) return configuration;
+  if (isFeatureEnabled(configuration, 'memberVersions')) return configuration;
   if (configuration.members.every(({ version }) => version === undefined)) return configuration;
   const members = configuration.members.map(({ version: _, ...member }) => member);
   return { ...configuration, members };
 }
 
 /** What an operator does about a program that does not speak a version. */
-export function howToSpeak(version: number): string {
+export function upgradeAdvice(version: number): string {
   return version > NEWEST_VERSION
     ? `start a newer program, one that speaks version ${version}`
     : `start it without the setting clusterVersion, or with ${version}`;

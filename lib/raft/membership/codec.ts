@@ -1,5 +1,5 @@
 import type { Configuration, Member, NodeId } from '../types.ts';
-import { isHistory } from './cluster-id.ts';
+import { isClusterId } from './cluster-id.ts';
 
 /**
  * A member as JSON. The field names here and in `StoredConfiguration` are stored in logs, snapshots and recordings
@@ -40,8 +40,8 @@ export function encodeConfiguration(configuration: Configuration): Uint8Array {
 }
 
 /** Total: any bytes are a configuration, or a sentence saying what is wrong with them. */
-export function readConfiguration(payload: Uint8Array): Configuration | string {
-  return toConfiguration(parse(payload));
+export function decodeConfiguration(payload: Uint8Array): Configuration | string {
+  return toConfiguration(parseJson(payload));
 }
 
 /** Validates parsed JSON. Returns the configuration, or a description of what is wrong with it. */
@@ -50,20 +50,26 @@ export function toConfiguration(value: unknown): Configuration | string {
     return 'a configuration that is not a JSON object';
   const { voters, outgoing, learners, promoting, members, version, history } =
     value as StoredConfiguration;
-  if (!isIds(voters) || !isIds(outgoing) || !isIds(learners) || !isIds(promoting)) {
+  if (
+    !isNodeIdList(voters) ||
+    !isNodeIdList(outgoing) ||
+    !isNodeIdList(learners) ||
+    !isNodeIdList(promoting)
+  ) {
     return 'a configuration whose voters, outgoing, learners or promoting are not lists of distinct ids';
   }
-  if (!Array.isArray(members) || !members.every(isMember)) {
+  if (!Array.isArray(members) || !members.every(isStoredMember)) {
     return 'a configuration with a member that is none';
   }
-  if (!isIds(members.map(({ id }) => id))) return 'a configuration that names a member twice';
-  const learning = new Set(learners);
-  if (voters.some((id) => learning.has(id))) return 'a configuration with a voter that learns';
-  if (!promoting.every((id) => learning.has(id))) {
+  if (!isNodeIdList(members.map(({ id }) => id)))
+    return 'a configuration that names a member twice';
+  const learnerIds = new Set(learners);
+  if (voters.some((id) => learnerIds.has(id))) return 'a configuration with a voter that learns';
+  if (!promoting.every((id) => learnerIds.has(id))) {
     return 'a configuration that promotes who is no learner';
   }
   if (!isVersion(version)) return 'a configuration whose version is none';
-  if (!(history === undefined || isHistory(history)))
+  if (!(history === undefined || isClusterId(history)))
     return 'a configuration whose history is none';
   return {
     voters,
@@ -76,7 +82,7 @@ export function toConfiguration(value: unknown): Configuration | string {
   };
 }
 
-function parse(payload: Uint8Array): unknown {
+function parseJson(payload: Uint8Array): unknown {
   try {
     return JSON.parse(Buffer.from(payload).toString());
   } catch {
@@ -84,7 +90,7 @@ function parse(payload: Uint8Array): unknown {
   }
 }
 
-function isIds(value: unknown): value is readonly NodeId[] {
+function isNodeIdList(value: unknown): value is readonly NodeId[] {
   return (
     Array.isArray(value) &&
     value.every((id) => Number.isSafeInteger(id) && id >= 1) &&
@@ -93,11 +99,11 @@ function isIds(value: unknown): value is readonly NodeId[] {
 }
 
 /** True for what has all that a member has. */
-export function isMember(value: unknown): value is StoredMember {
+export function isStoredMember(value: unknown): value is StoredMember {
   if (typeof value !== 'object' || value === null) return false;
   const { id, peer, client, events, incarnation, version } = value as Record<string, unknown>;
   return (
-    isIds([id]) &&
+    isNodeIdList([id]) &&
     [peer, client, events].every((endpoint) => typeof endpoint === 'string') &&
     (incarnation === null || Number.isSafeInteger(incarnation)) &&
     isVersion(version)

@@ -7,22 +7,25 @@ import { OLDEST_VERSION } from './cluster-version.ts';
  * serve both modes (thesis §4.3).
  */
 
-export type Verdict = 'won' | 'lost' | 'pending';
+export type VoteResult = 'won' | 'lost' | 'pending';
 
 /** What an election has come to. */
-export function tally(configuration: Configuration, votes: ReadonlyMap<NodeId, boolean>): Verdict {
+export function tally(
+  configuration: Configuration,
+  votes: ReadonlyMap<NodeId, boolean>,
+): VoteResult {
   if (isQuorum(configuration, (id) => votes.get(id) === true)) return 'won';
   return isQuorum(configuration, (id) => votes.get(id) !== false) ? 'pending' : 'lost';
 }
 
 /** True if those that `agree` are enough to decide. */
-export function isQuorum(configuration: Configuration, agree: (id: NodeId) => boolean): boolean {
-  return isMajority(configuration.voters, agree) && isMajority(configuration.outgoing, agree);
+export function isQuorum(configuration: Configuration, agrees: (id: NodeId) => boolean): boolean {
+  return isMajority(configuration.voters, agrees) && isMajority(configuration.outgoing, agrees);
 }
 
-function isMajority(members: readonly NodeId[], agree: (id: NodeId) => boolean): boolean {
+function isMajority(members: readonly NodeId[], agrees: (id: NodeId) => boolean): boolean {
   let agreeing = 0;
-  for (const id of members) if (agree(id)) agreeing += 1;
+  for (const id of members) if (agrees(id)) agreeing += 1;
   return members.length === 0 || agreeing * 2 > members.length;
 }
 
@@ -32,23 +35,23 @@ function isMajority(members: readonly NodeId[], agree: (id: NodeId) => boolean):
  *
  * @returns Infinity for a configuration without voters.
  */
-export function reachedByQuorum(
+export function quorumValue(
   configuration: Configuration,
-  reached: (id: NodeId) => number,
+  valueFor: (id: NodeId) => number,
 ): number {
   return Math.min(
-    reachedByMajority(configuration.voters, reached),
-    reachedByMajority(configuration.outgoing, reached),
+    majorityValue(configuration.voters, valueFor),
+    majorityValue(configuration.outgoing, valueFor),
   );
 }
 
-function reachedByMajority(members: readonly NodeId[], reached: (id: NodeId) => number): number {
+function majorityValue(members: readonly NodeId[], valueFor: (id: NodeId) => number): number {
   if (members.length === 0) return Number.POSITIVE_INFINITY;
   // Falling. There are few of them, and this is asked several times a turn: putting each where it
   // belongs costs a fraction of what sorting does.
   const values: number[] = [];
   for (const id of members) {
-    const value = reached(id);
+    const value = valueFor(id);
     let at = values.length;
     for (; at > 0 && (values[at - 1] as number) < value; at -= 1) {
       values[at] = values[at - 1] as number;
@@ -84,13 +87,16 @@ export function votersOnly(voters: readonly NodeId[]): Configuration {
  *
  * @param version that is switched on, if the cluster begins with the state of another.
  */
-export function foundedBy(members: readonly Member[], version = OLDEST_VERSION): Configuration {
-  const founded = { ...votersOnly(members.map(({ id }) => id)), members };
-  return version === OLDEST_VERSION ? founded : { ...founded, version };
+export function bootstrapConfiguration(
+  members: readonly Member[],
+  version = OLDEST_VERSION,
+): Configuration {
+  const configuration = { ...votersOnly(members.map(({ id }) => id)), members };
+  return version === OLDEST_VERSION ? configuration : { ...configuration, version };
 }
 
 /** Everyone a leader replicates to: all members but itself. */
 export function peersOf(configuration: Configuration, self: NodeId): readonly NodeId[] {
-  const all = new Set([...votersOf(configuration), ...configuration.learners]);
-  return [...all].filter((id) => id !== self);
+  const ids = new Set([...votersOf(configuration), ...configuration.learners]);
+  return [...ids].filter((id) => id !== self);
 }

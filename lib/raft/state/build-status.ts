@@ -1,10 +1,10 @@
 import { isRemoved, latestConfiguration } from './configurations.ts';
 import type { CatchUp } from './progress.ts';
 import { hasCommitted, leaderOf, type RaftState } from './state.ts';
-import type { View } from './status.ts';
+import type { RaftStatus } from './status.ts';
 
 /** Builds a new status object from the state. */
-export function show(state: Omit<RaftState, 'view'>): View {
+export function buildStatus(state: Omit<RaftState, 'status'>): RaftStatus {
   const { id, role, hard, commit, log, snapshot, configurations } = state;
   const { index, configuration } = latestConfiguration(state);
   return {
@@ -28,13 +28,13 @@ export function show(state: Omit<RaftState, 'view'>): View {
 const NO_CATCH_UPS: readonly CatchUp[] = [];
 
 /** Returns the status after a turn, reusing the previous object if nothing changed. */
-export function showAgain(state: RaftState): View {
-  const view = show(state);
-  return isSame(view, state.view) ? state.view : view;
+export function refreshStatus(state: RaftState): RaftStatus {
+  const status = buildStatus(state);
+  return isSameStatus(status, state.status) ? state.status : status;
 }
 
 /** Compares fields explicitly because it runs on every turn. The other fields derive from these. */
-function isSame(a: View, b: View): boolean {
+function isSameStatus(a: RaftStatus, b: RaftStatus): boolean {
   return (
     a.commit === b.commit &&
     a.last === b.last &&

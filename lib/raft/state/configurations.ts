@@ -1,6 +1,6 @@
 import { type Entry, payloadOf } from '../log/entry.ts';
-import { versionOf } from '../membership/cluster-version.ts';
-import { readConfiguration } from '../membership/codec.ts';
+import { enabledVersion } from '../membership/cluster-version.ts';
+import { decodeConfiguration } from '../membership/codec.ts';
 import { isMember, isVoter } from '../membership/quorum.ts';
 import type { Configuration, ConfigurationAt, Index } from '../types.ts';
 import type { RaftState } from './state.ts';
@@ -16,36 +16,39 @@ import type { RaftState } from './state.ts';
  *
  * The first is the one the log starts from: it can be followed, never replaced.
  */
-type Known = Pick<RaftState, 'configurations'>;
-type KnownAndCommitted = Pick<RaftState, 'configurations' | 'commit'>;
+type WithConfigurations = Pick<RaftState, 'configurations'>;
+type WithCommit = Pick<RaftState, 'configurations' | 'commit'>;
 
 /** The configuration in which the entry `at` stands, with its own index. */
-export function configurationAt({ configurations }: Known, at: Index): ConfigurationAt {
+export function configurationAt(
+  { configurations }: WithConfigurations,
+  at: Index,
+): ConfigurationAt {
   return configurations.findLast(({ index }, i) => i === 0 || index <= at) as ConfigurationAt;
 }
 
 /** The effective configuration, with the index of its entry. */
-export function latestConfiguration({ configurations }: Known): ConfigurationAt {
+export function latestConfiguration({ configurations }: WithConfigurations): ConfigurationAt {
   return configurations.at(-1) as ConfigurationAt;
 }
 
 /** The latest configuration that is known to be committed. */
-export function committedConfiguration(state: KnownAndCommitted): ConfigurationAt {
+export function committedConfiguration(state: WithCommit): ConfigurationAt {
   return configurationAt(state, state.commit);
 }
 
 /** True if what is committed of configurations is the same in both: mostly, however much else has changed. */
-export function isSameCommitted(a: KnownAndCommitted | null, b: KnownAndCommitted): boolean {
+export function hasSameCommittedConfiguration(a: WithCommit | null, b: WithCommit): boolean {
   return a !== null && committedConfiguration(a) === committedConfiguration(b);
 }
 
 /** The version that is switched on for good. */
-export function committedVersion(state: KnownAndCommitted): number {
-  return versionOf(committedConfiguration(state).configuration);
+export function committedVersion(state: WithCommit): number {
+  return enabledVersion(committedConfiguration(state).configuration);
 }
 
 /** The history of the cluster, once it has one for good. Only that counts for anybody else. */
-export function committedHistory(state: KnownAndCommitted): number | null {
+export function committedClusterId(state: WithCommit): number | null {
   return committedConfiguration(state).configuration.history ?? null;
 }
 
@@ -56,29 +59,29 @@ export function adoptConfiguration(state: RaftState, configuration: Configuratio
 }
 
 /** The log now starts from `base`: what was effective there is what it starts from. */
-export function forgetConfigurations(state: RaftState, base: Index): void {
+export function compactConfigurations(state: RaftState, base: Index): void {
   const first = configurationAt(state, base);
   if (first === state.configurations[0]) return;
-  rememberOwnPart(state);
+  recordOwnMembership(state);
   setConfigurations(state, state.configurations.slice(state.configurations.indexOf(first)));
 }
 
 /** A snapshot of more than is committed takes the place of the log, and its configuration of all. */
-export function beginConfigurations(state: RaftState, first: ConfigurationAt): void {
-  rememberOwnPart(state);
+export function resetConfigurations(state: RaftState, first: ConfigurationAt): void {
+  recordOwnMembership(state);
   setConfigurations(state, [first]);
 }
 
 /** Before configurations are let go of. One that is not committed may never have been. */
-function rememberOwnPart(state: RaftState): void {
-  state.hasTakenPart ||= state.configurations.some(
+function recordOwnMembership(state: RaftState): void {
+  state.wasMember ||= state.configurations.some(
     ({ index, configuration }) => index <= state.commit && isMember(configuration, state.id),
   );
 }
 
-function setConfigurations(state: RaftState, all: readonly ConfigurationAt[]): void {
-  state.configurations = all;
-  state.configuration = (all.at(-1) as ConfigurationAt).configuration;
+function setConfigurations(state: RaftState, configurations: readonly ConfigurationAt[]): void {
+  state.configurations = configurations;
+  state.configuration = (configurations.at(-1) as ConfigurationAt).configuration;
 }
 
 /**
@@ -86,11 +89,13 @@ function setConfigurations(state: RaftState, all: readonly ConfigurationAt[]): v
  *
  * @returns a sentence if one of them cannot be one that takes effect.
  */
-export function configurationsIn(entries: readonly Entry[]): readonly ConfigurationAt[] | string {
+export function extractConfigurations(
+  entries: readonly Entry[],
+): readonly ConfigurationAt[] | string {
   const found: ConfigurationAt[] = [];
   for (const entry of entries) {
     if (entry.kind !== 'config') continue;
-    const configuration = readConfiguration(payloadOf(entry));
+    const configuration = decodeConfiguration(payloadOf(entry));
     if (typeof configuration === 'string') return `entry ${entry.index} is ${configuration}`;
     if (configuration.voters.length === 0) {
       return `entry ${entry.index} is a configuration without voters`;
@@ -107,21 +112,23 @@ export function configurationsIn(entries: readonly Entry[]): readonly Configurat
  * @param after the entry that they follow.
  * @returns null if they can.
  */
-export function forgottenVersion(
-  known: KnownAndCommitted,
+export function checkVersionDowngrade(
+  state: WithCommit,
   after: Index,
   found: readonly ConfigurationAt[],
 ): string | null {
   if (found.length === 0) return null;
   // what is committed is here already, and what the log starts from may be of later than its place
-  let past = versionOf(configurationAt(known, Math.max(after, known.commit)).configuration);
+  let previous = enabledVersion(
+    configurationAt(state, Math.max(after, state.commit)).configuration,
+  );
   for (const { index, configuration } of found) {
-    if (index <= known.commit) continue;
-    const version = versionOf(configuration);
-    if (version < past) {
-      return `entry ${index} is a configuration of version ${version}, after one of version ${past}: its leader runs an older program`;
+    if (index <= state.commit) continue;
+    const version = enabledVersion(configuration);
+    if (version < previous) {
+      return `entry ${index} is a configuration of version ${version}, after one of version ${previous}: its leader runs an older program`;
     }
-    past = version;
+    previous = version;
   }
   return null;
 }
@@ -131,7 +138,7 @@ export function forgottenVersion(
  *
  * @param from what was in the log from there on was replaced by them; Infinity if nothing was.
  */
-export function followConfigurations(
+export function spliceConfigurations(
   state: RaftState,
   found: readonly ConfigurationAt[],
   from: Index,
@@ -155,19 +162,17 @@ export function mayCampaign(state: RaftState): boolean {
 }
 
 /** True if this server has no vote any more, and that is committed: if it leads, it is to leave. */
-export function isOut(state: KnownAndCommitted & Pick<RaftState, 'id' | 'configuration'>): boolean {
+export function hasLostVote(state: WithCommit & Pick<RaftState, 'id' | 'configuration'>): boolean {
   if (isVoter(state.configuration, state.id)) return false;
   return latestConfiguration(state).index <= state.commit;
 }
 
 /** True if a committed configuration leaves this server out, and one before it did not. */
-export function isRemoved(
-  state: KnownAndCommitted & Pick<RaftState, 'id' | 'hasTakenPart'>,
-): boolean {
+export function isRemoved(state: WithCommit & Pick<RaftState, 'id' | 'wasMember'>): boolean {
   const { index, configuration } = committedConfiguration(state);
   if (isMember(configuration, state.id)) return false;
-  if (state.hasTakenPart) return true;
+  if (state.wasMember) return true;
   return state.configurations.some(
-    (one) => one.index < index && isMember(one.configuration, state.id),
+    (earlier) => earlier.index < index && isMember(earlier.configuration, state.id),
   );
 }

@@ -1,7 +1,7 @@
 import { type Entry, recordBytes } from '../log/entry.ts';
 import type { Log } from '../log/log.ts';
 import type { Snapshot } from '../log/snapshot.ts';
-import type { Settings } from '../settings.ts';
+import type { RaftSettings } from '../settings.ts';
 import type { EntryId, Index, Millis, NodeId } from '../types.ts';
 
 /**
@@ -21,10 +21,10 @@ import type { EntryId, Index, Millis, NodeId } from '../types.ts';
  *
  * @see Raft thesis §10.2.2 (pipelining), §5.3 (snapshots)
  */
-export type Progress = ReturnType<typeof unknownProgress>;
+export type Progress = ReturnType<typeof createProgress>;
 
 /** A leader begins by guessing that everybody has its log. */
-export function unknownProgress(next: Index, now: Millis) {
+export function createProgress(next: Index, now: Millis) {
   return {
     mode: 'probe' as 'probe' | 'replicate' | 'snapshot',
     /** The follower's disk holds our log up to here. */
@@ -32,38 +32,38 @@ export function unknownProgress(next: Index, now: Millis) {
     /** The first entry to send next. */
     next,
     /** Probing: a message is out, so wait for its answer or for a sign of life. */
-    waiting: false,
+    probeSent: false,
     /** Entries are being read back from disk for this follower. */
     loading: false,
     /**
      * Index of the snapshot that is on its way to it. Once that has arrived, where the log ended then: what
      * it lacks up to there is kept for it. 0 if it waits for neither.
      */
-    pending: 0,
+    pendingSnapshot: 0,
     /** Snapshots sent since it last held all that is committed. */
-    attempts: 0,
+    snapshotAttempts: 0,
     /** Messages in flight, oldest first. */
     inflight: [] as { readonly last: Index; readonly bytes: number }[],
     inflightBytes: 0,
     /** When an AppendEntries was last sent, and the beat that was published last by then. */
     sentAt: now,
-    sentAfter: 0,
+    sentAtRound: 0,
     /** Last word of any kind from the follower in our term. */
-    heardAt: now,
+    lastContactAt: now,
     /** The newest beat it has answered, and how many there were for everybody since then. */
     round: 0,
-    missed: 0,
+    missedHeartbeats: 0,
     /** It had acknowledged so much when the beat `owedAfter` was the last: later answers must show it. */
-    owed: 0,
-    owedAfter: 0,
+    ackedIndex: 0,
+    ackedAtRound: 0,
     /** Since when its answers do not: then `match` is not to be counted. Infinity if they do. */
-    lacksSince: Number.POSITIVE_INFINITY,
+    regressedSince: Number.POSITIVE_INFINITY,
   };
 }
 
 /** What of our log the follower's disk holds for certain. */
-export function heldBy(progress: Progress | undefined): Index {
-  return progress?.lacksSince === Number.POSITIVE_INFINITY ? progress.match : 0;
+export function trustedMatch(progress: Progress | undefined): Index {
+  return progress?.regressedSince === Number.POSITIVE_INFINITY ? progress.match : 0;
 }
 
 /**
@@ -71,14 +71,14 @@ export function heldBy(progress: Progress | undefined): Index {
  * published after entries were acknowledged shows one that does, whatever way mail took: within a term
  * nobody replaces what its leader has sent.
  */
-export function holdsOwed({ owed }: Progress, last: EntryId, log: Log): boolean {
-  return last.index >= owed && last.term >= (log.termAt(owed) ?? 0);
+export function hasAckedEntries({ ackedIndex }: Progress, last: EntryId, log: Log): boolean {
+  return last.index >= ackedIndex && last.term >= (log.termAt(ackedIndex) ?? 0);
 }
 
 /** True if another message may be sent now. */
-export function hasRoom(progress: Progress, settings: Settings): boolean {
+export function canSend(progress: Progress, settings: RaftSettings): boolean {
   if (progress.loading || progress.mode === 'snapshot') return false;
-  if (progress.mode === 'probe') return !progress.waiting;
+  if (progress.mode === 'probe') return !progress.probeSent;
   return (
     progress.inflight.length < settings.inflightMessagesMax &&
     progress.inflightBytes < settings.inflightBytesMax
@@ -86,16 +86,16 @@ export function hasRoom(progress: Progress, settings: Settings): boolean {
 }
 
 /** `entries` have been sent. @param round the beat that was published last. */
-export function noteSent(
+export function recordSent(
   progress: Progress,
   entries: readonly Entry[],
   now: Millis,
   round: number,
 ): void {
   progress.sentAt = now;
-  progress.sentAfter = round;
+  progress.sentAtRound = round;
   if (progress.mode === 'probe') {
-    progress.waiting = true;
+    progress.probeSent = true;
     return;
   }
   if (entries.length === 0) return;
@@ -111,17 +111,18 @@ export function noteSent(
  * @param log entries are of use to whoever has the place where it begins or a later one, be it by the
  *   snapshot that is on its way, by an older one, or by itself.
  */
-export function noteMatched(progress: Progress, index: Index, log: Log): void {
+export function recordMatch(progress: Progress, index: Index, log: Log): void {
   progress.match = Math.max(progress.match, index);
   progress.next = Math.max(progress.next, progress.match + 1);
-  const hasArrived = progress.mode === 'snapshot' && progress.match >= log.base.index;
-  if (hasArrived) progress.pending = log.last.index;
-  if (progress.mode === 'probe' || hasArrived) {
+  const snapshotArrived = progress.mode === 'snapshot' && progress.match >= log.base.index;
+  if (snapshotArrived) progress.pendingSnapshot = log.last.index;
+  if (progress.mode === 'probe' || snapshotArrived) {
     progress.mode = 'replicate';
-    progress.waiting = false;
+    progress.probeSent = false;
     progress.next = progress.match + 1;
   }
-  if (progress.mode === 'replicate' && progress.match >= progress.pending) progress.pending = 0;
+  if (progress.mode === 'replicate' && progress.match >= progress.pendingSnapshot)
+    progress.pendingSnapshot = 0;
   while ((progress.inflight[0]?.last ?? Number.POSITIVE_INFINITY) <= progress.match) {
     progress.inflightBytes -= progress.inflight.shift()?.bytes ?? 0;
   }
@@ -131,13 +132,13 @@ export function noteMatched(progress: Progress, index: Index, log: Log): void {
  * The follower did not hold the entry at `rejected`. Ignored if it answers a message that no longer
  * matters: a match is never taken back, and a probe is answered by its own place only.
  */
-export function noteConflict(progress: Progress, log: Log, rejected: Index, hint: EntryId): void {
+export function recordConflict(progress: Progress, log: Log, rejected: Index, hint: EntryId): void {
   if (rejected <= progress.match) return;
   if (progress.mode === 'snapshot') return;
   if (progress.mode === 'probe' && rejected !== progress.next - 1) return;
   // What may be common lies before our log: a probe at its beginning would only be rejected again.
-  const isBefore = hint.index < log.base.index;
-  const common = isBefore ? hint : log.lastNotAfter(Math.min(hint.index, rejected), hint.term);
+  const isCompacted = hint.index < log.base.index;
+  const common = isCompacted ? hint : log.lastNotAfter(Math.min(hint.index, rejected), hint.term);
   startProbing(progress, Math.min(rejected, common.index + 1));
 }
 
@@ -145,17 +146,17 @@ export function noteConflict(progress: Progress, log: Log, rejected: Index, hint
  * Messages may have been lost: go back to what is certain. A probe has found out nothing yet that
  * could be certain, so it asks again at the same place.
  */
-export function noteLost(progress: Progress): void {
+export function recordMessageLoss(progress: Progress): void {
   if (progress.mode === 'replicate') startProbing(progress, progress.match + 1);
-  else if (progress.mode === 'probe') progress.waiting = false;
+  else if (progress.mode === 'probe') progress.probeSent = false;
 }
 
 /** Our log begins after what the follower needs next: nothing but `snapshot` is sent to it. */
 export function startSnapshot(progress: Progress, snapshot: Snapshot, now: Millis): void {
   startProbing(progress, progress.match + 1);
   progress.mode = 'snapshot';
-  progress.pending = snapshot.index;
-  progress.attempts += 1;
+  progress.pendingSnapshot = snapshot.index;
+  progress.snapshotAttempts += 1;
   progress.sentAt = now;
 }
 
@@ -163,16 +164,16 @@ export function startSnapshot(progress: Progress, snapshot: Snapshot, now: Milli
  * The snapshot has arrived as a whole, or was given up. What that has come to the follower's disk
  * tells; ask it, after the snapshot or, once it has given a sign of life, where it was before.
  */
-export function noteDelivered(progress: Progress, ok: boolean, log: Log): void {
-  startProbing(progress, ok ? progress.pending + 1 : progress.match + 1);
-  progress.waiting = !ok;
-  progress.pending = ok ? log.last.index : 0;
+export function finishSnapshot(progress: Progress, ok: boolean, log: Log): void {
+  startProbing(progress, ok ? progress.pendingSnapshot + 1 : progress.match + 1);
+  progress.probeSent = !ok;
+  progress.pendingSnapshot = ok ? log.last.index : 0;
 }
 
 function startProbing(progress: Progress, next: Index): void {
   progress.mode = 'probe';
   progress.next = Math.max(progress.match + 1, next);
-  progress.waiting = false;
+  progress.probeSent = false;
   progress.inflight.length = 0;
   progress.inflightBytes = 0;
 }

@@ -7,7 +7,7 @@ export type RoleName = 'follower' | 'precandidate' | 'candidate' | 'leader';
  * The externally visible status of a node. A turn that changes nothing returns the same object, so
  * consumers can compare by identity.
  */
-export type View = {
+export type RaftStatus = {
   readonly id: NodeId;
   readonly role: RoleName;
   readonly term: Term;

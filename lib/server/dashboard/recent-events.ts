@@ -1,6 +1,6 @@
 import type { Happening, Letter, LetterKind, News } from '../../protocol/dashboard-events.ts';
 import type { Envelope, Message } from '../../raft/message.ts';
-import type { Outcome } from '../../raft/output.ts';
+import type { Output } from '../../raft/output.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
 import { type LogFields, type Logger, type LogLevel, loggerOf } from '../../util/logger.ts';
 
@@ -79,13 +79,13 @@ export class Chronicle {
     else if (this.#beat?.round === message.round) this.delays.set(from, now - this.#beat.at);
   }
 
-  onDecided({ free, sworn, beat, state }: Outcome): void {
+  onDecided({ messages, messagesAfterSync, heartbeat, state }: Output): void {
     const tell = ({ to, message }: Envelope): void => this.#noteMessage('to', to, message);
-    free.forEach(tell);
-    sworn.forEach(tell);
-    if (beat === null) return;
-    this.#beat = { round: beat.round, at: state.now };
-    this.#noteBeat('to', 0, beat);
+    messages.forEach(tell);
+    messagesAfterSync.forEach(tell);
+    if (heartbeat === null) return;
+    this.#beat = { round: heartbeat.round, at: state.now };
+    this.#noteBeat('to', 0, heartbeat);
   }
 
   #noteBeat(way: Letter[1], peer: NodeId, { term, round }: Message<'Heartbeat'>): void {

@@ -7,10 +7,10 @@ import {
   type Work,
 } from '../../protocol/dashboard-events.ts';
 import type { EventFields, Topic } from '../../protocol/events.ts';
-import type { Outcome } from '../../raft/output.ts';
-import { heldBy } from '../../raft/state/progress.ts';
+import type { Output } from '../../raft/output.ts';
+import { trustedMatch } from '../../raft/state/progress.ts';
 import type { RaftState } from '../../raft/state/state.ts';
-import type { View } from '../../raft/state/status.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Member, Millis, NodeId } from '../../raft/types.ts';
 import type { LogStore } from '../../storage/log-store.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
@@ -47,8 +47,8 @@ export class Reporter {
   #topics: readonly string[] = [];
   #lookedAt: Millis = Number.NEGATIVE_INFINITY;
   #toldAt: Millis = Number.NEGATIVE_INFINITY;
-  #view: View | null = null;
-  #reported: View | null = null;
+  #view: RaftStatus | null = null;
+  #reported: RaftStatus | null = null;
   #applied = 0;
 
   constructor(chronicle: Chronicle) {
@@ -67,13 +67,13 @@ export class Reporter {
   }
 
   /** A node takes a turn at every heartbeat at least, so that reports need no timer of their own. */
-  onDecided(outcome: Outcome, world: ReporterContext, feed: Publisher): void {
-    const { view, state } = outcome;
+  onDecided(outcome: Output, world: ReporterContext, feed: Publisher): void {
+    const { status, state } = outcome;
     this.chronicle.onDecided(outcome);
     const now = world.clock.now();
     const past = this.#view;
-    this.#view = view;
-    const isNews = view.role !== past?.role || view.leader !== past.leader;
+    this.#view = status;
+    const isNews = status.role !== past?.role || status.leader !== past.leader;
     if (!isNews && now - this.#lookedAt < REPORT_MS) return;
     this.#lookedAt = now;
     const topics = world.network.subscribed(PAGE);
@@ -82,12 +82,12 @@ export class Reporter {
     if (topics.length === 0) return;
     if (news.happenings.length + news.letters.length > 0) feed.publish('page.news', news);
     const { applied } = world.machine;
-    const isCalm = view === this.#reported && applied === this.#applied;
+    const isCalm = status === this.#reported && applied === this.#applied;
     if (isCalm && now - this.#toldAt < CALM_MS) return;
-    this.#reported = view;
+    this.#reported = status;
     this.#applied = applied;
     this.#toldAt = now;
-    feed.publish('page.report', this.#report(view, state, world));
+    feed.publish('page.report', this.#report(status, state, world));
   }
 
   /** Whoever has come with a topic of its own gets to know what it has missed. */
@@ -102,7 +102,7 @@ export class Reporter {
     }
   }
 
-  #report(view: View, state: RaftState, world: ReporterContext): Report {
+  #report(view: RaftStatus, state: RaftState, world: ReporterContext): Report {
     const { machine, log, version } = world;
     const { role, term, leader, first, commit, last, configuration } = view;
     const { voters, outgoing, learners } = configuration;
@@ -130,7 +130,7 @@ export class Reporter {
   #others({ role, log }: RaftState): readonly ReportedFollower[] {
     if (role.name !== 'leader') return [];
     return [...role.progress].map(([id, progress]) => {
-      const held = heldBy(progress);
+      const held = trustedMatch(progress);
       const lacks = held === 0 ? null : log.last.index - held;
       return [id, lacks, this.chronicle.delays.get(id) ?? null];
     });

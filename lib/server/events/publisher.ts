@@ -18,9 +18,9 @@ import {
 import { Raw } from '../../protocol/msgpack/raw.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import type { Message } from '../../raft/message.ts';
-import type { Outcome } from '../../raft/output.ts';
-import { committedHistory } from '../../raft/state/configurations.ts';
-import type { View } from '../../raft/state/status.ts';
+import type { Output } from '../../raft/output.ts';
+import { committedClusterId } from '../../raft/state/configurations.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Millis } from '../../raft/types.ts';
 import type { Applied, Change } from '../../storage/state-machine.ts';
 import type { Link } from '../../transport/network.ts';
@@ -44,7 +44,7 @@ export class Feed {
   readonly #world: LoopWorld;
   #seq = 0;
   #isAnnounced = false;
-  #past: View | null = null;
+  #past: RaftStatus | null = null;
   readonly #newsOfVersion = versionNews();
   #commit = 0;
   #commitAt = Number.NEGATIVE_INFINITY;
@@ -71,32 +71,32 @@ export class Feed {
     this.publish(HEARTBEAT, beatFields(heartbeat, this.#world.identity));
   }
 
-  onDecided(outcome: Outcome): void {
-    const { view, release } = outcome;
+  onDecided(outcome: Output): void {
+    const { status, applyBatch } = outcome;
     const { machine, reporter } = this.#world;
     reporter?.onDecided(outcome, this.#world, this);
-    this.#installing = release?.install ?? this.#installing;
+    this.#installing = applyBatch?.install ?? this.#installing;
     const now = this.#world.clock.now();
     if (!this.#isAnnounced) this.#announce(now);
     const past = this.#past;
-    if (view !== past) {
-      this.#past = view;
-      const { role, term, leader } = view;
+    if (status !== past) {
+      this.#past = status;
+      const { role, term, leader } = status;
       if (role !== past?.role) this.publish('raft.role', { role, term });
       if (leader !== past?.leader) this.publish('raft.leader', { leader, term });
-      if (past && view.configuration !== past.configuration) {
-        const { members, joint, index } = membersOf(view);
+      if (past && status.configuration !== past.configuration) {
+        const { members, joint, index } = membersOf(status);
         this.publish('raft.members', { members, joint, index });
       }
-      const version = this.#newsOfVersion(past, view);
+      const version = this.#newsOfVersion(past, status);
       if (version) this.publish('cluster.version', version);
     }
     if (now - this.#markedAt >= MARK_INTERVAL_MS) this.#mark(now);
-    if (view.commit === this.#commit || now - this.#commitAt < COMMIT_INTERVAL_MS) return;
-    this.#commit = view.commit;
+    if (status.commit === this.#commit || now - this.#commitAt < COMMIT_INTERVAL_MS) return;
+    this.#commit = status.commit;
     this.#commitAt = now;
     const { applied, rev } = machine;
-    this.publish('raft.commit', { commit: view.commit, applied, rev });
+    this.publish('raft.commit', { commit: status.commit, applied, rev });
   }
 
   /** A node takes a turn at every heartbeat at least, so that marks need no timer of their own. */
@@ -105,7 +105,7 @@ export class Feed {
     this.#markedAt = now;
     this.#marks.watch(network.subscribed(MARK), network.subscribed(BATCH));
     this.#marks.skipTo(machine.rev);
-    const history = this.#past && committedHistory(this.#past);
+    const history = this.#past && committedClusterId(this.#past);
     const whose = history === null ? {} : { history };
     for (const { prefix, ...fields } of this.#marks.due()) {
       this.publish(markTopic(prefix), { ...fields, ...whose });

@@ -63,12 +63,12 @@ export class NodeSite {
   }
 
   get #leader(): number | null {
-    return this.counted.raftCounts.state?.view.leader ?? null;
+    return this.counted.raftCounts.state?.status.leader ?? null;
   }
 
   #status(): Status {
     const { state } = this.counted.raftCounts;
-    return this.#world && state ? statusOf(this.#world, state.view) : {};
+    return this.#world && state ? statusOf(this.#world, state.status) : {};
   }
 
   async #numbers(): Promise<Numbers> {

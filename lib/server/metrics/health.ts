@@ -73,7 +73,7 @@ const CHECKS: Readonly<Record<string, Finding>> = {
       ? null
       : 'it is no member of the cluster, and waits to be added',
 
-  leader: ({ view: { leader } }, { identity, raftCounts }, now) => {
+  leader: ({ status: { leader } }, { identity, raftCounts }, now) => {
     if (leader === null) {
       const since = secondsOf(now - (raftCounts?.leaderlessSince ?? now));
       return `it has known of no leader for ${since}: fewer than a majority of the voters reach each other, or they are electing`;
@@ -82,14 +82,14 @@ const CHECKS: Readonly<Record<string, Finding>> = {
     return `server ${leader} leads, and there is no connection to it`;
   },
 
-  database: ({ commit, heardCommit, log }, { machine, raftCounts }, now) => {
+  database: ({ commit, leaderCommit, log }, { machine, raftCounts }, now) => {
     const behind = now - (raftCounts?.freshAt ?? now);
     if (behind <= BEHIND_MS_MAX) return null;
     const { applied } = machine;
     if (behind === Number.POSITIVE_INFINITY) {
       return `it is being rebuilt: entry ${applied} of ${log.last.index} is applied`;
     }
-    const known = Math.max(commit, heardCommit.index);
+    const known = Math.max(commit, leaderCommit.index);
     return `its state is that of ${secondsOf(behind)} ago: entry ${applied} of ${known} is applied`;
   },
 
@@ -99,8 +99,8 @@ const CHECKS: Readonly<Record<string, Finding>> = {
     return `the thread that serves clients has stood still for ${secondsOf(seconds * 1000)}`;
   },
 
-  disk: ({ unstoredSince, settings }, _, now) => {
-    const waits = now - (unstoredSince ?? now);
+  disk: ({ unpersistedSince, settings }, _, now) => {
+    const waits = now - (unpersistedSince ?? now);
     if (waits < settings.diskStallMs) return null;
     return `its disk has not stored what it was given ${secondsOf(waits)} ago`;
   },

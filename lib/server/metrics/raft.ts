@@ -1,9 +1,9 @@
-import { versionOf } from '../../raft/membership/cluster-version.ts';
+import { enabledVersion } from '../../raft/membership/cluster-version.ts';
 import { peersOf } from '../../raft/membership/quorum.ts';
-import type { Outcome } from '../../raft/output.ts';
-import { heldBy } from '../../raft/state/progress.ts';
+import type { Output } from '../../raft/output.ts';
+import { trustedMatch } from '../../raft/state/progress.ts';
 import type { RaftState } from '../../raft/state/state.ts';
-import type { View } from '../../raft/state/status.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
 import type { Link } from '../../transport/network.ts';
 import { majority } from '../../util/majority.ts';
@@ -40,24 +40,24 @@ export class RaftCounts {
   /** What the database is to have next to be called fresh, and as of when. */
   #goal: Index | null = null;
   #goalAt: Millis = Number.NEGATIVE_INFINITY;
-  #view: View | null = null;
+  #view: RaftStatus | null = null;
   #leader: NodeId | null = null;
   /** Ends of runs that are not committed yet, oldest first. */
   readonly #runs: { readonly last: Index; readonly at: Millis }[] = [];
 
-  turned({ state, view }: Pick<Outcome, 'state' | 'view'>): void {
+  turned({ state, status }: Pick<Output, 'state' | 'status'>): void {
     this.state = state;
     const past = this.#view;
-    if (view === past) return;
-    this.#view = view;
-    if (view.leader !== null) this.leaderlessSince = null;
+    if (status === past) return;
+    this.#view = status;
+    if (status.leader !== null) this.leaderlessSince = null;
     else this.leaderlessSince ??= state.now;
-    if (view.leader !== null && view.leader !== this.#leader) {
+    if (status.leader !== null && status.leader !== this.#leader) {
       this.leaderChanges += 1;
-      this.#leader = view.leader;
+      this.#leader = status.leader;
     }
-    if (view.role === 'candidate' && view.term !== past?.term) this.elections += 1;
-    if (view.role === 'leader') this.#timeCommits(view, past, state.now);
+    if (status.role === 'candidate' && status.term !== past?.term) this.elections += 1;
+    if (status.role === 'leader') this.#timeCommits(status, past, state.now);
     else this.#runs.length = 0;
   }
 
@@ -69,17 +69,17 @@ export class RaftCounts {
   /** To be called now and then. @param applied the last entry that is in the database. */
   look(now: Millis, applied: Index): void {
     if (this.state === null) return;
-    const { log, commit, heardCommit } = this.state;
+    const { log, commit, leaderCommit } = this.state;
     this.#goal ??= log.last.index;
     // what the log held at the start may have been replaced by less
     const isFirst = this.freshAt === Number.NEGATIVE_INFINITY;
     if (applied < (isFirst ? Math.min(this.#goal, log.last.index) : this.#goal)) return;
     this.freshAt = isFirst ? now : this.#goalAt;
-    this.#goal = Math.max(commit, heardCommit.index);
+    this.#goal = Math.max(commit, leaderCommit.index);
     this.#goalAt = now;
   }
 
-  #timeCommits({ last, commit }: View, past: View | null, now: Millis): void {
+  #timeCommits({ last, commit }: RaftStatus, past: RaftStatus | null, now: Millis): void {
     let from = past?.commit ?? commit;
     if (last > (past?.last ?? last)) this.#runs.push({ last, at: now });
     for (let run = this.#runs[0]; run && run.last <= commit; run = this.#runs[0]) {
@@ -109,14 +109,16 @@ export function raftNumbers(counts: RaftCounts, now: Millis): Numbers {
 function stateNumbers(state: RaftState, now: Millis): Numbers {
   const { configuration, role, log, settings } = state;
   const followers = role.name === 'leader' ? [...role.progress] : [];
-  const silences = new Map(followers.map(([id, { heardAt }]) => [id, (now - heardAt) / 1000]));
+  const silences = new Map(
+    followers.map(([id, { lastContactAt }]) => [id, (now - lastContactAt) / 1000]),
+  );
   const isReached = (id: NodeId): boolean =>
     (silences.get(id) ?? 0) * 1000 < settings.electionMsMax;
   return {
-    raftmq_cluster_version: versionOf(configuration),
+    raftmq_cluster_version: enabledVersion(configuration),
     raftmq_voters: configuration.voters.length,
     raftmq_follower_lag_entries: followers.map(([follower, progress]) => {
-      return [{ follower }, log.last.index - heldBy(progress)];
+      return [{ follower }, log.last.index - trustedMatch(progress)];
     }),
     raftmq_follower_silence_seconds: by('follower', silences),
     raftmq_failures_tolerated: role.name === 'leader' ? spareVoters(state, isReached) : [],

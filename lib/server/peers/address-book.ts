@@ -1,6 +1,6 @@
 import type { Introduction, RefusalOfNode } from '../../protocol/peer/handshake.ts';
-import { isOn } from '../../raft/membership/cluster-version.ts';
-import type { View } from '../../raft/state/status.ts';
+import { isFeatureEnabled } from '../../raft/membership/cluster-version.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Member, Millis, NodeId } from '../../raft/types.ts';
 import type { LoopWorld, Places } from '../context.ts';
 
@@ -44,7 +44,7 @@ export function isAside(link: number): boolean {
 export class Peers {
   readonly #world: PeersWorld;
   /** By which it goes. */
-  view: View;
+  view: RaftStatus;
   readonly #members = new Map<NodeId, Member>();
   readonly #leaving = new Map<NodeId, { readonly member: Member; readonly until: Millis }>();
   /** Members that are not where the configuration says. */
@@ -62,11 +62,12 @@ export class Peers {
   #links = 0;
   #dialled = '';
 
-  constructor(world: PeersWorld, boot: View) {
+  constructor(world: PeersWorld, boot: RaftStatus) {
     this.#world = world;
     this.view = boot;
     const { origin = null, history = null } = world.identity;
-    const isRestored = origin !== null && history === null && isOn(boot.configuration, 'history');
+    const isRestored =
+      origin !== null && history === null && isFeatureEnabled(boot.configuration, 'clusterId');
     this.#kin = isRestored ? new Map() : null;
     this.#adopt(boot);
     this.#takeHints();
@@ -86,7 +87,7 @@ export class Peers {
     return this.#members.get(id) ?? null;
   }
 
-  follow(view: View): void {
+  follow(view: RaftStatus): void {
     const past = this.view;
     this.view = view;
     if (view.configuration === past.configuration) return;
@@ -106,7 +107,7 @@ export class Peers {
     return null;
   }
 
-  #adopt(view: View): void {
+  #adopt(view: RaftStatus): void {
     const members = this.#membersIn(view);
     const until = this.#world.clock.now() + FAREWELL_MS;
     const former = [...this.#members.values()];
@@ -131,7 +132,7 @@ export class Peers {
    * lost its disk since, and have been added anew, as this one may; so until an entry names this very
    * node it goes by the ids alone, or it might refuse the leader that brings it up.
    */
-  #membersIn({ configuration, configurations }: View): readonly Member[] {
+  #membersIn({ configuration, configurations }: RaftStatus): readonly Member[] {
     const { node, incarnation } = this.#world.identity;
     const isNamed = configurations.some(({ configuration: { members } }) => {
       return members.some((one) => one.id === node && isSame(one, incarnation));

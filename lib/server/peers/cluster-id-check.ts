@@ -1,6 +1,6 @@
 import type { Belongs } from '../../protocol/peer/handshake.ts';
-import { committedHistory } from '../../raft/state/configurations.ts';
-import type { View } from '../../raft/state/status.ts';
+import { committedClusterId } from '../../raft/state/configurations.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { LoopWorld } from '../context.ts';
 import type { Peers } from './address-book.ts';
@@ -34,8 +34,8 @@ export class ClusterIdCheck {
   }
 
   /** Adopts and persists a newly committed cluster ID. */
-  onConfigurationChanged(status: View): void {
-    const clusterId = committedHistory(status);
+  onConfigurationChanged(status: RaftStatus): void {
+    const clusterId = committedClusterId(status);
     if (clusterId === null || clusterId === this.#clusterId) return;
     this.#clusterId = clusterId;
     this.#peers.nameHistory();

@@ -1,5 +1,5 @@
 import type { Refused } from '../../protocol/peer/handshake.ts';
-import { howToSpeak } from '../../raft/membership/cluster-version.ts';
+import { upgradeAdvice } from '../../raft/membership/cluster-version.ts';
 import type { NodeId } from '../../raft/types.ts';
 
 /** Explains to the operator why a peer rejected node `self`, and what to do about it. */
@@ -28,5 +28,5 @@ export function describeReplacedQuorum(self: NodeId): string {
 }
 
 export function describeUnsupportedVersion(version: number, maxSupported: number): string {
-  return `unsupported cluster version: the cluster has switched to version ${version}, but this node supports at most version ${maxSupported}; ${howToSpeak(version)}`;
+  return `unsupported cluster version: the cluster has switched to version ${version}, but this node supports at most version ${maxSupported}; ${upgradeAdvice(version)}`;
 }

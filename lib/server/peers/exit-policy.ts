@@ -1,8 +1,8 @@
 import type { Refused } from '../../protocol/peer/handshake.ts';
-import { versionOf } from '../../raft/membership/cluster-version.ts';
+import { enabledVersion } from '../../raft/membership/cluster-version.ts';
 import { isQuorum } from '../../raft/membership/quorum.ts';
 import { committedConfiguration } from '../../raft/state/configurations.ts';
-import type { View } from '../../raft/state/status.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
 import { IdentityError } from '../../util/errors.ts';
 import type { LoopWorld } from '../context.ts';
@@ -51,7 +51,7 @@ export class ExitPolicy {
     this.#joiningFromIndex = context.isJoining ? context.peers.view.configurationIndex : null;
   }
 
-  onStatus({ leader, configurationIndex }: View): void {
+  onStatus({ leader, configurationIndex }: RaftStatus): void {
     if (leader !== null) this.#leaderlessSince = null;
     else if (this.#leaderlessSince === null) {
       this.#leaderlessSince = this.#context.clock.now();
@@ -64,8 +64,8 @@ export class ExitPolicy {
   }
 
   /** @throws {IdentityError} if the latest configuration, committed or not, is too new. */
-  exitIfVersionUnsupported({ configuration }: View): void {
-    const version = versionOf(configuration);
+  exitIfVersionUnsupported({ configuration }: RaftStatus): void {
+    const version = enabledVersion(configuration);
     const { maxSupported } = this.#context.versions;
     if (version <= maxSupported) return;
     throw new IdentityError(describeUnsupportedVersion(version, maxSupported));

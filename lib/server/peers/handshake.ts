@@ -6,10 +6,10 @@ import type {
   Speaks,
 } from '../../protocol/peer/handshake.ts';
 import type { Input } from '../../raft/input.ts';
-import { isOn, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
-import type { Forgetful, Outcome } from '../../raft/output.ts';
-import { isSameCommitted } from '../../raft/state/configurations.ts';
-import type { View } from '../../raft/state/status.ts';
+import { isFeatureEnabled, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import type { LogRegression, Output } from '../../raft/output.ts';
+import { hasSameCommittedConfiguration } from '../../raft/state/configurations.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Member, NodeId } from '../../raft/types.ts';
 import type { Link } from '../../transport/network.ts';
 import { type LogFields, type Logger, rateLimited } from '../../util/logger.ts';
@@ -43,7 +43,7 @@ export class Handshake {
   readonly #openLinks = new Set<number>();
   /** Hellos that are waiting for their sender's cluster ID report. */
   readonly #deferredHellos = new Map<NodeId, Introduction>();
-  #previousStatus: View;
+  #previousStatus: RaftStatus;
 
   /** @param submit passes an input to the Raft core. */
   constructor(context: LoopWorld, peers: Peers, submit: (input: Input) => void) {
@@ -70,16 +70,19 @@ export class Handshake {
     this.#onConfigurationChanged(peers.view);
   }
 
-  onOutput(output: Outcome): void {
-    const { view: status } = output;
+  onOutput(output: Output): void {
+    const { status } = output;
     const previous = this.#previousStatus;
     this.#previousStatus = status;
-    if (previous.configuration !== status.configuration || !isSameCommitted(previous, status)) {
+    if (
+      previous.configuration !== status.configuration ||
+      !hasSameCommittedConfiguration(previous, status)
+    ) {
       this.#onConfigurationChanged(status);
     }
     this.#exitPolicy.onStatus(status);
     this.#memberUpdater.onDecided(output);
-    for (const regression of output.forgetful) this.#sendLogRegression(regression);
+    for (const regression of output.logRegressions) this.#sendLogRegression(regression);
   }
 
   onLink({ peer: link, up }: Link): void {
@@ -109,7 +112,7 @@ export class Handshake {
     if (message.kind === 'Refused') this.#exitPolicy.onRejection(message);
   }
 
-  #onConfigurationChanged(status: View): void {
+  #onConfigurationChanged(status: RaftStatus): void {
     this.#exitPolicy.exitIfVersionUnsupported(status);
     this.#versions.onConfigurationChanged(status);
     this.#clusterIds.onConfigurationChanged(status);
@@ -260,10 +263,15 @@ export class Handshake {
   }
 
   /** Notifies a follower that has lost acknowledged entries, which only its leader can detect. */
-  #sendLogRegression({ id, owed: ackedIndex }: Forgetful): void {
+  #sendLogRegression({ id, ackedIndex }: LogRegression): void {
     const member = this.#peers.member(id);
     // An older binary cannot decode this rejection reason.
-    if (!member?.incarnation || !isOn(member, 'forgetful') || !this.#openLinks.has(id)) return;
+    if (
+      !member?.incarnation ||
+      !isFeatureEnabled(member, 'logRegression') ||
+      !this.#openLinks.has(id)
+    )
+      return;
     const { network, identity } = this.#context;
     const to = { from: id, cluster: identity.cluster, incarnation: member.incarnation };
     const details = { index: ackedIndex, version: OLDEST_VERSION, run: 0 };

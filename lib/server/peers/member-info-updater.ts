@@ -1,8 +1,12 @@
 import type { Introduction } from '../../protocol/peer/handshake.ts';
 import type { Input } from '../../raft/input.ts';
-import { NEWEST_VERSION, spokenBy, versionOf } from '../../raft/membership/cluster-version.ts';
-import type { Outcome } from '../../raft/output.ts';
-import type { View } from '../../raft/state/status.ts';
+import {
+  enabledVersion,
+  maxSupportedVersion,
+  NEWEST_VERSION,
+} from '../../raft/membership/cluster-version.ts';
+import type { Output } from '../../raft/output.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Member, NodeId } from '../../raft/types.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
 import type { LoopWorld } from '../context.ts';
@@ -24,8 +28,8 @@ export class Registrar {
   readonly #logger: Logger;
   readonly #heard = new Map<NodeId, Member>();
   /** What was looked at last, and needs no change. */
-  #settled: View['configuration'] | null = null;
-  #view: View | null = null;
+  #settled: RaftStatus['configuration'] | null = null;
+  #view: RaftStatus | null = null;
 
   constructor(world: LoopWorld, submit: (input: Input) => void) {
     this.#submit = submit;
@@ -47,17 +51,17 @@ export class Registrar {
     this.#look();
   }
 
-  onDecided({ view, refused }: Outcome): void {
-    const { configuration, configurationIndex } = view;
-    const own = refused.find(({ tokens }) => tokens.includes(REGISTRAR));
+  onDecided({ status, rejected }: Output): void {
+    const { configuration, configurationIndex } = status;
+    const own = rejected.find(({ requestIds }) => requestIds.includes(REGISTRAR));
     const isHeldUp = own?.reason === 'ConfigInProgress';
-    if (own?.reason === 'BadChange') this.#logger.warn('members.wrong', { reason: own.why });
+    if (own?.reason === 'BadChange') this.#logger.warn('members.wrong', { reason: own.detail });
     if (isHeldUp) this.#settled = null;
-    else if (view === this.#view) return;
-    const hasMoved = view.commit > (this.#view?.commit ?? -1);
+    else if (status === this.#view) return;
+    const hasMoved = status.commit > (this.#view?.commit ?? -1);
     // Only once it is committed: until then another change would be refused.
-    const isNews = configuration !== this.#settled && view.commit >= configurationIndex;
-    this.#view = view;
+    const isNews = configuration !== this.#settled && status.commit >= configurationIndex;
+    this.#view = status;
     // What was held up would be so again, unless this turn has committed something.
     if (isNews && (hasMoved || !isHeldUp)) this.#look();
   }
@@ -70,11 +74,11 @@ export class Registrar {
     this.#settled = configuration;
     const members = configuration.members.flatMap((member) => {
       const heard = this.#heard.get(member.id);
-      return heard && isOther(member, heard, versionOf(configuration)) ? [heard] : [];
+      return heard && isOther(member, heard, enabledVersion(configuration)) ? [heard] : [];
     });
     if (members.length === 0) return;
     const changes = members.map((member) => ({ kind: 'update', member }) as const);
-    this.#submit({ kind: 'Reconfigured', token: REGISTRAR, changes });
+    this.#submit({ kind: 'ReconfigureRequested', requestId: REGISTRAR, changes });
   }
 }
 
@@ -84,7 +88,7 @@ export class Registrar {
  * @param version that is switched on: what does not speak it is refused, and no news.
  */
 function isOther(member: Member, heard: Member, version: number): boolean {
-  if (!isSame(member, heard.incarnation ?? 0) || spokenBy(heard) < version) return false;
-  const isTold = spokenBy(member) === spokenBy(heard);
+  if (!isSame(member, heard.incarnation ?? 0) || maxSupportedVersion(heard) < version) return false;
+  const isTold = maxSupportedVersion(member) === maxSupportedVersion(heard);
   return member.incarnation === null || !isThere(member, heard) || !isTold;
 }

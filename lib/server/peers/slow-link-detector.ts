@@ -1,5 +1,5 @@
 import type { Mail } from '../../protocol/peer/envelope.ts';
-import type { Outcome } from '../../raft/output.ts';
+import type { Output } from '../../raft/output.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
 import type { LoopWorld } from '../context.ts';
 
@@ -16,7 +16,7 @@ const MIN_ROUND_TRIPS = 6;
 const RECOMMENDED_ROUND_TRIPS = [10, 20] as const;
 const ROUNDING_MS = 10;
 
-export type HeartbeatOutput = Pick<Outcome, 'beat' | 'view' | 'state'>;
+export type HeartbeatOutput = Pick<Output, 'heartbeat' | 'status' | 'state'>;
 type DetectorContext = Pick<LoopWorld, 'logger' | 'clock'>;
 
 /**
@@ -35,10 +35,10 @@ export class SlowLinkDetector {
   }
 
   onOutput(output: HeartbeatOutput): void {
-    if (output.view.term !== this.#latest?.view.term) this.#samples.clear();
+    if (output.status.term !== this.#latest?.status.term) this.#samples.clear();
     this.#latest = output;
-    if (!output.beat) return;
-    const { round } = output.beat;
+    if (!output.heartbeat) return;
+    const { round } = output.heartbeat;
     this.#heartbeats.set(round % TRACKED_ROUNDS, { round, sentAt: this.#context.clock.now() });
   }
 
@@ -46,8 +46,8 @@ export class SlowLinkDetector {
     if (this.#hasWarned || received.kind !== 'Received') return;
     const { from, message } = received;
     const latest = this.#latest;
-    if (message.kind !== 'HeartbeatReply' || latest?.view.role !== 'leader') return;
-    if (message.term !== latest.view.term) return;
+    if (message.kind !== 'HeartbeatReply' || latest?.status.role !== 'leader') return;
+    if (message.term !== latest.status.term) return;
     const heartbeat = this.#heartbeats.get(message.round % TRACKED_ROUNDS);
     // Rounds that confirm reads may be sent directly instead of being published, and are not timed.
     if (heartbeat?.round !== message.round) return;
@@ -59,9 +59,9 @@ export class SlowLinkDetector {
     if (count === SAMPLE_COUNT) this.#warnIfSlow(from, minMs, latest);
   }
 
-  #warnIfSlow(peer: NodeId, roundTripMs: Millis, { state, view }: HeartbeatOutput): void {
+  #warnIfSlow(peer: NodeId, roundTripMs: Millis, { state, status }: HeartbeatOutput): void {
     const { heartbeatMs, electionMsMin, electionMsMax } = state.settings;
-    const isVoter = view.configuration.voters.includes(peer);
+    const isVoter = status.configuration.voters.includes(peer);
     if (!isVoter || roundTripMs * MIN_ROUND_TRIPS <= electionMsMin) return;
     this.#hasWarned = true;
     const roundedMs = Math.round(roundTripMs / ROUNDING_MS) * ROUNDING_MS;

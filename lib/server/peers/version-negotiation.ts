@@ -1,7 +1,7 @@
 import type { Introduction, Speaks } from '../../protocol/peer/handshake.ts';
 import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { committedVersion } from '../../raft/state/configurations.ts';
-import type { View } from '../../raft/state/status.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { LoopWorld } from '../context.ts';
 
@@ -36,7 +36,7 @@ export class VersionNegotiation {
   }
 
   /** Persists a newly committed version, so that an older binary cannot open this node's data. */
-  onConfigurationChanged(status: View): void {
+  onConfigurationChanged(status: RaftStatus): void {
     const version = committedVersion(status);
     if (version === this.#clusterVersion) return;
     this.#clusterVersion = version;

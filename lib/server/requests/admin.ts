@@ -2,7 +2,7 @@ import { changesIn } from '../../protocol/client/command.ts';
 import { type Refusal, type Reply, type Request, refuse } from '../../protocol/client/request.ts';
 import { readUint } from '../../protocol/msgpack/scan.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
-import type { Refused } from '../../raft/output.ts';
+import type { RejectedRequests } from '../../raft/output.ts';
 import type { Millis } from '../../raft/types.ts';
 import type { Decided } from '../output-summary.ts';
 import { membersOf } from './local-queries.ts';
@@ -31,16 +31,20 @@ export class Administration {
   }
 
   /** Has the core do it: this node leads. */
-  ask({ token, asked, kind }: Pending): void {
+  ask({ token: requestId, asked, kind }: Pending): void {
     if (kind === 'transfer') {
       const to = (asked as Request).args.get('to');
-      this.#world.submit({ kind: 'TransferAsked', token, to: (to && readUint(to)) ?? null });
+      this.#world.submit({
+        kind: 'TransferRequested',
+        requestId,
+        to: (to && readUint(to)) ?? null,
+      });
       return;
     }
     const changes = changesIn(asked as Request);
     if (changes === null || 'ok' in changes) return;
-    this.#asked.add(token);
-    this.#world.submit({ kind: 'Reconfigured', token, changes });
+    this.#asked.add(requestId);
+    this.#world.submit({ kind: 'ReconfigureRequested', requestId, changes });
   }
 
   /** A client wants a snapshot of this very node, whether it leads or not. */
@@ -58,15 +62,16 @@ export class Administration {
 
   handOver(): void {
     this.isHandingOver = true;
-    this.#world.submit({ kind: 'TransferAsked', token: OWN_TOKEN, to: null });
+    this.#world.submit({ kind: 'TransferRequested', requestId: OWN_TOKEN, to: null });
   }
 
-  onDecided({ reconfigured, transferred, view }: Decided): void {
-    for (const { token } of reconfigured) {
-      if (this.#asked.delete(token)) this.#settle(token, { ok: true, ...membersOf(view) });
+  onDecided({ reconfigured, transferred, status }: Decided): void {
+    for (const { requestId } of reconfigured) {
+      if (this.#asked.delete(requestId))
+        this.#settle(requestId, { ok: true, ...membersOf(status) });
     }
-    for (const { tokens, leader, term } of transferred) {
-      for (const token of tokens) {
+    for (const { requestIds, leader, term } of transferred) {
+      for (const token of requestIds) {
         if (token === OWN_TOKEN) this.isHandingOver = false;
         else this.#settle(token, { ok: true, leader, term });
       }
@@ -74,7 +79,7 @@ export class Administration {
   }
 
   /** The core has refused what goes by `token`. @returns true if it is asked once more before that is told. */
-  holds(token: number, { reason }: Refused): boolean {
+  holds(token: number, { reason }: RejectedRequests): boolean {
     if (token === OWN_TOKEN) this.isHandingOver = false;
     const isTooEarly = this.#asked.delete(token) && reason === 'ConfigInProgress';
     const pending = this.#world.pending.find(token);

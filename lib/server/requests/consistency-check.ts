@@ -2,8 +2,8 @@ import { decodeReply, encodeRequest } from '../../protocol/client/request.ts';
 import { isUint } from '../../protocol/codec.ts';
 import { isObject } from '../../protocol/msgpack/decode.ts';
 import { type Answer, encodeForward } from '../../protocol/peer/envelope.ts';
-import { committedHistory } from '../../raft/state/configurations.ts';
-import type { View } from '../../raft/state/status.ts';
+import { committedClusterId } from '../../raft/state/configurations.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
 import type { Digest } from '../../storage/state-machine.ts';
 import type { DeskWorld } from './responder.ts';
@@ -35,7 +35,7 @@ export class DatabaseComparison {
     const newest = this.#world.machine.digests?.recent.at(-1)?.index ?? 0;
     if (newest === this.#newest || !view?.leader) return;
     const now = this.#world.clock.now();
-    const history = committedHistory(view);
+    const history = committedClusterId(view);
     if (now - this.#askedAt < INTERVAL_MS || history === null) return;
     this.#newest = newest;
     this.#askedAt = now;
@@ -73,7 +73,7 @@ export class DatabaseComparison {
   }
 }
 
-function othersOf({ leader, configuration }: View, own: NodeId): readonly NodeId[] {
+function othersOf({ leader, configuration }: RaftStatus, own: NodeId): readonly NodeId[] {
   if (leader !== null && leader !== own) return [leader];
   return configuration.members.map(({ id }) => id).filter((id) => id !== own);
 }

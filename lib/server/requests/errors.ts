@@ -1,14 +1,21 @@
 import { type Code, type Refusal, refuse } from '../../protocol/client/request.ts';
-import { REFUSALS, type RefusalReason, type Refused } from '../../raft/output.ts';
-import type { View } from '../../raft/state/status.ts';
+import {
+  type RaftRejectionReason,
+  REJECTION_MESSAGES,
+  type RejectedRequests,
+} from '../../raft/output.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 
-export function refusalOf({ reason, leader, why }: Refused, view: View | null): Refusal {
+export function refusalOf(
+  { reason, leader, detail }: RejectedRequests,
+  view: RaftStatus | null,
+): Refusal {
   if (reason === 'NotLeader') return notLeader(view, leader);
-  return refuse(CODES[reason], why ?? REFUSALS[reason]);
+  return refuse(CODES[reason], detail ?? REJECTION_MESSAGES[reason]);
 }
 
-const CODES: Readonly<Record<Exclude<RefusalReason, 'NotLeader'>, Code>> = {
+const CODES: Readonly<Record<Exclude<RaftRejectionReason, 'NotLeader'>, Code>> = {
   Busy: 'BUSY',
   Transferring: 'TRANSFERRING',
   ConfigInProgress: 'CONFIG_IN_PROGRESS',
@@ -20,7 +27,7 @@ const CODES: Readonly<Record<Exclude<RefusalReason, 'NotLeader'>, Code>> = {
 };
 
 /** Sends a client to whoever leads; `view` says where that is. */
-export function notLeader(view: View | null, leader: NodeId | null): Refusal {
+export function notLeader(view: RaftStatus | null, leader: NodeId | null): Refusal {
   const member = view?.configuration.members.find(({ id }) => id === leader);
   if (!member) return refuse('NO_LEADER', 'no leader is known at the moment: try again');
   const { id, client } = member;

@@ -7,15 +7,15 @@ import {
 } from '../../protocol/client/operations.ts';
 import { type Refusal, type Reply, refuse } from '../../protocol/client/request.ts';
 import type { EventFields } from '../../protocol/events.ts';
-import { spokenBy } from '../../raft/membership/cluster-version.ts';
+import { maxSupportedVersion } from '../../raft/membership/cluster-version.ts';
 import { isVoter } from '../../raft/membership/quorum.ts';
 import {
+  committedClusterId,
   committedConfiguration,
-  committedHistory,
   committedVersion,
-  isSameCommitted,
+  hasSameCommittedConfiguration,
 } from '../../raft/state/configurations.ts';
-import type { View } from '../../raft/state/status.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index } from '../../raft/types.ts';
 import type { Visitor } from '../../transport/authenticator.ts';
 import type { LoopWorld, ServiceWorld } from '../context.ts';
@@ -26,7 +26,7 @@ import { objectionIn } from './validate.ts';
 export function answerAbout(
   op: string,
   world: ServiceWorld,
-  view: View | null,
+  view: RaftStatus | null,
   asker: Visitor | null,
 ): Reply | Refusal | null {
   const { machine } = world;
@@ -51,7 +51,7 @@ function isAbout(op: string): op is About {
 const ANSWERS: {
   readonly [Name in About]: (
     world: ServiceWorld,
-    view: View,
+    view: RaftStatus,
     asker: Visitor | null,
   ) => Reply | Refusal;
 } = {
@@ -71,12 +71,12 @@ const ANSWERS: {
 };
 
 /** The members of the `status` reply (docs/protocol.md); also what the HTTP endpoint shows. */
-export function statusOf(world: LoopWorld | ServiceWorld, view: View) {
+export function statusOf(world: LoopWorld | ServiceWorld, view: RaftStatus) {
   const { identity, machine, clock, version, accessCounts } = world;
   const { role, term, leader, commit, last, first, snapshot } = view;
   const { configuration, configurationIndex } = view;
   const { outgoing, incoming } = world.snapshots?.traffic ?? new SnapshotTraffic();
-  const history = committedHistory(view) ?? identity.history ?? null;
+  const history = committedClusterId(view) ?? identity.history ?? null;
   return {
     node: identity.node,
     cluster: identity.cluster,
@@ -104,11 +104,11 @@ export function statusOf(world: LoopWorld | ServiceWorld, view: View) {
 }
 
 /** Who takes part, as this node sees it: what `members` replies, and `raft.members` tells. */
-export function membersOf(view: View) {
+export function membersOf(view: RaftStatus) {
   const { configuration, configurationIndex, catchingUp, commit } = view;
   const members = configuration.members.map((member) => {
     const role = isVoter(configuration, member.id) ? 'voter' : 'learner';
-    return { role, ...member, version: spokenBy(member) } as const;
+    return { role, ...member, version: maxSupportedVersion(member) } as const;
   });
   return {
     members,
@@ -125,11 +125,11 @@ export function membersOf(view: View) {
  * Tells of each view whether the cluster has switched on another version. A node that starts hears anew what was
  * committed before: what its log had then is no news.
  */
-export function versionNews(): (past: View | null, view: View) => VersionNews | null {
+export function versionNews(): (past: RaftStatus | null, view: RaftStatus) => VersionNews | null {
   let known: Index | null = null;
   return (past, view) => {
     known ??= view.last;
-    if (past === null || isSameCommitted(past, view)) return null;
+    if (past === null || hasSameCommittedConfiguration(past, view)) return null;
     const [from, to] = [committedVersion(past), committedVersion(view)];
     return from === to || committedConfiguration(view).index <= known ? null : { from, to };
   };

@@ -104,7 +104,11 @@ export class Reads {
   }
 
   #askCore(token: number, byLease: boolean): void {
-    this.#world.submit({ kind: 'Asked', tokens: [token], ...(byLease && { byLease }) });
+    this.#world.submit({
+      kind: 'ReadIndexRequested',
+      requestIds: [token],
+      ...(byLease && { byLease }),
+    });
   }
 
   /** Another node has reads, and takes us for the leader: our core knows whether we are. */

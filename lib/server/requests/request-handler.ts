@@ -1,7 +1,7 @@
 import { refuse } from '../../protocol/client/request.ts';
 import type { Mail } from '../../protocol/peer/envelope.ts';
-import type { Refused } from '../../raft/output.ts';
-import type { View } from '../../raft/state/status.ts';
+import type { RejectedRequests } from '../../raft/output.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { Applied } from '../../storage/state-machine.ts';
 import type { ClientMessage, Link } from '../../transport/network.ts';
@@ -46,7 +46,7 @@ export class Desk {
   readonly #reads: Reads;
   readonly #administration: Administration;
   readonly #comparison: DatabaseComparison;
-  #status: View | null = null;
+  #status: RaftStatus | null = null;
 
   constructor(outside: ServiceWorld, core: Pick<DeskWorld, 'submit' | 'snapshotter'>) {
     const pending = new PendingTable(outside.firstToken, outside.limits);
@@ -54,7 +54,7 @@ export class Desk {
     const replies = new Replies({ ...outside, linked });
     const exceptions = new RequestExceptions(outside);
     const answers = new Answers({ ...outside, pending, replies, exceptions });
-    const getStatus = (): View | null => this.#status;
+    const getStatus = (): RaftStatus | null => this.#status;
     const world = { ...outside, ...core, pending, linked, replies, answers, exceptions, getStatus };
     this.#world = world;
     this.#queue = new ReadQueue(world);
@@ -117,34 +117,34 @@ export class Desk {
   }
 
   onDecided(decided: Decided): void {
-    const { accepted, refused, readable, release, view } = decided;
+    const { accepted, rejected, readable, applyBatch, status } = decided;
     const past = this.#status;
-    this.#status = view;
-    if (release?.install) {
-      this.#queue.pause(release.install.index);
-      skipWrites(this.#world, release.install.index);
+    this.#status = status;
+    if (applyBatch?.install) {
+      this.#queue.pause(applyBatch.install.index);
+      skipWrites(this.#world, applyBatch.install.index);
     }
     this.#administration.onDecided(decided);
     for (const run of accepted) placeWrites(this.#world, run);
-    for (const refusal of refused) this.#onRefused(refusal);
-    for (const { tokens, index } of readable) this.#reads.onAnswered(tokens, index);
-    if (past?.role === 'leader' && !(view.role === 'leader' && view.term === past.term)) {
+    for (const refusal of rejected) this.#onRefused(refusal);
+    for (const { requestIds, index } of readable) this.#reads.onAnswered(requestIds, index);
+    if (past?.role === 'leader' && !(status.role === 'leader' && status.term === past.term)) {
       loseWrites(this.#world, past.commit, LOST);
       this.#administration.lose(LOST);
     }
-    if (past?.leader && past.leader !== view.leader) doubtLeader(this.#world, past.leader);
-    if (past?.leader !== view.leader) this.#reads.giveUp((leader) => leader !== view.leader);
+    if (past?.leader && past.leader !== status.leader) doubtLeader(this.#world, past.leader);
+    if (past?.leader !== status.leader) this.#reads.giveUp((leader) => leader !== status.leader);
     if (readable.length > 0) this.#queue.serve();
   }
 
-  #onRefused(refused: Refused): void {
+  #onRefused(refused: RejectedRequests): void {
     const refusal = refusalOf(refused, this.#status);
-    for (const token of refused.tokens) {
+    for (const token of refused.requestIds) {
       if (this.#administration.holds(token, refused)) continue;
       const pending = this.#world.pending.find(token);
       if (pending) this.#world.answers.give(pending, refusal);
     }
-    this.#reads.onAnswered(refused.tokens, null);
+    this.#reads.onAnswered(refused.requestIds, null);
   }
 
   /** Entries were applied: their clients are answered, and reads that waited for them served. */

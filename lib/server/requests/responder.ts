@@ -4,7 +4,7 @@ import { PACKED_BYTES_MAX } from '../../protocol/client/multi-request.ts';
 import { peekReply, type Refusal, type Reply } from '../../protocol/client/request.ts';
 import type { Answer } from '../../protocol/peer/envelope.ts';
 import type { Input } from '../../raft/input.ts';
-import type { View } from '../../raft/state/status.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { Keys } from '../../storage/state-machine.ts';
 import type { ServiceWorld } from '../context.ts';
@@ -25,7 +25,7 @@ export type DeskWorld = ServiceWorld & {
   /** Takes snapshots of this node; null if there are none. */
   readonly snapshotter: Pick<TakeSnapshots, 'take'> | null;
   /** Returns the latest Raft status, or null before the first turn. */
-  readonly getStatus: () => View | null;
+  readonly getStatus: () => RaftStatus | null;
 };
 
 const OK: Reply = { ok: true };

@@ -6,10 +6,10 @@ import {
   type Role,
 } from '../../protocol/client/operations.ts';
 import { type Refusal, type Request, refuse } from '../../protocol/client/request.ts';
-import { lacksHistory } from '../../raft/membership/cluster-id.ts';
+import { needsClusterId } from '../../raft/membership/cluster-id.ts';
 import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
-import { committedHistory, committedVersion } from '../../raft/state/configurations.ts';
-import type { View } from '../../raft/state/status.ts';
+import { committedClusterId, committedVersion } from '../../raft/state/configurations.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
 import type { Visitor } from '../../transport/authenticator.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
@@ -19,7 +19,7 @@ import type { Kind } from './pending.ts';
 type Checks = Pick<StateMachine, 'route' | 'check' | 'logTime'>;
 
 /** What has to be done with a request, or why it cannot be taken. */
-export function kindOf(request: Request, machine: Checks, view: View | null): Kind | Refusal {
+export function kindOf(request: Request, machine: Checks, view: RaftStatus | null): Kind | Refusal {
   const { op } = request;
   const kind = operationOf(op)?.kind;
   // it takes no arguments, and never minded any
@@ -48,12 +48,12 @@ export function kindOf(request: Request, machine: Checks, view: View | null): Ki
  */
 export function strangerTo(
   { history, op, session }: Pick<Request, 'history' | 'op' | 'session'>,
-  view: View,
+  view: RaftStatus,
 ): Refusal | null {
   const { configuration } = view;
   // the one that is effective is the committed one, if any client knows it
   if (history !== null && history !== configuration.history) {
-    const committed = committedHistory(view);
+    const committed = committedClusterId(view);
     if (committed !== null && committed !== history) {
       return refuse(
         'OTHER_HISTORY',
@@ -62,7 +62,7 @@ export function strangerTo(
     }
     if (committed === null && operationOf(op)?.kind !== 'about') return NOT_KNOWN;
   }
-  if (configuration.history !== undefined || !lacksHistory(configuration)) return null;
+  if (configuration.history !== undefined || !needsClusterId(configuration)) return null;
   const isInSession = session !== null && !isWithoutEffect(op);
   return isInSession || operationOf(op)?.prolongs ? NOT_BEGUN : null;
 }
@@ -92,7 +92,7 @@ const NOT_BEGUN = refuse(
  * @param check looks at the request as if that version were on.
  */
 export function objectionIn(
-  view: View | null,
+  view: RaftStatus | null,
   check: (version: number) => Refusal | null,
 ): Refusal | null {
   const version = view ? committedVersion(view) : OLDEST_VERSION;

@@ -1,7 +1,7 @@
 import { PlainRun } from '../../protocol/client/fast-batch.ts';
 import { type Refusal, refuse } from '../../protocol/client/request.ts';
 import type { Proposal } from '../../raft/input.ts';
-import type { Accepted } from '../../raft/output.ts';
+import type { AcceptedProposals } from '../../raft/output.ts';
 import type { Index } from '../../raft/types.ts';
 import { type Applied, replyTo } from '../../storage/state-machine.ts';
 import type { Pending } from './pending.ts';
@@ -27,17 +27,20 @@ export function propose(world: DeskWorld, writes: readonly Pending[]): void {
 }
 
 function createProposal({ machine }: DeskWorld, pending: Pending): Proposal {
-  const { token, asked, count } = pending;
+  const { token: requestId, asked, count } = pending;
   const isRun = asked instanceof PlainRun;
   const payloads = isRun && count > 1 ? asked.payloads : { payload: pending.frame(0) };
   // whether it begins or prolongs the life of something, as every write in a session does
   const timed = isRun ? asked.isInSession : machine.logTime?.isTimed(asked) === true;
-  return timed ? { token, ...payloads, timed } : { token, ...payloads };
+  return timed ? { requestId, ...payloads, timed } : { requestId, ...payloads };
 }
 
-export function placeWrites({ pending }: DeskWorld, { tokens, first }: Accepted): void {
-  for (let i = 0; i < tokens.length; ) {
-    const one = pending.find(tokens[i] as number);
+export function placeWrites(
+  { pending }: DeskWorld,
+  { requestIds, first }: AcceptedProposals,
+): void {
+  for (let i = 0; i < requestIds.length; ) {
+    const one = pending.find(requestIds[i] as number);
     if (one) pending.place(one, first + i);
     i += one?.count ?? 1;
   }

@@ -1,7 +1,7 @@
 import { encodeMail } from '../../protocol/peer/envelope.ts';
 import type { Message } from '../../raft/message.ts';
 import { committedVersion } from '../../raft/state/configurations.ts';
-import type { View } from '../../raft/state/status.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { LoopWorld, SnapshotWorld } from '../context.ts';
 import type { SnapshotNews } from './events.ts';
@@ -18,7 +18,7 @@ export type SnapshotContext = Omit<LoopWorld, 'snapshots'> &
   SnapshotWorld &
   SnapshotListener & {
     /** Returns the latest Raft status, which can change during any disk operation. */
-    readonly view: () => View;
+    readonly view: () => RaftStatus;
   };
 
 /** Returns false if the message was not queued, for example because the link is down. */

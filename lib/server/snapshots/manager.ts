@@ -1,6 +1,6 @@
 import { peersOf } from '../../raft/membership/quorum.ts';
-import type { Outcome, Shipment } from '../../raft/output.ts';
-import type { View } from '../../raft/state/status.ts';
+import type { Output, SnapshotAction } from '../../raft/output.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { SnapshotContext } from './context.ts';
 import { ReceiveSnapshots } from './receiver.ts';
@@ -16,9 +16,9 @@ export class SnapshotManager {
   readonly receiver: ReceiveSnapshots;
   readonly #context: SnapshotContext;
   readonly #senders = new Map<NodeId, SendSnapshot>();
-  #status: View;
+  #status: RaftStatus;
 
-  constructor(context: Omit<SnapshotContext, 'view'>, initialStatus: View) {
+  constructor(context: Omit<SnapshotContext, 'view'>, initialStatus: RaftStatus) {
     this.#status = initialStatus;
     this.#context = { ...context, view: () => this.#status };
     this.snapshotter = new TakeSnapshots(this.#context);
@@ -26,7 +26,7 @@ export class SnapshotManager {
   }
 
   /** Starts and stops outgoing transfers, and passes followers' replies to them. */
-  onOutput({ shipments: actions, view: status }: Outcome): void {
+  onOutput({ snapshotActions: actions, status }: Output): void {
     const previous = this.#status;
     this.#status = status;
     const isSameRole = status.role === previous.role && status.term === previous.term;
@@ -42,14 +42,14 @@ export class SnapshotManager {
   }
 
   /** Only the leader of the current term sends snapshots, and only to members. */
-  #stopObsoleteSenders(status: View): void {
+  #stopObsoleteSenders(status: RaftStatus): void {
     const followers = status.role === 'leader' ? peersOf(status.configuration, status.id) : [];
     for (const [to, { order }] of this.#senders) {
       if (!followers.includes(to) || order.term !== status.term) this.#stopSender(to);
     }
   }
 
-  #perform(action: Shipment): void {
+  #perform(action: SnapshotAction): void {
     if (action.kind === 'reply') this.#senders.get(action.from)?.onReply(action.message);
     if (action.kind !== 'send') return;
     this.#stopSender(action.to);

@@ -74,7 +74,7 @@ export class ReceiveSnapshots {
     const isWhole = (await receiving.finish()) === 'complete';
     if (isWhole) this.#reply(from, snapshot, snapshot.bytes, 'complete');
     else this.#reply(from, snapshot, 0, 'resume');
-    const inputs = isWhole ? [{ kind: 'Fetched', snapshot } as const] : [];
+    const inputs = isWhole ? [{ kind: 'SnapshotReceived', snapshot } as const] : [];
     return { kind: isWhole ? 'received' : 'damaged', snapshot, from, inputs };
   }
 

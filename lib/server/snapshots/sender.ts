@@ -1,5 +1,5 @@
 import type { Message } from '../../raft/message.ts';
-import type { Shipment } from '../../raft/output.ts';
+import type { SnapshotAction } from '../../raft/output.ts';
 import { Timer } from '../timer.ts';
 import { type SnapshotContext, sendToPeer } from './context.ts';
 import type { OutgoingSnapshot } from './transfers.ts';
@@ -7,7 +7,7 @@ import type { OutgoingSnapshot } from './transfers.ts';
 /** A word that nobody answers for so long is said again, in ms. */
 const PATIENCE_MS = 500;
 
-export type Order = Shipment & { readonly kind: 'send' };
+export type Order = SnapshotAction & { readonly kind: 'send' };
 
 /**
  * One snapshot on its way to one follower.
@@ -114,7 +114,7 @@ export class SendSnapshot {
   #end(ok: boolean): void {
     this.stop();
     const { to, term, snapshot } = this.order;
-    const inputs = [{ kind: 'Delivered', to, term, index: snapshot.index, ok } as const];
+    const inputs = [{ kind: 'SnapshotSendFinished', to, term, index: snapshot.index, ok } as const];
     this.#site.onEvent({ kind: ok ? 'sent' : 'lost', snapshot, to, inputs });
   }
 }

@@ -87,8 +87,8 @@ export class TakeSnapshots {
       this.#rest(snapshot, begunAt);
       if (snapshot === null) this.#failedAt = machine.applied;
       else if (snapshot !== past) {
-        const outgrown = outgrownBefore(snapshot.index, log, keepBytes);
-        const inputs = [{ kind: 'Snapshotted', snapshot, outgrown } as const];
+        const retentionIndex = outgrownBefore(snapshot.index, log, keepBytes);
+        const inputs = [{ kind: 'SnapshotCreated', snapshot, retentionIndex } as const];
         onEvent({ kind: 'taken', snapshot, inputs });
       }
       return snapshot;

@@ -9,7 +9,7 @@ import {
   type ReceivedItem,
 } from '../../protocol/peer/forwarded-batch.ts';
 import type { Input } from '../../raft/input.ts';
-import { copyRecords, type Entry, entryIn, recordBytes } from '../../raft/log/entry.ts';
+import { copyRecords, decodeEntry, type Entry, recordBytes } from '../../raft/log/entry.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import type { Index } from '../../raft/types.ts';
 import type { Change, CopiedState, Digesting, StateMachine } from '../../storage/state-machine.ts';
@@ -108,15 +108,15 @@ export type Progress = Pick<StateMachine, 'applied' | 'rev'> & {
 /** `T` without its largest bytes, which are packed; and of how many items they are, if they are no entries. */
 type Sealed<T> = { readonly value: T; readonly packed: Packed | null; readonly count?: number };
 
-export function sealDecided({ release, ...rest }: Decided): Sealed<Decided> {
-  const value = withOwnBytes({ ...rest, release: release && withoutEntries(release) });
-  const isEmpty = !release || release.entries.length === 0;
-  return { value, packed: isEmpty ? null : packEntries(release.entries) };
+export function sealDecided({ applyBatch, ...rest }: Decided): Sealed<Decided> {
+  const value = withOwnBytes({ ...rest, applyBatch: applyBatch && withoutEntries(applyBatch) });
+  const isEmpty = !applyBatch || applyBatch.entries.length === 0;
+  return { value, packed: isEmpty ? null : packEntries(applyBatch.entries) };
 }
 
 export function openDecided({ value, packed }: Sealed<Decided>): Decided {
-  if (!packed || !value.release) return value;
-  return { ...value, release: { ...value.release, entries: unpackEntries(packed) } };
+  if (!packed || !value.applyBatch) return value;
+  return { ...value, applyBatch: { ...value.applyBatch, entries: unpackEntries(packed) } };
 }
 
 export function packEntries(entries: readonly Entry[]): Packed {
@@ -130,7 +130,7 @@ export function unpackEntries(packed: Uint8Array): readonly Entry[] {
   const bytes = asBuffer(packed);
   const entries: Entry[] = [];
   for (let at = 0; at < bytes.length; at = (entries.at(-1) as Entry).end) {
-    entries.push(entryIn(bytes, at));
+    entries.push(decodeEntry(bytes, at));
   }
   return entries;
 }
@@ -160,7 +160,10 @@ export function sealInput(input: Input): Sealed<Input> {
   if (input.kind !== 'Proposed') return { value: withOwnBytes(input), packed: null };
   const nothing = new Uint8Array(0);
   const proposals = input.proposals.map((proposal) => ({ ...proposal, payload: nothing }));
-  const items = input.proposals.map(({ token, payload }) => ({ token, frame: payload }));
+  const items = input.proposals.map(({ requestId, payload }) => ({
+    token: requestId,
+    frame: payload,
+  }));
   return { value: { ...input, proposals }, ...packItems(items) };
 }
 

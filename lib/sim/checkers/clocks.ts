@@ -1,7 +1,7 @@
 import { holdsLease } from '../../raft/leader-lease.ts';
 import { payloadOf } from '../../raft/log/entry.ts';
-import { readClock } from '../../raft/log-clock.ts';
-import type { Outcome } from '../../raft/output.ts';
+import { decodeClock } from '../../raft/log-clock.ts';
+import type { Output } from '../../raft/output.ts';
 import type { Millis, NodeId, Term } from '../../raft/types.ts';
 import type { SimServer } from '../env/node.ts';
 import { rule } from '../violation.ts';
@@ -25,13 +25,13 @@ export class LogClock {
     this.#marked = now;
   }
 
-  seen(id: NodeId, { state: { now, role, hard }, write }: Outcome): void {
+  seen(id: NodeId, { state: { now, role, hard }, write }: Output): void {
     if (role.name === 'leader') this.#led = hard.term;
     if (write?.base) this.#marked = now;
     for (const entry of write?.entries ?? []) {
       const isOwn = entry.term === this.#led;
       if (entry.kind === 'clock' && isOwn) {
-        const ms = readClock(payloadOf(entry));
+        const ms = decodeClock(payloadOf(entry));
         const passed = now - this.#marked;
         const isAll = ms <= passed && ms > passed - ROUNDING_MS;
         rule(isAll, `n${id} writes that ${ms} ms have passed; it was ${passed}`);
@@ -60,5 +60,5 @@ function isFree({ state, host }: SimServer): boolean {
   // who is busy votes for nobody before that is over
   if (state === null || host.aheadMs > 0) return false;
   const { role, settings } = state;
-  return role.name !== 'follower' || host.now() - role.heardAt >= settings.electionMsMin;
+  return role.name !== 'follower' || host.now() - role.lastContactAt >= settings.electionMsMin;
 }

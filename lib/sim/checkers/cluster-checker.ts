@@ -5,8 +5,8 @@ import { encodeMail, OPCODES } from '../../protocol/peer/envelope.ts';
 import type { Turn } from '../../raft/input.ts';
 import type { Entry } from '../../raft/log/entry.ts';
 import { isMember, votersOnly } from '../../raft/membership/quorum.ts';
-import { SWORN } from '../../raft/message.ts';
-import type { Outcome, Write } from '../../raft/output.ts';
+import { REQUIRES_SYNC } from '../../raft/message.ts';
+import type { LogWrite, Output } from '../../raft/output.ts';
 import { committedVersion } from '../../raft/state/configurations.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { Configuration, EntryId, Index, NodeId } from '../../raft/types.ts';
@@ -27,8 +27,8 @@ const READ_BYTES = 1 << 20;
 
 /** Kinds of mail that have to wait for the disk, as numbers of the wire. */
 const SWORN_KINDS: ReadonlySet<number> = new Set(
-  Object.entries(SWORN).flatMap(([kind, isSworn]) =>
-    isSworn ? [OPCODES[kind as keyof typeof SWORN]] : [],
+  Object.entries(REQUIRES_SYNC).flatMap(([kind, isSworn]) =>
+    isSworn ? [OPCODES[kind as keyof typeof REQUIRES_SYNC]] : [],
   ),
 );
 
@@ -145,7 +145,7 @@ class Case implements Watched {
   /** Revs of the snapshots that it was to install: changes may go on after each of them. */
   #jumps: number[] = [];
   /** Writes that the disk has been given and has not confirmed. */
-  #begun: readonly Write[] = [];
+  #begun: readonly LogWrite[] = [];
 
   constructor(judge: Judge, id: NodeId) {
     this.#judge = judge;
@@ -186,17 +186,25 @@ class Case implements Watched {
   }
 
   /** A turn was taken, and nothing of it is carried out yet. */
-  seen(turn: Turn, outcome: Outcome): void {
+  seen(turn: Turn, outcome: Output): void {
     const { id } = this;
     const { places, oracle, hasReturned } = this.#judge;
-    const { state, write, release, sworn, free, alarms, forgetful } = outcome;
+    const {
+      state,
+      write,
+      applyBatch,
+      messagesAfterSync,
+      messages,
+      protocolErrors,
+      logRegressions,
+    } = outcome;
     // whoever could say what is not true is a stranger, and strangers are not heard
-    const isBlamed = forgetful.every((one) => hasReturned.has(one.id));
-    const isTrue = isBlamed && alarms.length === forgetful.length;
-    rule(isTrue, `n${id} is told what cannot be true: ${alarms.join()}`);
-    if (release?.install) {
-      this.log = this.#judge.upTo(release.install);
-      this.#jumps.push(release.install.rev);
+    const isBlamed = logRegressions.every((one) => hasReturned.has(one.id));
+    const isTrue = isBlamed && protocolErrors.length === logRegressions.length;
+    rule(isTrue, `n${id} is told what cannot be true: ${protocolErrors.join()}`);
+    if (applyBatch?.install) {
+      this.log = this.#judge.upTo(applyBatch.install);
+      this.#jumps.push(applyBatch.install.rev);
     }
     this.log.put(write?.entries ?? []);
     const before = this.#facts as Facts;
@@ -208,8 +216,8 @@ class Case implements Watched {
     const version = committedVersion(state);
     oracle.versions.uses(id, version);
     if (state.snapshot) oracle.versions.holds(id, state.snapshot);
-    for (const envelope of free) oracle.leaves(this, { envelope, proof: null });
-    for (const envelope of sworn) {
+    for (const envelope of messages) oracle.leaves(this, { envelope, proof: null });
+    for (const envelope of messagesAfterSync) {
       const { message: m } = envelope;
       const isProof =
         m.kind === 'AppendEntriesReply' && m.result === 'matched' && m.term === state.hard.term;
@@ -249,7 +257,7 @@ class Case implements Watched {
     this.#published = rev;
   }
 
-  begun(writes: readonly Write[]): void {
+  begun(writes: readonly LogWrite[]): void {
     rule(this.#begun.length === 0, `n${this.id} begins a commit before the last one is over`);
     this.#begun = writes;
   }

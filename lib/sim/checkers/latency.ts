@@ -146,7 +146,7 @@ async function restarted(peace: Peace, chance: Chance): Promise<void> {
   const restart = async (): Promise<void> => {
     follower.kill();
     follower.start();
-    const isLed = (): boolean => follower.isServing && follower.state?.view.leader !== null;
+    const isLed = (): boolean => follower.isServing && follower.state?.status.leader !== null;
     await peace.run(peace.leaderMs, isLed);
   };
   await restart();
@@ -193,7 +193,7 @@ async function partlyConnected(peace: Peace, chance: Chance): Promise<void> {
   const unled = (): string | null => {
     const leaders = core.filter(({ isLeader }) => isLeader);
     if (leaders.length !== 1) return `${leaders.length} servers lead`;
-    return hub.state?.view.leader === leaders[0]?.id ? null : `n${hub.id} follows nobody`;
+    return hub.state?.status.leader === leaders[0]?.id ? null : `n${hub.id} follows nobody`;
   };
   // a leader that has lost its quorum does not know it yet
   await peace.run(sim.plan.network.detectMs + peace.elections(NOTICED_ELECTIONS));

@@ -1,6 +1,6 @@
 import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { isMember } from '../../raft/membership/quorum.ts';
-import { committedVersion, isOut } from '../../raft/state/configurations.ts';
+import { committedVersion, hasLostVote } from '../../raft/state/configurations.ts';
 import type { Configuration, Millis, NodeId } from '../../raft/types.ts';
 import { majority } from '../../util/majority.ts';
 import type { SimServer } from '../env/node.ts';
@@ -221,14 +221,14 @@ function findUnrest({ sim, core }: Peace): string | null {
   const state = leader?.state;
   if (state?.role.name !== 'leader') return 'nobody leads';
   if (state.configuration.outgoing.length > 0) return 'the configuration is joint';
-  if (isOut(state)) return `n${leader?.id} is out, and hands over`;
+  if (hasLostVote(state)) return `n${leader?.id} is out, and hands over`;
   if (sim.clients.open > 0) return `${sim.clients.open} requests have no answer`;
   for (const server of core) {
     const { id, state: its, machine, isServing } = server;
     if (isSpare(id) && !isMember(state.configuration, id)) continue;
     if (!server.isKnownTo(state)) return `what n${id} speaks is not written down`;
     if (!isServing || !its || server.isLeaving) return `n${id} does not serve`;
-    if (its.view.leader !== leader?.id) return `n${id} knows no leader`;
+    if (its.status.leader !== leader?.id) return `n${id} knows no leader`;
     const { last } = its.log;
     if (its.hard.term !== state.hard.term) return `n${id} is in term ${its.hard.term}`;
     if (last.index !== state.log.last.index) return `the log of n${id} ends at ${last.index}`;

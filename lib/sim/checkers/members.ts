@@ -1,11 +1,11 @@
 import type { Facts } from '../../diagnostics/invariants.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import {
+  enabledVersion,
   forSnapshot,
-  isOn,
+  isFeatureEnabled,
+  maxSupportedVersion,
   OLDEST_VERSION,
-  spokenBy,
-  versionOf,
 } from '../../raft/membership/cluster-version.ts';
 import { isMember } from '../../raft/membership/quorum.ts';
 import type { RaftState } from '../../raft/state/state.ts';
@@ -32,7 +32,8 @@ export function judgeMembers(
 ): void {
   const { index, configuration } = state.configurations.at(-1) as ConfigurationAt;
   const known = log.latest;
-  const isVague = isOfSnapshot(index, state.log) && !isOn(configuration, 'configurationIndex');
+  const isVague =
+    isOfSnapshot(index, state.log) && !isFeatureEnabled(configuration, 'configurationIndex');
   const isIts = isVague ? index >= known.index : index === known.index;
   rule(isIts, `n${id} goes by the configuration of ${index}, its log by another`);
   const isSaid = known.index === 0 || isAlike(configuration, known.configuration);
@@ -40,7 +41,10 @@ export function judgeMembers(
   const hadPart = log.configurations.some(
     (one) => one.index <= state.commit && isMember(one.configuration, id),
   );
-  rule(!state.view.isRemoved || hadPart, `n${id} takes itself for removed, and never was a member`);
+  rule(
+    !state.status.isRemoved || hadPart,
+    `n${id} takes itself for removed, and never was a member`,
+  );
   if (state.role.name !== 'leader' || before.role !== 'leader') return;
   if (before.hard.term !== state.hard.term || index <= before.last.index) return;
   const all = log.since(before.last.index);
@@ -131,11 +135,11 @@ export class Versions {
 
   /** A leader appends a configuration after another. */
   follows(past: Configuration, { index, configuration }: ConfigurationAt): void {
-    const [before, version] = [versionOf(past), versionOf(configuration)];
+    const [before, version] = [enabledVersion(past), enabledVersion(configuration)];
     const told = `the configuration at ${index} has version ${version}`;
     for (const member of configuration.members) {
       const { id } = member;
-      const spoken = spokenBy(member);
+      const spoken = maxSupportedVersion(member);
       const isTold = member.version !== undefined;
       rule(version === before || isTold, `${told}, and n${id} has not told what it speaks`);
       // whoever is not heard to say more is taken for the oldest
@@ -146,7 +150,7 @@ export class Versions {
   }
 
   commits(configuration: Configuration): void {
-    this.#committed = Math.max(this.#committed, versionOf(configuration));
+    this.#committed = Math.max(this.#committed, enabledVersion(configuration));
   }
 
   /** A server goes by what it knows to be switched on. */
@@ -159,7 +163,7 @@ export class Versions {
   /** Before version 2 programs make the label of a snapshot anew without what members speak. */
   holds(id: NodeId, { configuration, index }: Snapshot): void {
     const isFree = configuration.members.every(({ version }) => version === undefined);
-    const isRead = versionOf(configuration) > OLDEST_VERSION || isFree;
+    const isRead = enabledVersion(configuration) > OLDEST_VERSION || isFree;
     rule(isRead, `the snapshot of n${id} at ${index} holds what members speak`);
   }
 

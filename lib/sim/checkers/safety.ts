@@ -1,7 +1,7 @@
 import type { Facts } from '../../diagnostics/invariants.ts';
 import { isVoter } from '../../raft/membership/quorum.ts';
 import type { Envelope, Message } from '../../raft/message.ts';
-import type { Outcome } from '../../raft/output.ts';
+import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { Configuration, HardState, Index, NodeId, Term } from '../../raft/types.ts';
 import { rule } from '../violation.ts';
@@ -65,17 +65,17 @@ export class Oracle {
   }
 
   /** Judges one turn of one server; its log shows what the turn wrote already. */
-  judge(server: Watched, before: Facts, outcome: Outcome): void {
-    const { state, view, write, free, beat, reconfigured } = outcome;
+  judge(server: Watched, before: Facts, outcome: Output): void {
+    const { state, status, write, messages, heartbeat, reconfigured } = outcome;
     const { id } = server;
     const { role } = state;
     const leader = role.name === 'follower' ? role.leader : role.name === 'leader' ? id : null;
-    rule(view.leader === leader, `n${id} tells that n${view.leader} leads`);
+    rule(status.leader === leader, `n${id} tells that n${status.leader} leads`);
     if (state.hard.term > before.hard.term) this.#isKnownTerm(id, state.hard);
-    for (const { message } of free) {
+    for (const { message } of messages) {
       if (message.kind === 'AppendEntries') this.#leads(id, message.term);
     }
-    if (beat) this.#leads(id, beat.term);
+    if (heartbeat) this.#leads(id, heartbeat.term);
     for (const { index, term } of write?.entries ?? []) this.#matches(server, index, term);
     if (state.role.name === 'leader') {
       this.#leads(id, state.hard.term);

@@ -2,12 +2,12 @@ import { type NodeHandle, type NodeListener, startNode } from '../../../streams/
 import type { Identity } from '../../protocol/peer/envelope.ts';
 import type { Turn } from '../../raft/input.ts';
 import {
+  enabledVersion,
+  maxSupportedVersion,
   NEWEST_VERSION,
   OLDEST_VERSION,
-  spokenBy,
-  versionOf,
 } from '../../raft/membership/cluster-version.ts';
-import type { Outcome } from '../../raft/output.ts';
+import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { Index, NodeId } from '../../raft/types.ts';
 import { bootState } from '../../server/boot.ts';
@@ -92,15 +92,15 @@ export class SimServer {
   /** True if the cluster has written down what its program speaks, as another server has it. */
   isKnownTo({ configuration }: RaftState): boolean {
     const member = configuration.members.find(({ id }) => id === this.id);
-    return member === undefined || spokenBy(member) === this.#speaks;
+    return member === undefined || maxSupportedVersion(member) === this.#speaks;
   }
 
   /** True if it has on disk, for good, who the other server is. */
   knows({ id }: SimServer): boolean {
     if (!this.state) return false;
-    const { configuration, view, commit, log } = this.state;
+    const { configuration, status, commit, log } = this.state;
     const member = configuration.members.find((one) => one.id === id);
-    const isForGood = Math.min(commit, log.stored) >= view.configurationIndex;
+    const isForGood = Math.min(commit, log.persisted) >= status.configurationIndex;
     return isForGood && member !== undefined && member.incarnation !== null;
   }
 
@@ -161,7 +161,7 @@ export class SimServer {
     this.machine = recovered.machine;
     const boot = this.#stateAtStart(recovered);
     this.#directory.hasLog = true;
-    refuseIfOutdated('its log', versionOf(boot.configuration), version);
+    refuseIfOutdated('its log', enabledVersion(boot.configuration), version);
     this.state = boot;
     this.#sim.look(() => {
       judge.of(this.id)?.began(boot);
@@ -270,7 +270,7 @@ export class SimServer {
     };
   }
 
-  #show(turn: Turn, outcome: Outcome): void {
+  #show(turn: Turn, outcome: Output): void {
     const { tally, judge, plan, servers } = this.#sim;
     tally.turns += 1;
     tally.inputs += turn.inputs.length;

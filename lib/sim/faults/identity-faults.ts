@@ -43,7 +43,7 @@ export async function comeBackOlder(peace: Peace): Promise<void> {
   /** So much it must hold, as the leader knows. */
   const owed = (): Index => {
     const role = leader.state?.role;
-    return role?.name === 'leader' ? (role.progress.get(server.id)?.owed ?? 0) : 0;
+    return role?.name === 'leader' ? (role.progress.get(server.id)?.ackedIndex ?? 0) : 0;
   };
   const isOwed = (): boolean => owed() > index;
   for (let i = 0; i < REQUESTS_MAX && !isOwed(); i += 1) {

@@ -1,5 +1,5 @@
 import { NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
-import type { Outcome } from '../../raft/output.ts';
+import type { Output } from '../../raft/output.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
 import type { Visitor } from '../../transport/authenticator.ts';
 import type { Link } from '../env/connections.ts';
@@ -197,9 +197,9 @@ export class Trouble {
    * Isolates a leader from its peers in the turn in which it commits a write. Clients still receive the
    * acknowledgement, so the next leader starts with a commit index that is behind an acknowledged write.
    */
-  #cutOnCommit(id: NodeId, { view, release }: Outcome): void {
-    if (this.#isOver || this.#commitCuts.length === 0 || view.role !== 'leader') return;
-    if (!release?.entries.some(({ kind, term }) => kind === 'command' && term === view.term))
+  #cutOnCommit(id: NodeId, { status, applyBatch }: Output): void {
+    if (this.#isOver || this.#commitCuts.length === 0 || status.role !== 'leader') return;
+    if (!applyBatch?.entries.some(({ kind, term }) => kind === 'command' && term === status.term))
       return;
     const ms = this.#commitCuts.shift() as Millis;
     if (!this.#cut(ms, (from, to) => from === id || to === id)) return;

@@ -1,4 +1,4 @@
-import { OLDEST_VERSION, versionOf } from '../../raft/membership/cluster-version.ts';
+import { enabledVersion, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { isMember } from '../../raft/membership/quorum.ts';
 import type { Configuration, NodeId } from '../../raft/types.ts';
 import type { SimServer } from '../env/node.ts';
@@ -130,7 +130,7 @@ export class Operators {
 function addition({ id, incarnation, version }: SimServer, leader: SimServer): object {
   const { peer, client, events } = memberOf(id);
   const known = leader.state?.configuration;
-  const takesVersion = known !== undefined && versionOf(known) > OLDEST_VERSION;
+  const takesVersion = known !== undefined && enabledVersion(known) > OLDEST_VERSION;
   const node = { id, peer, client, events, incarnation, ...(takesVersion && { version }) };
   return { op: 'add', node };
 }

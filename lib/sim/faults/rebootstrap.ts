@@ -1,4 +1,4 @@
-import { committedHistory } from '../../raft/state/configurations.ts';
+import { committedClusterId } from '../../raft/state/configurations.ts';
 import type { SimServer } from '../env/node.ts';
 import type { Ask } from '../history/operation.ts';
 import { changed, type Plan } from '../plan.ts';
@@ -55,7 +55,7 @@ export async function foundAnew(old: Simulation): Promise<void> {
 
 /** Null if some server that runs knows of none yet. */
 function historyOf({ servers }: Simulation): number | null {
-  const all = servers.flatMap(({ state }) => (state ? [committedHistory(state)] : []));
+  const all = servers.flatMap(({ state }) => (state ? [committedClusterId(state)] : []));
   return all.includes(null) ? null : (all[0] ?? null);
 }
 

@@ -2,7 +2,7 @@ import { tellMessage } from '../../diagnostics/format.ts';
 import { decodeBeat } from '../../protocol/events.ts';
 import { decodeMail, type OPCODES } from '../../protocol/peer/envelope.ts';
 import type { Turn } from '../../raft/input.ts';
-import type { Outcome } from '../../raft/output.ts';
+import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { RoleName } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId, Term } from '../../raft/types.ts';
@@ -85,12 +85,12 @@ export class Recording implements Watcher {
     this.#end = at;
   }
 
-  turn(at: Millis, id: NodeId, _: Turn, { view }: Outcome): void {
-    this.#stand(at, id, view.role, view.term);
+  turn(at: Millis, id: NodeId, _: Turn, { status }: Output): void {
+    this.#stand(at, id, status.role, status.term);
     const before = this.#committed.get(id) ?? 0;
-    this.#committed.set(id, view.commit);
-    if (view.commit === before || view.role !== 'leader') return;
-    const all = before + 1 === view.commit ? view.commit : `${before + 1}..${view.commit}`;
+    this.#committed.set(id, status.commit);
+    if (status.commit === before || status.role !== 'leader') return;
+    const all = before + 1 === status.commit ? status.commit : `${before + 1}..${status.commit}`;
     this.#marks.push({ at, id, kind: 'commit', text: `n${id} commits ${all}` });
   }
 

@@ -2,7 +2,7 @@ import { tellNews } from '../../diagnostics/explain.ts';
 import { tellOutcome } from '../../diagnostics/format.ts';
 import { type Facts, factsOf } from '../../diagnostics/invariants.ts';
 import type { Turn } from '../../raft/input.ts';
-import type { Outcome } from '../../raft/output.ts';
+import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
 import type { Violation } from '../violation.ts';
@@ -65,19 +65,19 @@ export class Story implements Watcher {
     this.#tell(at, 'event', `n${id} ${line}`);
   }
 
-  turn(at: Millis, id: NodeId, turn: Turn, outcome: Outcome): void {
+  turn(at: Millis, id: NodeId, turn: Turn, outcome: Output): void {
     const before = this.#pasts.get(id);
     this.#pasts.set(id, factsOf(outcome.state));
     if (!before) return;
-    const { view, state, alarms } = outcome;
-    const { role, term, commit } = view;
+    const { status, state, protocolErrors } = outcome;
+    const { role, term, commit } = status;
     const hasOffice = role === 'leader';
     const isNew = role !== before.role || term !== before.hard.term;
     const isEvent = hasOffice !== (before.role === 'leader') || state.log.epoch > before.epoch;
     const who = isNew ? tellStand({ at, id, role, term }) : `n${id}`;
     const news = tellNews(before, turn, outcome);
     for (const why of news) this.#tell(at, isEvent ? 'event' : 'step', `${who}: ${why}`);
-    for (const alarm of alarms) this.#tell(at, 'event', `n${id} is alarmed: ${alarm}`);
+    for (const alarm of protocolErrors) this.#tell(at, 'event', `n${id} is alarmed: ${alarm}`);
     for (const line of tellOutcome(outcome)) {
       // beats repeat what is said of entries elsewhere
       if (!line.includes('Heartbeat')) this.#tell(at, 'detail', `n${id} ${line}`);

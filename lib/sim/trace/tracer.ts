@@ -1,6 +1,6 @@
 import { tellInput, tellOutcome, tellState } from '../../diagnostics/format.ts';
 import type { Turn } from '../../raft/input.ts';
-import type { Outcome } from '../../raft/output.ts';
+import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
 import type { Party } from '../env/connections.ts';
@@ -10,7 +10,7 @@ export type Watcher = {
   readonly began?: (at: Millis, id: NodeId, state: RaftState) => void;
   readonly ended?: (at: Millis, id: NodeId) => void;
   /** A turn was taken; nothing of it is carried out yet. */
-  readonly turn?: (at: Millis, id: NodeId, turn: Turn, outcome: Outcome) => void;
+  readonly turn?: (at: Millis, id: NodeId, turn: Turn, outcome: Output) => void;
   /** A server hands mail, or a beat, to the network. */
   readonly sent?: (at: Millis, from: NodeId, to: NodeId, frames: readonly Uint8Array[]) => void;
   /** Mail or a beat has reached a server, whole or not. */
@@ -40,9 +40,14 @@ export class Fingerprint implements Watcher {
     this.#mix(at * 1000, id, hard.term, log.last.index);
   }
 
-  turn(at: Millis, id: NodeId, { inputs }: Turn, { view, free, sworn, wakeAt }: Outcome): void {
-    this.#mix(at * 1000, id, inputs.length, view.term, view.commit, view.last);
-    this.#mix(free.length, sworn.length, wakeAt * 1000);
+  turn(
+    at: Millis,
+    id: NodeId,
+    { inputs }: Turn,
+    { status, messages, messagesAfterSync, wakeAt }: Output,
+  ): void {
+    this.#mix(at * 1000, id, inputs.length, status.term, status.commit, status.last);
+    this.#mix(messages.length, messagesAfterSync.length, wakeAt * 1000);
   }
 
   arrived(at: Millis, from: Party, to: NodeId, frames: readonly Uint8Array[]): void {
@@ -64,7 +69,7 @@ export class Transcript implements Watcher {
     this.noted(at, id, `begins: ${tellState(state)}`);
   }
 
-  turn(at: Millis, id: NodeId, { inputs }: Turn, outcome: Outcome): void {
+  turn(at: Millis, id: NodeId, { inputs }: Turn, outcome: Output): void {
     for (const input of inputs) this.noted(at, id, `< ${tellInput(input)}`);
     for (const line of tellOutcome(outcome)) this.noted(at, id, `  ${line}`);
     this.noted(at, id, `= ${tellState(outcome.state)}`);

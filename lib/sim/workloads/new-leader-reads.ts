@@ -1,5 +1,5 @@
 import type { Turn } from '../../raft/input.ts';
-import type { Outcome } from '../../raft/output.ts';
+import type { Output } from '../../raft/output.ts';
 import type { Millis, NodeId, Term } from '../../raft/types.ts';
 import type { Simulation } from '../simulation.ts';
 import type { Watcher } from '../trace/tracer.ts';
@@ -20,15 +20,16 @@ export class NewLeaderReads implements Watcher {
     this.#sim = sim;
   }
 
-  turn(_: Millis, id: NodeId, { inputs }: Turn, { view }: Outcome): void {
-    if (view.role !== 'leader' || view.hasCommitted) return;
+  turn(_: Millis, id: NodeId, { inputs }: Turn, { status }: Output): void {
+    if (status.role !== 'leader' || status.hasCommitted) return;
     const { agenda, clients, judge } = this.#sim;
-    if (this.#terms.get(id) !== view.term) {
-      this.#terms.set(id, view.term);
+    if (this.#terms.get(id) !== status.term) {
+      this.#terms.set(id, status.term);
       // The read is a separate event, so that the node's turn finishes first.
       agenda.after(0, () => clients.sendQuorumRead(id));
     }
-    const isBehind = view.commit < clients.acknowledgedIndex;
-    if (isBehind && inputs.some(({ kind }) => kind === 'Asked')) judge.places.readAtNewLeader += 1;
+    const isBehind = status.commit < clients.acknowledgedIndex;
+    if (isBehind && inputs.some(({ kind }) => kind === 'ReadIndexRequested'))
+      judge.places.readAtNewLeader += 1;
   }
 }

@@ -1,9 +1,9 @@
 import {
-  howToSpeak,
   NEWEST_VERSION,
   OLDEST_VERSION,
+  upgradeAdvice,
 } from '../../raft/membership/cluster-version.ts';
-import { isMember } from '../../raft/membership/codec.ts';
+import { isStoredMember } from '../../raft/membership/codec.ts';
 import type { Index, Member, NodeId } from '../../raft/types.ts';
 import { decodeText } from '../../util/decode.ts';
 import { StorageError } from '../../util/errors.ts';
@@ -146,7 +146,7 @@ function readIdentityIn(value: unknown): Identity | null {
     typeof cluster === 'string' &&
     typeof identity.hasLog === 'boolean' &&
     (listens === null || isPlaces(listens));
-  if (!isSound || !Array.isArray(members) || !members.every(isMember)) return null;
+  if (!isSound || !Array.isArray(members) || !members.every(isStoredMember)) return null;
   return { ...identity, members };
 }
 
@@ -164,7 +164,7 @@ export function refuseIfOutdated(
   if (version <= spoken) return;
   throw new StorageError(
     'TOO_NEW',
-    `${path} is of a cluster that has switched to version ${version}, and this program speaks version ${spoken} at most: ${howToSpeak(version)}`,
+    `${path} is of a cluster that has switched to version ${version}, and this program speaks version ${spoken} at most: ${upgradeAdvice(version)}`,
   );
 }
 

@@ -1,4 +1,4 @@
-import { inSnapshot, type Snapshot } from '../../raft/log/snapshot.ts';
+import { type Snapshot, toSnapshotMembership } from '../../raft/log/snapshot.ts';
 import type { ConfigurationAt, EntryId, Index } from '../../raft/types.ts';
 import { assert } from '../../util/assert.ts';
 import { StorageError } from '../../util/errors.ts';
@@ -71,7 +71,11 @@ export class DiskSnapshots {
     try {
       const label = await writeSnapshot(this.#disk, null, async (write) => {
         const { applied, rev } = await copy(write);
-        const snapshot = { ...applied, ...inSnapshot(configurationAt(applied.index)), rev };
+        const snapshot = {
+          ...applied,
+          ...toSnapshotMembership(configurationAt(applied.index)),
+          rev,
+        };
         return { cluster: this.#cluster, snapshot, isReceived: false };
       });
       await this.#add(label);

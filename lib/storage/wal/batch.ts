@@ -5,7 +5,7 @@ import {
   RECORD_HEADER_BYTES,
   recordBytes,
 } from '../../raft/log/entry.ts';
-import { readConfiguration } from '../../raft/membership/codec.ts';
+import { decodeConfiguration } from '../../raft/membership/codec.ts';
 import type { ConfigurationAt, EntryId, HardState, Index, Term } from '../../raft/types.ts';
 import { checksum, checksumOf } from '../../util/checksum.ts';
 import { putU32, putU48, u32At, u48At } from '../../util/little-endian.ts';
@@ -171,7 +171,9 @@ export function checkRecords(
       throw corrupt(path, header.place.offset + at, 'the records of a batch do not fit together');
     }
     if (kind === 'config') {
-      const configuration = readConfiguration(batch.subarray(at + RECORD_HEADER_BYTES, at + bytes));
+      const configuration = decodeConfiguration(
+        batch.subarray(at + RECORD_HEADER_BYTES, at + bytes),
+      );
       // none is ever stored that cannot be read
       if (typeof configuration === 'string') {
         throw corrupt(

@@ -1,10 +1,10 @@
 import type { Entry } from '../../raft/log/entry.ts';
-import type { Write } from '../../raft/output.ts';
+import type { LogWrite } from '../../raft/output.ts';
 import type { EntryId, HardState } from '../../raft/types.ts';
 import { assert } from '../../util/assert.ts';
 
 /** What is to be stored, without whom to tell of it. */
-export type Storable = Omit<Write, 'receipt'>;
+export type Storable = Omit<LogWrite, 'onPersisted'>;
 
 /** What a batch stores: the hard state as it then is, and one run of entries. */
 export type Content = { readonly hard: HardState; readonly entries: readonly Entry[] };

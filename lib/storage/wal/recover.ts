@@ -1,4 +1,4 @@
-import { copyRecords, type Entry, entriesIn, recordBytes } from '../../raft/log/entry.ts';
+import { copyRecords, decodeEntries, type Entry, recordBytes } from '../../raft/log/entry.ts';
 import type { EntryId } from '../../raft/types.ts';
 import { assert } from '../../util/assert.ts';
 import { StorageError } from '../../util/errors.ts';
@@ -121,7 +121,7 @@ async function readTail(scan: Scan, bytesMax: number): Promise<Entry[]> {
 function packed(entries: readonly Entry[]): readonly Entry[] {
   const run = Buffer.allocUnsafeSlow(recordBytes(entries));
   copyRecords(entries, run, 0);
-  return entriesIn(run, 0, entries.length);
+  return decodeEntries(run, 0, entries.length);
 }
 
 /** What lies in the directory of a log. */

@@ -1,8 +1,8 @@
 import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { inSnapshot, type Snapshot } from '../../raft/log/snapshot.ts';
-import { NEWEST_VERSION, versionOf } from '../../raft/membership/cluster-version.ts';
-import { foundedBy } from '../../raft/membership/quorum.ts';
+import { type Snapshot, toSnapshotMembership } from '../../raft/log/snapshot.ts';
+import { enabledVersion, NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
+import { bootstrapConfiguration } from '../../raft/membership/quorum.ts';
 import type { Member, NodeId } from '../../raft/types.ts';
 import { identityIn, openDataDirectory, pathsIn } from '../../storage/data-dir/data-directory.ts';
 import { type Identity, refuseIfOutdated } from '../../storage/data-dir/identity.ts';
@@ -63,7 +63,10 @@ export function beginning(
   { cluster, members, speaks = NEWEST_VERSION }: NewCluster,
   { index, term, rev }: Pick<Snapshot, 'index' | 'term' | 'rev'>,
 ): About {
-  const from = inSnapshot({ index, configuration: foundedBy(members, speaks) });
+  const from = toSnapshotMembership({
+    index,
+    configuration: bootstrapConfiguration(members, speaks),
+  });
   return { cluster, snapshot: { index, term, rev, ...from }, isReceived: true };
 }
 
@@ -117,7 +120,7 @@ async function restoreNode(
     throw new StorageError('CORRUPT', `${path} is no whole backup: ${label}; ${remedy}`);
   }
   refuseSameName(path, label, founded.cluster);
-  refuseIfOutdated(path, versionOf(label.snapshot.configuration), founded.speaks);
+  refuseIfOutdated(path, enabledVersion(label.snapshot.configuration), founded.speaks);
   const held = new HeldSnapshot(disk, label, name);
   const source = held.source(beginning(founded, label.snapshot));
   return makeNode(join(data, `${node}`), node, founded, source, label.snapshot.checksum);
@@ -138,7 +141,7 @@ export async function makeNode(
   const begun = { origin: origin ?? label.snapshot.checksum };
   const directory = await openDataDirectory(root, { cluster, node, members, ...begun });
   try {
-    await directory.change({ version: versionOf(label.snapshot.configuration) });
+    await directory.change({ version: enabledVersion(label.snapshot.configuration) });
   } finally {
     await directory.close();
   }

@@ -3,7 +3,7 @@ import { join, resolve } from 'node:path';
 import { openDatabase } from '../../kv/open.ts';
 import type { ReplaceableMachine } from '../../kv/snapshot-support.ts';
 import type { MachineLimits } from '../../kv/state-machine.ts';
-import { OLDEST_VERSION, versionOf } from '../../raft/membership/cluster-version.ts';
+import { enabledVersion, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { ORIGIN } from '../../raft/types.ts';
 import { pathsIn } from '../../storage/data-dir/data-directory.ts';
 import { refuseIfOutdated } from '../../storage/data-dir/identity.ts';
@@ -114,10 +114,10 @@ async function snapshotOf(
 
 function versionIn({ scan, isReplaced, held, snapshot }: ReadableLog): number {
   const { configuration } = (isReplaced ? undefined : scan?.configurations.at(-1)) ?? {};
-  if (configuration !== undefined) return versionOf(configuration);
+  if (configuration !== undefined) return enabledVersion(configuration);
   // what it says of itself holds, whatever became of its content
   const beside = held.find(({ place }) => place.index === snapshot?.index);
-  return beside ? versionOf(beside.label.snapshot.configuration) : OLDEST_VERSION;
+  return beside ? enabledVersion(beside.label.snapshot.configuration) : OLDEST_VERSION;
 }
 
 async function openLogOf(root: string): Promise<ReadableLog> {

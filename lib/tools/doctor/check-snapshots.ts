@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
-import { OLDEST_VERSION, versionOf } from '../../raft/membership/cluster-version.ts';
+import { enabledVersion, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { Configuration } from '../../raft/types.ts';
 import { pathsIn } from '../../storage/data-dir/data-directory.ts';
 import { readOnlyDisk } from '../../storage/fs/node-disk.ts';
@@ -59,7 +59,7 @@ function membersOf(configuration: Configuration): string {
   const parts = [`voters ${voters.join(', ')}`];
   if (outgoing.length > 0) parts.push(`outgoing ${outgoing.join(', ')}`);
   if (learners.length > 0) parts.push(`learners ${learners.join(', ')}`);
-  const version = versionOf(configuration);
+  const version = enabledVersion(configuration);
   if (version > OLDEST_VERSION) parts.push(`cluster version ${version}`);
   if (configuration.history !== undefined) parts.push(`history ${configuration.history}`);
   return parts.join('; ');

@@ -1,5 +1,5 @@
 import { dirname, resolve } from 'node:path';
-import { versionOf } from '../../raft/membership/cluster-version.ts';
+import { enabledVersion } from '../../raft/membership/cluster-version.ts';
 import type { Configuration, Index } from '../../raft/types.ts';
 import { identityIn, pathsIn } from '../../storage/data-dir/data-directory.ts';
 import { formatted } from '../../storage/data-dir/identity.ts';
@@ -133,7 +133,7 @@ export async function findLostIdentity(
   const members = first.members
     .filter(({ id }) => first.voters.includes(id))
     .map(({ id, peer, client, events }) => ({ id, peer, client, events, incarnation: null }));
-  const version = versionOf(last);
+  const version = enabledVersion(last);
   const cluster = { version, history: last.history ?? null, origin: null };
   const found = { ...owner, members, listens: null, removed: null, ...cluster, hasLog: true };
   return JSON.stringify(formatted(found));

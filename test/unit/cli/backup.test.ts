@@ -15,7 +15,7 @@ import { encodeRequest } from '../../../lib/protocol/client/request.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
-import { foundedBy } from '../../../lib/raft/membership/quorum.ts';
+import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
 import { openDataDirectory } from '../../../lib/storage/data-dir/data-directory.ts';
 import { foundersOf } from '../../../lib/storage/data-dir/identity.ts';
 import { Closers } from '../../../lib/util/cleanup-stack.ts';
@@ -32,7 +32,7 @@ import { crampedRaftmq } from './process.ts';
 const OLD = { cluster: 'old', node: 1, members: founders([1, 2, 3]) };
 /** The entry by which the old cluster has switched to version 2. */
 const SWITCHED = 17;
-const CONFIGURATION = { ...foundedBy(OLD.members), version: 2 };
+const CONFIGURATION = { ...bootstrapConfiguration(OLD.members), version: 2 };
 const SNAPSHOT = 60;
 const LAST = 100;
 

@@ -9,9 +9,9 @@ import { replay } from '../../../lib/diagnostics/recorder/replay.ts';
 import { MAGIC_BYTES, packStart, readBlock } from '../../../lib/diagnostics/recorder/segment.ts';
 import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
-import type { Outcome } from '../../../lib/raft/output.ts';
+import type { Output } from '../../../lib/raft/output.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
-import { server, step, turn } from '../raft/builders.ts';
+import { createNode, step, turn } from '../raft/builders.ts';
 
 /** Recordings that released versions wrote (test/fixtures/README.md). Never regenerate them to make a test pass. */
 
@@ -105,26 +105,26 @@ test('the JSON summary of a replay keeps its released names for inputs', (t) => 
   );
 });
 
-const OUTCOME = step(server(1), turn({ kind: 'Tick' }));
+const OUTCOME = step(createNode(1), turn({ kind: 'Tick' }));
 
-function withTexts(changes: Partial<Outcome>): Outcome {
+function withTexts(changes: Partial<Output>): Output {
   return { ...OUTCOME, ...changes };
 }
 
-function rejected(why: string): Partial<Outcome> {
-  return { refused: [{ tokens: [1], reason: 'BadChange', leader: 1, why }] };
+function rejected(detail: string): Partial<Output> {
+  return { rejected: [{ requestIds: [1], reason: 'BadChange', leader: 1, detail }] };
 }
 
 for (const [what, recorded, replayed] of [
-  ['an error', { alarms: ['old'] }, { alarms: ['the new text'] }],
-  ['a warning', { notices: ['the old text'] }, { notices: ['new'] }],
+  ['an error', { protocolErrors: ['old'] }, { protocolErrors: ['the new text'] }],
+  ['a warning', { warnings: ['the old text'] }, { warnings: ['new'] }],
   ['the detail of a rejection', rejected('old'), rejected('the new text')],
   [
     'two errors, one of them repeated',
-    { alarms: ['a', 'bb', 'a'] },
-    { alarms: ['ccc', 'd', 'ccc'] },
+    { protocolErrors: ['a', 'bb', 'a'] },
+    { protocolErrors: ['ccc', 'd', 'ccc'] },
   ],
-] satisfies [string, Partial<Outcome>, Partial<Outcome>][]) {
+] satisfies [string, Partial<Output>, Partial<Output>][]) {
   test(`a turn matches its digest after rewording ${what}, unless something else differs`, (t) => {
     const digest = digestOf(withTexts(recorded));
     t.is(compareDigest(withTexts(replayed), digest), 'match');
@@ -134,7 +134,10 @@ for (const [what, recorded, replayed] of [
 }
 
 test('the comparison is undecided when a turn has three reworded texts', (t) => {
-  const recorded = withTexts({ alarms: ['a', 'b', 'c'] });
+  const recorded = withTexts({ protocolErrors: ['a', 'b', 'c'] });
   t.is(compareDigest(recorded, digestOf(recorded)), 'match');
-  t.is(compareDigest(withTexts({ alarms: ['aa', 'bb', 'cc'] }), digestOf(recorded)), 'unknown');
+  t.is(
+    compareDigest(withTexts({ protocolErrors: ['aa', 'bb', 'cc'] }), digestOf(recorded)),
+    'unknown',
+  );
 });

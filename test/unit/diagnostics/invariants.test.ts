@@ -4,10 +4,10 @@ import { tellInput, tellOutcome, tellState } from '../../../lib/diagnostics/form
 import { checkStep, factsOf } from '../../../lib/diagnostics/invariants.ts';
 import type { Input } from '../../../lib/raft/input.ts';
 import type { Message } from '../../../lib/raft/message.ts';
-import type { Outcome } from '../../../lib/raft/output.ts';
+import type { Output } from '../../../lib/raft/output.ts';
 import { InvariantViolation } from '../../../lib/util/errors.ts';
 import { append, entries, entryId, from, heartbeat, type Recovered } from '../raft/builders.ts';
-import { leader, OneServer, proposed, settledLeader } from '../raft/test-node.ts';
+import { leader, proposed, stableLeader, TestNode } from '../raft/test-node.ts';
 
 /** The rules that are checked in every turn, here and in running nodes, and those that it tells. */
 
@@ -16,43 +16,52 @@ const votes = from(2, { kind: 'RequestVote', term: 3, last: entryId('9/2') });
 const matched: Message = { kind: 'AppendEntriesReply', term: 3, result: 'matched', index: 9 };
 
 /** What a turn decides, told wrongly, and the rule that finds it. */
-const WRONG: readonly [rule: RegExp, input: Input, wrong: (right: Outcome) => Partial<Outcome>][] =
+const WRONG: readonly [rule: RegExp, input: Input, wrong: (right: Output) => Partial<Output>][] = [
+  [/term or vote is written down/, votes, () => ({ write: null })],
+  [/is not stored yet/, takesEntries, () => ({ write: null })],
   [
-    [/term or vote is written down/, votes, () => ({ write: null })],
-    [/is not stored yet/, takesEntries, () => ({ write: null })],
-    [
-      /new entries are written down/,
-      takesEntries,
-      ({ write }) => ({ write: write && { ...write, entries: write.entries.slice(0, 1) } }),
-    ],
-    [
-      /a receipt speaks of the state/,
-      takesEntries,
-      ({ write }) => ({ write: write && { ...write, receipt: { ...write.receipt, last: 9 } } }),
-    ],
-    [/free mail is free/, votes, ({ sworn }) => ({ free: sworn, sworn: [] })],
-    [
-      /the vote that is cast/,
-      votes,
-      ({ sworn }) => ({ sworn: sworn.map((mail) => ({ ...mail, to: 3 })) }),
-    ],
-    [
-      /entries that are in the log/,
-      takesEntries,
-      ({ sworn }) => ({ sworn: sworn.map((mail) => ({ ...mail, message: matched })) }),
-    ],
-    [
-      /released in order/,
-      takesEntries,
-      () => ({ release: { install: null, upTo: 1, entries: entries('1') } }),
-    ],
-    [/next turn is due/, votes, () => ({ wakeAt: 0 })],
-    [/the view shows the state/, votes, ({ view }) => ({ view: { ...view, term: 1 } })],
-  ];
+    /new entries are written down/,
+    takesEntries,
+    ({ write }) => ({ write: write && { ...write, entries: write.entries.slice(0, 1) } }),
+  ],
+  [
+    /a receipt speaks of the state/,
+    takesEntries,
+    ({ write }) => ({
+      write: write && { ...write, onPersisted: { ...write.onPersisted, last: 9 } },
+    }),
+  ],
+  [
+    /free mail is free/,
+    votes,
+    ({ messagesAfterSync }) => ({ messages: messagesAfterSync, messagesAfterSync: [] }),
+  ],
+  [
+    /the vote that is cast/,
+    votes,
+    ({ messagesAfterSync }) => ({
+      messagesAfterSync: messagesAfterSync.map((mail) => ({ ...mail, to: 3 })),
+    }),
+  ],
+  [
+    /entries that are in the log/,
+    takesEntries,
+    ({ messagesAfterSync }) => ({
+      messagesAfterSync: messagesAfterSync.map((mail) => ({ ...mail, message: matched })),
+    }),
+  ],
+  [
+    /released in order/,
+    takesEntries,
+    () => ({ applyBatch: { install: null, upTo: 1, entries: entries('1') } }),
+  ],
+  [/next turn is due/, votes, () => ({ wakeAt: 0 })],
+  [/the view shows the state/, votes, ({ status }) => ({ status: { ...status, term: 1 } })],
+];
 for (const [rule, input, wrong] of WRONG) {
   test(`a turn is wrong unless ${rule.source}`, (t) => {
-    const n1 = new OneServer(1, { log: '1 1' });
-    const before = factsOf(n1.outcome.state);
+    const n1 = new TestNode(1, { log: '1 1' });
+    const before = factsOf(n1.output.state);
     const outcome = n1.turn(input);
     t.notThrows(() => checkStep(before, outcome));
     const error = t.throws(() => checkStep(before, { ...outcome, ...wrong(outcome) }), {
@@ -66,16 +75,16 @@ const asks = (kind: 'RequestVote' | 'PreVote', term: number, last: string): Inpu
   from(2, { kind, term, last: entryId(last) });
 
 /** A follower of whom n3 said that 2/1 is committed, which it lacks; its loyalty is over. */
-function outpaced(): OneServer {
-  const n1 = new OneServer(1, { log: '1' });
-  n1.hears(3, heartbeat(1, 1, '2/1'));
+function outpaced(): TestNode {
+  const n1 = new TestNode(1, { log: '1' });
+  n1.receive(3, heartbeat(1, 1, '2/1'));
   n1.after(300);
   return n1;
 }
 
-function asked(): OneServer {
-  const n1 = settledLeader();
-  n1.isAsked(7);
+function asked(): TestNode {
+  const n1 = stableLeader();
+  n1.read(7);
   return n1;
 }
 
@@ -84,7 +93,7 @@ const confirms = from(2, { kind: 'HeartbeatReply', term: 1, round: 2, last: entr
 /** A server in a situation, what happens to it, and the rules of the thesis that its turn went by. */
 const WHY: readonly (readonly [
   what: string,
-  one: Recovered | (() => OneServer),
+  one: Recovered | (() => TestNode),
   input: Input,
   ...rules: string[],
 ])[] = [
@@ -110,8 +119,8 @@ const WHY: readonly (readonly [
 ];
 for (const [what, one, input, ...rules] of WHY) {
   test(`it is told why: ${what}`, (t) => {
-    const n1 = typeof one === 'function' ? one() : new OneServer(1, one);
-    const before = factsOf(n1.outcome.state);
+    const n1 = typeof one === 'function' ? one() : new TestNode(1, one);
+    const before = factsOf(n1.output.state);
     const told = tellWhy(before, { now: n1.now, inputs: [input] }, n1.turn(input));
     t.is(told.length, rules.length, told.join('\n'));
     for (const [i, rule] of rules.entries()) t.true(told[i]?.includes(rule), told[i]);
@@ -119,18 +128,18 @@ for (const [what, one, input, ...rules] of WHY) {
 }
 
 test('why an office changes hands: a deadline, votes, and the silence of a quorum', (t) => {
-  const n1 = new OneServer(1);
-  const why = (act: () => Outcome): string => {
-    const before = factsOf(n1.outcome.state);
+  const n1 = new TestNode(1);
+  const why = (act: () => Output): string => {
+    const before = factsOf(n1.output.state);
     const outcome = act();
     return tellWhy(before, { now: n1.now, inputs: [] }, outcome).join('\n');
   };
   t.regex(
-    why(() => n1.wakes()),
+    why(() => n1.timeout()),
     /the election deadline passed .* \(§9\.6\)/,
   );
   t.regex(
-    why(() => n1.wins()),
+    why(() => n1.winElection()),
     /a quorum voted for it in term 1/,
   );
   t.regex(
@@ -140,14 +149,14 @@ test('why an office changes hands: a deadline, votes, and the silence of a quoru
 });
 
 test('states, inputs and decisions are told in words, entries as runs of a term', (t) => {
-  const n1 = settledLeader({ log: '1 1 1' });
-  t.regex(tellState(n1.outcome.state), /^n1 leader term=2 .* log=1\.\.3\/1 4\/2 commit=4 /);
+  const n1 = stableLeader({ log: '1 1 1' });
+  t.regex(tellState(n1.output.state), /^n1 leader term=2 .* log=1\.\.3\/1 4\/2 commit=4 /);
   t.is(tellInput(proposed([5, 6])), 'Proposed tokens=5,6');
-  const told = tellOutcome(n1.proposes(5, 6));
+  const told = tellOutcome(n1.propose(5, 6));
   t.regex(
     told.join('\n'),
     /^write entries=5\.\.6\/2 .*\nfree .* to=n2 AppendEntries .*\n.*\naccepted tokens=5,6 /,
   );
-  n1.isToHandOver(2);
-  t.regex(tellState(n1.outcome.state), / transfer=n2 /);
+  n1.transferTo(2);
+  t.regex(tellState(n1.output.state), / transfer=n2 /);
 });

@@ -4,7 +4,7 @@ import { FlightRecorder } from '../../../lib/diagnostics/recorder/recorder.ts';
 import { replay } from '../../../lib/diagnostics/recorder/replay.ts';
 import { Ring } from '../../../lib/diagnostics/recorder/ring.ts';
 import { segmentName } from '../../../lib/diagnostics/recorder/segment.ts';
-import { restore } from '../../../lib/raft/state/init.ts';
+import { restoreState } from '../../../lib/raft/state/init.ts';
 import { step } from '../../../lib/raft/step.ts';
 import { MemoryDisk, type MemoryDiskOptions } from '../../../lib/sim/env/disk-memory.ts';
 import type { DiskFile } from '../../../lib/storage/fs/disk.ts';
@@ -28,7 +28,7 @@ async function setUp(
   const owner = { cluster: 'test', node: image.id, incarnation: 1 };
   const ring = await Ring.open(disk, ringBytes);
   const recorder = new FlightRecorder(ring, { owner, version: '0', clock, logger });
-  const state = restore(image);
+  const state = restoreState(image);
   let next = 0;
   const take = (count = 1): void => {
     for (const { turn } of turns.slice(next, next + count)) {

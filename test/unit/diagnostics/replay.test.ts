@@ -19,18 +19,18 @@ import { Fields, fieldsIn, valueIn } from '../../../lib/protocol/codec.ts';
 import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import type { Input, Turn } from '../../../lib/raft/input.ts';
-import type { Change } from '../../../lib/raft/membership/change.ts';
-import { foundedBy } from '../../../lib/raft/membership/quorum.ts';
-import type { Outcome } from '../../../lib/raft/output.ts';
-import { restore, type StateImage } from '../../../lib/raft/state/init.ts';
+import type { MembershipChange } from '../../../lib/raft/membership/change.ts';
+import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
+import type { Output } from '../../../lib/raft/output.ts';
+import { restoreState, type SavedState } from '../../../lib/raft/state/init.ts';
 import type { RaftState } from '../../../lib/raft/state/state.ts';
 import type { Millis, NodeId } from '../../../lib/raft/types.ts';
 import { play } from '../../../lib/sim/run-seed.ts';
 import { InvariantViolation } from '../../../lib/util/errors.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
-import { server, step, turn } from '../raft/builders.ts';
-import { memberOf } from '../raft/membership-fixture.ts';
-import { fetched, naming } from '../raft/snapshot-fixture.ts';
+import { createNode, step, turn } from '../raft/builders.ts';
+import { createMember } from '../raft/membership-fixture.ts';
+import { receivedWithConfigurationIndex, snapshotReceived } from '../raft/snapshot-fixture.ts';
 import { longestOf, SMALL, type Tape, tapesOf } from './tape.ts';
 
 const SEED = 6;
@@ -49,7 +49,7 @@ function fromDisk(value: unknown): unknown[] {
   return unpacked.value as unknown[];
 }
 
-function packState(state: StateImage): Buffer {
+function packState(state: SavedState): Buffer {
   return pack(fieldsIn(STATE, state));
 }
 
@@ -59,14 +59,14 @@ test('a state and a turn that were on disk give the same outcome and the same ne
   /** By server: its state as it was written down before the turn. */
   const written = new Map<NodeId, Buffer>();
   const began = (_: Millis, id: NodeId, state: RaftState) => void written.set(id, packState(state));
-  const turn = (_: Millis, id: NodeId, taken: Turn, outcome: Outcome): void => {
+  const turn = (_: Millis, id: NodeId, taken: Turn, outcome: Output): void => {
     const before = unpack(written.get(id) as Buffer) as { value: unknown[] };
-    const state = restore(valueIn(STATE, new Fields(before.value as unknown[], FORMAT)));
+    const state = restoreState(valueIn(STATE, new Fields(before.value as unknown[], FORMAT)));
     const again = takeTurn(fromDisk(itemsOfTurn(taken)), FORMAT);
     const replayed = step(state, again);
     written.set(id, packState(outcome.state));
     turns += 1;
-    roles.add(outcome.view.role);
+    roles.add(outcome.status.role);
     const isSame =
       digestOf(replayed) === digestOf(outcome) &&
       replayed.wakeAt === outcome.wakeAt &&
@@ -189,23 +189,23 @@ test('garbage with sound checksums is refused, or replayed, but never an acciden
 });
 
 for (const [what, received] of [
-  ['names', naming('9/1', 4, {})],
-  ['does not name', fetched('9/1')],
+  ['names', receivedWithConfigurationIndex('9/1', 4, {})],
+  ['does not name', snapshotReceived('9/1')],
 ] as const) {
   test(`S26: a recording holds a snapshot that ${what} the entry of its configuration`, (t) => {
     const { snapshot } = received;
-    const n2 = server(2, { term: 1 });
+    const n2 = createNode(2, { term: 1 });
     step(n2, turn(received));
     const again = valueIn(STATE, new Fields(fromDisk(fieldsIn(STATE, n2)) as unknown[], FORMAT));
     t.deepEqual(again.snapshot, snapshot);
-    t.is(again.hasTakenPart, true);
-    t.deepEqual(restore(again).view, n2.view);
+    t.is(again.wasMember, true);
+    t.deepEqual(restoreState(again).status, n2.status);
 
     const chunk = Buffer.alloc(0);
     const message = { kind: 'InstallSnapshot', term: 1, snapshot, offset: 9, chunk } as const;
     const inputs: readonly Input[] = [
       received,
-      { kind: 'Snapshotted', snapshot },
+      { kind: 'SnapshotCreated', snapshot },
       { kind: 'Received', from: 1, message },
     ];
     const turned = takeTurn(fromDisk(itemsOfTurn({ now: 5, inputs })), FORMAT);
@@ -213,22 +213,28 @@ for (const [what, received] of [
   });
 }
 
-const SPEAKING = { ...memberOf(2), version: 2 };
+const SPEAKING = { ...createMember(2), version: 2 };
 
 test('a recording keeps what a member tells of its program', (t) => {
-  const changes: readonly Change[] = [
+  const changes: readonly MembershipChange[] = [
     { kind: 'update', member: SPEAKING },
-    { kind: 'add', member: { ...memberOf(4), version: 3 }, as: 'learner' },
+    { kind: 'add', member: { ...createMember(4), version: 3 }, as: 'learner' },
     { kind: 'remove', id: 3 },
   ];
-  const turn = { now: 1, inputs: [{ kind: 'Reconfigured', token: 7, changes }] } as const;
+  const turn = {
+    now: 1,
+    inputs: [{ kind: 'ReconfigureRequested', requestId: 7, changes }],
+  } as const;
   t.deepEqual(takeTurn(fromDisk(itemsOfTurn(turn)), FORMAT), turn);
 });
 
 test('a recording keeps what is switched on, from which entry on', (t) => {
   const configurations = [
-    { index: 0, configuration: foundedBy([memberOf(1), SPEAKING]) },
-    { index: 7, configuration: foundedBy([{ ...memberOf(1), version: 2 }, SPEAKING], 2) },
+    { index: 0, configuration: bootstrapConfiguration([createMember(1), SPEAKING]) },
+    {
+      index: 7,
+      configuration: bootstrapConfiguration([{ ...createMember(1), version: 2 }, SPEAKING], 2),
+    },
   ];
   const fields = fieldsIn(STATE, { ...LIFE.segment.image, configurations });
   const again = valueIn(STATE, new Fields(fields, FORMAT));

@@ -4,7 +4,7 @@ import { readSegment, type Segment } from '../../../lib/diagnostics/recorder/rea
 import { magic, makeBlock, packStart } from '../../../lib/diagnostics/recorder/segment.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import type { Turn } from '../../../lib/raft/input.ts';
-import type { Outcome } from '../../../lib/raft/output.ts';
+import type { Output } from '../../../lib/raft/output.ts';
 import type { RaftState } from '../../../lib/raft/state/state.ts';
 import type { NodeId } from '../../../lib/raft/types.ts';
 import { play } from '../../../lib/sim/run-seed.ts';
@@ -23,7 +23,7 @@ export class Tape {
     this.#blocks = [magic(), makeBlock('S', packStart(start, state))];
   }
 
-  add(turn: Turn, outcome: Outcome): void {
+  add(turn: Turn, outcome: Output): void {
     this.#blocks.push(
       makeBlock('T', Buffer.concat([pack(itemsOfTurn(turn)), pack(digestOf(outcome))])),
     );

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { PlainRun, requestsIn } from '../../../lib/protocol/client/fast-batch.ts';
 import { encodeRequest } from '../../../lib/protocol/client/request.ts';
-import { makeRun } from '../../../lib/raft/log/entry.ts';
+import { makeEntries } from '../../../lib/raft/log/entry.ts';
 import { eachApplied } from '../../../lib/storage/state-machine.ts';
 import { nested } from '../../verification/fuzz/targets/network/generate-request.ts';
 import {
@@ -73,7 +73,7 @@ test('a truncated put in the log is rejected, whether or not another entry follo
   const whole = encodeRequest(1, 'put', { value: 1, key: 'k'.repeat(300) });
   for (let length = 0; length < whole.length; length += 1) {
     const cut = { payload: whole.subarray(0, length) };
-    const entries = makeRun(1, 1, 'command', [cut, { payload: whole }, cut]);
+    const entries = makeEntries(1, 1, 'command', [cut, { payload: whole }, cut]);
     const replies = eachApplied(memoryMachine().apply(entries)).map(({ reply }) => reply);
     t.like(replies, [{ code: 'BAD_REQUEST' }, { rev: 1 }, { code: 'BAD_REQUEST' }]);
   }

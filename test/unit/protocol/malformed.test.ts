@@ -38,7 +38,7 @@ import {
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import { Chance } from '../../../lib/sim/prng.ts';
 import { assert } from '../../../lib/util/assert.ts';
-import { leader, OneServer } from '../raft/test-node.ts';
+import { leader, TestNode } from '../raft/test-node.ts';
 import { bytesOf, MALFORMED } from './corpus.ts';
 import { sealed } from './peer-frames.ts';
 
@@ -219,12 +219,12 @@ function lie(chance: Chance): readonly Uint8Array[] {
 }
 
 /** A server in some role, with a log of its own. */
-function anybody(chance: Chance): OneServer {
+function anybody(chance: Chance): TestNode {
   const log = chance.pick(['', '1', '1 1 2', '1 2 3 3']);
   const kind = chance.pick(['follower', 'candidate', 'leader']);
   if (kind === 'leader') return leader({ log });
-  const n1 = new OneServer(1, { log });
-  if (kind === 'candidate') n1.stands();
+  const n1 = new TestNode(1, { log });
+  if (kind === 'candidate') n1.campaign();
   return n1;
 }
 
@@ -239,7 +239,7 @@ test('N14: whatever a peer says under a right checksum, it is refused or breaks 
       if (typeof mail === 'string') refused += 1;
       else if (mail.kind === 'Received') {
         taken.add(mail.message.kind);
-        n1.hears(mail.from, mail.message);
+        n1.receive(mail.from, mail.message);
       }
     }
   }

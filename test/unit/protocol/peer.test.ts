@@ -14,7 +14,7 @@ import {
 } from '../../../lib/protocol/peer/envelope.ts';
 import { RUN_BYTES_MAX } from '../../../lib/protocol/peer/forwarded-batch.ts';
 import type { Introduction } from '../../../lib/protocol/peer/handshake.ts';
-import { type Entry, makeEntry, makeRun } from '../../../lib/raft/log/entry.ts';
+import { type Entry, makeEntries, makeEntry } from '../../../lib/raft/log/entry.ts';
 import type { Snapshot } from '../../../lib/raft/log/snapshot.ts';
 import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
@@ -163,7 +163,7 @@ test('the same entries for several followers are put together once', (t) => {
     encodeMail({ from: 1, to, message: { ...append, entries } }, one),
   );
   t.is(first?.[1], second?.[1]);
-  const run = makeRun(1, 1, 'command', [{ payload: Buffer.from('ab'), ends: [1, 2] }]);
+  const run = makeEntries(1, 1, 'command', [{ payload: Buffer.from('ab'), ends: [1, 2] }]);
   t.is(mailTo({ ...append, entries: run })[1]?.buffer, run[0]?.run.buffer, 'a run is not copied');
   const other = mailTo({ ...append, entries: entriesAfter(0, 1, 1, 1) });
   t.like(read(other), { message: { entries: { length: 3 } } });

@@ -2,14 +2,14 @@ import { checkStep, factsOf } from '../../../lib/diagnostics/invariants.ts';
 import type { Input, Turn } from '../../../lib/raft/input.ts';
 import { isUrgent } from '../../../lib/raft/input-priority.ts';
 import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
-import type { LogImage, TermStart } from '../../../lib/raft/log/log.ts';
+import type { LogState, TermStart } from '../../../lib/raft/log/log.ts';
 import type { Message } from '../../../lib/raft/message.ts';
-import type { Outcome } from '../../../lib/raft/output.ts';
-import type { Settings } from '../../../lib/raft/settings.ts';
-import { configurationsIn } from '../../../lib/raft/state/configurations.ts';
-import { begin } from '../../../lib/raft/state/init.ts';
+import type { Output } from '../../../lib/raft/output.ts';
+import type { RaftSettings } from '../../../lib/raft/settings.ts';
+import { extractConfigurations } from '../../../lib/raft/state/configurations.ts';
+import { createState } from '../../../lib/raft/state/init.ts';
 import type { RaftState } from '../../../lib/raft/state/state.ts';
-import type { View } from '../../../lib/raft/state/status.ts';
+import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import { step as plainStep } from '../../../lib/raft/step.ts';
 import { nextDeadline } from '../../../lib/raft/timeouts.ts';
 import {
@@ -23,7 +23,7 @@ import {
 
 /** Small words to write tests of the core with. A log is its terms as in the paper's figure 7. */
 
-export const SETTINGS: Settings = {
+export const SETTINGS: RaftSettings = {
   heartbeatMs: 50,
   electionMsMin: 300,
   electionMsMax: 600,
@@ -39,40 +39,44 @@ export const SETTINGS: Settings = {
 
 /** The entries `from`, `from + 1`, … of the terms in `log`: `entries('1 1 3')`. */
 export function entries(log: string, from = 1): readonly Entry[] {
-  return termsIn(log).map((term, i) => makeEntry(from + i, term, 'command', PAYLOAD));
+  return parseTerms(log).map((term, i) => makeEntry(from + i, term, 'command', PAYLOAD));
 }
 
 /** What a command carries where it does not matter. */
 export const PAYLOAD = new Uint8Array([0x80]);
 
 /** The terms in `1 1 3` or `1,1,3`. */
-export function termsIn(log: string): readonly Term[] {
+export function parseTerms(log: string): readonly Term[] {
   return log.split(/[ ,]+/).filter(Boolean).map(Number);
 }
 
 /** Entries as `2/1 3/1`. */
-export function told(all: readonly EntryId[] = []): string {
-  return all.map(({ index, term }) => `${index}/${term}`).join(' ');
+export function formatEntryIds(items: readonly EntryId[] = []): string {
+  return items.map(({ index, term }) => `${index}/${term}`).join(' ');
 }
 
 /** What recovery would find of `all`, with the last `tail` of them in memory. */
-export function imageOf(all: readonly Entry[], tail = all.length, base = ORIGIN): LogImage {
+export function createLogState(
+  items: readonly Entry[],
+  tail = items.length,
+  base = ORIGIN,
+): LogState {
   const terms: TermStart[] = [];
-  for (const { index, term } of all) {
+  for (const { index, term } of items) {
     if (terms.at(-1)?.term !== term) terms.push({ term, first: index });
   }
-  const last = all.at(-1);
+  const last = items.at(-1);
   return {
     base,
     last: last ? { index: last.index, term: last.term } : base,
     terms,
-    tail: all.slice(all.length - tail),
+    tail: items.slice(items.length - tail),
   };
 }
 
 /** The configurations that recovery would find among `all`. */
-export function configurationsOf(all: readonly Entry[]): readonly ConfigurationAt[] {
-  const found = configurationsIn(all);
+export function findConfigurations(items: readonly Entry[]): readonly ConfigurationAt[] {
+  const found = extractConfigurations(items);
   if (typeof found === 'string') throw new Error(found);
   return found;
 }
@@ -95,28 +99,28 @@ export type Recovered = {
   readonly learners?: readonly NodeId[];
   readonly promoting?: readonly NodeId[];
   readonly members?: readonly Member[];
-  readonly settings?: Partial<Settings>;
+  readonly settings?: Partial<RaftSettings>;
   readonly seed?: number;
   /** When it may last have heard a leader; never if not said. */
-  readonly heardAt?: number;
+  readonly lastContactAt?: number;
 };
 
 /** A server that has just started, at time 0, with what is given on its disk. */
-export function server(id: NodeId, recovered: Recovered = {}): RaftState {
+export function createNode(id: NodeId, recovered: Recovered = {}): RaftState {
   const { log = '', vote = null, voters = [1, 2, 3], outgoing = [], learners = [] } = recovered;
   const { members = [], promoting = [] } = recovered;
-  const all = entries(log);
-  return begin({
+  const items = entries(log);
+  return createState({
     id,
     configurations: [
       { index: 0, configuration: { voters, outgoing, learners, promoting, members } },
     ],
     settings: { ...SETTINGS, ...recovered.settings },
     seed: recovered.seed ?? id,
-    hard: { term: recovered.term ?? all.at(-1)?.term ?? 0, vote },
-    log: imageOf(all, recovered.tail),
+    hard: { term: recovered.term ?? items.at(-1)?.term ?? 0, vote },
+    log: createLogState(items, recovered.tail),
     applied: recovered.applied ?? 0,
-    ...(recovered.heardAt !== undefined && { heardAt: recovered.heardAt }),
+    ...(recovered.lastContactAt !== undefined && { lastContactAt: recovered.lastContactAt }),
   });
 }
 
@@ -124,23 +128,23 @@ export function server(id: NodeId, recovered: Recovered = {}): RaftState {
  * One turn, with every invariant of one server checked. What it decided never changes afterwards. An input that
  * may wait for another decides nothing.
  */
-export function step(state: RaftState, turn: Turn): Outcome {
+export function step(state: RaftState, turn: Turn): Output {
   const before = factsOf(state);
-  const { view } = state;
+  const { status } = state;
   const mayWait =
-    turn.now < nextDeadline(state) && !turn.inputs.some((one) => isUrgent(state, one));
-  const outcome = plainStep(state, turn);
-  checkStep(before, outcome);
-  if (turn.inputs.length === 1 && mayWait && saysAnything(outcome, view)) {
+    turn.now < nextDeadline(state) && !turn.inputs.some((item) => isUrgent(state, item));
+  const output = plainStep(state, turn);
+  checkStep(before, output);
+  if (turn.inputs.length === 1 && mayWait && hasEffects(output, status)) {
     throw new Error(`what may wait decides something: ${JSON.stringify(turn)}`);
   }
-  freeze({ ...outcome, state: null });
-  return outcome;
+  freeze({ ...output, state: null });
+  return output;
 }
 
-function saysAnything({ state, wakeAt, view, ...decisions }: Outcome, before: View): boolean {
-  const isThere = (one: unknown) => (Array.isArray(one) ? one.length > 0 : one !== null);
-  return view !== before || Object.values(decisions).some(isThere);
+function hasEffects({ state, wakeAt, status, ...decisions }: Output, before: RaftStatus): boolean {
+  const isPresent = (item: unknown) => (Array.isArray(item) ? item.length > 0 : item !== null);
+  return status !== before || Object.values(decisions).some(isPresent);
 }
 
 /** Freezes everything but bytes: whoever edits any of it later throws. */

@@ -3,23 +3,27 @@ import fc from 'fast-check';
 import { tellConfiguration } from '../../../lib/diagnostics/format.ts';
 import {
   applyChanges,
-  type Change,
-  withMore,
-  withoutOutgoing,
+  leaveJoint,
+  type MembershipChange,
+  raiseClusterVersion,
 } from '../../../lib/raft/membership/change.ts';
-import { drawHistory, isHistory } from '../../../lib/raft/membership/cluster-id.ts';
-import { forSnapshot, isOn, versionOf } from '../../../lib/raft/membership/cluster-version.ts';
-import { encodeConfiguration, readConfiguration } from '../../../lib/raft/membership/codec.ts';
+import { generateClusterId, isClusterId } from '../../../lib/raft/membership/cluster-id.ts';
 import {
-  foundedBy,
+  enabledVersion,
+  forSnapshot,
+  isFeatureEnabled,
+} from '../../../lib/raft/membership/cluster-version.ts';
+import { decodeConfiguration, encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
+import {
+  bootstrapConfiguration,
   isQuorum,
-  reachedByQuorum,
+  quorumValue,
   tally,
   votersOf,
   votersOnly,
 } from '../../../lib/raft/membership/quorum.ts';
 import type { Configuration, Member, NodeId } from '../../../lib/raft/types.ts';
-import { add, memberOf } from './membership-fixture.ts';
+import { add, createMember } from './membership-fixture.ts';
 
 /** Who decides, and what comes of a change of it: configurations as values (thesis §4.3). */
 
@@ -58,7 +62,7 @@ test('what a quorum has reached is the highest value that a quorum has at least'
     fc.property(configuration, values, (config, reached) => {
       const at = (id: NodeId): number => reached[id] as number;
       const candidates = [0, 1, 2, 3, 4, 5, 6].filter((n) => isQuorum(config, (id) => at(id) >= n));
-      t.is(reachedByQuorum(config, at), Math.max(...candidates));
+      t.is(quorumValue(config, at), Math.max(...candidates));
     }),
     { numRuns: 500 },
   );
@@ -80,26 +84,26 @@ test('E09: an election is won or lost as soon as no other vote could change that
 
 /** n1, n2 and n3 vote, n4 learns, n5 learns and is to be promoted. */
 const NOW: Configuration = {
-  ...foundedBy([1, 2, 3, 4, 5].map(memberOf)),
+  ...bootstrapConfiguration([1, 2, 3, 4, 5].map(createMember)),
   voters: [1, 2, 3],
   learners: [4, 5],
   promoting: [5],
 };
 const SAME = tellConfiguration(NOW);
 
-const promote = (id: NodeId): Change => ({ kind: 'promote', id });
-const demote = (id: NodeId): Change => ({ kind: 'demote', id });
-const remove = (id: NodeId): Change => ({ kind: 'remove', id });
-const update = (member: Member): Change => ({ kind: 'update', member });
+const promote = (id: NodeId): MembershipChange => ({ kind: 'promote', id });
+const demote = (id: NodeId): MembershipChange => ({ kind: 'demote', id });
+const remove = (id: NodeId): MembershipChange => ({ kind: 'remove', id });
+const update = (member: Member): MembershipChange => ({ kind: 'update', member });
 
 /** What comes of a change: the configuration in words, or why there is none. */
-function resultOf(now: Configuration, changes: readonly Change[]): string {
+function resultOf(now: Configuration, changes: readonly MembershipChange[]): string {
   const next = applyChanges(now, changes);
   return 'reason' in next ? next.reason : tellConfiguration(next);
 }
 
-const moved = { ...memberOf(1), peer: 'tcp://elsewhere:1' };
-const RESULTS: readonly [what: string, changes: readonly Change[], result: string][] = [
+const moved = { ...createMember(1), peer: 'tcp://elsewhere:1' };
+const RESULTS: readonly [what: string, changes: readonly MembershipChange[], result: string][] = [
   [
     'a new voter begins as a learner that is to be promoted',
     [add(6, 'voter')],
@@ -116,13 +120,13 @@ const RESULTS: readonly [what: string, changes: readonly Change[], result: strin
   ['M10: a voter that is there may be added as one', [add(1, 'voter')], SAME],
   ['M10: a learner that is there may be added as one', [add(4, 'learner')], SAME],
   ['M10: a voter may be promoted, a learner demoted', [promote(1), demote(4)], SAME],
-  ['M10: a member may be updated to what it is', [update(memberOf(1))], SAME],
+  ['M10: a member may be updated to what it is', [update(createMember(1))], SAME],
   ['M09: the last voter stays', [remove(1), remove(2), remove(3)], 'BadChange'],
   ['M09: not all voters become learners', [demote(1), demote(2), demote(3)], 'BadChange'],
   ['M10: who is not there cannot be removed', [remove(9)], 'NotAMember'],
   ['who is not there cannot be promoted', [promote(9)], 'NotAMember'],
   ['who is not there cannot be demoted', [demote(9)], 'NotAMember'],
-  ['who is not there cannot move', [update(memberOf(9))], 'NotAMember'],
+  ['who is not there cannot move', [update(createMember(9))], 'NotAMember'],
   ['M10: nobody is named twice', [promote(4), demote(4)], 'BadChange'],
   ['a voter is no new learner', [add(1, 'learner')], 'BadChange'],
   [
@@ -132,7 +136,7 @@ const RESULTS: readonly [what: string, changes: readonly Change[], result: strin
   ],
   [
     'no two have one address',
-    [update({ ...memberOf(1), events: memberOf(2).events })],
+    [update({ ...createMember(1), events: createMember(2).events })],
     'BadChange',
   ],
 ];
@@ -141,26 +145,26 @@ for (const [what, changes, result] of RESULTS) {
 }
 
 test('addresses are changed without a vote of anybody new; two members may change places', (t) => {
-  const [one, two] = [memberOf(1), memberOf(2)];
+  const [one, two] = [createMember(1), createMember(2)];
   const next = applyChanges(NOW, [update({ ...two, id: 1 }), update({ ...one, id: 2 })]);
-  if ('reason' in next) return t.fail(next.why);
+  if ('reason' in next) return t.fail(next.detail);
   t.is(tellConfiguration(next), SAME);
   t.deepEqual([next.members[0]?.peer, next.members[1]?.peer], [two.peer, one.peer]);
 });
 
 test('a member is known by the data that it named first: with others it has lost what it promised', (t) => {
   const next = applyChanges(NOW, [update({ ...moved, incarnation: 7 })]);
-  if ('reason' in next) return t.fail(next.why);
-  const again = applyChanges(next, [update(memberOf(1))]);
+  if ('reason' in next) return t.fail(next.detail);
+  const again = applyChanges(next, [update(createMember(1))]);
   t.is('reason' in again ? null : again.members[0]?.incarnation, 7, 'silence takes nothing back');
   t.is(resultOf(next, [update({ ...moved, incarnation: 8 })]), 'BadChange');
 });
 
 test('who leaves is known by address until the joint configuration is left', (t) => {
   const joint = applyChanges(NOW, [remove(3), demote(2)]);
-  if ('reason' in joint) return t.fail(joint.why);
+  if ('reason' in joint) return t.fail(joint.detail);
   t.is(joint.members.length, 5);
-  const after = withoutOutgoing(joint);
+  const after = leaveJoint(joint);
   t.is(tellConfiguration(after), 'n1+n4,n5^,n2');
   t.deepEqual(
     after.members.map(({ id }) => id),
@@ -173,17 +177,17 @@ test('M17: whoever decides while it is joint meets whoever decided before, and w
     fc.property(ids, ids, set, (old, next, agrees) => {
       const all = [...new Set([...old, ...next])];
       const learners = next.filter((id) => !old.includes(id));
-      const now = { ...votersOnly(old), learners, members: all.map(memberOf) };
+      const now = { ...votersOnly(old), learners, members: all.map(createMember) };
       const changes = [
         ...learners.map(promote),
         ...old.filter((id) => !next.includes(id)).map(remove),
       ];
       const joint = applyChanges(now, changes);
-      if ('reason' in joint) return t.fail(joint.why);
+      if ('reason' in joint) return t.fail(joint.detail);
       if (joint === now || !isQuorum(joint, agrees)) return;
       // the others alone can decide neither before nor after
       const others = (id: NodeId): boolean => !agrees(id);
-      t.false(isQuorum(now, others) || isQuorum(withoutOutgoing(joint), others));
+      t.false(isQuorum(now, others) || isQuorum(leaveJoint(joint), others));
     }),
   );
 });
@@ -191,10 +195,10 @@ test('M17: whoever decides while it is joint meets whoever decided before, and w
 /** Three voters that speak so much each; 0 stands for one that has not told. */
 function speaking(version: number, ...spoken: readonly number[]): Configuration {
   const members = spoken.map((one, i) => ({
-    ...memberOf(i + 1),
+    ...createMember(i + 1),
     ...(one > 0 && { version: one }),
   }));
-  return { ...foundedBy(members), ...(version > 1 && { version }) };
+  return { ...bootstrapConfiguration(members), ...(version > 1 && { version }) };
 }
 
 const MORE: readonly [what: string, now: Configuration, more: number | null][] = [
@@ -209,16 +213,26 @@ const MORE: readonly [what: string, now: Configuration, more: number | null][] =
 ];
 for (const [what, now, more] of MORE) {
   test(`O01: a cluster may switch on ${more ?? 'nothing'} if ${what}`, (t) => {
-    t.is(withMore(now)?.version ?? null, more);
+    t.is(raiseClusterVersion(now)?.version ?? null, more);
   });
 }
 
 const ON = speaking(2, 2, 2, 2);
-const fourth = (more: Partial<Member>): Change => {
-  return { kind: 'add', as: 'voter', member: { ...memberOf(4), ...more } };
+const fourth = (more: Partial<Member>): MembershipChange => {
+  return { kind: 'add', as: 'voter', member: { ...createMember(4), ...more } };
 };
-const SPOKEN: readonly [what: string, now: Configuration, change: Change, isTaken: boolean][] = [
-  ['a member comes back as an older program', ON, update({ ...memberOf(2), version: 1 }), false],
+const SPOKEN: readonly [
+  what: string,
+  now: Configuration,
+  change: MembershipChange,
+  isTaken: boolean,
+][] = [
+  [
+    'a member comes back as an older program',
+    ON,
+    update({ ...createMember(2), version: 1 }),
+    false,
+  ],
   ['a newcomer speaks less', ON, fourth({ version: 1 }), false],
   ['a newcomer names its data, and no version', ON, fourth({ incarnation: 7 }), false],
   ['an operator adds a newcomer that has told nothing yet', ON, fourth({}), true],
@@ -228,14 +242,14 @@ const SPOKEN: readonly [what: string, now: Configuration, change: Change, isTake
 for (const [what, now, change, isTaken] of SPOKEN) {
   test(`N04: what is switched on must be spoken: ${isTaken ? 'taken' : 'refused'} if ${what}`, (t) => {
     const next = applyChanges(now, [change]);
-    t.is('reason' in next ? null : versionOf(next), isTaken ? versionOf(now) : null);
+    t.is('reason' in next ? null : enabledVersion(next), isTaken ? enabledVersion(now) : null);
   });
 }
 
 test('a feature is on from its version on; before it a snapshot has nothing of what members speak', (t) => {
   t.deepEqual(
     [{}, { version: 1 }, { version: 2 }, { version: 3 }].map((one) =>
-      isOn(one, 'configurationIndex'),
+      isFeatureEnabled(one, 'configurationIndex'),
     ),
     [false, false, true, true],
   );
@@ -250,11 +264,11 @@ test('two clusters draw two histories, and the same state the same', (t) => {
     { random: 7, now: 99.5 },
     { random: 0xffff_ffff, now: 2 ** 40 },
   ];
-  const drawn = seeds.map((seed) => drawHistory({ ...seed }));
+  const drawn = seeds.map((seed) => generateClusterId({ ...seed }));
   t.is(new Set(drawn).size, seeds.length);
-  t.true(drawn.every((one) => isHistory(one)));
+  t.true(drawn.every((one) => isClusterId(one)));
   t.deepEqual(
-    seeds.map((seed) => drawHistory({ ...seed })),
+    seeds.map((seed) => generateClusterId({ ...seed })),
     drawn,
   );
 });
@@ -276,9 +290,10 @@ test('a configuration is read as it was written, without what is not of it', (t)
     version: 3,
     history: 2 ** 48 - 1,
   };
-  for (const one of [WRITTEN, known]) t.deepEqual(readConfiguration(encodeConfiguration(one)), one);
+  for (const one of [WRITTEN, known])
+    t.deepEqual(decodeConfiguration(encodeConfiguration(one)), one);
   const more = { ...WRITTEN, other: 1, members: [{ ...ONE, other: 2 }, TWO] };
-  t.deepEqual(readConfiguration(Buffer.from(JSON.stringify(more))), WRITTEN);
+  t.deepEqual(decodeConfiguration(Buffer.from(JSON.stringify(more))), WRITTEN);
 });
 
 const SPOILED: readonly [what: string, part: object][] = [
@@ -296,10 +311,14 @@ const SPOILED: readonly [what: string, part: object][] = [
 ];
 for (const [what, part] of SPOILED) {
   test(`${what} makes no configuration`, (t) => {
-    t.is(typeof readConfiguration(Buffer.from(JSON.stringify({ ...WRITTEN, ...part }))), 'string');
+    t.is(
+      typeof decodeConfiguration(Buffer.from(JSON.stringify({ ...WRITTEN, ...part }))),
+      'string',
+    );
   });
 }
 
 test('bytes that are no JSON object make no configuration', (t) => {
-  for (const bytes of ['[1', 'null']) t.is(typeof readConfiguration(Buffer.from(bytes)), 'string');
+  for (const bytes of ['[1', 'null'])
+    t.is(typeof decodeConfiguration(Buffer.from(bytes)), 'string');
 });

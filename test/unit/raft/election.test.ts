@@ -4,7 +4,7 @@ import type { RoleName } from '../../../lib/raft/state/status.ts';
 import type { NodeId, Term } from '../../../lib/raft/types.ts';
 import { append, entryId, from, heartbeat } from './builders.ts';
 import { snapshot } from './snapshot-fixture.ts';
-import { leader, OneServer } from './test-node.ts';
+import { leader, TestNode } from './test-node.ts';
 
 /** Pre-votes, votes, and what becomes of terms (thesis §3.4, §9.6). */
 
@@ -25,48 +25,48 @@ const preVoted = (term: Term, granted = true): Message => {
 };
 
 /** A server that has stood in its next term, and has its own vote on disk. */
-function candidate(voters: readonly NodeId[]): OneServer {
-  const n1 = new OneServer(1, { voters });
-  n1.stands();
-  n1.syncs();
+function candidate(voters: readonly NodeId[]): TestNode {
+  const n1 = new TestNode(1, { voters });
+  n1.campaign();
+  n1.sync();
   return n1;
 }
 
 test('E30: a vote counts once, however often it comes, and that of a stranger never', (t) => {
   const n1 = candidate(FIVE);
-  n1.hears(2, voted(1), voted(1), voted(1));
-  n1.hears(8, voted(1));
-  t.is(n1.hears(9, voted(1)).view.role, 'candidate');
+  n1.receive(2, voted(1), voted(1), voted(1));
+  n1.receive(8, voted(1));
+  t.is(n1.receive(9, voted(1)).status.role, 'candidate');
 });
 
 test("E19: a candidate's own vote counts when it is on disk, like anybody's", (t) => {
-  const n1 = new OneServer(1);
-  const { free, sworn } = n1.stands();
-  t.is(free.length, 0, 'nobody is asked before that');
-  t.is(sworn.length, 2);
-  t.is(n1.hears(2, voted(1)).view.role, 'candidate', 'one of three, so far');
-  t.is(n1.syncs().view.role, 'leader');
+  const n1 = new TestNode(1);
+  const { messages, messagesAfterSync } = n1.campaign();
+  t.is(messages.length, 0, 'nobody is asked before that');
+  t.is(messagesAfterSync.length, 2);
+  t.is(n1.receive(2, voted(1)).status.role, 'candidate', 'one of three, so far');
+  t.is(n1.sync().status.role, 'leader');
 
-  const alone = new OneServer(1, { voters: [1] });
-  t.is(alone.wakes().view.role, 'candidate');
-  t.like(alone.syncs().view, { role: 'leader', commit: 0 });
-  t.is(alone.syncs().view.commit, 1);
+  const alone = new TestNode(1, { voters: [1] });
+  t.is(alone.timeout().status.role, 'candidate');
+  t.like(alone.sync().status, { role: 'leader', commit: 0 });
+  t.is(alone.sync().status.commit, 1);
 });
 
 test('E18 E25: a vote that reaches its disk late counts for nothing once the candidate has given way', (t) => {
-  const n1 = new OneServer(1, { voters: [1], learners: [2] });
-  n1.wakes();
-  n1.hears(2, append(1, '0/0', '1'));
-  t.like(n1.syncs().view, { role: 'follower', leader: 2 });
+  const n1 = new TestNode(1, { voters: [1], learners: [2] });
+  n1.timeout();
+  n1.receive(2, append(1, '0/0', '1'));
+  t.like(n1.sync().status, { role: 'follower', leader: 2 });
 });
 
 test('E26 E29: votes of a term that is over do not count, nor do pre-votes', (t) => {
-  const n1 = new OneServer(1);
-  n1.stands();
-  n1.stands();
-  n1.syncs();
-  t.is(n1.view.term, 2);
-  t.is(n1.hears(2, voted(1), preVoted(2)).view.role, 'candidate');
+  const n1 = new TestNode(1);
+  n1.campaign();
+  n1.campaign();
+  n1.sync();
+  t.is(n1.status.term, 2);
+  t.is(n1.receive(2, voted(1), preVoted(2)).status.role, 'candidate');
 });
 
 const CHOICES: readonly [vote: NodeId | null, candidate: NodeId, granted: boolean][] = [
@@ -80,9 +80,9 @@ const CHOICES: readonly [vote: NodeId | null, candidate: NodeId, granted: boolea
 for (const [vote, candidate, granted] of CHOICES) {
   const does = granted ? 'votes' : 'does not vote';
   test(`E10: who voted for ${vote ?? 'nobody'} in a term ${does} for ${candidate} in it`, (t) => {
-    const n1 = new OneServer(1, { term: 1, vote });
-    t.like(n1.answers(candidate, requestVote(1)), [{ term: 1, granted }]);
-    t.is(n1.outcome.write !== null, granted && vote === null, 'the same vote is not written twice');
+    const n1 = new TestNode(1, { term: 1, vote });
+    t.like(n1.repliesTo(candidate, requestVote(1)), [{ term: 1, granted }]);
+    t.is(n1.output.write !== null, granted && vote === null, 'the same vote is not written twice');
     t.is(n1.vote, vote ?? candidate);
   });
 }
@@ -101,48 +101,48 @@ for (const [log, last, granted] of ENDS) {
   const does = granted ? 'votes' : 'does not vote';
   test(`E14: a voter with [${log}] ${does} for a log that ends at ${last}`, (t) => {
     for (const asked of [requestVote(3, last), preVote(3, last)]) {
-      t.like(new OneServer(1, { log, term: 2 }).answers(2, asked), [{ granted }]);
+      t.like(new TestNode(1, { log, term: 2 }).repliesTo(2, asked), [{ granted }]);
     }
   });
 }
 
 test('E27 E28: whoever gives way in its own term keeps its vote; in a newer one it has another', (t) => {
-  const n1 = new OneServer(1);
-  n1.stands();
-  n1.hears(2, append(1, '0/0', '1'));
-  t.like(n1.answers(3, requestVote(1, '5/1')), [{ granted: false }]);
-  const n2 = new OneServer(2, { log: '1' });
-  n2.hears(1, requestVote(2, '2/1'));
-  n2.wakes();
-  n2.hears(1, append(2, '2/1', '2'));
-  t.like(n2.answers(3, requestVote(2, '5/1')), [{ granted: false }], 'it asked for pre-votes');
-  t.is(n2.hears(1, append(3, '1/1', '3')).write?.hard?.vote, null);
+  const n1 = new TestNode(1);
+  n1.campaign();
+  n1.receive(2, append(1, '0/0', '1'));
+  t.like(n1.repliesTo(3, requestVote(1, '5/1')), [{ granted: false }]);
+  const n2 = new TestNode(2, { log: '1' });
+  n2.receive(1, requestVote(2, '2/1'));
+  n2.timeout();
+  n2.receive(1, append(2, '2/1', '2'));
+  t.like(n2.repliesTo(3, requestVote(2, '5/1')), [{ granted: false }], 'it asked for pre-votes');
+  t.is(n2.receive(1, append(3, '1/1', '3')).write?.hard?.vote, null);
 });
 
 test('who grants a vote waits for its candidate to win, who refuses one does not', (t) => {
-  const n1 = new OneServer(1, { log: '1 1' });
-  const { wakeAt } = n1.outcome;
+  const n1 = new TestNode(1, { log: '1 1' });
+  const { wakeAt } = n1.output;
   t.is(n1.after(wakeAt - 1, from(2, requestVote(7))).wakeAt, wakeAt);
-  t.true(n1.hears(2, requestVote(7, '2/1')).wakeAt >= n1.now + 300);
+  t.true(n1.receive(2, requestVote(7, '2/1')).wakeAt >= n1.now + 300);
 });
 
 test('Q07: who is no voter in its own configuration follows and votes, but never stands', (t) => {
-  const n2 = new OneServer(2, { voters: [1, 3] });
-  t.like(n2.hears(1, append(1, '0/0', '1')).view, { role: 'follower', leader: 1 });
-  for (let i = 0; i < 5; i += 1) t.deepEqual(n2.wakes().free, []);
-  t.like(n2.answers(3, requestVote(2, '1/1')), [{ granted: true }]);
+  const n2 = new TestNode(2, { voters: [1, 3] });
+  t.like(n2.receive(1, append(1, '0/0', '1')).status, { role: 'follower', leader: 1 });
+  for (let i = 0; i < 5; i += 1) t.deepEqual(n2.timeout().messages, []);
+  t.like(n2.repliesTo(3, requestVote(2, '1/1')), [{ granted: true }]);
 });
 
 test('E23 M29: a learner never stands, and votes when asked: its configuration may be old', (t) => {
-  const n4 = new OneServer(4, { learners: [4] });
-  for (let i = 0; i < 4; i += 1) t.deepEqual(n4.wakes().free, []);
-  t.is(n4.view.role, 'follower');
-  t.like(n4.answers(1, requestVote(1)), [{ granted: true }]);
+  const n4 = new TestNode(4, { learners: [4] });
+  for (let i = 0; i < 4; i += 1) t.deepEqual(n4.timeout().messages, []);
+  t.is(n4.status.role, 'follower');
+  t.like(n4.repliesTo(1, requestVote(1)), [{ granted: true }]);
 });
 
 test('E13: election timeouts are spread over their range, so that servers rarely wake together', (t) => {
   const waits = Array.from({ length: 5000 }, (_, seed) => {
-    return new OneServer(1, { seed: seed + 1 }).outcome.wakeAt;
+    return new TestNode(1, { seed: seed + 1 }).output.wakeAt;
   });
   const tenths = waits.map((ms) => Math.floor((ms - 300) / 30));
   for (let tenth = 0; tenth < 10; tenth += 1) {
@@ -159,15 +159,15 @@ test('E13: election timeouts are spread over their range, so that servers rarely
 });
 
 test('Q15: whoever asks for pre-votes, again and again and in whatever term, moves nobody', (t) => {
-  const n2 = new OneServer(2);
-  n2.hears(1, append(1, '0/0', '1'));
+  const n2 = new TestNode(2);
+  n2.receive(1, append(1, '0/0', '1'));
   for (const one of [leader(), n2]) {
-    const { view, wakeAt } = one.outcome;
+    const { status, wakeAt } = one.output;
     for (let i = 1; i <= 50; i += 1) {
-      t.is(one.hears(9, preVote(1000 * i, '99/999')).write, null);
+      t.is(one.receive(9, preVote(1000 * i, '99/999')).write, null);
     }
-    t.is(one.view, view);
-    t.is(one.outcome.wakeAt, wakeAt);
+    t.is(one.status, status);
+    t.is(one.output.wakeAt, wakeAt);
   }
 });
 
@@ -177,24 +177,25 @@ test('a grant in advance carries the term that was asked for, a refusal our own'
     [2, { term: 2, granted: false }],
     [1, { term: 2, granted: false }],
   ] as const) {
-    t.like(new OneServer(1, { term: 2 }).answers(2, preVote(term, '9/8')), [reply]);
+    t.like(new TestNode(1, { term: 2 }).repliesTo(2, preVote(term, '9/8')), [reply]);
   }
 });
 
 test('who is refused with a newer term takes it, and asks again from there', (t) => {
-  const n1 = new OneServer(1, { log: '1 1 1' });
-  n1.wakes();
-  t.like(n1.hears(2, preVoted(5, false)).view, { term: 5, role: 'follower' });
-  t.like(n1.wakes().free[0]?.message, { kind: 'PreVote', term: 6 });
+  const n1 = new TestNode(1, { log: '1 1 1' });
+  n1.timeout();
+  t.like(n1.receive(2, preVoted(5, false)).status, { term: 5, role: 'follower' });
+  t.like(n1.timeout().messages[0]?.message, { kind: 'PreVote', term: 6 });
 });
 
 test('a server that a majority would not have follows again, and asks anew after another timeout', (t) => {
-  const n1 = new OneServer(1);
-  n1.wakes();
-  n1.hears(2, preVoted(0, false));
-  t.like(n1.hears(3, preVoted(0, false)).view, { role: 'follower', leader: null, term: 0 });
-  for (let i = 0; i < 3; i += 1) t.like(n1.wakes().free[0]?.message, { kind: 'PreVote', term: 1 });
-  t.is(n1.view.term, 0);
+  const n1 = new TestNode(1);
+  n1.timeout();
+  n1.receive(2, preVoted(0, false));
+  t.like(n1.receive(3, preVoted(0, false)).status, { role: 'follower', leader: null, term: 0 });
+  for (let i = 0; i < 3; i += 1)
+    t.like(n1.timeout().messages[0]?.message, { kind: 'PreVote', term: 1 });
+  t.is(n1.status.term, 0);
 });
 
 test('of two who ask at the same time the one with the lower id goes on, or they would split the vote', (t) => {
@@ -203,47 +204,47 @@ test('of two who ask at the same time the one with the lower id goes on, or they
     [2, 3, 'precandidate'],
     [2, 9, 'precandidate'],
   ] as const) {
-    const n2 = new OneServer(id);
-    n2.wakes();
-    t.like(n2.answers(rival, preVote(1, '0/0')), [{ granted: true }]);
-    t.is(n2.view.role, role);
+    const n2 = new TestNode(id);
+    n2.timeout();
+    t.like(n2.repliesTo(rival, preVote(1, '0/0')), [{ granted: true }]);
+    t.is(n2.status.role, role);
   }
 });
 
 test('votes may take as long as the disk does before they are asked for, and longer after each election in vain', (t) => {
-  const n1 = new OneServer(1);
-  n1.stands();
+  const n1 = new TestNode(1);
+  n1.campaign();
   n1.after(290);
-  n1.syncs();
-  t.true(n1.outcome.wakeAt - n1.now >= 300);
+  n1.sync();
+  t.true(n1.output.wakeAt - n1.now >= 300);
   for (const patience of [2, 3, 4, 4]) {
-    n1.stands();
-    const ms = n1.outcome.wakeAt - n1.now;
+    n1.campaign();
+    const ms = n1.output.wakeAt - n1.now;
     t.true(ms >= 300 * patience && ms <= 600 * patience);
   }
 });
 
 test('E17 Q02: who hears a leader takes no notice of a candidate, for the shortest election timeout', (t) => {
-  const n1 = new OneServer(1, { term: 1 });
-  n1.hears(3, heartbeat(1, 1));
+  const n1 = new TestNode(1, { term: 1 });
+  n1.receive(3, heartbeat(1, 1));
   const ignored = n1.after(299, from(2, requestVote(2)));
-  t.deepEqual([ignored.free, ignored.sworn, ignored.write], [[], [], null]);
+  t.deepEqual([ignored.messages, ignored.messagesAfterSync, ignored.write], [[], [], null]);
   n1.after(1);
-  t.like(n1.answers(2, requestVote(2)), [{ granted: true, term: 2 }]);
+  t.like(n1.repliesTo(2, requestVote(2)), [{ granted: true, term: 2 }]);
 });
 
 test('the leader itself may ask those who hear it: it has restarted', (t) => {
-  const n1 = new OneServer(1, { term: 1 });
-  n1.hears(3, heartbeat(1, 1));
-  t.like(n1.answers(3, preVote(2)), [{ granted: true }]);
-  t.like(n1.answers(3, requestVote(2)), [{ granted: true }]);
+  const n1 = new TestNode(1, { term: 1 });
+  n1.receive(3, heartbeat(1, 1));
+  t.like(n1.repliesTo(3, preVote(2)), [{ granted: true }]);
+  t.like(n1.repliesTo(3, requestVote(2)), [{ granted: true }]);
 });
 
 test('a leader votes for nobody', (t) => {
   const n1 = leader();
-  t.like(n1.answers(2, preVote(9, '9/8')), [{ granted: false, term: 1 }]);
-  t.deepEqual(n1.answers(2, requestVote(9, '9/8')), []);
-  t.like(n1.view, { role: 'leader', term: 1 });
+  t.like(n1.repliesTo(2, preVote(9, '9/8')), [{ granted: false, term: 1 }]);
+  t.deepEqual(n1.repliesTo(2, requestVote(9, '9/8')), []);
+  t.like(n1.status, { role: 'leader', term: 1 });
 });
 
 const ASKED: readonly [log: string, term: Term, end: string][] = [
@@ -253,19 +254,19 @@ const ASKED: readonly [log: string, term: Term, end: string][] = [
 ];
 for (const [log, term, end] of ASKED) {
   test(`E15: who was sent [${log}] asks to be voted for in term ${term}, with a log that ends at ${end}`, (t) => {
-    const n1 = new OneServer(1);
-    n1.hears(2, append(term - 1, '0/0', log));
-    n1.stands();
-    t.like(n1.said(2), [{ kind: 'RequestVote', term, last: entryId(end) }]);
+    const n1 = new TestNode(1);
+    n1.receive(2, append(term - 1, '0/0', log));
+    n1.campaign();
+    t.like(n1.sentTo(2), [{ kind: 'RequestVote', term, last: entryId(end) }]);
   });
 }
 
 /** Server 1 in `role`, after a log of `log`; a candidate or leader is in the next term. */
-function inRole(role: RoleName, log = ''): OneServer {
+function inRole(role: RoleName, log = ''): TestNode {
   if (role === 'leader') return leader({ log });
-  const n1 = new OneServer(1, { log });
-  if (role === 'precandidate') n1.wakes();
-  if (role === 'candidate') n1.stands();
+  const n1 = new TestNode(1, { log });
+  if (role === 'precandidate') n1.timeout();
+  if (role === 'candidate') n1.campaign();
   return n1;
 }
 
@@ -275,11 +276,11 @@ for (const role of ROLES) {
   test(`E05 E11: a ${role} follows whoever leads a newer term, or its own if it does not lead`, (t) => {
     for (const term of role === 'leader' ? [2, 7] : [1, 2, 7]) {
       const n1 = inRole(role);
-      const isNews = n1.view.term < term;
-      const { write, free, view } = n1.hears(2, append(term, '0/0', '1'));
-      t.like(view, { role: 'follower', leader: 2, term });
+      const isNews = n1.status.term < term;
+      const { write, messages, status } = n1.receive(2, append(term, '0/0', '1'));
+      t.like(status, { role: 'follower', leader: 2, term });
       t.is(write?.hard?.term, isNews ? term : undefined);
-      t.deepEqual(free, [], 'nothing is said that does not wait for the write');
+      t.deepEqual(messages, [], 'nothing is said that does not wait for the write');
     }
   });
 }
@@ -301,13 +302,16 @@ for (const role of ROLES) {
   test(`E06: a ${role} makes nothing of messages of a former term, and answers with its own`, (t) => {
     for (const message of OLD) {
       const n1 = inRole(role, '2');
-      const { view } = n1;
-      const { write, shipments, free, sworn, wakeAt } = n1.hears(2, message);
-      t.deepEqual([write, shipments], [null, []], message.kind);
-      t.is(n1.view, view, message.kind);
+      const { status } = n1;
+      const { write, snapshotActions, messages, messagesAfterSync, wakeAt } = n1.receive(
+        2,
+        message,
+      );
+      t.deepEqual([write, snapshotActions], [null, []], message.kind);
+      t.is(n1.status, status, message.kind);
       t.true(wakeAt > n1.now);
-      const said = [...free, ...sworn];
-      t.true(said.length <= 1 && said.every((mail) => mail.message.term === view.term));
+      const said = [...messages, ...messagesAfterSync];
+      t.true(said.length <= 1 && said.every((mail) => mail.message.term === status.term));
     }
   });
 }

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { type Entry, makeRun, recordBytes } from '../../../lib/raft/log/entry.ts';
-import { Window } from '../../../lib/raft/log/entry-cache.ts';
+import { type Entry, makeEntries, recordBytes } from '../../../lib/raft/log/entry.ts';
+import { EntryCache } from '../../../lib/raft/log/entry-cache.ts';
 import { fraction, nextRandom } from '../../../lib/util/random.ts';
 
 /** The window of a log beside a plain list of the same entries. */
@@ -11,7 +11,7 @@ test('the entries in memory are the same however they came, and whatever was let
     return Math.floor(fraction(random) * limit);
   };
   for (let round = 0; round < 40; round += 1) {
-    const window = new Window(1, []);
+    const window = new EntryCache(1, []);
     let [first, next, settled] = [1, 1, 0];
     let list: Entry[] = [];
     for (let i = 0; i < 60; i += 1) {
@@ -19,7 +19,7 @@ test('the entries in memory are the same however they came, and whatever was let
       const payloads = Array.from({ length: 1 + below(9) }, () => {
         return { payload: Buffer.alloc(below(size), i) };
       });
-      const came = makeRun(next, 1, 'command', payloads);
+      const came = makeEntries(next, 1, 'command', payloads);
       window.push(came);
       list.push(...came);
       next += came.length;
@@ -29,7 +29,7 @@ test('the entries in memory are the same however they came, and whatever was let
         list = list.filter(({ index }) => index < next);
       }
       settled += below(next - settled);
-      window.settle(settled);
+      window.pack(settled);
       if (below(3) === 0) {
         const bytesMax = below(100_000);
         window.evict(settled, bytesMax);
@@ -51,7 +51,7 @@ test('the entries in memory are the same however they came, and whatever was let
 
 test('nothing is evicted that is not released yet, also right after a snapshot', (t) => {
   const payload = Buffer.alloc(1000);
-  const window = new Window(10, makeRun(10, 1, 'command', Array(5).fill({ payload })));
+  const window = new EntryCache(10, makeEntries(10, 1, 'command', Array(5).fill({ payload })));
   window.evict(7, 0);
   t.is(window.first, 10);
 });

@@ -1,11 +1,11 @@
 import test from 'ava';
 import fc from 'fast-check';
 import type { Message } from '../../../lib/raft/message.ts';
-import type { Outcome } from '../../../lib/raft/output.ts';
-import { type NodeId, type Term, upToDate } from '../../../lib/raft/types.ts';
-import { append, entryId, from, heartbeat, told } from './builders.ts';
-import { fetched } from './snapshot-fixture.ts';
-import { leader, OneServer } from './test-node.ts';
+import type { Output } from '../../../lib/raft/output.ts';
+import { isUpToDate, type NodeId, type Term } from '../../../lib/raft/types.ts';
+import { append, entryId, formatEntryIds, from, heartbeat } from './builders.ts';
+import { snapshotReceived } from './snapshot-fixture.ts';
+import { leader, TestNode } from './test-node.ts';
 
 /** How a follower takes entries, and finds with its leader the place where their logs part (§3.5). */
 
@@ -26,7 +26,7 @@ const message = fc.record({
 test('R15 N08: a log is what a plain row of terms would be, whatever it is sent', (t) => {
   fc.assert(
     fc.property(fc.array(message, { maxLength: 30 }), (messages) => {
-      const n2 = new OneServer(2, { term: TERM });
+      const n2 = new TestNode(2, { term: TERM });
       const plain: Term[] = [];
       for (const { back, isSame, rises } of messages) {
         const index = Math.max(0, plain.length - back);
@@ -38,19 +38,19 @@ test('R15 N08: a log is what a plain row of terms would be, whatever it is sent'
           return term;
         });
         const holds = index <= plain.length && entryId(prev).term === here;
-        const [reply] = n2.answers(1, append(TERM, prev, terms.join(' ')));
+        const [reply] = n2.repliesTo(1, append(TERM, prev, terms.join(' ')));
         if (holds) {
           const parting = terms.findIndex((one, i) => plain[index + i] !== one);
           if (parting >= 0) plain.splice(index + parting, Infinity, ...terms.slice(parting));
           t.like(reply, { result: 'matched', index: index + terms.length });
           t.deepEqual(
-            n2.outcome.free,
+            n2.output.messages,
             [],
             'an acknowledgement is a promise: it waits for the disk',
           );
         } else {
           t.like(reply, { result: 'conflict', hint: hintOf(plain, index, entryId(prev).term) });
-          t.is(n2.outcome.write, null);
+          t.is(n2.output.write, null);
         }
         t.is(n2.log, plain.join(' '));
       }
@@ -60,13 +60,17 @@ test('R15 N08: a log is what a plain row of terms would be, whatever it is sent'
 });
 
 test('R30: the same entries again are acknowledged again, and not written again', (t) => {
-  const n2 = new OneServer(2, { term: 1 });
-  const first = n2.hears(1, append(1, '0/0', '1 1 1 1 1', 4));
-  const again = n2.hears(1, append(1, '0/0', '1 1 1 1 1', 4));
+  const n2 = new TestNode(2, { term: 1 });
+  const first = n2.receive(1, append(1, '0/0', '1 1 1 1 1', 4));
+  const again = n2.receive(1, append(1, '0/0', '1 1 1 1 1', 4));
   t.is(again.write, null);
-  t.deepEqual(again.sworn, first.sworn, 'it waits for the write that is under way');
-  t.like(n2.answers(1, append(1, '0/0', '1 1 1', 2)), [{ index: 3 }]);
-  t.like(n2.view, { last: 5, commit: 4 }, 'what an older message does not name stays');
+  t.deepEqual(
+    again.messagesAfterSync,
+    first.messagesAfterSync,
+    'it waits for the write that is under way',
+  );
+  t.like(n2.repliesTo(1, append(1, '0/0', '1 1 1', 2)), [{ index: 3 }]);
+  t.like(n2.status, { last: 5, commit: 4 }, 'what an older message does not name stays');
 });
 
 test('N12: mail of a former life that comes again after a restart changes nothing', (t) => {
@@ -76,12 +80,16 @@ test('N12: mail of a former life that comes again after a restart changes nothin
     append(2, '2/2', '2', 2),
     heartbeat(2, 3, '3/2'),
   ] as const;
-  const before = new OneServer(2);
-  for (const message of mail) before.hears(1, message);
+  const before = new TestNode(2);
+  for (const message of mail) before.receive(1, message);
   const { log, vote } = before;
-  const after = new OneServer(2, { log, vote });
+  const after = new TestNode(2, { log, vote });
   for (const message of mail) {
-    t.like(after.hears(1, message), { write: null, alarms: [], view: { term: 2, last: 3 } });
+    t.like(after.receive(1, message), {
+      write: null,
+      protocolErrors: [],
+      status: { term: 2, last: 3 },
+    });
   }
 });
 
@@ -96,8 +104,8 @@ const COMMITS: readonly [log: string, prev: string, news: string, told: number, 
   ];
 for (const [log, prev, news, told, commit] of COMMITS) {
   test(`R14 N08: [${log}] that gets [${news}] after ${prev} with commit ${told} commits ${commit}`, (t) => {
-    const n2 = new OneServer(2, { log, term: TERM });
-    t.is(n2.hears(1, append(TERM, prev, news, told)).view.commit, commit);
+    const n2 = new TestNode(2, { log, term: TERM });
+    t.is(n2.receive(1, append(TERM, prev, news, told)).status.commit, commit);
   });
 }
 
@@ -110,83 +118,86 @@ const BEATS: readonly [log: string, told: string, commit: number][] = [
 ];
 for (const [log, told, commit] of BEATS) {
   test(`R27: [${log}] that hears that ${told} is committed commits ${commit}`, (t) => {
-    const n2 = new OneServer(2, { log, term: TERM });
-    const { view, write, sworn } = n2.hears(1, heartbeat(TERM, 5, told));
-    t.is(view.commit, commit);
-    t.deepEqual([write, sworn], [null, []], 'a beat costs the disk nothing');
-    t.like(n2.said(1), [{ kind: 'HeartbeatReply', round: 5, last: n2.end }]);
+    const n2 = new TestNode(2, { log, term: TERM });
+    const { status, write, messagesAfterSync } = n2.receive(1, heartbeat(TERM, 5, told));
+    t.is(status.commit, commit);
+    t.deepEqual([write, messagesAfterSync], [null, []], 'a beat costs the disk nothing');
+    t.like(n2.sentTo(1), [{ kind: 'HeartbeatReply', round: 5, last: n2.end }]);
   });
 }
 
 test('whoever would replace what is committed gets no answer, and the operator an alarm', (t) => {
-  const n2 = new OneServer(2, { log: '1 1 1', applied: 2, term: 2 });
-  t.is(n2.hears(1, append(2, '3/1', '', 1)).view.commit, 2, 'nor is it ever un-committed');
-  const { alarms, sworn, write } = n2.hears(1, append(2, '1/1', '2'));
-  t.regex(alarms.join(), /server 1 would replace committed entries after index 1/);
-  t.deepEqual([sworn, write], [[], null]);
+  const n2 = new TestNode(2, { log: '1 1 1', applied: 2, term: 2 });
+  t.is(n2.receive(1, append(2, '3/1', '', 1)).status.commit, 2, 'nor is it ever un-committed');
+  const { protocolErrors, messagesAfterSync, write } = n2.receive(1, append(2, '1/1', '2'));
+  t.regex(protocolErrors.join(), /server 1 would replace committed entries after index 1/);
+  t.deepEqual([messagesAfterSync, write], [[], null]);
 });
 
 test('R14 R34: entries are released for applying when they are committed and stored', (t) => {
-  const n2 = new OneServer(2, { term: 1 });
-  t.is(n2.hears(1, append(1, '0/0', '1', 1)).release, null, 'committed, and not stored');
-  n2.hears(1, append(1, '1/1', '1 1', 2));
-  t.is(told(n2.syncs(1).release?.entries), '1/1', 'each write counts when it is done');
-  t.is(told(n2.syncs().release?.entries), '2/1', 'the last is not committed');
-  t.is(told(n2.hears(1, heartbeat(1, 1, '3/1')).release?.entries), '3/1');
+  const n2 = new TestNode(2, { term: 1 });
+  t.is(n2.receive(1, append(1, '0/0', '1', 1)).applyBatch, null, 'committed, and not stored');
+  n2.receive(1, append(1, '1/1', '1 1', 2));
+  t.is(formatEntryIds(n2.sync(1).applyBatch?.entries), '1/1', 'each write counts when it is done');
+  t.is(formatEntryIds(n2.sync().applyBatch?.entries), '2/1', 'the last is not committed');
+  t.is(formatEntryIds(n2.receive(1, heartbeat(1, 1, '3/1')).applyBatch?.entries), '3/1');
 });
 
 test('R35: of writes to one place in the log only that of the last leader makes the entry stored', (t) => {
-  const n1 = new OneServer(1);
+  const n1 = new TestNode(1);
   for (const [id, term] of [
     [2, 1],
     [3, 2],
     [4, 3],
   ] as const) {
-    n1.hears(id, append(term, '0/0', String(term)));
+    n1.receive(id, append(term, '0/0', String(term)));
   }
-  n1.hears(4, heartbeat(3, 1, '1/3'));
-  t.is(n1.view.commit, 1);
-  t.is(n1.syncs(1).release, null);
-  t.is(n1.syncs(1).release, null);
-  t.is(told(n1.syncs(1).release?.entries), '1/3');
+  n1.receive(4, heartbeat(3, 1, '1/3'));
+  t.is(n1.status.commit, 1);
+  t.is(n1.sync(1).applyBatch, null);
+  t.is(n1.sync(1).applyBatch, null);
+  t.is(formatEntryIds(n1.sync(1).applyBatch?.entries), '1/3');
 });
 
 test('what memory no longer holds is released without its entries', (t) => {
-  const n2 = new OneServer(2, { log: '1 1 1 1', tail: 1 });
-  const { release } = n2.hears(1, heartbeat(1, 1, '4/1'));
-  t.is(release?.upTo, 4);
-  t.is(told(release?.entries), '4/1');
+  const n2 = new TestNode(2, { log: '1 1 1 1', tail: 1 });
+  const { applyBatch } = n2.receive(1, heartbeat(1, 1, '4/1'));
+  t.is(applyBatch?.upTo, 4);
+  t.is(formatEntryIds(applyBatch?.entries), '4/1');
 });
 
 test('hearing the leader puts off the election, each time; one of an older term does not', (t) => {
   for (const message of [heartbeat(5, 1), append(5, '0/0', '1'), append(5, '5/1', '1')]) {
-    const n2 = new OneServer(2, { term: 5 });
+    const n2 = new TestNode(2, { term: 5 });
     for (let i = 0; i < 3; i += 1) t.true(n2.after(290, from(1, message)).wakeAt >= n2.now + 300);
-    const { wakeAt } = n2.outcome;
-    t.like(n2.answers(3, { ...message, term: 4 }), [{ term: 5 }]);
-    t.is(n2.outcome.wakeAt, wakeAt);
+    const { wakeAt } = n2.output;
+    t.like(n2.repliesTo(3, { ...message, term: 4 }), [{ term: 5 }]);
+    t.is(n2.output.wakeAt, wakeAt);
   }
 });
 
 for (const message of [append(1, '0/0', '1'), heartbeat(1, 5, '0/0')]) {
   test(`N06: there is one leader in a term: a ${message.kind} of another is an alarm, and does nothing`, (t) => {
-    const n2 = new OneServer(2, { term: 1 });
-    n2.hears(1, heartbeat(1, 1));
+    const n2 = new TestNode(2, { term: 1 });
+    n2.receive(1, heartbeat(1, 1));
     for (const one of [n2, leader()]) {
-      const { view } = one;
-      const { alarms, free, sworn, write } = one.hears(3, message);
-      t.deepEqual(alarms, ['server 3 claims to lead term 1, which server 1 leads']);
-      t.deepEqual([free, sworn, write], [[], [], null]);
-      t.is(one.view, view);
+      const { status } = one;
+      const { protocolErrors, messages, messagesAfterSync, write } = one.receive(3, message);
+      t.deepEqual(protocolErrors, ['server 3 claims to lead term 1, which server 1 leads']);
+      t.deepEqual([messages, messagesAfterSync, write], [[], [], null]);
+      t.is(one.status, status);
     }
   });
 }
 
 test('acknowledgements in one turn of two terms are each of their own', (t) => {
-  const n2 = new OneServer(2, { term: 1 });
-  const { sworn } = n2.turn(from(1, append(1, '0/0', '1 1')), from(3, append(2, '1/1', '2')));
+  const n2 = new TestNode(2, { term: 1 });
+  const { messagesAfterSync } = n2.turn(
+    from(1, append(1, '0/0', '1 1')),
+    from(3, append(2, '1/1', '2')),
+  );
   t.deepEqual(
-    sworn.map(({ to, message }) => [to, message.term]),
+    messagesAfterSync.map(({ to, message }) => [to, message.term]),
     [
       [1, 1],
       [3, 2],
@@ -196,31 +207,31 @@ test('acknowledgements in one turn of two terms are each of their own', (t) => {
 });
 
 test('a log that begins after the place that is asked about says how far it is committed', (t) => {
-  const n2 = new OneServer(2, { term: 3 });
-  n2.hears(1, heartbeat(3, 1));
-  n2.turn(fetched('4/3'));
-  n2.hears(1, append(3, '4/3', '3 3 3', 6));
+  const n2 = new TestNode(2, { term: 3 });
+  n2.receive(1, heartbeat(3, 1));
+  n2.turn(snapshotReceived('4/3'));
+  n2.receive(1, append(3, '4/3', '3 3 3', 6));
   for (const [prev, log] of [
     ['2/2', ''],
     ['3/3', '3 3'],
     ['0/0', '1 1'],
   ] as const) {
-    t.like(n2.answers(1, append(3, prev, log, 6)), [{ result: 'matched', index: 6 }]);
-    t.is(n2.outcome.write, null);
+    t.like(n2.repliesTo(1, append(3, prev, log, 6)), [{ result: 'matched', index: 6 }]);
+    t.is(n2.output.write, null);
   }
-  t.like(n2.answers(1, append(3, '4/2')), [{ result: 'conflict', rejected: 4 }]);
+  t.like(n2.repliesTo(1, append(3, '4/2')), [{ result: 'conflict', rejected: 4 }]);
 });
 
 /** Lets server 2 follow server 1, which leads `term`, until it has its log. */
 function agree(log: string, other: string, term: Term): { refusals: number; isEqual: boolean } {
-  const n1 = new OneServer(1, { log, term: term - 1 });
-  const n2 = new OneServer(2, { log: other, term: term - 1 });
-  n1.wins();
+  const n1 = new TestNode(1, { log, term: term - 1 });
+  const n2 = new TestNode(2, { log: other, term: term - 1 });
+  n1.winElection();
   let refusals = 0;
-  for (let round = 0; round < 20 && n1.said(2).length > 0; round += 1) {
-    n2.hears(1, ...n1.said(2));
-    refusals += n2.said(1).filter(isRefusal).length;
-    n1.hears(2, ...n2.said(1));
+  for (let round = 0; round < 20 && n1.sentTo(2).length > 0; round += 1) {
+    n2.receive(1, ...n1.sentTo(2));
+    refusals += n2.sentTo(1).filter(isRefusal).length;
+    n1.receive(2, ...n2.sentTo(1));
   }
   return { refusals, isEqual: n1.log === n2.log };
 }
@@ -268,7 +279,7 @@ test('R09 R17 R22: no two logs take more refusals than the follower has terms th
   let pairs = 0;
   for (const log of logs) {
     for (const other of logs) {
-      if (!canBeInOneCluster(log, other) || !upToDate(end(log), end(other))) continue;
+      if (!canBeInOneCluster(log, other) || !isUpToDate(end(log), end(other))) continue;
       pairs += 1;
       const { refusals, isEqual } = agree(log.join(' '), other.join(' '), 5);
       const differing = new Set(other.filter((term, i) => log[i] !== term)).size;
@@ -283,20 +294,20 @@ test('R09 R17 R22: no two logs take more refusals than the follower has terms th
 /** A disk that loses what was durable: an old copy was put in place, or a power cut took writes. */
 
 /** The next beats go out, and `by` answers them with a log that ends with `last`. */
-function shows(n1: OneServer, by: NodeId, last: string, beats = 5): Outcome {
+function shows(n1: TestNode, by: NodeId, last: string, beats = 5): Output {
   for (let i = 0; i < beats; i += 1) {
     n1.after(50);
-    n1.beatAnswered(by, entryId(last));
+    n1.receiveHeartbeatReply(by, entryId(last));
   }
-  return n1.outcome;
+  return n1.output;
 }
 
 /** Leads term 2 with the log `1 1 2 2 2`, which server 2 has acknowledged. */
-function leading(voters: readonly NodeId[] = [1, 2, 3]): OneServer {
+function leading(voters: readonly NodeId[] = [1, 2, 3]): TestNode {
   const n1 = leader({ log: '1 1', voters });
-  n1.proposes(1, 2);
-  n1.syncs();
-  n1.acked(2, 5);
+  n1.propose(1, 2);
+  n1.sync();
+  n1.receiveAck(2, 5);
   shows(n1, 2, '5/2');
   return n1;
 }
@@ -310,9 +321,9 @@ const ANSWERS: readonly [what: string, last: string, hasLost: boolean][] = [
 ];
 for (const [what, last, hasLost] of ANSWERS) {
   test(`a follower that answers later beats with ${what} ${hasLost ? 'has lost some' : 'is sound'}`, (t) => {
-    const { forgetful, alarms } = shows(leading(), 2, last);
-    t.deepEqual(forgetful, hasLost ? [{ id: 2, owed: 5 }] : []);
-    t.is(alarms.length, hasLost ? 1 : 0);
+    const { logRegressions, protocolErrors } = shows(leading(), 2, last);
+    t.deepEqual(logRegressions, hasLost ? [{ id: 2, ackedIndex: 5 }] : []);
+    t.is(protocolErrors.length, hasLost ? 1 : 0);
   });
 }
 
@@ -320,52 +331,52 @@ test('an answer to a beat from before the acknowledgement says nothing', (t) => 
   const n1 = leader({ log: '1 1' });
   shows(n1, 2, '2/1');
   const { round } = n1;
-  n1.acked(2);
+  n1.receiveAck(2);
   shows(n1, 2, '3/2');
   for (let i = 0; i < 10; i += 1) {
     n1.after(50);
-    t.deepEqual(n1.beatAnswered(2, entryId('2/1'), round).forgetful, []);
+    t.deepEqual(n1.receiveHeartbeatReply(2, entryId('2/1'), round).logRegressions, []);
   }
 });
 
 test('what a follower has lost is not on its disk, so nothing is committed by it until it is back', (t) => {
   const n1 = leading([1, 2, 3, 4, 5]);
   shows(n1, 2, '3/2');
-  t.is(n1.acked(3, 5).view.commit, 0);
-  t.deepEqual(shows(n1, 2, '5/2').forgetful, []);
-  t.is(n1.view.commit, 5);
+  t.is(n1.receiveAck(3, 5).status.commit, 0);
+  t.deepEqual(shows(n1, 2, '5/2').logRegressions, []);
+  t.is(n1.status.commit, 5);
 });
 
 test('while the follower itself answers too, nobody takes its copy for it', (t) => {
   const n1 = leading();
   for (let i = 0; i < 10; i += 1) {
-    t.deepEqual(shows(n1, 2, '3/2', 1).forgetful, []);
+    t.deepEqual(shows(n1, 2, '3/2', 1).logRegressions, []);
     if (i < 5) shows(n1, 2, '5/2', 1);
-    else n1.acked(2, 5);
+    else n1.receiveAck(2, 5);
   }
 });
 
 test('D29: nobody who lacks what is committed helps another who does, whoever has lost it', (t) => {
-  const n2 = new OneServer(2, { log: '1 1 1' });
-  t.is(n2.hears(1, heartbeat(1, 1, '5/1')).view.commit, 0, 'it does not have that entry');
+  const n2 = new TestNode(2, { log: '1 1 1' });
+  t.is(n2.receive(1, heartbeat(1, 1, '5/1')).status.commit, 0, 'it does not have that entry');
   n2.after(300);
   for (const [term, last, granted] of [
     [2, '4/1', false],
     [3, '5/1', true],
   ] as const) {
     const asked = { term, last: entryId(last) };
-    t.like(n2.answers(3, { kind: 'PreVote', ...asked }), [{ granted }]);
-    t.like(n2.answers(3, { kind: 'RequestVote', ...asked }), [{ granted }]);
+    t.like(n2.repliesTo(3, { kind: 'PreVote', ...asked }), [{ granted }]);
+    t.like(n2.repliesTo(3, { kind: 'RequestVote', ...asked }), [{ granted }]);
   }
 });
 
 test('D29: nor does it stand, and says so when nobody else does', (t) => {
-  const n2 = new OneServer(2, { log: '1 1 1' });
-  n2.hears(1, heartbeat(1, 1, '5/1'));
-  const { view, notices } = n2.wakes();
-  t.like(view, { role: 'follower', leader: null }, 'clients are not sent to who is gone');
-  t.deepEqual([n2.said(3), notices], [[], []]);
-  for (let i = 0; i < 20; i += 1) n2.wakes();
-  t.is(n2.view.role, 'follower');
-  t.regex(n2.outcome.notices.join(), /^entry 5 is committed, and .* its log ends at 3/);
+  const n2 = new TestNode(2, { log: '1 1 1' });
+  n2.receive(1, heartbeat(1, 1, '5/1'));
+  const { status, warnings } = n2.timeout();
+  t.like(status, { role: 'follower', leader: null }, 'clients are not sent to who is gone');
+  t.deepEqual([n2.sentTo(3), warnings], [[], []]);
+  for (let i = 0; i < 20; i += 1) n2.timeout();
+  t.is(n2.status.role, 'follower');
+  t.regex(n2.output.warnings.join(), /^entry 5 is committed, and .* its log ends at 3/);
 });

@@ -1,12 +1,12 @@
-import type { Change } from '../../../lib/raft/membership/change.ts';
+import type { MembershipChange } from '../../../lib/raft/membership/change.ts';
 import type { Member, NodeId } from '../../../lib/raft/types.ts';
 
 /** Where a server of a simulated cluster would be reached. */
-export function memberOf(id: NodeId): Member {
+export function createMember(id: NodeId): Member {
   const at = (name: string): string => `tcp://${name}${id}:1`;
   return { id, peer: at('p'), client: at('c'), events: at('e'), incarnation: null };
 }
 
-export function add(id: NodeId, as: 'voter' | 'learner'): Change {
-  return { kind: 'add', member: memberOf(id), as };
+export function add(id: NodeId, as: 'voter' | 'learner'): MembershipChange {
+  return { kind: 'add', member: createMember(id), as };
 }

@@ -13,19 +13,22 @@ export function snapshot(
 }
 
 /** One that names the entry of its configuration, as of a cluster that has switched that on. */
-export function naming(
+export function receivedWithConfigurationIndex(
   end: string,
   configurationIndex: Index,
   configuration: Partial<Configuration>,
-): Input<'Fetched'> {
+): Input<'SnapshotReceived'> {
   const members = { ...votersOnly([1, 2]), ...configuration, version: 2 };
-  return { kind: 'Fetched', snapshot: { ...snapshot(end, members), configurationIndex } };
+  return { kind: 'SnapshotReceived', snapshot: { ...snapshot(end, members), configurationIndex } };
 }
 
-export function taken(end: string): Input<'Snapshotted'> {
-  return { kind: 'Snapshotted', snapshot: snapshot(end) };
+export function snapshotCreated(end: string): Input<'SnapshotCreated'> {
+  return { kind: 'SnapshotCreated', snapshot: snapshot(end) };
 }
 
-export function fetched(end: string, configuration?: Configuration): Input<'Fetched'> {
-  return { kind: 'Fetched', snapshot: snapshot(end, configuration) };
+export function snapshotReceived(
+  end: string,
+  configuration?: Configuration,
+): Input<'SnapshotReceived'> {
+  return { kind: 'SnapshotReceived', snapshot: snapshot(end, configuration) };
 }

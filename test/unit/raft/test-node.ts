@@ -1,9 +1,17 @@
 import type { Input } from '../../../lib/raft/input.ts';
-import type { Change } from '../../../lib/raft/membership/change.ts';
+import type { MembershipChange } from '../../../lib/raft/membership/change.ts';
 import type { Message } from '../../../lib/raft/message.ts';
-import type { Outcome, Write } from '../../../lib/raft/output.ts';
+import type { LogWrite, Output } from '../../../lib/raft/output.ts';
 import type { EntryId, Millis, NodeId, Term } from '../../../lib/raft/types.ts';
-import { entryId, from, PAYLOAD, type Recovered, server, step, termsIn } from './builders.ts';
+import {
+  createNode,
+  entryId,
+  from,
+  PAYLOAD,
+  parseTerms,
+  type Recovered,
+  step,
+} from './builders.ts';
 
 /**
  * One server under test. It is brought into a situation by turns alone, and shows what the core
@@ -15,26 +23,26 @@ import { entryId, from, PAYLOAD, type Recovered, server, step, termsIn } from '.
  *     n1.acked(2, 4);                         // server 2 acknowledges all entries up to 4
  *     n1.view.commit                          // 4, once its own disk has it too: n1.syncs()
  */
-export class OneServer {
-  #state: ReturnType<typeof server>;
+export class TestNode {
+  #state: ReturnType<typeof createNode>;
   #now = 0;
-  #owed: Input<'Stored'>[] = [];
+  #pendingWrites: Input<'LogPersisted'>[] = [];
   #terms: Term[];
   #round = 0;
   /** Of the last turn. */
-  outcome: Outcome;
+  output: Output;
   /** Whom it has voted for in its term, as written down. */
   vote: NodeId | null;
 
   constructor(id: NodeId, recovered: Recovered = {}) {
-    this.#state = server(id, recovered);
-    this.#terms = [...termsIn(recovered.log ?? '')];
+    this.#state = createNode(id, recovered);
+    this.#terms = [...parseTerms(recovered.log ?? '')];
     this.vote = recovered.vote ?? null;
-    this.outcome = this.turn();
+    this.output = this.turn();
   }
 
-  get view(): Outcome['view'] {
-    return this.outcome.view;
+  get status(): Output['status'] {
+    return this.output.status;
   }
 
   get now(): Millis {
@@ -43,12 +51,12 @@ export class OneServer {
 
   /** What it has written down, as terms: `1 1 2`. Without what a snapshot stands for. */
   get log(): string {
-    return this.#terms.slice(this.view.first - 1).join(' ');
+    return this.#terms.slice(this.status.first - 1).join(' ');
   }
 
   /** The entry at its end. */
   get end(): EntryId {
-    const { last } = this.view;
+    const { last } = this.status;
     return { index: last, term: this.#terms[last - 1] ?? 0 };
   }
 
@@ -57,19 +65,19 @@ export class OneServer {
     return this.#round;
   }
 
-  turn(...inputs: readonly Input[]): Outcome {
-    const outcome = step(this.#state, { now: this.#now, inputs });
-    this.#state = outcome.state;
-    for (const beat of [...outcome.free.map(({ message }) => message), outcome.beat]) {
-      if (beat?.kind === 'Heartbeat') this.#round = beat.round;
+  turn(...inputs: readonly Input[]): Output {
+    const output = step(this.#state, { now: this.#now, inputs });
+    this.#state = output.state;
+    for (const sent of [...output.messages.map(({ message }) => message), output.heartbeat]) {
+      if (sent?.kind === 'Heartbeat') this.#round = sent.round;
     }
-    if (outcome.write) this.#write(outcome.write);
-    this.outcome = outcome;
-    return outcome;
+    if (output.write) this.#write(output.write);
+    this.output = output;
+    return output;
   }
 
-  #write({ base, hard, entries, receipt }: Write): void {
-    this.#owed.push(receipt);
+  #write({ base, hard, entries, onPersisted }: LogWrite): void {
+    this.#pendingWrites.push(onPersisted);
     if (hard) this.vote = hard.vote;
     if (base) this.#terms = [...Array(base.index - 1).fill(0), base.term];
     const [first] = entries;
@@ -78,120 +86,125 @@ export class OneServer {
   }
 
   /** A turn after so many ms. */
-  after(ms: Millis, ...inputs: readonly Input[]): Outcome {
+  after(ms: Millis, ...inputs: readonly Input[]): Output {
     this.#now += ms;
     return this.turn(...inputs);
   }
 
   /** Its next deadline comes: a follower has waited long enough, a leader has to beat. */
-  wakes(): Outcome {
-    return this.after(this.outcome.wakeAt - this.#now);
+  timeout(): Output {
+    return this.after(this.output.wakeAt - this.#now);
   }
 
   /** The disk has done its first `count` writes, or all that it owes. */
-  syncs(count = this.#owed.length): Outcome {
-    return this.turn(...this.#owed.splice(0, count));
+  sync(count = this.#pendingWrites.length): Output {
+    return this.turn(...this.#pendingWrites.splice(0, count));
   }
 
-  hears(by: NodeId, ...messages: readonly Message[]): Outcome {
+  receive(by: NodeId, ...messages: readonly Message[]): Output {
     return this.turn(...messages.map((message) => from(by, message)));
   }
 
   /** What it says to one server in answer to a message. */
-  answers(by: NodeId, message: Message): readonly Message[] {
-    this.hears(by, message);
-    return this.said(by);
+  repliesTo(by: NodeId, message: Message): readonly Message[] {
+    this.receive(by, message);
+    return this.sentTo(by);
   }
 
   /** What the last turn said to one server, be it at once or after a write. */
-  said(to: NodeId): readonly Message[] {
-    const { free, sworn } = this.outcome;
-    return [...free, ...sworn].filter((mail) => mail.to === to).map(({ message }) => message);
+  sentTo(to: NodeId): readonly Message[] {
+    const { messages, messagesAfterSync } = this.output;
+    return [...messages, ...messagesAfterSync]
+      .filter((envelope) => envelope.to === to)
+      .map(({ message }) => message);
   }
 
   /** Stands for election in its next term, with every voter agreed beforehand. */
-  stands(): Outcome {
-    this.wakes();
-    const term = this.view.term + 1;
+  campaign(): Output {
+    this.timeout();
+    const term = this.status.term + 1;
     for (const id of this.#otherVoters()) {
-      if (this.view.role !== 'precandidate') break;
-      this.hears(id, { kind: 'PreVoteReply', term, granted: true });
+      if (this.status.role !== 'precandidate') break;
+      this.receive(id, { kind: 'PreVoteReply', term, granted: true });
     }
-    return this.outcome;
+    return this.output;
   }
 
   /** Wins the election of its next term; nobody knows yet, and its first entry is not stored. */
-  wins(): Outcome {
-    this.stands();
-    this.syncs();
-    const { term } = this.view;
+  winElection(): Output {
+    this.campaign();
+    this.sync();
+    const { term } = this.status;
     for (const id of this.#otherVoters()) {
-      if (this.view.role !== 'candidate') break;
-      this.hears(id, { kind: 'RequestVoteReply', term, granted: true });
+      if (this.status.role !== 'candidate') break;
+      this.receive(id, { kind: 'RequestVoteReply', term, granted: true });
     }
-    return this.outcome;
+    return this.output;
   }
 
   #otherVoters(): readonly NodeId[] {
-    const { id, configuration } = this.view;
+    const { id, configuration } = this.status;
     return configuration.voters.filter((voter) => voter !== id);
   }
 
   /** To this leader a follower acknowledges everything up to `index`. */
-  acked(by: NodeId, index = this.view.last): Outcome {
-    const { term } = this.view;
-    return this.hears(by, { kind: 'AppendEntriesReply', term, result: 'matched', index });
+  receiveAck(by: NodeId, index = this.status.last): Output {
+    const { term } = this.status;
+    return this.receive(by, { kind: 'AppendEntriesReply', term, result: 'matched', index });
   }
 
   /** A follower refuses entries after `rejected`, and may share those up to `hint`. */
-  refused(by: NodeId, rejected: number, hint: string): Outcome {
-    const { term } = this.view;
+  receiveConflict(by: NodeId, rejected: number, hint: string): Output {
+    const { term } = this.status;
     const conflict = { result: 'conflict', rejected, hint: entryId(hint) } as const;
-    return this.hears(by, { kind: 'AppendEntriesReply', term, ...conflict });
+    return this.receive(by, { kind: 'AppendEntriesReply', term, ...conflict });
   }
 
   /** A follower whose log ends with `last` answers the newest beat, or that of `round`. */
-  beatAnswered(by: NodeId, last: EntryId = this.end, round = this.#round): Outcome {
-    return this.hears(by, { kind: 'HeartbeatReply', term: this.view.term, round, last });
+  receiveHeartbeatReply(by: NodeId, last: EntryId = this.end, round = this.#round): Output {
+    return this.receive(by, { kind: 'HeartbeatReply', term: this.status.term, round, last });
   }
 
-  proposes(...tokens: readonly number[]): Outcome {
-    return this.turn(proposed(tokens));
+  propose(...requestIds: readonly number[]): Output {
+    return this.turn(proposed(requestIds));
   }
 
-  isAsked(...tokens: readonly number[]): Outcome {
-    return this.turn({ kind: 'Asked', tokens });
+  read(...requestIds: readonly number[]): Output {
+    return this.turn({ kind: 'ReadIndexRequested', requestIds });
   }
 
   /** A read for which a lease is enough. */
-  isAskedByLease(token: number): Outcome {
-    return this.turn({ kind: 'Asked', tokens: [token], byLease: true });
+  readByLease(requestId: number): Output {
+    return this.turn({ kind: 'ReadIndexRequested', requestIds: [requestId], byLease: true });
   }
 
-  isToHandOver(to: NodeId | null, token = 70): Outcome {
-    return this.turn({ kind: 'TransferAsked', token, to });
+  transferTo(to: NodeId | null, requestId = 70): Output {
+    return this.turn({ kind: 'TransferRequested', requestId, to });
   }
 
-  isToChange(token: number, ...changes: readonly Change[]): Outcome {
-    return this.turn({ kind: 'Reconfigured', token, changes });
+  reconfigure(requestId: number, ...changes: readonly MembershipChange[]): Output {
+    return this.turn({ kind: 'ReconfigureRequested', requestId, changes });
   }
 }
 
-export function proposed(tokens: readonly number[]): Input<'Proposed'> {
-  return { kind: 'Proposed', proposals: tokens.map((token) => ({ token, payload: PAYLOAD })) };
+export function proposed(requestIds: readonly number[]): Input<'Proposed'> {
+  return {
+    kind: 'Proposed',
+    proposals: requestIds.map((requestId) => ({ requestId, payload: PAYLOAD })),
+  };
 }
 
 /** Server 1, leading the term after that of its log, with its first entry stored. */
-export function leader(recovered: Recovered = {}): OneServer {
-  const n1 = new OneServer(1, recovered);
-  n1.wins();
-  n1.syncs();
+export function leader(recovered: Recovered = {}): TestNode {
+  const n1 = new TestNode(1, recovered);
+  n1.winElection();
+  n1.sync();
   return n1;
 }
 
 /** The same, when every voter holds all and all is committed. */
-export function settledLeader(recovered: Recovered = {}): OneServer {
+export function stableLeader(recovered: Recovered = {}): TestNode {
   const n1 = leader(recovered);
-  for (const id of n1.view.configuration.voters) if (id !== 1) n1.acked(id);
+  for (const id of n1.status.configuration.voters) if (id !== 1) n1.receiveAck(id);
   return n1;
 }

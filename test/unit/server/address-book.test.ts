@@ -1,7 +1,7 @@
 import test from 'ava';
 import type { Introduction } from '../../../lib/protocol/peer/handshake.ts';
-import { foundedBy } from '../../../lib/raft/membership/quorum.ts';
-import type { View } from '../../../lib/raft/state/status.ts';
+import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
+import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import type { Member } from '../../../lib/raft/types.ts';
 import { isAside, Peers } from '../../../lib/server/peers/address-book.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
@@ -25,10 +25,10 @@ const introduction = (from: number, incarnation: number, host = 'h'): Introducti
   incarnation,
   ...at(from, host),
 });
-const viewOf = (members: readonly Member[], index = 0): View => {
-  const configuration = foundedBy(members);
+const viewOf = (members: readonly Member[], index = 0): RaftStatus => {
+  const configuration = bootstrapConfiguration(members);
   const configurations = [{ index, configuration }];
-  return { configuration, configurationIndex: index, configurations } as unknown as View;
+  return { configuration, configurationIndex: index, configurations } as unknown as RaftStatus;
 };
 
 /** Node 1 with these members; says whom it dials. */

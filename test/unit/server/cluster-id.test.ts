@@ -2,7 +2,7 @@ import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import { firstValueFrom } from 'rxjs';
 import { mailOf } from '../../../lib/protocol/peer/envelope.ts';
-import { foundedBy } from '../../../lib/raft/membership/quorum.ts';
+import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
 import { Duplicates } from '../../../lib/server/peers/duplicate-detector.ts';
 import { IdentityError } from '../../../lib/util/errors.ts';
 import { mailFromPeers } from '../../../streams/inbound.ts';
@@ -74,7 +74,7 @@ test('a node that was restored takes no mail before it knows from which backup t
   mail$.next(belongs(3, { origin: 8 }));
   t.deepEqual([peers.objection(2, 22), peers.objection(3, 33) === null], [null, false]);
   const { peers: later, decide: follow } = setUp(options);
-  const configuration = { ...foundedBy([member(1), member(2)], 3), history: 5 };
+  const configuration = { ...bootstrapConfiguration([member(1), member(2)], 3), history: 5 };
   follow({ configuration, configurationIndex: 5 });
   t.is(later.objection(2, 22), null, 'a history has a name, which every introduction tells');
 });
@@ -98,7 +98,10 @@ test('a leader knows that its cluster has no history, and refuses who has one', 
 
 test('a new leader goes by the history in its log before it can commit anything', (t) => {
   const world = setUp({ version: 3 });
-  const configuration = { ...foundedBy([member(1), member(2), member(3)], 3), history: 6 };
+  const configuration = {
+    ...bootstrapConfiguration([member(1), member(2), member(3)], 3),
+    history: 6,
+  };
   world.decide({ role: 'leader', leader: 1, configuration, configurationIndex: 6 });
   t.deepEqual(meets(world, { history: 6 }), TOGETHER);
   t.deepEqual(meets(world, { history: 7 }), APART);

@@ -2,7 +2,7 @@ import test from 'ava';
 import { type BatchFields, decodeEvent, markTopic } from '../../../lib/protocol/events.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
-import type { Outcome } from '../../../lib/raft/output.ts';
+import type { Output } from '../../../lib/raft/output.ts';
 import type { ConfigurationAt } from '../../../lib/raft/types.ts';
 import type { World } from '../../../lib/server/context.ts';
 import { Feed } from '../../../lib/server/events/publisher.ts';
@@ -34,7 +34,7 @@ function setUp(rev: number, ...subscriptions: readonly string[]) {
     machine,
     turn: (ms = MARK_INTERVAL_MS) => {
       clock.advance(ms);
-      feed.onDecided({ view } as unknown as Outcome);
+      feed.onDecided({ view } as unknown as Output);
     },
     /** @param keys that change, and what happens between. */
     apply: (...keys: readonly (string | (() => void))[]) => {

@@ -2,9 +2,13 @@ import { Subject } from 'rxjs';
 import { decodeMail, type Identity, type Mail } from '../../../lib/protocol/peer/envelope.ts';
 import type { Belongs, Introduction, Refused } from '../../../lib/protocol/peer/handshake.ts';
 import type { Input } from '../../../lib/raft/input.ts';
-import { foundedBy } from '../../../lib/raft/membership/quorum.ts';
-import type { Forgetful, Outcome, Refused as RefusedByCore } from '../../../lib/raft/output.ts';
-import type { View } from '../../../lib/raft/state/status.ts';
+import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
+import type {
+  LogRegression,
+  Output,
+  RejectedRequests as RefusedByCore,
+} from '../../../lib/raft/output.ts';
+import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import type { Member } from '../../../lib/raft/types.ts';
 import type { World } from '../../../lib/server/context.ts';
 import { Peers } from '../../../lib/server/peers/address-book.ts';
@@ -85,15 +89,15 @@ export function setUp({
     logger,
     limits: { recordBytes: 1000 },
   } as unknown as World;
-  let view = { role: 'follower', term: 1, leader: 2, commit: 5, last: 5 } as View;
-  const configuration = foundedBy(members, switchedOn);
+  let view = { role: 'follower', term: 1, leader: 2, commit: 5, last: 5 } as RaftStatus;
+  const configuration = bootstrapConfiguration(members, switchedOn);
   const configurations = [{ index: 3, configuration }];
   view = { ...view, configuration, configurationIndex: 3, configurations };
   const peers = new Peers(world, view);
   const [mail$, link$, decided$] = [
     new Subject<Mail>(),
     new Subject<Link>(),
-    new Subject<Outcome>(),
+    new Subject<Output>(),
   ];
   const inputs: Input[] = [];
   const errors: unknown[] = [];
@@ -102,16 +106,16 @@ export function setUp({
     error: (reason: unknown) => errors.push(reason),
   });
   const decide = (
-    change: Partial<View>,
+    change: Partial<RaftStatus>,
     refusals: readonly RefusedByCore[] = [],
-    forgetful: readonly Forgetful[] = [],
+    forgetful: readonly LogRegression[] = [],
   ): void => {
     view = { ...view, ...change };
     const { configuration, configurationIndex: index } = view;
-    const founding = { index: 0, configuration: foundedBy(members) };
+    const founding = { index: 0, configuration: bootstrapConfiguration(members) };
     view = { ...view, configurations: [founding, { index, configuration }] };
     peers.follow(view);
-    decided$.next({ view, refused: refusals, forgetful } as unknown as Outcome);
+    decided$.next({ view, refused: refusals, forgetful } as unknown as Output);
   };
   decide({});
   /** What was sent since the last time, as its receiver reads it. */
@@ -146,7 +150,7 @@ export function setUp({
 }
 
 export const update = (...members: readonly Member[]): Input => ({
-  kind: 'Reconfigured',
-  token: REGISTRAR,
+  kind: 'ReconfigureRequested',
+  requestId: REGISTRAR,
   changes: members.map((one) => ({ kind: 'update', member: one })),
 });

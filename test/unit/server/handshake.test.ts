@@ -1,14 +1,14 @@
 import test from 'ava';
-import { foundedBy } from '../../../lib/raft/membership/quorum.ts';
-import type { View } from '../../../lib/raft/state/status.ts';
+import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
+import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import type { Member } from '../../../lib/raft/types.ts';
 import { REGISTRAR } from '../../../lib/server/peers/member-info-updater.ts';
 import { IdentityError } from '../../../lib/util/errors.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { becomeMember, type Joining } from '../../../streams/join.ts';
 import type { RunningNode } from '../../../streams/run-node.ts';
-import { server, step, turn } from '../raft/builders.ts';
-import { fetched, naming } from '../raft/snapshot-fixture.ts';
+import { createNode, step, turn } from '../raft/builders.ts';
+import { receivedWithConfigurationIndex, snapshotReceived } from '../raft/snapshot-fixture.ts';
 import { at, introduction, member, refused, setUp, speaks, update } from './handshake-fixture.ts';
 
 const INTRODUCED = [
@@ -35,7 +35,7 @@ test('the leader writes down which processes its members are, itself included, o
   t.deepEqual(inputs.splice(0), [update(member(1, 11, 2), member(2, 22, 1))]);
   mail$.next(introduction(2));
   decide({ commit: 6 });
-  const configuration = foundedBy([member(1, 11, 2), member(2, 22), member(3)]);
+  const configuration = bootstrapConfiguration([member(1, 11, 2), member(2, 22), member(3)]);
   decide({ configuration, configurationIndex: 7, commit: 7 });
   inputs.splice(0);
   mail$.next(introduction(2));
@@ -48,7 +48,7 @@ test('what another change holds up is written down after it', (t) => {
   const { decide, inputs } = setUp();
   decide({ role: 'leader', leader: 1 });
   inputs.splice(0);
-  decide({}, [{ tokens: [REGISTRAR], reason: 'ConfigInProgress', leader: 1 }]);
+  decide({}, [{ requestIds: [REGISTRAR], reason: 'ConfigInProgress', leader: 1 }]);
   t.deepEqual(inputs, []);
   decide({ commit: 6 });
   t.deepEqual(inputs, [update(member(1, 11, 2))]);
@@ -66,9 +66,9 @@ test('an address that cannot be written down is told', (t) => {
   const told: unknown[] = [];
   const warn = (event: string, fields?: object) => told.push([event, fields]);
   const { decide } = setUp({ logger: { ...SILENT, warn } });
-  const why = 'server 3 is reached at an address of server 2';
-  decide({ role: 'leader' }, [{ tokens: [REGISTRAR], reason: 'BadChange', leader: 1, why }]);
-  t.deepEqual(told, [['members.wrong', { reason: why }]]);
+  const detail = 'server 3 is reached at an address of server 2';
+  decide({ role: 'leader' }, [{ requestIds: [REGISTRAR], reason: 'BadChange', leader: 1, detail }]);
+  t.deepEqual(told, [['members.wrong', { reason: detail }]]);
 });
 
 test('a wiped member is told by the leader, over a link of its own', (t) => {
@@ -132,16 +132,19 @@ test('a node that was removed is told so once, and leaves in order', (t) => {
 });
 
 for (const [what, received] of [
-  ['since when', naming('60/1', 7, { voters: [2, 3], members: [member(2), member(3)] })],
-  ['not since when', fetched('60/1', foundedBy([member(2), member(3)]))],
+  [
+    'since when',
+    receivedWithConfigurationIndex('60/1', 7, { voters: [2, 3], members: [member(2), member(3)] }),
+  ],
+  ['not since when', snapshotReceived('60/1', bootstrapConfiguration([member(2), member(3)]))],
 ] as const) {
   test(`M38: a node that a snapshot has told that it is out, and ${what}, leaves when the leader says so`, (t) => {
     const { mail$, decide, removed } = setUp();
-    const n1 = server(1, { term: 1 });
-    decide(n1.view);
+    const n1 = createNode(1, { term: 1 });
+    decide(n1.status);
     mail$.next(refused('removed', { index: -1 }));
     t.deepEqual(removed, [], 'it is still in');
-    decide(step(n1, turn(received)).view);
+    decide(step(n1, turn(received)).status);
     mail$.next(refused('removed'));
     t.deepEqual(removed, [7]);
   });
@@ -177,7 +180,7 @@ test('the leader tells a member that its disk has forgotten something, if its pr
   const { link$, decide, sent } = setUp({ members });
   for (const peer of [2, 3]) link$.next({ peer, up: true });
   sent();
-  const lacking = [2, 3].map((id) => ({ id, owed: 7 }));
+  const lacking = [2, 3].map((id) => ({ id, ackedIndex: 7 }));
   decide({ role: 'leader', leader: 1 }, [], lacking);
   t.deepEqual(sent(), [[2, 'forgetful']]);
 });
@@ -193,8 +196,8 @@ test('who has forgotten what it had acknowledged ends with the remedy; who has i
 });
 
 /** What is switched on, in a configuration that is committed. */
-const switched = (version: number, ...members: readonly Member[]): Partial<View> => ({
-  configuration: { ...foundedBy(members), version },
+const switched = (version: number, ...members: readonly Member[]): Partial<RaftStatus> => ({
+  configuration: { ...bootstrapConfiguration(members), version },
   configurationIndex: 4,
   commit: 5,
 });
@@ -279,7 +282,7 @@ async function join(there: number): Promise<readonly unknown[]> {
     isJoining: true,
     listens: { id: 2, ...at(2) },
     incarnation: 22,
-    view: () => ({ configuration: foundedBy([member(1), member(2)]) }),
+    view: () => ({ configuration: bootstrapConfiguration([member(1), member(2)]) }),
   };
   const joining = { id: 2, client, logger } as unknown as Joining;
   await becomeMember(joining, node as unknown as RunningNode);

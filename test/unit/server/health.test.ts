@@ -15,11 +15,11 @@ function patient() {
   const shutdown = new ShutdownSignal();
   const machine = { applied: 0, rev: 0 };
   const health = new NodeHealth(clock);
-  const { state, view } = quietOutcome({ leader: 2 });
+  const { state, status } = quietOutcome({ leader: 2 });
   const configuration = { ...state.configuration, members: MEMBERS };
   const turn = (change: Partial<RaftState>, leader: number | null = 2): void => {
-    const changed = { ...state, configuration, ...change, view: { ...view, leader } };
-    raftCounts.turned({ state: changed, view: changed.view });
+    const changed = { ...state, configuration, ...change, view: { ...status, leader } };
+    raftCounts.turned({ state: changed, status: changed.view });
     raftCounts.look(changed.now, machine.applied);
   };
   const service = { stillSeconds: 0 };
@@ -33,7 +33,7 @@ function patient() {
   return { service, raftCounts, shutdown, turn, begin, problems };
 }
 
-const COMMITTED = { heardCommit: { index: 9, term: 1 } };
+const COMMITTED = { leaderCommit: { index: 9, term: 1 } };
 
 test('a node is ready when it can serve, and says what keeps it from that', (t) => {
   const { service, raftCounts, shutdown, turn, begin, problems } = patient();
@@ -52,7 +52,7 @@ test('a node is ready when it can serve, and says what keeps it from that', (t) 
   t.regex(problems().join(), /^leader: it has known of no leader for 1\.0 s/);
   turn({ now: 9950, configuration: quietOutcome().state.configuration });
   t.regex(problems().join(), /^member: /);
-  turn({ now: 9950, unstoredSince: 4000 });
+  turn({ now: 9950, unpersistedSince: 4000 });
   t.deepEqual(problems(), ['disk: its disk has not stored what it was given 6.0 s ago']);
   shutdown.request();
   turn({ now: 9950 });

@@ -52,7 +52,7 @@ test('S12: a snapshot that was received is gone on from, wherever the process en
     if (stop !== 'received') {
       const { newest } = leader.found.snapshots;
       const base = { index: newest?.index ?? 0, term: 1 };
-      await server.log.store.commit([{ hard: null, entries: [], receipt: RECEIPT, base }]);
+      await server.log.store.commit([{ hard: null, entries: [], onPersisted: RECEIPT, base }]);
     }
     if (stop === 'installed') await server.beginAnew(leader);
     const next = restarted(site);
@@ -63,7 +63,7 @@ test('S12: a snapshot that was received is gone on from, wherever the process en
   }
 });
 
-const RECEIPT = { kind: 'Stored', last: 40, term: 1, epoch: 1 } as const;
+const RECEIPT = { kind: 'LogPersisted', last: 40, term: 1, epoch: 1 } as const;
 
 test('a snapshot that rotted before the log made way for it never came', async (t) => {
   const leader = await ServerProcess.start(await seasoned(40));

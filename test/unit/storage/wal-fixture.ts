@@ -1,5 +1,5 @@
 import { type Entry, makeEntry, payloadOf } from '../../../lib/raft/log/entry.ts';
-import type { Write } from '../../../lib/raft/output.ts';
+import type { LogWrite } from '../../../lib/raft/output.ts';
 import type { HardState, Index, NodeId, Term } from '../../../lib/raft/types.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import type { Disk, Timer } from '../../../lib/storage/fs/disk.ts';
@@ -72,8 +72,12 @@ export function entries(first: Index, term: Term, ...payloads: (string | Buffer)
   );
 }
 
-export function write(stored: readonly Entry[], state: HardState | null = null): Write {
-  return { hard: state, entries: stored, receipt: { kind: 'Stored', last: 0, term: 0, epoch: 0 } };
+export function write(stored: readonly Entry[], state: HardState | null = null): LogWrite {
+  return {
+    hard: state,
+    entries: stored,
+    onPersisted: { kind: 'LogPersisted', last: 0, term: 0, epoch: 0 },
+  };
 }
 
 /** An entry in a form that prints well: `index/term payload`. */

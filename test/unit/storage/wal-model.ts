@@ -1,4 +1,4 @@
-import type { Write } from '../../../lib/raft/output.ts';
+import type { LogWrite } from '../../../lib/raft/output.ts';
 import type { HardState } from '../../../lib/raft/types.ts';
 import type { Recovered } from '../../../lib/storage/log-store.ts';
 import { readAll, told } from './wal-fixture.ts';
@@ -9,7 +9,7 @@ export type LogImage = { readonly hard: HardState; readonly entries: readonly st
 export const NOTHING: LogImage = { hard: { term: 0, vote: null }, entries: [] };
 
 /** The log after a commit. */
-export function after(image: LogImage, writes: readonly Write[]): LogImage {
+export function after(image: LogImage, writes: readonly LogWrite[]): LogImage {
   let { hard, entries } = image;
   for (const write of writes) {
     hard = write.hard ?? hard;

@@ -2,7 +2,7 @@ import test from 'ava';
 import { Subject } from 'rxjs';
 import type { Input } from '../../../lib/raft/input.ts';
 import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
-import type { Outcome } from '../../../lib/raft/output.ts';
+import type { Output } from '../../../lib/raft/output.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import type { LogStore } from '../../../lib/storage/log-store.ts';
 import type { Applied, LogTime, StateMachine } from '../../../lib/storage/state-machine.ts';
@@ -45,7 +45,7 @@ function setUp(applied: number, onDisk: readonly Entry[] = []) {
       return onDisk.filter(({ index }) => index >= from).slice(0, 10);
     },
   };
-  const decided$ = new Subject<Outcome>();
+  const decided$ = new Subject<Output>();
   const world = {
     machine: machine as unknown as StateMachine,
     log: log as unknown as LogStore,
@@ -53,7 +53,7 @@ function setUp(applied: number, onDisk: readonly Entry[] = []) {
   };
   const applied$ = applyReleased(world, decided$);
   const release = (upTo: number, held: readonly Entry[], role = 'follower'): void =>
-    decided$.next({ release: { upTo, entries: held }, view: { role } } as unknown as Outcome);
+    decided$.next({ release: { upTo, entries: held }, view: { role } } as unknown as Output);
   return { machine, clock, read, log, decided$, applied$, release };
 }
 
@@ -147,7 +147,7 @@ test('what waits to be applied takes no more memory than it may: the rest is rea
 test('what was wanted for a follower is not looked for after another leader has replaced it by less', async (t) => {
   const { store } = await openLog(new MemoryDisk());
   await store.commit([write(entries(1, 1, 'a', 'b', 'c', 'd'), hard(1))]);
-  const decided$ = new Subject<Outcome>();
+  const decided$ = new Subject<Output>();
   const inputs: Input[] = [];
   const errors: unknown[] = [];
   readBack(store, decided$).subscribe({
@@ -163,7 +163,7 @@ test('what was wanted for a follower is not looked for after another leader has 
   await new Promise(setImmediate);
   t.deepEqual(errors, []);
   t.deepEqual(
-    inputs.map((input) => input.kind === 'Loaded' && input.to),
+    inputs.map((input) => input.kind === 'EntriesLoaded' && input.to),
     [2],
     'that was read when it was still there',
   );
@@ -176,7 +176,7 @@ function timed(next: number | null) {
   const clock = manualClock(1000);
   const time: Writable<LogTime> = { now: 0, entries: 0, next, isTimed: () => false };
   const machine = { logTime: time } as unknown as StateMachine;
-  const decided$ = new Subject<Outcome>();
+  const decided$ = new Subject<Output>();
   const applied$ = new Subject<readonly Applied[]>();
   let asked = 0;
   logTime({ clock, machine }, decided$, applied$).subscribe(() => {
@@ -185,7 +185,7 @@ function timed(next: number | null) {
   const lead = (term: number | null): void =>
     decided$.next({
       view: { role: term ? 'leader' : 'follower', term: term ?? 1 },
-    } as unknown as Outcome);
+    } as unknown as Output);
   /** A clock entry is applied, and then something ends at `nextEnd`. */
   const pass = (ms: number, nextEnd: number | null): void => {
     time.now += ms;

@@ -7,9 +7,9 @@ import { segmentName } from '../../../lib/diagnostics/recorder/segment.ts';
 import type { Input } from '../../../lib/raft/input.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
-import type { Outcome } from '../../../lib/raft/output.ts';
-import { begin } from '../../../lib/raft/state/init.ts';
-import type { View } from '../../../lib/raft/state/status.ts';
+import type { Output } from '../../../lib/raft/output.ts';
+import { createState } from '../../../lib/raft/state/init.ts';
+import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import { step } from '../../../lib/raft/step.ts';
 import { realClock } from '../../../lib/server/clock.ts';
 import {
@@ -31,7 +31,7 @@ import { recording } from '../../../streams/operators/record.ts';
 import { wakeUps } from '../../../streams/timers.ts';
 import { quietOutcome } from '../../support/idle-output.ts';
 import { manualClock } from '../../support/manual-clock.ts';
-import { from, heartbeat, SETTINGS, server } from '../raft/builders.ts';
+import { createNode, from, heartbeat, SETTINGS } from '../raft/builders.ts';
 
 const tick: Input = { kind: 'Tick' };
 const lost = (peer: number): Input => ({ kind: 'Unreachable', peer });
@@ -174,7 +174,7 @@ test('a recorded fold gives what the fold gives, and a turn that kills it is wri
   const options = { owner, version: '0', clock: manualClock(), logger: SILENT };
   const recorder = new FlightRecorder(await Ring.open(disk, 1 << 20), options);
   const configurations = [{ index: 0, configuration: votersOnly([1, 2, 3]) }];
-  const boot = begin({ id: 1, configurations, settings: SETTINGS, seed: 1 });
+  const boot = createState({ id: 1, configurations, settings: SETTINGS, seed: 1 });
   const recorded = recording(step, recorder);
 
   const first = recorded({ state: boot }, { now: 1, inputs: [tick] });
@@ -257,9 +257,9 @@ test('Timer keeps one timeout pending: start replaces it and stop cancels it', (
 
 test('a repeated beat takes no turn, and puts off the election by as much as it came later', (t) => {
   const clock = manualClock();
-  const state = server(1);
+  const state = createNode(1);
   const turnFilter = new TurnFilter(clock);
-  const decided$ = new Subject<Outcome>();
+  const decided$ = new Subject<Output>();
   decided$.subscribe((output) => turnFilter.onOutput(output));
   const ticks: number[] = [];
   wakeUps(clock, decided$, new PauseDetector(), turnFilter).subscribe(() =>
@@ -326,31 +326,31 @@ test('completion waits for the batch in flight and for those behind it', async (
   t.deepEqual(story, ['did 1', 'did 2', 'end']);
 });
 
-const LEADS: Partial<View> = { role: 'leader', term: 2, leader: 1, commit: 5, last: 9 };
-const outcome = (change: Partial<View> = {}): Outcome => quietOutcome({ ...LEADS, ...change });
-const decided = (change: Partial<Decided> = {}, view: Partial<View> = {}): Decided => ({
+const LEADS: Partial<RaftStatus> = { role: 'leader', term: 2, leader: 1, commit: 5, last: 9 };
+const outcome = (change: Partial<RaftStatus> = {}): Output => quietOutcome({ ...LEADS, ...change });
+const decided = (change: Partial<Decided> = {}, view: Partial<RaftStatus> = {}): Decided => ({
   ...decidedOf(outcome(view)),
   ...change,
 });
 
 test('two decisions in one: all of both lists, the newer of the rest, entries from the log', (t) => {
   const older = decided({
-    accepted: [{ tokens: [1], first: 6, term: 2 }],
-    release: { upTo: 5, entries: [makeEntry(5, 2, 'noop')], install: null },
+    accepted: [{ requestIds: [1], first: 6, term: 2 }],
+    applyBatch: { upTo: 5, entries: [makeEntry(5, 2, 'noop')], install: null },
   });
   const newer = decided({
-    accepted: [{ tokens: [2, 3], first: 7, term: 2 }],
-    readable: [{ tokens: [9], index: 6 }],
-    view: outcome({ commit: 6 }).view,
+    accepted: [{ requestIds: [2, 3], first: 7, term: 2 }],
+    readable: [{ requestIds: [9], index: 6 }],
+    status: outcome({ commit: 6 }).status,
   });
   t.deepEqual(mergeDecided(older, newer), {
     ...newer,
     accepted: [...older.accepted, ...newer.accepted],
-    release: { upTo: 5, entries: [], install: null },
+    applyBatch: { upTo: 5, entries: [], install: null },
   });
 });
 
-for (const change of [{ role: 'follower' }, { term: 3 }, { leader: 2 }] as Partial<View>[]) {
+for (const change of [{ role: 'follower' }, { term: 3 }, { leader: 2 }] as Partial<RaftStatus>[]) {
   test(`nobody may miss that a lead was lost: ${JSON.stringify(change)}`, (t) => {
     t.true(isUrgent(decided({}, change), decided()));
     t.is(mergeDecided(decided(), decided({}, change)), null);

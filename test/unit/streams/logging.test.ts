@@ -1,7 +1,7 @@
 import test from 'ava';
 import { NEVER, Subject } from 'rxjs';
 import type { Mail } from '../../../lib/protocol/peer/envelope.ts';
-import type { Outcome } from '../../../lib/raft/output.ts';
+import type { Output } from '../../../lib/raft/output.ts';
 import { PauseDetector } from '../../../lib/server/pause-detector.ts';
 import { versionNews } from '../../../lib/server/requests/local-queries.ts';
 import { ShutdownSignal } from '../../../lib/server/shutdown-signal.ts';
@@ -31,7 +31,7 @@ for (const [what, [leader, { gone = [], lateMs = 0, term = 8 }, event, why]] of 
     const clock = manualClock();
     const told: [string, LogFields | undefined][] = [];
     const tell = (...said: [string, LogFields?]): void => void told.push([said[0], said[1]]);
-    const [decided$, link$] = [new Subject<Outcome>(), new Subject<Link>()];
+    const [decided$, link$] = [new Subject<Output>(), new Subject<Link>()];
     const pauses = new PauseDetector();
     const world = {
       clock,
@@ -52,12 +52,12 @@ for (const [what, [leader, { gone = [], lateMs = 0, term = 8 }, event, why]] of 
 
 test('a node that starts does not tell what its cluster had switched on before', (t) => {
   const quiet = quietOutcome();
-  const configuration = { ...quiet.view.configuration, version: 3 };
-  const configurations = [...quiet.view.configurations, { index: 5, configuration }];
+  const configuration = { ...quiet.status.configuration, version: 3 };
+  const configurations = [...quiet.status.configurations, { index: 5, configuration }];
   const toldWith = (last: number): unknown => {
     const told = versionNews();
-    told(null, { ...quiet.view, last });
-    return told(quiet.view, { ...quiet.view, configurations, commit: 5 });
+    told(null, { ...quiet.status, last });
+    return told(quiet.status, { ...quiet.status, configurations, commit: 5 });
   };
   t.is(toldWith(5), null);
   t.deepEqual(toldWith(4), { from: 1, to: 3 });
@@ -68,12 +68,15 @@ function toldOfLinks(ms: number, lateMs = 0): readonly (LogFields | undefined)[]
   const clock = manualClock();
   const told: (LogFields | undefined)[] = [];
   const warn = (_: string, fields?: LogFields): void => void told.push(fields);
-  const [decided$, mail$] = [new Subject<Outcome>(), new Subject<Mail>()];
+  const [decided$, mail$] = [new Subject<Output>(), new Subject<Mail>()];
   tellSlowLinks({ clock, logger: { ...SILENT, warn } }, decided$, mail$).subscribe();
   const quiet = quietOutcome({ role: 'leader', term: 8 });
-  const view = { ...quiet.view, configuration: { ...quiet.view.configuration, voters: [1, 2] } };
+  const view = {
+    ...quiet.status,
+    configuration: { ...quiet.status.configuration, voters: [1, 2] },
+  };
   for (let round = 1; round <= 400; round += 1) {
-    decided$.next({ ...quiet, view, beat: { round } } as unknown as Outcome);
+    decided$.next({ ...quiet, view, beat: { round } } as unknown as Output);
     clock.after(ms + (round % 2) * lateMs, () => {
       for (const [from, term] of [
         [2, 8],

@@ -2,11 +2,11 @@ import { encodeRequest } from '../../../lib/protocol/client/request.ts';
 import { decodeBeat, HEARTBEAT } from '../../../lib/protocol/events.ts';
 import { decodeMail, encodeMail, type Mail } from '../../../lib/protocol/peer/envelope.ts';
 import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
-import { foundedBy } from '../../../lib/raft/membership/quorum.ts';
+import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
 import type { Message } from '../../../lib/raft/message.ts';
-import type { Write } from '../../../lib/raft/output.ts';
-import { begin } from '../../../lib/raft/state/init.ts';
-import type { View } from '../../../lib/raft/state/status.ts';
+import type { LogWrite } from '../../../lib/raft/output.ts';
+import { createState } from '../../../lib/raft/state/init.ts';
+import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import type { Configuration, EntryId } from '../../../lib/raft/types.ts';
 import type { World } from '../../../lib/server/context.ts';
 import { ShutdownSignal } from '../../../lib/server/shutdown-signal.ts';
@@ -55,7 +55,7 @@ class FakeLog implements Pick<LogStore, 'commit' | 'read'> {
     this.#story = story;
   }
 
-  commit(writes: readonly Write[]): Promise<void> | void {
+  commit(writes: readonly LogWrite[]): Promise<void> | void {
     const entries = writes.flatMap((write) => write.entries);
     for (const entry of entries) this.#entries.splice(entry.index - 1, Infinity, entry);
     this.#story.push(`write ${entries.length} entries`);
@@ -114,15 +114,15 @@ export function nodeWorld({ isThreaded, pendingRequests = 100, configuration }: 
     startedAt: 0,
     shutdown,
   } satisfies World;
-  const founded = { ...foundedBy([1, 2, 3].map(member)), ...configuration };
+  const founded = { ...bootstrapConfiguration([1, 2, 3].map(member)), ...configuration };
   const configurations = [{ index: 0, configuration: founded }];
-  const boot = begin({ id: 1, configurations, settings: SETTINGS, seed: 7, now: 1000 });
+  const boot = createState({ id: 1, configurations, settings: SETTINGS, seed: 7, now: 1000 });
   const ends: unknown[] = [];
-  let view: View | null = null;
+  let view: RaftStatus | null = null;
   const peers = new FakePeers(network, story);
   const listener: NodeListener = {
     onOutput: (output) => {
-      view = output.view;
+      view = output.status;
     },
     onError: (reason) => ends.push(reason),
     onComplete: () => ends.push('complete'),
@@ -157,7 +157,7 @@ export function nodeWorld({ isThreaded, pendingRequests = 100, configuration }: 
     quiet,
     pass,
     leave: () => shutdown.request(),
-    view: () => view as View,
+    view: () => view as RaftStatus,
     /** @returns what clients have been told since the last time. */
     async ask(client: Client, ...frames: readonly Buffer[]): Promise<readonly unknown[]> {
       network.fromClients.push({ client, frames });

@@ -347,8 +347,8 @@ test('a server that has run before may have promised its loyalty, also if it has
   const [fresh, again] = [true, false].map((isNew) => {
     return bootState({ id: 1, founders: [], isNew, ...startOf(configured({})) }, recovered);
   });
-  t.like(fresh?.role, { name: 'follower', heardAt: Number.NEGATIVE_INFINITY });
-  t.like(again?.role, { name: 'follower', heardAt: again?.now });
+  t.like(fresh?.role, { name: 'follower', lastContactAt: Number.NEGATIVE_INFINITY });
+  t.like(again?.role, { name: 'follower', lastContactAt: again?.now });
 });
 
 test('a follower takes the largest value that any node may be set to take, whatever its own settings', (t) => {

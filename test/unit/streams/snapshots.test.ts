@@ -2,10 +2,10 @@ import test from 'ava';
 import { NEVER, Subject } from 'rxjs';
 import { decodeMail, type Identity } from '../../../lib/protocol/peer/envelope.ts';
 import type { Snapshot } from '../../../lib/raft/log/snapshot.ts';
-import { foundedBy, votersOnly } from '../../../lib/raft/membership/quorum.ts';
+import { bootstrapConfiguration, votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { Message } from '../../../lib/raft/message.ts';
-import type { Outcome } from '../../../lib/raft/output.ts';
-import type { View } from '../../../lib/raft/state/status.ts';
+import type { Output } from '../../../lib/raft/output.ts';
+import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import type { LoopWorld, SnapshotWorld } from '../../../lib/server/context.ts';
 import type { SnapshotContext } from '../../../lib/server/snapshots/context.ts';
 import type { SnapshotNews } from '../../../lib/server/snapshots/events.ts';
@@ -61,8 +61,8 @@ function sending(store: MemorySnapshots, snapshot: Snapshot) {
 function receiving(store = new MemorySnapshots(), commit = 0) {
   const network = new FakeNetwork();
   const traffic = new SnapshotTraffic();
-  const configurations = [{ index: 0, configuration: foundedBy([]) }];
-  const view = { term: TERM, commit, configurations } as unknown as View;
+  const configurations = [{ index: 0, configuration: bootstrapConfiguration([]) }];
+  const view = { term: TERM, commit, configurations } as unknown as RaftStatus;
   const receiver = new ReceiveSnapshots({
     network,
     identity: identity(2),
@@ -326,13 +326,13 @@ test('a node that catches up by its log gives up the snapshot that was on its wa
   } as unknown as LoopWorld;
   const configurations = [{ index: 0, configuration: votersOnly([1, 2, 3]) }];
   const view = { ...configurations[0], configurations, role: 'follower', term: 1, commit: 0 };
-  const decided$ = new Subject<Outcome>();
+  const decided$ = new Subject<Output>();
   const applied$ = new Subject<readonly Applied[]>();
   const parts = snapshots as unknown as SnapshotWorld;
-  const copies = snapshotStage(world, parts, view as unknown as View);
+  const copies = snapshotStage(world, parts, view as unknown as RaftStatus);
   const running = copies.run(decided$, applied$).subscribe();
   const decide = (commit: number, shipments: readonly unknown[] = []): void =>
-    decided$.next({ view: { ...view, commit }, shipments } as unknown as Outcome);
+    decided$.next({ view: { ...view, commit }, shipments } as unknown as Output);
   const breathe = (): Promise<void> => new Promise(setImmediate);
 
   const { snapshot, content } = fileOf(9, 25);
@@ -363,11 +363,11 @@ test('a snapshot that the log still goes on from is kept: whole files are given 
   const kept = new Promise<number>((resolve) => {
     const log: Pick<LogStore, 'compact'> = { compact: async () => ({ index: 20, term: 1 }) };
     const store: Pick<SnapshotStore, 'keepFrom'> = { keepFrom: async (base) => resolve(base) };
-    const decided$ = new Subject<Outcome>();
+    const decided$ = new Subject<Output>();
     const site = { log, machine: { applied: 50 }, store } as unknown as SnapshotContext;
     const running = compactLog(site, decided$, NEVER).subscribe();
     t.teardown(() => running.unsubscribe());
-    decided$.next({ compact: { index: 35, term: 1 } } as Outcome);
+    decided$.next({ compact: { index: 35, term: 1 } } as Output);
   });
   t.is(await kept, 20);
 });

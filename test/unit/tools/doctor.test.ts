@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import { encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
-import { foundedBy } from '../../../lib/raft/membership/quorum.ts';
+import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import { openDataDirectory } from '../../../lib/storage/data-dir/data-directory.ts';
 import type { Disk, DiskFile } from '../../../lib/storage/fs/disk.ts';
@@ -335,7 +335,7 @@ test('the log tells what a lost identity has to say, and proves it', async (t) =
     ...one,
     incarnation: one.id === 1 ? incarnation : 7,
   }));
-  const payload = encodeConfiguration(foundedBy(heard));
+  const payload = encodeConfiguration(bootstrapConfiguration(heard));
   await store.commit([write([makeEntry(1, 1, 'config', payload)], hard(1))]);
   await store.close();
   await directory.close();

@@ -6,7 +6,7 @@ import test from 'ava';
 import { openDatabase } from '../../../lib/kv/open.ts';
 import { encodeRequest } from '../../../lib/protocol/client/request.ts';
 import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
-import { foundedBy } from '../../../lib/raft/membership/quorum.ts';
+import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
 import type { Member } from '../../../lib/raft/types.ts';
 import {
   type DataDirectory,
@@ -97,7 +97,7 @@ async function compact(): Promise<void> {
   const { log, machine, snapshots } = await startIn(directory, owner);
   opened.add(log.store);
   opened.add(machine);
-  const configuration = { ...foundedBy(NODE.members), version: 2 };
+  const configuration = { ...bootstrapConfiguration(NODE.members), version: 2 };
   await snapshots.take(() => ({ index: 3, configuration }));
   const base = await log.store.compact(LAST);
   if (base.index === 0) throw new Error('nothing was compacted');

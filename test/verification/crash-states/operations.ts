@@ -1,4 +1,4 @@
-import type { Write } from '../../../lib/raft/output.ts';
+import type { LogWrite } from '../../../lib/raft/output.ts';
 import type { Term } from '../../../lib/raft/types.ts';
 import type {
   DiskFault,
@@ -42,7 +42,11 @@ const LARGE_BYTES = 900;
  *
  * @param number of the operation, so that no two of them store the same.
  */
-export function writesOf(operation: Operation, image: LogImage, number: number): readonly Write[] {
+export function writesOf(
+  operation: Operation,
+  image: LogImage,
+  number: number,
+): readonly LogWrite[] {
   const { term, vote } = image.hard;
   const length = image.entries.length;
   const letter = String.fromCharCode(97 + number);
@@ -62,12 +66,12 @@ export function writesOf(operation: Operation, image: LogImage, number: number):
   }
 }
 
-function append({ hard: { term }, entries: { length } }: LogImage, payload: string): Write {
+function append({ hard: { term }, entries: { length } }: LogImage, payload: string): LogWrite {
   if (term > 0) return write(entries(length + 1, term, payload));
   return write(entries(length + 1, 1, payload), hard(1));
 }
 
-function newLeader(first: number, term: Term, ...payloads: string[]): Write {
+function newLeader(first: number, term: Term, ...payloads: string[]): LogWrite {
   return write(entries(first, term + 1, ...payloads), hard(term + 1));
 }
 
@@ -164,7 +168,7 @@ export class Life {
     this.#watch(this, null);
   }
 
-  async #commit(writes: readonly Write[]): Promise<void> {
+  async #commit(writes: readonly LogWrite[]): Promise<void> {
     const before = this.promised;
     const { acknowledged } = before;
     const attempted = after(acknowledged, writes);

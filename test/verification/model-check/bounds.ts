@@ -1,4 +1,4 @@
-import type { Settings } from '../../../lib/raft/settings.ts';
+import type { RaftSettings } from '../../../lib/raft/settings.ts';
 
 /** How much may happen in a world, all in all. What is not bounded here may happen at any time. */
 export type Bounds = {
@@ -37,7 +37,7 @@ export const BOUNDS: Bounds = {
 };
 
 /** One entry a message, so that entries of one leader overtake each other; two in flight. */
-export const SETTINGS: Settings = {
+export const SETTINGS: RaftSettings = {
   heartbeatMs: 10,
   electionMsMin: 100,
   electionMsMax: 200,

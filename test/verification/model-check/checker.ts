@@ -1,19 +1,19 @@
 import { type Entry, payloadOf } from '../../../lib/raft/log/entry.ts';
 import type { NodeId, Term } from '../../../lib/raft/types.ts';
 import { rule } from '../../../lib/sim/violation.ts';
-import { type Still, termAt } from './node-state.ts';
+import { type NodeState, termAt } from './node-state.ts';
 
 /** A committed entry, and the term whose leader committed it. */
-export type Committed = { readonly term: Term; readonly value: number; readonly by: Term };
+export type CommittedEntry = { readonly term: Term; readonly value: number; readonly by: Term };
 
 /** What must be remembered of the past of a world to judge its next step. */
-export type Past = {
+export type SafetyHistory = {
   /** Who has led each term, from term 1; 0 if nobody has. */
   readonly leaders: readonly NodeId[];
-  readonly committed: readonly Committed[];
+  readonly committed: readonly CommittedEntry[];
 };
 
-export const NO_PAST: Past = { leaders: [], committed: [] };
+export const EMPTY_HISTORY: SafetyHistory = { leaders: [], committed: [] };
 
 /**
  * Judges what one server did by what takes several of them, or the past, to be seen as wrong
@@ -22,15 +22,20 @@ export const NO_PAST: Past = { leaders: [], committed: [] };
  * @returns the past of the next step.
  * @throws {InvariantViolation}
  */
-export function judge(past: Past, before: Still, after: Still, all: readonly Still[]): Past {
-  for (const other of all) if (other.id !== after.id) matches(after, other);
-  let { leaders, committed } = past;
+export function checkSafety(
+  history: SafetyHistory,
+  before: NodeState,
+  after: NodeState,
+  nodes: readonly NodeState[],
+): SafetyHistory {
+  for (const other of nodes) if (other.id !== after.id) checkLogMatching(after, other);
+  let { leaders, committed } = history;
   if (after.role.name === 'leader') {
     const { term } = after.hard;
     const other = leaders[term - 1] ?? 0;
     if (other !== after.id) {
       rule(other === 0, `election safety: n${other} and n${after.id} both lead term ${term}`);
-      isComplete(after, committed);
+      checkLeaderCompleteness(after, committed);
       leaders = Array.from({ length: Math.max(term, leaders.length) }, (_, i) =>
         i === term - 1 ? after.id : (leaders[i] ?? 0),
       );
@@ -38,22 +43,24 @@ export function judge(past: Past, before: Still, after: Still, all: readonly Sti
   }
   if (after.commit > before.commit) {
     if (after.commit > committed.length) {
-      mayCommit(after, all);
+      checkCommitQuorum(after, nodes);
       committed = [...committed, ...newlyCommitted(after, committed.length)];
     }
     for (let index = before.commit + 1; index <= after.commit; index += 1) {
-      agrees(after, after.log, index, committed, 'its log');
+      checkHasCommitted(after, after.log, index, committed, 'its log');
     }
   }
-  for (let index = before.released + 1; index <= after.released; index += 1) {
+  for (let index = before.applyingIndex + 1; index <= after.applyingIndex; index += 1) {
     rule(index <= committed.length, `n${after.id} applies ${index}, which nobody has committed`);
-    agrees(after, after.disk.log, index, committed, 'state machine safety: its disk');
+    checkHasCommitted(after, after.disk.log, index, committed, 'state machine safety: its disk');
   }
-  return leaders === past.leaders && committed === past.committed ? past : { leaders, committed };
+  return leaders === history.leaders && committed === history.committed
+    ? history
+    : { leaders, committed };
 }
 
 /** Two logs that hold an entry of the same index and term are equal up to it. */
-function matches(a: Still, b: Still): void {
+function checkLogMatching(a: NodeState, b: NodeState): void {
   let index = Math.min(a.log.length, b.log.length);
   while (index > 0 && termAt(a.log, index) !== termAt(b.log, index)) index -= 1;
   for (; index > 0; index -= 1) {
@@ -62,51 +69,54 @@ function matches(a: Still, b: Still): void {
   }
 }
 
-function isSame(a: Still, b: Still, index: number): boolean {
+function isSame(a: NodeState, b: NodeState, index: number): boolean {
   const [mine, other] = [a.log[index - 1], b.log[index - 1]];
   if (mine === other) return true;
   return !!mine && !!other && mine.term === other.term && commandOf(mine) === commandOf(other);
 }
 
 /** Of what leaders of later terms have committed an old term's leader need know nothing. */
-function isComplete(leader: Still, committed: readonly Committed[]): void {
+function checkLeaderCompleteness(leader: NodeState, committed: readonly CommittedEntry[]): void {
   const { term } = leader.hard;
-  const whose = `leader completeness: its log, leader of term ${term},`;
+  const source = `leader completeness: its log, leader of term ${term},`;
   for (let index = 1; index <= committed.length; index += 1) {
     if ((committed[index - 1]?.by ?? 0) >= term) return;
-    agrees(leader, leader.log, index, committed, whose);
+    checkHasCommitted(leader, leader.log, index, committed, source);
   }
 }
 
-function mayCommit(leader: Still, all: readonly Still[]): void {
+function checkCommitQuorum(leader: NodeState, nodes: readonly NodeState[]): void {
   const { id, commit, log, role } = leader;
   rule(role.name === 'leader', `n${id}, a ${role.name}, is the first to call ${commit} committed`);
-  const holders = all.filter(({ disk }) =>
+  const holders = nodes.filter(({ disk }) =>
     log.slice(0, commit).every(({ term }, i) => termAt(disk.log, i + 1) === term),
   );
   rule(
-    2 * holders.length > all.length,
+    2 * holders.length > nodes.length,
     `n${id} commits ${commit}, which is not on the disks of a quorum`,
   );
 }
 
-function newlyCommitted({ log, commit, hard }: Still, known: number): readonly Committed[] {
+function newlyCommitted(
+  { log, commit, hard }: NodeState,
+  known: number,
+): readonly CommittedEntry[] {
   return log
     .slice(known, commit)
     .map((entry) => ({ term: entry.term, value: commandOf(entry), by: hard.term }));
 }
 
-function agrees(
-  { id }: Still,
-  log: Still['log'],
+function checkHasCommitted(
+  { id }: NodeState,
+  log: NodeState['log'],
   index: number,
-  committed: readonly Committed[],
-  whose: string,
+  committed: readonly CommittedEntry[],
+  source: string,
 ): void {
   const known = committed[index - 1];
   const entry = log[index - 1];
   const holds = !!known && !!entry && entry.term === known.term && commandOf(entry) === known.value;
-  rule(holds, `n${id}: ${whose} does not hold the committed entry ${index}/${known?.term}`);
+  rule(holds, `n${id}: ${source} does not hold the committed entry ${index}/${known?.term}`);
 }
 
 /** What a client proposed; 0 for an entry of the leader's own. */

@@ -4,8 +4,8 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import { BOUNDS, type Bounds } from './bounds.ts';
 import { explore } from './explore.ts';
-import { keyOf, Worlds } from './global-state.ts';
-import { rest, wake } from './node-state.ts';
+import { keyOf, StateSpace } from './global-state.ts';
+import { freeze, thaw } from './node-state.ts';
 
 const NONE: Bounds = { ...BOUNDS, terms: 1, values: 0, crashes: 0 };
 const LIMITS = { states: 1_000_000, seconds: 60 };
@@ -24,23 +24,23 @@ const EXHAUSTED: readonly (readonly [string, Partial<Bounds>, committed: number]
 
 for (const [name, some, committed] of EXHAUSTED) {
   test(`R20: no rule of Raft is broken: ${name}`, (t) => {
-    const worlds = new Worlds({ ...NONE, ...some });
-    const { found, isExhausted, states } = explore(worlds, LIMITS, timeless);
+    const space = new StateSpace({ ...NONE, ...some });
+    const { found, isExhausted, states } = explore(space, LIMITS, timeless);
     t.is(found, null);
     t.true(isExhausted, `${states} states`);
     const most = (what: 'committed' | 'leaders'): number =>
-      Math.max(...worlds.pasts.all.map((past) => past[what].length));
+      Math.max(...space.histories.all.map((past) => past[what].length));
     t.is(most('committed'), committed, 'as much is committed as can be');
     t.is(most('leaders'), some.terms ?? 1, 'and every term is led');
   });
 }
 
 test('a still that wakes and rests again is the same', (t) => {
-  const worlds = new Worlds({ ...NONE, nodes: 2, terms: 2, values: 1, crashes: 1 });
-  explore(worlds, { ...LIMITS, states: 20_000 }, timeless);
-  const { all } = worlds.stills;
+  const space = new StateSpace({ ...NONE, nodes: 2, terms: 2, values: 1, crashes: 1 });
+  explore(space, { ...LIMITS, states: 20_000 }, timeless);
+  const { all } = space.nodeStates;
   t.true(all.length > 100);
-  const again = all.map((still) => rest(wake(still, worlds.configuration), still));
+  const again = all.map((nodeState) => freeze(thaw(nodeState, space.configuration), nodeState));
   t.deepEqual(again.map(keyOf), all.map(keyOf));
 });
 
@@ -50,7 +50,7 @@ test('it ends when the time is over, and says that there is more', (t) => {
     seconds += 1;
     return seconds;
   };
-  const explored = explore(new Worlds(BOUNDS), { ...LIMITS, seconds: 3 }, clock);
+  const explored = explore(new StateSpace(BOUNDS), { ...LIMITS, seconds: 3 }, clock);
   t.false(explored.isExhausted);
   t.true(explored.states > 1000 && explored.states < LIMITS.states);
 });

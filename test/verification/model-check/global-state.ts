@@ -1,11 +1,11 @@
 import { Entry } from '../../../lib/raft/log/entry.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { Configuration } from '../../../lib/raft/types.ts';
-import { entries, termsIn } from '../../unit/raft/builders.ts';
+import { entries, parseTerms } from '../../unit/raft/builders.ts';
 import type { Bounds } from './bounds.ts';
-import { commandOf, judge, NO_PAST, type Past } from './checker.ts';
-import { type Still, started } from './node-state.ts';
-import { act, type Cause } from './node-transitions.ts';
+import { checkSafety, commandOf, EMPTY_HISTORY, type SafetyHistory } from './checker.ts';
+import { bootNode, type NodeState } from './node-state.ts';
+import { applyAction, type NodeAction } from './node-transitions.ts';
 
 /**
  * A world is a row of numbers, most of which stand for something that was seen before:
@@ -14,51 +14,51 @@ import { act, type Cause } from './node-transitions.ts';
  *
  * Mail may arrive in any order, or never: mail that is lost is mail that is late for ever.
  */
-export type World = readonly number[];
+export type GlobalState = readonly number[];
 
 /** What is bounded for all servers together. */
-const SPENT = ['values', 'drops', 'duplicates', 'beats', 'resignations'] as const;
-type Spent = (typeof SPENT)[number];
+const BUDGETS = ['values', 'drops', 'duplicates', 'beats', 'resignations'] as const;
+type Budget = (typeof BUDGETS)[number];
 
 /** What causes use up by themselves. */
-const SPENDS: { readonly [Kind in Cause['kind']]?: Spent } = {
+const BUDGET_BY_ACTION: { readonly [Kind in NodeAction['kind']]?: Budget } = {
   propose: 'values',
   lose: 'drops',
-  resign: 'resignations',
+  stepDown: 'resignations',
 };
 
 /** Something happens to one server. */
-export type Step = {
+export type ModelStep = {
   /** Its place in the row. */
-  readonly server: number;
-  readonly cause: number;
+  readonly node: number;
+  readonly action: number;
   /** Mail that is on its way no more. */
-  readonly gone?: number;
-  readonly spends?: Spent | undefined;
+  readonly consumed?: number;
+  readonly budget?: Budget | undefined;
 };
 
 /** What came of a cause in a still. */
-type Taken = { readonly next: number; readonly mail: readonly number[] };
+type Transition = { readonly next: number; readonly envelopes: readonly number[] };
 
 /**
  * Takes steps from world to world. The core is a function, so no turn need be taken twice: what came of
  * each cause in each still is remembered.
  */
-export class Worlds {
+export class StateSpace {
   readonly bounds: Bounds;
   readonly configuration: Configuration;
-  readonly stills = new Numbered<Still>(keyOf);
-  readonly pasts = new Numbered<Past>(keyOf);
+  readonly nodeStates = new Interner<NodeState>(keyOf);
+  readonly histories = new Interner<SafetyHistory>(keyOf);
   /** Mail is among them: what it causes is that it arrives. */
-  readonly causes = new Numbered<Cause>((cause) =>
-    cause.kind === 'receive' ? keyOf(cause) : Object.values(cause).join(),
+  readonly actions = new Interner<NodeAction>((action) =>
+    action.kind === 'receive' ? keyOf(action) : Object.values(action).join(),
   );
   /** The world in which it begins. */
-  readonly first: World;
+  readonly initial: GlobalState;
   /** By still, and then by cause. */
-  readonly #taken: Map<number, Taken>[] = [];
-  readonly #past: number;
-  readonly #mail: number;
+  readonly #transitions: Map<number, Transition>[] = [];
+  readonly #historyOffset: number;
+  readonly #messagesOffset: number;
   /** How often the core was asked. */
   turns = 0;
 
@@ -66,92 +66,101 @@ export class Worlds {
     const { nodes, disks = [] } = bounds;
     this.bounds = bounds;
     this.configuration = votersOnly(Array.from({ length: nodes }, (_, i) => i + 1));
-    this.#past = nodes;
-    this.#mail = nodes + 1 + SPENT.length;
-    const term = Math.max(0, ...disks.flatMap(termsIn));
-    const stills = this.configuration.voters.map((id) => {
+    this.#historyOffset = nodes;
+    this.#messagesOffset = nodes + 1 + BUDGETS.length;
+    const term = Math.max(0, ...disks.flatMap(parseTerms));
+    const nodeStates = this.configuration.voters.map((id) => {
       const disk = { hard: { term, vote: null }, log: entries(disks[id - 1] ?? '') };
-      return this.stills.numberOf(started(id, disk, 0, 0));
+      return this.nodeStates.intern(bootNode(id, disk, 0, 0));
     });
-    this.first = [...stills, this.pasts.numberOf(NO_PAST), ...SPENT.map(() => 0)];
+    this.initial = [...nodeStates, this.histories.intern(EMPTY_HISTORY), ...BUDGETS.map(() => 0)];
   }
 
-  still(world: World, server: number): Still {
-    return this.stills.get(world[server] as number);
+  nodeState(state: GlobalState, node: number): NodeState {
+    return this.nodeStates.get(state[node] as number);
   }
 
-  #spent(world: World, what: Spent): number {
-    return world[this.#past + 1 + SPENT.indexOf(what)] as number;
+  #spent(state: GlobalState, what: Budget): number {
+    return state[this.#historyOffset + 1 + BUDGETS.indexOf(what)] as number;
   }
 
-  #isLeft(world: World, what: Spent): boolean {
-    return this.#spent(world, what) < this.bounds[what];
+  #hasBudget(state: GlobalState, what: Budget): boolean {
+    return this.#spent(state, what) < this.bounds[what];
   }
 
   /** All that may happen next, always in the same order. */
-  steps(world: World): readonly Step[] {
-    const steps: Step[] = [];
-    for (let server = 0; server < this.bounds.nodes; server += 1) {
-      if (!this.#mayAct(world, server)) continue;
-      for (const cause of this.#ownCauses(world, server))
-        steps.push({ server, cause: this.causes.numberOf(cause), spends: SPENDS[cause.kind] });
+  steps(state: GlobalState): readonly ModelStep[] {
+    const steps: ModelStep[] = [];
+    for (let node = 0; node < this.bounds.nodes; node += 1) {
+      if (!this.#mayAct(state, node)) continue;
+      for (const action of this.#localActions(state, node))
+        steps.push({
+          node,
+          action: this.actions.intern(action),
+          budget: BUDGET_BY_ACTION[action.kind],
+        });
     }
-    for (let at = this.#mail; at < world.length; at += 1) {
-      const cause = world[at] as number;
-      if (cause !== world[at - 1]) this.#addMail(steps, world, cause);
+    for (let at = this.#messagesOffset; at < state.length; at += 1) {
+      const action = state[at] as number;
+      if (action !== state[at - 1]) this.#addMessageSteps(steps, state, action);
     }
     return steps;
   }
 
   /** Mail arrives, or a copy of it does, or it is lost and its sender told so. */
-  #addMail(steps: Step[], world: World, cause: number): void {
-    const { from, to, message } = this.#envelope(cause);
-    const isBeat = this.#isBeat(cause);
-    if (this.#mayAct(world, to - 1)) {
-      steps.push({ server: to - 1, cause, gone: cause, spends: isBeat ? 'beats' : undefined });
-      if (!isBeat && this.#isLeft(world, 'duplicates'))
-        steps.push({ server: to - 1, cause, spends: 'duplicates' });
+  #addMessageSteps(steps: ModelStep[], state: GlobalState, action: number): void {
+    const { from, to, message } = this.#envelope(action);
+    const isHeartbeat = this.#isHeartbeat(action);
+    if (this.#mayAct(state, to - 1)) {
+      steps.push({
+        node: to - 1,
+        action,
+        consumed: action,
+        budget: isHeartbeat ? 'beats' : undefined,
+      });
+      if (!isHeartbeat && this.#hasBudget(state, 'duplicates'))
+        steps.push({ node: to - 1, action, budget: 'duplicates' });
     }
-    if (message.kind !== 'AppendEntries' || !this.#isLeft(world, 'drops')) return;
-    const lost = this.causes.numberOf({ kind: 'lose', peer: to });
-    steps.push({ server: from - 1, cause: lost, gone: cause, spends: 'drops' });
+    if (message.kind !== 'AppendEntries' || !this.#hasBudget(state, 'drops')) return;
+    const lost = this.actions.intern({ kind: 'lose', peer: to });
+    steps.push({ node: from - 1, action: lost, consumed: action, budget: 'drops' });
   }
 
-  #envelope(cause: number) {
-    return (this.causes.get(cause) as Cause & { kind: 'receive' }).envelope;
+  #envelope(action: number) {
+    return (this.actions.get(action) as NodeAction & { kind: 'receive' }).envelope;
   }
 
   /**
    * Servers that begin alike differ by their number only, so those with lower ones act first: other worlds
    * are the same with the numbers changed.
    */
-  #mayAct(world: World, server: number): boolean {
-    if (world[server] !== this.first[server]) return true;
+  #mayAct(state: GlobalState, node: number): boolean {
+    if (state[node] !== this.initial[node]) return true;
     const { disks = [] } = this.bounds;
-    const isAlike = (other: number): boolean => (disks[other] ?? '') === (disks[server] ?? '');
-    for (let other = 0; other < server; other += 1)
-      if (world[other] === this.first[other] && isAlike(other)) return false;
+    const isAlike = (other: number): boolean => (disks[other] ?? '') === (disks[node] ?? '');
+    for (let other = 0; other < node; other += 1)
+      if (state[other] === this.initial[other] && isAlike(other)) return false;
     return true;
   }
 
   /** What may happen to one server by itself. */
-  #ownCauses(world: World, server: number): readonly Cause[] {
+  #localActions(state: GlobalState, node: number): readonly NodeAction[] {
     const { terms, crashes: crashesMax } = this.bounds;
-    const { role, hard, jobs, crashes, released } = this.still(world, server);
-    const causes: Cause[] = [];
-    if (jobs.length > 0) causes.push({ kind: 'sync' });
+    const { role, hard, jobs, crashes, applyingIndex } = this.nodeState(state, node);
+    const actions: NodeAction[] = [];
+    if (jobs.length > 0) actions.push({ kind: 'sync' });
     if (role.name === 'leader') {
-      const value = this.#spent(world, 'values') + 1;
-      if (this.#isLeft(world, 'values')) causes.push({ kind: 'propose', value });
-      if (this.#isLeft(world, 'beats')) causes.push({ kind: 'beat' });
-      if (this.#isLeft(world, 'resignations')) causes.push({ kind: 'resign' });
-    } else if (hard.term < terms) causes.push({ kind: 'campaign' });
-    if (crashes >= crashesMax) return causes;
+      const value = this.#spent(state, 'values') + 1;
+      if (this.#hasBudget(state, 'values')) actions.push({ kind: 'propose', value });
+      if (this.#hasBudget(state, 'beats')) actions.push({ kind: 'heartbeat' });
+      if (this.#hasBudget(state, 'resignations')) actions.push({ kind: 'stepDown' });
+    } else if (hard.term < terms) actions.push({ kind: 'campaign' });
+    if (crashes >= crashesMax) return actions;
     for (let survivors = 0; survivors <= jobs.length; survivors += 1) {
-      causes.push({ kind: 'crash', survivors, isApplied: false });
-      if (released > 0) causes.push({ kind: 'crash', survivors, isApplied: true });
+      actions.push({ kind: 'crash', survivors, isApplied: false });
+      if (applyingIndex > 0) actions.push({ kind: 'crash', survivors, isApplied: true });
     }
-    return causes;
+    return actions;
   }
 
   /**
@@ -160,67 +169,78 @@ export class Worlds {
    *
    * @throws {InvariantViolation}
    */
-  take(world: World, { server, cause, gone, spends }: Step): World {
-    const before = world[server] as number;
-    const taken = this.#turn(before, cause);
-    if (taken.next === before && taken.mail.length === 0) return world;
-    const next = [...world];
-    next[server] = taken.next;
-    if (gone !== undefined) next.splice(next.indexOf(gone, this.#mail), 1);
-    if (spends) next[this.#past + 1 + SPENT.indexOf(spends)] = this.#spent(world, spends) + 1;
-    if (taken.next !== before) next[this.#past] = this.#judge(next, before, taken.next);
-    for (const mail of taken.mail) this.#send(next, mail);
-    const isOver = spends === 'beats' && !this.#isLeft(next, 'beats');
-    return isOver ? next.filter((one, at) => at < this.#mail || !this.#isBeat(one)) : next;
+  apply(state: GlobalState, { node, action, consumed, budget }: ModelStep): GlobalState {
+    const before = state[node] as number;
+    const transition = this.#turn(before, action);
+    if (transition.next === before && transition.envelopes.length === 0) return state;
+    const next = [...state];
+    next[node] = transition.next;
+    if (consumed !== undefined) next.splice(next.indexOf(consumed, this.#messagesOffset), 1);
+    if (budget)
+      next[this.#historyOffset + 1 + BUDGETS.indexOf(budget)] = this.#spent(state, budget) + 1;
+    if (transition.next !== before)
+      next[this.#historyOffset] = this.#checkSafety(next, before, transition.next);
+    for (const envelopes of transition.envelopes) this.#send(next, envelopes);
+    const isOver = budget === 'beats' && !this.#hasBudget(next, 'beats');
+    return isOver
+      ? next.filter((one, at) => at < this.#messagesOffset || !this.#isHeartbeat(one))
+      : next;
   }
 
-  #isBeat(mail: number): boolean {
-    return this.#envelope(mail).message.kind === 'Heartbeat';
+  #isHeartbeat(envelopes: number): boolean {
+    return this.#envelope(envelopes).message.kind === 'Heartbeat';
   }
 
-  #send(world: number[], mail: number): void {
-    const isNews = (): boolean => this.#isLeft(world, 'beats') && !world.includes(mail, this.#mail);
-    if (this.#isBeat(mail) && !isNews()) return;
-    let at = world.length;
-    while (at > this.#mail && (world[at - 1] as number) > mail) at -= 1;
-    world.splice(at, 0, mail);
+  #send(state: number[], envelopes: number): void {
+    const isNew = (): boolean =>
+      this.#hasBudget(state, 'beats') && !state.includes(envelopes, this.#messagesOffset);
+    if (this.#isHeartbeat(envelopes) && !isNew()) return;
+    let at = state.length;
+    while (at > this.#messagesOffset && (state[at - 1] as number) > envelopes) at -= 1;
+    state.splice(at, 0, envelopes);
   }
 
-  #turn(still: number, cause: number): Taken {
-    this.#taken[still] ??= new Map();
-    const known = this.#taken[still].get(cause);
+  #turn(nodeState: number, action: number): Transition {
+    this.#transitions[nodeState] ??= new Map();
+    const known = this.#transitions[nodeState].get(action);
     if (known) return known;
     this.turns += 1;
-    const done = act(this.stills.get(still), this.causes.get(cause), this.configuration);
-    const mail = done.mail.map((envelope) => this.causes.numberOf({ kind: 'receive', envelope }));
-    const taken = { next: this.stills.numberOf(done.still), mail };
-    this.#taken[still].set(cause, taken);
-    return taken;
+    const done = applyAction(
+      this.nodeStates.get(nodeState),
+      this.actions.get(action),
+      this.configuration,
+    );
+    const envelopes = done.envelopes.map((envelope) =>
+      this.actions.intern({ kind: 'receive', envelope }),
+    );
+    const transition = { next: this.nodeStates.intern(done.nodeState), envelopes };
+    this.#transitions[nodeState].set(action, transition);
+    return transition;
   }
 
-  #judge(world: World, before: number, after: number): number {
-    const number = world[this.#past] as number;
-    const past = this.pasts.get(number);
-    const all = this.configuration.voters.map((_, i) => this.still(world, i));
-    const next = judge(past, this.stills.get(before), this.stills.get(after), all);
-    return next === past ? number : this.pasts.numberOf(next);
+  #checkSafety(state: GlobalState, before: number, after: number): number {
+    const number = state[this.#historyOffset] as number;
+    const history = this.histories.get(number);
+    const all = this.configuration.voters.map((_, i) => this.nodeState(state, i));
+    const next = checkSafety(history, this.nodeStates.get(before), this.nodeStates.get(after), all);
+    return next === history ? number : this.histories.intern(next);
   }
 }
 
 /** Things of one kind, each numbered when it was seen first. */
-class Numbered<T> {
+class Interner<T> {
   readonly all: T[] = [];
   readonly #numbers = new Map<string, number>();
-  readonly #nameOf: (thing: T) => string;
+  readonly #nameOf: (item: T) => string;
 
-  constructor(nameOf: (thing: T) => string) {
+  constructor(nameOf: (item: T) => string) {
     this.#nameOf = nameOf;
   }
 
   /** The same number for the same thing. */
-  numberOf(thing: T): number {
-    const name = this.#nameOf(thing);
-    const number = this.#numbers.get(name) ?? this.all.push(thing) - 1;
+  intern(item: T): number {
+    const name = this.#nameOf(item);
+    const number = this.#numbers.get(name) ?? this.all.push(item) - 1;
     this.#numbers.set(name, number);
     return number;
   }
@@ -231,11 +251,11 @@ class Numbered<T> {
 }
 
 /** Two things have the same key if and only if they are the same in everything that can make a difference. */
-export function keyOf(thing: unknown): string {
-  return JSON.stringify(thing, (name, value) => {
+export function keyOf(item: unknown): string {
+  return JSON.stringify(item, (name, value) => {
     if (value instanceof Entry) return [value.index, value.term, commandOf(value)];
     // the mail of one write leaves together, so its order is none
-    if (name === 'oaths') return value.map(keyOf).sort();
+    if (name === 'deferred') return value.map(keyOf).sort();
     const isPlain = typeof value === 'object' && value !== null && !Array.isArray(value);
     if (!isPlain) return value;
     return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)));

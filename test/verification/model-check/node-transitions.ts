@@ -2,43 +2,46 @@ import { tellMessage } from '../../../lib/diagnostics/format.ts';
 import { checkStep, factsOf } from '../../../lib/diagnostics/invariants.ts';
 import type { Input, Turn } from '../../../lib/raft/input.ts';
 import type { Envelope, Message } from '../../../lib/raft/message.ts';
-import type { Outcome } from '../../../lib/raft/output.ts';
+import type { Output } from '../../../lib/raft/output.ts';
 import type { RaftState } from '../../../lib/raft/state/state.ts';
 import { step } from '../../../lib/raft/step.ts';
 import type { Configuration, NodeId } from '../../../lib/raft/types.ts';
 import { rule } from '../../../lib/sim/violation.ts';
 import { SETTINGS } from './bounds.ts';
 import {
-  age,
-  type Disk,
-  type Job,
-  type Oath,
+  applyWrite,
+  bootNode,
+  type DiskJob,
+  freeze,
+  type ModelDisk,
+  type NodeState,
+  type OutgoingMessage,
   ROUND,
-  rest,
-  type Still,
-  started,
+  rebaseEpoch,
   termAt,
-  wake,
-  written,
+  thaw,
 } from './node-state.ts';
 
 /** What can happen to one server. */
-export type Cause =
+export type NodeAction =
   | { readonly kind: 'receive'; readonly envelope: Envelope }
   /** The election timeout falls, and everybody who was asked before would vote (see `campaign`). */
   | { readonly kind: 'campaign' }
   /** The oldest write of the disk is durable. */
   | { readonly kind: 'sync' }
   /** A leader has heard of no quorum for too long. */
-  | { readonly kind: 'resign' }
-  | { readonly kind: 'beat' }
+  | { readonly kind: 'stepDown' }
+  | { readonly kind: 'heartbeat' }
   | { readonly kind: 'propose'; readonly value: number }
   | { readonly kind: 'lose'; readonly peer: NodeId }
   /** Ends the process and starts it again; the first `survivors` writes had reached the disk. */
   | { readonly kind: 'crash'; readonly survivors: number; readonly isApplied: boolean };
 
 /** What came of it. */
-export type Done = { readonly still: Still; readonly mail: readonly Envelope[] };
+export type ActionResult = {
+  readonly nodeState: NodeState;
+  readonly envelopes: readonly Envelope[];
+};
 
 /**
  * Lets `cause` happen to the server of `still`: one turn of the shipped core, and what its disk and
@@ -46,65 +49,69 @@ export type Done = { readonly still: Still; readonly mail: readonly Envelope[] }
  *
  * @throws {InvariantViolation}
  */
-export function act(still: Still, cause: Cause, configuration: Configuration): Done {
-  if (cause.kind === 'crash') return crash(still, cause.survivors, cause.isApplied);
-  const server = new Server(still, configuration);
-  server.take(cause);
-  return server.done();
+export function applyAction(
+  nodeState: NodeState,
+  action: NodeAction,
+  configuration: Configuration,
+): ActionResult {
+  if (action.kind === 'crash') return crash(nodeState, action.survivors, action.isApplied);
+  const node = new NodeRunner(nodeState, configuration);
+  node.apply(action);
+  return node.result();
 }
 
 /** The core may have told the database to apply what it released; whether it had is chance. */
-function crash(still: Still, survivors: number, isApplied: boolean): Done {
-  let { disk } = still;
-  for (const { write } of still.jobs.slice(0, survivors)) disk = written(disk, write);
-  const applied = isApplied ? still.released : 0;
-  return { still: started(still.id, disk, applied, still.crashes + 1), mail: [] };
+function crash(nodeState: NodeState, survivors: number, isApplied: boolean): ActionResult {
+  let { disk } = nodeState;
+  for (const { write } of nodeState.jobs.slice(0, survivors)) disk = applyWrite(disk, write);
+  const applied = isApplied ? nodeState.applyingIndex : 0;
+  return { nodeState: bootNode(nodeState.id, disk, applied, nodeState.crashes + 1), envelopes: [] };
 }
 
 /** The time of a turn that comes at once. */
-const AT_ONCE = 0;
+const IMMEDIATELY = 0;
 
 /** One server for the time of one cause. */
-class Server {
-  readonly #before: Still;
+class NodeRunner {
+  readonly #before: NodeState;
   readonly #configuration: Configuration;
   readonly #state: RaftState;
-  readonly #mail: Envelope[] = [];
-  #jobs: Job[];
-  #disk: Disk;
+  readonly #sent: Envelope[] = [];
+  #jobs: DiskJob[];
+  #disk: ModelDisk;
   /** Epochs of the log since the still. */
   #epoch = 0;
 
-  constructor(still: Still, configuration: Configuration) {
-    this.#before = still;
+  constructor(nodeState: NodeState, configuration: Configuration) {
+    this.#before = nodeState;
     this.#configuration = configuration;
-    this.#state = wake(still, configuration);
-    this.#jobs = [...still.jobs];
-    this.#disk = still.disk;
+    this.#state = thaw(nodeState, configuration);
+    this.#jobs = [...nodeState.jobs];
+    this.#disk = nodeState.disk;
   }
 
-  take(cause: Exclude<Cause, { readonly kind: 'crash' }>): void {
+  apply(action: Exclude<NodeAction, { readonly kind: 'crash' }>): void {
     const state = this.#state;
     const { now } = state;
-    switch (cause.kind) {
+    switch (action.kind) {
       case 'receive': {
-        const { from, message } = cause.envelope;
-        return this.#turn(AT_ONCE, { kind: 'Received', from, message });
+        const { from, message } = action.envelope;
+        return this.#turn(IMMEDIATELY, { kind: 'Received', from, message });
       }
       case 'campaign':
         return this.#campaign();
       case 'sync':
         return this.#sync();
-      case 'resign':
+      case 'stepDown':
         return this.#turn(now + SETTINGS.electionMsMax, { kind: 'Tick' });
-      case 'beat':
+      case 'heartbeat':
         return this.#turn(now + SETTINGS.heartbeatMs, { kind: 'Tick' });
       case 'propose': {
-        const proposal = { token: cause.value, payload: new Uint8Array([cause.value]) };
-        return this.#turn(AT_ONCE, { kind: 'Proposed', proposals: [proposal] });
+        const proposal = { requestId: action.value, payload: new Uint8Array([action.value]) };
+        return this.#turn(IMMEDIATELY, { kind: 'Proposed', proposals: [proposal] });
       }
       case 'lose':
-        return this.#turn(AT_ONCE, { kind: 'Unreachable', peer: cause.peer });
+        return this.#turn(IMMEDIATELY, { kind: 'Unreachable', peer: action.peer });
     }
   }
 
@@ -120,7 +127,7 @@ class Server {
       if (from === state.id) continue;
       const term = state.hard.term + 1;
       const message: Message = { kind: 'PreVoteReply', term, granted: true };
-      this.#turn(AT_ONCE, { kind: 'Received', from, message });
+      this.#turn(IMMEDIATELY, { kind: 'Received', from, message });
     }
   }
 
@@ -128,13 +135,13 @@ class Server {
     const job = this.#jobs.shift();
     if (!job) return;
     this.#write(job);
-    for (const oath of job.oaths) this.#leaves(oath);
-    this.#turn(AT_ONCE, job.write.receipt);
+    for (const outgoing of job.deferred) this.#send(outgoing);
+    this.#turn(IMMEDIATELY, job.write.onPersisted);
   }
 
-  #write({ write }: Job): void {
+  #write({ write }: DiskJob): void {
     const before = this.#disk;
-    const after = written(before, write);
+    const after = applyWrite(before, write);
     const { hard } = after;
     const from = write.entries[0]?.index ?? 0;
     rule(from <= before.log.length + 1, `n${this.#before.id} leaves a gap on its disk`);
@@ -151,41 +158,41 @@ class Server {
     const state = this.#state;
     const turn: Turn = { now, inputs: [input] };
     const before = factsOf(state);
-    const outcome = step(state, turn);
-    checkStep(before, outcome);
-    rule(outcome.alarms.length === 0, `alarm: ${outcome.alarms.join()}`);
-    rule(outcome.loads.length === 0, 'everything is in memory');
-    this.#ages();
-    this.#carryOut(outcome);
+    const output = step(state, turn);
+    checkStep(before, output);
+    rule(output.protocolErrors.length === 0, `alarm: ${output.protocolErrors.join()}`);
+    rule(output.loads.length === 0, 'everything is in memory');
+    this.#rebaseEpochs();
+    this.#handleOutput(output);
   }
 
-  #ages(): void {
+  #rebaseEpochs(): void {
     const { epoch } = this.#state.log;
     const epochs = epoch - this.#epoch;
-    if (epochs > 0) this.#jobs = this.#jobs.map((job) => age(job, epochs));
+    if (epochs > 0) this.#jobs = this.#jobs.map((job) => rebaseEpoch(job, epochs));
     this.#epoch = epoch;
   }
 
-  #carryOut({ free, sworn, beat, write }: Outcome): void {
-    const oaths = sworn.map((envelope) => this.#swear(envelope));
-    for (const envelope of free) this.#leaves(this.#swear(envelope));
-    if (beat) {
+  #handleOutput({ messages, messagesAfterSync, heartbeat, write }: Output): void {
+    const deferred = messagesAfterSync.map((envelope) => this.#withProof(envelope));
+    for (const envelope of messages) this.#send(this.#withProof(envelope));
+    if (heartbeat) {
       for (const to of this.#configuration.voters) {
         if (to !== this.#state.id)
-          this.#leaves({ envelope: { from: this.#state.id, to, message: beat }, proof: null });
+          this.#send({ envelope: { from: this.#state.id, to, message: heartbeat }, proof: null });
       }
     }
     if (write) {
-      this.#jobs.push(age({ write, oaths }, this.#epoch));
+      this.#jobs.push(rebaseEpoch({ write, deferred }, this.#epoch));
       return;
     }
     const last = this.#jobs.pop();
-    if (last) this.#jobs.push({ write: last.write, oaths: [...last.oaths, ...oaths] });
-    else for (const oath of oaths) this.#leaves(oath);
+    if (last) this.#jobs.push({ write: last.write, deferred: [...last.deferred, ...deferred] });
+    else for (const outgoing of deferred) this.#send(outgoing);
   }
 
   /** An acknowledgement is of the log as it is now; one of a term that is over proves nothing. */
-  #swear(envelope: Envelope): Oath {
+  #withProof(envelope: Envelope): OutgoingMessage {
     const { message: m } = envelope;
     const { log, hard } = this.#state;
     const isProof =
@@ -194,12 +201,12 @@ class Server {
   }
 
   /** Votes, acknowledgements and the word of a leader rest on the disk of their sender. */
-  #leaves({ envelope, proof }: Oath): void {
+  #send({ envelope, proof }: OutgoingMessage): void {
     const { from, to, message: m } = envelope;
     const { hard, log } = this.#disk;
     if (m.kind === 'PreVote' || m.kind === 'PreVoteReply') return;
     if (m.kind === 'Heartbeat' || m.kind === 'HeartbeatReply') {
-      this.#mail.push({ from, to, message: { ...m, round: ROUND } });
+      this.#sent.push({ from, to, message: { ...m, round: ROUND } });
       return;
     }
     const isOver = hard.term > m.term;
@@ -219,12 +226,12 @@ class Server {
       const { role } = this.#state;
       rule(role.name === 'leader', `n${from}, a ${role.name}, sends ${tellMessage(m)}`);
     }
-    this.#mail.push(envelope);
+    this.#sent.push(envelope);
   }
 
-  done(): Done {
+  result(): ActionResult {
     const { crashes } = this.#before;
-    const still = rest(this.#state, { disk: this.#disk, jobs: this.#jobs, crashes });
-    return { still, mail: this.#mail };
+    const nodeState = freeze(this.#state, { disk: this.#disk, jobs: this.#jobs, crashes });
+    return { nodeState, envelopes: this.#sent };
   }
 }

@@ -1,7 +1,7 @@
 import { performance } from 'node:perf_hooks';
 import { BOUNDS, type Bounds } from '../model-check/bounds.ts';
 import { explore } from '../model-check/explore.ts';
-import { Worlds } from '../model-check/global-state.ts';
+import { StateSpace } from '../model-check/global-state.ts';
 import type { Hunt } from './finding.ts';
 
 /** Worlds that are looked at within one set of bounds, at most. */
@@ -20,7 +20,7 @@ const SPACES: readonly Bounds[] = [
 export const huntExplore: Hunt = async ({ seconds }) => {
   for (const bounds of SPACES) {
     const limits = { states: WORLDS, seconds: seconds / SPACES.length };
-    const { found } = explore(new Worlds(bounds), limits, () => performance.now() / 1000);
+    const { found } = explore(new StateSpace(bounds), limits, () => performance.now() / 1000);
     if (found) return { kind: found.kind === 'error' ? 'crash' : 'invariant', rule: found.rule };
   }
   return null;

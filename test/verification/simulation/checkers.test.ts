@@ -9,7 +9,7 @@ import { Changes, WatchJudge } from '../../../lib/sim/checkers/changes.ts';
 import { History } from '../../../lib/sim/checkers/hashed-log.ts';
 import { mustBeComplete } from '../../../lib/sim/checkers/members.ts';
 import type { Watched } from '../../../lib/sim/checkers/safety.ts';
-import { server } from '../../unit/raft/builders.ts';
+import { createNode } from '../../unit/raft/builders.ts';
 
 const FOUNDED = votersOnly([1, 2, 3]);
 const JOINT: Configuration = { ...votersOnly([1, 2]), outgoing: [1, 2, 3] };
@@ -45,7 +45,7 @@ const COMPLETIONS: readonly [
 
 for (const [what, index, base, commit, isRight] of COMPLETIONS) {
   test(`a change is ${isRight ? '' : 'not '}complete ${what}`, (t) => {
-    const state = server(1, { log: '1 1 1 1 1 1', applied: commit });
+    const state = createNode(1, { log: '1 1 1 1 1 1', applied: commit });
     if (base > 0) state.log.compact(base);
     const judge = (): void => mustBeComplete(WATCHED, index, state);
     if (isRight) t.notThrows(judge);

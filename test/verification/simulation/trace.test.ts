@@ -3,7 +3,7 @@ import { encodeMail } from '../../../lib/protocol/peer/envelope.ts';
 import type { Turn } from '../../../lib/raft/input.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import type { Envelope } from '../../../lib/raft/message.ts';
-import type { Outcome } from '../../../lib/raft/output.ts';
+import type { Output } from '../../../lib/raft/output.ts';
 import type { Millis, NodeId } from '../../../lib/raft/types.ts';
 import { CLUSTER } from '../../../lib/sim/identity.ts';
 import { keyValues } from '../../../lib/sim/kv-system.ts';
@@ -128,8 +128,8 @@ class Facts implements Watcher {
   readonly leaders = new Set<string>();
   readonly strikes: string[] = [];
 
-  turn(_at: Millis, id: NodeId, _turn: Turn, { view }: Outcome): void {
-    if (view.role === 'leader') this.leaders.add(`n${id} leads term ${view.term}`);
+  turn(_at: Millis, id: NodeId, _turn: Turn, { status }: Output): void {
+    if (status.role === 'leader') this.leaders.add(`n${id} leads term ${status.term}`);
   }
 
   noted(_at: Millis, id: NodeId, line: string): void {

@@ -25,10 +25,12 @@ export const NODES = {
     post: (real, world, feed, decided$, durable$) => {
       const repeated$ = durable$.pipe(
         map((outcomes) => {
-          const all = outcomes.flatMap(({ sworn }) => sworn);
+          const all = outcomes.flatMap(({ messagesAfterSync }) => messagesAfterSync);
           const lastLike = ({ to, message: { kind } }: Envelope): Envelope =>
             all.findLast((mail) => mail.to === to && mail.message.kind === kind) as Envelope;
-          return outcomes.map((one) => patch(one, { sworn: one.sworn.map(lastLike) }));
+          return outcomes.map((one) =>
+            patch(one, { messagesAfterSync: one.messagesAfterSync.map(lastLike) }),
+          );
         }),
       );
       return real(world, feed, decided$, repeated$);
@@ -236,7 +238,7 @@ export const DATABASE = {
   }),
   'time-that-others-wrote-down-counted-again': replace(
     () => import('../../../../lib/raft/log-clock.ts'),
-    { followClock: () => {} },
+    { trackLeaderClock: () => {} },
   ),
   'replies-of-a-session-lost-with-the-batch': replace(
     () => import('../../../../lib/kv/tables/reply-cache.ts'),
@@ -276,16 +278,16 @@ export const SERVICE = {
   'leader-that-one-server-answers-stays': replace(
     () => import('../../../../lib/raft/leader-lease.ts'),
     {
-      lastContactAt: (real, state, leader) =>
+      lastQuorumContactAt: (real, state, leader) =>
         Math.max(
           real(state, leader),
-          ...[...leader.progress.values()].map(({ heardAt }) => heardAt),
+          ...[...leader.progress.values()].map(({ lastContactAt }) => lastContactAt),
         ),
     },
   ),
   'nobody-is-loyal-to-a-leader': replace(() => import('../../../../lib/raft/election.ts'), {
     onPreVote: (real, state, from, m, out) =>
-      real({ ...state, role: { name: 'follower', leader: from, heardAt: 0 } }, from, m, out),
+      real({ ...state, role: { name: 'follower', leader: from, lastContactAt: 0 } }, from, m, out),
   }),
   'requests-cut-off-with-a-leader-wait-for-their-deadline': replace(
     () => import('../../../../lib/server/requests/pending.ts'),
@@ -299,12 +301,12 @@ export const SERVICE = {
     },
   ),
   'waits-for-a-beat-after-a-loss': replace(() => import('../../../../lib/raft/state/progress.ts'), {
-    noteMatched: (real, progress, index, base) => {
+    recordMatch: (real, progress, index, base) => {
       const hasLost = progress.mode === 'probe' && progress.match > 0;
       real(progress, index, base);
       if (!hasLost) return;
       progress.mode = 'probe';
-      progress.waiting = true;
+      progress.probeSent = true;
     },
   }),
 };

@@ -7,7 +7,7 @@ import { patch, replace } from '../inject.ts';
 /** Who may lead, by whose votes, and for how long. */
 export const ELECTIONS = {
   'vote-granted-before-it-is-durable': replace(() => import('../../../../lib/raft/message.ts'), {
-    SWORN: (real) => patch(real, { RequestVoteReply: false as true }),
+    REQUIRES_SYNC: (real) => patch(real, { RequestVoteReply: false as true }),
   }),
   'votes-of-half-are-enough': replace(() => import('../../../../lib/raft/membership/quorum.ts'), {
     tally: (real, configuration, votes) => {
@@ -18,7 +18,7 @@ export const ELECTIONS = {
     },
   }),
   'logs-compared-by-index': replace(() => import('../../../../lib/raft/types.ts'), {
-    upToDate: (_, a, b) => a.index >= b.index,
+    isUpToDate: (_, a, b) => a.index >= b.index,
   }),
   'timeouts-all-alike': replace(() => import('../../../../lib/raft/state/state.ts'), {
     restartElectionTimer: (_, state) => {
@@ -34,23 +34,23 @@ export const ELECTIONS = {
   'silent-to-a-leader-of-a-lower-term': replace(() => import('../../../../lib/raft/step.ts'), {
     step: (real, state, turn) => {
       const outcome = real(state, turn);
-      const isWord = ({ message: m }: (typeof outcome.free)[number]): boolean =>
+      const isWord = ({ message: m }: (typeof outcome.messages)[number]): boolean =>
         m.kind === 'HeartbeatReply' && m.round === 0;
-      return patch(outcome, { free: outcome.free.filter((mail) => !isWord(mail)) });
+      return patch(outcome, { messages: outcome.messages.filter((mail) => !isWord(mail)) });
     },
   }),
   'leader-whose-disk-is-stuck-stays': replace(() => import('../../../../lib/raft/timeouts.ts'), {
-    mindDeadlines: (real, state, out) => withoutStall(state, () => real(state, out)),
+    checkTimeouts: (real, state, out) => withoutStall(state, () => real(state, out)),
     nextDeadline: (real, state) => withoutStall(state, () => real(state)),
   }),
 };
 
 /** A leader takes no notice of what its disk owes it. */
 function withoutStall<T>(state: RaftState, look: () => T): T {
-  const since = state.unstoredSince;
-  if (state.role.name === 'leader') state.unstoredSince = null;
+  const since = state.unpersistedSince;
+  if (state.role.name === 'leader') state.unpersistedSince = null;
   const seen = look();
-  state.unstoredSince ??= since;
+  state.unpersistedSince ??= since;
   return seen;
 }
 
@@ -59,8 +59,8 @@ export const LOG = {
   'news-of-an-older-write-believed': replace(() => import('../../../../lib/raft/log/log.ts'), {
     Log: (Log) =>
       class extends Log {
-        override markStored(last: number): void {
-          super.markStored(Math.min(last, this.last.index), this.epoch);
+        override markPersisted(last: number): void {
+          super.markPersisted(Math.min(last, this.last.index), this.epoch);
         }
       },
   }),
@@ -76,7 +76,7 @@ export const LOG = {
 /** What followers hold, and what a leader believes that they hold. */
 export const REPLICATION = {
   'acknowledges-before-the-disk-has-it': replace(() => import('../../../../lib/raft/message.ts'), {
-    SWORN: (real) => patch(real, { AppendEntriesReply: false as true }),
+    REQUIRES_SYNC: (real) => patch(real, { AppendEntriesReply: false as true }),
   }),
   'term-of-the-entry-before-not-compared': replace(
     () => import('../../../../lib/raft/follower.ts'),
@@ -97,12 +97,12 @@ export const REPLICATION = {
     },
   ),
   'conflict-not-gone-back-for': replace(() => import('../../../../lib/raft/state/progress.ts'), {
-    noteConflict: () => {},
+    recordConflict: () => {},
   }),
   'one-message-too-many-in-flight': replace(
     () => import('../../../../lib/raft/state/progress.ts'),
     {
-      hasRoom: (real, progress, settings) => {
+      canSend: (real, progress, settings) => {
         const inflightMessagesMax = settings.inflightMessagesMax + 1;
         return real(progress, { ...settings, inflightMessagesMax });
       },
@@ -111,7 +111,7 @@ export const REPLICATION = {
   'lost-acknowledgement-not-asked-for': replace(
     () => import('../../../../lib/raft/replication.ts'),
     {
-      askAgain: () => {},
+      sendEmptyAppend: () => {},
     },
   ),
   'entry-of-an-old-term-committed-by-counting': replace(
@@ -130,7 +130,7 @@ export const REPLICATION = {
   'leader-counts-what-it-has-not-stored': replace(() => import('../../../../lib/raft/commit.ts'), {
     advanceCommit: (real, state, leader) => {
       const { log } = state;
-      const copy = patch(state, { log: withOther(log, { stored: log.last.index }) });
+      const copy = patch(state, { log: withOther(log, { persisted: log.last.index }) });
       real(copy, leader);
       state.commit = copy.commit;
     },
@@ -148,20 +148,20 @@ export const READS = {
   ),
   'lease-outlives-a-nomination': replace(() => import('../../../../lib/raft/leader-lease.ts'), {
     holdsLease: (real, state, leader) =>
-      real({ ...state, transfer: null }, { ...leader, hasNominated: false }),
+      real({ ...state, transfer: null }, { ...leader, sentTimeoutNow: false }),
   }),
   'restarted-voter-is-loyal-to-nobody': replace(
     () => import('../../../../lib/raft/state/init.ts'),
     {
-      begin: (real, boot) => real({ ...boot, heardAt: Number.NEGATIVE_INFINITY }),
+      createState: (real, boot) => real({ ...boot, lastContactAt: Number.NEGATIVE_INFINITY }),
     },
   ),
   'lease-counts-from-the-answer': replace(() => import('../../../../lib/raft/leader-lease.ts'), {
-    noteContact: (real, state, leader) => {
-      const { contact } = leader;
-      const before = contact.at;
+    renewLease: (real, state, leader) => {
+      const { lease } = leader;
+      const before = lease.confirmedAt;
       real(state, leader);
-      if (contact.at !== before) contact.at = state.now;
+      if (lease.confirmedAt !== before) lease.confirmedAt = state.now;
     },
   }),
 };
@@ -186,7 +186,7 @@ export const MEMBERSHIP = {
   'configuration-stays-when-its-entry-is-replaced': replace(
     () => import('../../../../lib/raft/state/configurations.ts'),
     {
-      followConfigurations: (real, state, found) => real(state, found, Number.POSITIVE_INFINITY),
+      spliceConfigurations: (real, state, found) => real(state, found, Number.POSITIVE_INFINITY),
     },
   ),
   'learner-stands-for-election': replace(
@@ -209,13 +209,13 @@ export const MEMBERSHIP = {
     },
   ),
   'learners-count-like-voters': replace(() => import('../../../../lib/raft/membership/quorum.ts'), {
-    reachedByQuorum: (real, configuration, reached) => {
+    quorumValue: (real, configuration, reached) => {
       const { voters, learners } = configuration;
       return real({ ...configuration, voters: [...voters, ...learners] }, reached);
     },
   }),
   'every-history-the-same': replace(() => import('../../../../lib/raft/membership/cluster-id.ts'), {
-    drawHistory: () => 1,
+    generateClusterId: () => 1,
   }),
 };
 
@@ -223,32 +223,32 @@ export const MEMBERSHIP = {
 export const SNAPSHOTS = {
   'snapshot-not-sent-again-after-it-was-given-up': replace(
     () => import('../../../../lib/raft/state/progress.ts'),
-    { noteDelivered: () => {} },
+    { finishSnapshot: () => {} },
   ),
   'own-part-forgotten-with-the-log': replace(
     () => import('../../../../lib/raft/state/configurations.ts'),
     {
-      forgetConfigurations: (real, state, base) => {
-        const { hasTakenPart } = state;
+      compactConfigurations: (real, state, base) => {
+        const { wasMember } = state;
         real(state, base);
-        state.hasTakenPart = hasTakenPart;
+        state.wasMember = wasMember;
       },
     },
   ),
   'whoever-lets-go-of-a-configuration-has-taken-part': replace(
     () => import('../../../../lib/raft/state/configurations.ts'),
     {
-      forgetConfigurations: (real, state, base) => {
+      compactConfigurations: (real, state, base) => {
         const { configurations } = state;
         real(state, base);
-        if (state.configurations !== configurations) state.hasTakenPart = true;
+        if (state.configurations !== configurations) state.wasMember = true;
       },
     },
   ),
   'log-that-parts-from-a-snapshot-is-kept': replace(
     () => import('../../../../lib/raft/snapshot.ts'),
     {
-      onFetched: (real, state, input, out) => {
+      onSnapshotReceived: (real, state, input, out) => {
         const { log } = state;
         const has = ({ index }: EntryId): boolean => index <= log.last.index;
         real(withOther(state, { log: withOther(log, { has }) }), input, out);
@@ -258,7 +258,7 @@ export const SNAPSHOTS = {
   'snapshot-holds-what-older-programs-do-not-read': replace(
     () => import('../../../../lib/raft/log/snapshot.ts'),
     {
-      inSnapshot: (real, at) => patch(real(at), { configuration: at.configuration }),
+      toSnapshotMembership: (real, at) => patch(real(at), { configuration: at.configuration }),
     },
   ),
 };

@@ -13,7 +13,7 @@ import {
 } from '../../../../../lib/protocol/peer/envelope.ts';
 import { decodeItems, encodeItems } from '../../../../../lib/protocol/peer/forwarded-batch.ts';
 import { makeEntry } from '../../../../../lib/raft/log/entry.ts';
-import { foundedBy } from '../../../../../lib/raft/membership/quorum.ts';
+import { bootstrapConfiguration } from '../../../../../lib/raft/membership/quorum.ts';
 import type { Message } from '../../../../../lib/raft/message.ts';
 import { checksum } from '../../../../../lib/util/checksum.ts';
 import { identityOf, member } from '../../../../unit/streams/node-fixture.ts';
@@ -31,7 +31,7 @@ const BEAT = { kind: 'Heartbeat', term: 2, commit: last, round: 4 } as const;
 
 function raftMessages(): readonly Message[] {
   const entries = [4, 5].map((index) => makeEntry(index, 2, 'command', Buffer.from('payload')));
-  const configuration = foundedBy([1, 2].map(member));
+  const configuration = bootstrapConfiguration([1, 2].map(member));
   const snapshot = { ...last, configuration, configurationIndex: 1, rev: 2, bytes: 9, checksum: 7 };
   const progress = { index: 3, checksum: 7, offset: 4, granted: 9 };
   return [

@@ -10,7 +10,7 @@ import {
   encodeRequest,
   TIMEOUT_MS_DEFAULT,
 } from '../../../../../lib/protocol/client/request.ts';
-import { makeRun } from '../../../../../lib/raft/log/entry.ts';
+import { makeEntries } from '../../../../../lib/raft/log/entry.ts';
 import { MemoryTables } from '../../../../../lib/sim/env/tables-memory.ts';
 import { type Applied, eachApplied } from '../../../../../lib/storage/state-machine.ts';
 import { LIMITS } from '../../../../unit/kv/state-machine-fixture.ts';
@@ -120,7 +120,7 @@ function applyBatches(batches: readonly (readonly Uint8Array[])[]): object {
   for (const batch of batches) {
     const machine = openMachine(tables, LIMITS);
     const payloads = batch.map((payload) => ({ payload }));
-    applied.push(...machine.apply(makeRun(machine.applied + 1, 1, 'command', payloads)));
+    applied.push(...machine.apply(makeEntries(machine.applied + 1, 1, 'command', payloads)));
   }
   const results = eachApplied(applied).map(({ index, reply, changes }) => {
     return { index, reply: reply && encodeReply(1, reply), changes };

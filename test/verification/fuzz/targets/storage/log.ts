@@ -1,10 +1,15 @@
 import { deepEqual, ok } from 'node:assert/strict';
 import { showCommand } from '../../../../../lib/cli/commands/log.ts';
 import { encodeRequest } from '../../../../../lib/protocol/client/request.ts';
-import { makeEntry, readRun, recordBytes, recordsOf } from '../../../../../lib/raft/log/entry.ts';
 import {
+  concatRecords,
+  makeEntry,
+  readRecords,
+  recordBytes,
+} from '../../../../../lib/raft/log/entry.ts';
+import {
+  decodeConfiguration,
   encodeConfiguration,
-  readConfiguration,
 } from '../../../../../lib/raft/membership/codec.ts';
 import { MemoryDisk } from '../../../../../lib/sim/env/disk-memory.ts';
 import type { Chance } from '../../../../../lib/sim/prng.ts';
@@ -134,10 +139,13 @@ function resealRecords(run: Buffer): void {
 const records: FuzzTarget = {
   name: 'log-records',
   start: () => ({
-    samples: [recordsOf(sampleEntries(1, 1)), ...sampleEntries(9, 2).map(({ record }) => record)],
+    samples: [
+      concatRecords(sampleEntries(1, 1)),
+      ...sampleEntries(9, 2).map(({ record }) => record),
+    ],
     check(input, random) {
       if (random.happens(0.8)) resealRecords(input);
-      const entries = readRun(input, 1 << 20);
+      const entries = readRecords(input, 1 << 20);
       if (typeof entries === 'string') return;
       ok(recordBytes(entries) === input.length, 'the records cover the input exactly');
       for (const entry of entries) ok(!/\p{Cc}/u.test(showCommand(entry)), 'the line is printable');
@@ -151,8 +159,8 @@ const configuration: FuzzTarget = {
     samples: [encodeConfiguration(CONFIGURATION)],
     generate: (random) => jsonBytes(mutateValue(CONFIGURATION, random)),
     check(input) {
-      const read = readConfiguration(input);
-      if (typeof read !== 'string') deepEqual(readConfiguration(encodeConfiguration(read)), read);
+      const read = decodeConfiguration(input);
+      if (typeof read !== 'string') deepEqual(decodeConfiguration(encodeConfiguration(read)), read);
     },
   }),
 };

@@ -3,7 +3,7 @@ import type { Output } from '../lib/raft/output.ts';
 import type { Feed } from '../lib/server/events/publisher.ts';
 import type { SnapshotNews } from '../lib/server/snapshots/events.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
-import type { Link } from '../lib/transport/network.ts';
+import type { LinkEvent } from '../lib/transport/network.ts';
 import { effect } from './operators/effect.ts';
 
 /** Connects the event publisher to the streams that it reports on. */
@@ -11,7 +11,7 @@ export function publishEvents(
   feed: Feed,
   decided$: Observable<Output>,
   applied$: Observable<readonly Applied[]>,
-  link$: Observable<Link>,
+  link$: Observable<LinkEvent>,
   news$: Observable<SnapshotNews>,
   shutdown$: Observable<void>,
 ): Observable<never> {

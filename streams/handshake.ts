@@ -1,12 +1,12 @@
 import { finalize, merge, type Observable } from 'rxjs';
-import type { Mail } from '../lib/protocol/peer/envelope.ts';
+import type { PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
 import type { Output } from '../lib/raft/output.ts';
 import type { LoopWorld } from '../lib/server/context.ts';
 import type { Peers } from '../lib/server/peers/address-book.ts';
 import { Handshake } from '../lib/server/peers/handshake.ts';
 import { Timer } from '../lib/server/timer.ts';
-import type { Link } from '../lib/transport/network.ts';
+import type { LinkEvent } from '../lib/transport/network.ts';
 import { effect, station } from './operators/effect.ts';
 
 /** The handshake is sent whenever a link comes up, and repeated at this interval. */
@@ -19,8 +19,8 @@ const HANDSHAKE_INTERVAL_MS = 2000;
 export function introduceNodes(
   world: LoopWorld,
   peers: Peers,
-  mail$: Observable<Mail>,
-  link$: Observable<Link>,
+  mail$: Observable<PeerMessage>,
+  link$: Observable<LinkEvent>,
   decided$: Observable<Output>,
 ): Observable<Input> {
   return station((out) => {

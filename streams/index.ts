@@ -5,10 +5,10 @@ export type { Config } from '../config/schema.ts';
 export type { NodeAddress } from '../config/values.ts';
 export {
   decodeRequest,
-  type Refusal,
+  type ErrorReply as Refusal,
+  errorReply as refuse,
   type Reply,
   type Request,
-  refuse,
 } from '../lib/protocol/client/request.ts';
 export { unpack } from '../lib/protocol/msgpack/decode.ts';
 export { Raw } from '../lib/protocol/msgpack/raw.ts';

@@ -4,7 +4,7 @@ import type { LoopWorld } from '../lib/server/context.ts';
 import type { PauseDetector } from '../lib/server/pause-detector.ts';
 import type { SnapshotNews } from '../lib/server/snapshots/events.ts';
 import { StateLogger } from '../lib/server/state-logger.ts';
-import type { Link } from '../lib/transport/network.ts';
+import type { LinkEvent } from '../lib/transport/network.ts';
 import { effect } from './operators/effect.ts';
 import { fromShutdown } from './operators/from-shutdown.ts';
 
@@ -12,7 +12,7 @@ import { fromShutdown } from './operators/from-shutdown.ts';
 export function narrate(
   world: LoopWorld,
   decided$: Observable<Output>,
-  link$: Observable<Link>,
+  link$: Observable<LinkEvent>,
   news$: Observable<SnapshotNews>,
   pauses: Pick<PauseDetector, 'recentPauseMs'>,
 ): Observable<never> {

@@ -11,7 +11,7 @@ import {
   share,
   tap,
 } from 'rxjs';
-import { MARK } from '../lib/protocol/events.ts';
+import { PROGRESS_TOPIC_PREFIX } from '../lib/protocol/events.ts';
 import type { Input, Turn } from '../lib/raft/input.ts';
 import type { Output } from '../lib/raft/output.ts';
 import type { RaftState } from '../lib/raft/state/state.ts';
@@ -81,7 +81,11 @@ export function raftLoop(boot: RaftState, world: LoopWorld, service: Service): O
   const turnFilter = new TurnFilter(clock);
   const beat$ = beatsFromPeers(world, peers).pipe(
     // Progress notifications are published during turns, so no heartbeat is skipped while watched.
-    filter((beat) => turnFilter.acceptHeartbeat(beat) || network.subscribed(MARK).length > 0),
+    filter(
+      (beat) =>
+        turnFilter.acceptHeartbeat(beat) ||
+        network.listSubscriptions(PROGRESS_TOPIC_PREFIX).length > 0,
+    ),
   );
 
   const decided$ = merge(of(AWAKE), received(mail$), beat$, echo$).pipe(

@@ -1,5 +1,5 @@
 import { merge, type Observable } from 'rxjs';
-import { encodeMail } from '../lib/protocol/peer/envelope.ts';
+import { encodeRaftMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
 import type { Envelope } from '../lib/raft/message.ts';
 import type { Output } from '../lib/raft/output.ts';
@@ -29,7 +29,7 @@ export function post(
       const version = committedVersion(view);
       const lost = new Set<NodeId>();
       for (const envelope of mail) {
-        const isTaken = network.toPeer(envelope.to, encodeMail(envelope, identity, version));
+        const isTaken = network.toPeer(envelope.to, encodeRaftMessage(envelope, identity, version));
         if (!isTaken) lost.add(envelope.to);
       }
       for (const peer of lost) out.next({ kind: 'Unreachable', peer });

@@ -1,5 +1,5 @@
 import { finalize, merge, type Observable } from 'rxjs';
-import type { Mail } from '../lib/protocol/peer/envelope.ts';
+import type { PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
 import type { ServiceWorld } from '../lib/server/context.ts';
 import type { Decided } from '../lib/server/output-summary.ts';
@@ -7,7 +7,7 @@ import { Desk } from '../lib/server/requests/request-handler.ts';
 import type { DeskWorld } from '../lib/server/requests/responder.ts';
 import { Timer } from '../lib/server/timer.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
-import type { Link } from '../lib/transport/network.ts';
+import type { LinkEvent } from '../lib/transport/network.ts';
 import { effect, station } from './operators/effect.ts';
 import { fromShutdown } from './operators/from-shutdown.ts';
 import { bytesIn, readAll } from './operators/from-socket.ts';
@@ -25,8 +25,8 @@ const STRAGGLERS_MS = 250;
  */
 export function serve(
   world: ServiceWorld,
-  mail$: Observable<Mail>,
-  link$: Observable<Link>,
+  mail$: Observable<PeerMessage>,
+  link$: Observable<LinkEvent>,
   decided$: Observable<Decided>,
   applied$: Observable<readonly Applied[]>,
   snapshotter: DeskWorld['snapshotter'],

@@ -113,9 +113,9 @@ async function start(
   const applicant = { cluster, node: id, members: foundersOf(nodes), joins, version: speaks };
   const directory = opened.add(await openDataDirectory(path, applicant));
   await site?.open(directory, logger, opened);
-  const { incarnation, history, origin } = directory;
-  const self = { cluster, node: id, incarnation, history, origin };
-  const identity = { ...self, version: speaks, run: newRun() };
+  const { incarnation, history: clusterId, origin } = directory;
+  const self = { cluster, node: id, incarnation, clusterId, origin };
+  const identity = { ...self, version: speaks, processId: newRun() };
   const ground = { config, identity, logger, directory, machine: openMachine, keys };
   const runtime = runtimeOf(ground);
   const recovered = await recoverFiles(ground, runtime.openMachine);

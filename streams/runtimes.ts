@@ -8,8 +8,8 @@ import type { LoopWorld, World } from '../lib/server/context.ts';
 import { limitsOf } from '../lib/server/limits.ts';
 import { importMachine, openKeyValues } from '../lib/server/open-state-machine.ts';
 import type { Recoverable, StateMachine } from '../lib/storage/state-machine.ts';
-import type { Keyed, LoopNetwork } from '../lib/transport/network.ts';
-import { openLoopNetwork, openNetwork } from '../lib/transport/open-network.ts';
+import type { KeyringTarget, RaftNetwork } from '../lib/transport/network.ts';
+import { openNetwork, openRaftNetwork } from '../lib/transport/open-network.ts';
 import { assert } from '../lib/util/assert.ts';
 import type { Closers } from '../lib/util/cleanup-stack.ts';
 import { raftLoop, raftNode } from './node.ts';
@@ -72,18 +72,18 @@ function threaded(ground: Ground): Runtime {
         access: keys && { ...keys.access, counts: keys.access.counts.memory },
         page: common.page,
       });
-      const network = opened.add(await openLoopNetwork(networkOf(ground, common)));
+      const network = opened.add(await openRaftNetwork(networkOf(ground, common)));
       // clients come to that thread, nodes and watchers to this one
-      const setKeys: Keyed['setKeys'] = (keyring) => {
+      const setKeyring: KeyringTarget['setKeyring'] = (keyring) => {
         thread.line.send({ name: 'setKeys', said: keyring });
-        network.setKeys(keyring);
+        network.setKeyring(keyring);
       };
       // each has links of its own to the same peers
-      const setPeers: LoopNetwork['setPeers'] = (peers) => {
+      const setPeers: RaftNetwork['setPeers'] = (peers) => {
         thread.line.send({ name: 'setPeers', said: peers });
         return network.setPeers(peers);
       };
-      keys?.follow({ setKeys });
+      keys?.follow({ setKeyring });
       const world = { ...common, network: { ...network, setPeers }, machine: thread };
       const service = thread.service({ ...common, network });
       return { world, run: (boot) => raftLoop(boot, world, service) };

@@ -1,10 +1,10 @@
 import { merge, type Observable, share } from 'rxjs';
-import type { Mail } from '../lib/protocol/peer/envelope.ts';
+import type { PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
 import type { ServiceWorld } from '../lib/server/context.ts';
 import type { Decided } from '../lib/server/output-summary.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
-import type { Link } from '../lib/transport/network.ts';
+import type { LinkEvent } from '../lib/transport/network.ts';
 import { applyReleased } from './apply.ts';
 import { logTime } from './expiry.ts';
 import { untilComplete } from './operators/effect.ts';
@@ -16,8 +16,8 @@ import type { Snapshots } from './snapshots.ts';
  * in one of its own (threads/). Both streams may have several subscribers.
  */
 export type Service = (
-  mail$: Observable<Mail>,
-  link$: Observable<Link>,
+  mail$: Observable<PeerMessage>,
+  link$: Observable<LinkEvent>,
   decided$: Observable<Decided>,
   snapshots: ServiceSnapshots | null,
 ) => {

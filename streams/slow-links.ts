@@ -1,5 +1,5 @@
 import { merge, type Observable } from 'rxjs';
-import type { Mail } from '../lib/protocol/peer/envelope.ts';
+import type { PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { LoopWorld } from '../lib/server/context.ts';
 import { type HeartbeatOutput, SlowLinkDetector } from '../lib/server/peers/slow-link-detector.ts';
 import { effect } from './operators/effect.ts';
@@ -8,7 +8,7 @@ import { effect } from './operators/effect.ts';
 export function tellSlowLinks(
   world: Pick<LoopWorld, 'logger' | 'clock'>,
   decided$: Observable<HeartbeatOutput>,
-  mail$: Observable<Mail>,
+  mail$: Observable<PeerMessage>,
 ): Observable<never> {
   const detector = new SlowLinkDetector(world);
   return merge(

@@ -8,62 +8,62 @@ import {
 /** Keys of CURVE as ZeroMQ writes them: 32 bytes in 40 characters of Z85. */
 export type KeyPair = { readonly publicKey: string; readonly secretKey: string };
 
-export function newKeyPair(): KeyPair {
+export function generateKeyPair(): KeyPair {
   const { publicKey, privateKey } = generateKeyPairSync('x25519');
-  return { publicKey: written(publicKey, 'x'), secretKey: written(privateKey, 'd') };
+  return { publicKey: exportZ85(publicKey, 'x'), secretKey: exportZ85(privateKey, 'd') };
 }
 
-export function publicKeyOf(secretKey: string): string {
-  const der = Buffer.concat([PKCS8_X25519, bytesOf(secretKey)]);
-  return written(
+export function derivePublicKey(secretKey: string): string {
+  const der = Buffer.concat([PKCS8_X25519_PREFIX, decodeZ85(secretKey)]);
+  return exportZ85(
     createPublicKey(createPrivateKey({ key: der, format: 'der', type: 'pkcs8' })),
     'x',
   );
 }
 
 /** What comes before the 32 bytes of a private key of X25519 in PKCS #8. */
-const PKCS8_X25519 = Buffer.from('302e020100300506032b656e04220420', 'hex');
+const PKCS8_X25519_PREFIX = Buffer.from('302e020100300506032b656e04220420', 'hex');
 
-function written(key: KeyObject, part: 'x' | 'd'): string {
-  return z85(Buffer.from(key.export({ format: 'jwk' })[part] ?? '', 'base64url'));
+function exportZ85(key: KeyObject, part: 'x' | 'd'): string {
+  return encodeZ85(Buffer.from(key.export({ format: 'jwk' })[part] ?? '', 'base64url'));
 }
 
-const DIGITS =
+const Z85_ALPHABET =
   '0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-:+=^!/*?&<>()[]{}@%$#';
 const KEY_LENGTH = 40;
 
 /** True for 40 characters that stand for 32 bytes. */
-export function isKey(text: string): boolean {
-  return text.length === KEY_LENGTH && groupsOf(text).every((value) => value <= 0xffff_ffff);
+export function isValidKey(text: string): boolean {
+  return text.length === KEY_LENGTH && decodeGroups(text).every((value) => value <= 0xffff_ffff);
 }
 
 /** Bytes in Z85 (ZeroMQ RFC 32), four of them in five characters. */
-export function z85(bytes: Uint8Array): string {
+export function encodeZ85(bytes: Uint8Array): string {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   let text = '';
   for (let at = 0; at < bytes.length; at += 4) {
     let value = view.getUint32(at);
-    let five = '';
+    let group = '';
     for (let digit = 0; digit < 5; digit++) {
-      five = DIGITS.charAt(value % 85) + five;
+      group = Z85_ALPHABET.charAt(value % 85) + group;
       value = Math.floor(value / 85);
     }
-    text += five;
+    text += group;
   }
   return text;
 }
 
-function bytesOf(key: string): Buffer {
+function decodeZ85(key: string): Buffer {
   const bytes = Buffer.alloc((key.length / 5) * 4);
-  for (const [place, value] of groupsOf(key).entries()) bytes.writeUInt32BE(value, place * 4);
+  for (const [index, value] of decodeGroups(key).entries()) bytes.writeUInt32BE(value, index * 4);
   return bytes;
 }
 
 /** The numbers that each five characters stand for; infinite if one of them is no digit. */
-function groupsOf(text: string): number[] {
-  return (text.match(/.{5}/gs) ?? []).map((five) =>
-    [...five].reduce((value, character) => {
-      const digit = DIGITS.indexOf(character);
+function decodeGroups(text: string): number[] {
+  return (text.match(/.{5}/gs) ?? []).map((group) =>
+    [...group].reduce((value, character) => {
+      const digit = Z85_ALPHABET.indexOf(character);
       return digit < 0 ? Number.POSITIVE_INFINITY : value * 85 + digit;
     }, 0),
   );

@@ -8,83 +8,97 @@ import type { Keyring } from './keyring.ts';
  */
 
 /** How long a link to the page is good for, in ms; and whoever came by it, in ms. */
-export const TICKET_MS = 60_000;
-const SESSION_MS = 7 * 24 * 3600_000;
+export const TICKET_TTL_MS = 60_000;
+const SESSION_TTL_MS = 7 * 24 * 3600_000;
 /** Of the seal: nobody finds one of so many by trying. */
-const SUM_BYTES = 16;
+const SIGNATURE_BYTES = 16;
 
 /** What a pass says. Nobody but a node of the cluster can have written it. */
-type Said = {
+type Claims = {
   readonly kind: 'ticket' | 'session';
   /** The name of whoever asked for a ticket; the key of whoever has a session. Null without keys. */
   readonly client: string | null;
-  readonly until: number;
+  readonly expiresAt: number;
   /** Of a ticket: the node that it is for, and its name, which is taken once. */
   readonly node?: number;
-  readonly name?: string;
+  readonly nonce?: string;
 };
 
 /** @param client the name that its key has; null without keys. */
-export function newTicket(secret: Uint8Array, node: number, client: string | null): string {
-  const name = randomBytes(12).toString('base64url');
-  return seal(secret, { kind: 'ticket', client, until: Date.now() + TICKET_MS, node, name });
+export function createTicket(secret: Uint8Array, node: number, client: string | null): string {
+  const nonce = randomBytes(12).toString('base64url');
+  return sign(secret, {
+    kind: 'ticket',
+    client,
+    expiresAt: Date.now() + TICKET_TTL_MS,
+    node,
+    nonce,
+  });
 }
 
 /** @returns what turns a ticket of this node into a session, once; null for any other. */
-export function ticketTaker(secret: Uint8Array, node: number) {
-  const taken = new Map<string, number>();
+export function createTicketRedeemer(secret: Uint8Array, node: number) {
+  const redeemed = new Map<string, number>();
   return (ticket: string, keyring: Keyring | null): string | null => {
-    const said = open(secret, ticket, 'ticket');
+    const claims = verify(secret, ticket, 'ticket');
     const now = Date.now();
-    for (const [name, until] of taken) if (until < now) taken.delete(name);
-    if (!said?.name || said.node !== node || taken.has(said.name)) return null;
-    taken.set(said.name, said.until);
-    const client = keyring && keyOf(keyring, said.client);
+    for (const [nonce, expiresAt] of redeemed) if (expiresAt < now) redeemed.delete(nonce);
+    if (!claims?.nonce || claims.node !== node || redeemed.has(claims.nonce)) return null;
+    redeemed.set(claims.nonce, claims.expiresAt);
+    const client = keyring && findPublicKey(keyring, claims.client);
     if (client === undefined) return null;
-    return seal(secret, { kind: 'session', client, until: now + SESSION_MS });
+    return sign(secret, { kind: 'session', client, expiresAt: now + SESSION_TTL_MS });
   };
 }
 
 /** Whether a session is good: its time is not up, and the key that it was given for still opens the cluster. */
-export function isAdmitted(secret: Uint8Array, session: string, keyring: Keyring | null): boolean {
-  const said = open(secret, session, 'session');
-  if (said === null || keyring === null) return said !== null;
-  const { cluster, others, clients } = keyring;
-  const isNode = [cluster, ...others].some(({ publicKey }) => publicKey === said.client);
-  return isNode || (said.client !== null && clients.has(said.client));
+export function isSessionValid(
+  secret: Uint8Array,
+  session: string,
+  keyring: Keyring | null,
+): boolean {
+  const claims = verify(secret, session, 'session');
+  if (claims === null || keyring === null) return claims !== null;
+  const { cluster, rotationPairs, clients } = keyring;
+  const isNode = [cluster, ...rotationPairs].some(({ publicKey }) => publicKey === claims.client);
+  return isNode || (claims.client !== null && clients.has(claims.client));
 }
 
-function seal(secret: Uint8Array, { kind, client, until, node, name }: Said): string {
+function sign(secret: Uint8Array, { kind, client, expiresAt, node, nonce }: Claims): string {
   // short, for it is part of a link
-  const said = Buffer.from(JSON.stringify([kind, client, until, node, name]));
-  const body = said.toString('base64url');
-  return `${body}.${sumOf(secret, body)}`;
+  const json = Buffer.from(JSON.stringify([kind, client, expiresAt, node, nonce]));
+  const body = json.toString('base64url');
+  return `${body}.${computeSignature(secret, body)}`;
 }
 
-function open(secret: Uint8Array, pass: string, wanted: Said['kind']): Said | null {
-  const [body = '', sum = '', extra] = pass.split('.', 3);
+function verify(secret: Uint8Array, token: string, expectedKind: Claims['kind']): Claims | null {
+  const [body = '', signature = '', extra] = token.split('.', 3);
   if (extra !== undefined) return null;
-  const [given, due] = [Buffer.from(sum), Buffer.from(sumOf(secret, body))];
-  if (given.length !== due.length || !timingSafeEqual(given, due)) return null;
-  const [kind, client, until, node, name] = JSON.parse(Buffer.from(body, 'base64url').toString());
-  return kind === wanted && until > Date.now() ? { kind, client, until, node, name } : null;
+  const [actual, expected] = [Buffer.from(signature), Buffer.from(computeSignature(secret, body))];
+  if (actual.length !== expected.length || !timingSafeEqual(actual, expected)) return null;
+  const [kind, client, expiresAt, node, nonce] = JSON.parse(
+    Buffer.from(body, 'base64url').toString(),
+  );
+  return kind === expectedKind && expiresAt > Date.now()
+    ? { kind, client, expiresAt, node, nonce }
+    : null;
 }
 
-function sumOf(secret: Uint8Array, body: string): string {
-  const sum = createHmac('sha256', secret).update(body).digest();
-  return sum.toString('base64url', 0, SUM_BYTES);
+function computeSignature(secret: Uint8Array, body: string): string {
+  const hmac = createHmac('sha256', secret).update(body).digest();
+  return hmac.toString('base64url', 0, SIGNATURE_BYTES);
 }
 
 /** What a connection is called that has the key of the cluster itself. */
-export const NODE_NAME = 'a node of the cluster';
+export const NODE_PRINCIPAL_NAME = 'a node of the cluster';
 
-function keyOf({ cluster, clients }: Keyring, name: string | null): string | undefined {
-  if (name === NODE_NAME) return cluster.publicKey;
+function findPublicKey({ cluster, clients }: Keyring, name: string | null): string | undefined {
+  if (name === NODE_PRINCIPAL_NAME) return cluster.publicKey;
   return [...clients].find(([, client]) => client.name === name)?.[0];
 }
 
 /** What passes are sealed with: the same on all nodes that have the same keys, else made by chance. */
-export function passSecret(keyring: Keyring | null): Buffer {
+export function createTokenSecret(keyring: Keyring | null): Buffer {
   if (keyring === null) return randomBytes(32);
   return createHmac('sha256', keyring.cluster.secretKey).update('raftmq page').digest();
 }

@@ -2,20 +2,30 @@ import { constants, copyFileSync, existsSync, mkdirSync, renameSync, rmSync } fr
 import { join } from 'node:path';
 import type { Role } from '../protocol/client/operations.ts';
 import { refuse, refuseIf } from '../util/config-errors.ts';
-import { type KeyPair, newKeyPair } from './curve.ts';
+import { generateKeyPair, type KeyPair } from './curve.ts';
 import { readKeyFile, writeKeyFile } from './key-file.ts';
-import { CLIENTS, CLUSTER, clientNames, nameProblem, OTHERS, readClient } from './keyring.ts';
+import {
+  CLIENTS_DIRECTORY,
+  CLUSTER_KEY_NAME,
+  listClientNames,
+  ROTATION_KEY_NAMES,
+  readClientFile,
+  validateKeyName,
+} from './keyring.ts';
 
 /** Makes a pair for the cluster, and the directory if there is none. @returns the files. */
-export function makeClusterKeys(directory: string, name: typeof CLUSTER | 'next'): string[] {
+export function createClusterKeys(
+  directory: string,
+  name: typeof CLUSTER_KEY_NAME | 'next',
+): string[] {
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   const path = join(directory, name);
-  const pair = newKeyPair();
-  const metadata = { name: CLUSTER };
+  const pair = generateKeyPair();
+  const metadata = { name: CLUSTER_KEY_NAME };
   const files = [`${path}.key_secret`, `${path}.key`] as const;
-  const found = files.find((file) => existsSync(file));
-  const another = name === CLUSTER ? '; for another one: raftmq keys new --next' : '';
-  refuseIf(!!found && `${found} is there already, and is left as it is${another}`);
+  const existing = files.find((file) => existsSync(file));
+  const hint = name === CLUSTER_KEY_NAME ? '; for another one: raftmq keys new --next' : '';
+  refuseIf(!!existing && `${existing} is there already, and is left as it is${hint}`);
   // a node is a client of others, too
   writeKeyFile(
     files[0],
@@ -31,36 +41,46 @@ export function addClient(
   directory: string,
   name: string,
   role: Role,
-  { publicFile, here }: { readonly publicFile: string | null; readonly here: string },
+  {
+    publicFile,
+    outputDirectory,
+  }: { readonly publicFile: string | null; readonly outputDirectory: string },
 ): string[] {
-  refuseIf(nameProblem(name));
-  const known = join(directory, CLIENTS, `${name}.key`);
-  const own = join(here, `${name}.key_secret`);
-  const serverKey = clusterKey(directory);
-  if (existsSync(known)) {
-    const { role: before } = readClient(known);
+  refuseIf(validateKeyName(name));
+  const publicPath = join(directory, CLIENTS_DIRECTORY, `${name}.key`);
+  const secretPath = join(outputDirectory, `${name}.key_secret`);
+  const serverKey = readClusterPublicKey(directory);
+  if (existsSync(publicPath)) {
+    const { role: existingRole } = readClientFile(publicPath);
     refuse(
-      `${known} is there already, with the role ${before}: write another role into it, or take it away first: raftmq keys remove ${name}`,
+      `${publicPath} is there already, with the role ${existingRole}: write another role into it, or take it away first: raftmq keys remove ${name}`,
     );
   }
-  const made: KeyPair | null = publicFile === null ? newKeyPair() : null;
-  const publicKey = made?.publicKey ?? readKeyFile(publicFile as string).publicKey;
-  for (const other of clientNames(directory)) {
-    const isSame = readClient(join(directory, CLIENTS, `${other}.key`)).publicKey === publicKey;
+  const generated: KeyPair | null = publicFile === null ? generateKeyPair() : null;
+  const publicKey = generated?.publicKey ?? readKeyFile(publicFile as string).publicKey;
+  for (const other of listClientNames(directory)) {
+    const isSame =
+      readClientFile(join(directory, CLIENTS_DIRECTORY, `${other}.key`)).publicKey === publicKey;
     refuseIf(isSame && `${publicFile} holds the key of ${other}, who may come in already`);
   }
   const metadata = { name, role };
-  if (made !== null) {
-    const what = `Whoever has this file comes in as ${name}. server-key is the public key of the cluster.`;
-    writeKeyFile(own, { ...made, metadata: { ...metadata, 'server-key': serverKey } }, what);
+  if (generated !== null) {
+    const comment = `Whoever has this file comes in as ${name}. server-key is the public key of the cluster.`;
+    writeKeyFile(
+      secretPath,
+      { ...generated, metadata: { ...metadata, 'server-key': serverKey } },
+      comment,
+    );
   }
-  mkdirSync(join(directory, CLIENTS), { recursive: true, mode: 0o700 });
-  writeKeyFile(known, { publicKey, secretKey: null, metadata });
-  return made === null ? [known] : [known, own];
+  mkdirSync(join(directory, CLIENTS_DIRECTORY), { recursive: true, mode: 0o700 });
+  writeKeyFile(publicPath, { publicKey, secretKey: null, metadata });
+  return generated === null ? [publicPath] : [publicPath, secretPath];
 }
 
-function clusterKey(directory: string): string {
-  const files = ['key', 'key_secret'].map((ending) => join(directory, `${CLUSTER}.${ending}`));
+function readClusterPublicKey(directory: string): string {
+  const files = ['key', 'key_secret'].map((extension) =>
+    join(directory, `${CLUSTER_KEY_NAME}.${extension}`),
+  );
   const file = files.find((path) => existsSync(path));
   if (file !== undefined) return readKeyFile(file).publicKey;
   return refuse(`there is no key of the cluster in ${directory} yet: raftmq keys new`);
@@ -68,30 +88,34 @@ function clusterKey(directory: string): string {
 
 /** Takes a client's key away, or a key of the cluster that is not in use. */
 export function removeKeys(directory: string, name: string): string[] {
-  const isOther = OTHERS.some((other) => other === name);
-  refuseIf(!isOther && nameProblem(name));
-  const paths = isOther
+  const isRotationKey = ROTATION_KEY_NAMES.some((other) => other === name);
+  refuseIf(!isRotationKey && validateKeyName(name));
+  const paths = isRotationKey
     ? [join(directory, `${name}.key_secret`), join(directory, `${name}.key`)]
-    : [join(directory, CLIENTS, `${name}.key`)];
-  const found = paths.filter((path) => existsSync(path));
+    : [join(directory, CLIENTS_DIRECTORY, `${name}.key`)];
+  const existing = paths.filter((path) => existsSync(path));
   const missing = `there is no key called ${name} in ${directory}; raftmq keys list shows them`;
-  refuseIf(found.length === 0 && missing);
-  for (const path of found) rmSync(path);
-  return found;
+  refuseIf(existing.length === 0 && missing);
+  for (const path of existing) rmSync(path);
+  return existing;
 }
 
 /** Nodes listen with the next key from their next start on. There is a key at any moment: they may be looking. */
 export function switchClusterKeys(directory: string): void {
-  const path = (name: string, ending: string): string => join(directory, `${name}.${ending}`);
+  const path = (name: string, extension: string): string => join(directory, `${name}.${extension}`);
   const missing = `there is no next key in ${directory}: raftmq keys new --next makes one`;
   refuseIf(!existsSync(path('next', 'key_secret')) && missing);
   const previous = path('previous', 'key_secret');
   const remedy = 'once no node needs it, raftmq keys remove previous';
   refuseIf(existsSync(previous) && `${previous} is still there: ${remedy}`);
-  for (const ending of ['key_secret', 'key']) {
-    if (!existsSync(path('next', ending))) continue;
-    if (existsSync(path(CLUSTER, ending)))
-      copyFileSync(path(CLUSTER, ending), path('previous', ending), constants.COPYFILE_EXCL);
-    renameSync(path('next', ending), path(CLUSTER, ending));
+  for (const extension of ['key_secret', 'key']) {
+    if (!existsSync(path('next', extension))) continue;
+    if (existsSync(path(CLUSTER_KEY_NAME, extension)))
+      copyFileSync(
+        path(CLUSTER_KEY_NAME, extension),
+        path('previous', extension),
+        constants.COPYFILE_EXCL,
+      );
+    renameSync(path('next', extension), path(CLUSTER_KEY_NAME, extension));
   }
 }

@@ -10,7 +10,7 @@ import {
 import { refuse, refuseIf, refuseUnreadable } from '../util/config-errors.ts';
 import { decodeText } from '../util/decode.ts';
 import { ConfigError } from '../util/errors.ts';
-import { isKey, type KeyPair, publicKeyOf } from './curve.ts';
+import { derivePublicKey, isValidKey, type KeyPair } from './curve.ts';
 
 /** As CZMQ (`zcert`) and pyzmq have them: NAME.key may be shown to anybody, NAME.key_secret holds the secret too. */
 export type KeyFile = {
@@ -21,44 +21,51 @@ export type KeyFile = {
 
 /** What is thrown names the file and the remedy, and never holds a part of a secret key. */
 export function readKeyFile(path: string): KeyFile {
-  const decoded = decodeText(bytesOf(path));
+  const decoded = decodeText(readBoundedFile(path));
   if ('problem' in decoded) refuse(`${path}: ${decoded.problem}`);
-  const { 'public-key': named, 'secret-key': secretKey, ...metadata } = read(path, decoded.text);
+  const {
+    'public-key': declaredKey,
+    'secret-key': secretKey,
+    ...metadata
+  } = parseEntries(path, decoded.text);
   const publicKey =
-    (secretKey === undefined ? named : publicKeyOf(secretKey)) ??
+    (secretKey === undefined ? declaredKey : derivePublicKey(secretKey)) ??
     refuse(`${path} is no key file: there is no public-key = "…" in it`);
   const remedy = 'take the file as it was made';
-  const isOfTwo = named !== undefined && named !== publicKey;
-  refuseIf(isOfTwo && `${path}: its public-key and its secret-key are of two pairs: ${remedy}`);
+  const isMismatched = declaredKey !== undefined && declaredKey !== publicKey;
+  refuseIf(
+    isMismatched && `${path}: its public-key and its secret-key are of two pairs: ${remedy}`,
+  );
   return { publicKey, secretKey: secretKey ?? null, metadata };
 }
 
 export function readSecretFile(path: string): KeyFile & KeyPair {
   const { secretKey, ...file } = readKeyFile(path);
   if (secretKey !== null) return { ...file, secretKey };
-  const whole = existsSync(`${path}_secret`) ? `${path}_secret` : 'the file NAME.key_secret';
-  return refuse(`${path} holds the public half of a key only: ${whole} has both`);
+  const secretPath = existsSync(`${path}_secret`) ? `${path}_secret` : 'the file NAME.key_secret';
+  return refuse(`${path} holds the public half of a key only: ${secretPath} has both`);
 }
 
-const BYTES_MAX = 64 * 1024;
+const FILE_BYTES_MAX = 64 * 1024;
 
-function bytesOf(path: string): Buffer {
+function readBoundedFile(path: string): Buffer {
   let file: number | null = null;
   try {
     file = openSync(path, 'r');
     const stats = fstatSync(file);
-    const isLarge = stats.isFile() && stats.size > BYTES_MAX;
+    const isLarge = stats.isFile() && stats.size > FILE_BYTES_MAX;
     refuseIf(isLarge && `${path} is no key file: it has ${stats.size} bytes`);
-    const bytes = readAtMost(file, BYTES_MAX + 1);
+    const bytes = readAtMost(file, FILE_BYTES_MAX + 1);
     // A pipe or a device does not report its size.
     refuseIf(
-      bytes.length > BYTES_MAX && `${path} is not a key file: it has more than ${BYTES_MAX} bytes`,
+      bytes.length > FILE_BYTES_MAX &&
+        `${path} is not a key file: it has more than ${FILE_BYTES_MAX} bytes`,
     );
-    refuseIf(stats.isFile() && rightsProblem(path, stats, holdsSecret(bytes)));
+    refuseIf(stats.isFile() && checkPermissions(path, stats, containsSecretKey(bytes)));
     return bytes;
-  } catch (reason) {
-    if (reason instanceof ConfigError) throw reason;
-    return refuseUnreadable(path, reason);
+  } catch (error) {
+    if (error instanceof ConfigError) throw error;
+    return refuseUnreadable(path, error);
   } finally {
     if (file !== null) closeSync(file);
   }
@@ -76,23 +83,23 @@ function readAtMost(file: number, length: number): Buffer {
 }
 
 /** By its content, whatever it is called and however it is encoded. */
-function holdsSecret(bytes: Buffer): boolean {
+function containsSecretKey(bytes: Buffer): boolean {
   return bytes.toString('latin1').replaceAll('\0', '').includes('secret-key');
 }
 
 /** A file of root may be read by a group, as systems that hand out secrets make it. */
-export function rightsProblem(path: string, stats: Stats, isSecret: boolean): string | null {
+export function checkPermissions(path: string, stats: Stats, isSecret: boolean): string | null {
   if (process.platform === 'win32') return null;
-  const isOfSystem = stats.uid === 0 && process.getuid?.() !== 0;
+  const isOwnedByRoot = stats.uid === 0 && process.getuid?.() !== 0;
   const mode = stats.mode & 0o777;
-  if (isSecret && (mode & (isOfSystem ? 0o037 : 0o077)) !== 0) {
-    return `${path} holds a secret, and others can read it: chmod 600 ${inShell(path)}`;
+  if (isSecret && (mode & (isOwnedByRoot ? 0o037 : 0o077)) !== 0) {
+    return `${path} holds a secret, and others can read it: chmod 600 ${shellQuote(path)}`;
   }
   if ((mode & 0o002) === 0) return null;
-  return `${path} says who may come in, and everybody can change it: chmod o-w ${inShell(path)}`;
+  return `${path} says who may come in, and everybody can change it: chmod o-w ${shellQuote(path)}`;
 }
 
-export function inShell(path: string): string {
+export function shellQuote(path: string): string {
   return /^[\w./:@%+=-]+$/.test(path) ? path : `'${path.replaceAll("'", `'\\''`)}'`;
 }
 
@@ -108,8 +115,8 @@ const QUOTED = /^"([^"]*)"\s*(?:#|$)/;
 function parseEntry(line: string): { readonly name: string; readonly value: string } | null {
   const [prefix = '', name] = NAME.exec(line) ?? [];
   if (name === undefined) return null;
-  const written = line.slice(prefix.length).trim();
-  const value = QUOTED.exec(written)?.[1] ?? written;
+  const rawValue = line.slice(prefix.length).trim();
+  const value = QUOTED.exec(rawValue)?.[1] ?? rawValue;
   let [start, end] = [0, value.length];
   while (start < end && QUOTE.test(value.charAt(start))) start += 1;
   while (start < end && QUOTE.test(value.charAt(end - 1))) end -= 1;
@@ -117,32 +124,37 @@ function parseEntry(line: string): { readonly name: string; readonly value: stri
 }
 
 /** All `name = "value"`, in whatever section, and however it is indented. */
-function read(path: string, text: string): { readonly [name: string]: string } {
-  const found = new Map<string, string>();
+function parseEntries(path: string, text: string): { readonly [name: string]: string } {
+  const entries = new Map<string, string>();
   for (const [index, line] of text.split(/\r\n|\n|\r/).entries()) {
     const entry = parseEntry(line);
     if (entry === null) continue;
     const { name, value } = entry;
-    const place = `${path}, line ${index + 1}: ${name}`;
-    if (name.endsWith('-key') && !isKey(value)) {
-      const why = value.length === 40 ? 'characters that no key has' : `${value.length} characters`;
-      refuse(`${place} has ${why}, and a key has 40: copy the file as a whole`);
+    const location = `${path}, line ${index + 1}: ${name}`;
+    if (name.endsWith('-key') && !isValidKey(value)) {
+      const detail =
+        value.length === 40 ? 'characters that no key has' : `${value.length} characters`;
+      refuse(`${location} has ${detail}, and a key has 40: copy the file as a whole`);
     }
-    const isAnother = (found.get(name) ?? value) !== value;
-    refuseIf(isAnother && `${place} is there twice, with two values: remove one`);
-    found.set(name, value);
+    const isConflicting = (entries.get(name) ?? value) !== value;
+    refuseIf(isConflicting && `${location} is there twice, with two values: remove one`);
+    entries.set(name, value);
   }
-  return Object.fromEntries(found);
+  return Object.fromEntries(entries);
 }
 
 /** Writes NAME.key_secret, if there is a secret, or NAME.key. No key is ever written over another one. */
-export function writeKeyFile(path: string, { publicKey, secretKey, metadata }: KeyFile, what = '') {
+export function writeKeyFile(
+  path: string,
+  { publicKey, secretKey, metadata }: KeyFile,
+  comment = '',
+) {
   const kind = secretKey === null ? 'Public' : '**Secret**';
   const created = new Date().toISOString().slice(0, 10);
   const entries = Object.entries({ ...metadata, created });
   const lines = [
     `#   ZeroMQ CURVE ${kind} Certificate`,
-    ...(what === '' ? [] : [`#   ${what}`]),
+    ...(comment === '' ? [] : [`#   ${comment}`]),
     ...['', 'metadata', ...entries.map(([name, value]) => `    ${name} = "${value}"`)],
     ...['curve', `    public-key = "${publicKey}"`],
     ...(secretKey === null ? [] : [`    secret-key = "${secretKey}"`]),
@@ -151,9 +163,9 @@ export function writeKeyFile(path: string, { publicKey, secretKey, metadata }: K
   try {
     const mode = secretKey === null ? 0o644 : 0o600;
     writeFileSync(path, lines.join('\n'), { flag: 'wx', mode });
-  } catch (reason) {
-    const { code, message } = reason as NodeJS.ErrnoException;
-    const why = code === 'EEXIST' ? 'it is there already, and is left as it is' : message;
-    refuse(`${path} cannot be written: ${why}`);
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    const detail = code === 'EEXIST' ? 'it is there already, and is left as it is' : message;
+    refuse(`${path} cannot be written: ${detail}`);
   }
 }

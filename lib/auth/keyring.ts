@@ -7,117 +7,126 @@ import { ROLES, type Role } from '../protocol/client/operations.ts';
 import { readAll, refuse, refuseIf, refuseUnreadable } from '../util/config-errors.ts';
 import { ConfigError } from '../util/errors.ts';
 import type { KeyPair } from './curve.ts';
-import { readKeyFile, readSecretFile, rightsProblem } from './key-file.ts';
+import { checkPermissions, readKeyFile, readSecretFile } from './key-file.ts';
 
 /** Who may come in: what the directory `access.keys` says, the same on every node. */
 export type Keyring = {
   /** The cluster's own pair: whoever has it is a node. A node listens with that of its start. */
   readonly cluster: KeyPair;
   /** The next pair and the previous one, while the cluster's is changed: taken and tried as well. */
-  readonly others: readonly KeyPair[];
-  readonly clients: ReadonlyMap<string, KnownClient>;
+  readonly rotationPairs: readonly KeyPair[];
+  readonly clients: ReadonlyMap<string, AuthorizedClient>;
 };
 
 /** The same for the same keys and roles, so that nodes can be compared; it tells nothing of secrets. */
-export function digestOf({ cluster, others, clients }: Keyring): string {
-  const nodes = [cluster, ...others].map(({ publicKey }) => `${publicKey} node`);
-  const all = [...nodes, ...[...clients].map(([key, { name, role }]) => `${key} ${role} ${name}`)];
-  const hash = createHash('sha256').update(all.sort().join('\n')).digest('hex');
+export function computeKeyringDigest({ cluster, rotationPairs, clients }: Keyring): string {
+  const nodes = [cluster, ...rotationPairs].map(({ publicKey }) => `${publicKey} node`);
+  const lines = [
+    ...nodes,
+    ...[...clients].map(([key, { name, role }]) => `${key} ${role} ${name}`),
+  ];
+  const hash = createHash('sha256').update(lines.sort().join('\n')).digest('hex');
   // below 2 ** 63, and never shorter
   return `1${hash.slice(0, 11)}`;
 }
 
-export type KnownClient = { readonly name: string; readonly role: Role };
+export type AuthorizedClient = { readonly name: string; readonly role: Role };
 
 /** The files of a directory of keys, without their endings. */
-export const CLUSTER = 'cluster';
-export const OTHERS = ['next', 'previous'] as const;
-export const CLIENTS = 'clients';
+export const CLUSTER_KEY_NAME = 'cluster';
+export const ROTATION_KEY_NAMES = ['next', 'previous'] as const;
+export const CLIENTS_DIRECTORY = 'clients';
 
 const NAME = /^[A-Za-z\d][\w.-]{0,63}$/;
 
-export function nameProblem(name: string): string | null {
+export function validateKeyName(name: string): string | null {
   if (!NAME.test(name)) {
     return `${JSON.stringify(name)} is no name for a key: 1 to 64 letters, digits, ".", "_" or "-", and the first a letter or a digit`;
   }
-  const isTaken = [CLUSTER, ...OTHERS].includes(name);
-  return isTaken ? `${name} is what a key of the cluster is called: take another name` : null;
+  const isReserved = [CLUSTER_KEY_NAME, ...ROTATION_KEY_NAMES].includes(name);
+  return isReserved ? `${name} is what a key of the cluster is called: take another name` : null;
 }
 
 /** What it throws names all that is wrong in the directory, and what mends it. */
 export function readKeyring(directory: string): Keyring {
-  const pathOf = (name: string): string => join(directory, CLIENTS, `${name}.key`);
+  const clientPath = (name: string): string => join(directory, CLIENTS_DIRECTORY, `${name}.key`);
   const { cluster, others, named } = readAll({
-    cluster: () => readCluster(directory),
+    cluster: () => readClusterKeyPair(directory),
     others: () => {
-      const paths = OTHERS.map((name) => join(directory, `${name}.key_secret`));
-      return paths.filter((path) => existsSync(path)).map(pairIn);
+      const paths = ROTATION_KEY_NAMES.map((name) => join(directory, `${name}.key_secret`));
+      return paths.filter((path) => existsSync(path)).map(readKeyPair);
     },
     named: () => {
-      const reading = clientNames(directory).map((name) => {
-        const problem = nameProblem(name);
-        const path = pathOf(name);
-        return [name, () => (problem ? refuse(`${path}: ${problem}`) : readClient(path))] as const;
+      const readers = listClientNames(directory).map((name) => {
+        const problem = validateKeyName(name);
+        const path = clientPath(name);
+        return [
+          name,
+          () => (problem ? refuse(`${path}: ${problem}`) : readClientFile(path)),
+        ] as const;
       });
-      return readAll(Object.fromEntries(reading));
+      return readAll(Object.fromEntries(readers));
     },
   });
-  const own = new Set([cluster, ...others].map(({ publicKey }) => publicKey));
-  const clients = new Map<string, KnownClient>();
+  const clusterKeys = new Set([cluster, ...others].map(({ publicKey }) => publicKey));
+  const clients = new Map<string, AuthorizedClient>();
   for (const [name, { publicKey, role }] of Object.entries(named)) {
-    const path = pathOf(name);
-    const same = clients.get(publicKey);
-    refuseIf(own.has(publicKey) && `${path} holds the key of the cluster itself`);
-    refuseIf(!!same && `${path} holds the same key as ${same.name}.key: remove one of them`);
+    const path = clientPath(name);
+    const duplicate = clients.get(publicKey);
+    refuseIf(clusterKeys.has(publicKey) && `${path} holds the key of the cluster itself`);
+    refuseIf(
+      !!duplicate && `${path} holds the same key as ${duplicate.name}.key: remove one of them`,
+    );
     clients.set(publicKey, { name, role });
   }
   return {
     cluster,
-    others: others.filter((pair) => pair.publicKey !== cluster.publicKey),
+    rotationPairs: others.filter((pair) => pair.publicKey !== cluster.publicKey),
     clients,
   };
 }
 
-function readCluster(directory: string): KeyPair {
-  const path = join(directory, `${CLUSTER}.key_secret`);
+function readClusterKeyPair(directory: string): KeyPair {
+  const path = join(directory, `${CLUSTER_KEY_NAME}.key_secret`);
   const remedy = 'raftmq keys new makes it, or copy it from another node';
   refuseIf(!existsSync(directory) && `there is no directory ${directory}: ${remedy}`);
   checkDirectory(directory);
-  const isHalf = !existsSync(path) && listDirectory(directory).includes(`${CLUSTER}.key`);
-  const place = 'copy it from where cluster.key was made';
-  refuseIf(isHalf && `${path} is missing, and every node needs it: ${place}`);
-  return pairIn(path);
+  const hasPublicKeyOnly =
+    !existsSync(path) && listDirectory(directory).includes(`${CLUSTER_KEY_NAME}.key`);
+  const hint = 'copy it from where cluster.key was made';
+  refuseIf(hasPublicKeyOnly && `${path} is missing, and every node needs it: ${hint}`);
+  return readKeyPair(path);
 }
 
 function checkDirectory(path: string): void {
-  const stats = readOrRefuse(path, () => statSync(path));
+  const stats = readOrThrow(path, () => statSync(path));
   refuseIf(
     !stats.isDirectory() && `${path} is not a directory: move it away, or correct access.keys`,
   );
-  refuseIf(rightsProblem(path, stats, false));
+  refuseIf(checkPermissions(path, stats, false));
 }
 
 function listDirectory(path: string): readonly string[] {
-  return readOrRefuse(path, () => readdirSync(path));
+  return readOrThrow(path, () => readdirSync(path));
 }
 
 /** Reports a system error as a ConfigError, which a running node logs instead of stopping. */
-function readOrRefuse<T>(path: string, read: () => T): T {
+function readOrThrow<T>(path: string, read: () => T): T {
   try {
     return read();
-  } catch (reason) {
-    return refuseUnreadable(path, reason);
+  } catch (error) {
+    return refuseUnreadable(path, error);
   }
 }
 
-function pairIn(path: string): KeyPair {
+function readKeyPair(path: string): KeyPair {
   const { publicKey, secretKey } = readSecretFile(path);
   return { publicKey, secretKey };
 }
 
 /** The names of all clients, in order. Files that are called otherwise are nobody's key. */
-export function clientNames(directory: string): readonly string[] {
-  const path = join(directory, CLIENTS);
+export function listClientNames(directory: string): readonly string[] {
+  const path = join(directory, CLIENTS_DIRECTORY);
   if (!existsSync(path)) return [];
   checkDirectory(path);
   return listDirectory(path)
@@ -126,15 +135,15 @@ export function clientNames(directory: string): readonly string[] {
     .sort();
 }
 
-export function readClient(path: string): { readonly publicKey: string; readonly role: Role } {
+export function readClientFile(path: string): { readonly publicKey: string; readonly role: Role } {
   const { publicKey, secretKey, metadata } = readKeyFile(path);
   const isSecret = secretKey !== null;
   const remedy = 'leave the line secret-key out';
   refuseIf(isSecret && `${path} holds a secret that belongs to the client alone: ${remedy}`);
-  const { role: written } = metadata;
-  const role = ROLES.find((known) => known === written?.toLowerCase());
+  const { role: declaredRole } = metadata;
+  const role = ROLES.find((known) => known === declaredRole?.toLowerCase());
   if (role !== undefined) return { publicKey, role };
-  const found = written === undefined ? 'no role' : `role ${JSON.stringify(written)}`;
+  const found = declaredRole === undefined ? 'no role' : `role ${JSON.stringify(declaredRole)}`;
   const others = ROLES.slice(1).join(' or ');
   return refuse(`${path} says ${found}: write role = "read" under metadata, or ${others}`);
 }
@@ -144,36 +153,36 @@ export function readClient(path: string): { readonly publicKey: string; readonly
  * @param ring what was read last without a fault.
  * @returns the keys, if they have changed or a fault is over; or a fault, once: what was known before still counts.
  */
-export function keyWatcher(path: string, ring: Keyring) {
+export function createKeyringPoller(path: string, keyring: Keyring) {
   /** What the files looked like then; '' to read them again in any case. */
-  let known = '';
-  let fault: string | null = null;
+  let lastFingerprint = '';
+  let lastError: string | null = null;
   return async (): Promise<Keyring | ConfigError | null> => {
-    const stamp = await stampOf(path);
-    if (stamp === known && stamp !== '') return null;
+    const fingerprint = await fingerprintDirectory(path);
+    if (fingerprint === lastFingerprint && fingerprint !== '') return null;
     try {
-      const before = ring;
-      ring = readKeyring(path);
-      const isNews = fault !== null || !isDeepStrictEqual(ring, before);
-      known = stamp;
-      fault = null;
-      return isNews ? ring : null;
-    } catch (reason) {
-      if (!(reason instanceof ConfigError)) throw reason;
-      const isKnown = fault === reason.message;
-      fault = reason.message;
-      known = '';
-      return isKnown ? null : reason;
+      const previous = keyring;
+      keyring = readKeyring(path);
+      const hasChanged = lastError !== null || !isDeepStrictEqual(keyring, previous);
+      lastFingerprint = fingerprint;
+      lastError = null;
+      return hasChanged ? keyring : null;
+    } catch (error) {
+      if (!(error instanceof ConfigError)) throw error;
+      const isRepeated = lastError === error.message;
+      lastError = error.message;
+      lastFingerprint = '';
+      return isRepeated ? null : error;
     }
   };
 }
 
 /** Changes whenever a file comes, goes or is written. '' if that cannot be told. */
-async function stampOf(directory: string): Promise<string> {
+async function fingerprintDirectory(directory: string): Promise<string> {
   try {
-    const files = [directory, join(directory, CLIENTS)].map(async (path) => {
+    const files = [directory, join(directory, CLIENTS_DIRECTORY)].map(async (path) => {
       const names = await readdir(path).catch((): string[] => []);
-      return Promise.all(names.sort().map((name) => stampOfFile(join(path, name))));
+      return Promise.all(names.sort().map((name) => fingerprintFile(join(path, name))));
     });
     return (await Promise.all(files)).flat().join('\n');
   } catch {
@@ -181,13 +190,13 @@ async function stampOf(directory: string): Promise<string> {
   }
 }
 
-async function stampOfFile(path: string): Promise<string> {
+async function fingerprintFile(path: string): Promise<string> {
   const { ino, size, mode, mtimeNs, ctimeNs } = await stat(path, { bigint: true });
   return [path, ino, size, mode, mtimeNs, ctimeNs].join(' ');
 }
 
 /** What a client shows, and how it knows the cluster. */
-export type ClientKeys = {
+export type ClientCredentials = {
   /** The name that the nodes know it by, as far as its file says. */
   readonly name: string;
   readonly pair: KeyPair;
@@ -196,18 +205,18 @@ export type ClientKeys = {
 };
 
 /** Reads NAME.key_secret. `cluster.key` beside it counts in place of its `server-key`, and `next.key` as well. */
-export function readClientKeys(file: string): ClientKeys {
+export function readClientCredentials(file: string): ClientCredentials {
   const { publicKey, secretKey, metadata } = readSecretFile(file);
-  const beside = (name: string): string | undefined => {
+  const readSiblingKey = (name: string): string | undefined => {
     const path = join(dirname(file), `${name}.key`);
     return existsSync(path) ? readKeyFile(path).publicKey : undefined;
   };
   const remedy = "put the cluster's cluster.key beside it";
   const serverKey =
-    beside(CLUSTER) ??
+    readSiblingKey(CLUSTER_KEY_NAME) ??
     metadata['server-key'] ??
     refuse(`${file} does not say which cluster it is for: ${remedy}`);
-  const next = beside('next');
+  const next = readSiblingKey('next');
   return {
     name: metadata['name'] ?? basename(file).replace(/\.key_secret$/, ''),
     pair: { publicKey, secretKey },

@@ -7,7 +7,7 @@ import {
   matching,
   type ValueType,
 } from '../../config/values.ts';
-import { operationOf } from '../protocol/client/operations.ts';
+import { findOperation } from '../protocol/client/operations.ts';
 import { refuse } from '../util/config-errors.ts';
 import { type LineCommand, takesValue } from './request-parser.ts';
 import { listing } from './terminal.ts';
@@ -195,7 +195,7 @@ export function optionsOf(command: LineCommand): OptionTable {
   const { name, op } = command;
   return {
     ...ASK,
-    ...(operationOf(op)?.kind === 'read' && {
+    ...(findOperation(op)?.kind === 'read' && {
       stale: [null, 'what the node has, without a majority too; it may be old'],
     }),
     ...(name === 'get' && {

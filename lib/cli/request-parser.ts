@@ -1,10 +1,10 @@
 import type { ArgumentValues } from '../protocol/client/operations.ts';
 import {
   type ArgumentTable,
-  isByMember,
   OPERATIONS,
-  type Operation,
   type OperationName,
+  type OperationSpec,
+  takesMemberIdOnly,
 } from '../protocol/client/operations.ts';
 import { refuse } from '../util/config-errors.ts';
 import type { Undecodable } from '../util/decode.ts';
@@ -79,9 +79,9 @@ function lineOf(op: OperationName, args: ArgumentTable, help: string): LineComma
     op,
     help,
     name: op.slice(op.lastIndexOf('.') + 1),
-    parameters: needed.map(([name, { type, optional, instead }]) => ({
+    parameters: needed.map(([name, { type, optional, defaultFrom }]) => ({
       name: type === 'member' ? 'ID' : name.toUpperCase(),
-      optional: optional === true && instead === undefined,
+      optional: optional === true && defaultFrom === undefined,
       type: type as Parameter['type'],
     })),
     args: (...given) => {
@@ -142,7 +142,7 @@ function typed(types: Readonly<Record<string, Parameter['type']>>, optional = fa
 const BEHIND: Readonly<Record<string, OperationName>> = { watch: 'changes', lease: 'lease.grant' };
 
 export const LINE_COMMANDS: readonly LineCommand[] = Object.entries(
-  OPERATIONS as Readonly<Record<string, Operation>>,
+  OPERATIONS as Readonly<Record<string, OperationSpec>>,
 ).flatMap(([op, { args, help }]) => {
   const others = OTHERS.filter((other) => (BEHIND[other.name] ?? other.op) === op);
   return help === undefined ? others : [lineOf(op as OperationName, args, help), ...others];
@@ -222,7 +222,7 @@ export function parseRaw(line: string, isTyped = false): Request {
   const { op, id, ...others } = isTyped ? convertTypedFields(request) : request;
   if (typeof op !== 'string') return refuse('a request as JSON needs an "op", such as "get"');
   // the requests that are about a member may name it by their id, and get one of their own
-  const isOfMember = isByMember(op) && others['node'] === undefined;
+  const isOfMember = takesMemberIdOnly(op) && others['node'] === undefined;
   const args = isOfMember ? { node: id, ...others } : others;
   if (id === undefined) return { kind: 'Request', op, args };
   if (typeof id === 'number' && Number.isSafeInteger(id) && id >= 0) {

@@ -1,6 +1,6 @@
 import { type Arguments, type Client, RaftmqError, type Result } from '../client/client.ts';
 import type { Failure } from '../client/error.ts';
-import { isWithoutEffect, operationOf } from '../protocol/client/operations.ts';
+import { findOperation, isReadOnly } from '../protocol/client/operations.ts';
 import { toText } from '../protocol/msgpack/to-text.ts';
 import { spelled } from '../util/characters.ts';
 import type { Undecodable } from '../util/decode.ts';
@@ -141,8 +141,8 @@ export class InOrder {
 
 function footprintOf(op: string, args: Readonly<Record<string, unknown>>): Footprint {
   const { key } = args;
-  const isOfOneKey = operationOf(op)?.touches === 'key' && typeof key === 'string';
-  return { key: isOfOneKey ? key : null, writes: !isWithoutEffect(op) };
+  const isOfOneKey = findOperation(op)?.touches === 'key' && typeof key === 'string';
+  return { key: isOfOneKey ? key : null, writes: !isReadOnly(op) };
 }
 
 function conflict(a: Footprint, b: Footprint): boolean {

@@ -1,6 +1,6 @@
 import { statSync } from 'node:fs';
 import { capability } from 'zeromq';
-import { type ClientKeys, readClientKeys } from '../auth/keyring.ts';
+import { type ClientCredentials, readClientCredentials } from '../auth/keyring.ts';
 import type * as Dial from '../transport/dial.ts';
 import { distinct } from '../util/characters.ts';
 import { ConfigError } from '../util/errors.ts';
@@ -17,13 +17,13 @@ export type AccessOptions = {
 export class Access {
   readonly #options: AccessOptions;
   readonly #approaches = new Map<string, Approach>();
-  keys: ClientKeys | null;
+  keys: ClientCredentials | null;
 
   /** @throws {ConfigError} if the key cannot be used; says why. */
   constructor(options: AccessOptions = { file: null }) {
     this.#options = options;
     const { file, plain = false } = options;
-    this.keys = file === null ? null : readClientKeys(file);
+    this.keys = file === null ? null : readClientCredentials(file);
     if (file === null && plain) {
       const message = 'plain: only beside keys; without them a client always asks in the clear';
       throw new ConfigError([message]);
@@ -51,7 +51,7 @@ export class Access {
     const { file } = this.#options;
     try {
       // a pipe can be read only once
-      if (file !== null && statSync(file).isFile()) this.keys = readClientKeys(file);
+      if (file !== null && statSync(file).isFile()) this.keys = readClientCredentials(file);
     } catch {
       // what was known before still counts
     }
@@ -69,7 +69,7 @@ const AT_ONCE_MS = 20;
 /** When to dial again, in ms: another way, a node that is about to start, one that has refused. */
 const AGAIN_MS = { otherwise: 10, soon: 100, refused: 1000 } as const;
 
-export class Approach implements Dial.Approach {
+export class Approach implements Dial.DialStrategy {
   /** In words, why nobody comes in; null while that is not known. */
   refusal: string | null = null;
   readonly endpoint: string;
@@ -98,12 +98,12 @@ export class Approach implements Dial.Approach {
     return ways[this.#way % ways.length] ?? null;
   }
 
-  welcomed(): void {
+  onAccepted(): void {
     this.refusal = null;
     this.#endings = 0;
   }
 
-  async failed({ status, code }: Dial.HandshakeError, tookMs: number): Promise<number> {
+  async onRejected({ status, code }: Dial.HandshakeError, tookMs: number): Promise<number> {
     const { keys, file } = this.#access;
     if (keys === null) {
       if (code !== 'ERR_ZMTP_MECHANISM_MISMATCH') return AGAIN_MS.soon;
@@ -143,7 +143,7 @@ const DEMANDED =
 const NOT_TAKEN =
   'the cluster takes no keys: leave them out, or add --plain (plain: true of connect) while it is moved to keys';
 
-function unknownKey({ name }: ClientKeys, file: string): string {
+function unknownKey({ name }: ClientCredentials, file: string): string {
   return `the nodes do not know the key of ${distinct(name)} in ${file}: have it added there (raftmq keys add), on every node`;
 }
 

@@ -1,6 +1,6 @@
 import { Dealer } from 'zeromq';
-import { packed } from '../protocol/client/multi-request.ts';
-import { isWithoutEffect } from '../protocol/client/operations.ts';
+import { packFrames } from '../protocol/client/multi-request.ts';
+import { isReadOnly } from '../protocol/client/operations.ts';
 import { type DecodedReply, decodeReplies } from '../protocol/client/request.ts';
 import { decodeRepliesWithRawValues } from '../protocol/client/stored-value.ts';
 import type { Dial } from '../transport/dial.ts';
@@ -111,9 +111,9 @@ export class Connection {
     this.#approach = approach;
     this.#events = events;
     this.#dial = dial(approach, Dealer, OPTIONS, {
-      heard: (frames) => this.#onMessage(frames),
-      told: (up) => (up ? this.#onUp() : this.#onDown()),
-      missed: () => this.refusal !== null && events.barred(),
+      onMessage: (frames) => this.#onMessage(frames),
+      onStateChange: (up) => (up ? this.#onUp() : this.#onDown()),
+      onConnectFailure: () => this.refusal !== null && events.barred(),
     });
   }
 
@@ -126,7 +126,7 @@ export class Connection {
   }
 
   get trouble(): string | null {
-    return this.#dial.trouble;
+    return this.#dial.openError;
   }
 
   /** In words, why the node does not let this client in; null if it does, or nobody knows. */
@@ -147,7 +147,7 @@ export class Connection {
         if (ahead > 0 && ahead + length > WINDOW_BYTES) break;
         if (limited === BATCH_MAX || (bytes > 0 && bytes + length > BATCH_BYTES_MAX)) break;
         // packed writes stay together as far as the disks
-        if (!this.isPacking || isWithoutEffect(item.asked.op)) limited += 1;
+        if (!this.isPacking || isReadOnly(item.asked.op)) limited += 1;
         batch.push(item);
         bytes += length;
       }
@@ -171,7 +171,7 @@ export class Connection {
     const frames = batch.map(({ frame }) => others?.nameIn(frame) ?? frame);
     try {
       const socket = this.#dial.socket as Dealer; // there is one while the connection is up
-      await socket.send(this.isPacking ? packed(frames) : frames);
+      await socket.send(this.isPacking ? packFrames(frames) : frames);
       return true;
     } catch {
       // EAGAIN: the pipe is full or just went away

@@ -1,6 +1,6 @@
 import { Context, type Dealer, type Socket, type SocketOptions, type Subscriber } from 'zeromq';
-import { Dial, type DialOptions, HANDSHAKE_MS } from '../transport/dial.ts';
-import { make } from '../transport/sockets.ts';
+import { Dial, type DialOptions, HANDSHAKE_TIMEOUT_MS } from '../transport/dial.ts';
+import { createSocket } from '../transport/sockets.ts';
 import { Hosts } from '../util/hosts.ts';
 import type { Approach } from './auth.ts';
 import { warn } from './warning.ts';
@@ -17,7 +17,7 @@ const HOSTS = new Hosts(3);
 const CONNECTING = {
   linger: 0,
   connectTimeout: 2000,
-  handshakeInterval: HANDSHAKE_MS,
+  handshakeInterval: HANDSHAKE_TIMEOUT_MS,
   tcpKeepalive: 1,
   tcpKeepaliveIdle: 15,
   tcpKeepaliveInterval: 5,
@@ -25,17 +25,17 @@ const CONNECTING = {
   tcpMaxRetransmitTimeout: 5000,
 } as const;
 
-type Events<S> = Pick<DialOptions<S>, 'told' | 'heard' | 'missed'>;
+type Events<S> = Pick<DialOptions<S>, 'onStateChange' | 'onMessage' | 'onConnectFailure'>;
 
 /** A connection of a client to a node. @param prepare a socket that is new. */
 export function dial<S extends Dealer | Subscriber>(
-  approach: Approach,
+  strategy: Approach,
   Type: new (options: SocketOptions<Socket>) => S,
   options: Partial<S>,
   events: Events<S>,
   prepare = (_: S): void => {},
 ): Dial<S> {
-  const { endpoint } = approach;
+  const { endpoint } = strategy;
   context ??= new Context({ blocky: false, maxSockets: 65_535 });
   const shared = context;
   // without it a name could stand for an address where nobody binds
@@ -43,12 +43,12 @@ export function dial<S extends Dealer | Subscriber>(
   return new Dial<S>({
     ...events,
     endpoint,
-    approach,
+    strategy,
     hosts: HOSTS,
-    failed: warn,
-    make: () => {
-      const all = { ...CONNECTING, ...approach.credentials, ...options, ipv6 };
-      const socket = make<S>(Type, shared, all);
+    onError: warn,
+    createSocket: () => {
+      const all = { ...CONNECTING, ...strategy.credentials, ...options, ipv6 };
+      const socket = createSocket<S>(Type, shared, all);
       prepare(socket);
       return socket;
     },

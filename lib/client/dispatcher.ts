@@ -1,11 +1,11 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { PlainRequests } from '../protocol/client/fast-request.ts';
+import { FastRequestEncoder } from '../protocol/client/fast-request.ts';
 import {
   type DecodedReply,
+  type ErrorReply,
   encodeRequest,
-  NOWHERE,
-  type Place,
-  type Refusal,
+  NO_ROUTING,
+  type RequestRouting,
   TIMEOUT_MS_DEFAULT,
 } from '../protocol/client/request.ts';
 import { type Connection, RECONNECT_MS } from './connection.ts';
@@ -36,7 +36,7 @@ import { Session } from './session.ts';
 import { warn } from './warning.ts';
 
 export type Surroundings = {
-  readonly refused: (connection: Connection, refusal: Refusal) => void;
+  readonly refused: (connection: Connection, refusal: ErrorReply) => void;
   readonly stir: () => void;
   /** What is known to be wrong with the cluster, or null. */
   readonly outage: () => Failure | null;
@@ -77,7 +77,7 @@ export class Requests {
   readonly #nodes: Nodes;
   readonly #surroundings: Surroundings;
   readonly #pending = new Unanswered((pending) => this.#onDeadline(pending));
-  readonly #plain = new PlainRequests();
+  readonly #plain = new FastRequestEncoder();
   readonly #quorumReads: QuorumReads;
   #waiting: Pending[] = [];
   #isLeaving = false;
@@ -127,7 +127,7 @@ export class Requests {
       const id = this.#pending.nextId();
       const isFresh = only === null && isFreshRead(op, args);
       const asked = { op, isOwn, only, timeoutMs, isPatient, isFresh, resolve };
-      const where = place ?? (mustWait ? NOWHERE : this.#historyOf(op, args));
+      const where = place ?? (mustWait ? NO_ROUTING : this.#historyOf(op, args));
       const pending = new Pending(id, asked, this.#encode(id, asked, args, where), place);
       this.#pending.add(pending, timeoutMs);
       this.#count(pending, 1);
@@ -147,12 +147,17 @@ export class Requests {
   }
 
   /** The history that a request is meant for, if another would take it otherwise. */
-  #historyOf(op: string, args: Arguments): Place {
+  #historyOf(op: string, args: Arguments): RequestRouting {
     const history = isBound(op, args) && !('history' in args) ? this.#nodes.cluster.history : null;
-    return history === null ? NOWHERE : { history };
+    return history === null ? NO_ROUTING : { history };
   }
 
-  #encode(id: number, { op, isOwn, timeoutMs }: Asked, args: Arguments, place: Place): Uint8Array {
+  #encode(
+    id: number,
+    { op, isOwn, timeoutMs }: Asked,
+    args: Arguments,
+    place: RequestRouting,
+  ): Uint8Array {
     try {
       const saidMs = timeoutMs === TIMEOUT_MS_DEFAULT ? undefined : timeoutMs;
       const all = args['id'] === undefined ? args : named(args);
@@ -342,7 +347,7 @@ export class Requests {
     this.#depart(pending);
   }
 
-  #onRefusal(connection: Connection, pending: Pending, refusal: Refusal): void {
+  #onRefusal(connection: Connection, pending: Pending, refusal: ErrorReply): void {
     this.#surroundings.refused(connection, refusal);
     if (refusal.code === 'SESSION_EXPIRED' && this.#session.renumber(pending)) return;
     const { op, only } = pending.asked;

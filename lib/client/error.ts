@@ -1,4 +1,4 @@
-import type { Code, Outcome, Refusal } from '../protocol/client/request.ts';
+import type { ErrorCode, ErrorReply, RequestOutcome } from '../protocol/client/request.ts';
 
 /**
  * What the client itself reports, beside the codes of the nodes:
@@ -17,13 +17,13 @@ export type LocalCode =
   | 'ABORTED';
 
 /** A reply that is not ok as it came, or one that the client made up for its own codes. */
-export type Failure = Omit<Refusal, 'code'> & { readonly code: Code | LocalCode };
+export type Failure = Omit<ErrorReply, 'code'> & { readonly code: ErrorCode | LocalCode };
 
 /** One that the client makes up. */
 export function failure(
   code: Failure['code'],
   message: string,
-  outcome: Outcome = 'rejected',
+  outcome: RequestOutcome = 'rejected',
 ): Failure {
   return { ok: false, code, outcome, message };
 }
@@ -35,9 +35,9 @@ export function failure(
  */
 export class RaftmqError extends Error {
   override readonly name = 'RaftmqError';
-  readonly code: Code | LocalCode;
-  readonly outcome: Outcome;
-  readonly leader: Refusal['leader'];
+  readonly code: ErrorCode | LocalCode;
+  readonly outcome: RequestOutcome;
+  readonly leader: ErrorReply['leader'];
   readonly op: string;
   readonly reply: Failure;
 

@@ -23,7 +23,7 @@ export class EventSource {
   readonly #dial: Dial<Subscriber>;
 
   constructor({ endpoint, topics, access, waitingMax = 10_000, ...events }: EventSourceOptions) {
-    const { heard, up, missed, barred } = events;
+    const { heard: onMessage, up, missed, barred } = events;
     const approach = access.to(endpoint);
     this.#topics = new Set(topics);
     this.#dial = dial(
@@ -37,9 +37,9 @@ export class EventSource {
         tcpKeepaliveInterval: 2,
       },
       {
-        heard,
-        told: (isUp) => (isUp ? up?.() : missed?.()),
-        missed: () => {
+        onMessage,
+        onStateChange: (isUp) => (isUp ? up?.() : missed?.()),
+        onConnectFailure: () => {
           missed?.();
           if (approach.refusal !== null) barred?.(approach.refusal);
         },

@@ -1,5 +1,5 @@
 import { KEY_BYTES_MAX } from '../protocol/client/arguments.ts';
-import { operationOf } from '../protocol/client/operations.ts';
+import { findOperation } from '../protocol/client/operations.ts';
 import { isUint } from '../protocol/codec.ts';
 import { endpointProblem } from '../util/endpoint.ts';
 import { ConfigError } from '../util/errors.ts';
@@ -187,7 +187,7 @@ const COMMON = ['timeoutMs', 'signal', 'timeout', 'session', 'seq', 'history'];
 /** @throws {RaftmqError} BAD_REQUEST for an option that the operation does not have: it would do nothing, silently. */
 export function refuseStray(op: string, options: object): void {
   if (Object.keys(options).length === 0) return;
-  const { args = {} } = operationOf(op) ?? {};
+  const { args = {} } = findOperation(op) ?? {};
   const own = Object.keys(args).filter((name) => args[name]?.optional === true);
   const ending = op === 'put' ? ['ttlMs'] : [];
   refuseOthers(op, options, [...own, ...ending, ...COMMON]);

@@ -1,5 +1,5 @@
-import { isWithoutEffect, repeats } from '../protocol/client/operations.ts';
-import type { Place } from '../protocol/client/request.ts';
+import { isIdempotentOperation, isReadOnly } from '../protocol/client/operations.ts';
+import type { RequestRouting } from '../protocol/client/request.ts';
 import type { Connection } from './connection.ts';
 import { type Failure, failure } from './error.ts';
 import type { Others } from './quorum-read.ts';
@@ -25,7 +25,7 @@ export class Pending {
   readonly bytes: number;
   frame: Uint8Array;
   /** Where a write stands in the session of the client, if it does. */
-  place: Place | null;
+  place: RequestRouting | null;
   isSettled = false;
   /** Where it was handed to the network; null while that is certain not to have happened. */
   sentOn: Connection | null = null;
@@ -41,7 +41,7 @@ export class Pending {
   others: Others | null = null;
   forgotten: (() => void) | null = null;
 
-  constructor(id: number, asked: Asked, frame: Uint8Array, place: Place | null) {
+  constructor(id: number, asked: Asked, frame: Uint8Array, place: RequestRouting | null) {
     this.id = id;
     this.asked = asked;
     this.bytes = frame.length;
@@ -52,12 +52,12 @@ export class Pending {
 
 /** Whether it may be sent again although an attempt may have had its effect. */
 export function isRepeatable({ asked: { op, isOwn, only }, place }: Pending): boolean {
-  return (repeats(op) || place !== null || isOwn) && only === null;
+  return (isIdempotentOperation(op) || place !== null || isOwn) && only === null;
 }
 
 /** Whether it may have had an effect, as far as earlier attempts go. */
 export function isInDoubt({ asked, isUncertain }: Pending): boolean {
-  return isUncertain && !isWithoutEffect(asked.op);
+  return isUncertain && !isReadOnly(asked.op);
 }
 
 /** As the caller is told: a refusal speaks of the last copy only, or answers the write itself. */

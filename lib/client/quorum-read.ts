@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { packBehind } from '../protocol/msgpack/encode.ts';
+import { packAfter } from '../protocol/msgpack/encode.ts';
 import type { Connection } from './connection.ts';
 import { isThere, type Nodes } from './nodes.ts';
 import type { Result } from './request.ts';
@@ -64,7 +64,7 @@ export class Others {
   /** The frame of a read that names them. */
   nameIn(frame: Uint8Array): Uint8Array {
     if ((frame[0] as number) >= SHORT_MAP_MAX) return frame;
-    const named = packBehind(frame, ['quorum', [...this.#ids.values()]]);
+    const named = packAfter(frame, ['quorum', [...this.#ids.values()]]);
     (named[0] as number) += 1;
     return named;
   }

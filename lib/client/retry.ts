@@ -1,8 +1,8 @@
-import { isWithoutEffect, operationOf } from '../protocol/client/operations.ts';
-import type { Code, Refusal } from '../protocol/client/request.ts';
+import { findOperation, isReadOnly } from '../protocol/client/operations.ts';
+import type { ErrorCode, ErrorReply } from '../protocol/client/request.ts';
 
 /** What a node says that cannot help for now. */
-export const RESTING: ReadonlySet<string> = new Set<Code>([
+export const RESTING: ReadonlySet<string> = new Set<ErrorCode>([
   'NOT_LEADER',
   'NO_LEADER',
   'NOT_READY',
@@ -18,13 +18,13 @@ const PASSING: ReadonlySet<string> = new Set([
   'LEADERSHIP_LOST',
 ]);
 /** Of a transfer: its target cannot lead, or somebody wants another one to. */
-const FINAL_FOR_TRANSFERS: ReadonlySet<string> = new Set<Code>(['NOT_READY', 'TRANSFERRING']);
+const FINAL_FOR_TRANSFERS: ReadonlySet<string> = new Set<ErrorCode>(['NOT_READY', 'TRANSFERRING']);
 
 /**
  * Whether a request that was refused is sent once more: if that may help, and the refused one provably had no
  * effect, or it `isSafe` to have it twice.
  */
-export function isAskedAgain(refusal: Refusal, op: string, isSafe: boolean): boolean {
+export function isAskedAgain(refusal: ErrorReply, op: string, isSafe: boolean): boolean {
   const { code, outcome, limit } = refusal;
   if (op === 'transfer' && FINAL_FOR_TRANSFERS.has(code)) return false;
   return (outcome === 'rejected' || isSafe) && limit === undefined && PASSING.has(code);
@@ -32,8 +32,8 @@ export function isAskedAgain(refusal: Refusal, op: string, isSafe: boolean): boo
 
 /** Whether a request would mean something else in another history of the cluster. */
 export function isBound(op: string, args: Readonly<Record<string, unknown>>): boolean {
-  if (operationOf(op) === undefined) return false;
-  if (isWithoutEffect(op)) return op === 'changes' || args['atLeast'] !== undefined;
+  if (findOperation(op) === undefined) return false;
+  if (isReadOnly(op)) return op === 'changes' || args['atLeast'] !== undefined;
   return args['session'] === undefined;
 }
 

@@ -1,5 +1,5 @@
-import { isNumbered } from '../protocol/client/operations.ts';
-import type { Place } from '../protocol/client/request.ts';
+import { takesSessionSeq } from '../protocol/client/operations.ts';
+import type { RequestRouting } from '../protocol/client/request.ts';
 import { pack } from '../protocol/msgpack/encode.ts';
 import { scanMap } from '../protocol/msgpack/scan.ts';
 import { RaftmqError } from './error.ts';
@@ -56,11 +56,11 @@ export class Session {
 
   /** Whether a request is to be numbered. One that brings a place of its own is not. */
   covers(op: string, args: Arguments): boolean {
-    return this.#isOn && isNumbered(op) && !('session' in args) && !('seq' in args);
+    return this.#isOn && takesSessionSeq(op) && !('session' in args) && !('seq' in args);
   }
 
   /** The next number; null if the write has to `wait` for one. */
-  take(): Place | null {
+  take(): RequestRouting | null {
     const opened = this.#opened;
     if (opened === null) {
       this.#open().catch(warn);
@@ -84,7 +84,7 @@ export class Session {
   }
 
   /** A write of that number will not be repeated. */
-  settle({ session, seq = 0 }: Place, isDone: boolean): void {
+  settle({ session, seq = 0 }: RequestRouting, isDone: boolean): void {
     const opened = this.#opened;
     if (opened === null || opened.id !== session) return;
     if (isDone) opened.isHeardOf = true;
@@ -136,7 +136,7 @@ export class Session {
     }
   }
 
-  #depart(pending: Pending, place: Place | null): void {
+  #depart(pending: Pending, place: RequestRouting | null): void {
     this.#waiting.delete(pending);
     pending.place = place;
     pending.frame = place ? placed(pending.frame, place) : this.#bound(pending.frame);
@@ -205,7 +205,7 @@ export class Session {
 const SHORT_MAP_MAX = 0x8f;
 
 /** The frame of a request that has no place yet, with one: its last members. */
-function placed(frame: Uint8Array, place: Place): Uint8Array {
+function placed(frame: Uint8Array, place: RequestRouting): Uint8Array {
   const header = (frame[0] as number) + Object.keys(place).length;
   if (header > SHORT_MAP_MAX) return changed(frame, (asked) => ({ ...asked, ...place }));
   const longer = Buffer.concat([frame, pack(place).subarray(1)]);

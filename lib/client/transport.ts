@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import type { DecodedReply, Refusal } from '../protocol/client/request.ts';
+import type { DecodedReply, ErrorReply } from '../protocol/client/request.ts';
 import { Access } from './auth.ts';
 import type { Connection, ConnectionEvents } from './connection.ts';
 import { Requests, type Surroundings } from './dispatcher.ts';
@@ -135,7 +135,7 @@ export class Transport implements ConnectionEvents, Surroundings {
     this.#requests.resume();
   }
 
-  refused(connection: Connection, { code, leader }: Refusal): void {
+  refused(connection: Connection, { code, leader }: ErrorReply): void {
     if (RESTING.has(code)) this.#nodes.rest(connection);
     if (code === 'NOT_LEADER' && leader !== undefined) this.#nodes.follow(leader);
     // whoever is behind that connection now has to say who it is; or it knows no key for it, and answers nothing there

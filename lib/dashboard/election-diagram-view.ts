@@ -1,5 +1,5 @@
 import { html, nothing, svg, type TemplateResult } from 'lit-html';
-import type { LetterKind } from '../protocol/dashboard-events.ts';
+import type { TracedMessageKind } from '../protocol/dashboard-events.ts';
 import type { Flight, Scene } from './election-diagram.ts';
 import { duration } from './format.ts';
 
@@ -10,7 +10,7 @@ const LANE = 36;
 /** How long mail is drawn to take of which nobody knows when it left, or that never came, in ms. */
 const UNKNOWN_MS = 12;
 
-const WORDS: Readonly<Record<LetterKind, (flight: Flight) => string>> = {
+const WORDS: Readonly<Record<TracedMessageKind, (flight: Flight) => string>> = {
   PreVote: ({ term }) => `would you vote for me in term ${term}?`,
   PreVoteReply: ({ detail }) => (detail === 1 ? 'I would' : 'I would not'),
   RequestVote: ({ term }) => `vote for me in term ${term}`,

@@ -1,4 +1,4 @@
-import type { Letter, LetterKind } from '../protocol/dashboard-events.ts';
+import type { TracedMessage, TracedMessageKind } from '../protocol/dashboard-events.ts';
 import type { Model } from './model.ts';
 import type { Leadership } from './timeline.ts';
 
@@ -6,7 +6,7 @@ import type { Leadership } from './timeline.ts';
 export type Flight = {
   readonly from: number;
   readonly to: number;
-  readonly kind: LetterKind;
+  readonly kind: TracedMessageKind;
   readonly term: number;
   readonly detail: number;
   readonly sentAt: number | null;
@@ -36,7 +36,7 @@ export function sceneOf(model: Model, leadership: Leadership, former: Leadership
     const own = notes.get(id) ?? [];
     notes.set(
       id,
-      own.map(([at, ...rest]): Letter => [at + shift, ...rest]),
+      own.map(([at, ...rest]): TracedMessage => [at + shift, ...rest]),
     );
   }
   const flights = flightsIn(ids, notes).filter(({ sentAt, at }) => {
@@ -46,7 +46,7 @@ export function sceneOf(model: Model, leadership: Leadership, former: Leadership
   return { from, to, leadership, former, flights };
 }
 
-type Notes = ReadonlyMap<number, readonly Letter[]>;
+type Notes = ReadonlyMap<number, readonly TracedMessage[]>;
 
 /** Every message once: the n-th that one has sent of a kind is the n-th that the other has got of it. */
 function flightsIn(ids: readonly number[], notes: Notes): readonly Flight[] {
@@ -82,11 +82,14 @@ function flightsBetween(from: number, to: number, notes: Notes): readonly Flight
   ];
 }
 
-function isLater([, , , kind, term, round]: Letter, [, , , , ofTerm, ofRound]: Letter): boolean {
+function isLater(
+  [, , , kind, term, round]: TracedMessage,
+  [, , , , ofTerm, ofRound]: TracedMessage,
+): boolean {
   return kind === 'Heartbeat' && term === ofTerm && round > ofRound;
 }
 
-function nameOf([, , , kind, term, detail]: Letter): string {
+function nameOf([, , , kind, term, detail]: TracedMessage): string {
   return `${kind} ${term} ${detail}`;
 }
 

@@ -1,10 +1,10 @@
 import { html, nothing, type TemplateResult } from 'lit-html';
 import { repeat } from 'lit-html/directives/repeat.js';
-import type { KeySeen, KeysSeen, Version } from '../protocol/dashboard-events.ts';
+import type { KeyDetails, KeyListing, KeyVersion } from '../protocol/dashboard-events.ts';
 import { count, whole } from './format.ts';
 import type { Model } from './model.ts';
 
-type Listed = Extract<KeysSeen, { keys: unknown }>;
+type Listed = Extract<KeyListing, { keys: unknown }>;
 
 /** The keys that were looked for, and the chosen one with its past. All of it is text of users. */
 export function drawKeys({ keys, fresh }: Model): TemplateResult {
@@ -31,7 +31,7 @@ function tellList({ prefix, keys, more }: Listed): string {
   return prefix === '' ? 'There are no keys yet.' : 'No key begins so.';
 }
 
-function drawChosen(chosen: KeySeen, versions: readonly Version[]): TemplateResult {
+function drawChosen(chosen: KeyDetails, versions: readonly KeyVersion[]): TemplateResult {
   const past = [...versions].reverse().slice(chosen.found ? 1 : 0);
   const rows = past.map(([rev, value]) => {
     const what =
@@ -48,7 +48,7 @@ function drawChosen(chosen: KeySeen, versions: readonly Version[]): TemplateResu
   </article>`;
 }
 
-function tellChosen(chosen: KeySeen): string {
+function tellChosen(chosen: KeyDetails): string {
   if (!chosen.found) return 'This key is not there.';
   const { rev, created, version } = chosen;
   if (version === 1) return `Written once, as write ${whole(rev)} of the cluster.`;

@@ -1,4 +1,4 @@
-import type { KeysSeen, Looking, Message } from '../protocol/dashboard-events.ts';
+import type { DashboardMessage, KeyListing, KeyQuery } from '../protocol/dashboard-events.ts';
 import type { Model } from './model.ts';
 
 /** The node says something every second at least, so a connection that is silent for so long is none, in ms. */
@@ -14,12 +14,12 @@ const SESSION = 'raftmq session';
  */
 export class Live {
   readonly #model: Model;
-  readonly #changed: (message: Message | null) => void;
+  readonly #changed: (message: DashboardMessage | null) => void;
   #connection: AbortController | null = null;
   #silence: ReturnType<typeof setTimeout> | undefined;
   #hidden: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(model: Model, changed: (message: Message | null) => void) {
+  constructor(model: Model, changed: (message: DashboardMessage | null) => void) {
     this.#model = model;
     this.#changed = changed;
     document.addEventListener('visibilitychange', () => {
@@ -51,11 +51,11 @@ export class Live {
   }
 
   /** Null if the node does not say: the page is shown no keys, or the connection broke. */
-  async look({ prefix, key }: Looking): Promise<KeysSeen | null> {
+  async look({ prefix, key }: KeyQuery): Promise<KeyListing | null> {
     const asked = new URLSearchParams({ prefix, ...(key !== null && { key }) });
     try {
       const answer = await fetch(`look?${asked}`, { method: 'POST', headers: session() });
-      return answer.ok ? ((await answer.json()) as KeysSeen) : null;
+      return answer.ok ? ((await answer.json()) as KeyListing) : null;
     } catch {
       return null;
     }
@@ -97,7 +97,7 @@ export class Live {
       rest = lines.pop() ?? '';
       for (const line of lines) {
         if (!line.startsWith('data: ')) continue;
-        const message = JSON.parse(line.slice(6)) as Message;
+        const message = JSON.parse(line.slice(6)) as DashboardMessage;
         this.#model.take(message, performance.now());
         this.#changed(message);
       }

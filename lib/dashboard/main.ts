@@ -1,5 +1,5 @@
 import { render } from 'lit-html';
-import type { Hello } from '../protocol/dashboard-events.ts';
+import type { DashboardHello } from '../protocol/dashboard-events.ts';
 import { sceneOf } from './election-diagram.ts';
 import { drawScene } from './election-diagram-view.ts';
 import { begun, duration } from './format.ts';
@@ -38,7 +38,7 @@ const live = new Live(model, (message) => {
   soon();
 });
 
-function greet({ version }: Hello): void {
+function greet({ version }: DashboardHello): void {
   // the node runs another program since this page was loaded
   if (known !== null && known !== version) location.reload();
   known = version;

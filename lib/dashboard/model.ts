@@ -1,10 +1,10 @@
 import {
-  addNews,
-  type Hello,
-  type KeysSeen,
-  type Message,
-  type Past,
-  type Report,
+  addToTimeline,
+  type DashboardHello,
+  type DashboardMessage,
+  type KeyListing,
+  type NodeReport,
+  type NodeTimeline,
 } from '../protocol/dashboard-events.ts';
 import { majority } from '../util/majority.ts';
 import { Rates } from './rates.ts';
@@ -21,9 +21,9 @@ export type Role = 'leader' | 'follower' | 'learner' | 'candidate' | 'down';
 /** Why the node shows nothing; `isLocked` if it never will without a link. */
 export type Refusal = { readonly why: string; readonly isLocked: boolean };
 
-export type KnownNode = Past & {
+export type KnownNode = NodeTimeline & {
   readonly id: number;
-  report: Report | null;
+  report: NodeReport | null;
   /** When it reported last, by the clock of the browser. */
   heardAt: number;
   readonly rates: Rates;
@@ -31,7 +31,7 @@ export type KnownNode = Past & {
 
 /** Messages of the node, folded one after the other. Pictures are drawn from this and from nothing else. */
 export class Model {
-  hello: Hello | null = null;
+  hello: DashboardHello | null = null;
   /** The moment that is shown, by the clock of the browser. */
   now = 0;
   isConnected = false;
@@ -40,13 +40,13 @@ export class Model {
   readonly nodes = new Map<number, KnownNode>();
   readonly #lost = new Map<number, number>();
   readonly rates = new Rates();
-  keys: KeysSeen | null = null;
+  keys: KeyListing | null = null;
   /** Keys of the list whose values are new. */
   fresh: ReadonlySet<string> = new Set();
   /** How often there was news of the past. */
   happened = 0;
 
-  take(message: Message, now: number): void {
+  take(message: DashboardMessage, now: number): void {
     this.refusal = null;
     if ('hello' in message) this.hello = message.hello;
     else if ('report' in message) {
@@ -58,7 +58,7 @@ export class Model {
       for (const rates of [node.rates, this.rates]) rates.note(node.id, message.report, now);
     } else {
       this.happened += 1;
-      addNews(this.#node(message.node), message.news, REMEMBERED_MAX);
+      addToTimeline(this.#node(message.node), message.news, REMEMBERED_MAX);
     }
   }
 
@@ -81,7 +81,7 @@ export class Model {
     return this.nodes.get(this.hello?.node ?? 0) ?? null;
   }
 
-  get members(): Report['members'] {
+  get members(): NodeReport['members'] {
     const all = [...this.nodes.values()].flatMap(({ report }) => (report ? [report.members] : []));
     return all.reduce((newest, one) => (one.index > newest.index ? one : newest), NOBODY);
   }
@@ -102,7 +102,7 @@ export class Model {
     return lostAt === undefined || node.heardAt > lostAt + LATE_MS;
   }
 
-  see(keys: KeysSeen): void {
+  see(keys: KeyListing): void {
     const before = new Map(listedIn(this.keys).map(([key, rev]) => [key, rev]));
     this.keys = keys;
     const listed = listedIn(keys);
@@ -113,7 +113,7 @@ export class Model {
   }
 
   /** Notes since when the node of the page has no link to the others. */
-  #follow({ links }: Report, now: number): void {
+  #follow({ links }: NodeReport, now: number): void {
     for (const id of links) this.#lost.delete(id);
     for (const id of this.nodes.keys()) {
       if (!links.includes(id) && !this.#lost.has(id)) this.#lost.set(id, now);
@@ -151,8 +151,8 @@ export class Model {
   }
 }
 
-function listedIn(seen: KeysSeen | null) {
+function listedIn(seen: KeyListing | null) {
   return seen !== null && 'keys' in seen ? seen.keys : [];
 }
 
-const NOBODY: Report['members'] = { index: -1, voters: [], outgoing: [], learners: [] };
+const NOBODY: NodeReport['members'] = { index: -1, voters: [], outgoing: [], learners: [] };

@@ -1,5 +1,5 @@
 import { html, nothing, svg, type TemplateResult } from 'lit-html';
-import type { Report } from '../protocol/dashboard-events.ts';
+import type { NodeReport } from '../protocol/dashboard-events.ts';
 import { count, duration, size, whole } from './format.ts';
 import type { KnownNode, Model, Role } from './model.ts';
 
@@ -76,7 +76,7 @@ function drawNode(node: KnownNode, role: Role, around: Surroundings): TemplateRe
   </article>`;
 }
 
-function tellNode({ term, logBytes, version }: Report, { model }: Surroundings): string {
+function tellNode({ term, logBytes, version }: NodeReport, { model }: Surroundings): string {
   const isMixed = model.everybody.some(({ report }) => report && report.version !== version);
   return `term ${whole(term)} · log ${size(logBytes)}${isMixed ? ` · ${version}` : ''}`;
 }

@@ -1,4 +1,4 @@
-import type { Report, Work } from '../protocol/dashboard-events.ts';
+import type { LatencyHistograms, NodeReport } from '../protocol/dashboard-events.ts';
 
 /** What the cluster does is told for steps of so many ms, and so many of them are kept. */
 const STEP_MS = 2000;
@@ -11,10 +11,10 @@ type Step = { readonly at: number } & Record<Kind, number[]>;
 /** What all nodes together have done lately: nodes tell how much they have done in all. */
 export class Rates {
   readonly #steps: Step[] = [];
-  readonly #last = new Map<number, { readonly run: number; readonly work: Work }>();
+  readonly #last = new Map<number, { readonly run: number; readonly work: LatencyHistograms }>();
   #bounds: readonly number[] = [];
 
-  note(node: number, { run, work }: Report, now: number): void {
+  note(node: number, { run, work }: NodeReport, now: number): void {
     if (!work) return;
     const before = this.#last.get(node);
     this.#last.set(node, { run, work });

@@ -1,4 +1,4 @@
-import type { Happening, Letter } from '../protocol/dashboard-events.ts';
+import type { LogEvent, TracedMessage } from '../protocol/dashboard-events.ts';
 import { sentence } from '../util/log-messages.ts';
 import { begun, count, duration } from './format.ts';
 import type { Model } from './model.ts';
@@ -28,9 +28,9 @@ export type Past = ReturnType<typeof pastOf>;
 type Line = {
   readonly node: number;
   readonly at: number;
-  readonly level: Happening[2];
+  readonly level: LogEvent[2];
   readonly event: string;
-  readonly fields: Happening[4];
+  readonly fields: LogEvent[4];
 };
 
 /** What several nodes tell within so many ms is one thing. */
@@ -92,7 +92,7 @@ function electionsIn(lines: readonly Line[]) {
 /** When the next leader had heard from the former one last, by its own clock. */
 function lastBeat(model: Model, by: number, former: Leadership, before: number): number | null {
   const letters = [...(model.nodes.get(by)?.letters.values() ?? [])];
-  const isBeat = ([at, way, peer, kind, term]: Letter): boolean => {
+  const isBeat = ([at, way, peer, kind, term]: TracedMessage): boolean => {
     const isFormer = kind === 'Heartbeat' && term === former.term && at <= before;
     return isFormer && (way === 'from' ? peer === former.node : by === former.node);
   };

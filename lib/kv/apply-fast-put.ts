@@ -1,4 +1,4 @@
-import { PlainRequest, readPlainPut } from '../protocol/client/fast-request.ts';
+import { FastRequest, readFastPut } from '../protocol/client/fast-request.ts';
 import type { Reply } from '../protocol/client/request.ts';
 import { type Entry, RECORD_HEADER_BYTES } from '../raft/log/entry.ts';
 import type { Index } from '../raft/types.ts';
@@ -6,13 +6,13 @@ import type { Applied, Change } from '../storage/state-machine.ts';
 import { hashOf, Span } from './engine/byte-slice.ts';
 import { type Expiring, prolong } from './expiry.ts';
 
-const PUT = new PlainRequest();
+const PUT = new FastRequest();
 const KEY = new Span();
 const VALUE = new Span();
 
 /** So many entries are read before the first of them is applied. */
 export const AHEAD = 128;
-const PUTS = Array.from({ length: AHEAD }, () => new PlainRequest());
+const PUTS = Array.from({ length: AHEAD }, () => new FastRequest());
 const HASHES = new Int32Array(AHEAD);
 
 /**
@@ -23,8 +23,8 @@ export function readAhead({ state }: Expiring, entries: readonly Entry[], first:
   let count = 0;
   for (let i = first; i < entries.length && i < first + AHEAD; i += 1) {
     const { kind, run, start, end } = entries[i] as Entry;
-    const put = PUTS[i - first] as PlainRequest;
-    const isPlain = kind === 'command' && readPlainPut(run, start + RECORD_HEADER_BYTES, end, put);
+    const put = PUTS[i - first] as FastRequest;
+    const isPlain = kind === 'command' && readFastPut(run, start + RECORD_HEADER_BYTES, end, put);
     if (!isPlain) put.keyEnd = 0;
     else HASHES[count++] = hashOf(run, put.keyStart, put.keyEnd);
   }
@@ -43,7 +43,7 @@ export function applyPlainPut(
   { run, index }: Entry,
   place: number,
 ): boolean {
-  const put = PUTS[place] as PlainRequest;
+  const put = PUTS[place] as FastRequest;
   if (put.keyEnd === 0) return false;
   const session = put.session === 0 ? null : sessions.find(put.session);
   if (put.session !== 0 && (session === null || put.seq <= session.replies.newest)) return false;
@@ -85,7 +85,7 @@ export class AppliedPuts implements Applied {
   get changes(): readonly Change[] {
     const entries = this.#entries.slice(this.#first, this.#first + this.count);
     return entries.map(({ run, start, end }, i) => {
-      readPlainPut(run, start + RECORD_HEADER_BYTES, end, PUT);
+      readFastPut(run, start + RECORD_HEADER_BYTES, end, PUT);
       const key = run.toString('latin1', PUT.keyStart, PUT.keyEnd);
       return { rev: this.#rev + i, key, value: run.subarray(PUT.valueStart, PUT.valueEnd) };
     });

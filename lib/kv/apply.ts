@@ -1,10 +1,10 @@
 import { isWrite, parseCommand } from '../protocol/client/command.ts';
 import {
   decodeRequest,
-  type Refusal,
+  type ErrorReply,
+  errorReply,
   type Reply,
   type Request,
-  refuse,
   STORED_NUMBER_MAX,
 } from '../protocol/client/request.ts';
 import { type Entry, payloadOf } from '../raft/log/entry.ts';
@@ -54,7 +54,7 @@ function takeDigest(expiring: Expiring, index: Index): void {
 }
 
 function applyAny(expiring: Expiring, entry: Entry): Applied {
-  let reply: Reply | Refusal | null = null;
+  let reply: Reply | ErrorReply | null = null;
   if (entry.kind === 'command') reply = applyCommand(expiring, entry);
   else if (entry.kind === 'clock') passTime(expiring, decodeClock(payloadOf(entry)));
   else if (entry.kind === 'config') applyConfiguration(expiring, entry);
@@ -68,7 +68,7 @@ function applyConfiguration(expiring: Expiring, entry: Entry): void {
   followVersion(expiring, configuration);
 }
 
-function applyCommand(expiring: Expiring, entry: Entry): Reply | Refusal {
+function applyCommand(expiring: Expiring, entry: Entry): Reply | ErrorReply {
   const request = decodeRequest(payloadOf(entry));
   if ('refusal' in request) return request.refusal;
   const { session, seq } = request;
@@ -87,7 +87,7 @@ function applyOnce(
   id: number,
   seq: number,
   index: Index,
-): Reply | Refusal {
+): Reply | ErrorReply {
   const session = expiring.sessions.find(id);
   if (!session) return sessionExpired(id);
   prolong(session, expiring.now);
@@ -104,19 +104,19 @@ function applyOnce(
 }
 
 /** Whether it took effect is not known any more; but it does not now. */
-function forgotten(session: number, seq: number): Refusal {
+function forgotten(session: number, seq: number): ErrorReply {
   const message = `the reply to seq ${seq} of session ${session} is no longer kept: it may have been done`;
-  return refuse('TIMEOUT', message);
+  return errorReply('TIMEOUT', message);
 }
 
-function applyRequest(expiring: Expiring, request: Request, index: Index): Reply | Refusal {
+function applyRequest(expiring: Expiring, request: Request, index: Index): Reply | ErrorReply {
   const command = parseCommand(request);
   if ('ok' in command) return command;
-  if (!isWrite(command)) return refuse('BAD_REQUEST', `${command.op} is not a write`);
+  if (!isWrite(command)) return errorReply('BAD_REQUEST', `${command.op} is not a write`);
   const done = doWrite(expiring, command, numberAt(expiring.clusterHistory, index));
   return isRefusal(done) ? done : { ok: true, ...done, index };
 }
 
-function isRefusal(done: Members | Refusal): done is Refusal {
+function isRefusal(done: Members | ErrorReply): done is ErrorReply {
   return done['ok'] === false;
 }

@@ -1,8 +1,8 @@
 import { type Command, isWrite } from '../protocol/client/command.ts';
 import {
-  type Refusal,
+  type ErrorReply,
+  errorReply,
   type Request,
-  refuse,
   STORED_NUMBER_MAX,
 } from '../protocol/client/request.ts';
 import { sessionExpired } from './expiry.ts';
@@ -15,11 +15,11 @@ import { leaseExpired } from './writes.ts';
  * This runs before a write is proposed and is not part of parsing, because an entry that is already in
  * the log must keep the effect that it has on older nodes.
  */
-export function checkStoredNumbers({ session, seq }: Request, command: Command): Refusal | null {
+export function checkStoredNumbers({ session, seq }: Request, command: Command): ErrorReply | null {
   if (!isWrite(command)) return null;
   if (isTooLarge(seq)) {
     const message = `seq is ${seq}, but the maximum is 2^48-1: number the writes of a session from 1`;
-    return refuse('BAD_REQUEST', message);
+    return errorReply('BAD_REQUEST', message);
   }
   const sessionId = [session, 'session' in command ? command.session : null].find(isTooLarge);
   if (sessionId !== undefined) return sessionExpired(sessionId);

@@ -1,4 +1,4 @@
-import { type Refusal, refuse } from '../protocol/client/request.ts';
+import { type ErrorReply, errorReply } from '../protocol/client/request.ts';
 import { CLOCK_STEP_MS } from '../raft/log-clock.ts';
 import type { LogTime } from '../storage/state-machine.ts';
 import type { Digests } from './digests.ts';
@@ -34,9 +34,9 @@ export function prolong(session: Session, now: number): void {
   session.endsAt = endOf(now, session.ttlMs);
 }
 
-export function sessionExpired(session: number): Refusal {
+export function sessionExpired(session: number): ErrorReply {
   const message = `there is no session ${session}: it has ended, or never was`;
-  return refuse('SESSION_EXPIRED', message);
+  return errorReply('SESSION_EXPIRED', message);
 }
 
 /** Sessions, leases and keys of leases that one clock entry may end; one always may. */

@@ -1,6 +1,6 @@
-import type { Read } from '../protocol/client/command.ts';
-import type { Asked, Step } from '../protocol/client/operations.ts';
-import { type Refusal, type Reply, refuse } from '../protocol/client/request.ts';
+import type { ReadCommand } from '../protocol/client/command.ts';
+import type { ParsedOperation, TxnStep } from '../protocol/client/operations.ts';
+import { type ErrorReply, errorReply, type Reply } from '../protocol/client/request.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
 import type { KeyValueState } from './state.ts';
 import type { KeyValue } from './tables/keys.ts';
@@ -18,7 +18,10 @@ export const STEP_REPLY_BYTES = 64 * 1024;
 
 /** What each read tells. */
 const ANSWERS: {
-  readonly [Name in Read['op']]: (state: KeyValueState, asked: Asked<Name>) => Members | Refusal;
+  readonly [Name in ReadCommand['op']]: (
+    state: KeyValueState,
+    asked: ParsedOperation<Name>,
+  ) => Members | ErrorReply;
 } = {
   get: answerGet,
   range: (state, asked) => answerRange(state, asked, REPLY_BYTES),
@@ -26,14 +29,14 @@ const ANSWERS: {
 };
 
 /** Answers a read from the state as it is now. */
-export function answerRead<Name extends Read['op']>(
+export function answerRead<Name extends ReadCommand['op']>(
   state: KeyValueState,
-  asked: Asked<Name>,
-): Reply | Refusal {
+  asked: ParsedOperation<Name>,
+): Reply | ErrorReply {
   return { ok: true, ...ANSWERS[asked.op](state, asked) };
 }
 
-export function answerGet(state: KeyValueState, { key }: Extract<Step, { op: 'get' }>): Members {
+export function answerGet(state: KeyValueState, { key }: Extract<TxnStep, { op: 'get' }>): Members {
   const found = state.get(key);
   return found ? { found: true, ...found, at: state.rev } : { found: false, at: state.rev };
 }
@@ -49,7 +52,7 @@ export type Page = {
 /** @param bytesMax about how much to answer; one entry always fits. */
 export function answerRange(
   state: KeyValueState,
-  range: Extract<Step, { op: 'range' }>,
+  range: Extract<TxnStep, { op: 'range' }>,
   bytesMax: number,
 ): Page {
   const entries: FoundEntry[] = [];
@@ -64,12 +67,15 @@ export function answerRange(
   return { entries, more, at: state.rev };
 }
 
-function answerChanges(state: KeyValueState, asked: Asked<'changes'>): Members | Refusal {
+function answerChanges(
+  state: KeyValueState,
+  asked: ParsedOperation<'changes'>,
+): Members | ErrorReply {
   const { rev, history } = state;
   const oldest = history.oldest(rev) - 1;
   if (asked.since < oldest) {
     const message = `the changes after rev ${asked.since} are no longer kept: read the keys as they are, then go on from their rev`;
-    return { ...refuse('COMPACTED', message), oldest };
+    return { ...errorReply('COMPACTED', message), oldest };
   }
   if (asked.since >= rev) return { changes: [], at: rev, more: false };
   const prefix = Buffer.from(asked.prefix ?? '');

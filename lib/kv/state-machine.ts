@@ -1,7 +1,17 @@
 import { createHash } from 'node:crypto';
-import { type Command, isWrite, parseCommand, routeOf } from '../protocol/client/command.ts';
-import { operationOf } from '../protocol/client/operations.ts';
-import { type Refusal, type Reply, type Request, refuse } from '../protocol/client/request.ts';
+import {
+  type Command,
+  classifyOperation,
+  isWrite,
+  parseCommand,
+} from '../protocol/client/command.ts';
+import { findOperation } from '../protocol/client/operations.ts';
+import {
+  type ErrorReply,
+  errorReply,
+  type Reply,
+  type Request,
+} from '../protocol/client/request.ts';
 import type { Entry } from '../raft/log/entry.ts';
 import type { EntryId, Index, Term } from '../raft/types.ts';
 import type {
@@ -70,7 +80,7 @@ export function openMachine(tables: Tables, limits: MachineLimits): KeyValueMach
     get next() {
       return deadlines.next;
     },
-    isTimed: ({ op, session }) => session !== null || operationOf(op)?.prolongs === true,
+    isTimed: ({ op, session }) => session !== null || findOperation(op)?.renewsTtl === true,
   };
   return new KeyValueMachine({ tables, meta, limits, applied, expiring });
 }
@@ -130,10 +140,10 @@ export class KeyValueMachine implements StateMachine {
   }
 
   route(op: string): 'write' | 'read' | null {
-    return routeOf(op);
+    return classifyOperation(op);
   }
 
-  check(request: Request, version?: number): Refusal | null {
+  check(request: Request, version?: number): ErrorReply | null {
     const command = parseCommand(request, this.open.limits, version);
     if ('ok' in command) return command;
     return checkStoredNumbers(request, command) ?? this.#objection(command);
@@ -172,10 +182,10 @@ export class KeyValueMachine implements StateMachine {
     writeAppliedVersion(this.open.meta, this.#expiring.appliedVersion);
   };
 
-  read(request: Request): Reply | Refusal {
+  read(request: Request): Reply | ErrorReply {
     const command = parseCommand(request);
     if ('ok' in command) return command;
-    if (isWrite(command)) return refuse('BAD_REQUEST', `${command.op} is not a read`);
+    if (isWrite(command)) return errorReply('BAD_REQUEST', `${command.op} is not a read`);
     return answerRead(this.#state, command);
   }
 
@@ -200,14 +210,14 @@ export class KeyValueMachine implements StateMachine {
   }
 
   /** As many are open as may be. Those that are under way already may still make it some more. */
-  #objection({ op }: Command): Refusal | null {
+  #objection({ op }: Command): ErrorReply | null {
     const { sessions, leases } = this.open.limits;
     if (op === 'session.open' && this.#expiring.sessions.count >= sessions) {
-      return refuse('BUSY', `${sessions} sessions are open, which is client.sessions`);
+      return errorReply('BUSY', `${sessions} sessions are open, which is client.sessions`);
     }
     if (op === 'lease.grant' && this.#state.leases.count >= leases) {
       const message = `${leases} leases are granted, which is client.leases: revoke some, or raise it`;
-      return { ...refuse('BUSY', message), limit: 'client.leases' };
+      return { ...errorReply('BUSY', message), limit: 'client.leases' };
     }
     return null;
   }

@@ -1,4 +1,4 @@
-import type { Found } from '../protocol/client/fast-reply.ts';
+import type { FastGetResult } from '../protocol/client/fast-reply.ts';
 import type { Key, LeaseOption } from '../protocol/client/operations.ts';
 import type { Raw } from '../protocol/msgpack/raw.ts';
 import type { Change, Keys } from '../storage/state-machine.ts';
@@ -31,7 +31,7 @@ export class KeyValueState implements Keys {
     return this.#rev;
   }
 
-  find(key: Uint8Array, found: Found): boolean {
+  find(key: Uint8Array, found: FastGetResult): boolean {
     return this.values.find(key, found);
   }
 

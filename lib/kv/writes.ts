@@ -1,6 +1,6 @@
-import type { Write } from '../protocol/client/command.ts';
-import type { Asked, Expectation, Step } from '../protocol/client/operations.ts';
-import { type Refusal, refuse } from '../protocol/client/request.ts';
+import type { WriteCommand } from '../protocol/client/command.ts';
+import type { Expectation, ParsedOperation, TxnStep } from '../protocol/client/operations.ts';
+import { type ErrorReply, errorReply } from '../protocol/client/request.ts';
 import { sameValue } from '../protocol/msgpack/equal.ts';
 import { unreachable } from '../util/assert.ts';
 import { equalityOf } from './applied-version.ts';
@@ -20,11 +20,11 @@ import type { Session } from './tables/sessions.ts';
  *   may be a step of a txn is never refused: that could be too late for the steps before it.
  */
 type Effects = {
-  readonly [Name in Write['op']]: (
+  readonly [Name in WriteCommand['op']]: (
     database: Expiring,
-    asked: Asked<Name>,
+    asked: ParsedOperation<Name>,
     id: number,
-  ) => Members | (Name extends Step['op'] ? never : Refusal);
+  ) => Members | (Name extends TxnStep['op'] ? never : ErrorReply);
 };
 
 const EFFECTS: Effects = {
@@ -61,11 +61,15 @@ const EFFECTS: Effects = {
   'lease.revoke': ofLease((lease, { state }) => state.end(lease)),
 };
 
-export function doWrite(database: Expiring, asked: Write, id: number): Members | Refusal {
+export function doWrite(database: Expiring, asked: WriteCommand, id: number): Members | ErrorReply {
   return leaseObjection(database.state, [asked]) ?? carryOut(database, asked, id);
 }
 
-function carryOut<Name extends Write['op']>(database: Expiring, asked: Asked<Name>, id: number) {
+function carryOut<Name extends WriteCommand['op']>(
+  database: Expiring,
+  asked: ParsedOperation<Name>,
+  id: number,
+) {
   return EFFECTS[asked.op](database, asked, id);
 }
 
@@ -89,21 +93,21 @@ function ofLease(change: (lease: Lease, database: Expiring) => void) {
 }
 
 /** All conditions are compared with the state before; the steps see those before them. */
-function txn(database: Expiring, asked: Asked<'txn'>): Members | Refusal {
+function txn(database: Expiring, asked: ParsedOperation<'txn'>): Members | ErrorReply {
   const { state } = database;
   const conditions = asked.if ?? [];
   const succeeded = conditions.every(({ key, expect }) => holds(database, state.get(key), expect));
   const steps = (succeeded ? asked.then : asked.else) ?? [];
   if (isReplyTooLarge(state, steps)) {
     const message = `the results of this txn could hold more than ${TXN_REPLY_BYTES} bytes: read less in one txn`;
-    return refuse('TOO_LARGE', message);
+    return errorReply('TOO_LARGE', message);
   }
   const objection = leaseObjection(state, steps);
   if (objection) return objection;
   return { succeeded, results: steps.map((step) => doStep(database, step)), rev: state.rev };
 }
 
-function doStep(database: Expiring, step: Step): Members {
+function doStep(database: Expiring, step: TxnStep): Members {
   if (step.op === 'get') return answerGet(database.state, step);
   if (step.op === 'range') return answerRange(database.state, step, STEP_REPLY_BYTES);
   return carryOut(database, step, 0);
@@ -126,7 +130,10 @@ function holds(database: Expiring, found: KeyValue | null, expect: Expectation):
  * Why these writes cannot put keys under the leases that they name, or null. Looked at before
  * anything is done, so that a txn has all of its effect or none; the same on every node.
  */
-function leaseObjection(state: KeyValueState, writes: readonly (Write | Step)[]): Refusal | null {
+function leaseObjection(
+  state: KeyValueState,
+  writes: readonly (WriteCommand | TxnStep)[],
+): ErrorReply | null {
   const more = new Map<number, Set<string>>();
   for (const write of writes) {
     if (!('key' in write && 'lease' in write)) continue;
@@ -139,14 +146,14 @@ function leaseObjection(state: KeyValueState, writes: readonly (Write | Step)[])
     more.set(lease, joining);
     if (state.values.leaseOf(key.bytes) !== lease) joining.add(key.text);
     if (found.keys + joining.size > LEASE_KEYS_MAX) {
-      return refuse('TOO_LARGE', `lease ${lease} would hold more than ${LEASE_KEYS_MAX} keys`);
+      return errorReply('TOO_LARGE', `lease ${lease} would hold more than ${LEASE_KEYS_MAX} keys`);
     }
   }
   return null;
 }
 
-export function leaseExpired(lease: number): Refusal {
-  return refuse('LEASE_EXPIRED', `there is no lease ${lease}: it has ended, or never was`);
+export function leaseExpired(lease: number): ErrorReply {
+  return errorReply('LEASE_EXPIRED', `there is no lease ${lease}: it has ended, or never was`);
 }
 
 /**
@@ -162,7 +169,7 @@ const TXN_REPLY_BYTES = 1 << 20;
  *
  * It is a bound: what the txn itself writes counts for every step that could read it.
  */
-function isReplyTooLarge(state: KeyValueState, steps: readonly Step[]): boolean {
+function isReplyTooLarge(state: KeyValueState, steps: readonly TxnStep[]): boolean {
   const readings = steps.filter(({ op }) => op !== 'put' && op !== 'delete');
   if (readings.length < 2) return false;
   const written = new Map<string, number>();
@@ -184,7 +191,7 @@ function isReplyTooLarge(state: KeyValueState, steps: readonly Step[]): boolean 
   return false;
 }
 
-function rangeBytes(state: KeyValueState, step: Extract<Step, { op: 'range' }>): number {
+function rangeBytes(state: KeyValueState, step: Extract<TxnStep, { op: 'range' }>): number {
   const { entries } = answerRange(state, step, STEP_REPLY_BYTES);
   let bytes = 0;
   for (const { key, value } of entries) bytes += key.length + value.bytes.length;

@@ -1,5 +1,5 @@
 import type { EntryId } from '../raft/types.ts';
-import { shown } from './quote.ts';
+import { quote } from './quote.ts';
 
 /**
  * How values of one type stand in mail between nodes, and in recordings: as fields, one behind the other in
@@ -11,25 +11,25 @@ import { shown } from './quote.ts';
  *
  * A shape that lacks a member of its type does not compile.
  */
-export type Shape<T> = {
-  put(fields: unknown[], value: T): void;
+export type Codec<T> = {
+  encode(fields: unknown[], value: T): void;
   /**
    * @param into what a record adds its members to: it may be a part of something larger.
    * @throws {FieldFault} if there is none.
    */
-  take(fields: Fields, into?: object): T;
+  decode(fields: FieldReader, into?: object): T;
 };
 
-export type ValueOf<S> = S extends Shape<infer T> ? T : never;
+export type ValueOf<S> = S extends Codec<infer T> ? T : never;
 
 /** What is wrong with fields, in a sentence. */
-export class FieldFault extends TypeError {}
+export class FieldError extends TypeError {}
 
-export class Fields {
+export class FieldReader {
   /** Of the recording that they are from. */
   readonly format: number;
   /** The bytes that come with them, until they are taken. */
-  run: Buffer | undefined;
+  body: Buffer | undefined;
   /** Longest record to believe there. */
   recordBytesMax = Number.POSITIVE_INFINITY;
   /** What is taken at the moment. */
@@ -41,15 +41,15 @@ export class Fields {
     items: readonly unknown[],
     format = Number.POSITIVE_INFINITY,
     from = 0,
-    run?: Buffer,
+    body?: Buffer,
   ) {
     this.#items = items;
     this.#next = from;
-    this.run = run;
+    this.body = body;
     this.format = format;
   }
 
-  get left(): number {
+  get remaining(): number {
     return this.#items.length - this.#next;
   }
 
@@ -57,44 +57,44 @@ export class Fields {
     return this.#items[this.#next++];
   }
 
-  takeRun(): Buffer | undefined {
-    const { run } = this;
-    this.run = undefined;
-    return run;
+  takeBody(): Buffer | undefined {
+    const { body } = this;
+    this.body = undefined;
+    return body;
   }
 }
 
-export function fieldsIn<T>(shape: Shape<T>, value: T): readonly unknown[] {
+export function encodeFields<T>(codec: Codec<T>, value: T): readonly unknown[] {
   const fields: unknown[] = [];
-  shape.put(fields, value);
+  codec.encode(fields, value);
   return fields;
 }
 
 /** The value that all of `fields` are. @throws {FieldFault} */
-export function valueIn<T>(shape: Shape<T>, fields: Fields): T {
-  const value = shape.take(fields);
-  if (fields.left > 0) throw new FieldFault(`${fields.left} fields too many`);
-  if (fields.run) throw new FieldFault('a run where none belongs');
+export function decodeFields<T>(codec: Codec<T>, fields: FieldReader): T {
+  const value = codec.decode(fields);
+  if (fields.remaining > 0) throw new FieldError(`${fields.remaining} fields too many`);
+  if (fields.body) throw new FieldError('a run where none belongs');
   return value;
 }
 
 /** The same, or what is wrong. */
-export function valueOrFault<T>(shape: Shape<T>, fields: Fields): T | string {
+export function tryDecodeFields<T>(codec: Codec<T>, fields: FieldReader): T | string {
   try {
-    return valueIn(shape, fields);
-  } catch (reason) {
-    if (reason instanceof FieldFault) return reason.message;
-    throw reason;
+    return decodeFields(codec, fields);
+  } catch (error) {
+    if (error instanceof FieldError) return error.message;
+    throw error;
   }
 }
 
-function one<T>(isSound: (value: unknown) => boolean, must: string): Shape<T> {
+function scalar<T>(isValid: (value: unknown) => boolean, expected: string): Codec<T> {
   return {
-    put: (fields, value) => void fields.push(value),
-    take(fields) {
+    encode: (fields, value) => void fields.push(value),
+    decode(fields) {
       const value = fields.next();
-      if (isSound(value)) return value as T;
-      throw new FieldFault(`${fields.name} is not ${must}`);
+      if (isValid(value)) return value as T;
+      throw new FieldError(`${fields.name} is not ${expected}`);
     },
   };
 }
@@ -103,9 +103,9 @@ export function isUint(value: unknown): value is number {
   return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
 }
 
-export function whole(min: number, max = Number.MAX_SAFE_INTEGER): Shape<number> {
-  const isWithin = (value: unknown): boolean => isUint(value) && value >= min && value <= max;
-  return one(isWithin, `an integer from ${min} to ${max}`);
+export function integer(min: number, max = Number.MAX_SAFE_INTEGER): Codec<number> {
+  const isInRange = (value: unknown): boolean => isUint(value) && value >= min && value <= max;
+  return scalar(isInRange, `an integer from ${min} to ${max}`);
 }
 
 /** Largest term to believe from a peer: an election every 30 ms for a thousand years. */
@@ -114,120 +114,120 @@ const INDEX_MAX = 2 ** 48 - 1;
 export const NODE_MAX = 2 ** 31 - 1;
 
 /** In fractions; Infinity and -Infinity are after and before all others. */
-export const number = one<number>(
+export const number = scalar<number>(
   (value) => typeof value === 'number' && !Number.isNaN(value),
   'a number',
 );
-export const flag = one<boolean>((value) => typeof value === 'boolean', 'true or false');
-export const bytes: Shape<Uint8Array> = one((value) => value instanceof Uint8Array, 'bytes');
+export const boolean = scalar<boolean>((value) => typeof value === 'boolean', 'true or false');
+export const bytes: Codec<Uint8Array> = scalar((value) => value instanceof Uint8Array, 'bytes');
 /** Servers speak in terms from 1 on; who has never voted is in term 0. */
-export const term = whole(1, TERM_MAX);
-export const termOrNone = whole(0, TERM_MAX);
-export const index = whole(0, INDEX_MAX);
-export const node = whole(1, NODE_MAX);
-export const token = whole(0);
-export const u32 = whole(0, 0xffff_ffff);
+export const term = integer(1, TERM_MAX);
+export const termOrNone = integer(0, TERM_MAX);
+export const index = integer(0, INDEX_MAX);
+export const node = integer(1, NODE_MAX);
+export const safeUint = integer(0);
+export const u32 = integer(0, 0xffff_ffff);
 
-export function text(lengthMax: number): Shape<string> {
-  const isText = (value: unknown) => typeof value === 'string' && value.length <= lengthMax;
-  return one(isText, `a text of at most ${lengthMax} characters`);
+export function string(lengthMax: number): Codec<string> {
+  const isString = (value: unknown) => typeof value === 'string' && value.length <= lengthMax;
+  return scalar(isString, `a text of at most ${lengthMax} characters`);
 }
 
 /** For a member that is left out unless it is true. */
-export const ifTrue: Shape<true> = {
-  put: (fields, value) => void fields.push(value === true),
-  take: (fields) => (flag.take(fields) || undefined) as true,
+export const ifTrue: Codec<true> = {
+  encode: (fields, value) => void fields.push(value === true),
+  decode: (fields) => (boolean.decode(fields) || undefined) as true,
 };
 
 /** @param absent the number that stands for null. */
-export function nullAs(shape: Shape<number>, absent: number): Shape<number | null> {
+export function nullAs(codec: Codec<number>, sentinel: number): Codec<number | null> {
   return {
-    put: (fields, value) => void fields.push(value ?? absent),
-    take(fields) {
-      const value = shape.take(fields);
-      return value === absent ? null : value;
+    encode: (fields, value) => void fields.push(value ?? sentinel),
+    decode(fields) {
+      const value = codec.decode(fields);
+      return value === sentinel ? null : value;
     },
   };
 }
 
 /** Nobody is node 0. */
-export const nodeOrNobody = nullAs(number, 0);
-export const millisOrNever = nullAs(number, Number.POSITIVE_INFINITY);
+export const nodeOrNull = nullAs(number, 0);
+export const millisOrNull = nullAs(number, Number.POSITIVE_INFINITY);
 
-export function word<T extends string>(...words: readonly T[]): Shape<T> {
-  const place = whole(0, words.length - 1);
+export function oneOf<T extends string>(...values: readonly T[]): Codec<T> {
+  const position = integer(0, values.length - 1);
   return {
-    put: (fields, value) => void fields.push(words.indexOf(value)),
-    take: (fields) => words[place.take(fields)] as T,
+    encode: (fields, value) => void fields.push(values.indexOf(value)),
+    decode: (fields) => values[position.decode(fields)] as T,
   };
 }
 
-export function orNull<T>(shape: Shape<T>): Shape<T | null> {
+export function orNull<T>(codec: Codec<T>): Codec<T | null> {
   return {
-    put(fields, value) {
+    encode(fields, value) {
       fields.push(value !== null);
-      if (value !== null) shape.put(fields, value);
+      if (value !== null) codec.encode(fields, value);
     },
-    take: (fields) => (flag.take(fields) ? shape.take(fields) : null),
+    decode: (fields) => (boolean.decode(fields) ? codec.decode(fields) : null),
   };
 }
 
-export function list<T>(shape: Shape<T>): Shape<T[]> {
+export function list<T>(codec: Codec<T>): Codec<T[]> {
   return {
-    put(fields, values) {
+    encode(fields, values) {
       fields.push(values.length);
-      for (const value of values) shape.put(fields, value);
+      for (const value of values) codec.encode(fields, value);
     },
-    take(fields) {
-      const length = index.take(fields);
-      if (length > fields.left)
-        throw new FieldFault(`${fields.name} has more items than there are`);
-      return Array.from({ length }, () => shape.take(fields));
+    decode(fields) {
+      const length = index.decode(fields);
+      if (length > fields.remaining)
+        throw new FieldError(`${fields.name} has more items than there are`);
+      return Array.from({ length }, () => codec.decode(fields));
     },
   };
 }
 
-export function map<K, V>(key: Shape<K>, value: Shape<V>): Shape<Map<K, V>> {
+export function map<K, V>(key: Codec<K>, value: Codec<V>): Codec<Map<K, V>> {
   const pairs = list(record<[K, V]>([key, value]));
   return {
-    put: (fields, values) => pairs.put(fields, [...values]),
-    take: (fields) => new Map(pairs.take(fields)),
+    encode: (fields, values) => pairs.encode(fields, [...values]),
+    decode: (fields) => new Map(pairs.decode(fields)),
   };
 }
 
-type Shapes<T> = { readonly [Name in keyof T]-?: Shape<T[Name]> };
+type Codecs<T> = { readonly [Name in keyof T]-?: Codec<T[Name]> };
 
-export function record<T extends object>(shapes: Shapes<T>): Shape<T> {
-  const names = Object.keys(shapes) as (keyof T & string)[];
-  const inOrder = Object.values<Shape<unknown>>(shapes);
+export function record<T extends object>(codecs: Codecs<T>): Codec<T> {
+  const names = Object.keys(codecs) as (keyof T & string)[];
+  const orderedCodecs = Object.values<Codec<unknown>>(codecs);
   return {
-    put(fields, value) {
+    encode(fields, value) {
       for (let i = 0; i < names.length; i += 1) {
-        inOrder[i]?.put(fields, value[names[i] as keyof T]);
+        orderedCodecs[i]?.encode(fields, value[names[i] as keyof T]);
       }
     },
-    take(fields, into = {}) {
-      const taken = into as Record<string, unknown>;
+    decode(fields, into = {}) {
+      const result = into as Record<string, unknown>;
       for (let i = 0; i < names.length; i += 1) {
         const name = names[i] as string;
         fields.name = name;
-        const value = (inOrder[i] as Shape<unknown>).take(fields);
-        if (value !== undefined) taken[name] = value;
+        const value = (orderedCodecs[i] as Codec<unknown>).decode(fields);
+        if (value !== undefined) result[name] = value;
       }
-      return taken as T;
+      return result as T;
     },
   };
 }
 
 /** @param faultIn what is wrong with a value, or null. */
-export function checked<T>(shape: Shape<T>, faultIn: (value: T) => string | null): Shape<T> {
+export function checked<T>(codec: Codec<T>, validate: (value: T) => string | null): Codec<T> {
   return {
-    ...shape,
-    take(fields, into) {
-      const value = shape.take(fields, into);
-      const fault = faultIn(value);
-      if (fault === null) return value;
-      throw new FieldFault(fault);
+    ...codec,
+    decode(fields, into) {
+      const value = codec.decode(fields, into);
+      const error = validate(value);
+      if (error === null) return value;
+      throw new FieldError(error);
     },
   };
 }
@@ -239,7 +239,7 @@ export const entryId = checked<EntryId>(record({ index, term: termOrNone }), (id
 
 /** A shape for each of several types that the member `Key` tells apart, without that. */
 export type Variants<T extends Record<Key, string>, Key extends string> = {
-  readonly [Name in T[Key]]: Shape<Without<Extract<T, Record<Key, Name>>, Key>>;
+  readonly [Name in T[Key]]: Codec<Without<Extract<T, Record<Key, Name>>, Key>>;
 };
 export type Without<T, Key extends string> = T extends unknown ? Omit<T, Key> : never;
 
@@ -248,50 +248,54 @@ export function variant<T extends Record<Key, string>, Key extends string>(
   key: Key,
   variants: Variants<T, Key>,
   codes?: Readonly<Record<T[Key], unknown>>,
-): Shape<T> {
+): Codec<T> {
   const names = Object.keys(variants) as T[Key][];
-  const places = Object.fromEntries(names.map((name, place) => [name, place]));
-  const codeOf = codes ?? (places as Readonly<Record<T[Key], unknown>>);
-  const byCode = new Map(names.map((name) => [codeOf[name], name]));
+  const positions = Object.fromEntries(names.map((name, position) => [name, position]));
+  const codeByName = codes ?? (positions as Readonly<Record<T[Key], unknown>>);
+  const byCode = new Map(names.map((name) => [codeByName[name], name]));
   return {
-    put(fields, value) {
+    encode(fields, value) {
       const name = value[key];
-      fields.push(codeOf[name]);
-      variants[name].put(fields, value as never);
+      fields.push(codeByName[name]);
+      variants[name].encode(fields, value as never);
     },
-    take(fields, into = {}) {
+    decode(fields, into = {}) {
       const code = fields.next();
       const name = byCode.get(code);
-      if (name === undefined) throw new FieldFault(`an unknown ${key}, ${shown(code)}`);
+      if (name === undefined) throw new FieldError(`an unknown ${key}, ${quote(code)}`);
       (into as Record<string, unknown>)[key] = name;
-      return variants[name].take(fields, into) as unknown as T;
+      return variants[name].decode(fields, into) as unknown as T;
     },
   };
 }
 
 /** In a recording that is older than `format` there is none, and it is `otherwise`. */
-export function since<T>(format: number, shape: Shape<T>, otherwise: T): Shape<T> {
+export function since<T>(format: number, codec: Codec<T>, defaultValue: T): Codec<T> {
   return {
-    ...shape,
-    take: (fields) => (fields.format < format ? otherwise : shape.take(fields)),
+    ...codec,
+    decode: (fields) => (fields.format < format ? defaultValue : codec.decode(fields)),
   };
 }
 
 /** Before `format` there was something else in front of it, which means nothing any more. */
-export function after<T>(format: number, gone: Shape<unknown>, shape: Shape<T>): Shape<T> {
+export function afterRemovedField<T>(
+  format: number,
+  removed: Codec<unknown>,
+  codec: Codec<T>,
+): Codec<T> {
   return {
-    ...shape,
-    take(fields) {
-      if (fields.format < format) gone.take(fields);
-      return shape.take(fields);
+    ...codec,
+    decode(fields) {
+      if (fields.format < format) removed.decode(fields);
+      return codec.decode(fields);
     },
   };
 }
 
 /** Ends a list of fields, unless it is `otherwise`, or left out. */
-export function last<T>(shape: Shape<T>, otherwise?: T): Shape<T> {
+export function trailing<T>(codec: Codec<T>, defaultValue?: T): Codec<T> {
   return {
-    put: (fields, value) => void (value !== otherwise && shape.put(fields, value)),
-    take: (fields) => (fields.left > 0 ? shape.take(fields) : (otherwise as T)),
+    encode: (fields, value) => void (value !== defaultValue && codec.encode(fields, value)),
+    decode: (fields) => (fields.remaining > 0 ? codec.decode(fields) : (defaultValue as T)),
   };
 }

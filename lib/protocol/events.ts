@@ -2,24 +2,24 @@ import type { Message } from '../raft/message.ts';
 import type { Index, NodeId, Term } from '../raft/types.ts';
 import { checksum } from '../util/checksum.ts';
 import * as is from './codec.ts';
-import type { News, PastTopic, Report } from './dashboard-events.ts';
+import type { BacklogTopic, NodeReport, TimelineUpdate } from './dashboard-events.ts';
 import { unpackMap } from './msgpack/decode.ts';
-import { packForAll } from './msgpack/encode.ts';
+import { packPortable } from './msgpack/encode.ts';
 import type { Raw } from './msgpack/raw.ts';
-import type { Identity } from './peer/envelope.ts';
-import { HEARTBEAT as HEARTBEAT_SHAPE } from './peer/raft-messages.ts';
-import { shown } from './quote.ts';
+import type { NodeIdentity } from './peer/envelope.ts';
+import { HEARTBEAT_CODEC } from './peer/raft-messages.ts';
+import { quote } from './quote.ts';
 
 /** Where beats are published: the one event that peers act on, and anybody may watch. */
-export const HEARTBEAT = 'raft.heartbeat';
+export const HEARTBEAT_TOPIC = 'raft.heartbeat';
 
 /** The event feed: what each topic tells besides the stamp (docs/events.md). */
 export type EventFields = {
-  readonly 'raft.heartbeat': ReturnType<typeof beatFields>;
+  readonly 'raft.heartbeat': ReturnType<typeof createHeartbeatFields>;
   readonly 'raft.role': { readonly role: string; readonly term: Term };
   readonly 'raft.leader': { readonly leader: NodeId | null; readonly term: Term };
   readonly 'raft.commit': { readonly commit: Index; readonly applied: Index; readonly rev: number };
-  readonly 'raft.snapshot': SnapshotEvent;
+  readonly 'raft.snapshot': SnapshotEventFields;
   readonly 'raft.members': {
     readonly members: readonly Readonly<Record<string, unknown>>[];
     readonly joint: boolean;
@@ -30,16 +30,16 @@ export type EventFields = {
   readonly 'peer.down': { readonly peer: NodeId };
   readonly 'node.start': { readonly version: string };
   readonly 'node.stop': { readonly version: string };
-  readonly 'page.report': Report;
-  readonly 'page.news': News;
-  readonly [past: PastTopic]: News;
+  readonly 'page.report': NodeReport;
+  readonly 'page.news': TimelineUpdate;
+  readonly [backlog: BacklogTopic]: TimelineUpdate;
   readonly [key: KeyTopic]: KeyChange;
   readonly [prefix: BatchTopic]: BatchFields;
-  readonly [prefix: MarkTopic]: MarkFields;
+  readonly [prefix: ProgressTopic]: ProgressFields;
 };
 
 /** A snapshot was taken of this node, sent to another, received from one, or is in use now. */
-export type SnapshotEvent = {
+export type SnapshotEventFields = {
   readonly kind: 'taken' | 'sent' | 'received' | 'installed';
   readonly index: Index;
   readonly bytes: number;
@@ -48,18 +48,19 @@ export type SnapshotEvent = {
 };
 
 export type KeyTopic = `kv.${string}`;
-export type MarkTopic = `mark.${string}`;
+export type ProgressTopic = `mark.${string}`;
 /** `batch.`, the length of a prefix of keys in bytes, a dot, and the prefix. */
 export type BatchTopic = `batch.${number}.${string}`;
 export type Topic = keyof EventFields;
 
-export type KeyChange = { readonly rev: number; readonly key: string; readonly after?: After } & (
-  | { readonly value: Raw }
-  | { readonly deleted: true }
-);
+export type KeyChange = {
+  readonly rev: number;
+  readonly key: string;
+  readonly after?: PreviousRevs;
+} & ({ readonly value: Raw } | { readonly deleted: true });
 
 /** For each watched prefix, by its length in bytes: since when no other such key has changed. */
-export type After = readonly (readonly [prefixBytes: number, rev: number])[];
+export type PreviousRevs = readonly (readonly [prefixBytes: number, rev: number])[];
 
 /** The changes of keys with a prefix, as `changes` has them: all that there are above `after` and up to `rev`. */
 export type BatchFields = {
@@ -69,7 +70,7 @@ export type BatchFields = {
 };
 
 /** How far a node is: above `last` and up to `rev` there is no change of a key with the prefix. */
-export type MarkFields = {
+export type ProgressFields = {
   readonly rev: number;
   readonly last: number;
   /** When the next mark of the same prefix is due, in ms; a busy node may be late. */
@@ -80,103 +81,118 @@ export type MarkFields = {
   readonly history?: number;
 };
 
-export const MARK = 'mark.';
-export const CHANGE = 'kv.';
-export const BATCH = 'batch.';
+export const PROGRESS_TOPIC_PREFIX = 'mark.';
+export const KEY_TOPIC_PREFIX = 'kv.';
+export const BATCH_TOPIC_PREFIX = 'batch.';
 
 /** Where a node tells how far it is with keys that start with `prefix`, if somebody subscribes. */
-export function markTopic(prefix: string): MarkTopic {
-  return `${MARK}${prefix}`;
+export function progressTopic(prefix: string): ProgressTopic {
+  return `${PROGRESS_TOPIC_PREFIX}${prefix}`;
 }
 
 /** Many changes at once. The length keeps those apart who watch keys and some of these. */
 export function batchTopic(prefix: string): BatchTopic {
-  return `${BATCH}${Buffer.byteLength(prefix)}.${prefix}`;
+  return `${BATCH_TOPIC_PREFIX}${Buffer.byteLength(prefix)}.${prefix}`;
 }
 
-export function batchPrefix(topic: string): string | null {
-  const prefix = topic.slice(topic.indexOf('.', BATCH.length) + 1);
+export function parseBatchTopic(topic: string): string | null {
+  const prefix = topic.slice(topic.indexOf('.', BATCH_TOPIC_PREFIX.length) + 1);
   return batchTopic(prefix) === topic ? prefix : null;
 }
 
 /** What every event has: who publishes, when (ms since the epoch), and the how manieth it is. */
-export type Stamp = { readonly node: NodeId; readonly at: number; readonly seq: number };
+export type EventHeader = { readonly node: NodeId; readonly at: number; readonly seq: number };
 
 /** The topic of changes of `key`. Subscribing to it takes in all keys that start so. */
 export function keyTopic(key: string): KeyTopic {
-  return `${CHANGE}${key}`;
+  return `${KEY_TOPIC_PREFIX}${key}`;
 }
 
-export function encodeEvent(event: Stamp & Readonly<Record<string, unknown>>): Buffer {
-  return packForAll(event);
+export function encodeEvent(event: EventHeader & Readonly<Record<string, unknown>>): Buffer {
+  return packPortable(event);
 }
 
 export type DecodedEvent = {
   readonly topic: string;
-  readonly event: Stamp & Readonly<Record<string, unknown>>;
+  readonly event: EventHeader & Readonly<Record<string, unknown>>;
 };
 
-const STAMP = is.record<Stamp>({ node: is.node, at: is.index, seq: is.index });
+const EVENT_HEADER = is.record<EventHeader>({ node: is.node, at: is.index, seq: is.index });
 
 /** Reads an event, or says why it is none. Values come as `unpack` says. */
 export function decodeEvent(topic: Uint8Array, body: Uint8Array): DecodedEvent | string {
   const event = unpackMap(body);
   if (typeof event === 'string') return event;
   const { node, at, seq } = event;
-  const stamp = is.valueOrFault(STAMP, new is.Fields([node, at, seq]));
-  if (typeof stamp === 'string') return `an event where ${stamp}`;
+  const header = is.tryDecodeFields(EVENT_HEADER, new is.FieldReader([node, at, seq]));
+  if (typeof header === 'string') return `an event where ${header}`;
   return { topic: Buffer.from(topic).toString('utf8'), event: event as DecodedEvent['event'] };
 }
 
 /** A beat as an event: whose it is, and a checksum, because peers commit by it. */
-export function beatFields(
+export function createHeartbeatFields(
   { term, commit, round }: Message<'Heartbeat'>,
-  { node, cluster, incarnation }: Identity,
+  { node, cluster, incarnation }: NodeIdentity,
 ) {
-  const check = sumOf(cluster, [node, incarnation, term, round, commit.index, commit.term]);
+  const check = computeChecksum(cluster, [
+    node,
+    incarnation,
+    term,
+    round,
+    commit.index,
+    commit.term,
+  ]);
   const { index, term: commitTerm } = commit;
   return { term, leader: node, round, commit: index, commitTerm, cluster, incarnation, check };
 }
 
 /** CRC-32 of the numbers as float64, and the name of the cluster behind them. */
-function sumOf(cluster: string, numbers: readonly number[]): number {
-  const summed = Buffer.concat([Buffer.alloc(numbers.length * 8), Buffer.from(cluster)]);
-  for (const [i, number] of numbers.entries()) summed.writeDoubleBE(number, i * 8);
-  return checksum(summed);
+function computeChecksum(cluster: string, numbers: readonly number[]): number {
+  const bytes = Buffer.concat([Buffer.alloc(numbers.length * 8), Buffer.from(cluster)]);
+  for (const [i, number] of numbers.entries()) bytes.writeDoubleBE(number, i * 8);
+  return checksum(bytes);
 }
 
-export type Beat = {
+export type PeerHeartbeat = {
   readonly from: NodeId;
   readonly incarnation: number;
   readonly heartbeat: Message<'Heartbeat'>;
 };
 
 /** Reads a beat of another node of our cluster that can be true, or says what is wrong. */
-export function decodeBeat(topic: Uint8Array, body: Uint8Array, identity: Identity): Beat | string {
-  if (Buffer.compare(topic, HEARTBEAT_BYTES) !== 0) return 'an event that is no beat';
-  if (body.length > BEAT_BYTES_MAX) return `a beat of ${body.length} bytes`;
+export function decodeHeartbeat(
+  topic: Uint8Array,
+  body: Uint8Array,
+  identity: NodeIdentity,
+): PeerHeartbeat | string {
+  if (Buffer.compare(topic, HEARTBEAT_TOPIC_BYTES) !== 0) return 'an event that is no beat';
+  if (body.length > HEARTBEAT_BYTES_MAX) return `a beat of ${body.length} bytes`;
   const event = unpackMap(body);
   if (typeof event === 'string') return `a beat that is no event: ${event}`;
   const { cluster, leader, incarnation, term, round, commit, commitTerm, check } = event;
   if (cluster !== identity.cluster) {
-    return `a beat of cluster ${shown(cluster)}, where this is ${shown(identity.cluster)}`;
+    return `a beat of cluster ${quote(cluster)}, where this is ${quote(identity.cluster)}`;
   }
   const fields = [check, leader, incarnation, term, commit, commitTerm, round];
-  const read = is.valueOrFault(BEAT, new is.Fields(fields));
-  if (typeof read === 'string') return `a beat where ${read}`;
-  const { check: sum, leader: from, incarnation: life } = read;
-  const heartbeat = { kind: 'Heartbeat', ...read.heartbeat } as const;
+  const decoded = is.tryDecodeFields(HEARTBEAT_EVENT, new is.FieldReader(fields));
+  if (typeof decoded === 'string') return `a beat where ${decoded}`;
+  const { check: actual, leader: from, incarnation: senderIncarnation } = decoded;
+  const heartbeat = { kind: 'Heartbeat', ...decoded.heartbeat } as const;
   if (from === identity.node) return `a beat of server ${from}, which is this one`;
-  const { check: expected } = beatFields(heartbeat, { ...identity, node: from, incarnation: life });
-  if (sum !== expected) return 'a beat with a wrong checksum';
-  return { from, incarnation: life, heartbeat };
+  const { check: expected } = createHeartbeatFields(heartbeat, {
+    ...identity,
+    node: from,
+    incarnation: senderIncarnation,
+  });
+  if (actual !== expected) return 'a beat with a wrong checksum';
+  return { from, incarnation: senderIncarnation, heartbeat };
 }
 
-const BEAT = is.record({
+const HEARTBEAT_EVENT = is.record({
   check: is.u32,
   leader: is.node,
-  incarnation: is.token,
-  heartbeat: HEARTBEAT_SHAPE,
+  incarnation: is.safeUint,
+  heartbeat: HEARTBEAT_CODEC,
 });
-const HEARTBEAT_BYTES = Buffer.from(HEARTBEAT);
-const BEAT_BYTES_MAX = 1024;
+const HEARTBEAT_TOPIC_BYTES = Buffer.from(HEARTBEAT_TOPIC);
+const HEARTBEAT_BYTES_MAX = 1024;

@@ -1,9 +1,9 @@
-const SHOWN_CHARACTERS_MAX = 40;
+const QUOTED_CHARACTERS_MAX = 40;
 
 /** A value from a stranger, for a message: printable, on one line and short. */
-export function shown(value: unknown): string {
+export function quote(value: unknown): string {
   if (typeof value !== 'string')
     return typeof value === 'number' ? `${value}` : `a ${typeof value}`;
-  const quoted = JSON.stringify(value.slice(0, SHOWN_CHARACTERS_MAX));
-  return value.length > SHOWN_CHARACTERS_MAX ? `${quoted}…` : quoted;
+  const quoted = JSON.stringify(value.slice(0, QUOTED_CHARACTERS_MAX));
+  return value.length > QUOTED_CHARACTERS_MAX ? `${quoted}…` : quoted;
 }

@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
 import type { Config } from '../../config/schema.ts';
-import type { Identity } from '../protocol/peer/envelope.ts';
+import type { NodeIdentity } from '../protocol/peer/envelope.ts';
 import { type Snapshot, snapshotConfiguration } from '../raft/log/snapshot.ts';
 import { bootstrapConfiguration } from '../raft/membership/quorum.ts';
 import type { RaftSettings } from '../raft/settings.ts';
@@ -30,7 +30,7 @@ const TAIL_BYTES_MAX = 4 << 20;
 /** The inputs from which a node is assembled, in either runtime. */
 export type Ground = {
   readonly config: Config;
-  readonly identity: Identity;
+  readonly identity: NodeIdentity;
   readonly logger: Logger;
   readonly directory: DataDirectory;
   /** A custom state machine, as a function or the module that exports it; null for the built-in one. */

@@ -1,11 +1,11 @@
 import type { Config } from '../../config/schema.ts';
-import type { Identity } from '../protocol/peer/envelope.ts';
+import type { NodeIdentity } from '../protocol/peer/envelope.ts';
 import type { Index, Member, Millis, NodeId } from '../raft/types.ts';
 import type { LogStore } from '../storage/log-store.ts';
 import type { SnapshotStore } from '../storage/snapshot/store.ts';
 import type { Digesting, StateMachine } from '../storage/state-machine.ts';
-import type { AccessCounts } from '../transport/auth-metrics.ts';
-import type { LoopNetwork, ServiceNetwork } from '../transport/network.ts';
+import type { AuthMetrics } from '../transport/auth-metrics.ts';
+import type { RaftNetwork, ServiceNetwork } from '../transport/network.ts';
 import type { Logger } from '../util/logger.ts';
 import type { PageDoor } from './dashboard/auth.ts';
 import type { Reporter } from './dashboard/reporter.ts';
@@ -23,7 +23,7 @@ export type World = LoopWorld & ServiceWorld;
 
 /** What lies outside Raft's own loop: peers, the log, watchers. */
 export type LoopWorld = CommonWorld & {
-  readonly network: LoopNetwork;
+  readonly network: RaftNetwork;
   readonly log: LogStore;
   /** How far the state machine is, what snapshots need of it, and from whose it differs. */
   readonly machine: Pick<StateMachine, 'applied' | 'rev' | 'copy' | 'install'> & Differing;
@@ -71,12 +71,12 @@ type Differing = { readonly digests?: Pick<Digesting, 'differing'> | undefined }
 type CommonWorld = {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly identity: Identity;
+  readonly identity: NodeIdentity;
   readonly limits: Limits;
   /** What was done for clients, for the metrics. Left out where nobody asks. */
   readonly counts?: ServiceCounts | undefined;
   /** Who was refused, for the metrics. Left out without keys. */
-  readonly accessCounts?: AccessCounts | undefined;
+  readonly accessCounts?: AuthMetrics | undefined;
   readonly version: string;
   /** Of the monotonic clock. */
   readonly startedAt: Millis;

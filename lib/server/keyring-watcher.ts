@@ -1,8 +1,13 @@
 import type { Config } from '../../config/schema.ts';
-import { digestOf, type Keyring, keyWatcher, readKeyring } from '../auth/keyring.ts';
-import { AccessCounts } from '../transport/auth-metrics.ts';
-import type { AccessOptions } from '../transport/authenticator.ts';
-import type { Keyed } from '../transport/network.ts';
+import {
+  computeKeyringDigest,
+  createKeyringPoller,
+  type Keyring,
+  readKeyring,
+} from '../auth/keyring.ts';
+import { AuthMetrics } from '../transport/auth-metrics.ts';
+import type { AuthOptions } from '../transport/authenticator.ts';
+import type { KeyringTarget } from '../transport/network.ts';
 import { ConfigError } from '../util/errors.ts';
 import type { LogFields, Logger } from '../util/logger.ts';
 
@@ -11,8 +16,8 @@ const LOOK_MS = 2000;
 
 /** The keys that a node runs with, as its directory has them from time to time. */
 export class Keys {
-  readonly access: AccessOptions;
-  readonly #look: ReturnType<typeof keyWatcher>;
+  readonly access: AuthOptions;
+  readonly #look: ReturnType<typeof createKeyringPoller>;
   readonly #logger: Logger;
   /** As the directory had them last. */
   keyring: Keyring;
@@ -27,17 +32,17 @@ export class Keys {
     return keys === '' ? null : new Keys(keys, plain, logger);
   }
 
-  constructor(directory: string, plain: AccessOptions['plain'], logger: Logger) {
+  constructor(directory: string, plain: AuthOptions['plain'], logger: Logger) {
     this.#logger = logger;
     this.keyring = readKeyring(directory);
-    this.#look = keyWatcher(directory, this.keyring);
-    this.access = { keyring: this.keyring, plain, counts: new AccessCounts() };
-    this.access.counts.keys = digestOf(this.keyring);
+    this.#look = createKeyringPoller(directory, this.keyring);
+    this.access = { keyring: this.keyring, plain, counts: new AuthMetrics() };
+    this.access.counts.keyringDigest = computeKeyringDigest(this.keyring);
     if (plain !== 'never') logger.warn('access.moving', { plain });
   }
 
   /** Tells `network` of keys that come and go, until `close`. */
-  follow(network: Keyed): void {
+  follow(network: KeyringTarget): void {
     const look = async (): Promise<void> => {
       const found = await this.#look();
       if (this.#isClosed) return;
@@ -46,8 +51,8 @@ export class Keys {
       } else if (found !== null) {
         this.#tell(found);
         this.keyring = found;
-        network.setKeys(found);
-        this.access.counts.keys = digestOf(found);
+        network.setKeyring(found);
+        this.access.counts.keyringDigest = computeKeyringDigest(found);
       }
       this.follow(network);
     };
@@ -70,15 +75,17 @@ export class Keys {
     this.#logger.info('access.keys', fields);
     const { cluster } = this.access.keyring;
     if (cluster.publicKey === keyring.cluster.publicKey) return;
-    const isGone = !keyring.others.some(({ publicKey }) => publicKey === cluster.publicKey);
+    const isGone = !keyring.rotationPairs.some(({ publicKey }) => publicKey === cluster.publicKey);
     if (isGone) this.#logger.error('access.outdated');
     else this.#logger.warn('access.restart');
   }
 }
 
 /** What each client may, and how many keys the cluster has. */
-function rolesIn({ clients, cluster, others }: Keyring): ReadonlyMap<string, string> {
+function rolesIn({ clients, cluster, rotationPairs }: Keyring): ReadonlyMap<string, string> {
   const named = [...clients.values()].map(({ name, role }) => [name, role] as const);
-  const own = [cluster, ...others].map(({ publicKey }) => [`node ${publicKey}`, 'node'] as const);
+  const own = [cluster, ...rotationPairs].map(
+    ({ publicKey }) => [`node ${publicKey}`, 'node'] as const,
+  );
   return new Map([...named, ...own]);
 }

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Output } from '../raft/output.ts';
 import type { RaftStatus } from '../raft/state/status.ts';
 import type { NodeId } from '../raft/types.ts';
-import type { Link } from '../transport/network.ts';
+import type { LinkEvent } from '../transport/network.ts';
 import { type LogFields, type Logger, rateLimited } from '../util/logger.ts';
 import { majority } from '../util/majority.ts';
 import type { LoopWorld } from './context.ts';
@@ -51,12 +51,12 @@ export class StateLogger {
   }
 
   /** Records which peers are connected, which helps to explain a lost leader. */
-  trackLink({ peer, up }: Link): void {
+  trackLink({ peer, up }: LinkEvent): void {
     if (up) this.#connected.add(peer);
     else this.#connected.delete(peer);
   }
 
-  logLink({ peer, up }: Link): void {
+  logLink({ peer, up }: LinkEvent): void {
     if (up) this.#linkLogger.info('peer.up', { peer });
     else this.#linkLogger.warn('peer.down', { peer });
   }

@@ -4,10 +4,10 @@ import type { Subject } from './system-under-test.ts';
 export type { Row, Table, Tables } from '../kv/engine/store.ts';
 export {
   decodeRequest,
-  type Refusal,
+  type ErrorReply as Refusal,
+  errorReply as refuse,
   type Reply,
   type Request,
-  refuse,
 } from '../protocol/client/request.ts';
 export { unpack } from '../protocol/msgpack/decode.ts';
 export { type Entry, payloadOf } from '../raft/log/entry.ts';

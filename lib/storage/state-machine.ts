@@ -1,5 +1,5 @@
-import type { Found } from '../protocol/client/fast-reply.ts';
-import type { Refusal, Reply, Request } from '../protocol/client/request.ts';
+import type { FastGetResult } from '../protocol/client/fast-reply.ts';
+import type { ErrorReply, Reply, Request } from '../protocol/client/request.ts';
 import type { Entry } from '../raft/log/entry.ts';
 import type { EntryId, Index, NodeId } from '../raft/types.ts';
 
@@ -22,7 +22,7 @@ export interface StateMachine {
    * @param version what the cluster has switched on. What an older program would not do like this one has
    *   to be refused below the version that it came with, or nodes would differ while they are upgraded.
    */
-  check(request: Request, version?: number): Refusal | null;
+  check(request: Request, version?: number): ErrorReply | null;
 
   /**
    * Applies committed entries, in order, in one transaction. Of entries that are no commands, a
@@ -51,7 +51,7 @@ export interface StateMachine {
   readonly keys?: Keys | undefined;
 
   /** Answers a read from the state as it is now. */
-  read(request: Request): Reply | Refusal;
+  read(request: Request): Reply | ErrorReply;
 
   /**
    * Writes the whole state down, as it is when it is called, piece by piece: `write` is called again
@@ -81,7 +81,7 @@ export interface Keys {
   /** Of the state as it is now. */
   readonly rev: number;
   /** @returns false if there is no such key; else `found` says all of it, until the machine is asked again. */
-  find(key: Uint8Array, found: Found): boolean;
+  find(key: Uint8Array, found: FastGetResult): boolean;
 }
 
 export type Sizes = { readonly sessions: number; readonly leases: number };
@@ -120,7 +120,7 @@ export type CopiedState = { readonly applied: EntryId; readonly rev: number };
 
 export type Applied = {
   readonly index: Index;
-  readonly reply: Reply | Refusal | null;
+  readonly reply: Reply | ErrorReply | null;
   readonly changes: readonly Change[];
   /**
    * How many writes one after the other this stands for, if more than one: each changed one key, and the replies
@@ -130,7 +130,7 @@ export type Applied = {
 };
 
 /** The reply for whoever asked for the entry at `index`, which is one of those that `applied` stands for. */
-export function replyTo({ index: first, reply }: Applied, index: Index): Reply | Refusal | null {
+export function replyTo({ index: first, reply }: Applied, index: Index): Reply | ErrorReply | null {
   if (index === first || !reply?.ok) return reply;
   return { ...reply, rev: (reply['rev'] as number) + index - first, index };
 }

@@ -17,53 +17,57 @@ const REASONS = [
   /** It ended in the middle; who has no key often goes first. */
   'broken-off',
 ] as const;
-export type Reason = (typeof REASONS)[number];
+export type AuthFailureReason = (typeof REASONS)[number];
 
 /** What is counted, by labels; the place of each is that of its number. */
-const REFUSED = PORTS.flatMap((port) => REASONS.map((reason) => ({ port, reason })));
+const HANDSHAKE_LABELS = PORTS.flatMap((port) => REASONS.map((reason) => ({ port, reason })));
 /** `none`: a key that has been taken away. */
-const DENIED = (['read', 'write', 'none'] as const).map((role) => ({ role }));
-const KEYS_AT = REFUSED.length + DENIED.length;
+const DENIAL_LABELS = (['read', 'write', 'none'] as const).map((role) => ({ role }));
+const DIGEST_INDEX = HANDSHAKE_LABELS.length + DENIAL_LABELS.length;
 
 /**
  * Who was refused, counted since the start of the node, and by which keys it goes now; its threads have the same
  * memory.
  */
-export class AccessCounts {
+export class AuthMetrics {
   readonly memory: SharedArrayBuffer;
-  readonly #numbers: BigInt64Array;
+  readonly #counters: BigInt64Array;
 
   /** @param memory of the counts that another thread has made. */
-  constructor(memory = new SharedArrayBuffer((KEYS_AT + 1) * 8)) {
+  constructor(memory = new SharedArrayBuffer((DIGEST_INDEX + 1) * 8)) {
     this.memory = memory;
-    this.#numbers = new BigInt64Array(memory);
+    this.#counters = new BigInt64Array(memory);
   }
 
-  refuse(port: Port, reason: Reason): void {
-    const place = REFUSED.findIndex((one) => one.port === port && one.reason === reason);
-    Atomics.add(this.#numbers, place, 1n);
+  countRejectedHandshake(port: Port, reason: AuthFailureReason): void {
+    const index = HANDSHAKE_LABELS.findIndex(
+      (labels) => labels.port === port && labels.reason === reason,
+    );
+    Atomics.add(this.#counters, index, 1n);
   }
 
-  deny(role: Role | null): void {
-    const place = DENIED.findIndex((one) => one.role === (role ?? 'none'));
-    Atomics.add(this.#numbers, REFUSED.length + place, 1n);
+  countDeniedRequest(role: Role | null): void {
+    const index = DENIAL_LABELS.findIndex((labels) => labels.role === (role ?? 'none'));
+    Atomics.add(this.#counters, HANDSHAKE_LABELS.length + index, 1n);
   }
 
   /** A number that only nodes with the same keys have in common, in hexadecimal (lib/auth/keyring.ts). */
-  get keys(): string {
-    return Atomics.load(this.#numbers, KEYS_AT).toString(16);
+  get keyringDigest(): string {
+    return Atomics.load(this.#counters, DIGEST_INDEX).toString(16);
   }
 
-  set keys(digest: string) {
-    Atomics.store(this.#numbers, KEYS_AT, BigInt(`0x${digest}`));
+  set keyringDigest(digest: string) {
+    Atomics.store(this.#counters, DIGEST_INDEX, BigInt(`0x${digest}`));
   }
 
-  get numbers() {
-    const timesOf = <L>(all: readonly L[], from: number) =>
-      all.map((labels, i) => [labels, Number(Atomics.load(this.#numbers, from + i))] as const);
+  get metrics() {
+    const readCounters = <L>(labelSets: readonly L[], from: number) =>
+      labelSets.map(
+        (labels, i) => [labels, Number(Atomics.load(this.#counters, from + i))] as const,
+      );
     return {
-      raftmq_handshakes_refused_total: timesOf(REFUSED, 0),
-      raftmq_requests_denied_total: timesOf(DENIED, REFUSED.length),
+      raftmq_handshakes_refused_total: readCounters(HANDSHAKE_LABELS, 0),
+      raftmq_requests_denied_total: readCounters(DENIAL_LABELS, HANDSHAKE_LABELS.length),
     } satisfies Numbers;
   }
 }

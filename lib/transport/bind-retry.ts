@@ -8,8 +8,8 @@ import { type Logger, rateLimited } from '../util/logger.ts';
 import { ListenError, type NamedEndpoint } from './listen.ts';
 
 /** Longer than the system remembers a connection that has ended (60 s), and its port with it. */
-const PATIENCE_MS = 90_000;
-const AGAIN_MS = 500;
+const BIND_TIMEOUT_MS = 90_000;
+const RETRY_MS = 500;
 
 /**
  * What `open` gives, tried again while a port cannot be listened on for a reason that passes: the name of
@@ -19,64 +19,64 @@ const AGAIN_MS = 500;
  * @param patienceMs for how long.
  * @throws {TransportError} that says what was in the way.
  */
-export async function openPatiently<T>(
+export async function bindWithRetry<T>(
   open: () => Promise<T>,
   logger: Logger,
-  patienceMs = PATIENCE_MS,
+  timeoutMs = BIND_TIMEOUT_MS,
 ): Promise<T> {
   const limited = rateLimited(logger, { by: ['endpoint'] });
-  const end = performance.now() + patienceMs;
+  const deadline = performance.now() + timeoutMs;
   for (;;) {
     try {
       return await open();
-    } catch (fault) {
-      if (!(fault instanceof ListenError)) throw fault;
-      const reason = await obstacleTo(fault);
-      if (reason === null) throw fault;
-      const { endpoint, setting } = fault.place;
-      if (performance.now() >= end) {
+    } catch (error) {
+      if (!(error instanceof ListenError)) throw error;
+      const reason = await describeTransientError(error);
+      if (reason === null) throw error;
+      const { endpoint, setting } = error.address;
+      if (performance.now() >= deadline) {
         const message = `cannot listen on ${endpoint} (${setting}): ${reason}`;
-        throw new TransportError(message, { cause: fault.cause });
+        throw new TransportError(message, { cause: error.cause });
       }
       limited.warn('listen.waiting', { endpoint, reason });
-      await setTimeout(AGAIN_MS);
+      await setTimeout(RETRY_MS);
     }
   }
 }
 
 /** What is in the way, and would be gone by itself or by the remedy; null if it would not. */
-async function obstacleTo({ place, cause }: ListenError): Promise<string | null> {
-  const { hostname: host, port } = new URL(place.endpoint);
+async function describeTransientError({ address, cause }: ListenError): Promise<string | null> {
+  const { hostname: host, port } = new URL(address.endpoint);
   const { code = '' } = cause as NodeJS.ErrnoException;
   if (code === 'EADDRINUSE') {
-    const isTaken = await isOnlyConnected(Number(port));
+    const isEphemeral = await isUsedByConnectionsOnly(Number(port));
     const reason = `nobody listens there, but a connection from this machine was given port ${port}`;
-    return isTaken ? `${reason}; ${keepFree([port])}` : null;
+    return isEphemeral ? `${reason}; ${formatReserveHint([port])}` : null;
   }
-  if (isAddress(host) || !NAME_TROUBLE.includes(code)) return null;
+  if (isAddress(host) || !NAME_ERROR_CODES.includes(code)) return null;
   const remedy = 'correct the name, or what /etc/hosts or the name server says of it';
   try {
-    return `${host} is ${await addressOf(host)}, which is not on this machine; ${remedy}`;
-  } catch (fault) {
-    const { code: why } = fault as NodeJS.ErrnoException;
-    return `the name ${host} cannot be looked up (${why}); ${remedy}`;
+    return `${host} is ${await resolveHost(host)}, which is not on this machine; ${remedy}`;
+  } catch (error) {
+    const { code: lookupCode } = error as NodeJS.ErrnoException;
+    return `the name ${host} cannot be looked up (${lookupCode}); ${remedy}`;
   }
 }
 
 /** ENODEV is what libzmq makes of a name that it cannot look up. */
-const NAME_TROUBLE = ['ENODEV', 'EADDRNOTAVAIL', 'ENOTFOUND', 'EAI_AGAIN'];
+const NAME_ERROR_CODES = ['ENODEV', 'EADDRNOTAVAIL', 'ENOTFOUND', 'EAI_AGAIN'];
 
-function keepFree(ports: readonly (number | string)[]): string {
-  return `give this node ports below ${outgoingPorts().first}, or have the system keep these free: sysctl net.ipv4.ip_local_reserved_ports=${ports.join(',')}`;
+function formatReserveHint(ports: readonly (number | string)[]): string {
+  return `give this node ports below ${readEphemeralRange().first}, or have the system keep these free: sysctl net.ipv4.ip_local_reserved_ports=${ports.join(',')}`;
 }
 
 /** In hexadecimal: `0: 0100007F:9FC7 00000000:0000 0A`, place, local address, the other one, state. */
 const CONNECTION = /^ *\d+: [\dA-F]+:([\dA-F]{4}) \S+ ([\dA-F]{2})/gm;
-const LISTENS = '0A';
+const LISTEN = '0A';
 const ESTABLISHED = '01';
 
 /** The states of all that has one of these ports, for each port; nothing where the system does not tell. */
-async function statesAt(ports: readonly number[]): Promise<readonly (readonly string[])[]> {
+async function readTcpStates(ports: readonly number[]): Promise<readonly (readonly string[])[]> {
   const tables = ['/proc/self/net/tcp', '/proc/self/net/tcp6'];
   const texts = await Promise.all(tables.map((path) => readFile(path, 'latin1').catch(() => '')));
   const states = new Map<number, string[]>(ports.map((port) => [port, []]));
@@ -87,15 +87,15 @@ async function statesAt(ports: readonly number[]): Promise<readonly (readonly st
 }
 
 /** True if connections have the port, and nothing listens on it; false where that is not known. */
-export async function isOnlyConnected(port: number): Promise<boolean> {
-  const [states = []] = await statesAt([port]);
-  return states.length > 0 && !states.includes(LISTENS);
+export async function isUsedByConnectionsOnly(port: number): Promise<boolean> {
+  const [states = []] = await readTcpStates([port]);
+  return states.length > 0 && !states.includes(LISTEN);
 }
 
 /** How many have connected to each of these ports; nothing where the system does not tell. */
-export async function connectionsTo(ports: readonly number[]): Promise<readonly number[]> {
-  const all = await statesAt(ports);
-  return all.map((states) => states.filter((state) => state === ESTABLISHED).length);
+export async function countConnections(ports: readonly number[]): Promise<readonly number[]> {
+  const statesByPort = await readTcpStates(ports);
+  return statesByPort.map((states) => states.filter((state) => state === ESTABLISHED).length);
 }
 
 /**
@@ -103,58 +103,59 @@ export async function connectionsTo(ports: readonly number[]): Promise<readonly 
  * because the name of this machine stands for the machine itself, as Debian sets it up (`127.0.1.1` in /etc/hosts); or
  * if whoever does may do everything.
  */
-export async function warnOfPorts(
-  places: readonly NamedEndpoint[],
-  isLocked: boolean,
+export async function warnAboutEndpoints(
+  endpoints: readonly NamedEndpoint[],
+  isAuthenticated: boolean,
   logger: Logger,
 ): Promise<void> {
-  const ports = outgoingAmong(places);
+  const ports = findEphemeralPorts(endpoints);
   if (ports.length > 0) {
-    logger.warn('ports.outgoing', { ports: ports.join(', '), remedy: keepFree(ports) });
+    logger.warn('ports.outgoing', { ports: ports.join(', '), remedy: formatReserveHint(ports) });
   }
-  const looked = new Set<string>();
-  let isTold = isLocked;
-  for (const { endpoint } of places) {
+  const checkedHosts = new Set<string>();
+  let skipOpenWarning = isAuthenticated;
+  for (const { endpoint } of endpoints) {
     const host = new URL(endpoint).hostname;
-    if (looked.has(host)) continue;
-    looked.add(host);
+    if (checkedHosts.has(host)) continue;
+    checkedHosts.add(host);
     // it was known a moment ago; if it is not any more there is nothing to say
-    const address = isAddress(host) ? host : await addressOf(host).catch(() => null);
+    const address = isAddress(host) ? host : await resolveHost(host).catch(() => null);
     if (address?.startsWith('127.') && !isAddress(host) && !/^(.*\.)?localhost\.?$/i.test(host)) {
       logger.warn('listen.loopback', { host, address });
     }
-    if (isTold || address === null || address.startsWith('127.') || address === '[::1]') continue;
+    if (skipOpenWarning || address === null || address.startsWith('127.') || address === '[::1]')
+      continue;
     logger.warn('access.open', { endpoint });
-    isTold = true;
+    skipOpenWarning = true;
   }
 }
 
-async function addressOf(host: string): Promise<string> {
+async function resolveHost(host: string): Promise<string> {
   return (await lookup(host, { family: 4 })).address;
 }
 
 /** Those ports that the system may give to connections. */
-function outgoingAmong(places: readonly NamedEndpoint[]): readonly number[] {
-  const { first, last, reserved } = outgoingPorts();
-  return places
+function findEphemeralPorts(endpoints: readonly NamedEndpoint[]): readonly number[] {
+  const { first, last, reserved } = readEphemeralRange();
+  return endpoints
     .map(({ endpoint }) => Number(new URL(endpoint).port))
     .filter((port) => port >= first && port <= last)
     .filter((port) => !reserved.some(([from, to]) => port >= from && port <= to));
 }
 
 /** The ports that Linux gives to outgoing connections; its default elsewhere, and nothing of it. */
-function outgoingPorts() {
+function readEphemeralRange() {
   const [first = 32_768, last = 0] = (
-    textOf('/proc/sys/net/ipv4/ip_local_port_range').match(/\d+/g) ?? []
+    readOptionalFile('/proc/sys/net/ipv4/ip_local_port_range').match(/\d+/g) ?? []
   ).map(Number);
-  const reserved = textOf('/proc/sys/net/ipv4/ip_local_reserved_ports')
+  const reserved = readOptionalFile('/proc/sys/net/ipv4/ip_local_reserved_ports')
     .split(',')
     .map((range) => range.split('-').map(Number))
     .map(([from = 0, to = from]) => [from, to] as const);
   return { first, last, reserved };
 }
 
-function textOf(path: string): string {
+function readOptionalFile(path: string): string {
   try {
     return readFileSync(path, 'utf8').trim();
   } catch {

@@ -1,43 +1,56 @@
 import { type Context, Router } from 'zeromq';
 import { scanMap } from '../protocol/msgpack/scan.ts';
-import { DEPTH_MAX_AROUND, valueEnd } from '../protocol/msgpack/walk.ts';
+import { MESSAGE_DEPTH_MAX, valueEnd } from '../protocol/msgpack/walk.ts';
 import { type Logger, rateLimited } from '../util/logger.ts';
-import type { Access } from './authenticator.ts';
+import type { Authenticator } from './authenticator.ts';
 import { listenAt } from './listen.ts';
-import type { Addresses, ClientMessage, Network } from './network.ts';
-import { fitToKeep, messages } from './receive.ts';
-import { clientPort, type NetworkLimits } from './sockets.ts';
+import type { ClientMessage, Network, NodeEndpoints } from './network.ts';
+import { detachFrames, receiveMessages } from './receive.ts';
+import { clientPortOptions, type NetworkLimits } from './sockets.ts';
 
-type Opening = {
-  readonly self: Addresses;
+type ClientPortOptions = {
+  readonly self: NodeEndpoints;
   readonly limits: NetworkLimits;
   readonly logger: Logger;
-  readonly keys: Access | null;
+  readonly authenticator: Authenticator | null;
 };
 
 /**
  * Where clients ask and get their replies.
  * @throws {TransportError} if it cannot be bound.
  */
-export function openClientPort(context: Context, { self, limits, logger, keys }: Opening) {
-  const [socket, close] = listenAt(Router, context, clientPort(limits), self, 'client', keys);
+export function openClientPort(
+  context: Context,
+  { self, limits, logger, authenticator }: ClientPortOptions,
+) {
+  const [socket, close] = listenAt(
+    Router,
+    context,
+    clientPortOptions(limits),
+    self,
+    'client',
+    authenticator,
+  );
   const limited = rateLimited(logger, { by: ['reason'] });
   // a client that left does not miss its replies; one that is there and does not read them waits
   // for what is lost now, until its time is up
-  const onRefused = ({ code }: NodeJS.ErrnoException): void => {
+  const onSendError = ({ code }: NodeJS.ErrnoException): void => {
     if (code === 'EHOSTUNREACH') limited.debug('reply.undelivered', { reason: 'gone' });
     else limited.warn('reply.undelivered', { reason: 'full' });
   };
   return {
-    fromClients: messages(socket, (frames) => {
+    fromClients: receiveMessages(socket, (frames) => {
       const message = readClientMessage(frames);
-      if (message === null || !keys?.lock) return message;
+      if (message === null || !authenticator?.serverKeyPair) return message;
       const { client, frames: requests } = message;
-      return { client: { ...client, visitor: keys.visitor(client.route) }, frames: requests };
+      return {
+        client: { ...client, principal: authenticator.findPrincipal(client.route) },
+        frames: requests,
+      };
     }),
     toClient: ({ route, envelope }, frames) => {
       if (socket.closed || frames.length === 0) return;
-      socket.send([route, ...envelope, ...frames]).catch(onRefused);
+      socket.send([route, ...envelope, ...frames]).catch(onSendError);
     },
     close,
   } satisfies Pick<Network, 'fromClients' | 'toClient' | 'close'>;
@@ -45,9 +58,9 @@ export function openClientPort(context: Context, { self, limits, logger, keys }:
 
 /** Routing id, the envelope if there is one, requests. */
 function readClientMessage(received: Buffer[]): ClientMessage | null {
-  const head = requestsAt(received);
+  const head = findFirstRequest(received);
   if (received.length <= head) return null;
-  const kept = fitToKeep(received);
+  const kept = detachFrames(received);
   const envelope = head === 1 ? NO_ENVELOPE : kept.slice(1, head);
   return { client: { route: kept[0] as Buffer, envelope }, frames: kept.slice(head) };
 }
@@ -58,13 +71,13 @@ const NO_ENVELOPE: readonly Buffer[] = [];
  * Behind the first empty frame. One with nothing behind it, or with a request before it, delimits
  * nothing: it is a request without bytes, and refused like any other that is none.
  */
-function requestsAt(received: readonly Buffer[]): number {
-  const empty = received.findIndex((frame, place) => place > 0 && frame.length === 0);
+function findFirstRequest(received: readonly Buffer[]): number {
+  const empty = received.findIndex((frame, index) => index > 0 && frame.length === 0);
   if (empty === -1 || empty === received.length - 1) return 1;
   return received.slice(1, empty).some(isRequest) ? 1 : empty + 1;
 }
 
 function isRequest(frame: Buffer): boolean {
-  const members = scanMap(frame.subarray(0, Math.max(0, valueEnd(frame, 0, DEPTH_MAX_AROUND))));
-  return typeof members !== 'string' && members.has('op');
+  const fields = scanMap(frame.subarray(0, Math.max(0, valueEnd(frame, 0, MESSAGE_DEPTH_MAX))));
+  return typeof fields !== 'string' && fields.has('op');
 }

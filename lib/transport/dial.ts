@@ -1,10 +1,10 @@
 import type { Dealer, Event, EventType, Subscriber } from 'zeromq';
 import type { Hosts } from '../util/hosts.ts';
 import { uninterrupted } from '../util/retry-eintr.ts';
-import { messages, type Source } from './receive.ts';
+import { type MessageSource, receiveMessages } from './receive.ts';
 
 /** How long a connection may take from TCP to the end of the handshake, in ms. */
-export const HANDSHAKE_MS = 3000;
+export const HANDSHAKE_TIMEOUT_MS = 3000;
 
 /**
  * When to give up on a connection that has got so far and goes no further, in ms. ZeroMQ connects
@@ -12,42 +12,42 @@ export const HANDSHAKE_MS = 3000;
  * there does not speak ZMTP, or has the wrong kind of socket, or sent garbage later on. Whoever
  * that was may be gone tomorrow, so we dial again.
  */
-const PATIENCE_MS: Partial<Record<EventType, number>> = {
-  connect: HANDSHAKE_MS + 1000,
+const STALL_TIMEOUT_MS: Partial<Record<EventType, number>> = {
+  connect: HANDSHAKE_TIMEOUT_MS + 1000,
   disconnect: 1000,
 };
 
 /** When to try again if the process may open no more files, in ms. */
-const NO_FILES_MS = 100;
+const REOPEN_DELAY_MS = 100;
 
 /** Why a handshake failed, as ZeroMQ has it: `status` is an answer of whoever listens. */
 export type HandshakeError = { readonly code?: string; readonly status?: number };
 
 /** The keys with which one endpoint is dialled. */
-export type Approach = {
+export type DialStrategy = {
   /** They were taken. */
-  welcomed(): void;
+  onAccepted(): void;
   /** They were not. @returns when to dial again, in ms, with the keys as they are then. */
-  failed(error: HandshakeError, tookMs: number): number | Promise<number>;
+  onRejected(error: HandshakeError, elapsedMs: number): number | Promise<number>;
   /** @returns true if they do not count any more, and others are to be used. */
-  review?(): boolean;
+  refreshCredentials?(): boolean;
 };
 
 export type DialOptions<S> = {
   readonly endpoint: string;
   readonly hosts: Hosts;
   /** Null without keys. */
-  readonly approach: Approach | null;
+  readonly strategy: DialStrategy | null;
   /** A new socket with its options, not connected. */
-  readonly make: () => S;
+  readonly createSocket: () => S;
   /** The connection was made, or lost. */
-  readonly told: (up: boolean) => void;
+  readonly onStateChange: (up: boolean) => void;
   /** Left out, nothing is received. */
-  readonly heard?: (frames: Buffer[]) => void;
+  readonly onMessage?: (frames: Buffer[]) => void;
   /** Nobody was reached, or nobody let us in. It is tried again. */
-  readonly missed?: () => void;
+  readonly onConnectFailure?: () => void;
   /** Something went wrong that has no explanation: a bug. */
-  readonly failed: (reason: unknown) => void;
+  readonly onError: (error: unknown) => void;
 };
 
 /**
@@ -60,13 +60,13 @@ export class Dial<S extends Dealer | Subscriber> {
   /** Null while there is none, as when open files are used up. */
   socket: S | null = null;
   /** In words, why none can be opened. */
-  trouble: string | null = null;
+  openError: string | null = null;
   readonly #options: DialOptions<S>;
   /** Until ZeroMQ's own thread has let go of each socket. */
-  #ending: Promise<void> = Promise.resolve();
+  #released: Promise<void> = Promise.resolve();
   #timer: NodeJS.Timeout | undefined;
   /** When the system had made the connection: the handshake comes after it. */
-  #reachedAtMs = 0;
+  #connectedAtMs = 0;
   #isClosed = false;
 
   constructor(options: DialOptions<S>) {
@@ -77,110 +77,110 @@ export class Dial<S extends Dealer | Subscriber> {
   /** Hangs up, which is told, and dials again with another socket. */
   redial(afterMs = 0): void {
     if (this.#isClosed) return;
-    this.#hangUp();
-    this.#tell(false);
+    this.#disconnect();
+    this.#setUp(false);
     if (afterMs === 0) this.#open();
     else this.#timer = setTimeout(() => this.#open(), afterMs);
   }
 
   /** Other keys may count: dials again if this connection was made with some that do not any more. */
-  review(): void {
-    if (this.#options.approach?.review?.()) this.redial();
+  refreshCredentials(): void {
+    if (this.#options.strategy?.refreshCredentials?.()) this.redial();
   }
 
   /** Resolves when ZeroMQ's own thread has let go of it: a thread that ends before aborts the process. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.up = false;
-    this.#hangUp();
-    await this.#ending;
+    this.#disconnect();
+    await this.#released;
   }
 
-  #hangUp(): void {
+  #disconnect(): void {
     clearTimeout(this.#timer);
     this.socket?.close();
     this.socket = null;
   }
 
   #open(): void {
-    const { endpoint, hosts, make, heard, failed } = this.#options;
+    const { endpoint, hosts, createSocket, onMessage, onError } = this.#options;
     let socket: S | null = null;
     try {
-      const made = make();
-      socket = made;
-      const events = uninterrupted(() => made.events);
-      this.#ending = Promise.all([
-        this.#ending,
-        this.#read<Event>(made, events, (event) => this.#onEvent(event)),
-        heard && this.#read<Buffer[]>(made, made, heard),
+      const created = createSocket();
+      socket = created;
+      const events = uninterrupted(() => created.events);
+      this.#released = Promise.all([
+        this.#released,
+        this.#read<Event>(created, events, (event) => this.#onEvent(event)),
+        onMessage && this.#read<Buffer[]>(created, created, onMessage),
       ]).then(() => {});
-      hosts.connect(made, endpoint);
-      this.socket = made;
-      this.trouble = null;
-    } catch (reason) {
+      hosts.connect(created, endpoint);
+      this.socket = created;
+      this.openError = null;
+    } catch (error) {
       socket?.close();
-      const { code, message } = reason as NodeJS.ErrnoException;
-      this.trouble = `no socket could be opened: ${message}`;
+      const { code, message } = error as NodeJS.ErrnoException;
+      this.openError = `no socket could be opened: ${message}`;
       // others may be closed soon
-      if (code !== 'EMFILE') failed(reason);
-      this.redial(NO_FILES_MS);
+      if (code !== 'EMFILE') onError(error);
+      this.redial(REOPEN_DELAY_MS);
     }
   }
 
   /** Ends when the socket is closed. */
-  async #read<T>(socket: S, source: Source<T>, take: (item: T) => void): Promise<void> {
-    const { failed } = this.#options;
+  async #read<T>(socket: S, source: MessageSource<T>, handle: (item: T) => void): Promise<void> {
+    const { onError } = this.#options;
     try {
-      for await (const item of messages(source, (one) => one)) {
+      for await (const item of receiveMessages(source, (message) => message)) {
         if (socket !== this.socket) continue;
         try {
-          take(item);
-        } catch (reason) {
-          failed(reason);
+          handle(item);
+        } catch (error) {
+          onError(error);
         }
       }
-    } catch (reason) {
-      failed(reason);
-      if (socket === this.socket) this.redial(NO_FILES_MS);
+    } catch (error) {
+      onError(error);
+      if (socket === this.socket) this.redial(REOPEN_DELAY_MS);
     }
   }
 
   #onEvent(event: Event): void {
     clearTimeout(this.#timer);
-    const patienceMs = PATIENCE_MS[event.type];
-    if (patienceMs) this.#timer = setTimeout(() => this.redial(), patienceMs);
+    const timeoutMs = STALL_TIMEOUT_MS[event.type];
+    if (timeoutMs) this.#timer = setTimeout(() => this.redial(), timeoutMs);
     switch (event.type) {
       case 'connect':
-        this.#reachedAtMs = performance.now();
+        this.#connectedAtMs = performance.now();
         break;
       case 'connect:retry':
-        this.#options.missed?.();
-        void this.#follow();
+        this.#options.onConnectFailure?.();
+        void this.#redialIfHostMoved();
         break;
       case 'handshake':
-        this.#options.approach?.welcomed();
-        this.#tell(true);
+        this.#options.strategy?.onAccepted();
+        this.#setUp(true);
         break;
       case 'handshake:error:protocol':
       case 'handshake:error:auth':
       case 'handshake:error:other':
-        this.#learn(event.error).catch(this.#options.failed);
+        this.#onHandshakeError(event.error).catch(this.#options.onError);
         break;
       case 'disconnect':
-        this.#tell(false);
+        this.#setUp(false);
         break;
       default:
     }
   }
 
-  #tell(up: boolean): void {
+  #setUp(up: boolean): void {
     if (up === this.up) return;
     this.up = up;
-    this.#options.told(up);
+    this.#options.onStateChange(up);
   }
 
   /** To where the host is now, if it came back elsewhere. */
-  async #follow(): Promise<void> {
+  async #redialIfHostMoved(): Promise<void> {
     const { socket } = this;
     const { hosts, endpoint } = this.#options;
     const hasMoved = socket !== null && (await hosts.hasMoved(socket, endpoint));
@@ -188,14 +188,14 @@ export class Dial<S extends Dealer | Subscriber> {
   }
 
   /** What answers there does not take these keys, or none: maybe it takes others. */
-  async #learn(error: HandshakeError): Promise<void> {
-    const { approach, missed } = this.#options;
-    if (approach === null) return;
+  async #onHandshakeError(error: HandshakeError): Promise<void> {
+    const { strategy, onConnectFailure } = this.#options;
+    if (strategy === null) return;
     // ZeroMQ would go on by itself, and with the same keys
-    this.#hangUp();
-    const againMs = await approach.failed(error, performance.now() - this.#reachedAtMs);
+    this.#disconnect();
+    const delayMs = await strategy.onRejected(error, performance.now() - this.#connectedAtMs);
     if (this.#isClosed) return;
-    if (this.socket === null) this.redial(againMs);
-    missed?.();
+    if (this.socket === null) this.redial(delayMs);
+    onConnectFailure?.();
   }
 }

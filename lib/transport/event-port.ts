@@ -1,25 +1,25 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Context, XPublisher } from 'zeromq';
-import type { Access } from './authenticator.ts';
+import type { Authenticator } from './authenticator.ts';
 import { ListenError, listenAt } from './listen.ts';
-import type { Addresses } from './network.ts';
-import { messages } from './receive.ts';
-import { EVENT_PORT } from './sockets.ts';
+import type { NodeEndpoints } from './network.ts';
+import { receiveMessages } from './receive.ts';
+import { EVENT_PORT_OPTIONS } from './sockets.ts';
 import { Subscriptions } from './subscriptions.ts';
 
 /** When to listen again where that was not possible, in ms. */
-const AGAIN_MS = 100;
+const RETRY_MS = 100;
 
 /** Where events are published, for whoever has subscribed. */
 export class EventPort {
   readonly #open: () => void;
-  readonly #failed: (reason: unknown) => void;
+  readonly #onError: (error: unknown) => void;
   #socket!: XPublisher;
-  #end!: () => Promise<void>;
+  #closeSocket!: () => Promise<void>;
   /** What anybody wants to hear. */
   subscriptions!: Subscriptions;
   #isClosed = false;
-  #renewing = Promise.resolve();
+  #restarting = Promise.resolve();
 
   /**
    * @param failed the socket cannot be read: a bug.
@@ -27,16 +27,23 @@ export class EventPort {
    */
   constructor(
     context: Context,
-    self: Addresses,
-    failed: (reason: unknown) => void,
-    access: Access | null,
+    self: NodeEndpoints,
+    onError: (error: unknown) => void,
+    authenticator: Authenticator | null,
   ) {
-    this.#failed = failed;
+    this.#onError = onError;
     this.#open = () => {
-      const opened = listenAt(XPublisher, context, EVENT_PORT, self, 'events', access);
-      [this.#socket, this.#end] = opened;
+      const opened = listenAt(
+        XPublisher,
+        context,
+        EVENT_PORT_OPTIONS,
+        self,
+        'events',
+        authenticator,
+      );
+      [this.#socket, this.#closeSocket] = opened;
       this.subscriptions = new Subscriptions();
-      this.#read(this.#socket).catch(failed);
+      this.#read(this.#socket).catch(onError);
     };
     this.#open();
   }
@@ -45,19 +52,19 @@ export class EventPort {
    * Ends the connections of all subscribers, which ZeroMQ cannot do for one of them. Whoever still may comes
    * back at once, and catches up.
    */
-  renew(): void {
-    this.#renewing = this.#renewing.then(() => this.#reopen()).catch(this.#failed);
+  disconnectAll(): void {
+    this.#restarting = this.#restarting.then(() => this.#reopen()).catch(this.#onError);
   }
 
   async #reopen(): Promise<void> {
     if (this.#isClosed) return;
     this.#socket.linger = 0;
-    for (await this.#end(); !this.#isClosed; await pause(AGAIN_MS)) {
+    for (await this.#closeSocket(); !this.#isClosed; await pause(RETRY_MS)) {
       try {
         return this.#open();
-      } catch (reason) {
+      } catch (error) {
         // somebody else has the port, who may have been given it for a connection just now
-        if (!(reason instanceof ListenError)) throw reason;
+        if (!(error instanceof ListenError)) throw error;
       }
     }
   }
@@ -70,15 +77,15 @@ export class EventPort {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    await this.#end();
-    await this.#renewing;
+    await this.#closeSocket();
+    await this.#restarting;
   }
 
   /** Subscriptions come as messages of one frame; others are of somebody who plays with an XSUB. */
   async #read(socket: XPublisher): Promise<void> {
-    const told = messages(socket, ([message, ...more]) =>
+    const received = receiveMessages(socket, ([message, ...more]) =>
       message && more.length === 0 ? message : null,
     );
-    for await (const message of told) this.subscriptions.take(message);
+    for await (const message of received) this.subscriptions.handleMessage(message);
   }
 }

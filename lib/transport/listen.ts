@@ -2,34 +2,37 @@ import type { Context, EventOfType, Observer, Socket } from 'zeromq';
 import { endpointProblem } from '../util/endpoint.ts';
 import { TransportError } from '../util/errors.ts';
 import { uninterrupted } from '../util/retry-eintr.ts';
-import type { Reason } from './auth-metrics.ts';
-import type { Access } from './authenticator.ts';
-import type { Addresses } from './network.ts';
+import type { AuthFailureReason } from './auth-metrics.ts';
+import type { Authenticator } from './authenticator.ts';
+import type { NodeEndpoints } from './network.ts';
 import type { Port } from './ports.ts';
-import { messages } from './receive.ts';
-import { BINDING, make, type SocketType } from './sockets.ts';
+import { receiveMessages } from './receive.ts';
+import { createSocket, LISTENER_OPTIONS, type SocketType } from './sockets.ts';
 
 /** An endpoint and the setting that it comes from, for messages. */
 export type NamedEndpoint = { readonly endpoint: string; readonly setting: string };
 
 /** Where a node has one of its ports. */
-export function placeOf<P extends Port>(node: Pick<Addresses, 'id' | P>, port: P): NamedEndpoint {
+export function namedEndpoint<P extends Port>(
+  node: Pick<NodeEndpoints, 'id' | P>,
+  port: P,
+): NamedEndpoint {
   return { endpoint: node[port], setting: `${port} of node ${node.id}` };
 }
 
 /** The system does not let us listen at `place`. */
 export class ListenError extends TransportError {
-  readonly place: NamedEndpoint;
+  readonly address: NamedEndpoint;
 
-  constructor(place: NamedEndpoint, cause: unknown) {
-    const why = remedy(place, cause as NodeJS.ErrnoException);
-    super(`cannot listen on ${place.endpoint} (${place.setting}): ${why}`, { cause });
-    this.place = place;
+  constructor(address: NamedEndpoint, cause: unknown) {
+    const detail = describeBindError(address, cause as NodeJS.ErrnoException);
+    super(`cannot listen on ${address.endpoint} (${address.setting}): ${detail}`, { cause });
+    this.address = address;
   }
 }
 
 /** A sentence about an endpoint that is none, or null: ZeroMQ takes nonsense without a word. */
-export function problemOf({ endpoint, setting }: NamedEndpoint): string | null {
+export function validateNamedEndpoint({ endpoint, setting }: NamedEndpoint): string | null {
   const problem = endpointProblem(endpoint);
   return problem === null ? null : `${setting}: ${problem}`;
 }
@@ -49,57 +52,66 @@ export function isIpv6(endpoint: string): boolean {
 export function listenAt<S extends Socket>(
   Type: SocketType<S>,
   context: Context,
-  own: Partial<S>,
-  self: Addresses,
+  options: Partial<S>,
+  self: NodeEndpoints,
   port: Port,
-  access: Access | null,
+  authenticator: Authenticator | null,
 ): readonly [socket: S, close: () => Promise<void>] {
-  const place = placeOf(self, port);
-  const problem = problemOf(place);
+  const address = namedEndpoint(self, port);
+  const problem = validateNamedEndpoint(address);
   if (problem !== null) throw new TransportError(problem);
   // With keys the port is for those that have one. Both settings of ZAP are needed: without a domain nobody is asked,
   // and without `enforce` everybody may in when nobody is there to ask.
-  const locked = access?.lock && {
+  const curveOptions = authenticator?.serverKeyPair && {
     curveServer: true,
-    curveSecretKey: access.lock.secretKey,
+    curveSecretKey: authenticator.serverKeyPair.secretKey,
     zapDomain: port,
     zapEnforceDomain: true,
   };
-  const socket = make(Type, context, {
-    ...BINDING,
-    ipv6: isIpv6(place.endpoint),
-    ...own,
-    ...locked,
+  const socket = createSocket(Type, context, {
+    ...LISTENER_OPTIONS,
+    ipv6: isIpv6(address.endpoint),
+    ...options,
+    ...curveOptions,
   });
   try {
     // at once: while `bind` waits, every other call throws EBUSY
-    socket.bindSync(place.endpoint);
-    const ended = access?.lock ? watchStrangers(socket, port, access) : undefined;
-    return [socket, () => closed(socket, ended)];
+    socket.bindSync(address.endpoint);
+    const ended = authenticator?.serverKeyPair
+      ? reportFailedHandshakes(socket, port, authenticator)
+      : undefined;
+    return [socket, () => closeSocket(socket, ended)];
   } catch (cause) {
     socket.close();
-    throw new ListenError(place, cause);
+    throw new ListenError(address, cause);
   }
 }
 
 /** What libzmq calls it when somebody comes without a key, or with one that is for another cluster. */
-const REASONS: Readonly<Record<string, Reason>> = {
+const REASONS: Readonly<Record<string, AuthFailureReason>> = {
   ERR_ZMTP_MECHANISM_MISMATCH: 'no-key',
   ERR_ZMTP_CRYPTOGRAPHIC: 'other-cluster',
 };
 
 /** Tells of those that ZeroMQ itself sends away from a port that needs a key, before anybody is asked (admission.ts). */
-async function watchStrangers(socket: Socket, port: Port, access: Access): Promise<void> {
+async function reportFailedHandshakes(
+  socket: Socket,
+  port: Port,
+  authenticator: Authenticator,
+): Promise<void> {
   const events = uninterrupted(() => socket.events);
-  for await (const event of messages(events, (one) => one)) {
-    if (event.type === 'handshake:error:other') access.refuse(port, 'broken-off');
+  for await (const event of receiveMessages(events, (event) => event)) {
+    if (event.type === 'handshake:error:other') authenticator.reportRejection(port, 'broken-off');
     if (event.type !== 'handshake:error:protocol') continue;
     const { error } = event as EventOfType<'handshake:error:protocol'>;
-    access.refuse(port, REASONS[error.code ?? ''] ?? 'protocol');
+    authenticator.reportRejection(port, REASONS[error.code ?? ''] ?? 'protocol');
   }
 }
 
-function remedy({ endpoint }: NamedEndpoint, { code, message }: NodeJS.ErrnoException): string {
+function describeBindError(
+  { endpoint }: NamedEndpoint,
+  { code, message }: NodeJS.ErrnoException,
+): string {
   switch (code) {
     case 'EADDRINUSE':
       return `the port is in use; stop what listens there (a node or cluster that was started elsewhere? lsof -i ${/:\d+/.exec(endpoint)} tells), or give this node another port`;
@@ -118,19 +130,19 @@ function remedy({ endpoint }: NamedEndpoint, { code, message }: NodeJS.ErrnoExce
  *
  * @param ended for a socket whose events are read already: when there will be no more of them.
  */
-export async function closed(socket: Socket, ended?: Promise<void>): Promise<void> {
+export async function closeSocket(socket: Socket, ended?: Promise<void>): Promise<void> {
   if (socket.closed) return ended;
-  const end = ended ?? lastOf(uninterrupted(() => socket.events));
+  const end = ended ?? drainEvents(uninterrupted(() => socket.events));
   // A socket that is closed does not hold its context any more, and one that is collected tells no end.
-  const needed = { context: socket.context };
-  NEEDED.add(needed);
+  const reference = { context: socket.context };
+  CLOSING_CONTEXTS.add(reference);
   socket.close();
   await end;
-  NEEDED.delete(needed);
+  CLOSING_CONTEXTS.delete(reference);
 }
 
-async function lastOf(events: Observer): Promise<void> {
-  for await (const _ of messages(events, (event) => event));
+async function drainEvents(events: Observer): Promise<void> {
+  for await (const _ of receiveMessages(events, (event) => event));
 }
 
-const NEEDED = new Set<{ readonly context: Context }>();
+const CLOSING_CONTEXTS = new Set<{ readonly context: Context }>();

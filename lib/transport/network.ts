@@ -1,5 +1,5 @@
 import type { Keyring } from '../auth/keyring.ts';
-import type { Visitor } from './authenticator.ts';
+import type { Principal } from './authenticator.ts';
 
 /**
  * One node's sockets, as plain functions and async iterables (docs/zeromq.md).
@@ -23,11 +23,11 @@ export interface Network {
   readonly fromPeers: AsyncIterable<readonly Buffer[]>;
   readonly fromClients: AsyncIterable<ClientMessage>;
   /** Topic and body of each beat that a peer published. Of beats that nobody reads the oldest are dropped. */
-  readonly beats: AsyncIterable<readonly Buffer[]>;
+  readonly heartbeats: AsyncIterable<readonly Buffer[]>;
   /**
    * A link to a peer went up or down; all are down at first. Throws if a socket fails, which is a bug.
    */
-  readonly links: AsyncIterable<Link>;
+  readonly links: AsyncIterable<LinkEvent>;
 
   /**
    * Who is dialled from now on: all of them, and nobody else. A peer that is new, or that has moved,
@@ -35,7 +35,7 @@ export interface Network {
    *
    * @returns a sentence about each endpoint that is none; those peers are left out.
    */
-  setPeers(peers: readonly Peer[]): readonly string[];
+  setPeers(peers: readonly PeerEndpoints[]): readonly string[];
   /**
    * Never waits.
    *
@@ -47,16 +47,16 @@ export interface Network {
    * Never waits. What the client does not take, because it is gone or does not read, is lost; the
    * operator is told, the caller is not: by the time ZeroMQ says so the caller has moved on.
    */
-  toClient(client: Client, frames: readonly Uint8Array[]): void;
+  toClient(client: ClientRoute, frames: readonly Uint8Array[]): void;
   /** True if anyone may have subscribed to a prefix of `topic`: publishing to nobody costs nothing. */
-  wants(topic: string): boolean;
+  hasSubscriber(topic: string): boolean;
   /** True if anyone may have subscribed to a topic that begins with `prefix`. */
-  wantsWithin(prefix: string): boolean;
+  hasSubscriberUnder(prefix: string): boolean;
   /**
    * The prefixes that begin with `start` and that somebody has subscribed to; too many of them are
    * not all told. The same array until something changes.
    */
-  subscribed(start: string): readonly string[];
+  listSubscriptions(start: string): readonly string[];
   /** Drops for subscribers that do not keep up, as PUB does. */
   publish(topic: string, body: Uint8Array): void;
 
@@ -68,13 +68,13 @@ export interface Network {
  * Another node: where it takes mail, and where it publishes its beats. `id` names the link to it:
  * its own id, or any other number that no peer has.
  */
-export type Peer = { readonly id: number; readonly peer: string; readonly events: string };
+export type PeerEndpoints = { readonly id: number; readonly peer: string; readonly events: string };
 
 /** A node and the endpoints of its ports, `tcp://HOST:PORT`. */
-export type Addresses = Peer & { readonly client: string };
+export type NodeEndpoints = PeerEndpoints & { readonly client: string };
 
 /** Where replies go. */
-export type Client = {
+export type ClientRoute = {
   readonly route: Buffer;
   /**
    * What stood before the requests, up to an empty frame, and goes back before the replies: a REQ sends
@@ -83,25 +83,26 @@ export type Client = {
    */
   readonly envelope: readonly Buffer[];
   /** Whose key it has. Left out where none is needed: everybody may do everything. */
-  readonly visitor?: Visitor;
+  readonly principal?: Principal;
 };
 
 /** `frames` are the requests, at least one: routing id and envelope removed. They may be kept. */
-export type ClientMessage = { readonly client: Client; readonly frames: readonly Buffer[] };
+export type ClientMessage = { readonly client: ClientRoute; readonly frames: readonly Buffer[] };
 
-export type Link = { readonly peer: number; readonly up: boolean };
+export type LinkEvent = { readonly peer: number; readonly up: boolean };
 
 /** The part of it that Raft itself needs: all but the clients. */
-export type LoopNetwork = Omit<Network, 'fromClients' | 'toClient'>;
+export type RaftNetwork = Omit<Network, 'fromClients' | 'toClient'>;
 
 /** Sockets with keys that come and go. */
-export type Keyed = {
+export type KeyringTarget = {
   /** These keys count from now on; whoever has one that is gone may do nothing more. Without keys of no effect. */
-  setKeys(keyring: Keyring): void;
+  setKeyring(keyring: Keyring): void;
 };
 
 /** The same, with whom it dials. */
-export type ServiceSide = ServiceNetwork & Keyed & { setPeers(peers: readonly Peer[]): void };
+export type ServiceThreadNetwork = ServiceNetwork &
+  KeyringTarget & { setPeers(peers: readonly PeerEndpoints[]): void };
 
 /** The part of it that serves clients; mail to peers passes their requests on, and answers them. */
 export type ServiceNetwork = Pick<

@@ -1,30 +1,39 @@
 import { Context, Router } from 'zeromq';
-import { HEARTBEAT } from '../protocol/events.ts';
+import { HEARTBEAT_TOPIC } from '../protocol/events.ts';
 import type { Logger } from '../util/logger.ts';
-import { Access, type AccessOptions } from './authenticator.ts';
-import { openPatiently, warnOfPorts } from './bind-retry.ts';
+import { Authenticator, type AuthOptions } from './authenticator.ts';
+import { bindWithRetry, warnAboutEndpoints } from './bind-retry.ts';
 import { openClientPort } from './client-port.ts';
-import { Admission, scarceFiles } from './connection-gate.ts';
+import { ConnectionGate, readLowFileLimit } from './connection-gate.ts';
 import { EventPort } from './event-port.ts';
-import { listenAt, placeOf } from './listen.ts';
-import type { Addresses, Keyed, LoopNetwork, Network, ServiceSide } from './network.ts';
+import { listenAt, namedEndpoint } from './listen.ts';
+import type {
+  KeyringTarget,
+  Network,
+  NodeEndpoints,
+  RaftNetwork,
+  ServiceThreadNetwork,
+} from './network.ts';
 import { PeerLinks } from './peer-links.ts';
 import { PORTS } from './ports.ts';
-import { messages } from './receive.ts';
-import { type NetworkLimits, peerPort } from './sockets.ts';
+import { receiveMessages } from './receive.ts';
+import { type NetworkLimits, peerPortOptions } from './sockets.ts';
 
 export type NetworkOptions = {
-  readonly self: Addresses;
+  readonly self: NodeEndpoints;
   readonly limits: NetworkLimits;
   readonly logger: Logger;
   /** How long to wait for a port or a name that is not there yet, in ms; own-ports.ts if left out. */
-  readonly patienceMs?: number;
+  readonly bindTimeoutMs?: number;
   /** Who may come in. Left out without keys: everybody. */
-  readonly access?: AccessOptions | undefined;
+  readonly access?: AuthOptions | undefined;
 };
 
 /** What is opened, who may come in there, and what there is of it already. */
-type Opening = NetworkOptions & { readonly keys: Access | null; readonly parts: Parts };
+type OpenContext = NetworkOptions & {
+  readonly authenticator: Authenticator | null;
+  readonly resources: Resources;
+};
 
 /**
  * Opens a node's sockets. Nobody is dialled before `setPeers`. What keeps a port from being listened on may pass;
@@ -32,122 +41,136 @@ type Opening = NetworkOptions & { readonly keys: Access | null; readonly parts: 
  *
  * @throws {TransportError} if a port cannot be bound or an endpoint is none. Nothing is left open.
  */
-export function openNetwork(options: NetworkOptions): Promise<Network & Keyed> {
-  return openReachable(options, (opening) => {
-    const context = newContext(opening);
-    const loop = openLoop(opening, context);
+export function openNetwork(options: NetworkOptions): Promise<Network & KeyringTarget> {
+  return openAndWarn(options, (setup) => {
+    const context = createContext(setup);
+    const raft = openRaftSockets(setup, context);
     // a crowd of clients that are turned away must not hold up beats in ZeroMQ's own thread
-    const isCrowded = scarceFiles() !== null || opening.keys !== null;
-    const clients = openClientPort(isCrowded ? newContext(opening) : context, opening);
-    return { ...opening.parts.add(clients), ...loop };
+    const needsOwnContext = readLowFileLimit() !== null || setup.authenticator !== null;
+    const clients = openClientPort(needsOwnContext ? createContext(setup) : context, setup);
+    return { ...setup.resources.add(clients), ...raft };
   });
 }
 
 /** The same for a thread that serves no clients. */
-export function openLoopNetwork(options: NetworkOptions): Promise<LoopNetwork & Keyed> {
-  return openReachable(options, (opening) => openLoop(opening, newContext(opening)));
+export function openRaftNetwork(options: NetworkOptions): Promise<RaftNetwork & KeyringTarget> {
+  return openAndWarn(options, (setup) => openRaftSockets(setup, createContext(setup)));
 }
 
 /**
  * The same for a thread that does nothing but serve clients. Its links to peers are its own, and
  * beside those of the loop: what it sends over them and what the loop sends have no order.
  */
-export function openServiceNetwork(options: NetworkOptions): Promise<ServiceSide> {
-  return open(options, (opening) => {
-    const { limits, keys, parts } = opening;
-    const context = newContext(opening);
-    const clients = parts.add(openClientPort(context, opening));
-    const links = parts.add(new PeerLinks(context, limits, keys, false));
+export function openServiceNetwork(options: NetworkOptions): Promise<ServiceThreadNetwork> {
+  return open(options, (setup) => {
+    const { limits, authenticator, resources } = setup;
+    const context = createContext(setup);
+    const clients = resources.add(openClientPort(context, setup));
+    const links = resources.add(new PeerLinks(context, limits, authenticator, false));
     return {
       ...clients,
       links: links.links,
-      setPeers: (all) => void links.set(all),
-      setKeys: (keyring) => {
-        keys?.set(keyring);
-        links.review();
+      setPeers: (peers) => void links.set(peers),
+      setKeyring: (keyring) => {
+        authenticator?.setKeyring(keyring);
+        links.refreshCredentials();
       },
       toPeer: (peer, frames) => links.send(peer, frames),
-      close: parts.close,
+      close: resources.close,
     };
   });
 }
 
-function open<T>(options: NetworkOptions, make: (opening: Opening) => T): Promise<T> {
-  const { access, logger, patienceMs } = options;
-  const keys = access ? new Access(access, logger) : null;
+function open<T>(options: NetworkOptions, create: (setup: OpenContext) => T): Promise<T> {
+  const { access, logger, bindTimeoutMs } = options;
+  const authenticator = access ? new Authenticator(access, logger) : null;
   const attempt = async (): Promise<T> => {
-    const parts = new Parts();
+    const resources = new Resources();
     try {
-      return make({ ...options, keys, parts });
-    } catch (reason) {
-      await parts.close();
-      throw reason;
+      return create({ ...options, authenticator, resources });
+    } catch (error) {
+      await resources.close();
+      throw error;
     }
   };
-  return openPatiently(attempt, logger, patienceMs);
+  return bindWithRetry(attempt, logger, bindTimeoutMs);
 }
 
-async function openReachable<T>(options: NetworkOptions, make: (opening: Opening) => T) {
-  const network = await open(options, make);
-  const places = PORTS.map((port) => placeOf(options.self, port));
-  void warnOfPorts(places, options.access !== undefined, options.logger);
+async function openAndWarn<T>(options: NetworkOptions, create: (setup: OpenContext) => T) {
+  const network = await open(options, create);
+  const endpoints = PORTS.map((port) => namedEndpoint(options.self, port));
+  void warnAboutEndpoints(endpoints, options.access !== undefined, options.logger);
   return network;
 }
 
 /** One for each node, and each of its threads: what several in one process do does not mix. */
-function newContext({ logger, keys, parts }: Opening): Context {
+function createContext({ logger, authenticator, resources }: OpenContext): Context {
   const context = new Context();
   context.blocky = false;
-  const filesMax = scarceFiles();
-  if (filesMax !== null || keys !== null) {
-    parts.add(new Admission(context, filesMax, logger, undefined, keys));
+  const filesMax = readLowFileLimit();
+  if (filesMax !== null || authenticator !== null) {
+    resources.add(new ConnectionGate(context, filesMax, logger, undefined, authenticator));
   }
   return context;
 }
 
-function openLoop({ self, limits, keys, parts }: Opening, context: Context): LoopNetwork & Keyed {
-  const [mailPort, close] = listenAt(Router, context, peerPort(limits), self, 'peer', keys);
-  parts.add({ close });
-  const links = parts.add(new PeerLinks(context, limits, keys));
-  const events = parts.add(new EventPort(context, self, links.fail, keys));
+function openRaftSockets(
+  { self, limits, authenticator, resources }: OpenContext,
+  context: Context,
+): RaftNetwork & KeyringTarget {
+  const [peerSocket, close] = listenAt(
+    Router,
+    context,
+    peerPortOptions(limits),
+    self,
+    'peer',
+    authenticator,
+  );
+  resources.add({ close });
+  const links = resources.add(new PeerLinks(context, limits, authenticator));
+  const events = resources.add(new EventPort(context, self, links.fail, authenticator));
   // the key of a node may have been taken away while it is connected
-  const isTaken = (route: Buffer): boolean => !keys?.lock || keys.isNode(route);
+  const isAuthorized = (route: Buffer): boolean =>
+    !authenticator?.serverKeyPair || authenticator.isNode(route);
   return {
-    fromPeers: messages(mailPort, ([route, ...frames]) =>
-      frames.length > 0 && isTaken(route as Buffer) ? frames : null,
+    fromPeers: receiveMessages(peerSocket, ([route, ...frames]) =>
+      frames.length > 0 && isAuthorized(route as Buffer) ? frames : null,
     ),
-    beats: links.beats,
+    heartbeats: links.heartbeats,
     links: links.links,
-    setPeers: (all) => links.set(all),
-    setKeys: (keyring) => {
-      if (keys?.set(keyring)) events.renew();
-      links.review();
+    setPeers: (peers) => links.set(peers),
+    setKeyring: (keyring) => {
+      if (authenticator?.setKeyring(keyring)) events.disconnectAll();
+      links.refreshCredentials();
     },
     toPeer: (peer, frames) => links.send(peer, frames),
     // beats are always wanted: peers are there to hear them, whatever others cancel
-    wants: (topic) => topic === HEARTBEAT || events.subscriptions.wants(topic),
-    wantsWithin: (prefix) => events.subscriptions.wantsWithin(prefix),
-    subscribed: (start) => events.subscriptions.startingWith(start),
+    hasSubscriber: (topic) =>
+      topic === HEARTBEAT_TOPIC || events.subscriptions.hasSubscriber(topic),
+    hasSubscriberUnder: (prefix) => events.subscriptions.hasSubscriberUnder(prefix),
+    listSubscriptions: (start) => events.subscriptions.startingWith(start),
     publish: (topic, body) => events.publish(topic, body),
-    close: parts.close,
+    close: resources.close,
   };
 }
 
-type Part = { close(): Promise<void> };
+type Closable = { close(): Promise<void> };
 
 /** What a network consists of, closed together: each may take its time to say its last words. */
-class Parts {
-  readonly #parts: Part[] = [];
+class Resources {
+  readonly #resources: Closable[] = [];
   #closing: Promise<void> | null = null;
 
-  add<T extends Part>(part: T): T {
-    this.#parts.push(part);
-    return part;
+  add<T extends Closable>(resource: T): T {
+    this.#resources.push(resource);
+    return resource;
   }
 
   /** At any time, and more than once. */
   readonly close = (): Promise<void> => {
-    this.#closing ??= Promise.all(this.#parts.map((part) => part.close())).then(() => {});
+    this.#closing ??= Promise.all(this.#resources.map((resource) => resource.close())).then(
+      () => {},
+    );
     return this.#closing;
   };
 }

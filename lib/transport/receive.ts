@@ -1,5 +1,5 @@
 /** A socket that receives, or an observer of one. */
-export type Source<M> = { readonly closed: boolean; receive(): Promise<M> };
+export type MessageSource<M> = { readonly closed: boolean; receive(): Promise<M> };
 
 /**
  * The messages of `socket`, as `read` makes them; those it makes nothing of are left out. Ends when
@@ -9,30 +9,30 @@ export type Source<M> = { readonly closed: boolean; receive(): Promise<M> };
  * fill up to its high-water mark, and then TCP slow down whoever sends. For one consumer; a second
  * would be told EBUSY.
  */
-export function messages<M, T>(
-  socket: Source<M>,
+export function receiveMessages<M, T>(
+  socket: MessageSource<M>,
   read: (message: M) => T | null,
 ): AsyncIterable<T> {
   // one promise a message besides that of ZeroMQ: `async` would make three of it
   const next = (): Promise<IteratorResult<T>> => {
     try {
-      return socket.receive().then(readNext, ended);
+      return socket.receive().then(readNext, onError);
     } catch (reason) {
-      return Promise.reject(reason).catch(ended);
+      return Promise.reject(reason).catch(onError);
     }
   };
   const readNext = (message: M): IteratorResult<T> | Promise<IteratorResult<T>> => {
     const value = read(message);
     return value === null ? next() : { done: false, value };
   };
-  const ended = (reason: unknown): IteratorResult<T> => {
-    if (socket.closed) return OVER;
+  const onError = (reason: unknown): IteratorResult<T> => {
+    if (socket.closed) return DONE;
     throw reason;
   };
   return { [Symbol.asyncIterator]: () => ({ next }) };
 }
 
-const OVER: IteratorReturnResult<undefined> = { done: true, value: undefined };
+const DONE: IteratorReturnResult<undefined> = { done: true, value: undefined };
 
 /** ZeroMQ reads this much at a time from a connection; larger frames get memory of their own. */
 const BATCH_BYTES = 8192;
@@ -44,7 +44,7 @@ const COPIED_BYTES_MAX = 128;
  * 200 bytes that came alone holds on to the whole batch it was received in: 5000 of them took 46 MB,
  * their copies 6. Frames that came in numbers fill the batches they share, and stay where they are.
  */
-export function fitToKeep(frames: Buffer[]): Buffer[] {
+export function detachFrames(frames: Buffer[]): Buffer[] {
   let shared = 0;
   for (const { length } of frames) if (isShared(length)) shared += length;
   if (shared === 0 || shared >= BATCH_BYTES / 2) return frames;
@@ -63,24 +63,24 @@ function isShared(length: number): boolean {
 }
 
 /** Beats that wait to be read, of all peers together. */
-export const BEATS_WAITING_MAX = 64;
+export const HEARTBEAT_QUEUE_MAX = 64;
 
 /** Values that were pushed, pulled by one consumer: whoever pushes never waits. */
-export class Pushed<T> implements AsyncIterable<T> {
+export class AsyncQueue<T> implements AsyncIterable<T> {
   readonly #max: number;
-  readonly #waiting: { readonly value: T; readonly pulled: () => void }[] = [];
+  readonly #items: { readonly value: T; readonly onPulled: () => void }[] = [];
   #end: { readonly reason: unknown } | null = null;
-  #wake = NOTHING;
+  #wake = NOOP;
 
   /** @param max the oldest are dropped beyond so many that wait. */
   constructor(max = Number.POSITIVE_INFINITY) {
     this.#max = max;
   }
 
-  push(value: T, pulled = NOTHING): void {
+  push(value: T, onPulled = NOOP): void {
     if (this.#end) return;
-    this.#waiting.push({ value, pulled });
-    if (this.#waiting.length > this.#max) this.#waiting.shift();
+    this.#items.push({ value, onPulled });
+    if (this.#items.length > this.#max) this.#items.shift();
     this.#wake();
   }
 
@@ -92,8 +92,8 @@ export class Pushed<T> implements AsyncIterable<T> {
 
   async *[Symbol.asyncIterator](): AsyncGenerator<T, void, undefined> {
     for (;;) {
-      for (let next = this.#waiting.shift(); next; next = this.#waiting.shift()) {
-        next.pulled();
+      for (let next = this.#items.shift(); next; next = this.#items.shift()) {
+        next.onPulled();
         yield next.value;
       }
       if (this.#end?.reason !== undefined) throw this.#end.reason;
@@ -105,4 +105,4 @@ export class Pushed<T> implements AsyncIterable<T> {
   }
 }
 
-const NOTHING = (): void => {};
+const NOOP = (): void => {};

@@ -7,10 +7,10 @@ import {
   Subscriber,
   type XPublisher,
 } from 'zeromq';
-import { HEARTBEAT } from '../protocol/events.ts';
+import { HEARTBEAT_TOPIC } from '../protocol/events.ts';
 import { uninterrupted } from '../util/retry-eintr.ts';
-import type { Way } from './authenticator.ts';
-import { HANDSHAKE_MS } from './dial.ts';
+import type { Credentials } from './authenticator.ts';
+import { HANDSHAKE_TIMEOUT_MS } from './dial.ts';
 import type { Port } from './ports.ts';
 
 /**
@@ -33,11 +33,11 @@ export type NetworkLimits = {
 };
 
 /** Every socket. */
-const COMMON = {
+const COMMON_OPTIONS = {
   // At close what has not left is dropped. The default, -1, would hang for ever.
   linger: 0,
   // Strangers that connect and say nothing.
-  handshakeInterval: HANDSHAKE_MS,
+  handshakeInterval: HANDSHAKE_TIMEOUT_MS,
   // Finds peers that vanished without closing, and keeps firewalls from forgetting the connection:
   // after 2 s without traffic the kernel asks, and gives up after another 3 s. Not ZeroMQ's own
   // heartbeats: they end this process when a peer goes whose messages wait behind a full inbox, for
@@ -50,13 +50,13 @@ const COMMON = {
 } as const;
 
 /** Sockets that bind: after a failover all clients come at once. */
-export const BINDING = { ...COMMON, backlog: 512 } as const;
+export const LISTENER_OPTIONS = { ...COMMON_OPTIONS, backlog: 512 } as const;
 
 /** Sockets that send. With 0 `send` settles at once: it neither waits nor ever throws EBUSY. */
-const SENDING = { sendTimeout: 0 } as const;
+const SENDER_OPTIONS = { sendTimeout: 0 } as const;
 
 /** Mail from peers arrives here; nothing is ever sent from it. */
-export function peerPort({ peerFrameBytes }: NetworkLimits): Partial<Router> {
+export function peerPortOptions({ peerFrameBytes }: NetworkLimits): Partial<Router> {
   return {
     // that wait to be read; then ZeroMQ stops reading, and TCP pushes back
     receiveHighWaterMark: 64,
@@ -67,12 +67,12 @@ export function peerPort({ peerFrameBytes }: NetworkLimits): Partial<Router> {
 }
 
 /** What a node says last, to clients that wait and to watchers, gets so long to leave, in ms. */
-export const FAREWELL_MS = 2000;
+export const LINGER_MS = 2000;
 
-export function clientPort({ clientFrameBytes }: NetworkLimits): Partial<Router> {
+export function clientPortOptions({ clientFrameBytes }: NetworkLimits): Partial<Router> {
   return {
-    ...SENDING,
-    linger: FAREWELL_MS,
+    ...SENDER_OPTIONS,
+    linger: LINGER_MS,
     // Replies that wait for one client. One that leaves so many unread loses the next.
     sendHighWaterMark: 1024,
     // So many, because libzmq 4.3.5 had better not stop reading small ones: if a client with ZMTP heartbeats dies
@@ -89,9 +89,9 @@ export function clientPort({ clientFrameBytes }: NetworkLimits): Partial<Router>
 }
 
 /** Events. XPUB is PUB on the wire, and tells us what anybody subscribes to. */
-export const EVENT_PORT: Partial<XPublisher> = {
-  ...SENDING,
-  linger: FAREWELL_MS,
+export const EVENT_PORT_OPTIONS: Partial<XPublisher> = {
+  ...SENDER_OPTIONS,
+  linger: LINGER_MS,
   // Events that wait for one subscriber; it loses the next. A burst in one trip round the event loop reaches ZeroMQ
   // faster than it can leave, so this is how many changes can be applied at once without a watcher that keeps up
   // having to catch up.
@@ -104,17 +104,21 @@ export const EVENT_PORT: Partial<XPublisher> = {
 };
 
 /** A connection that is to be made: with which pair, which the other side has too, if there are keys. */
-export type Connecting = { readonly context: Context; readonly ipv6: boolean; readonly way: Way };
+export type ConnectOptions = {
+  readonly context: Context;
+  readonly ipv6: boolean;
+  readonly credentials: Credentials;
+};
 
-function connecting({ ipv6, way }: Connecting) {
-  const keyed = way && {
-    curveServerKey: way.publicKey,
-    curvePublicKey: way.publicKey,
-    curveSecretKey: way.secretKey,
+function dialerOptions({ ipv6, credentials }: ConnectOptions) {
+  const curveOptions = credentials && {
+    curveServerKey: credentials.publicKey,
+    curvePublicKey: credentials.publicKey,
+    curveSecretKey: credentials.secretKey,
   };
   return {
-    ...COMMON,
-    ...keyed,
+    ...COMMON_OPTIONS,
+    ...curveOptions,
     connectTimeout: 2000,
     // 50, 100, 200, 200 ...: a node that comes back must be found well within an election timeout,
     // or a leader that needs it hears nothing from it and resigns.
@@ -128,10 +132,10 @@ function connecting({ ipv6, way }: Connecting) {
  * Mail to one peer; nothing ever arrives here. Anonymous: a chosen routing id can be stolen, or end
  * the other process.
  */
-export function peerLink(to: Connecting, { peerMessages }: NetworkLimits): Dealer {
-  return make(Dealer, to.context, {
-    ...connecting(to),
-    ...SENDING,
+export function createPeerSocket(to: ConnectOptions, { peerMessages }: NetworkLimits): Dealer {
+  return createSocket(Dealer, to.context, {
+    ...dialerOptions(to),
+    ...SENDER_OPTIONS,
     // The kernel only asks when nothing is on its way; this is for when something is.
     tcpMaxRetransmitTimeout: 3000,
     // Nothing is queued for a peer that is not there: stale mail would greet it when it returns.
@@ -142,18 +146,18 @@ export function peerLink(to: Connecting, { peerMessages }: NetworkLimits): Deale
     // Only the greeting of ZeroMQ itself, of 41 bytes, or more with keys. The system may connect us to ourselves: if
     // nobody listens yet, and our own end is given that very port. Then the first mail comes back and ends it; with
     // keys the greeting.
-    maxMessageSize: to.way === null ? 64 : 1024,
+    maxMessageSize: to.credentials === null ? 64 : 1024,
   });
 }
 
 /** Beats of one peer, each of which is overtaken by the next one. */
-export function beatFeed(from: Connecting): Subscriber {
-  const socket = make(Subscriber, from.context, {
-    ...connecting(from),
+export function createHeartbeatSocket(from: ConnectOptions): Subscriber {
+  const socket = createSocket(Subscriber, from.context, {
+    ...dialerOptions(from),
     receiveHighWaterMark: 16,
     maxMessageSize: 64 * 1024,
   });
-  socket.subscribe(HEARTBEAT);
+  socket.subscribe(HEARTBEAT_TOPIC);
   return socket;
 }
 
@@ -163,7 +167,7 @@ export type SocketType<S> = new (options: SocketOptions<Socket>) => S;
  * A socket with its options. They are assigned after construction: a constructor that throws over
  * one leaves a process that crashes when it exits.
  */
-export function make<S extends Socket>(
+export function createSocket<S extends Socket>(
   Type: SocketType<S>,
   context: Context,
   options: Partial<S>,
@@ -171,8 +175,8 @@ export function make<S extends Socket>(
   const socket = uninterrupted(() => new Type({ context }));
   try {
     return Object.assign(socket, options);
-  } catch (reason) {
+  } catch (error) {
     socket.close();
-    throw reason;
+    throw error;
   }
 }

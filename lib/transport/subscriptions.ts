@@ -7,9 +7,9 @@ export const PREFIXES_MAX = 10_000;
 
 const SUBSCRIBE = 1;
 const UNSUBSCRIBE = 0;
-const BEYOND_ASCII = /[^\0-\x7f]/;
+const NON_ASCII = /[^\0-\x7f]/;
 
-type Found = { readonly isAny: boolean; readonly texts: readonly string[] };
+type PrefixMatches = { readonly hasAny: boolean; readonly texts: readonly string[] };
 
 /**
  * What the subscribers of an XPUB want. It reports a prefix when the first one subscribes to it and
@@ -25,36 +25,36 @@ export class Subscriptions {
   /** Each length that some of them have: there are few. Null after a change. */
   #lengths: readonly number[] | null = null;
   /** Prefixes that found no place. */
-  #untold = 0;
+  #overflowCount = 0;
   /** Of those that begin with something, what was found since the last change. */
-  readonly #found = new Map<string, Found>();
+  readonly #matchCache = new Map<string, PrefixMatches>();
 
   /** Takes a message that the XPUB received. What is no (un)subscription has no effect. */
-  take(message: Buffer): void {
+  handleMessage(message: Buffer): void {
     const [kind] = message;
     if (message.length > 1 + PREFIX_BYTES_MAX) return;
     const prefix = message.toString('latin1', 1);
     if (kind === SUBSCRIBE && !this.#prefixes.has(prefix)) {
       if (this.#prefixes.size < PREFIXES_MAX) this.#prefixes.add(prefix);
-      else this.#untold += 1;
-    } else if (kind === UNSUBSCRIBE && !this.#prefixes.delete(prefix) && this.#untold > 0) {
-      this.#untold -= 1;
+      else this.#overflowCount += 1;
+    } else if (kind === UNSUBSCRIBE && !this.#prefixes.delete(prefix) && this.#overflowCount > 0) {
+      this.#overflowCount -= 1;
     }
-    this.#found.clear();
+    this.#matchCache.clear();
     this.#lengths = null;
   }
 
   /** True if anyone may have subscribed to a prefix of `topic`. */
-  wants(topic: string): boolean {
-    if (this.#untold > 0) return true;
+  hasSubscriber(topic: string): boolean {
+    if (this.#overflowCount > 0) return true;
     this.#lengths ??= [...new Set([...this.#prefixes].map(({ length }) => length))];
-    const bytes = bytesOf(topic);
+    const bytes = toByteString(topic);
     return this.#lengths.some((length) => this.#prefixes.has(bytes.slice(0, length)));
   }
 
   /** True if anyone may have subscribed to a topic that begins with `start`, which is ASCII. */
-  wantsWithin(start: string): boolean {
-    return this.#find(start).isAny || this.wants(start);
+  hasSubscriberUnder(start: string): boolean {
+    return this.#find(start).hasAny || this.hasSubscriber(start);
   }
 
   /**
@@ -65,18 +65,18 @@ export class Subscriptions {
     return this.#find(start).texts;
   }
 
-  #find(start: string): Found {
-    const known = this.#found.get(start);
-    if (known) return known;
-    const bytes = bytesOf(start);
-    const all = [...this.#prefixes].filter((prefix) => prefix.startsWith(bytes)).sort();
-    const texts = all.map((prefix) => Buffer.from(prefix, 'latin1')).filter(isUtf8);
-    const found = { isAny: all.length > 0, texts: texts.map(String) };
-    this.#found.set(start, found);
-    return found;
+  #find(start: string): PrefixMatches {
+    const cached = this.#matchCache.get(start);
+    if (cached) return cached;
+    const bytes = toByteString(start);
+    const prefixes = [...this.#prefixes].filter((prefix) => prefix.startsWith(bytes)).sort();
+    const texts = prefixes.map((prefix) => Buffer.from(prefix, 'latin1')).filter(isUtf8);
+    const matches = { hasAny: prefixes.length > 0, texts: texts.map(String) };
+    this.#matchCache.set(start, matches);
+    return matches;
   }
 }
 
-function bytesOf(text: string): string {
-  return BEYOND_ASCII.test(text) ? Buffer.from(text).toString('latin1') : text;
+function toByteString(text: string): string {
+  return NON_ASCII.test(text) ? Buffer.from(text).toString('latin1') : text;
 }

@@ -1,5 +1,5 @@
 import { merge, Subject, type Subscription, share, tap } from 'rxjs';
-import type { Mail } from '../../lib/protocol/peer/envelope.ts';
+import type { PeerMessage } from '../../lib/protocol/peer/envelope.ts';
 import type { Millis } from '../../lib/raft/types.ts';
 import type { ServiceWorld } from '../../lib/server/context.ts';
 import type { Decided } from '../../lib/server/output-summary.ts';
@@ -39,7 +39,7 @@ export class ServiceHost {
   readonly logger: Logger;
   readonly #line: Calls<LoopEnd>;
   readonly #close: () => void;
-  readonly #mail$ = new Subject<Mail>();
+  readonly #mail$ = new Subject<PeerMessage>();
   readonly #decided$ = new Subject<Decided>();
   readonly #shutdown = new ShutdownSignal();
   readonly #traffic = new SnapshotTraffic();

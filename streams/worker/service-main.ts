@@ -6,8 +6,8 @@ import { limitsOf } from '../../lib/server/limits.ts';
 import { ServiceCounts } from '../../lib/server/metrics/requests.ts';
 import { importMachine, openKeyValues } from '../../lib/server/open-state-machine.ts';
 import { END, type ServiceOrder, type Serving } from '../../lib/server/worker/messages.ts';
-import { AccessCounts } from '../../lib/transport/auth-metrics.ts';
-import type { ServiceSide } from '../../lib/transport/network.ts';
+import { AuthMetrics } from '../../lib/transport/auth-metrics.ts';
+import type { ServiceThreadNetwork } from '../../lib/transport/network.ts';
 import { openServiceNetwork } from '../../lib/transport/open-network.ts';
 import { Closers } from '../../lib/util/cleanup-stack.ts';
 import { version } from '../../lib/util/version.ts';
@@ -16,7 +16,7 @@ import { ServiceHost } from './service-host.ts';
 const port = parentPort as MessagePort;
 const order = workerData as ServiceOrder;
 const opened = new Closers();
-let network: ServiceSide | null = null;
+let network: ServiceThreadNetwork | null = null;
 let isOver = false;
 
 const service = new ServiceHost(port, realClock, () => void close(), {
@@ -27,7 +27,7 @@ const service = new ServiceHost(port, realClock, () => void close(), {
   },
   serve,
   setPeers: (peers) => network?.setPeers(peers),
-  setKeys: (keyring) => network?.setKeys(keyring),
+  setKeys: (keyring) => network?.setKeyring(keyring),
 });
 // our own bugs, and what RxJS reports a tick later
 process.on('uncaughtException', (reason) => {
@@ -39,7 +39,7 @@ async function serve(serving: Serving): Promise<void> {
   const { listens, page, access: shared } = serving;
   const limits = limitsOf(config);
   const self = { id: identity.node, ...listens };
-  const access = shared ? { ...shared, counts: new AccessCounts(shared.counts) } : undefined;
+  const access = shared ? { ...shared, counts: new AuthMetrics(shared.counts) } : undefined;
   const counts = serving.counts ? new ServiceCounts(serving.counts) : undefined;
   if (counts) opened.add({ close: counts.loops.service.watch() });
   opened.add({ close: restIfProcessEnds });

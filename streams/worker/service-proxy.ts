@@ -1,6 +1,6 @@
 import { merge, Subject, share } from 'rxjs';
-import { BATCH, CHANGE } from '../../lib/protocol/events.ts';
-import type { Mail } from '../../lib/protocol/peer/envelope.ts';
+import { BATCH_TOPIC_PREFIX, KEY_TOPIC_PREFIX } from '../../lib/protocol/events.ts';
+import type { PeerMessage } from '../../lib/protocol/peer/envelope.ts';
 import type { Input } from '../../lib/raft/input.ts';
 import type { LoopWorld } from '../../lib/server/context.ts';
 import {
@@ -33,7 +33,12 @@ import type { Service, ServiceSnapshots } from '../service.ts';
 const MAIL_BYTES_MAX = 64 << 20;
 
 /** Mail from desk to desk. */
-const OF_DESKS: ReadonlySet<Mail['kind']> = new Set(['Forward', 'Answer', 'AskIndex', 'Index']);
+const OF_DESKS: ReadonlySet<PeerMessage['kind']> = new Set([
+  'Forward',
+  'Answer',
+  'AskIndex',
+  'Index',
+]);
 
 type Surroundings = Pick<LoopWorld, 'log' | 'network' | 'snapshots' | 'shutdown'>;
 
@@ -151,14 +156,16 @@ export class ServiceProxy implements Recoverable {
 
   #letterOf(decided: Decided): Letter<ServiceEnd> {
     const { network, snapshots } = this.#surroundings;
-    const isWatched = network.wantsWithin(CHANGE) || network.wantsWithin(BATCH);
+    const isWatched =
+      network.hasSubscriberUnder(KEY_TOPIC_PREFIX) ||
+      network.hasSubscriberUnder(BATCH_TOPIC_PREFIX);
     const { traffic = null } = snapshots ?? {};
     const isMoving = traffic?.incoming || traffic?.outgoing.size;
     const said = { ...sealDecided(decided), isWatched, traffic: isMoving ? traffic : null };
     return { name: 'decided', said };
   }
 
-  #onMail(mail: Mail): void {
+  #onMail(mail: PeerMessage): void {
     if (!OF_DESKS.has(mail.kind)) return;
     if (this.line.waitingBytes > MAIL_BYTES_MAX) {
       const reason = 'clients and database are too far behind: what other nodes passed on is lost';

@@ -1,12 +1,12 @@
 import { Worker } from 'node:worker_threads';
 import { realClock } from '../../lib/server/clock.ts';
 import { END, type ServiceOrder } from '../../lib/server/worker/messages.ts';
-import { FAREWELL_MS } from '../../lib/transport/sockets.ts';
+import { LINGER_MS } from '../../lib/transport/sockets.ts';
 import type { Logger } from '../../lib/util/logger.ts';
 import { ServiceProxy } from './service-proxy.ts';
 
 /** So long a process that ends waits for the thread to close its sockets: clients may be reading the last replies. */
-const LAST_MS = FAREWELL_MS + 500;
+const LAST_MS = LINGER_MS + 500;
 
 /** Starts the thread that serves clients and applies entries. Closing its state machine ends it. */
 export async function openServiceThread(order: Omit<ServiceOrder, 'end'>, logger: Logger) {

@@ -7,7 +7,7 @@ import type { Config } from '../../config/schema.ts';
 import type { NodeAddress } from '../../config/values.ts';
 import {
   addClient,
-  makeClusterKeys,
+  createClusterKeys,
   removeKeys,
   switchClusterKeys,
 } from '../../lib/auth/edit-keys.ts';
@@ -22,11 +22,11 @@ const GAP_MS_MAX = 10_000;
 
 test('a cluster under load moves to keys, and to another cluster key, node by node', async (t) => {
   const cluster = await realNodes(t, 3);
-  const here = temporaryDirectory(t);
-  const keys = join(here, 'keys');
-  makeClusterKeys(keys, 'cluster');
-  addClient(keys, 'alice', 'write', { publicFile: null, here });
-  const alice = join(here, 'alice.key_secret');
+  const outputDirectory = temporaryDirectory(t);
+  const keys = join(outputDirectory, 'keys');
+  createClusterKeys(keys, 'cluster');
+  addClient(keys, 'alice', 'write', { publicFile: null, outputDirectory });
+  const alice = join(outputDirectory, 'alice.key_secret');
   const { nodes, data } = cluster.config;
   const connect = (own = nodes): Client => {
     const endpoints = own.map(({ client }) => client);
@@ -65,8 +65,8 @@ test('a cluster under load moves to keys, and to another cluster key, node by no
     said.length = 0;
   };
   said.length = 0;
-  makeClusterKeys(keys, 'next');
-  copyFileSync(join(keys, 'next.key'), join(here, 'next.key'));
+  createClusterKeys(keys, 'next');
+  copyFileSync(join(keys, 'next.key'), join(outputDirectory, 'next.key'));
   await heard(/^access\.keys .*"added"/);
   switchClusterKeys(keys);
   // the last step to keys, and to the other one, at once

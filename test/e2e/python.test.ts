@@ -2,7 +2,7 @@ import { execFile, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { addClient, makeClusterKeys } from '../../lib/auth/edit-keys.ts';
+import { addClient, createClusterKeys } from '../../lib/auth/edit-keys.ts';
 import { realNodes } from '../support/in-process-cluster.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 import { started } from '../unit/cli/process.ts';
@@ -110,15 +110,15 @@ for kind in zmq.REQ, zmq.DEALER:
     print(msgpack.unpackb(socket.recv_multipart()[-1])["value"])`;
 
 test('comes in with a key, as any other program does', python, async (t) => {
-  const here = temporaryDirectory(t);
-  const keys = join(here, 'keys');
-  makeClusterKeys(keys, 'cluster');
-  addClient(keys, 'alice', 'write', { publicFile: null, here });
+  const outputDirectory = temporaryDirectory(t);
+  const keys = join(outputDirectory, 'keys');
+  createClusterKeys(keys, 'cluster');
+  addClient(keys, 'alice', 'write', { publicFile: null, outputDirectory });
   const cluster = await realNodes(t, 1);
   await cluster.stop(1);
   await cluster.boot(1, { access: { keys, plain: 'never' } });
   const endpoint = cluster.config.nodes[0]?.client ?? '';
-  const own = join(here, 'alice.key_secret');
+  const own = join(outputDirectory, 'alice.key_secret');
   const run = promisify(execFile);
   const client = ['examples/python/client.py', '--endpoints', endpoint, '--keys', own];
   await run(PYTHON, [...client, 'put', 'a', '"b"']);

@@ -1,26 +1,32 @@
-import { mapsIn } from '../../lib/protocol/client/multi-request.ts';
+import { splitMaps } from '../../lib/protocol/client/multi-request.ts';
 import { decodeReply } from '../../lib/protocol/client/request.ts';
-import type { Client, ClientMessage, Link, Network, Peer } from '../../lib/transport/network.ts';
-import { Pushed } from '../../lib/transport/receive.ts';
+import type {
+  ClientMessage,
+  ClientRoute,
+  LinkEvent,
+  Network,
+  PeerEndpoints,
+} from '../../lib/transport/network.ts';
+import { AsyncQueue } from '../../lib/transport/receive.ts';
 
 export type Sent = { readonly to: number; readonly frames: readonly Uint8Array[] };
 
 /** Sockets without a network: what is sent is kept for the test, what arrives is put in by it. */
 export class FakeNetwork implements Network {
-  readonly fromPeers = new Pushed<readonly Buffer[]>();
-  readonly fromClients = new Pushed<ClientMessage>();
-  readonly beats = new Pushed<readonly Buffer[]>();
-  readonly links = new Pushed<Link>();
+  readonly fromPeers = new AsyncQueue<readonly Buffer[]>();
+  readonly fromClients = new AsyncQueue<ClientMessage>();
+  readonly heartbeats = new AsyncQueue<readonly Buffer[]>();
+  readonly links = new AsyncQueue<LinkEvent>();
   readonly mail: Sent[] = [];
-  readonly replies: { readonly client: Client; readonly frames: readonly Uint8Array[] }[] = [];
+  readonly replies: { readonly client: ClientRoute; readonly frames: readonly Uint8Array[] }[] = [];
   readonly published: { readonly topic: string; readonly body: Uint8Array }[] = [];
   readonly unreachable = new Set<number>();
   wanted: string | null = '';
   subscriptions: readonly string[] = [];
 
-  readonly peers: Peer[] = [];
+  readonly peers: PeerEndpoints[] = [];
 
-  setPeers(peers: readonly Peer[]): readonly string[] {
+  setPeers(peers: readonly PeerEndpoints[]): readonly string[] {
     this.peers.splice(0, this.peers.length, ...peers);
     return [];
   }
@@ -31,20 +37,20 @@ export class FakeNetwork implements Network {
     return true;
   }
 
-  toClient(client: Client, frames: readonly Uint8Array[]): void {
+  toClient(client: ClientRoute, frames: readonly Uint8Array[]): void {
     this.replies.push({ client, frames: [...frames] });
   }
 
-  wants(topic: string): boolean {
+  hasSubscriber(topic: string): boolean {
     return this.wanted !== null && topic.startsWith(this.wanted);
   }
 
-  wantsWithin(prefix: string): boolean {
+  hasSubscriberUnder(prefix: string): boolean {
     const { wanted } = this;
     return wanted !== null && (wanted.startsWith(prefix) || prefix.startsWith(wanted));
   }
 
-  subscribed(start: string): readonly string[] {
+  listSubscriptions(start: string): readonly string[] {
     return this.subscriptions.filter((prefix) => prefix.startsWith(start));
   }
 
@@ -53,14 +59,14 @@ export class FakeNetwork implements Network {
   }
 
   async close(): Promise<void> {
-    for (const pipe of [this.fromPeers, this.fromClients, this.beats, this.links]) pipe.end();
+    for (const pipe of [this.fromPeers, this.fromClients, this.heartbeats, this.links]) pipe.end();
   }
 
   /** Takes the replies sent so far, decoded, as one list. */
   takeReplies(): unknown[] {
     const sent = this.replies.splice(0);
     return sent.flatMap(({ frames }) =>
-      frames.flatMap(mapsIn).map((frame) => {
+      frames.flatMap(splitMaps).map((frame) => {
         const decoded = decodeReply(frame);
         return typeof decoded === 'string' ? decoded : { id: decoded.id, ...decoded.reply };
       }),

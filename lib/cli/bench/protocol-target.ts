@@ -1,11 +1,11 @@
 import { Dealer } from 'zeromq';
 import { Access } from '../../client/auth.ts';
 import { BATCH_MAX } from '../../client/connection.ts';
-import { packed } from '../../protocol/client/multi-request.ts';
+import { packFrames } from '../../protocol/client/multi-request.ts';
 import {
   decodeReplies,
+  type ErrorReply,
   encodeRequest,
-  type Refusal,
   type Reply,
 } from '../../protocol/client/request.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
@@ -75,7 +75,7 @@ async function send(
     encodeRequest(id, op, op === 'put' ? { key, value } : { key }),
   );
   try {
-    await socket.send(packed(frames));
+    await socket.send(packFrames(frames));
   } catch {
     // The connection is down. ZeroMQ sends messages atomically, so none of the requests was sent.
     for (const { id } of requests) onComplete(id, 'NOT_CONNECTED');
@@ -92,7 +92,7 @@ async function receive(socket: Dealer, onComplete: OnComplete): Promise<void> {
 }
 
 /** Returns the error code of a reply, or null. Keys are preloaded, so a missing key is an error. */
-function errorCode(reply: Reply | Refusal): string | null {
+function errorCode(reply: Reply | ErrorReply): string | null {
   if (!reply.ok) return reply.code;
   return 'found' in reply && reply['found'] !== true ? 'NOT_FOUND' : null;
 }

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { makeClusterKeys } from '../../auth/edit-keys.ts';
+import { createClusterKeys } from '../../auth/edit-keys.ts';
 import type { Arguments } from '../arguments.ts';
 import { type Harness, withHarness } from '../bench/harness.ts';
 import { compareInterleaved, type Side } from '../bench/interleaved.ts';
@@ -36,7 +36,7 @@ async function startSide(harness: Harness, { name, runtime, keys, curve }: Varia
   if (runtime !== undefined) settings['runtime'] = runtime;
   if (curve) {
     const keyDirectory = join(harness.directory, 'keys');
-    makeClusterKeys(keyDirectory, 'cluster');
+    createClusterKeys(keyDirectory, 'cluster');
     settings['access.keys'] = keyDirectory;
   }
   const cluster = await harness.startCluster(name, { settings });

@@ -1,9 +1,19 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
-import { addClient, makeClusterKeys, removeKeys, switchClusterKeys } from '../../auth/edit-keys.ts';
-import { inShell, readKeyFile } from '../../auth/key-file.ts';
-import { CLUSTER, digestOf, OTHERS, readKeyring } from '../../auth/keyring.ts';
+import {
+  addClient,
+  createClusterKeys,
+  removeKeys,
+  switchClusterKeys,
+} from '../../auth/edit-keys.ts';
+import { readKeyFile, shellQuote } from '../../auth/key-file.ts';
+import {
+  CLUSTER_KEY_NAME,
+  computeKeyringDigest,
+  ROTATION_KEY_NAMES,
+  readKeyring,
+} from '../../auth/keyring.ts';
 import { connect, RaftmqError } from '../../client/client.ts';
 import { ROLES, type Role } from '../../protocol/client/operations.ts';
 import { refuse } from '../../util/config-errors.ts';
@@ -41,7 +51,7 @@ export async function run(given: Arguments): Promise<number> {
 
 /** @returns 1 unless all nodes go by the same keys as the directory. */
 async function compare(endpoints: readonly string[], access: Config['access']): Promise<number> {
-  const digest = digestOf(readKeyring(access.keys));
+  const digest = computeKeyringDigest(readKeyring(access.keys));
   const ask = async (endpoint: string): Promise<string | null> => {
     await using client = connect({
       endpoints: [endpoint],
@@ -75,14 +85,14 @@ const ACTIONS: Readonly<Record<string, (asked: Asked) => readonly string[]>> = {
   new: ({ directory, isNamed, names, given }) => {
     only(names, 0, 'keys new');
     const isNext = given.options['next'] !== undefined;
-    const files = makeClusterKeys(directory, isNext ? 'next' : CLUSTER);
+    const files = createClusterKeys(directory, isNext ? 'next' : CLUSTER_KEY_NAME);
     if (isNext) {
       return [
         ...files,
         'Copy both to all nodes, and next.key to all clients, beside their keys. Then: raftmq keys switch',
       ];
     }
-    const setting = isNamed ? 'access.keys' : `--access.keys ${inShell(directory)}`;
+    const setting = isNamed ? 'access.keys' : `--access.keys ${shellQuote(directory)}`;
     return [
       ...files,
       `Copy ${directory} to every node, and start each with ${setting}. Whoever has cluster.key_secret is a node.`,
@@ -91,7 +101,7 @@ const ACTIONS: Readonly<Record<string, (asked: Asked) => readonly string[]>> = {
   add: ({ directory, names, given }) => {
     const name = only(names, 1, 'keys add NAME --role ROLE');
     const publicFile = given.options['public'] ?? null;
-    const files = addClient(directory, name, roleOf(given), { publicFile, here: '.' });
+    const files = addClient(directory, name, roleOf(given), { publicFile, outputDirectory: '.' });
     const own = publicFile === null ? [`${name}.key_secret is for ${name} alone.`] : [];
     return [...files, ...own, `${EVERYWHERE} then ${name} may come in, without a restart.`];
   },
@@ -123,11 +133,14 @@ const EVERYWHERE = 'Copy the first to the same place on every node:';
 
 function keysIn(directory: string) {
   const { cluster, clients } = readKeyring(directory);
-  const others = OTHERS.map((name) => ({ name, path: join(directory, `${name}.key_secret`) }))
+  const others = ROTATION_KEY_NAMES.map((name) => ({
+    name,
+    path: join(directory, `${name}.key_secret`),
+  }))
     .filter(({ path }) => existsSync(path))
     .map(({ name, path }) => ({ name, role: 'node', key: readKeyFile(path).publicKey }));
   return [
-    { name: CLUSTER, role: 'node', key: cluster.publicKey },
+    { name: CLUSTER_KEY_NAME, role: 'node', key: cluster.publicKey },
     ...others,
     ...[...clients].map(([key, { name, role }]) => ({ name, role, key })),
   ];

@@ -1,7 +1,7 @@
 import { buffer } from 'node:stream/consumers';
 import { type Client, connect, RaftmqError, type Result } from '../../client/client.ts';
 import type { Changes, Entries, Member, Status } from '../../client/operations.ts';
-import { operationOf } from '../../protocol/client/operations.ts';
+import { findOperation } from '../../protocol/client/operations.ts';
 import { StoredValue } from '../../protocol/client/stored-value.ts';
 import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
 import { printable, REPLACEMENT, spelled } from '../../util/characters.ts';
@@ -60,7 +60,7 @@ function complain({ reply, code }: RaftmqError, { op, args }: Asked, { options }
   const isStale = args['read'] === 'stale';
   let advice = '';
   if (code === 'UNREACHABLE' && !isNamed) advice = `. To start a cluster: ${command('start')}`;
-  else if (code === 'NO_LEADER' && operationOf(op)?.kind === 'read' && !isStale) {
+  else if (code === 'NO_LEADER' && findOperation(op)?.kind === 'read' && !isStale) {
     advice = '. --stale reads what a node has all the same, though it may be old';
   }
   warn(`${head}${advice}`);

@@ -1,7 +1,7 @@
 import type { Change, WatchItem } from '../../client/client.ts';
 import type { Failure } from '../../client/error.ts';
 import type * as Op from '../../client/operations.ts';
-import { type OperationName, operationOf } from '../../protocol/client/operations.ts';
+import { findOperation, type OperationName } from '../../protocol/client/operations.ts';
 import { toText } from '../../protocol/msgpack/to-text.ts';
 import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { distinct, printable, TYPOGRAPHIC_QUOTE } from '../../util/characters.ts';
@@ -18,7 +18,7 @@ export function onOneLine({ head, items }: Shown): string {
 }
 
 export function showReply(op: string, reply: Reply, paint: Paint): Shown {
-  const kind = operationOf(op)?.kind;
+  const kind = findOperation(op)?.kind;
   if (kind === 'change') return showMembership(reply, paint);
   const show = kind === undefined ? undefined : SHOWS[op as OperationName];
   return (show ?? showAll)(reply, paint);

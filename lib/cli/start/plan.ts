@@ -10,7 +10,7 @@ import type { Identity } from '../../storage/data-dir/identity.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { makeDirectory, storageError } from '../../storage/fs/node-disk.ts';
 import { namesIn } from '../../tools/doctor/layout.ts';
-import { isOnlyConnected } from '../../transport/bind-retry.ts';
+import { isUsedByConnectionsOnly } from '../../transport/bind-retry.ts';
 import { ListenError } from '../../transport/listen.ts';
 import { StorageError } from '../../util/errors.ts';
 
@@ -114,7 +114,7 @@ export async function checkPorts(nodes: readonly NodeAddress[]): Promise<void> {
       await once(server.close(), 'close');
     } catch (reason) {
       const { code } = reason as NodeJS.ErrnoException;
-      const isTaken = code === 'EADDRINUSE' && !(await isOnlyConnected(port));
+      const isTaken = code === 'EADDRINUSE' && !(await isUsedByConnectionsOnly(port));
       if (isTaken || code === 'EACCES') throw new ListenError(place, reason);
     }
   }

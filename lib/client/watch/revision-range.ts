@@ -1,5 +1,11 @@
 import { isUint } from '../../protocol/codec.ts';
-import { BATCH, batchPrefix, CHANGE, type DecodedEvent, MARK } from '../../protocol/events.ts';
+import {
+  BATCH_TOPIC_PREFIX,
+  type DecodedEvent,
+  KEY_TOPIC_PREFIX,
+  PROGRESS_TOPIC_PREFIX,
+  parseBatchTopic,
+} from '../../protocol/events.ts';
 import type { Change } from '../operations.ts';
 
 /**
@@ -22,12 +28,14 @@ export function prefixClaims(
   bytes: number,
 ): readonly PrefixClaim[] {
   const { after, rev, last, key, value, deleted, changes } = event;
-  if (topic.startsWith(MARK)) return claimOf(topic.slice(MARK.length), last, rev, [], bytes);
-  if (topic.startsWith(BATCH)) {
+  if (topic.startsWith(PROGRESS_TOPIC_PREFIX))
+    return claimOf(topic.slice(PROGRESS_TOPIC_PREFIX.length), last, rev, [], bytes);
+  if (topic.startsWith(BATCH_TOPIC_PREFIX)) {
     const isSound = Array.isArray(changes) && changes.every(isChange);
-    return isSound ? claimOf(batchPrefix(topic), after, rev, changes, bytes) : [];
+    return isSound ? claimOf(parseBatchTopic(topic), after, rev, changes, bytes) : [];
   }
-  if (!topic.startsWith(CHANGE) || !Array.isArray(after) || typeof key !== 'string') return [];
+  if (!topic.startsWith(KEY_TOPIC_PREFIX) || !Array.isArray(after) || typeof key !== 'string')
+    return [];
   const change = (deleted === true ? { rev, key, deleted } : { rev, key, value }) as Change;
   return after.flatMap((pair: unknown) => {
     const [prefixBytes, before] = Array.isArray(pair) ? pair : [];

@@ -1,5 +1,11 @@
 import { restoreValues } from '../../protocol/client/stored-value.ts';
-import { batchTopic, decodeEvent, keyTopic, MARK, markTopic } from '../../protocol/events.ts';
+import {
+  batchTopic,
+  decodeEvent,
+  keyTopic,
+  PROGRESS_TOPIC_PREFIX,
+  progressTopic,
+} from '../../protocol/events.ts';
 import { endpointProblem } from '../../util/endpoint.ts';
 import type { Access } from '../auth.ts';
 import { EventSource } from '../event-source.ts';
@@ -124,7 +130,7 @@ export class Feed {
   #onEvent(topic: Buffer, body: Buffer): void {
     const decoded = decodeEvent(topic, body);
     if (typeof decoded === 'string') return; // it is no event of ours
-    if (decoded.topic.startsWith(MARK)) this.#onMark(decoded.event);
+    if (decoded.topic.startsWith(PROGRESS_TOPIC_PREFIX)) this.#onMark(decoded.event);
     if (!this.#isOurs) return;
     if (this.#options.rawValues) restoreValues(decoded.event, body);
     for (const claimed of prefixClaims(decoded, body.length)) {
@@ -134,7 +140,7 @@ export class Feed {
 
   /** The marks of longer prefixes come along with those of `prefix`. */
   #topicsOf(prefix: string): readonly string[] {
-    const topics = [markTopic(prefix), batchTopic(prefix)];
+    const topics = [progressTopic(prefix), batchTopic(prefix)];
     return this.#isPlain ? [...topics, keyTopic(prefix)] : topics;
   }
 

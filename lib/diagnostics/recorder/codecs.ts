@@ -2,7 +2,7 @@ import * as is from '../../protocol/codec.ts';
 import { OPCODES } from '../../protocol/peer/envelope.ts';
 import {
   CONFIGURATION,
-  shapesOfMessages,
+  createRaftMessageCodecs,
   SNAPSHOT as UNNAMED,
   withConfigurationIndex,
 } from '../../protocol/peer/raft-messages.ts';
@@ -22,16 +22,16 @@ import { CHANGES } from './membership-changes.ts';
  */
 
 /** A snapshot that is there; one on its way has the fields of the wire. */
-const SNAPSHOT: is.Shape<Snapshot> = {
-  put(fields, snapshot) {
-    UNNAMED.put(fields, snapshot);
+const SNAPSHOT: is.Codec<Snapshot> = {
+  encode(fields, snapshot) {
+    UNNAMED.encode(fields, snapshot);
     const { configurationIndex } = snapshot;
     fields.push(configurationIndex !== undefined);
     if (configurationIndex !== undefined) fields.push(configurationIndex);
   },
-  take(fields) {
-    const snapshot = UNNAMED.take(fields);
-    return is.flag.take(fields) ? withConfigurationIndex(snapshot, fields) : snapshot;
+  decode(fields) {
+    const snapshot = UNNAMED.decode(fields);
+    return is.boolean.decode(fields) ? withConfigurationIndex(snapshot, fields) : snapshot;
   },
 };
 
@@ -43,14 +43,14 @@ const LEADER = is.record<Omit<Leader, 'name'>>({
   uncommittedBytes: is.number,
   reads: is.record({
     // before format 4 a leader had a clock of its own, which stood here
-    waiting: is.after(4, is.number, is.list(is.number)),
+    waiting: is.afterRemovedField(4, is.number, is.list(is.number)),
     inflight: is.orNull(
       is.record({ round: is.number, index: is.number, requestIds: is.list(is.number) }),
     ),
     broadcastAt: is.since(6, is.number, Number.POSITIVE_INFINITY),
     fastQuorum: is.since<readonly NodeId[]>(6, is.list(is.number), []),
   }),
-  sentTimeoutNow: is.flag,
+  sentTimeoutNow: is.boolean,
   lease: is.record({
     electedAt: is.number,
     confirmedAt: is.number,
@@ -59,11 +59,11 @@ const LEADER = is.record<Omit<Leader, 'name'>>({
   progress: is.map(
     is.number,
     is.record({
-      mode: is.word('probe', 'replicate', 'snapshot'),
+      mode: is.oneOf('probe', 'replicate', 'snapshot'),
       match: is.number,
       next: is.number,
-      probeSent: is.flag,
-      loading: is.flag,
+      probeSent: is.boolean,
+      loading: is.boolean,
       pendingSnapshot: is.number,
       snapshotAttempts: is.number,
       inflightBytes: is.number,
@@ -88,10 +88,10 @@ const LEADER = is.record<Omit<Leader, 'name'>>({
       startedAt: is.number,
     }),
   ),
-  departing: is.map(is.number, is.millisOrNever),
+  departing: is.map(is.number, is.millisOrNull),
 });
 
-const CANDIDATE = is.record({ votes: is.map(is.number, is.flag) });
+const CANDIDATE = is.record({ votes: is.map(is.number, is.boolean) });
 
 /** A new member of the state is added behind the others of its type, `since` the format that has it (segment.ts). */
 export const STATE = is.record<SavedState>({
@@ -110,24 +110,24 @@ export const STATE = is.record<SavedState>({
     keepEntries: is.number,
   }),
   configurations: is.list(is.record({ index: is.number, configuration: CONFIGURATION })),
-  wasMember: is.flag,
+  wasMember: is.boolean,
   now: is.number,
   random: is.number,
-  hard: is.record({ term: is.number, vote: is.nodeOrNobody }),
+  hard: is.record({ term: is.number, vote: is.nodeOrNull }),
   commit: is.number,
   applyingIndex: is.number,
   electionDeadline: is.number,
-  unpersistedSince: is.millisOrNever,
+  unpersistedSince: is.millisOrNull,
   clockAt: is.since(4, is.number, 0),
   leaderCommit: is.since(4, is.entryId, ORIGIN),
   snapshot: is.orNull(SNAPSHOT),
   transfer: is.orNull(
     is.record({
-      to: is.nodeOrNobody,
+      to: is.nodeOrNull,
       term: is.number,
       deadline: is.number,
       round: is.number,
-      sentTimeoutNow: is.flag,
+      sentTimeoutNow: is.boolean,
       requestIds: is.list(is.number),
     }),
   ),
@@ -140,12 +140,12 @@ export const STATE = is.record<SavedState>({
     tail: ENTRIES,
   }),
   role: is.variant<RaftRole, 'name'>('name', {
-    follower: is.record({ leader: is.nodeOrNobody, lastContactAt: is.number }),
+    follower: is.record({ leader: is.nodeOrNull, lastContactAt: is.number }),
     precandidate: CANDIDATE,
     candidate: CANDIDATE,
     leader: LEADER,
   }),
-  retentionIndex: is.last(is.number, 0),
+  retentionIndex: is.trailing(is.number, 0),
 });
 
 /**
@@ -154,7 +154,7 @@ export const STATE = is.record<SavedState>({
  */
 export function itemsOfTurn({ now, inputs }: Turn): readonly unknown[] {
   const items: unknown[] = [now];
-  for (const input of inputs) items.push(is.fieldsIn(INPUT, input));
+  for (const input of inputs) items.push(is.encodeFields(INPUT, input));
   return items;
 }
 
@@ -165,7 +165,7 @@ export function takeTurn(value: unknown, format: number): Turn {
   let entries = 0;
   const inputs = items.map((item) => {
     if (!Array.isArray(item)) throw new TypeError('an input of a turn is not a list');
-    const input = is.valueIn(INPUT, new is.Fields(item, format));
+    const input = is.decodeFields(INPUT, new is.FieldReader(item, format));
     entries += countEntries(input);
     if (entries > ENTRIES_MAX) throw new TypeError(`a turn has more than ${ENTRIES_MAX} entries`);
     return input;
@@ -180,8 +180,8 @@ export function countEntries(input: Input): number {
 }
 
 /** Tokens count up, mostly by one: each is written as what it is more than the one before. */
-const TOKENS: is.Shape<number[]> = {
-  put(fields, requestIds) {
+const TOKENS: is.Codec<number[]> = {
+  encode(fields, requestIds) {
     fields.push(requestIds.length);
     let before = 0;
     for (const requestId of requestIds) {
@@ -189,9 +189,9 @@ const TOKENS: is.Shape<number[]> = {
       before = requestId;
     }
   },
-  take(fields) {
+  decode(fields) {
     let requestId = 0;
-    return NUMBERS.take(fields).map((more) => {
+    return NUMBERS.decode(fields).map((more) => {
       requestId += more;
       return requestId;
     });
@@ -199,12 +199,12 @@ const TOKENS: is.Shape<number[]> = {
 };
 
 const NUMBERS = is.list(is.number);
-const PAYLOAD = is.whole(0, 1 << 28);
+const PAYLOAD = is.integer(0, 1 << 28);
 
 /** The tokens of all commands, and then of each the bytes of its payload, doubled, and one more if it is timed. */
-const PROPOSALS: is.Shape<Proposal[]> = {
-  put(fields, proposals) {
-    TOKENS.put(fields, proposedRequestIds(proposals));
+const PROPOSALS: is.Codec<Proposal[]> = {
+  encode(fields, proposals) {
+    TOKENS.encode(fields, proposedRequestIds(proposals));
     for (const { payload, ends = [payload.length], timed } of proposals) {
       let start = 0;
       for (const end of ends) {
@@ -213,9 +213,9 @@ const PROPOSALS: is.Shape<Proposal[]> = {
       }
     }
   },
-  take(fields) {
-    return TOKENS.take(fields).map((requestId) => {
-      const length = PAYLOAD.take(fields);
+  decode(fields) {
+    return TOKENS.decode(fields).map((requestId) => {
+      const length = PAYLOAD.decode(fields);
       const payload = blank(length >>> 1);
       return length % 2 === 0 ? { requestId, payload } : { requestId, payload, timed: true };
     });
@@ -225,23 +225,23 @@ const PROPOSALS: is.Shape<Proposal[]> = {
 /** The fields that it has on the wire. Of a part of a snapshot the length is kept, of entries what the core reads. */
 const MESSAGE = is.variant<Message, 'kind'>(
   'kind',
-  shapesOfMessages(
+  createRaftMessageCodecs(
     // before format 5 their number stood in front
-    is.after(5, is.number, ENTRIES),
+    is.afterRemovedField(5, is.number, ENTRIES),
     {
-      put: (fields, chunk) => void fields.push(chunk.length),
-      take: (fields) => blank(PAYLOAD.take(fields)),
+      encode: (fields, chunk) => void fields.push(chunk.length),
+      decode: (fields) => blank(PAYLOAD.decode(fields)),
     },
   ),
   OPCODES,
 );
 
 /** Most inputs are messages: they are written without a look at the table. */
-const RECEIVED: is.Shape<Omit<Input<'Received'>, 'kind'>> = {
+const RECEIVED: is.Codec<Omit<Input<'Received'>, 'kind'>> = {
   ...is.record({ from: is.number, message: MESSAGE }),
-  put(fields, { from, message }) {
+  encode(fields, { from, message }) {
     fields.push(from);
-    MESSAGE.put(fields, message);
+    MESSAGE.encode(fields, message);
   },
 };
 
@@ -254,15 +254,15 @@ const INPUT = is.variant<Input, 'kind'>('kind', {
   LogPersisted: is.record({ term: is.number, last: is.number, epoch: is.number }),
   EntriesLoaded: is.record({ to: is.number, entries: ENTRIES }),
   Unreachable: is.record({ peer: is.number }),
-  TransferRequested: is.record({ requestId: is.number, to: is.nodeOrNobody }),
+  TransferRequested: is.record({ requestId: is.number, to: is.nodeOrNull }),
   ReconfigureRequested: is.record({ requestId: is.number, changes: CHANGES }),
-  SnapshotCreated: is.record({ snapshot: SNAPSHOT, retentionIndex: is.last(is.number) }),
+  SnapshotCreated: is.record({ snapshot: SNAPSHOT, retentionIndex: is.trailing(is.number) }),
   SnapshotReceived: is.record({ snapshot: SNAPSHOT }),
   SnapshotSendFinished: is.record({
     to: is.number,
     term: is.number,
     index: is.number,
-    ok: is.flag,
+    ok: is.boolean,
   }),
   ExpiryDue: is.record({}),
 });

@@ -28,7 +28,7 @@ const RECORD_BYTES_MAX = 1 << 28;
 const RUN_BYTES_MAX = 3 * 8;
 const NOTHING = new Uint8Array(0);
 
-export const ENTRIES: is.Shape<readonly Entry[]> = { put: putEntries, take: takeEntries };
+export const ENTRIES: is.Codec<readonly Entry[]> = { encode: putEntries, decode: takeEntries };
 
 function putEntries(fields: unknown[], given: Iterable<Entry>): void {
   const entries = [...given];
@@ -62,9 +62,9 @@ function putNumber(bytes: Buffer, at: number, value: number): number {
 }
 
 /** Records have the right length, and are blank but for configurations. */
-function takeEntries(fields: is.Fields): readonly Entry[] {
-  let index = is.index.take(fields);
-  const runs = is.bytes.take(fields);
+function takeEntries(fields: is.FieldReader): readonly Entry[] {
+  let index = is.index.decode(fields);
+  const runs = is.bytes.decode(fields);
   const entries: Entry[] = [];
   let at = 0;
   const take = (): number => {

@@ -14,12 +14,12 @@ type StoredChange =
   | { readonly kind: 'promote' | 'demote' | 'remove'; readonly id: number };
 
 /** Codec for the membership changes of one input. Changes are rare, so the list is stored as JSON. */
-export const CHANGES: is.Shape<readonly MembershipChange[]> = {
-  put: (fields, changes) => void fields.push(Buffer.from(JSON.stringify(changes.map(toStored)))),
-  take(fields) {
-    const changes: unknown = JSON.parse(Buffer.from(is.bytes.take(fields)).toString());
+export const CHANGES: is.Codec<readonly MembershipChange[]> = {
+  encode: (fields, changes) => void fields.push(Buffer.from(JSON.stringify(changes.map(toStored)))),
+  decode(fields) {
+    const changes: unknown = JSON.parse(Buffer.from(is.bytes.decode(fields)).toString());
     if (Array.isArray(changes) && changes.every(isStoredChange)) return changes.map(fromStored);
-    throw new is.FieldFault('a membership change is malformed');
+    throw new is.FieldError('a membership change is malformed');
   },
 };
 

@@ -1,5 +1,5 @@
 import { pack } from '../../protocol/msgpack/encode.ts';
-import type { Identity } from '../../protocol/peer/envelope.ts';
+import type { NodeIdentity } from '../../protocol/peer/envelope.ts';
 import type { Turn } from '../../raft/input.ts';
 import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
@@ -15,7 +15,7 @@ import { BLOCK_BYTES, type End, magic, makeBlock, packStart, TurnsBlock } from '
 const FLUSH_MS = 50;
 
 export type RecorderOptions = {
-  readonly owner: Identity;
+  readonly owner: NodeIdentity;
   readonly version: string;
   /** `now` is the clock of the turns, `wall` ms since the epoch. */
   readonly clock: Timer & { readonly wall: () => number };

@@ -1,4 +1,4 @@
-import { fieldsIn } from '../../protocol/codec.ts';
+import { encodeFields } from '../../protocol/codec.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
 import type { Turn } from '../../raft/input.ts';
 import type { Output } from '../../raft/output.ts';
@@ -115,7 +115,7 @@ function stepByLeadersClock(state: RaftState, turn: Turn): Output {
 }
 
 function mustBeSame(state: RaftState, next: Segment, number: number): void {
-  if (pack(fieldsIn(STATE, state)).equals(pack(fieldsIn(STATE, next.image)))) return;
+  if (pack(encodeFields(STATE, state)).equals(pack(encodeFields(STATE, next.image)))) return;
   throw differs(next, number, `the state after it is ${tellState(state)}`);
 }
 

@@ -1,7 +1,7 @@
 import * as is from '../../protocol/codec.ts';
 import { unpackMap } from '../../protocol/msgpack/decode.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
-import type { Identity } from '../../protocol/peer/envelope.ts';
+import type { NodeIdentity } from '../../protocol/peer/envelope.ts';
 import type { SavedState } from '../../raft/state/init.ts';
 import type { Millis } from '../../raft/types.ts';
 import { checksum } from '../../util/checksum.ts';
@@ -35,7 +35,7 @@ const BLOCK_HEADER_BYTES = 9;
 export type BlockKind = 'S' | 'T' | 'E';
 export type End = 'f' | 'c';
 
-export type Start = Pick<Identity, 'cluster' | 'node' | 'incarnation'> & {
+export type Start = Pick<NodeIdentity, 'cluster' | 'node' | 'incarnation'> & {
   /** Of the program: only the same one surely decides the same. */
   readonly version: string;
   /** When this run of the node began, in ms since the epoch: tells its runs apart. */
@@ -99,9 +99,9 @@ export function readBlock(bytes: Buffer, offset: number): Block | null {
 }
 
 export function packStart(start: Start, image: SavedState): Buffer {
-  const values = is.fieldsIn(START, start);
+  const values = is.encodeFields(START, start);
   const stored = Object.fromEntries(START_KEYS.map((key, i) => [key, values[i]]));
-  return pack({ ...stored, state: is.fieldsIn(STATE, image) });
+  return pack({ ...stored, state: is.encodeFields(STATE, image) });
 }
 
 /** @throws {TypeError} if that is no start. */
@@ -115,12 +115,12 @@ export function unpackStart(
   if (!Array.isArray(state)) throw new TypeError('its start block has no state');
   const fields = START_KEYS.map((key) => map[key]);
   return {
-    start: is.valueIn(START, new is.Fields(fields)),
-    image: is.valueIn(STATE, new is.Fields(state, format)),
+    start: is.decodeFields(START, new is.FieldReader(fields)),
+    image: is.decodeFields(STATE, new is.FieldReader(state, format)),
   };
 }
 
-const TEXT = is.text(1 << 16);
+const TEXT = is.string(1 << 16);
 const START = is.record<Start>({
   cluster: TEXT,
   node: is.number,

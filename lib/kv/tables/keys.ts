@@ -1,4 +1,4 @@
-import type { Found } from '../../protocol/client/fast-reply.ts';
+import type { FastGetResult } from '../../protocol/client/fast-reply.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
 import { Span } from '../engine/byte-slice.ts';
 import type { Drafts, Revision, Row, Table } from '../engine/store.ts';
@@ -34,7 +34,7 @@ export class KeyValues {
   }
 
   /** The same without a copy: see `Keys`. */
-  find(key: Uint8Array, found: Found): boolean {
+  find(key: Uint8Array, found: FastGetResult): boolean {
     const row = this.#table.get(key);
     if (row === null) return false;
     found.bytes = row;

@@ -1,4 +1,4 @@
-import { putKept, REPLY_BYTES_MAX } from '../../protocol/client/fast-reply.ts';
+import { REPLY_BYTES_MAX, writeCachedPutReply } from '../../protocol/client/fast-reply.ts';
 import type { Index } from '../../raft/types.ts';
 import { readU48, U48_BYTES, writeU48 } from '../engine/u48.ts';
 
@@ -70,7 +70,7 @@ export class ReplyWindow {
   addWritten(seq: number, rev: number, index: Index): void {
     this.#makeRoom(ITEM_HEADER_BYTES + REPLY_BYTES_MAX);
     const replyAt = this.#end + ITEM_HEADER_BYTES;
-    const end = putKept(this.#bytes, replyAt, rev, index);
+    const end = writeCachedPutReply(this.#bytes, replyAt, rev, index);
     this.#added(seq, this.#end, end - replyAt);
   }
 

@@ -1,8 +1,8 @@
-import { type Refusal, type Reply, STORED_NUMBER_MAX } from '../../protocol/client/request.ts';
+import { type ErrorReply, type Reply, STORED_NUMBER_MAX } from '../../protocol/client/request.ts';
 import { unpackMap } from '../../protocol/msgpack/decode.ts';
-import { packForAll } from '../../protocol/msgpack/encode.ts';
+import { packPortable } from '../../protocol/msgpack/encode.ts';
 import { scanMap } from '../../protocol/msgpack/scan.ts';
-import { DEPTH_MAX_AROUND } from '../../protocol/msgpack/walk.ts';
+import { MESSAGE_DEPTH_MAX } from '../../protocol/msgpack/walk.ts';
 import type { Row, Table } from '../engine/store.ts';
 import { readU48, U48_BYTES, u48, u48s } from '../engine/u48.ts';
 import type { Deadlines } from './expiry-index.ts';
@@ -116,21 +116,21 @@ export class Sessions {
  * The first reply to the write `seq` of a session, or null. It makes the same frame as it did then: what it says is
  * embedded as it was written.
  */
-export function firstReply({ replies }: Session, seq: number): Reply | Refusal | null {
+export function firstReply({ replies }: Session, seq: number): Reply | ErrorReply | null {
   const found = replies.find(seq);
   if (found === null) return null;
   const kept = Buffer.from(found);
   // The reply to a txn nests values more deeply than a request may.
-  const [reply, written] = [unpackMap(kept), scanMap(kept, DEPTH_MAX_AROUND)];
+  const [reply, written] = [unpackMap(kept), scanMap(kept, MESSAGE_DEPTH_MAX)];
   if (typeof reply === 'string' || typeof written === 'string') {
     throw new TypeError(`a kept reply cannot be read: ${reply}`);
   }
-  if (reply['ok'] !== true) return reply as Refusal;
+  if (reply['ok'] !== true) return reply as ErrorReply;
   return { ...Object.fromEntries(written), ok: true };
 }
 
-export function keepReply({ replies }: Session, seq: number, reply: Reply | Refusal): void {
-  replies.add(seq, packForAll(reply));
+export function keepReply({ replies }: Session, seq: number, reply: Reply | ErrorReply): void {
+  replies.add(seq, packPortable(reply));
 }
 
 const NOTHING = Buffer.alloc(0);

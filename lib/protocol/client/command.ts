@@ -1,93 +1,108 @@
 import type { MembershipChange } from '../../raft/membership/change.ts';
-import { shown } from '../quote.ts';
-import { needs, refuseFor, take } from './arguments.ts';
+import { quote } from '../quote.ts';
+import { parseArguments, requireVersion, throwInvalid } from './arguments.ts';
 import {
-  type Asked,
-  isNumbered,
+  findOperation,
   type MemberChange,
   OPERATIONS,
-  type Operation,
   type OperationName,
-  type OperationsThat,
-  operationOf,
+  type OperationSpec,
+  type OperationsWith,
+  type ParsedOperation,
+  takesSessionSeq,
 } from './operations.ts';
-import { type Refusal, type Request, type RequestLimits, refuse } from './request.ts';
+import { type ErrorReply, errorReply, type Request, type RequestLimits } from './request.ts';
 
 /** The commands of the database, read by one function for the leader and for who applies them. */
-export type Command = Write | Read;
-export type Write = Asked<OperationsThat<{ kind: 'write' }>>;
-export type Read = Asked<OperationsThat<{ kind: 'read' }>>;
+export type Command = WriteCommand | ReadCommand;
+export type WriteCommand = ParsedOperation<OperationsWith<{ kind: 'write' }>>;
+export type ReadCommand = ParsedOperation<OperationsWith<{ kind: 'read' }>>;
 
-export function isWrite(command: Command): command is Write {
+export function isWrite(command: Command): command is WriteCommand {
   return OPERATIONS[command.op].kind === 'write';
 }
 
 /** Whether the database does `op`, and as what; null if it does not. */
-export function routeOf(op: string): 'write' | 'read' | null {
-  const kind = operationOf(op)?.kind;
+export function classifyOperation(op: string): 'write' | 'read' | null {
+  const kind = findOperation(op)?.kind;
   return kind === 'write' || kind === 'read' ? kind : null;
 }
 
-type Readable = Pick<Request, 'id' | 'op' | 'args' | 'session' | 'seq'>;
+type ParsableRequest = Pick<Request, 'id' | 'op' | 'args' | 'session' | 'seq'>;
 
 /**
  * Reads a command of the database. Keys and values are views of the request's frame. Without
  * `limits` and `version`, as for what is in the log, it depends on nothing but the bytes.
  */
 export function parseCommand(
-  request: Readable,
+  request: ParsableRequest,
   limits?: RequestLimits,
   version?: number,
-): Command | Refusal {
-  if (routeOf(request.op) !== null) return readAsked(request, limits, version);
-  return refuse('UNKNOWN_OP', `the database has no operation ${shown(request.op)}`);
+): Command | ErrorReply {
+  if (classifyOperation(request.op) !== null) return parseOperation(request, limits, version);
+  return errorReply('UNKNOWN_OP', `the database has no operation ${quote(request.op)}`);
 }
 
 /** The same of any operation in the table. */
-export function readAsked<Name extends OperationName>(
-  request: Readable,
+export function parseOperation<Name extends OperationName>(
+  request: ParsableRequest,
   limits?: RequestLimits,
   version = Number.POSITIVE_INFINITY,
-): Asked<Name> | Refusal {
+): ParsedOperation<Name> | ErrorReply {
   const { op, args } = request;
-  const operation: Operation = OPERATIONS[op as Name];
+  const operation: OperationSpec = OPERATIONS[op as Name];
   const valueBytesMax = limits?.valueBytes ?? Number.POSITIVE_INFINITY;
-  const reading = { id: request.id, session: request.session, place: op, valueBytesMax, version };
+  const context = {
+    id: request.id,
+    session: request.session,
+    location: op,
+    valueBytesMax,
+    version,
+  };
   try {
-    needs(reading, operation.since, 'this operation');
-    const asked = take(reading, args, operation.args, op);
-    const misplaced = operation.kind === 'write' ? misplacedIn(request, operation) : null;
-    return misplaced === null ? (asked as unknown as Asked<Name>) : refuseFor(reading, misplaced);
-  } catch (reason) {
-    if (reason instanceof Error) throw reason;
-    return reason as Refusal;
+    requireVersion(context, operation.since, 'this operation');
+    const parsed = parseArguments(context, args, operation.args, op);
+    const sessionError =
+      operation.kind === 'write' ? validateSessionFields(request, operation) : null;
+    return sessionError === null
+      ? (parsed as unknown as ParsedOperation<Name>)
+      : throwInvalid(context, sessionError);
+  } catch (error) {
+    if (error instanceof Error) throw error;
+    return error as ErrorReply;
   }
 }
 
-function misplacedIn({ op, session, seq }: Readable, { args }: Operation): string | null {
+function validateSessionFields(
+  { op, session, seq }: ParsableRequest,
+  { args }: OperationSpec,
+): string | null {
   if (session === null) return null;
-  if (isNumbered(op)) return seq === null ? 'a write within a session has a seq as well' : null;
+  if (takesSessionSeq(op))
+    return seq === null ? 'a write within a session has a seq as well' : null;
   if (!args['session']) return 'a session is not opened within another';
   return seq === null ? null : 'takes no seq: it may be repeated as often as you like';
 }
 
 /** The changes of members that a request asks for, why it cannot be taken, or null if it asks for none. */
-export function changesIn(request: Request): readonly MembershipChange[] | Refusal | null {
-  if (operationOf(request.op)?.kind !== 'change') return null;
-  const asked = readAsked<OperationsThat<{ kind: 'change' }>>(request);
-  if ('ok' in asked) return asked;
-  return (asked.op === 'member.change' ? asked.changes : [asked]).map(changeOf);
+export function parseMembershipChanges(
+  request: Request,
+): readonly MembershipChange[] | ErrorReply | null {
+  if (findOperation(request.op)?.kind !== 'change') return null;
+  const parsed = parseOperation<OperationsWith<{ kind: 'change' }>>(request);
+  if ('ok' in parsed) return parsed;
+  return (parsed.op === 'member.change' ? parsed.changes : [parsed]).map(toChange);
 }
 
-function changeOf(asked: MemberChange): MembershipChange {
-  if (asked.op === 'member.update') return { kind: 'update', member: asked.node };
-  if (asked.op === 'member.add') {
-    return { kind: 'add', member: asked.node, as: asked.learner ? 'learner' : 'voter' };
+function toChange(parsed: MemberChange): MembershipChange {
+  if (parsed.op === 'member.update') return { kind: 'update', member: parsed.node };
+  if (parsed.op === 'member.add') {
+    return { kind: 'add', member: parsed.node, as: parsed.learner ? 'learner' : 'voter' };
   }
-  return { kind: KINDS[asked.op], id: asked.node };
+  return { kind: CHANGE_KINDS[parsed.op], id: parsed.node };
 }
 
-const KINDS = {
+const CHANGE_KINDS = {
   'member.promote': 'promote',
   'member.demote': 'demote',
   'member.remove': 'remove',

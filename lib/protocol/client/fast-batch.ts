@@ -1,14 +1,14 @@
 import type { Payloads } from '../../raft/log/entry.ts';
-import { DEPTH_MAX_AROUND, valueEnd } from '../msgpack/walk.ts';
-import { PlainRequest, readPlain } from './fast-request.ts';
-import { isMap, PACKED_BYTES_MAX } from './multi-request.ts';
+import { MESSAGE_DEPTH_MAX, valueEnd } from '../msgpack/walk.ts';
+import { FastRequest, readFastRequest } from './fast-request.ts';
+import { isMap, MULTI_FRAME_BYTES_MAX } from './multi-request.ts';
 import { TIMEOUT_MS_DEFAULT } from './request.ts';
 
 /** Plain puts, or gets, that came together and are alike. They stay together up to the reply. */
-export class PlainRun {
+export class FastPathBatch {
   readonly op: 'put' | 'get';
   readonly timeoutMs: number;
-  readonly history: number | null;
+  readonly clusterId: number | null;
   readonly isInSession: boolean;
   readonly ids: number[] = [];
   readonly #frame: Buffer;
@@ -18,10 +18,10 @@ export class PlainRun {
   /** Where the key of each get begins and ends. */
   readonly #keys: number[];
 
-  constructor(frame: Buffer, start: number, first: PlainRequest) {
+  constructor(frame: Buffer, start: number, first: FastRequest) {
     this.op = first.isGet ? 'get' : 'put';
     this.timeoutMs = first.timeoutMs || TIMEOUT_MS_DEFAULT;
-    this.history = first.history || null;
+    this.clusterId = first.clusterId || null;
     this.isInSession = first.session !== 0;
     this.#frame = frame;
     this.#start = start;
@@ -33,13 +33,13 @@ export class PlainRun {
   }
 
   /** The request at `place`, as the client sent it: a view. */
-  request(place: number): Buffer {
-    const start = this.#start + (place === 0 ? 0 : (this.#ends[place - 1] as number));
-    return this.#frame.subarray(start, this.#start + (this.#ends[place] as number));
+  request(index: number): Buffer {
+    const start = this.#start + (index === 0 ? 0 : (this.#ends[index - 1] as number));
+    return this.#frame.subarray(start, this.#start + (this.#ends[index] as number));
   }
 
   get requests(): readonly Uint8Array[] {
-    return this.ids.map((_, place) => this.request(place));
+    return this.ids.map((_, index) => this.request(index));
   }
 
   /** The end of each request, in bytes from the start of the first. */
@@ -54,22 +54,22 @@ export class PlainRun {
   }
 
   /** The key that the get at `place` asks for: a view. */
-  key(place: number): Buffer {
-    return this.#frame.subarray(this.#keys[2 * place], this.#keys[2 * place + 1]);
+  key(index: number): Buffer {
+    return this.#frame.subarray(this.#keys[2 * index], this.#keys[2 * index + 1]);
   }
 
   /** Whether `one` is like those that are here. */
-  isLike({ isGet, timeoutMs, history, session }: PlainRequest): boolean {
+  isCompatible({ isGet, timeoutMs, clusterId, session }: FastRequest): boolean {
     return (
       isGet === (this.op === 'get') &&
       (timeoutMs || TIMEOUT_MS_DEFAULT) === this.timeoutMs &&
-      (history || null) === this.history &&
+      (clusterId || null) === this.clusterId &&
       (session !== 0) === this.isInSession
     );
   }
 
   /** Takes the one that begins where the last one ends. `offset`: how far the places in it are from ours. */
-  add({ isGet, id, keyStart, keyEnd }: PlainRequest, end: number, offset = 0): void {
+  add({ isGet, id, keyStart, keyEnd }: FastRequest, end: number, offset = 0): void {
     this.ids.push(id);
     this.#ends.push(end - offset - this.#start);
     if (isGet) this.#keys.push(keyStart - offset, keyEnd - offset);
@@ -77,9 +77,12 @@ export class PlainRun {
 }
 
 const NO_KEYS: number[] = [];
-const ONE = new PlainRequest();
+const SCRATCH = new FastRequest();
 
-function isLarge({ isGet, valueStart, valueEnd: end }: PlainRequest, valueBytes: number): boolean {
+function isValueTooLarge(
+  { isGet, valueStart, valueEnd: end }: FastRequest,
+  valueBytes: number,
+): boolean {
   return !isGet && end - valueStart > valueBytes;
 }
 
@@ -87,34 +90,37 @@ function isLarge({ isGet, valueStart, valueEnd: end }: PlainRequest, valueBytes:
  * The requests of a frame in their order, plain ones in runs; the frame itself if it is anything
  * but maps. They are views of a frame of ours, and copies of a larger one.
  */
-export function requestsIn(frame: Buffer, valueBytes: number): readonly (PlainRun | Uint8Array)[] {
-  const parts: (PlainRun | Uint8Array)[] = [];
-  const isOurs = frame.length <= PACKED_BYTES_MAX;
-  let memory = isOurs ? frame : frame.subarray(0, 0);
+export function splitRequests(
+  frame: Buffer,
+  valueBytes: number,
+): readonly (FastPathBatch | Uint8Array)[] {
+  const parts: (FastPathBatch | Uint8Array)[] = [];
+  const isSmallFrame = frame.length <= MULTI_FRAME_BYTES_MAX;
+  let buffer = isSmallFrame ? frame : frame.subarray(0, 0);
   let offset = 0;
-  let run: PlainRun | null = null;
+  let batch: FastPathBatch | null = null;
   for (let at = 0, end = 0; at < frame.length; at = end) {
-    end = readPlain(frame, at, frame.length, ONE);
-    const isPlain = end > 0 && !isLarge(ONE, valueBytes);
-    if (!isPlain) end = isMap(frame[at]) ? valueEnd(frame, at, DEPTH_MAX_AROUND) : -1;
+    end = readFastRequest(frame, at, frame.length, SCRATCH);
+    const isFastPath = end > 0 && !isValueTooLarge(SCRATCH, valueBytes);
+    if (!isFastPath) end = isMap(frame[at]) ? valueEnd(frame, at, MESSAGE_DEPTH_MAX) : -1;
     if (end < 0) return [frame];
-    if (end - offset > memory.length) {
+    if (end - offset > buffer.length) {
       const isAlone = at === 0 && end === frame.length;
-      const part = frame.subarray(at, Math.max(end, at + PACKED_BYTES_MAX));
-      memory = isAlone ? frame : Buffer.from(part);
+      const part = frame.subarray(at, Math.max(end, at + MULTI_FRAME_BYTES_MAX));
+      buffer = isAlone ? frame : Buffer.from(part);
       offset = at;
-      run = null;
+      batch = null;
     }
-    if (!isPlain) {
-      parts.push(memory.subarray(at - offset, end - offset));
-      run = null;
+    if (!isFastPath) {
+      parts.push(buffer.subarray(at - offset, end - offset));
+      batch = null;
       continue;
     }
-    if (run === null || !run.isLike(ONE)) {
-      run = new PlainRun(memory, at - offset, ONE);
-      parts.push(run);
+    if (batch === null || !batch.isCompatible(SCRATCH)) {
+      batch = new FastPathBatch(buffer, at - offset, SCRATCH);
+      parts.push(batch);
     }
-    run.add(ONE, end, offset);
+    batch.add(SCRATCH, end, offset);
   }
   return parts.length === 0 ? [frame] : parts;
 }

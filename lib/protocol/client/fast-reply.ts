@@ -1,66 +1,70 @@
 import { numberAt } from '../msgpack/walk.ts';
 
 /** A key that a get has found: where its value lies, as msgpack, and its numbers. Filled again for each. */
-export class Found {
-  bytes: Buffer = NOTHING;
+export class FastGetResult {
+  bytes: Buffer = EMPTY;
   valueStart = 0;
   rev = 0;
   created = 0;
   version = 0;
 }
 
-const NOTHING = Buffer.alloc(0);
+const EMPTY = Buffer.alloc(0);
 
 /** Memory is taken in pieces of this size; a larger reply gets a piece of its own. */
-const PIECE_BYTES = 32 * 1024;
+const CHUNK_BYTES = 32 * 1024;
 /** Of a reply, without the value. */
 export const REPLY_BYTES_MAX = 96;
 
-const ID = named('\x84\xa2id');
-const NO_ID = named('\x83');
-const REV = named('\xa2ok\xc3\xa3rev');
-const INDEX = named('\xa5index');
-const ID_OF_EIGHT = named('\x88\xa2id');
-const VALUE = named('\xa2ok\xc3\xa5found\xc3\xa5value');
-const ITS_REV = named('\xa3rev');
-const CREATED = named('\xa7created');
-const VERSION = named('\xa7version');
-const AT = named('\xa2at');
-const MISSING = named('\xa2ok\xc3\xa5found\xc2\xa2at');
+const ID = latin1('\x84\xa2id');
+const NO_ID = latin1('\x83');
+const REV = latin1('\xa2ok\xc3\xa3rev');
+const INDEX = latin1('\xa5index');
+const FOUND_ID = latin1('\x88\xa2id');
+const VALUE = latin1('\xa2ok\xc3\xa5found\xc3\xa5value');
+const KEY_REV = latin1('\xa3rev');
+const CREATED = latin1('\xa7created');
+const VERSION = latin1('\xa7version');
+const AT = latin1('\xa2at');
+const MISSING = latin1('\xa2ok\xc3\xa5found\xc2\xa2at');
 
-function named(text: string): Buffer {
+function latin1(text: string): Buffer {
   return Buffer.from(text, 'latin1');
 }
 
 /** Replies to plain requests: what `encodeReply` would make, in a fraction of the time. */
-export class PlainReplies {
-  #piece = NOTHING;
+export class FastReplyWriter {
+  #chunk = EMPTY;
   #start = 0;
   #end = 0;
 
   /** A put became the write `rev` of the database, and the entry `index`. */
-  written(id: number, rev: number, index: number): void {
-    const piece = this.#room(0);
-    const at = putCount(piece, putBytes(piece, this.#end, ID), id);
-    this.#end = putWritten(piece, at, rev, index);
+  writePut(id: number, rev: number, index: number): void {
+    const chunk = this.#reserve(0);
+    const at = writeUint(chunk, writeBytes(chunk, this.#end, ID), id);
+    this.#end = writePutFields(chunk, at, rev, index);
   }
 
   /** @param state the rev of the state that was read. */
-  found(id: number, { bytes, valueStart, rev, created, version }: Found, state: number): void {
-    const piece = this.#room(bytes.length - valueStart);
-    let at = putCount(piece, putBytes(piece, this.#end, ID_OF_EIGHT), id);
-    at = putBytes(piece, at, VALUE);
-    at += bytes.copy(piece, at, valueStart);
-    at = putCount(piece, putBytes(piece, at, ITS_REV), rev);
-    at = putCount(piece, putBytes(piece, at, CREATED), created);
-    at = putCount(piece, putBytes(piece, at, VERSION), version);
-    this.#end = putCount(piece, putBytes(piece, at, AT), state);
+  writeFound(
+    id: number,
+    { bytes, valueStart, rev, created, version }: FastGetResult,
+    storeRev: number,
+  ): void {
+    const chunk = this.#reserve(bytes.length - valueStart);
+    let at = writeUint(chunk, writeBytes(chunk, this.#end, FOUND_ID), id);
+    at = writeBytes(chunk, at, VALUE);
+    at += bytes.copy(chunk, at, valueStart);
+    at = writeUint(chunk, writeBytes(chunk, at, KEY_REV), rev);
+    at = writeUint(chunk, writeBytes(chunk, at, CREATED), created);
+    at = writeUint(chunk, writeBytes(chunk, at, VERSION), version);
+    this.#end = writeUint(chunk, writeBytes(chunk, at, AT), storeRev);
   }
 
-  missing(id: number, state: number): void {
-    const piece = this.#room(0);
-    const at = putCount(piece, putBytes(piece, this.#end, ID), id);
-    this.#end = putCount(piece, putBytes(piece, at, MISSING), state);
+  writeNotFound(id: number, storeRev: number): void {
+    const chunk = this.#reserve(0);
+    const at = writeUint(chunk, writeBytes(chunk, this.#end, ID), id);
+    this.#end = writeUint(chunk, writeBytes(chunk, at, MISSING), storeRev);
   }
 
   get size(): number {
@@ -68,61 +72,66 @@ export class PlainReplies {
   }
 
   /** All that was written since the last time. The bytes are never written to again. */
-  take(): Buffer {
-    const taken = this.#piece.subarray(this.#start, this.#end);
+  flush(): Buffer {
+    const replies = this.#chunk.subarray(this.#start, this.#end);
     this.#start = this.#end;
     // small replies must not keep the memory of a large one
-    if (this.#piece.length > 4 * PIECE_BYTES) {
-      this.#piece = NOTHING;
+    if (this.#chunk.length > 4 * CHUNK_BYTES) {
+      this.#chunk = EMPTY;
       this.#start = this.#end = 0;
     }
-    return taken;
+    return replies;
   }
 
   /** Memory for a reply with a value of so many bytes. What does not fit any more moves to a new piece. */
-  #room(valueBytes: number): Buffer {
+  #reserve(valueBytes: number): Buffer {
     const bytes = REPLY_BYTES_MAX + valueBytes;
-    if (this.#end + bytes <= this.#piece.length) return this.#piece;
+    if (this.#end + bytes <= this.#chunk.length) return this.#chunk;
     const used = this.size;
-    const larger = Buffer.allocUnsafeSlow(Math.max(PIECE_BYTES, (used + bytes) * 2));
-    this.#piece.copy(larger, 0, this.#start, this.#end);
-    this.#piece = larger;
+    const larger = Buffer.allocUnsafeSlow(Math.max(CHUNK_BYTES, (used + bytes) * 2));
+    this.#chunk.copy(larger, 0, this.#start, this.#end);
+    this.#chunk = larger;
     this.#start = 0;
     this.#end = used;
     return larger;
   }
 }
 
-function putWritten(piece: Buffer, at: number, rev: number, index: number): number {
-  const revEnd = putCount(piece, putBytes(piece, at, REV), rev);
-  return putCount(piece, putBytes(piece, revEnd, INDEX), index);
+function writePutFields(chunk: Buffer, at: number, rev: number, index: number): number {
+  const revEnd = writeUint(chunk, writeBytes(chunk, at, REV), rev);
+  return writeUint(chunk, writeBytes(chunk, revEnd, INDEX), index);
 }
 
 /** The reply to a plain put as a session keeps it, without an id. @returns where it ends. */
-export function putKept(into: Buffer, at: number, rev: number, index: number): number {
-  return putWritten(into, putBytes(into, at, NO_ID), rev, index);
+export function writeCachedPutReply(
+  target: Buffer,
+  at: number,
+  rev: number,
+  index: number,
+): number {
+  return writePutFields(target, writeBytes(target, at, NO_ID), rev, index);
 }
 
 /** What `written` says, read again. Filled again for each. */
-export class Written {
+export class FastPutReply {
   id = 0;
   rev = 0;
   index = 0;
 }
 
 /** Reads the reply to a plain put. @returns where it ends, or -1 if it is any other. */
-export function readWritten(bytes: Buffer, start: number, reply: Written): number {
-  next = skip(bytes, start, ID);
-  reply.id = takeCount(bytes);
-  next = skip(bytes, next, REV);
-  reply.rev = takeCount(bytes);
-  next = skip(bytes, next, INDEX);
-  reply.index = takeCount(bytes);
-  return next;
+export function readFastPutReply(bytes: Buffer, start: number, reply: FastPutReply): number {
+  cursor = skip(bytes, start, ID);
+  reply.id = readUint(bytes);
+  cursor = skip(bytes, cursor, REV);
+  reply.rev = readUint(bytes);
+  cursor = skip(bytes, cursor, INDEX);
+  reply.index = readUint(bytes);
+  return cursor;
 }
 
 /** Where the next part of a reply begins; -1 once it has turned out to be another one. */
-let next = 0;
+let cursor = 0;
 
 /** @returns where `expected` ends if it is at `at`, else -1. */
 function skip(bytes: Buffer, at: number, expected: Buffer): number {
@@ -132,34 +141,34 @@ function skip(bytes: Buffer, at: number, expected: Buffer): number {
 }
 
 /** Takes what `putCount` has put at `next`. */
-function takeCount(bytes: Buffer): number {
-  if (next < 0) return 0;
-  const start = next;
+function readUint(bytes: Buffer): number {
+  if (cursor < 0) return 0;
+  const start = cursor;
   const tag = bytes[start] as number;
   const width =
     tag < 0x80 ? 0 : tag === 0xcb ? 8 : tag >= 0xcc && tag <= 0xce ? 1 << (tag - 0xcc) : -1;
-  next = width < 0 || start + 1 + width > bytes.length ? -1 : start + 1 + width;
-  return next < 0 ? 0 : Number(numberAt(bytes, start));
+  cursor = width < 0 || start + 1 + width > bytes.length ? -1 : start + 1 + width;
+  return cursor < 0 ? 0 : Number(numberAt(bytes, start));
 }
 
 /** So few bytes are there before a call to copy them has begun. @returns where they end. */
-function putBytes(piece: Buffer, at: number, bytes: Buffer): number {
-  for (let i = 0; i < bytes.length; i += 1) piece[at + i] = bytes[i] as number;
+function writeBytes(chunk: Buffer, at: number, bytes: Buffer): number {
+  for (let i = 0; i < bytes.length; i += 1) chunk[at + i] = bytes[i] as number;
   return at + bytes.length;
 }
 
 /** What has more than 32 bits goes as a float, which every client reads (see `packForAll`). @returns where it ends. */
-function putCount(piece: Buffer, at: number, value: number): number {
+function writeUint(chunk: Buffer, at: number, value: number): number {
   if (value < 0x80) {
-    piece[at] = value;
+    chunk[at] = value;
     return at + 1;
   }
   if (value > 0xffff_ffff) {
-    piece[at] = 0xcb;
-    return piece.writeDoubleBE(value, at + 1);
+    chunk[at] = 0xcb;
+    return chunk.writeDoubleBE(value, at + 1);
   }
   const width = value < 0x100 ? 1 : value < 0x1_0000 ? 2 : 4;
-  piece[at] = width === 1 ? 0xcc : width === 2 ? 0xcd : 0xce;
-  for (let i = 0; i < width; i += 1) piece[at + width - i] = value >>> (8 * i);
+  chunk[at] = width === 1 ? 0xcc : width === 2 ? 0xcd : 0xce;
+  for (let i = 0; i < width; i += 1) chunk[at + width - i] = value >>> (8 * i);
   return at + 1 + width;
 }

@@ -1,16 +1,16 @@
-import { pack, packBehind } from '../msgpack/encode.ts';
+import { pack, packAfter } from '../msgpack/encode.ts';
 import { DEPTH_MAX, numberAt, u16, valueEnd } from '../msgpack/walk.ts';
 import { KEY_BYTES_MAX } from './arguments.ts';
-import { NOWHERE, type Place, STORED_NUMBER_MAX, TIMEOUT_MS_MAX } from './request.ts';
+import { NO_ROUTING, type RequestRouting, STORED_NUMBER_MAX, TIMEOUT_MS_MAX } from './request.ts';
 
 /** A put or a get with nothing unusual about it, as numbers. Filled again for each. */
-export class PlainRequest {
+export class FastRequest {
   /** It has no value then. */
   isGet = false;
   id = 0;
   /** 0 if it is left out, like those below. */
   timeoutMs = 0;
-  history = 0;
+  clusterId = 0;
   session = 0;
   seq = 0;
   acked = 0;
@@ -23,39 +23,39 @@ export class PlainRequest {
 /** Members of such a request, and the bit by which `seen` knows each. */
 const ID = 1;
 const TIMEOUT = 2;
-const HISTORY = 4;
+const CLUSTER_ID = 4;
 const SESSION = 8;
 const SEQ = 16;
 const ACKED = 32;
 const OP = 64;
 const KEY = 128;
 const VALUE = 256;
-const NEEDED = ID | OP | KEY;
+const REQUIRED = ID | OP | KEY;
 const IN_SESSION = SESSION | SEQ | ACKED;
 
 const NAMES = ['id', 'timeout', 'history', 'session', 'seq', 'acked', 'op', 'key', 'value'];
 const NAME_LENGTH_MAX = 7;
 /** Each in eight bytes, the rest of them zeros. */
-const CODES = Buffer.from(NAMES.map((name) => name.padEnd(8, '\0')).join(''));
+const PADDED_NAMES = Buffer.from(NAMES.map((name) => name.padEnd(8, '\0')).join(''));
 /** By `slotOf`, the place in `NAMES` and one. */
-const PLACES = new Uint8Array(256);
-for (const [place, { length }] of NAMES.entries()) {
-  PLACES[slotOf(CODES, 8 * place, length)] = place + 1;
+const NAME_INDEXES = new Uint8Array(256);
+for (const [index, { length }] of NAMES.entries()) {
+  NAME_INDEXES[hashName(PADDED_NAMES, 8 * index, length)] = index + 1;
 }
 
 /** No two of the names have the same length and the same first letter. */
-function slotOf(bytes: Buffer, at: number, length: number): number {
+function hashName(bytes: Buffer, at: number, length: number): number {
   return ((length & 7) << 5) | ((bytes[at] as number) & 31);
 }
 
 /** Whether `bytes` are a plain put. If not, the readers of all requests say what it is. */
-export function readPlainPut(
+export function readFastPut(
   bytes: Buffer,
   start: number,
   end: number,
-  put: PlainRequest,
+  request: FastRequest,
 ): boolean {
-  return readPlain(bytes, start, end, put) === end && !put.isGet;
+  return readFastRequest(bytes, start, end, request) === end && !request.isGet;
 }
 
 /**
@@ -66,10 +66,15 @@ export function readPlainPut(
  *
  * @returns the end of the request, or -1 to leave it to the general parser.
  */
-export function readPlain(bytes: Buffer, start: number, limit: number, put: PlainRequest): number {
+export function readFastRequest(
+  bytes: Buffer,
+  start: number,
+  limit: number,
+  request: FastRequest,
+): number {
   const tag = bytes[start] as number;
   if (limit > bytes.length || limit - start < 2 || (tag & 0xf0) !== 0x80) return -1;
-  put.timeoutMs = put.history = put.session = put.seq = put.acked = 0;
+  request.timeoutMs = request.clusterId = request.session = request.seq = request.acked = 0;
   let seen = 0;
   let at = start + 1;
   for (let left = tag & 0x0f; left > 0; left -= 1) {
@@ -77,25 +82,26 @@ export function readPlain(bytes: Buffer, start: number, limit: number, put: Plai
     const length = (bytes[at] as number) - 0xa0;
     // The name must be a short string, and at least one byte of the value must follow it.
     if (length < 1 || length > NAME_LENGTH_MAX || at + 1 + length >= limit) return -1;
-    const bit = memberAt(bytes, at + 1, length);
+    const bit = matchField(bytes, at + 1, length);
     if (bit === 0 || (seen & bit) !== 0) return -1;
     seen |= bit;
-    at = readMember(bytes, at + 1 + length, limit, bit, put);
+    at = readField(bytes, at + 1 + length, limit, bit, request);
     if (at < 0) return -1;
   }
-  if ((seen & NEEDED) !== NEEDED || put.isGet === ((seen & VALUE) !== 0)) return -1;
-  if (put.timeoutMs > TIMEOUT_MS_MAX) return -1;
-  const isPlaced = (seen & IN_SESSION) === 0 || (put.session > 0 && put.seq > put.acked);
-  return isPlaced ? at : -1;
+  if ((seen & REQUIRED) !== REQUIRED || request.isGet === ((seen & VALUE) !== 0)) return -1;
+  if (request.timeoutMs > TIMEOUT_MS_MAX) return -1;
+  const isSessionValid =
+    (seen & IN_SESSION) === 0 || (request.session > 0 && request.seq > request.acked);
+  return isSessionValid ? at : -1;
 }
 
 /** The bit of the member whose name of `length` bytes is at `at`, or 0. */
-function memberAt(bytes: Buffer, at: number, length: number): number {
-  const place = (PLACES[slotOf(bytes, at, length)] as number) - 1;
-  if (place < 0) return 0;
-  const code = 8 * place;
-  for (let i = 0; i < length; i += 1) if (CODES[code + i] !== bytes[at + i]) return 0;
-  return 1 << place;
+function matchField(bytes: Buffer, at: number, length: number): number {
+  const index = (NAME_INDEXES[hashName(bytes, at, length)] as number) - 1;
+  if (index < 0) return 0;
+  const offset = 8 * index;
+  for (let i = 0; i < length; i += 1) if (PADDED_NAMES[offset + i] !== bytes[at + i]) return 0;
+  return 1 << index;
 }
 
 function isNameAt(name: Buffer, bytes: Buffer, at: number): boolean {
@@ -104,20 +110,20 @@ function isNameAt(name: Buffer, bytes: Buffer, at: number): boolean {
 }
 
 /** @returns where the member ends, or -1 if it is not plain. */
-function readMember(
+function readField(
   bytes: Buffer,
   at: number,
   limit: number,
   bit: number,
-  put: PlainRequest,
+  request: FastRequest,
 ): number {
   if (bit === VALUE) {
-    put.valueStart = at;
-    put.valueEnd = valueEnd(bytes, at, DEPTH_MAX, limit);
-    return put.valueEnd;
+    request.valueStart = at;
+    request.valueEnd = valueEnd(bytes, at, DEPTH_MAX, limit);
+    return request.valueEnd;
   }
-  if (bit === KEY) return readKey(bytes, at, limit, put);
-  if (bit === OP) return readOp(bytes, at, limit, put);
+  if (bit === KEY) return readKey(bytes, at, limit, request);
+  if (bit === OP) return readOp(bytes, at, limit, request);
   const tag = bytes[at] as number;
   const isSmall = tag < 0x80;
   if (!isSmall && (tag < 0xcb || tag > 0xcf)) return -1;
@@ -126,35 +132,35 @@ function readMember(
   const value = isSmall ? tag : numberAt(bytes, at);
   if (!Number.isSafeInteger(value)) return -1;
   // Adding 0 turns the float -0 into 0, as the general parser does.
-  return setNumber(put, bit, (value as number) + 0) ? next : -1;
+  return setNumber(request, bit, (value as number) + 0) ? next : -1;
 }
 
-function setNumber(put: PlainRequest, bit: number, value: number): boolean {
+function setNumber(request: FastRequest, bit: number, value: number): boolean {
   if (bit === ID) {
-    put.id = value;
+    request.id = value;
     return value >= 0 && value <= 0xffff_ffff;
   }
   if (bit === ACKED) {
-    put.acked = value;
+    request.acked = value;
     return value >= 0;
   }
-  if (bit === TIMEOUT) put.timeoutMs = value;
-  else if (bit === HISTORY) put.history = value;
-  else if (bit === SESSION) put.session = value;
-  else put.seq = value;
-  return value > 0 && (bit === HISTORY || value <= STORED_NUMBER_MAX);
+  if (bit === TIMEOUT) request.timeoutMs = value;
+  else if (bit === CLUSTER_ID) request.clusterId = value;
+  else if (bit === SESSION) request.session = value;
+  else request.seq = value;
+  return value > 0 && (bit === CLUSTER_ID || value <= STORED_NUMBER_MAX);
 }
 
-function readOp(bytes: Buffer, at: number, limit: number, put: PlainRequest): number {
+function readOp(bytes: Buffer, at: number, limit: number, request: FastRequest): number {
   if (at + GET.length > limit) return -1;
-  put.isGet = isNameAt(GET, bytes, at);
-  return put.isGet || isNameAt(PUT, bytes, at) ? at + GET.length : -1;
+  request.isGet = isNameAt(GET, bytes, at);
+  return request.isGet || isNameAt(PUT, bytes, at) ? at + GET.length : -1;
 }
 
 const GET = Buffer.from('\xa3get', 'latin1');
 const PUT = Buffer.from('\xa3put', 'latin1');
 
-function readKey(bytes: Buffer, at: number, limit: number, put: PlainRequest): number {
+function readKey(bytes: Buffer, at: number, limit: number, request: FastRequest): number {
   const tag = bytes[at] as number;
   const isShort = tag >= 0xa0 && tag < 0xc0;
   if (!isShort && tag !== 0xd9 && tag !== 0xda) return -1;
@@ -168,14 +174,14 @@ function readKey(bytes: Buffer, at: number, limit: number, put: PlainRequest): n
   const end = start + length;
   if (end > limit || length === 0 || length > KEY_BYTES_MAX) return -1;
   for (let i = start; i < end; i += 1) if ((bytes[i] as number) > 0x7f) return -1;
-  put.keyStart = start;
-  put.keyEnd = end;
+  request.keyStart = start;
+  request.keyEnd = end;
   return end;
 }
 
 const U32_MAX = 0xffff_ffff;
 /** Where the id is in a request that begins with it. */
-const ID_AT = 5;
+const ID_OFFSET = 5;
 /** From the seq of a request to where its key begins. */
 const SEQ_TO_KEY = 8;
 
@@ -183,34 +189,34 @@ const SEQ_TO_KEY = 8;
  * Writes plain requests in half the time of `encodeRequest`: what those of one client have in common is packed once,
  * and the numbers in it are written over.
  */
-export class PlainRequests {
-  readonly #get = upToKey('get', {});
-  #put = upToKey('put', {});
+export class FastRequestEncoder {
+  readonly #getTemplate = createTemplate('get', {});
+  #putTemplate = createTemplate('put', {});
   /** That of the last put. */
-  #place: Place = {};
+  #routing: RequestRouting = {};
 
   /** @returns null if it is any other request, or cannot be written. */
   encode(
     id: number,
     op: string,
     args: Readonly<Record<string, unknown>>,
-    place: Place,
+    routing: RequestRouting,
   ): Buffer | null {
     const { key, value } = args;
-    const { session, seq, acked, history } = place;
-    const members = Object.keys(args).length;
-    const isGet = op === 'get' && members === 1 && place === NOWHERE;
-    const isPut = op === 'put' && members === 2 && value !== undefined && acked === undefined;
+    const { session, seq, acked, history } = routing;
+    const argumentCount = Object.keys(args).length;
+    const isGet = op === 'get' && argumentCount === 1 && routing === NO_ROUTING;
+    const isPut = op === 'put' && argumentCount === 2 && value !== undefined && acked === undefined;
     if (typeof key !== 'string' || !(isGet || isPut) || (seq ?? 0) > U32_MAX) return null;
-    if (isPut && (session !== this.#place.session || history !== this.#place.history)) {
-      this.#put = upToKey(op, place);
-      this.#place = place;
+    if (isPut && (session !== this.#routing.session || history !== this.#routing.history)) {
+      this.#putTemplate = createTemplate(op, routing);
+      this.#routing = routing;
     }
-    const start = isGet ? this.#get : this.#put;
-    start.writeUInt32BE(id, ID_AT);
-    if (seq !== undefined) start.writeUInt32BE(seq, start.length - SEQ_TO_KEY);
+    const template = isGet ? this.#getTemplate : this.#putTemplate;
+    template.writeUInt32BE(id, ID_OFFSET);
+    if (seq !== undefined) template.writeUInt32BE(seq, template.length - SEQ_TO_KEY);
     try {
-      return packBehind(start, isGet ? [key] : [key, 'value', value]);
+      return packAfter(template, isGet ? [key] : [key, 'value', value]);
     } catch {
       return null; // whoever packs all of it says what is wrong, and where
     }
@@ -218,9 +224,9 @@ export class PlainRequests {
 }
 
 /** A request up to the name of its key, with the largest numbers. */
-function upToKey(op: 'put' | 'get', place: Place): Buffer {
-  const numbers = place.seq === undefined ? place : { ...place, seq: U32_MAX };
-  const start = pack({ id: U32_MAX, op, ...numbers, key: '' }).subarray(0, -1);
-  if (op === 'put') (start[0] as number) += 1; // the value is its last member
-  return start;
+function createTemplate(op: 'put' | 'get', routing: RequestRouting): Buffer {
+  const numbers = routing.seq === undefined ? routing : { ...routing, seq: U32_MAX };
+  const template = pack({ id: U32_MAX, op, ...numbers, key: '' }).subarray(0, -1);
+  if (op === 'put') (template[0] as number) += 1; // the value is its last member
+  return template;
 }

@@ -1,22 +1,22 @@
-import { DEPTH_MAX_AROUND, valueEnd } from '../msgpack/walk.ts';
+import { MESSAGE_DEPTH_MAX, valueEnd } from '../msgpack/walk.ts';
 
 /** Several requests, or replies, in a frame, which costs a socket as much as a small request. */
 
 /** A frame is filled up to here. Larger requests and replies go by themselves, without a copy. */
-export const PACKED_BYTES_MAX = 64 * 1024;
+export const MULTI_FRAME_BYTES_MAX = 64 * 1024;
 
 /**
  * The maps that a frame holds, or the frame itself if it is none. They are views of a frame of
  * ours, and copies of a larger one, so that one request does not keep all of them in memory.
  */
-export function mapsIn(frame: Uint8Array): readonly Uint8Array[] {
-  let end = valueEnd(frame, 0, DEPTH_MAX_AROUND);
+export function splitMaps(frame: Uint8Array): readonly Uint8Array[] {
+  let end = valueEnd(frame, 0, MESSAGE_DEPTH_MAX);
   if (end < 0 || end === frame.length) return [frame];
-  const isOurs = frame.length <= PACKED_BYTES_MAX;
+  const isSmallFrame = frame.length <= MULTI_FRAME_BYTES_MAX;
   const maps: Uint8Array[] = [];
-  for (let start = 0; isMap(frame[start]); end = valueEnd(frame, start, DEPTH_MAX_AROUND)) {
+  for (let start = 0; isMap(frame[start]); end = valueEnd(frame, start, MESSAGE_DEPTH_MAX)) {
     if (end < 0) return [frame];
-    maps.push(isOurs ? frame.subarray(start, end) : Buffer.from(frame.subarray(start, end)));
+    maps.push(isSmallFrame ? frame.subarray(start, end) : Buffer.from(frame.subarray(start, end)));
     if (end === frame.length) return maps;
     start = end;
   }
@@ -35,7 +35,7 @@ export function hasTooManyMaps(frame: Uint8Array): boolean {
   let start = 0;
   for (let count = 0; count <= FRAME_REQUESTS_MAX; count += 1) {
     if (!isMap(frame[start])) return false;
-    start = valueEnd(frame, start, DEPTH_MAX_AROUND);
+    start = valueEnd(frame, start, MESSAGE_DEPTH_MAX);
     if (start < 0) return false;
   }
   return true;
@@ -46,30 +46,30 @@ export function isMap(tag: number | undefined): boolean {
 }
 
 /** The same in as few frames as their sizes allow, in their order. */
-export function packed(maps: readonly Uint8Array[]): Uint8Array[] {
-  const parts = partsOf(maps, PACKED_BYTES_MAX, ({ length }) => length);
+export function packFrames(maps: readonly Uint8Array[]): Uint8Array[] {
+  const parts = partitionBySize(maps, MULTI_FRAME_BYTES_MAX, ({ length }) => length);
   return parts.map((part) => (part.length === 1 ? (part[0] as Uint8Array) : Buffer.concat(part)));
 }
 
 /** Cuts a list into parts of so many bytes, and so many items, at most; one item always fits. */
-export function partsOf<Item>(
+export function partitionBySize<Item>(
   items: readonly Item[],
   bytesMax: number,
-  bytesOf: (item: Item) => number,
+  sizeOf: (item: Item) => number,
   itemsMax = Number.POSITIVE_INFINITY,
 ): readonly (readonly Item[])[] {
   const parts: Item[][] = [];
   let part: Item[] = [];
   let bytes = 0;
   for (const item of items) {
-    const more = bytesOf(item);
-    if (part.length === 0 || bytes + more > bytesMax || part.length === itemsMax) {
+    const size = sizeOf(item);
+    if (part.length === 0 || bytes + size > bytesMax || part.length === itemsMax) {
       part = [];
       parts.push(part);
       bytes = 0;
     }
     part.push(item);
-    bytes += more;
+    bytes += size;
   }
   return parts;
 }

@@ -9,18 +9,18 @@ import { VERSION_MAX } from '../peer/handshake.ts';
  * table; only what it does is written elsewhere, as a function under its name:
  * lib/kv/writes.ts and answer-read.ts.
  */
-export type Operation = {
+export type OperationSpec = {
   /**
    * Who carries it out: every node as an entry of the log (`write`), one from its database
    * (`read`), the leader (`change`, `transfer`), or the node that is asked (`about`, `snapshot`).
    */
-  readonly kind: 'write' | 'read' | 'change' | 'transfer' | 'snapshot' | 'about';
+  readonly kind: 'write' | 'read' | 'change' | 'transfer' | 'snapshot' | 'local';
   /** What it works on: the one key that it names, any keys, or something else. */
   readonly touches: 'key' | 'keys' | 'leases' | 'sessions' | 'members' | 'node';
   /** Whether asking twice does no more than asking once, also where nobody knows what came of the first. */
-  readonly repeats: boolean;
+  readonly isIdempotent: boolean;
   /** It begins or prolongs the life of something that ends by log time. */
-  readonly prolongs?: true;
+  readonly renewsTtl?: true;
   /** What the key of a client must allow, where clients have keys. */
   readonly role: Role;
   /** The version of the cluster that it came with (lib/raft/membership/cluster-version.ts). */
@@ -43,23 +43,23 @@ export type Argument = {
   readonly type: keyof ArgumentValues;
   readonly optional?: true;
   /** What it is if it is left out; else null. */
-  readonly otherwise?: number | string | false;
+  readonly defaultValue?: number | string | false;
   /** If it is left out, it is what the request has under this name. */
-  readonly instead?: 'id' | 'session';
+  readonly defaultFrom?: 'id' | 'session';
   /** The version of the cluster that it came with, if that was later than its operation. */
   readonly since?: number;
   readonly min?: number;
   readonly max?: number;
   /** What it is in a step of a `txn`, if that differs. */
   readonly inStep?: Argument;
-  readonly members?: ArgumentTable;
+  readonly fields?: ArgumentTable;
 };
 
 const TTL_MS_MAX = 31_536_000_000;
 const KEY = { type: 'key' } as const;
 const VALUE = { type: 'value' } as const;
 const EXPECT = { type: 'expect' } as const;
-const HOLDER = { type: 'holder', optional: true } as const;
+const LEASE_OPTION = { type: 'leaseOption', optional: true } as const;
 const BOUND = { type: 'bound', optional: true } as const;
 const COUNT = { type: 'uint', min: 0, max: Number.MAX_SAFE_INTEGER } as const;
 const NUMBER = { ...COUNT, min: 1 } as const;
@@ -67,23 +67,23 @@ const TTL = { type: 'uint', min: 1, max: TTL_MS_MAX } as const;
 export const MEMBER = { type: 'member', min: 1, max: NODE_MAX } as const;
 const ADDRESS = { type: 'endpoint' } as const;
 /** Entries or changes in one reply; fewer within a `txn`, which every node has to carry out. */
-const STEP_LIMIT = { type: 'uint', optional: true, min: 1, max: 100, otherwise: 100 } as const;
-const LIMIT = { ...STEP_LIMIT, max: 10_000, otherwise: 1_000, inStep: STEP_LIMIT } as const;
+const STEP_LIMIT = { type: 'uint', optional: true, min: 1, max: 100, defaultValue: 100 } as const;
+const LIMIT = { ...STEP_LIMIT, max: 10_000, defaultValue: 1_000, inStep: STEP_LIMIT } as const;
 
 /**
  * What every read may say besides: how fresh it must be, the rev that the node must have, and which nodes the client
  * asks itself whether another one was elected.
  */
 export const READ_OPTIONS = {
-  read: { type: 'mode', optional: true, otherwise: 'linearizable' },
-  atLeast: { ...COUNT, optional: true, otherwise: 0 },
+  read: { type: 'mode', optional: true, defaultValue: 'linearizable' },
+  atLeast: { ...COUNT, optional: true, defaultValue: 0 },
   quorum: { type: 'quorum', optional: true },
 } as const satisfies ArgumentTable;
 
 export const CONDITION = { key: KEY, expect: EXPECT } as const;
 
 /** A node, and where others reach it. That of a configuration has `http` as well, which concerns nobody but itself. */
-const PLACE = {
+const NODE_FIELDS = {
   id: MEMBER,
   peer: ADDRESS,
   client: ADDRESS,
@@ -91,26 +91,31 @@ const PLACE = {
   http: { type: 'value', optional: true },
   incarnation: { ...COUNT, optional: true },
 } as const;
-const SPEAKS = { type: 'uint', optional: true, min: OLDEST_VERSION, max: VERSION_MAX } as const;
-const NEW_NODE = { type: 'node', members: { ...PLACE, version: SPEAKS } } as const;
+const SUPPORTED_VERSION = {
+  type: 'uint',
+  optional: true,
+  min: OLDEST_VERSION,
+  max: VERSION_MAX,
+} as const;
+const NEW_NODE = { type: 'node', fields: { ...NODE_FIELDS, version: SUPPORTED_VERSION } } as const;
 /** What its program speaks a member tells by itself. */
-const KNOWN_NODE = { type: 'node', members: PLACE } as const;
+const KNOWN_NODE = { type: 'node', fields: NODE_FIELDS } as const;
 /** A map has one `id`, which names the request: so a member is named by `node`. */
-const WHICH = { node: { ...MEMBER, optional: true, instead: 'id' } } as const;
+const MEMBER_ARGS = { node: { ...MEMBER, optional: true, defaultFrom: 'id' } } as const;
 
 /** What cannot be taken back, and happens once more if it is asked once more. */
-const WRITE = { kind: 'write', role: 'write', repeats: false, since: 1 } as const;
+const WRITE = { kind: 'write', role: 'write', isIdempotent: false, since: 1 } as const;
 const WRITE_KEY = { ...WRITE, touches: 'key', isStep: true } as const;
-const READ = { kind: 'read', role: 'read', repeats: true, since: 1 } as const;
+const READ = { kind: 'read', role: 'read', isIdempotent: true, since: 1 } as const;
 const LEASE = { ...WRITE, touches: 'leases' } as const;
 const SESSION = { ...WRITE, touches: 'sessions' } as const;
 const CHANGE = { ...WRITE, kind: 'change', role: 'admin', touches: 'members' } as const;
-const ABOUT = { ...READ, kind: 'about', touches: 'node', args: {} } as const;
+const LOCAL_QUERY = { ...READ, kind: 'local', touches: 'node', args: {} } as const;
 
 export const OPERATIONS = {
   put: {
     ...WRITE_KEY,
-    args: { key: KEY, value: VALUE, lease: HOLDER },
+    args: { key: KEY, value: VALUE, lease: LEASE_OPTION },
     help: 'write VALUE, which is JSON or else plain text, under KEY',
   },
   get: {
@@ -123,7 +128,7 @@ export const OPERATIONS = {
   delete: { ...WRITE_KEY, args: { key: KEY }, help: 'remove KEY' },
   cas: {
     ...WRITE_KEY,
-    args: { key: KEY, expect: EXPECT, value: VALUE, lease: { ...HOLDER, since: 3 } },
+    args: { key: KEY, expect: EXPECT, value: VALUE, lease: { ...LEASE_OPTION, since: 3 } },
     help: 'write VALUE under KEY if it is as expected: absent, rev:N, or the value it must have',
   },
   range: {
@@ -150,14 +155,14 @@ export const OPERATIONS = {
   },
   'lease.grant': {
     ...LEASE,
-    prolongs: true,
+    renewsTtl: true,
     args: { ttl: TTL },
     help: 'grant a lease that lives for TTL ms unless it is kept',
   },
   'lease.keep': {
     ...LEASE,
-    prolongs: true,
-    repeats: true,
+    renewsTtl: true,
+    isIdempotent: true,
     args: { lease: NUMBER },
     help: 'let a lease live for its ttl again',
   },
@@ -168,27 +173,27 @@ export const OPERATIONS = {
   },
   'session.open': {
     ...SESSION,
-    prolongs: true,
-    args: { ttl: { ...TTL, optional: true, otherwise: 60_000 } },
+    renewsTtl: true,
+    args: { ttl: { ...TTL, optional: true, defaultValue: 60_000 } },
   },
   'session.keep': {
     ...SESSION,
-    prolongs: true,
-    repeats: true,
-    args: { session: { ...NUMBER, instead: 'session' } },
+    renewsTtl: true,
+    isIdempotent: true,
+    args: { session: { ...NUMBER, defaultFrom: 'session' } },
   },
-  'session.close': { ...SESSION, args: { session: { ...NUMBER, instead: 'session' } } },
-  status: { ...ABOUT, help: 'what one node says of itself' },
-  members: { ...ABOUT, help: 'the nodes of the cluster' },
-  digest: { ...ABOUT, since: 3 },
-  page: { ...ABOUT, since: 3, help: 'a link to the live page of a node, good for a minute' },
+  'session.close': { ...SESSION, args: { session: { ...NUMBER, defaultFrom: 'session' } } },
+  status: { ...LOCAL_QUERY, help: 'what one node says of itself' },
+  members: { ...LOCAL_QUERY, help: 'the nodes of the cluster' },
+  digest: { ...LOCAL_QUERY, since: 3 },
+  page: { ...LOCAL_QUERY, since: 3, help: 'a link to the live page of a node, good for a minute' },
   'member.add': {
     ...CHANGE,
-    args: { node: NEW_NODE, learner: { type: 'boolean', optional: true, otherwise: false } },
+    args: { node: NEW_NODE, learner: { type: 'boolean', optional: true, defaultValue: false } },
   },
-  'member.promote': { ...CHANGE, args: WHICH, help: 'let the learner ID vote' },
-  'member.demote': { ...CHANGE, args: WHICH, help: 'make a learner of the voter ID' },
-  'member.remove': { ...CHANGE, args: WHICH, help: 'remove the node ID, which stops' },
+  'member.promote': { ...CHANGE, args: MEMBER_ARGS, help: 'let the learner ID vote' },
+  'member.demote': { ...CHANGE, args: MEMBER_ARGS, help: 'make a learner of the voter ID' },
+  'member.remove': { ...CHANGE, args: MEMBER_ARGS, help: 'remove the node ID, which stops' },
   'member.update': { ...CHANGE, args: { node: KNOWN_NODE } },
   'member.change': { ...CHANGE, args: { changes: { type: 'changes' } } },
   transfer: {
@@ -198,73 +203,73 @@ export const OPERATIONS = {
     help: 'let another node lead: ID, or the first that is ready',
   },
   snapshot: {
-    ...ABOUT,
+    ...LOCAL_QUERY,
     kind: 'snapshot',
     role: 'admin',
     help: 'make a node take a snapshot of its database now',
   },
-} as const satisfies Record<string, Operation>;
+} as const satisfies Record<string, OperationSpec>;
 
-type Table = typeof OPERATIONS;
-export type OperationName = keyof Table;
+type OperationTable = typeof OPERATIONS;
+export type OperationName = keyof OperationTable;
 /** The names of those operations that are as `What` says: `OperationsThat<{ kind: 'read' }>`. */
-export type OperationsThat<What extends Partial<Operation>> = {
-  [Name in OperationName]: Table[Name] extends What ? Name : never;
+export type OperationsWith<Filter extends Partial<OperationSpec>> = {
+  [Name in OperationName]: OperationTable[Name] extends Filter ? Name : never;
 }[OperationName];
 
-export type Taken<Args extends ArgumentTable> = {
-  readonly [Name in keyof Args]: ArgumentValues[Args[Name]['type']] | LeftOut<Args[Name]>;
+export type ParsedArguments<Args extends ArgumentTable> = {
+  readonly [Name in keyof Args]: ArgumentValues[Args[Name]['type']] | NullIfOmitted<Args[Name]>;
 };
-type LeftOut<One extends Argument> = One extends { optional: true }
-  ? One extends { otherwise: unknown } | { instead: string }
+type NullIfOmitted<Arg extends Argument> = Arg extends { optional: true }
+  ? Arg extends { defaultValue: unknown } | { defaultFrom: string }
     ? never
     : null
   : never;
 
 /** An operation that is asked for, with its arguments: `Asked<'get'>`. */
-export type Asked<Name extends OperationName> = {
-  [One in Name]: { readonly op: One } & Taken<Table[One]['args']>;
+export type ParsedOperation<Name extends OperationName> = {
+  [Op in Name]: { readonly op: Op } & ParsedArguments<OperationTable[Op]['args']>;
 }[Name];
 
-const BY_NAME: ReadonlyMap<string, Operation> = new Map(Object.entries(OPERATIONS));
+const BY_NAME: ReadonlyMap<string, OperationSpec> = new Map(Object.entries(OPERATIONS));
 
 /** What is said of what came with a later version than the cluster has switched on. */
-export function notSwitchedOn(what: string, since: number, version: number): string {
-  return `${what} needs version ${since} of the cluster, which has ${version}: it is switched on once every node runs a program that speaks it`;
+export function formatVersionError(feature: string, since: number, version: number): string {
+  return `${feature} needs version ${since} of the cluster, which has ${version}: it is switched on once every node runs a program that speaks it`;
 }
 
 /** The operation that a request names, or undefined: a state machine of a user has others. */
-export function operationOf(op: string): Operation | undefined {
+export function findOperation(op: string): OperationSpec | undefined {
   return BY_NAME.get(op);
 }
 
 /** Whether a request may have a place in a session: a write that is not about sessions themselves. */
-export function isNumbered(op: string): boolean {
+export function takesSessionSeq(op: string): boolean {
   const operation = BY_NAME.get(op);
   return operation?.kind === 'write' && operation.touches !== 'sessions';
 }
 
 /** Whether `op` may be asked again although nobody knows what came of the first time. */
-export function repeats(op: string): boolean {
-  return BY_NAME.get(op)?.repeats ?? false;
+export function isIdempotentOperation(op: string): boolean {
+  return BY_NAME.get(op)?.isIdempotent ?? false;
 }
 
 /** Whether `op` leaves everything as it is. One that is not known is taken for a write. */
-export function isWithoutEffect(op: string): boolean {
+export function isReadOnly(op: string): boolean {
   const kind = BY_NAME.get(op)?.kind;
-  return kind === 'read' || kind === 'about' || kind === 'snapshot';
+  return kind === 'read' || kind === 'local' || kind === 'snapshot';
 }
 
 /** Whether `op` is a change of one member that takes no more than which: its `node` may be left out. */
-export function isByMember(op: string): boolean {
-  return BY_NAME.get(op)?.args['node']?.instead === 'id';
+export function takesMemberIdOnly(op: string): boolean {
+  return BY_NAME.get(op)?.args['node']?.defaultFrom === 'id';
 }
 
 export type ArgumentValues = {
   readonly key: Key;
   readonly value: Raw;
   readonly expect: Expectation;
-  readonly holder: NonNullable<LeaseOption>;
+  readonly leaseOption: NonNullable<LeaseOption>;
   /** A place between keys, or a prefix of them: may be empty. */
   readonly bound: string;
   readonly uint: number;
@@ -274,8 +279,8 @@ export type ArgumentValues = {
   readonly member: number;
   readonly endpoint: string;
   readonly node: Member;
-  readonly conditions: readonly Taken<typeof CONDITION>[];
-  readonly steps: readonly Step[];
+  readonly conditions: readonly ParsedArguments<typeof CONDITION>[];
+  readonly steps: readonly TxnStep[];
   readonly changes: readonly MemberChange[];
 };
 
@@ -292,8 +297,13 @@ export type Expectation =
   | { readonly kind: 'absent' };
 
 /** Steps are done in order, each seeing those before it. */
-export type Step = {
-  [Name in OperationsThat<{ isStep: true }>]: Omit<Asked<Name>, keyof typeof READ_OPTIONS>;
-}[OperationsThat<{ isStep: true }>];
+export type TxnStep = {
+  [Name in OperationsWith<{ isStep: true }>]: Omit<
+    ParsedOperation<Name>,
+    keyof typeof READ_OPTIONS
+  >;
+}[OperationsWith<{ isStep: true }>];
 
-export type MemberChange = Asked<Exclude<OperationsThat<{ kind: 'change' }>, 'member.change'>>;
+export type MemberChange = ParsedOperation<
+  Exclude<OperationsWith<{ kind: 'change' }>, 'member.change'>
+>;

@@ -1,19 +1,19 @@
 import { RECORD_HEADER_BYTES } from '../../raft/log/entry.ts';
 import { isObject, unpackMap } from '../msgpack/decode.ts';
-import { pack, packForAll } from '../msgpack/encode.ts';
+import { pack, packPortable } from '../msgpack/encode.ts';
 import type { Raw } from '../msgpack/raw.ts';
 import {
-  isNothing,
+  isNil,
   isWideUint,
   NAME_BYTES_MAX,
   readString,
   readUint,
   scanMap,
 } from '../msgpack/scan.ts';
-import { asBuffer, DEPTH_MAX_AROUND, valueEnd } from '../msgpack/walk.ts';
-import { shown } from '../quote.ts';
-import { readWritten, Written } from './fast-reply.ts';
-import { operationOf } from './operations.ts';
+import { asBuffer, MESSAGE_DEPTH_MAX, valueEnd } from '../msgpack/walk.ts';
+import { quote } from '../quote.ts';
+import { FastPutReply, readFastPutReply } from './fast-reply.ts';
+import { findOperation } from './operations.ts';
 
 /** What a client asks, decoded as far as every operation needs it (docs/protocol.md). */
 export type Request = {
@@ -37,16 +37,16 @@ export type Request = {
 export type RequestId = number | Raw;
 
 /** The members of a successful reply besides `id` and `ok`. A Raw member is embedded as it is. */
-export type Reply = { readonly ok: true } & { readonly [member: string]: unknown };
+export type Reply = { readonly ok: true } & { readonly [field: string]: unknown };
 
-export type Outcome = 'rejected' | 'unknown';
+export type RequestOutcome = 'rejected' | 'unknown';
 
 /** A reply that is not ok. `rejected` provably never took and never will take effect. */
-export type Refusal = {
+export type ErrorReply = {
   readonly ok: false;
-  readonly code: Code;
+  readonly code: ErrorCode;
   readonly message: string;
-  readonly outcome: Outcome;
+  readonly outcome: RequestOutcome;
   readonly leader?: LeaderAddress;
   /** With COMPACTED: the smallest `since` that can still be answered. */
   readonly oldest?: number;
@@ -57,7 +57,7 @@ export type Refusal = {
 export type LeaderAddress = { readonly id: number; readonly client: string };
 
 /** Every code a client can meet, and whether the request may have taken effect. */
-export const CODES = {
+export const ERROR_CODES = {
   BAD_REQUEST: 'rejected',
   UNKNOWN_OP: 'rejected',
   TOO_LARGE: 'rejected',
@@ -77,17 +77,21 @@ export const CODES = {
   INTERNAL_ERROR: 'rejected',
   TIMEOUT: 'unknown',
   LEADERSHIP_LOST: 'unknown',
-} as const satisfies Record<string, Outcome>;
+} as const satisfies Record<string, RequestOutcome>;
 
-export type Code = keyof typeof CODES;
+export type ErrorCode = keyof typeof ERROR_CODES;
 
-export function refuse(code: Code, message: string, leader?: LeaderAddress | null): Refusal {
-  const refusal = { ok: false, code, message, outcome: CODES[code] } as const;
-  return leader ? { ...refusal, leader } : refusal;
+export function errorReply(
+  code: ErrorCode,
+  message: string,
+  leader?: LeaderAddress | null,
+): ErrorReply {
+  const reply = { ok: false, code, message, outcome: ERROR_CODES[code] } as const;
+  return leader ? { ...reply, leader } : reply;
 }
 
 /** A frame that is no request. `id` is null if not even that could be read. */
-export type RefusedRequest = { readonly id: RequestId | null; readonly refusal: Refusal };
+export type InvalidRequest = { readonly id: RequestId | null; readonly refusal: ErrorReply };
 
 /** What one request may weigh. Only checked where it enters: what is in a log was let in already. */
 export type RequestLimits = {
@@ -105,74 +109,76 @@ export const STORED_NUMBER_MAX = 2 ** 48 - 1;
  * Reads a frame from a client, or from the log, where no `limits` are given: applying depends on no
  * setting. Total: any bytes give a request or a refusal. The request keeps views of `frame`.
  */
-export function decodeRequest(frame: Uint8Array, limits?: RequestLimits): Request | RefusedRequest {
-  const members = scanMap(frame);
-  if (typeof members === 'string') {
-    return { id: null, refusal: bad(`not a request: ${members}; send msgpack maps`) };
+export function decodeRequest(frame: Uint8Array, limits?: RequestLimits): Request | InvalidRequest {
+  const fields = scanMap(frame);
+  if (typeof fields === 'string') {
+    return { id: null, refusal: badRequest(`not a request: ${fields}; send msgpack maps`) };
   }
-  const id = requestId(members.get('id'));
+  const id = parseRequestId(fields.get('id'));
   if (id === null) {
-    return { id: null, refusal: bad('id must be an unsigned integer (msgpack uint)') };
+    return { id: null, refusal: badRequest('id must be an unsigned integer (msgpack uint)') };
   }
-  const op = members.get('op');
+  const op = fields.get('op');
   const name = op ? readString(op) : null;
-  if (name === null) return { id, refusal: bad('op must be a string') };
+  if (name === null) return { id, refusal: badRequest('op must be a string') };
   if (name.length > NAME_BYTES_MAX) {
-    return { id, refusal: refuse('UNKNOWN_OP', `no operation is called ${shown(name)}`) };
+    return { id, refusal: errorReply('UNKNOWN_OP', `no operation is called ${quote(name)}`) };
   }
   const bytesMax = limits ? limits.valueBytes + REQUEST_OVERHEAD_BYTES : frame.length;
   if (frame.length > bytesMax) {
     const message = `a request of ${frame.length} bytes; at most ${bytesMax} are taken`;
-    return { id, refusal: refuse('TOO_LARGE', message) };
+    return { id, refusal: errorReply('TOO_LARGE', message) };
   }
-  const timeoutMs = isGiven(members, 'timeout') ? uint(members, 'timeout') : TIMEOUT_MS_DEFAULT;
+  const timeoutMs = isPresent(fields, 'timeout')
+    ? readUintField(fields, 'timeout')
+    : TIMEOUT_MS_DEFAULT;
   if (timeoutMs === null || timeoutMs < 1 || timeoutMs > TIMEOUT_MS_MAX) {
-    return { id, refusal: bad(`timeout must be an integer from 1 to ${TIMEOUT_MS_MAX} ms`) };
+    return { id, refusal: badRequest(`timeout must be an integer from 1 to ${TIMEOUT_MS_MAX} ms`) };
   }
   // a state machine of a user may have an argument of that name
-  const isBound = isGiven(members, 'history') && operationOf(name) !== undefined;
-  const history = isBound ? uint(members, 'history') : null;
-  if (isBound && !history) {
-    return { id, refusal: bad('history must be an integer from 1, as status tells it') };
+  const hasClusterId = isPresent(fields, 'history') && findOperation(name) !== undefined;
+  const history = hasClusterId ? readUintField(fields, 'history') : null;
+  if (hasClusterId && !history) {
+    return { id, refusal: badRequest('history must be an integer from 1, as status tells it') };
   }
-  const isPlaced = isGiven(members, 'session') || isGiven(members, 'seq');
-  const place = isPlaced ? placeInSession(members) : OUTSIDE;
-  if (typeof place === 'string') return { id, refusal: bad(place) };
-  for (const read of ['id', 'op', 'timeout']) members.delete(read);
-  if (isBound) members.delete('history');
-  return { id, op: name, timeoutMs, history, ...place, frame, args: members };
+  const hasSession = isPresent(fields, 'session') || isPresent(fields, 'seq');
+  const sessionFields = hasSession ? parseSessionFields(fields) : NO_SESSION;
+  if (typeof sessionFields === 'string') return { id, refusal: badRequest(sessionFields) };
+  for (const field of ['id', 'op', 'timeout']) fields.delete(field);
+  if (hasClusterId) fields.delete('history');
+  return { id, op: name, timeoutMs, history, ...sessionFields, frame, args: fields };
 }
 
 /** Returns only the ID of a request, or null if it has no valid one. */
 export function readRequestId(frame: Uint8Array): RequestId | null {
-  const members = scanMap(frame);
-  return typeof members === 'string' ? null : requestId(members.get('id'));
+  const fields = scanMap(frame);
+  return typeof fields === 'string' ? null : parseRequestId(fields.get('id'));
 }
 
-type InSession = Pick<Request, 'session' | 'seq' | 'acked'>;
+type SessionFields = Pick<Request, 'session' | 'seq' | 'acked'>;
 
-const OUTSIDE: InSession = { session: null, seq: null, acked: 0 };
+const NO_SESSION: SessionFields = { session: null, seq: null, acked: 0 };
 
-function placeInSession(members: Map<string, Raw>): InSession | string {
-  for (const member of ['session', 'seq']) {
-    if (isGiven(members, member) && !uint(members, member)) {
-      return `${member} must be an integer from 1 to 2^53-1`;
+function parseSessionFields(fields: Map<string, Raw>): SessionFields | string {
+  for (const field of ['session', 'seq']) {
+    if (isPresent(fields, field) && !readUintField(fields, field)) {
+      return `${field} must be an integer from 1 to 2^53-1`;
     }
   }
-  const session = uint(members, 'session');
-  const seq = uint(members, 'seq');
+  const session = readUintField(fields, 'session');
+  const seq = readUintField(fields, 'seq');
   if (session === null) return 'seq means nothing without session; leave it out';
-  const acked = isGiven(members, 'acked') ? uint(members, 'acked') : 0;
+  const acked = isPresent(fields, 'acked') ? readUintField(fields, 'acked') : 0;
   if (acked === null || acked >= (seq ?? 1)) return 'acked must be an integer below seq';
-  for (const read of ['session', 'seq', 'acked']) members.delete(read);
+  for (const field of ['session', 'seq', 'acked']) fields.delete(field);
   return { session, seq, acked };
 }
 
-function bad(message: string): Refusal {
-  return refuse('BAD_REQUEST', message);
+function badRequest(message: string): ErrorReply {
+  return errorReply('BAD_REQUEST', message);
 }
 
-function requestId(raw: Raw | undefined): RequestId | null {
+function parseRequestId(raw: Raw | undefined): RequestId | null {
   if (!raw) return null;
   const id = readUint(raw);
   if (id !== null) return id <= 0xffff_ffff ? id : raw;
@@ -180,30 +186,30 @@ function requestId(raw: Raw | undefined): RequestId | null {
 }
 
 /** False for an argument that is left out, or nil, which says the same. */
-function isGiven(members: ReadonlyMap<string, Raw>, name: string): boolean {
-  const raw = members.get(name);
-  return raw !== undefined && !isNothing(raw);
+function isPresent(fields: ReadonlyMap<string, Raw>, name: string): boolean {
+  const raw = fields.get(name);
+  return raw !== undefined && !isNil(raw);
 }
 
-function uint(members: ReadonlyMap<string, Raw>, name: string): number | null {
-  const raw = members.get(name);
+function readUintField(fields: ReadonlyMap<string, Raw>, name: string): number | null {
+  const raw = fields.get(name);
   return raw ? readUint(raw) : null;
 }
 
 /** The frame of a reply. Raw members, at any depth, are embedded as they are. */
-export function encodeReply(id: RequestId | null, reply: Reply | Refusal): Buffer {
-  return packForAll({ id, ...reply });
+export function encodeReply(id: RequestId | null, reply: Reply | ErrorReply): Buffer {
+  return packPortable({ id, ...reply });
 }
 
 /** Where a write stands in its session, or the history that a request is meant for. */
-export type Place = {
+export type RequestRouting = {
   readonly session?: number;
   readonly seq?: number;
   readonly acked?: number | undefined;
   readonly history?: number;
 };
 
-export const NOWHERE: Place = {};
+export const NO_ROUTING: RequestRouting = {};
 
 /**
  * The frame of a request. Arguments that are undefined are left out.
@@ -214,21 +220,21 @@ export function encodeRequest(
   op: string,
   args: Readonly<Record<string, unknown>>,
   timeoutMs?: number,
-  place: Place = NOWHERE,
+  routing: RequestRouting = NO_ROUTING,
 ): Buffer {
-  return pack({ id, op, timeout: timeoutMs, ...args, ...place });
+  return pack({ id, op, timeout: timeoutMs, ...args, ...routing });
 }
 
-export type DecodedReply = { readonly id: number | null; readonly reply: Reply | Refusal };
+export type DecodedReply = { readonly id: number | null; readonly reply: Reply | ErrorReply };
 
 /** Reads a frame from a node, or says why it is no reply. There may be codes beside CODES. */
 export function decodeReply(frame: Uint8Array): DecodedReply | string {
-  const members = unpackMap(frame);
-  if (typeof members === 'string') return members;
-  const { id, ...reply } = members;
+  const fields = unpackMap(frame);
+  if (typeof fields === 'string') return fields;
+  const { id, ...reply } = fields;
   if (id !== null && !Number.isSafeInteger(id)) return 'id is neither an integer nor null';
-  const isReply = reply['ok'] === true || isRefusal(reply);
-  return isReply ? { id: id as number | null, reply: reply as Reply | Refusal } : 'not a reply';
+  const isReply = reply['ok'] === true || isErrorReply(reply);
+  return isReply ? { id: id as number | null, reply: reply as Reply | ErrorReply } : 'not a reply';
 }
 
 /** The same of all replies that a frame holds, one behind the other. Most are to plain puts. */
@@ -236,36 +242,36 @@ export function decodeReplies(frame: Buffer): readonly (DecodedReply | string)[]
   const replies: (DecodedReply | string)[] = [];
   // an empty frame is no reply either, and is told as such
   for (let at = 0, end = 0; at < frame.length || replies.length === 0; at = end) {
-    end = readWritten(frame, at, WRITTEN);
-    if (end > 0 && Number.isSafeInteger(WRITTEN.id)) {
-      const { id, rev, index } = WRITTEN;
+    end = readFastPutReply(frame, at, PUT_REPLY);
+    if (end > 0 && Number.isSafeInteger(PUT_REPLY.id)) {
+      const { id, rev, index } = PUT_REPLY;
       replies.push({ id, reply: { ok: true, rev, index } });
       continue;
     }
-    end = valueEnd(frame, at, DEPTH_MAX_AROUND);
+    end = valueEnd(frame, at, MESSAGE_DEPTH_MAX);
     if (end < 0) end = frame.length; // whoever decodes it says what is wrong
     replies.push(decodeReply(frame.subarray(at, end)));
   }
   return replies;
 }
 
-const WRITTEN = new Written();
+const PUT_REPLY = new FastPutReply();
 
 /** Whether a reply that a node wrote is ok, or why not: its result is not read. */
-export function peekReply(frame: Uint8Array): Reply | Refusal {
+export function peekReply(frame: Uint8Array): Reply | ErrorReply {
   const source = asBuffer(frame);
   // a short map that begins with `id`, and then `ok`
-  const okAt = valueEnd(source, 1 + NAME_OF_TWO) + NAME_OF_TWO;
+  const okAt = valueEnd(source, 1 + SHORT_NAME_BYTES) + SHORT_NAME_BYTES;
   if (source[okAt] === TRUE) return OK;
   const decoded = decodeReply(frame);
   return typeof decoded === 'string' ? OK : decoded.reply;
 }
 
-const NAME_OF_TWO = 3;
+const SHORT_NAME_BYTES = 3;
 const TRUE = 0xc3;
 const OK: Reply = { ok: true };
 
-function isRefusal({ ok, code, message, outcome, leader }: Record<string, unknown>): boolean {
+function isErrorReply({ ok, code, message, outcome, leader }: Record<string, unknown>): boolean {
   if (ok !== false || typeof code !== 'string' || typeof message !== 'string') return false;
   if (outcome !== 'rejected' && outcome !== 'unknown') return false;
   if (leader === undefined) return true;

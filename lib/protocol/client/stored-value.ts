@@ -1,7 +1,7 @@
 import { isObject, unpack } from '../msgpack/decode.ts';
 import { readHeader } from '../msgpack/header.ts';
 import { Raw } from '../msgpack/raw.ts';
-import { DEPTH_MAX_AROUND, valueEnd } from '../msgpack/walk.ts';
+import { MESSAGE_DEPTH_MAX, valueEnd } from '../msgpack/walk.ts';
 import { type DecodedReply, decodeReplies } from './request.ts';
 
 /** The value of a key in its stored encoding, as a client with the option `rawValues` returns it. */
@@ -16,7 +16,7 @@ export function decodeRepliesWithRawValues(frame: Buffer): readonly (DecodedRepl
   const replies = decodeReplies(frame);
   let at = 0;
   for (const decoded of replies) {
-    const end = valueEnd(frame, at, DEPTH_MAX_AROUND);
+    const end = valueEnd(frame, at, MESSAGE_DEPTH_MAX);
     if (typeof decoded !== 'string') restoreValues(decoded.reply, frame.subarray(at, end));
     at = end;
   }
@@ -47,7 +47,7 @@ function splitItems(bytes: Uint8Array, expected: 'array' | 'map'): readonly Uint
   const items: Uint8Array[] = [];
   if (type !== expected) return items;
   for (let at = start; at < bytes.length; ) {
-    const end = valueEnd(bytes, at, DEPTH_MAX_AROUND);
+    const end = valueEnd(bytes, at, MESSAGE_DEPTH_MAX);
     items.push(bytes.subarray(at, end));
     at = end;
   }

@@ -1,10 +1,10 @@
 import { isUtf8 } from 'node:buffer';
-import { DEPTH_MAX_AROUND, numberAt, u16, u32 } from './walk.ts';
+import { MESSAGE_DEPTH_MAX, numberAt, u16, u32 } from './walk.ts';
 
 const PROTO = Buffer.from('__proto__');
 /** For each open container: the number of values left in its parent, and whether that is a map. */
-const LEFT = new Uint32Array(DEPTH_MAX_AROUND + 1);
-const IS_MAP = new Uint8Array(DEPTH_MAX_AROUND + 1);
+const LEFT = new Uint32Array(MESSAGE_DEPTH_MAX + 1);
+const IS_MAP = new Uint8Array(MESSAGE_DEPTH_MAX + 1);
 
 /**
  * Whether msgpackr decodes the value at `start` exactly as `unpack` specifies. That excludes every

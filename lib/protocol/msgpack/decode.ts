@@ -4,14 +4,14 @@ import { Raw } from './raw.ts';
 import { decodeTimestamp } from './timestamp.ts';
 import {
   asBuffer,
-  DEPTH_MAX_AROUND,
-  nameAt,
+  decodeName,
+  decodeUtf8,
+  describeScanError,
+  MESSAGE_DEPTH_MAX,
   numberAt,
-  textOf,
   u16,
   u32,
   valueEnd,
-  why,
 } from './walk.ts';
 
 /** @returns the value in a box, or a sentence saying why `bytes` are not exactly one value. */
@@ -33,8 +33,8 @@ export function unpackAt(
   start: number,
   dates = true,
 ): { readonly value: unknown; readonly end: number } | string {
-  const end = valueEnd(bytes, start, DEPTH_MAX_AROUND);
-  if (end < 0) return why(end);
+  const end = valueEnd(bytes, start, MESSAGE_DEPTH_MAX);
+  if (end < 0) return describeScanError(end);
   const buffer = asBuffer(bytes);
   if (end - start >= MSGPACKR_BYTES_MIN && isDecodableByMsgpackr(buffer, start)) {
     // msgpackr adds a property to its input, so it gets a view of its own.
@@ -59,8 +59,8 @@ export function decodeWithoutMsgpackr(bytes: Buffer, start: number, dates: boole
   source = bytes;
   at = start;
   reviveDates = dates;
-  const value = take();
-  source = NOTHING;
+  const value = decodeNext();
+  source = EMPTY;
   return value;
 }
 
@@ -77,95 +77,102 @@ export function isObject(value: unknown): value is Record<string, unknown> {
   return Object.getPrototypeOf(value) === Object.prototype;
 }
 
-const NOTHING = Buffer.alloc(0);
+const EMPTY = Buffer.alloc(0);
 // what is being decoded; well-formed, and not nested too deep for recursion
-let source: Buffer = NOTHING;
+let source: Buffer = EMPTY;
 let at = 0;
 let reviveDates = true;
 
-function take(): unknown {
+function decodeNext(): unknown {
   const tag = source[at] as number;
-  if (tag < 0x80 || tag >= 0xe0) return takeNumber(1);
-  if (tag < 0x90) return takeMap(tag & 0x0f, 1);
-  if (tag < 0xa0) return takeArray(tag & 0x0f, 1);
-  if (tag < 0xc0) return takeShort(tag & 0x1f);
+  if (tag < 0x80 || tag >= 0xe0) return decodeNumber(1);
+  if (tag < 0x90) return decodeMap(tag & 0x0f, 1);
+  if (tag < 0xa0) return decodeArray(tag & 0x0f, 1);
+  if (tag < 0xc0) return decodeShortString(tag & 0x1f);
   if (tag >= 0xdc) {
     const [count, header] = (tag & 1) === 0 ? [u16(source, at + 1), 3] : [u32(source, at + 1), 5];
-    return tag < 0xde ? takeArray(count, header) : takeMap(count, header);
+    return tag < 0xde ? decodeArray(count, header) : decodeMap(count, header);
   }
-  if (tag >= 0xd9) return takeText(lengthAt(at + 1, tag - 0xd9), 1 + (1 << (tag - 0xd9)));
-  if (tag >= 0xd4 || (tag >= 0xc7 && tag <= 0xc9)) return takeExtension();
-  if (tag >= 0xca) return takeNumber(tag < 0xcc ? (tag === 0xca ? 5 : 9) : 1 + (1 << (tag & 3)));
-  if (tag >= 0xc4) return takeText(lengthAt(at + 1, tag - 0xc4), 1 + (1 << (tag - 0xc4)), true);
+  if (tag >= 0xd9)
+    return decodeStringOrBinary(lengthAt(at + 1, tag - 0xd9), 1 + (1 << (tag - 0xd9)));
+  if (tag >= 0xd4 || (tag >= 0xc7 && tag <= 0xc9)) return decodeExtension();
+  if (tag >= 0xca) return decodeNumber(tag < 0xcc ? (tag === 0xca ? 5 : 9) : 1 + (1 << (tag & 3)));
+  if (tag >= 0xc4)
+    return decodeStringOrBinary(lengthAt(at + 1, tag - 0xc4), 1 + (1 << (tag - 0xc4)), true);
   at++;
   return tag === 0xc0 ? null : tag === 0xc3;
 }
 
 /** A length of 8, 16 or 32 bits. */
-function lengthAt(place: number, width: number): number {
-  if (width === 0) return source[place] as number;
-  return width === 1 ? u16(source, place) : u32(source, place);
+function lengthAt(offset: number, width: number): number {
+  if (width === 0) return source[offset] as number;
+  return width === 1 ? u16(source, offset) : u32(source, offset);
 }
 
-function takeNumber(bytes: number): number | bigint {
+function decodeNumber(bytes: number): number | bigint {
   const value = numberAt(source, at);
   at += bytes;
   return value;
 }
 
-function takeText(bytes: number, header: number, isBin = false): unknown {
-  const begin = at;
+function decodeStringOrBinary(bytes: number, header: number, isBin = false): unknown {
+  const start = at;
   at += header + bytes;
-  if (isBin) return Buffer.from(source.subarray(begin + header, at));
-  return textOf(source, begin + header, at) ?? rawFrom(begin);
+  if (isBin) return Buffer.from(source.subarray(start + header, at));
+  return decodeUtf8(source, start + header, at) ?? copyRaw(start);
 }
 
 /** Names and short texts, many of which come again and again. */
-function takeShort(bytes: number): unknown {
-  const begin = at;
+function decodeShortString(bytes: number): unknown {
+  const start = at;
   at += 1 + bytes;
-  return nameAt(source, begin + 1, at) ?? rawFrom(begin);
+  return decodeName(source, start + 1, at) ?? copyRaw(start);
 }
 
 /** A copy, so that what a user keeps does not keep the frame it came in. */
-function rawFrom(begin: number): Raw {
-  return new Raw(Buffer.from(source.subarray(begin, at)));
+function copyRaw(start: number): Raw {
+  return new Raw(Buffer.from(source.subarray(start, at)));
 }
 
-function takeArray(count: number, header: number): unknown[] {
+function decodeArray(count: number, header: number): unknown[] {
   at += header;
   const items: unknown[] = [];
-  for (let i = 0; i < count; i++) items.push(take());
+  for (let i = 0; i < count; i++) items.push(decodeNext());
   return items;
 }
 
 /** An object as long as keys are names; the first other key makes it a Map. */
-function takeMap(count: number, header: number): unknown {
+function decodeMap(count: number, header: number): unknown {
   at += header;
   const object: Record<string, unknown> = {};
   for (let i = 0; i < count; i++) {
-    const key = take();
-    if (typeof key !== 'string') return takeRest(new Map(Object.entries(object)), key, count - i);
-    if (key === '__proto__') define(object, key, take());
-    else object[key] = take();
+    const key = decodeNext();
+    if (typeof key !== 'string')
+      return decodeRemainingEntries(new Map(Object.entries(object)), key, count - i);
+    if (key === '__proto__') defineField(object, key, decodeNext());
+    else object[key] = decodeNext();
   }
   return object;
 }
 
-function takeRest(map: Map<unknown, unknown>, first: unknown, count: number): unknown {
-  map.set(first, take());
-  for (let i = 1; i < count; i++) map.set(take(), take());
+function decodeRemainingEntries(
+  map: Map<unknown, unknown>,
+  first: unknown,
+  count: number,
+): unknown {
+  map.set(first, decodeNext());
+  for (let i = 1; i < count; i++) map.set(decodeNext(), decodeNext());
   return map;
 }
 
 /** A member of any name, even one that assignment would take for the prototype. */
-function define(object: object, name: string, value: unknown): void {
+function defineField(object: object, name: string, value: unknown): void {
   const options = { configurable: true, enumerable: true, writable: true };
   Object.defineProperty(object, name, { value, ...options });
 }
 
-function takeExtension(): unknown {
-  const begin = at;
+function decodeExtension(): unknown {
+  const start = at;
   at = valueEnd(source, at);
-  return (reviveDates ? decodeTimestamp(source.subarray(begin, at)) : null) ?? rawFrom(begin);
+  return (reviveDates ? decodeTimestamp(source.subarray(start, at)) : null) ?? copyRaw(start);
 }

@@ -14,7 +14,7 @@ export function pack(value: unknown): Buffer {
 }
 
 /** Appends up to 15 keys and values to `head`, which is the encoded beginning of a map. */
-export function packBehind(head: Uint8Array, rest: readonly unknown[]): Buffer {
+export function packAfter(head: Uint8Array, rest: readonly unknown[]): Buffer {
   const fast = appendFast(head, rest);
   if (fast !== null) return fast;
   const validator = new Validator(false);
@@ -27,7 +27,7 @@ export function packBehind(head: Uint8Array, rest: readonly unknown[]): Buffer {
  * Encodes a reply or an event. Safe integers above 32 bits are float64, so that JavaScript clients
  * read numbers instead of bigints. A reply must always be sent, so unsupported values become nil.
  */
-export function packForAll(value: unknown): Buffer {
+export function packPortable(value: unknown): Buffer {
   const validator = new Validator(true);
   return encode(validator.validate(value, 0), validator.bytesMax);
 }

@@ -35,11 +35,11 @@ export function sameValue(a: Raw, b: Raw, equality: Equality = 'basic'): boolean
   const left = unpack(a.bytes, false);
   const right = unpack(b.bytes, false);
   if (typeof left === 'string' || typeof right === 'string') return false;
-  isTimeRead = equality === 'timestamps';
+  comparesTimestamps = equality === 'timestamps';
   return isSame(left.value, right.value);
 }
 
-let isTimeRead = false;
+let comparesTimestamps = false;
 
 function isSame(a: unknown, b: unknown): boolean {
   if (a === b) return true;
@@ -54,20 +54,20 @@ function isSame(a: unknown, b: unknown): boolean {
 
 function isSameRaw(a: Raw, b: Raw): boolean {
   if (Buffer.compare(a.bytes, b.bytes) === 0) return true;
-  const time = isTimeRead ? timeOf(a) : null;
-  return time !== null && time === timeOf(b);
+  const time = comparesTimestamps ? readNanoseconds(a) : null;
+  return time !== null && time === readNanoseconds(b);
 }
 
 /** Nanoseconds since 1970, or null for what is no timestamp. */
-function timeOf({ bytes }: Raw): bigint | null {
+function readNanoseconds({ bytes }: Raw): bigint | null {
   const source = asBuffer(bytes);
-  const shape = source.toString('hex', 0, 3);
-  if (shape.startsWith('d6ff')) return BigInt(u32(source, 2)) * SECOND;
-  if (shape.startsWith('d7ff')) {
-    const both = source.readBigUInt64BE(2);
-    return (both & 0x3_ffff_ffffn) * SECOND + (both >> 34n);
+  const prefix = source.toString('hex', 0, 3);
+  if (prefix.startsWith('d6ff')) return BigInt(u32(source, 2)) * SECOND;
+  if (prefix.startsWith('d7ff')) {
+    const bits = source.readBigUInt64BE(2);
+    return (bits & 0x3_ffff_ffffn) * SECOND + (bits >> 34n);
   }
-  if (shape !== 'c70cff') return null;
+  if (prefix !== 'c70cff') return null;
   return source.readBigInt64BE(7) * SECOND + BigInt(u32(source, 3));
 }
 

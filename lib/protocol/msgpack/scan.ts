@@ -2,16 +2,16 @@ import { Raw } from './raw.ts';
 import {
   asBuffer,
   DEPTH_MAX,
-  NOT_TEXT,
-  nameAt,
+  decodeName,
+  decodeUtf8,
+  describeScanError,
+  NOT_A_STRING,
   numberAt,
-  SHORT,
-  textOf,
-  textStart,
+  stringStart,
+  TRUNCATED,
   u16,
   u32,
   valueEnd,
-  why,
 } from './walk.ts';
 
 /**
@@ -21,45 +21,48 @@ import {
  */
 
 /** Most members of a map read by `scanMap`; no request has half as many. */
-const MEMBERS_MAX = 64;
+const FIELDS_MAX = 64;
 export const NAME_BYTES_MAX = 64;
 
 /** Reads a map whose keys are names, or says why `bytes` are none. The values are views. */
 export function scanMap(bytes: Uint8Array, depthMax = DEPTH_MAX): Map<string, Raw> | string {
   const source = asBuffer(bytes);
-  const count = itemCount(source, 0x80);
+  const count = readItemCount(source, 0x80);
   if (typeof count === 'string') return count;
-  if (count > MEMBERS_MAX) return `a map with more than ${MEMBERS_MAX} members`;
-  const members = new Map<string, Raw>();
+  if (count > FIELDS_MAX) return `a map with more than ${FIELDS_MAX} members`;
+  const fields = new Map<string, Raw>();
   let at = headerBytes(source);
   for (let i = 0; i < count; i++) {
-    const start = textStart(source, at);
+    const start = stringStart(source, at);
     const end = start < 0 ? start : valueEnd(source, at);
-    if (end < 0) return start === NOT_TEXT ? `the name of member ${i} is not a string` : why(end);
+    if (end < 0)
+      return start === NOT_A_STRING
+        ? `the name of member ${i} is not a string`
+        : describeScanError(end);
     if (end - start > NAME_BYTES_MAX) {
       return `the name of member ${i} is longer than ${NAME_BYTES_MAX} bytes`;
     }
-    const name = nameAt(source, start, end);
+    const name = decodeName(source, start, end);
     if (name === null) return `the name of member ${i} is not UTF-8`;
     at = valueEnd(source, end, depthMax);
-    if (at < 0) return why(at);
-    members.set(name, new Raw(source.subarray(end, at)));
-    if (members.size !== i + 1) return `two members have the same name as member ${i}`;
+    if (at < 0) return describeScanError(at);
+    fields.set(name, new Raw(source.subarray(end, at)));
+    if (fields.size !== i + 1) return `two members have the same name as member ${i}`;
   }
-  return at === source.length ? members : 'bytes follow the end of the map';
+  return at === source.length ? fields : 'bytes follow the end of the map';
 }
 
 /** The items of an array of at most `itemsMax`, as views, or why there is none. */
 export function scanArray(raw: Raw, itemsMax: number): readonly Raw[] | string {
   const source = asBuffer(raw.bytes);
-  const count = itemCount(source, 0x90);
+  const count = readItemCount(source, 0x90);
   if (typeof count === 'string') return count;
   if (count > itemsMax) return `an array with more than ${itemsMax} items`;
   const items: Raw[] = [];
   let at = headerBytes(source);
   for (let i = 0; i < count; i++) {
     const end = valueEnd(source, at);
-    if (end < 0) return why(end);
+    if (end < 0) return describeScanError(end);
     items.push(new Raw(source.subarray(at, end)));
     at = end;
   }
@@ -69,9 +72,9 @@ export function scanArray(raw: Raw, itemsMax: number): readonly Raw[] | string {
 /** The text of a msgpack str that is valid UTF-8, else null. */
 export function readString(raw: Raw): string | null {
   const source = asBuffer(raw.bytes);
-  const start = textStart(source, 0);
+  const start = stringStart(source, 0);
   if (start < 0 || valueEnd(source, 0) !== source.length) return null;
-  return textOf(source, start, source.length);
+  return decodeUtf8(source, start, source.length);
 }
 
 /** The content of a msgpack bin, as a view; else null. */
@@ -107,19 +110,19 @@ export function readBoolean(raw: Raw): boolean | null {
 }
 
 /** What programs write for what they leave out: nil, or the `undefined` of msgpackr. */
-export function isNothing({ bytes }: Raw): boolean {
+export function isNil({ bytes }: Raw): boolean {
   if (bytes[0] !== 0xd4) return bytes.length === 1 && bytes[0] === 0xc0;
   return bytes.length === 3 && bytes[1] === 0 && bytes[2] === 0;
 }
 
 /** Items of the array (`fix` is 0x90), or members of the map (0x80), that all of `source` should be. */
-function itemCount(source: Buffer, fix: number): number | string {
+function readItemCount(source: Buffer, fix: number): number | string {
   const tag = source[0];
   if (tag === undefined) return 'no bytes';
   if (tag >> 4 === fix >> 4) return tag & 0x0f;
-  const isWanted = tag >> 1 === (fix === 0x80 ? 0xde : 0xdc) >> 1;
-  if (isWanted && source.length < headerBytes(source)) return why(SHORT);
-  if (isWanted) return tag & 1 ? u32(source, 1) : u16(source, 1);
+  const isExpectedType = tag >> 1 === (fix === 0x80 ? 0xde : 0xdc) >> 1;
+  if (isExpectedType && source.length < headerBytes(source)) return describeScanError(TRUNCATED);
+  if (isExpectedType) return tag & 1 ? u32(source, 1) : u16(source, 1);
   if (fix === 0x90) return 'not an array';
   // the encoders of msgpackr write objects as records of its own unless told otherwise
   const isRecord = tag === 0xd4 && source[1] === 0x72;

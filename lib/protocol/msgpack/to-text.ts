@@ -19,15 +19,15 @@ export function toText(value: unknown): string {
     const text = Object.is(part, -0) ? '-0' : replace.call(this, name, part);
     if (text === part || typeof part === 'object') return text;
     isMarked = true;
-    return NUMBER + text;
+    return NUMBER_MARKER + text;
   });
-  const shown = isMarked ? json.replace(NUMBERS, '$1') : json;
-  return printable(shown ?? 'null');
+  const unmarked = isMarked ? json.replace(MARKED_NUMBERS, '$1') : json;
+  return printable(unmarked ?? 'null');
 }
 
 /** Numbers that JSON lacks stand in strings that nobody else can have written. */
-const NUMBER = `number ${randomUUID()} `;
-const NUMBERS = new RegExp(`"${NUMBER}([-\\w]+)"`, 'g');
+const NUMBER_MARKER = `number ${randomUUID()} `;
+const MARKED_NUMBERS = new RegExp(`"${NUMBER_MARKER}([-\\w]+)"`, 'g');
 
 function replace(this: unknown, name: string, value: unknown): unknown {
   // Buffer and Date turn into something else before they get here

@@ -1,5 +1,5 @@
 import { type Header, readHeader, readTimestamp } from './header.ts';
-import { asBuffer, DEPTH_MAX_AROUND, numberAt, valueEnd } from './walk.ts';
+import { asBuffer, MESSAGE_DEPTH_MAX, numberAt, valueEnd } from './walk.ts';
 
 /**
  * Assigns IDs to msgpack values so that two values get the same ID exactly if they are equal under
@@ -15,7 +15,7 @@ export class ValueInterner {
 
   /** Returns the ID of a value, or null if `bytes` are not exactly one msgpack value. */
   intern(bytes: Uint8Array): number | null {
-    if (valueEnd(bytes, 0, DEPTH_MAX_AROUND) !== bytes.length) return null;
+    if (valueEnd(bytes, 0, MESSAGE_DEPTH_MAX) !== bytes.length) return null;
     this.#source = asBuffer(bytes);
     this.#at = 0;
     return this.#internNext();

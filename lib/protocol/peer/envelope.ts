@@ -9,92 +9,98 @@ import * as is from '../codec.ts';
 import { unpackAt } from '../msgpack/decode.ts';
 import { pack } from '../msgpack/encode.ts';
 import { asBuffer } from '../msgpack/walk.ts';
-import { shown } from '../quote.ts';
+import { quote } from '../quote.ts';
 import {
+  BATCH_ITEMS_MAX,
   decodeItems,
   encodeItems,
-  ITEMS_IN_RUN_MAX,
-  type Item,
-  type ReceivedItem,
-  runsOf,
+  type ForwardedItem,
+  type ReceivedForwardedItem,
+  splitIntoBatches,
 } from './forwarded-batch.ts';
 import {
-  type Belongs,
   CLUSTER_LENGTH_MAX,
-  INTRODUCTIONS,
-  type Introduction,
-  type Refused,
-  type Speaks,
-  type Told,
+  type ClusterInfo,
+  type FromPeer,
+  HANDSHAKE_CODECS,
+  type Hello,
+  type PeerRejection,
+  type VersionInfo,
 } from './handshake.ts';
-import { runOf, shapesOfMessages } from './raft-messages.ts';
+import { createRaftMessageCodecs, encodeBody } from './raft-messages.ts';
 
 /** Who a node is, towards its peers. A wiped node comes back with another incarnation. */
-export type Identity = {
+export type NodeIdentity = {
   readonly cluster: string;
   readonly node: NodeId;
   readonly incarnation: number;
   /** Up to which version of the cluster it speaks; all that this program knows if left out. */
   readonly version?: number;
   /** Which run of the node it is: no two have the same. Larger for one that was started later. */
-  readonly run?: number;
+  readonly processId?: number;
   /** The history of its cluster, as far as it knew when it was started; null or none if it did not. */
-  readonly history?: number | null;
+  readonly clusterId?: number | null;
   /** The checksum of the snapshot that it began with, if it was restored or recovered. */
   readonly origin?: number | null;
 };
 
 /** What comes as a run of bytes beside the fields, which say how many there are in it. */
-function inRun<T extends { readonly length: number }>(
-  what: string,
-  read: (run: Buffer, count: number, fields: is.Fields) => T | string,
+function inBody<T extends { readonly length: number }>(
+  noun: string,
+  read: (body: Buffer, count: number, fields: is.FieldReader) => T | string,
   length = is.index,
-): is.Shape<T> {
+): is.Codec<T> {
   return {
-    put: (fields, all) => void fields.push(all.length),
-    take(fields) {
-      const count = length.take(fields);
-      const all = read(fields.takeRun() ?? NO_BYTES, count, fields);
-      if (typeof all === 'string') throw new is.FieldFault(all);
-      if (all.length === count) return all;
-      throw new is.FieldFault(`${all.length} ${what} in a run of ${count}`);
+    encode: (fields, items) => void fields.push(items.length),
+    decode(fields) {
+      const count = length.decode(fields);
+      const items = read(fields.takeBody() ?? NO_BYTES, count, fields);
+      if (typeof items === 'string') throw new is.FieldError(items);
+      if (items.length === count) return items;
+      throw new is.FieldError(`${items.length} ${noun} in a run of ${count}`);
     },
   };
 }
 
 const NO_BYTES = Buffer.alloc(0);
 /** Their checksums were made by their leader. */
-const ENTRIES = inRun('entries', (run, _, { recordBytesMax }) => readRecords(run, recordBytesMax));
-const CHUNK = inRun<Uint8Array>('bytes', (run) => run);
+const ENTRIES = inBody('entries', (body, _, { recordBytesMax }) =>
+  readRecords(body, recordBytesMax),
+);
+const CHUNK = inBody<Uint8Array>('bytes', (body) => body);
 /** Requests or replies of clients; `token` is the name that a follower has for each. */
-const ITEMS = inRun<readonly ReceivedItem[]>('items', decodeItems, is.whole(1, ITEMS_IN_RUN_MAX));
+const ITEMS = inBody<readonly ReceivedForwardedItem[]>(
+  'items',
+  decodeItems,
+  is.integer(1, BATCH_ITEMS_MAX),
+);
 
-const INDEX_IF_LEADER: is.Shape<Index | null> = {
-  put: (fields, index) => void fields.push(index !== null, index ?? 0),
-  take(fields) {
-    const isNamed = is.flag.take(fields);
-    const index = is.index.take(fields);
-    return isNamed ? index : null;
+const INDEX_IF_LEADER: is.Codec<Index | null> = {
+  encode: (fields, index) => void fields.push(index !== null, index ?? 0),
+  decode(fields) {
+    const hasIndex = is.boolean.decode(fields);
+    const index = is.index.decode(fields);
+    return hasIndex ? index : null;
   },
 };
 
 /** All mail, each kind with its fields. */
-const SHAPES = {
-  ...shapesOfMessages(ENTRIES, CHUNK),
-  ...INTRODUCTIONS,
+const CODECS = {
+  ...createRaftMessageCodecs(ENTRIES, CHUNK),
+  ...HANDSHAKE_CODECS,
   /** Requests of clients that a follower passes on to the leader, as they came. */
   Forward: is.record({ items: ITEMS }),
   /** The leader's replies to those, with the id of the client's request inside. */
   Answer: is.record({ items: ITEMS }),
   /** Reads that wait at a node which does not lead: how far must it have applied? By its lease, if they trust it. */
-  AskIndex: is.record({ token: is.token, byLease: is.flag }),
+  AskIndex: is.record({ internalId: is.safeUint, byLease: is.boolean }),
   /** What was asked for, or null from a node that does not lead. */
-  Index: is.record({ token: is.token, index: INDEX_IF_LEADER }),
+  Index: is.record({ internalId: is.safeUint, index: INDEX_IF_LEADER }),
 };
 
-type Kind = keyof typeof SHAPES;
-type Letter = {
-  [Name in Kind]: { readonly kind: Name } & is.ValueOf<(typeof SHAPES)[Name]>;
+type Kind = keyof typeof CODECS;
+type Payload = {
+  [Name in Kind]: { readonly kind: Name } & is.ValueOf<(typeof CODECS)[Name]>;
 }[Kind];
 
 /** What a message is called on the wire. A number is never used again for anything else. */
@@ -120,31 +126,31 @@ export const OPCODES = {
   Belongs: 23,
 } as const satisfies Record<Kind, number>;
 
-const LETTER = is.variant<Letter, 'kind'>('kind', SHAPES, OPCODES);
+const PAYLOAD = is.variant<Payload, 'kind'>('kind', CODECS, OPCODES);
 
-export type Forward = Told<'Forward', typeof SHAPES.Forward>;
-export type Answer = Told<'Answer', typeof SHAPES.Answer>;
-export type AskIndex = Told<'AskIndex', typeof SHAPES.AskIndex>;
-export type NamedIndex = Told<'Index', typeof SHAPES.Index>;
+export type Forward = FromPeer<'Forward', typeof CODECS.Forward>;
+export type ForwardReply = FromPeer<'Answer', typeof CODECS.Answer>;
+export type ReadIndex = FromPeer<'AskIndex', typeof CODECS.AskIndex>;
+export type ReadIndexReply = FromPeer<'Index', typeof CODECS.Index>;
 
 /** What arrived. `incarnation` is the sender's: whether it is the one we know, the caller decides. */
-export type Mail =
+export type PeerMessage =
   | (Input<'Received'> & { readonly incarnation: number })
   | Forward
-  | Answer
-  | AskIndex
-  | NamedIndex
-  | Introduction
-  | Speaks
-  | Belongs
-  | Refused;
+  | ForwardReply
+  | ReadIndex
+  | ReadIndexReply
+  | Hello
+  | VersionInfo
+  | ClusterInfo
+  | PeerRejection;
 
 /** Where that stands in a header, before the fields of the message. */
-const OPCODE = 5;
-const SUM_BYTES = 4;
-const NO_SUM = Buffer.alloc(SUM_BYTES);
+const OPCODE_INDEX = 5;
+const CHECKSUM_BYTES = 4;
+const EMPTY_CHECKSUM = Buffer.alloc(CHECKSUM_BYTES);
 /** What comes in a run of these has no checksums of its own. */
-const RUNS_WITHOUT_SUMS: ReadonlySet<unknown> = new Set([
+const CHECKSUM_COVERS_BODY: ReadonlySet<unknown> = new Set([
   OPCODES.Forward,
   OPCODES.Answer,
   OPCODES.InstallSnapshot,
@@ -165,56 +171,68 @@ const RUNS_WITHOUT_SUMS: ReadonlySet<unknown> = new Set([
  * be elected, whatever it is told. All other mail has the first version, by which programs of all
  * versions introduce themselves and are refused.
  */
-export function mailOf<Name extends Kind>(
+export function encodePeerMessage<Name extends Kind>(
   kind: Name,
-  value: is.ValueOf<(typeof SHAPES)[Name]>,
+  value: is.ValueOf<(typeof CODECS)[Name]>,
   to: NodeId,
-  { cluster, node, incarnation }: Identity,
-  run?: Uint8Array | null,
+  { cluster, node, incarnation }: NodeIdentity,
+  body?: Uint8Array | null,
   version: number = OLDEST_VERSION,
 ): Uint8Array[] {
   const opcode = OPCODES[kind];
   const fields: unknown[] = [version, cluster, node, to, incarnation, opcode];
-  SHAPES[kind].put(fields, value as never);
-  const header = Buffer.concat([pack(fields), NO_SUM]);
-  putU32(header, header.length - SUM_BYTES, sumOf(header, opcode, run));
-  return run ? [header, run] : [header];
+  CODECS[kind].encode(fields, value as never);
+  const header = Buffer.concat([pack(fields), EMPTY_CHECKSUM]);
+  putU32(header, header.length - CHECKSUM_BYTES, computeChecksum(header, opcode, body));
+  return body ? [header, body] : [header];
 }
 
-function sumOf(header: Buffer, opcode: unknown, run?: Uint8Array | null): number {
-  const sum = checksumOf(header, 0, header.length - SUM_BYTES);
-  return run && RUNS_WITHOUT_SUMS.has(opcode) ? checksum(run, sum) : sum;
+function computeChecksum(header: Buffer, opcode: unknown, body?: Uint8Array | null): number {
+  const sum = checksumOf(header, 0, header.length - CHECKSUM_BYTES);
+  return body && CHECKSUM_COVERS_BODY.has(opcode) ? checksum(body, sum) : sum;
 }
 
 /** Those of a message of the core; `version` is what the sender's cluster has switched on. */
-export function encodeMail(
+export function encodeRaftMessage(
   { to, message }: Envelope,
-  identity: Identity,
+  identity: NodeIdentity,
   version?: number,
 ): Uint8Array[] {
-  return mailOf(message.kind, message as never, to, identity, runOf(message), version);
+  return encodePeerMessage(
+    message.kind,
+    message as never,
+    to,
+    identity,
+    encodeBody(message),
+    version,
+  );
 }
 
 /** The messages that pass requests on to the leader: one, unless they are very many or large. */
-export const encodeForward = passedOn('Forward');
-export const encodeAnswer = passedOn('Answer');
+export const encodeForward = createForwardEncoder('Forward');
+export const encodeForwardReply = createForwardEncoder('Answer');
 
-function passedOn(kind: 'Forward' | 'Answer') {
-  return (items: readonly Item[], to: NodeId, identity: Identity): Uint8Array[][] =>
-    runsOf(items).map((part) => {
-      return mailOf(kind, { items: part } as never, to, identity, encodeItems(part));
+function createForwardEncoder(kind: 'Forward' | 'Answer') {
+  return (items: readonly ForwardedItem[], to: NodeId, identity: NodeIdentity): Uint8Array[][] =>
+    splitIntoBatches(items).map((part) => {
+      return encodePeerMessage(kind, { items: part } as never, to, identity, encodeItems(part));
     });
 }
 
 /** The frames that answer a node that is not taken, sealed for its own cluster. */
-export function encodeRefused(
-  { from, cluster, incarnation }: Pick<Introduction, 'from' | 'cluster' | 'incarnation'>,
-  reason: Refused['reason'],
-  by: Pick<Refused, 'index' | 'version' | 'run'>,
-  identity: Identity,
+export function encodeRejection(
+  { from, cluster, incarnation }: Pick<Hello, 'from' | 'cluster' | 'incarnation'>,
+  reason: PeerRejection['reason'],
+  details: Pick<PeerRejection, 'index' | 'version' | 'processId'>,
+  identity: NodeIdentity,
 ): Uint8Array[] {
-  const refusal = { reason, refused: incarnation, cluster: identity.cluster, ...by };
-  return mailOf('Refused', refusal, from, { ...identity, cluster });
+  const rejection = {
+    reason,
+    rejectedIncarnation: incarnation,
+    cluster: identity.cluster,
+    ...details,
+  };
+  return encodePeerMessage('Refused', rejection, from, { ...identity, cluster });
 }
 
 /** Longest frame 0 to look at: a part of a snapshot has up to 900 bytes for each member. */
@@ -226,69 +244,77 @@ const BATCH_BYTES = 8192;
  * Reads what a peer of our cluster sent us, or says why it is no mail.
  * A short run is copied, because a received buffer keeps its whole receive batch in memory.
  */
-export function decodeMail(
+export function decodePeerMessage(
   frames: readonly Uint8Array[],
-  identity: Identity,
+  identity: NodeIdentity,
   limits: { readonly recordBytes: number },
-): Mail | string {
+): PeerMessage | string {
   const [header, received] = frames;
   if (!header || frames.length > 2) return `mail has 1 or 2 frames, not ${frames.length}`;
   if (header.length > HEADER_BYTES_MAX) return `a header of ${header.length} bytes`;
-  const items = unseal(asBuffer(header), received, identity.version ?? NEWEST_VERSION);
+  const items = decodeHeader(asBuffer(header), received, identity.version ?? NEWEST_VERSION);
   if (typeof items === 'string') return items;
-  const stranger = strangeness(items, identity);
-  if (stranger !== null) return stranger;
+  const addressError = validateAddressing(items, identity);
+  if (addressError !== null) return addressError;
   const cluster = items[1] as string;
   const from = items[2] as NodeId;
   const incarnation = items[4] as number;
   const isShared = received !== undefined && received.length <= BATCH_BYTES;
-  const run = isShared ? Buffer.from(received) : received && asBuffer(received);
-  const fields = new is.Fields(items, undefined, OPCODE, run);
+  const body = isShared ? Buffer.from(received) : received && asBuffer(received);
+  const fields = new is.FieldReader(items, undefined, OPCODE_INDEX, body);
   fields.recordBytesMax = limits.recordBytes;
-  const letter = is.valueOrFault(LETTER, fields);
-  if (typeof letter === 'string') return `${kindOf(items[OPCODE])} from ${from}: ${letter}`;
-  if (letter.kind === 'Introduction') return { ...letter, from, incarnation, cluster };
-  if (OPCODES[letter.kind] >= OPCODES.Forward) return { ...letter, from, incarnation } as Mail;
-  return { kind: 'Received', from, incarnation, message: letter as Message };
+  const payload = is.tryDecodeFields(PAYLOAD, fields);
+  if (typeof payload === 'string')
+    return `${opcodeName(items[OPCODE_INDEX])} from ${from}: ${payload}`;
+  if (payload.kind === 'Introduction') return { ...payload, from, incarnation, cluster };
+  if (OPCODES[payload.kind] >= OPCODES.Forward)
+    return { ...payload, from, incarnation } as PeerMessage;
+  return { kind: 'Received', from, incarnation, message: payload as Message };
 }
 
-function kindOf(opcode: unknown): string {
+function opcodeName(opcode: unknown): string {
   return Object.entries(OPCODES).find(([, known]) => known === opcode)?.[0] ?? 'mail';
 }
 
 /** The fields of the header, or what is wrong. */
-function unseal(
+function decodeHeader(
   header: Buffer,
-  run: Uint8Array | undefined,
-  spoken: number,
+  body: Uint8Array | undefined,
+  maxSupportedVersion: number,
 ): readonly unknown[] | string {
   const unpacked = unpackAt(header, 0);
   if (typeof unpacked === 'string') return `a header that is not msgpack: ${unpacked}`;
   const { value, end } = unpacked;
-  if (end !== header.length - SUM_BYTES) return 'a header that does not end with a checksum';
+  if (end !== header.length - CHECKSUM_BYTES) return 'a header that does not end with a checksum';
   if (!Array.isArray(value)) return 'a header that is not an array';
   const version: unknown = value[0];
-  if (!is.isUint(version) || version < OLDEST_VERSION || version > spoken) {
-    return `mail of version ${shown(version)}, where this program speaks up to ${spoken}: its sender runs a newer one`;
+  if (!is.isUint(version) || version < OLDEST_VERSION || version > maxSupportedVersion) {
+    return `mail of version ${quote(version)}, where this program speaks up to ${maxSupportedVersion}: its sender runs a newer one`;
   }
-  const isWhole = u32At(header, end) === sumOf(header, value[OPCODE], run);
-  return isWhole ? value : 'mail with a wrong checksum';
+  const isIntact = u32At(header, end) === computeChecksum(header, value[OPCODE_INDEX], body);
+  return isIntact ? value : 'mail with a wrong checksum';
 }
 
 /** Why mail with this head is not for us, or not from a peer. Whoever dials the wrong cluster is to be told. */
-function strangeness(items: readonly unknown[], { cluster, node }: Identity): string | null {
+function validateAddressing(
+  items: readonly unknown[],
+  { cluster, node }: NodeIdentity,
+): string | null {
   // by their places: an array is slower to take apart
-  const { 1: theirs, 2: from, 3: to, 4: incarnation, [OPCODE]: opcode } = items;
-  const isIntroduction = opcode === OPCODES.Introduction;
-  const isName = typeof theirs === 'string' && theirs.length <= CLUSTER_LENGTH_MAX;
-  if (theirs !== cluster && !(isIntroduction && isName)) {
-    return `mail of cluster ${shown(theirs)}, where this is ${shown(cluster)}`;
+  const { 1: senderCluster, 2: from, 3: to, 4: incarnation, [OPCODE_INDEX]: opcode } = items;
+  const isHello = opcode === OPCODES.Introduction;
+  const isValidName =
+    typeof senderCluster === 'string' && senderCluster.length <= CLUSTER_LENGTH_MAX;
+  if (senderCluster !== cluster && !(isHello && isValidName)) {
+    return `mail of cluster ${quote(senderCluster)}, where this is ${quote(cluster)}`;
   }
   if (!is.isUint(from) || from < 1 || from > is.NODE_MAX) return 'mail from nobody';
   if (!is.isUint(incarnation)) return `mail from server ${from} without an incarnation`;
   if (to !== node) {
-    return `server ${from} of cluster ${shown(theirs)} takes this for server ${shown(to)}, where it is server ${node}: correct its addresses`;
+    return `server ${from} of cluster ${quote(senderCluster)} takes this for server ${quote(to)}, where it is server ${node}: correct its addresses`;
   }
-  const isNamesake = from === node && !isIntroduction && opcode !== OPCODES.Refused;
-  return isNamesake ? `mail from server ${node}, which is this one: two nodes have one id` : null;
+  const isDuplicateId = from === node && !isHello && opcode !== OPCODES.Refused;
+  return isDuplicateId
+    ? `mail from server ${node}, which is this one: two nodes have one id`
+    : null;
 }

@@ -1,4 +1,4 @@
-import { partsOf } from '../client/multi-request.ts';
+import { partitionBySize } from '../client/multi-request.ts';
 
 /**
  * Many frames in one: what a follower forwards to the leader, and the leader's answers. One run of
@@ -9,45 +9,50 @@ import { partsOf } from '../client/multi-request.ts';
  *
  * with little-endian numbers.
  */
-export type Item = { readonly token: number; readonly frame: Uint8Array };
-export type ReceivedItem = { readonly token: number; readonly frame: Buffer };
+export type ForwardedItem = { readonly internalId: number; readonly frame: Uint8Array };
+export type ReceivedForwardedItem = { readonly internalId: number; readonly frame: Buffer };
 
 /** Most items in one run: more are refused, since small ones take far more memory once read. */
-export const ITEMS_IN_RUN_MAX = 65_536;
+export const BATCH_ITEMS_MAX = 65_536;
 /** A run ends once it is so long; one item always fits. Sockets refuse messages beyond a limit. */
-export const RUN_BYTES_MAX = 1024 * 1024;
+export const BATCH_BYTES_MAX = 1024 * 1024;
 const HEADER_BYTES = 10;
 
-export function runsOf(items: readonly Item[]): readonly (readonly Item[])[] {
-  const bytesOf = ({ frame }: Item): number => HEADER_BYTES + frame.length;
-  return partsOf(items, RUN_BYTES_MAX, bytesOf, ITEMS_IN_RUN_MAX);
+export function splitIntoBatches(
+  items: readonly ForwardedItem[],
+): readonly (readonly ForwardedItem[])[] {
+  const sizeOf = ({ frame }: ForwardedItem): number => HEADER_BYTES + frame.length;
+  return partitionBySize(items, BATCH_BYTES_MAX, sizeOf, BATCH_ITEMS_MAX);
 }
 
-export function encodeItems(items: readonly Item[]): Buffer {
+export function encodeItems(items: readonly ForwardedItem[]): Buffer {
   let bytes = 0;
   for (const { frame } of items) bytes += HEADER_BYTES + frame.length;
-  const run = Buffer.allocUnsafeSlow(bytes);
+  const batch = Buffer.allocUnsafeSlow(bytes);
   let at = 0;
-  for (const { token, frame } of items) {
-    run.writeUIntLE(token, at, 6);
-    run.writeUInt32LE(frame.length, at + 6);
-    run.set(frame, at + HEADER_BYTES);
+  for (const { internalId, frame } of items) {
+    batch.writeUIntLE(internalId, at, 6);
+    batch.writeUInt32LE(frame.length, at + 6);
+    batch.set(frame, at + HEADER_BYTES);
     at += HEADER_BYTES + frame.length;
   }
-  return run;
+  return batch;
 }
 
 /** Reads a run of exactly `count` items, as views, or says what is wrong. */
-export function decodeItems(run: Buffer, count: number): readonly ReceivedItem[] | string {
-  const items: ReceivedItem[] = [];
+export function decodeItems(
+  batch: Buffer,
+  count: number,
+): readonly ReceivedForwardedItem[] | string {
+  const items: ReceivedForwardedItem[] = [];
   let at = 0;
-  while (at < run.length) {
-    if (run.length - at < HEADER_BYTES) return `item ${items.length} of the run is cut short`;
-    const token = run.readUIntLE(at, 6);
-    const end = at + HEADER_BYTES + run.readUInt32LE(at + 6);
-    if (end > run.length) return `item ${items.length} of the run is cut short`;
+  while (at < batch.length) {
+    if (batch.length - at < HEADER_BYTES) return `item ${items.length} of the run is cut short`;
+    const internalId = batch.readUIntLE(at, 6);
+    const end = at + HEADER_BYTES + batch.readUInt32LE(at + 6);
+    if (end > batch.length) return `item ${items.length} of the run is cut short`;
     if (items.length === count) return `more than ${count} items in the run`;
-    items.push({ token, frame: run.subarray(at + HEADER_BYTES, end) });
+    items.push({ internalId, frame: batch.subarray(at + HEADER_BYTES, end) });
     at = end;
   }
   return items.length === count ? items : `${items.length} items in a run of ${count}`;

@@ -5,12 +5,12 @@ import type { Message } from '../../raft/message.ts';
 import type { Configuration, EntryId, Term } from '../../raft/types.ts';
 import * as is from '../codec.ts';
 
-export const CONFIGURATION: is.Shape<Configuration> = {
-  put: (fields, configuration) => void fields.push(encodeConfiguration(configuration)),
-  take(fields) {
-    const configuration = decodeConfiguration(is.bytes.take(fields));
+export const CONFIGURATION: is.Codec<Configuration> = {
+  encode: (fields, configuration) => void fields.push(encodeConfiguration(configuration)),
+  decode(fields) {
+    const configuration = decodeConfiguration(is.bytes.decode(fields));
     if (typeof configuration !== 'string') return configuration;
-    throw new is.FieldFault(configuration);
+    throw new is.FieldError(configuration);
   },
 };
 
@@ -28,10 +28,10 @@ export const SNAPSHOT = is.checked(
 );
 
 /** Adds that, from the next field. */
-export function withConfigurationIndex(snapshot: Snapshot, fields: is.Fields): Snapshot {
-  const configurationIndex = is.index.take(fields);
+export function withConfigurationIndex(snapshot: Snapshot, fields: is.FieldReader): Snapshot {
+  const configurationIndex = is.index.decode(fields);
   if (configurationIndex <= snapshot.index) return { ...snapshot, configurationIndex };
-  throw new is.FieldFault('a snapshot before its configuration');
+  throw new is.FieldError('a snapshot before its configuration');
 }
 
 const RESULT = is.variant<is.Without<Message<'AppendEntriesReply'>, 'kind' | 'term'>, 'result'>(
@@ -46,66 +46,66 @@ const RESULT = is.variant<is.Without<Message<'AppendEntriesReply'>, 'kind' | 'te
 const TERM = is.record({ term: is.term });
 
 /** Logs hold no entries of terms to come. */
-function laterThan(term: Term, entry: EntryId): string | null {
+function checkEntryTerm(term: Term, entry: EntryId): string | null {
   return entry.term <= term
     ? null
     : `entry ${entry.index} of term ${entry.term}, a term to come after ${term}`;
 }
 
-export const HEARTBEAT = is.checked(
+export const HEARTBEAT_CODEC = is.checked(
   is.record({ term: is.term, commit: is.entryId, round: is.index }),
-  ({ term, commit }) => laterThan(term, commit),
+  ({ term, commit }) => checkEntryTerm(term, commit),
 );
 
 /**
  * All that one server says to another (lib/raft/message.ts), as fields. How entries and parts of a
  * snapshot stand there is for whoever writes them down.
  */
-export function shapesOfMessages(
-  entries: is.Shape<readonly Entry[]>,
-  chunk: is.Shape<Uint8Array>,
+export function createRaftMessageCodecs(
+  entries: is.Codec<readonly Entry[]>,
+  chunk: is.Codec<Uint8Array>,
 ): is.Variants<Message, 'kind'> {
   const part = is.record({ term: is.term, snapshot: SNAPSHOT, offset: is.index, chunk });
   return {
     PreVote: is.checked(is.record({ term: is.term, last: is.entryId }), ({ term, last }) =>
-      laterThan(term - 1, last),
+      checkEntryTerm(term - 1, last),
     ),
-    PreVoteReply: is.record({ term: is.termOrNone, granted: is.flag }),
+    PreVoteReply: is.record({ term: is.termOrNone, granted: is.boolean }),
     RequestVote: is.checked(
       is.record({ term: is.term, last: is.entryId, isTransfer: is.ifTrue }),
-      ({ term, last }) => laterThan(term - 1, last),
+      ({ term, last }) => checkEntryTerm(term - 1, last),
     ),
-    RequestVoteReply: is.record({ term: is.term, granted: is.flag }),
+    RequestVoteReply: is.record({ term: is.term, granted: is.boolean }),
     AppendEntries: is.checked(
       is.record({ term: is.term, prev: is.entryId, commit: is.index, entries }),
-      faultInLog,
+      validateAppendEntries,
     ),
     AppendEntriesReply: {
-      put(fields, reply) {
+      encode(fields, reply) {
         fields.push(reply.term);
-        RESULT.put(fields, reply);
+        RESULT.encode(fields, reply);
       },
-      take: (fields, into) =>
-        RESULT.take(fields, TERM.take(fields, into)) as Message<'AppendEntriesReply'>,
+      decode: (fields, into) =>
+        RESULT.decode(fields, TERM.decode(fields, into)) as Message<'AppendEntriesReply'>,
     },
-    Heartbeat: HEARTBEAT,
+    Heartbeat: HEARTBEAT_CODEC,
     HeartbeatReply: is.record({ term: is.term, round: is.index, last: is.entryId }),
     InstallSnapshot: is.checked(
       {
-        put(fields, m) {
-          part.put(fields, m);
+        encode(fields, m) {
+          part.encode(fields, m);
           const { configurationIndex } = m.snapshot;
           if (configurationIndex !== undefined) fields.push(configurationIndex);
         },
-        take(fields, into) {
-          const taken: Omit<Message<'InstallSnapshot'>, 'kind'> = part.take(fields, into);
-          if (fields.left === 0) return taken;
-          return { ...taken, snapshot: withConfigurationIndex(taken.snapshot, fields) };
+        decode(fields, into) {
+          const decoded: Omit<Message<'InstallSnapshot'>, 'kind'> = part.decode(fields, into);
+          if (fields.remaining === 0) return decoded;
+          return { ...decoded, snapshot: withConfigurationIndex(decoded.snapshot, fields) };
         },
       },
       ({ term, snapshot, offset, chunk }) => {
         const end = offset + chunk.length;
-        if (end <= snapshot.bytes) return laterThan(term, snapshot);
+        if (end <= snapshot.bytes) return checkEntryTerm(term, snapshot);
         return `a chunk up to ${end}, beyond the end of a snapshot of ${snapshot.bytes} bytes`;
       },
     ),
@@ -115,32 +115,32 @@ export function shapesOfMessages(
       checksum: is.u32,
       offset: is.index,
       granted: is.index,
-      result: is.word('continue', 'resume', 'complete'),
+      result: is.oneOf('continue', 'resume', 'complete'),
     }),
     TimeoutNow: TERM,
   };
 }
 
-function faultInLog(log: Omit<Message<'AppendEntries'>, 'kind'>): string | null {
-  const { term, prev, entries } = log;
+function validateAppendEntries(message: Omit<Message<'AppendEntries'>, 'kind'>): string | null {
+  const { term, prev, entries } = message;
   const [first = prev] = entries;
   const follows = first.index === prev.index + 1 && first.term >= Math.max(prev.term, 1);
-  if (first === prev || follows) return laterThan(term, entries.at(-1) ?? prev);
+  if (first === prev || follows) return checkEntryTerm(term, entries.at(-1) ?? prev);
   return `entry ${first.index} of term ${first.term} does not follow entry ${prev.index} of term ${prev.term}`;
 }
 
 /** Followers mostly get the same entries in the same turn, so the last run is kept. */
 let lastEntries: readonly Entry[] = [];
-let lastRun: Uint8Array = Buffer.alloc(0);
+let lastBody: Uint8Array = Buffer.alloc(0);
 
 /** The records of a message's entries in one piece, or its chunk; null if it has none. */
-export function runOf(m: Message): Uint8Array | null {
+export function encodeBody(m: Message): Uint8Array | null {
   if (m.kind === 'InstallSnapshot') return m.chunk.length > 0 ? m.chunk : null;
   if (m.kind !== 'AppendEntries' || m.entries.length === 0) return null;
   const { entries } = m;
   if (entries !== lastEntries) {
-    lastRun = concatRecords(entries);
+    lastBody = concatRecords(entries);
     lastEntries = entries;
   }
-  return lastRun;
+  return lastBody;
 }

@@ -1,7 +1,7 @@
 import { refuse } from '../../util/config-errors.ts';
 import { suggestion } from '../../util/suggest.ts';
 import { readHeader } from '../msgpack/header.ts';
-import { DEPTH_MAX, TOO_DEEP, valueEnd, why } from '../msgpack/walk.ts';
+import { DEPTH_MAX, describeScanError, TOO_DEEP, valueEnd } from '../msgpack/walk.ts';
 import {
   FORMATS,
   type Format,
@@ -131,7 +131,7 @@ function base64Tag(convert: (bytes: Buffer, location: Location) => Buffer): Tag 
 function validateMsgpack(bytes: Buffer, { path }: Location): Buffer {
   const end = valueEnd(bytes, 0);
   if (end === bytes.length) return bytes;
-  const reason = end < 0 ? why(end) : 'bytes follow the end of the value';
+  const reason = end < 0 ? describeScanError(end) : 'bytes follow the end of the value';
   return refuse(`${path} must hold exactly one msgpack value: ${reason}`);
 }
 

@@ -1,5 +1,5 @@
 import { type Header, readHeader, readTimestamp } from '../msgpack/header.ts';
-import { asBuffer, numberAt, textOf, valueEnd } from '../msgpack/walk.ts';
+import { asBuffer, decodeUtf8, numberAt, valueEnd } from '../msgpack/walk.ts';
 import { FORMATS, formatTime, writeFloat, writeHeader, writeInteger } from './formats.ts';
 import { fromTypedJson } from './parse.ts';
 
@@ -70,7 +70,7 @@ function convertScalar(bytes: Buffer, header: Header): unknown {
   if (type === 'float') return convertFloat(bytes, length * 8);
   if (type === 'ext') return convertTimestamp(bytes, header) ?? convertExtension(bytes, header);
   if (type !== 'str' && type !== 'bin') return type === 'nil' ? null : bytes[0] === 0xc3;
-  const text = type === 'str' ? textOf(bytes, start, bytes.length) : null;
+  const text = type === 'str' ? decodeUtf8(bytes, start, bytes.length) : null;
   const json = text ?? { [type === 'str' ? '$str' : '$bytes']: bytes.toString('base64', start) };
   return withFormat(json, bytes[0], writeHeader(type, length));
 }

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import { hostname } from 'node:os';
-import { isAdmitted, passSecret } from '../../auth/dashboard-token.ts';
+import { createTokenSecret, isSessionValid } from '../../auth/dashboard-token.ts';
 import type { Keyring } from '../../auth/keyring.ts';
 import type { Member } from '../../raft/types.ts';
 import type { Keys } from '../keyring-watcher.ts';
@@ -21,7 +21,7 @@ export function pageDoor(
   const { hostname, port } = new URL(http);
   const isAnywhere = hostname === '0.0.0.0' || hostname === '[::]';
   const host = isAnywhere ? client.replace(/^tcp:\/\/(.*):\d+$/, '$1') : hostname;
-  return { http: `http://${host}:${port || 80}`, secret: passSecret(keys?.keyring ?? null) };
+  return { http: `http://${host}:${port || 80}`, secret: createTokenSecret(keys?.keyring ?? null) };
 }
 
 /**
@@ -36,7 +36,7 @@ export function sightOf(
   // what pages of others ask for in the background is not for them
   if (/^(?:cross|same)-site$/.test(`${headers['sec-fetch-site']}`)) return 'nothing';
   const [scheme, session = ''] = (headers.authorization ?? '').split(' ');
-  if (scheme === 'Bearer' && isAdmitted(secret, session, keyring)) return 'keys';
+  if (scheme === 'Bearer' && isSessionValid(secret, session, keyring)) return 'keys';
   if (keyring !== null) return 'nothing';
   if (!/^(?:::ffff:)?127\.|^::1$/.test(socket.remoteAddress ?? '')) return 'cluster';
   // behind a proxy everybody seems to be here

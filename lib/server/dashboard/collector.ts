@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Access } from '../../client/auth.ts';
 import { EventSource } from '../../client/event-source.ts';
-import { PAST } from '../../protocol/dashboard-events.ts';
+import { BACKLOG_TOPIC_PREFIX } from '../../protocol/dashboard-events.ts';
 import { type DecodedEvent, decodeEvent } from '../../protocol/events.ts';
 import type { Member, NodeId } from '../../raft/types.ts';
 
@@ -68,5 +68,5 @@ export class Gathering {
 }
 
 function newTopic(): string {
-  return `${PAST}${randomBytes(6).toString('hex')}`;
+  return `${BACKLOG_TOPIC_PREFIX}${randomBytes(6).toString('hex')}`;
 }

@@ -1,6 +1,11 @@
 import { type Client, type ClientOptions, connect } from '../../client/client.ts';
 import { RaftmqError } from '../../client/error.ts';
-import type { KeySeen, KeysSeen, Looking, Version } from '../../protocol/dashboard-events.ts';
+import type {
+  KeyDetails,
+  KeyListing,
+  KeyQuery,
+  KeyVersion,
+} from '../../protocol/dashboard-events.ts';
 import { toText } from '../../protocol/msgpack/to-text.ts';
 
 const KEYS_MAX = 50;
@@ -21,14 +26,14 @@ export class KeyReader {
   /** Versions of keys that were looked at, and up to which rev these are all. */
   readonly #known = new Map<
     string,
-    { readonly versions: readonly Version[]; readonly upTo: number }
+    { readonly versions: readonly KeyVersion[]; readonly upTo: number }
   >();
 
   constructor(options: ClientOptions) {
     this.#client = connect({ ...options, follow: false, session: false });
   }
 
-  async look({ prefix, key }: Looking): Promise<KeysSeen> {
+  async look({ prefix, key }: KeyQuery): Promise<KeyListing> {
     try {
       const { entries, more } = await this.#client.prefix(prefix, { ...HERE, limit: KEYS_MAX });
       const keys = entries.map(
@@ -43,7 +48,7 @@ export class KeyReader {
     }
   }
 
-  async #see(key: string): Promise<KeySeen> {
+  async #see(key: string): Promise<KeyDetails> {
     const now = await this.#client.get(key, HERE);
     if (!now.found) return { key, found: false };
     const { value, rev, created, version } = now;
@@ -51,12 +56,12 @@ export class KeyReader {
   }
 
   /** As far back as changes are kept. */
-  async #versions(key: string): Promise<readonly Version[]> {
+  async #versions(key: string): Promise<readonly KeyVersion[]> {
     let { versions, upTo } = this.#known.get(key) ?? { versions: [], upTo: 0 };
     for (let page = 0, more = true; more && page < PAGES_MAX; page += 1) {
       const next = await this.#changes(key, upTo);
       const changes = next.changes.filter((change) => change.key === key);
-      const fresh = changes.map((change): Version => {
+      const fresh = changes.map((change): KeyVersion => {
         return [change.rev, 'value' in change ? cut(change.value, GLANCE_MAX) : null];
       });
       versions = [...versions, ...fresh].slice(-VERSIONS_MAX);

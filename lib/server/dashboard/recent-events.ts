@@ -1,4 +1,9 @@
-import type { Happening, Letter, LetterKind, News } from '../../protocol/dashboard-events.ts';
+import type {
+  LogEvent,
+  TimelineUpdate,
+  TracedMessage,
+  TracedMessageKind,
+} from '../../protocol/dashboard-events.ts';
 import type { Envelope, Message } from '../../raft/message.ts';
 import type { Output } from '../../raft/output.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
@@ -21,23 +26,23 @@ const OF_ELECTIONS = /^(?:PreVote|RequestVote|TimeoutNow)/;
  */
 export class Chronicle {
   readonly linesByLevel = { warn: 0, error: 0 };
-  readonly #happenings: Happening[] = [];
-  readonly #letters: Letter[] = [];
+  readonly #happenings: LogEvent[] = [];
+  readonly #letters: TracedMessage[] = [];
   /** What came since somebody took it. */
-  #news: { happenings: Happening[]; letters: Letter[] } = { happenings: [], letters: [] };
+  #news: { happenings: LogEvent[]; letters: TracedMessage[] } = { happenings: [], letters: [] };
   /** No number comes twice, be the node started again. */
   #count = Date.now();
-  readonly #beats: Letter[] = [];
+  readonly #beats: TracedMessage[] = [];
   #beatsToKeep = 0;
   #beat: { readonly round: number; readonly at: Millis } | null = null;
   /** How long each follower took to answer the newest beat, in ms. */
   readonly delays = new Map<NodeId, Millis>();
 
-  get past(): News {
+  get past(): TimelineUpdate {
     return { happenings: this.#happenings, letters: this.#letters };
   }
 
-  takeNews(): News {
+  takeNews(): TimelineUpdate {
     const news = this.#news;
     this.#news = { happenings: [], letters: [] };
     return news;
@@ -88,8 +93,8 @@ export class Chronicle {
     this.#noteBeat('to', 0, heartbeat);
   }
 
-  #noteBeat(way: Letter[1], peer: NodeId, { term, round }: Message<'Heartbeat'>): void {
-    const letter: Letter = [Date.now(), way, peer, 'Heartbeat', term, round];
+  #noteBeat(way: TracedMessage[1], peer: NodeId, { term, round }: Message<'Heartbeat'>): void {
+    const letter: TracedMessage = [Date.now(), way, peer, 'Heartbeat', term, round];
     if (this.#beatsToKeep > 0) {
       this.#beatsToKeep -= 1;
       return this.#keep(letter);
@@ -98,15 +103,15 @@ export class Chronicle {
     if (this.#beats.length > BEATS_NEAR) this.#beats.shift();
   }
 
-  #noteMessage(way: Letter[1], peer: NodeId, message: Message): void {
+  #noteMessage(way: TracedMessage[1], peer: NodeId, message: Message): void {
     if (!OF_ELECTIONS.test(message.kind)) return;
     for (const beat of this.#beats.splice(0)) this.#keep(beat);
     this.#beatsToKeep = BEATS_NEAR;
     const detail = 'granted' in message && message.granted ? 1 : 0;
-    this.#keep([Date.now(), way, peer, message.kind as LetterKind, message.term, detail]);
+    this.#keep([Date.now(), way, peer, message.kind as TracedMessageKind, message.term, detail]);
   }
 
-  #keep(letter: Letter): void {
+  #keep(letter: TracedMessage): void {
     this.#news.letters.push(letter);
     this.#letters.push(letter);
     if (this.#letters.length > LETTERS_MAX) this.#letters.shift();

@@ -1,10 +1,10 @@
 import {
-  PAGE,
-  PAST,
-  type PastTopic,
-  type Report,
-  type ReportedFollower,
-  type Work,
+  BACKLOG_TOPIC_PREFIX,
+  type BacklogTopic,
+  DASHBOARD_TOPIC_PREFIX,
+  type FollowerReport,
+  type LatencyHistograms,
+  type NodeReport,
 } from '../../protocol/dashboard-events.ts';
 import type { EventFields, Topic } from '../../protocol/events.ts';
 import type { Output } from '../../raft/output.ts';
@@ -14,7 +14,7 @@ import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Member, Millis, NodeId } from '../../raft/types.ts';
 import type { LogStore } from '../../storage/log-store.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
-import type { Link, LoopNetwork } from '../../transport/network.ts';
+import type { LinkEvent, RaftNetwork } from '../../transport/network.ts';
 import { Durations } from '../../util/metrics.ts';
 import type { RaftCounts } from '../metrics/raft.ts';
 import type { ServiceCounts } from '../metrics/requests.ts';
@@ -28,7 +28,7 @@ const CALM_MS = 1000;
 /** The part of the node context that reports are built from. */
 type ReporterContext = {
   readonly clock: { readonly now: () => Millis };
-  readonly network: Pick<LoopNetwork, 'subscribed'>;
+  readonly network: Pick<RaftNetwork, 'listSubscriptions'>;
   readonly log: Pick<LogStore, 'bytesAfter'>;
   readonly machine: Pick<StateMachine, 'applied'>;
   readonly version: string;
@@ -59,7 +59,7 @@ export class Reporter {
     return this.#view?.configuration.members ?? [];
   }
 
-  onLink({ peer, up }: Link): void {
+  onLink({ peer, up }: LinkEvent): void {
     if (up) this.#links.add(peer);
     else this.#links.delete(peer);
     this.#toldAt = Number.NEGATIVE_INFINITY;
@@ -76,7 +76,7 @@ export class Reporter {
     const isNews = status.role !== past?.role || status.leader !== past.leader;
     if (!isNews && now - this.#lookedAt < REPORT_MS) return;
     this.#lookedAt = now;
-    const topics = world.network.subscribed(PAGE);
+    const topics = world.network.listSubscriptions(DASHBOARD_TOPIC_PREFIX);
     this.#greet(topics, feed);
     const news = this.chronicle.takeNews();
     if (topics.length === 0) return;
@@ -96,13 +96,13 @@ export class Reporter {
     if (topics === before) return;
     this.#topics = topics;
     for (const topic of topics) {
-      if (!topic.startsWith(PAST) || before.includes(topic)) continue;
-      feed.publish(topic as PastTopic, this.chronicle.past);
+      if (!topic.startsWith(BACKLOG_TOPIC_PREFIX) || before.includes(topic)) continue;
+      feed.publish(topic as BacklogTopic, this.chronicle.past);
       this.#toldAt = Number.NEGATIVE_INFINITY;
     }
   }
 
-  #report(view: RaftStatus, state: RaftState, world: ReporterContext): Report {
+  #report(view: RaftStatus, state: RaftState, world: ReporterContext): NodeReport {
     const { machine, log, version } = world;
     const { role, term, leader, first, commit, last, configuration } = view;
     const { voters, outgoing, learners } = configuration;
@@ -127,7 +127,7 @@ export class Reporter {
     };
   }
 
-  #others({ role, log }: RaftState): readonly ReportedFollower[] {
+  #others({ role, log }: RaftState): readonly FollowerReport[] {
     if (role.name !== 'leader') return [];
     return [...role.progress].map(([id, progress]) => {
       const held = trustedMatch(progress);
@@ -137,7 +137,7 @@ export class Reporter {
   }
 }
 
-function workOf({ counts, raftCounts }: ReporterContext): Work | null {
+function workOf({ counts, raftCounts }: ReporterContext): LatencyHistograms | null {
   if (!counts || !raftCounts) return null;
   const { bounds, counts: syncs } = Durations.read([raftCounts.syncs]);
   const [writes, reads] = [counts.requests.read('write'), counts.requests.read('read')];

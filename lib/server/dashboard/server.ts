@@ -1,10 +1,14 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
-import { ticketTaker } from '../../auth/dashboard-token.ts';
+import { createTicketRedeemer } from '../../auth/dashboard-token.ts';
 import { Access } from '../../client/auth.ts';
 import type { ClientOptions } from '../../client/client.ts';
-import type { Message, News, Report } from '../../protocol/dashboard-events.ts';
+import type {
+  DashboardMessage,
+  NodeReport,
+  TimelineUpdate,
+} from '../../protocol/dashboard-events.ts';
 import type { DecodedEvent } from '../../protocol/events.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
 import { assert } from '../../util/assert.ts';
@@ -56,7 +60,7 @@ export class LivePage {
     assert(page !== undefined && reporter !== undefined, 'a page has an address and a reporter');
     this.#world = world;
     this.#reporter = reporter;
-    const take = ticketTaker(page.secret, identity.node);
+    const take = createTicketRedeemer(page.secret, identity.node);
     this.#enter = (ticket) => take(ticket, keys?.keyring ?? null);
     this.#sightOf = (request) => sightOf(request, page, keys?.keyring ?? null);
     const file = join(access.keys, 'cluster.key_secret');
@@ -157,7 +161,7 @@ export class LivePage {
 
   #tell({ topic, event }: DecodedEvent): void {
     const { node } = event;
-    const told = event as unknown as Report & News;
+    const told = event as unknown as NodeReport & TimelineUpdate;
     if (this.#waiting === '') setTimeout(() => this.#flush(), TOGETHER_MS).unref();
     this.#waiting += line(topic === 'page.report' ? { node, report: told } : { node, news: told });
   }
@@ -182,6 +186,6 @@ export class LivePage {
   }
 }
 
-function line(message: Message): string {
+function line(message: DashboardMessage): string {
   return `data: ${toJson(message)}\n\n`;
 }

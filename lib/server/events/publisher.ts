@@ -1,18 +1,18 @@
-import { partsOf } from '../../protocol/client/multi-request.ts';
+import { partitionBySize } from '../../protocol/client/multi-request.ts';
 import {
-  type After,
-  BATCH,
+  BATCH_TOPIC_PREFIX,
   type BatchTopic,
   batchTopic,
-  beatFields,
-  CHANGE,
+  createHeartbeatFields,
   type EventFields,
   encodeEvent,
-  HEARTBEAT,
+  HEARTBEAT_TOPIC,
+  KEY_TOPIC_PREFIX,
   type KeyChange,
   keyTopic,
-  MARK,
-  markTopic,
+  PROGRESS_TOPIC_PREFIX,
+  type PreviousRevs,
+  progressTopic,
   type Topic,
 } from '../../protocol/events.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
@@ -23,7 +23,7 @@ import { committedClusterId } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Millis } from '../../raft/types.ts';
 import type { Applied, Change } from '../../storage/state-machine.ts';
-import type { Link } from '../../transport/network.ts';
+import type { LinkEvent } from '../../transport/network.ts';
 import type { LoopWorld } from '../context.ts';
 import { membersOf, versionNews } from '../requests/local-queries.ts';
 import { otherEnd, type SnapshotNews } from '../snapshots/events.ts';
@@ -60,7 +60,7 @@ export class Feed {
   /** Publishes unless nobody has subscribed to a prefix of `topic`. */
   publish<T extends Topic>(topic: T, fields: EventFields[T]): void {
     const { network, clock, identity } = this.#world;
-    if (!network.wants(topic)) return;
+    if (!network.hasSubscriber(topic)) return;
     this.#seq += 1;
     const event = { node: identity.node, at: clock.wall(), seq: this.#seq, ...fields };
     network.publish(topic, encodeEvent(event));
@@ -68,7 +68,7 @@ export class Feed {
 
   /** The leader's beat: one publish, whatever the size of the cluster. */
   beat(heartbeat: Message<'Heartbeat'>): void {
-    this.publish(HEARTBEAT, beatFields(heartbeat, this.#world.identity));
+    this.publish(HEARTBEAT_TOPIC, createHeartbeatFields(heartbeat, this.#world.identity));
   }
 
   onDecided(outcome: Output): void {
@@ -103,12 +103,15 @@ export class Feed {
   #mark(now: number): void {
     const { network, machine } = this.#world;
     this.#markedAt = now;
-    this.#marks.watch(network.subscribed(MARK), network.subscribed(BATCH));
+    this.#marks.watch(
+      network.listSubscriptions(PROGRESS_TOPIC_PREFIX),
+      network.listSubscriptions(BATCH_TOPIC_PREFIX),
+    );
     this.#marks.skipTo(machine.rev);
     const history = this.#past && committedClusterId(this.#past);
     const whose = history === null ? {} : { history };
     for (const { prefix, ...fields } of this.#marks.due()) {
-      this.publish(markTopic(prefix), { ...fields, ...whose });
+      this.publish(progressTopic(prefix), { ...fields, ...whose });
     }
   }
 
@@ -116,7 +119,7 @@ export class Feed {
   #announce(now: Millis): void {
     const { startedAt, network, version } = this.#world;
     const isLate = now - startedAt >= ANNOUNCE_MS;
-    if (!isLate && !network.wants('node.start')) return;
+    if (!isLate && !network.hasSubscriber('node.start')) return;
     this.#isAnnounced = true;
     if (!isLate) this.publish('node.start', { version });
   }
@@ -144,9 +147,12 @@ export class Feed {
   onApplied(batch: readonly Applied[]): void {
     this.#onInstalled();
     const { network } = this.#world;
-    const [marked, batched] = [network.subscribed(MARK), network.subscribed(BATCH)];
+    const [marked, batched] = [
+      network.listSubscriptions(PROGRESS_TOPIC_PREFIX),
+      network.listSubscriptions(BATCH_TOPIC_PREFIX),
+    ];
     this.#marks.watch(marked, batched);
-    const isEachWanted = network.wantsWithin(CHANGE);
+    const isEachWanted = network.hasSubscriberUnder(KEY_TOPIC_PREFIX);
     // mostly nobody watches, and then nothing need be made of what changed
     if (marked.length === 0 && batched.length === 0 && !isEachWanted) return;
     for (const { changes } of batch) {
@@ -160,23 +166,23 @@ export class Feed {
     }
   }
 
-  #tellChange(change: Change, after: After): void {
+  #tellChange(change: Change, after: PreviousRevs): void {
     const topic = keyTopic(change.key);
-    if (!this.#world.network.wants(topic)) return;
+    if (!this.#world.network.hasSubscriber(topic)) return;
     this.publish(topic, after.length === 0 ? told(change) : { ...told(change), after });
   }
 
   #tellBatch(topic: BatchTopic, since: number, changes: readonly Change[]): void {
     let after = since;
     const bytesOf = ({ key, value }: Change): number => key.length + (value?.length ?? 0);
-    for (const part of partsOf(changes, BATCH_BYTES, bytesOf)) {
+    for (const part of partitionBySize(changes, BATCH_BYTES, bytesOf)) {
       const { rev } = part.at(-1) as Change;
       this.publish(topic, { after, rev, changes: part.map(told) });
       after = rev;
     }
   }
 
-  onLink(link: Link): void {
+  onLink(link: LinkEvent): void {
     const { peer, up } = link;
     this.#world.reporter?.onLink(link);
     this.publish(up ? 'peer.up' : 'peer.down', { peer });

@@ -1,4 +1,9 @@
-import { type After, batchPrefix, MARK, type MarkFields } from '../../protocol/events.ts';
+import {
+  PROGRESS_TOPIC_PREFIX,
+  type PreviousRevs,
+  type ProgressFields,
+  parseBatchTopic,
+} from '../../protocol/events.ts';
 
 /** How often a node tells of a prefix that is watched, in ms. */
 export const MARK_INTERVAL_MS = 100;
@@ -48,9 +53,12 @@ export class Marks<C extends Noted> {
     if (marked === this.#marked && batched === this.#batched) return;
     this.#marked = marked;
     this.#batched = batched;
-    const inBatches = new Set(batched.map(batchPrefix).filter((prefix) => prefix !== null));
+    const inBatches = new Set(batched.map(parseBatchTopic).filter((prefix) => prefix !== null));
     // two of the same prefix would be one that is kept and one that is not
-    const prefixes = new Set([...marked.map((topic) => topic.slice(MARK.length)), ...inBatches]);
+    const prefixes = new Set([
+      ...marked.map((topic) => topic.slice(PROGRESS_TOPIC_PREFIX.length)),
+      ...inBatches,
+    ]);
     this.#inTurn = [...prefixes].map((prefix) => {
       const isBatched = inBatches.has(prefix);
       const known = this.#watched.get(prefix);
@@ -73,7 +81,7 @@ export class Marks<C extends Noted> {
   }
 
   /** The next change. @returns what came before it, for each watched prefix of its key. */
-  note(change: C): After {
+  note(change: C): PreviousRevs {
     const { rev, key } = change;
     this.skipTo(rev - 1);
     this.#rev = rev;
@@ -105,7 +113,7 @@ export class Marks<C extends Noted> {
     return batches;
   }
 
-  due(): readonly ({ readonly prefix: string } & MarkFields)[] {
+  due(): readonly ({ readonly prefix: string } & ProgressFields)[] {
     const turns = Math.max(1, Math.ceil(this.#inTurn.length / MARKS_MAX));
     const now = this.#inTurn.splice(0, MARKS_MAX);
     this.#inTurn.push(...now);

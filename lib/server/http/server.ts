@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { openPatiently } from '../../transport/bind-retry.ts';
+import { bindWithRetry } from '../../transport/bind-retry.ts';
 import { ListenError } from '../../transport/listen.ts';
 import type { Logger } from '../../util/logger.ts';
 
@@ -33,7 +33,7 @@ export function openHttp(
   logger: Logger,
   requestMs = REQUEST_MS_MAX,
 ) {
-  return openPatiently(() => listen(address, routes, requestMs), logger);
+  return bindWithRetry(() => listen(address, routes, requestMs), logger);
 }
 
 async function listen(address: string, routes: Routes, requestMs: number) {

@@ -1,4 +1,4 @@
-import { BATCH, batchPrefix, CHANGE } from '../../protocol/events.ts';
+import { BATCH_TOPIC_PREFIX, KEY_TOPIC_PREFIX, parseBatchTopic } from '../../protocol/events.ts';
 import { NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { Numbers } from '../../util/metrics.ts';
 import type { LoopWorld } from '../context.ts';
@@ -22,7 +22,7 @@ export function numbersOf(world: LoopWorld, status: Status): Numbers {
     raftmq_watched_prefixes: watchedPrefixes(world.network),
     ...(raftCounts && raftNumbers(raftCounts, clock.now())),
     ...(counts && serviceNumbers(world, counts)),
-    ...accessCounts?.numbers,
+    ...accessCounts?.metrics,
   };
 }
 
@@ -46,8 +46,11 @@ function statusNumbers(status: Status): Numbers {
 }
 
 function watchedPrefixes(network: LoopWorld['network']): number {
-  const each = network.subscribed(CHANGE).map((topic) => topic.slice(CHANGE.length));
-  return new Set([...each, ...network.subscribed(BATCH).map(batchPrefix)]).size;
+  const each = network
+    .listSubscriptions(KEY_TOPIC_PREFIX)
+    .map((topic) => topic.slice(KEY_TOPIC_PREFIX.length));
+  return new Set([...each, ...network.listSubscriptions(BATCH_TOPIC_PREFIX).map(parseBatchTopic)])
+    .size;
 }
 
 /** What clients ask, and how busy that keeps the threads. */

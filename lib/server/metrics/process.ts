@@ -2,8 +2,8 @@ import { readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { DataDirectory } from '../../storage/data-dir/data-directory.ts';
-import { connectionsTo } from '../../transport/bind-retry.ts';
-import { countFiles, filesAllowed } from '../../transport/connection-gate.ts';
+import { countConnections } from '../../transport/bind-retry.ts';
+import { countFiles, readFileLimit } from '../../transport/connection-gate.ts';
 import { parseEndpoint } from '../../util/endpoint.ts';
 import { by, type Numbers } from '../../util/metrics.ts';
 import type { Places } from '../context.ts';
@@ -17,7 +17,7 @@ export function processNumbers(): Numbers {
   const { user, system } = process.cpuUsage();
   const { rss, heapTotal, heapUsed, external } = process.memoryUsage();
   const open = countFiles();
-  const max = filesAllowed();
+  const max = readFileLimit();
   return {
     process_resident_memory_bytes: rss,
     process_cpu_seconds_total: (user + system) / 1e6,
@@ -36,7 +36,7 @@ export async function connectionNumbers(listens: Places): Promise<Numbers> {
     const parsed = parseEndpoint(listens[name]);
     return typeof parsed === 'string' ? 0 : parsed.port;
   });
-  const counts = await connectionsTo(ports);
+  const counts = await countConnections(ports);
   if (counts.length === 0) return {};
   const counted = names.map((name, i) => [name, counts[i] ?? 0] as const);
   return { raftmq_connections: by('port', counted) };

@@ -5,7 +5,7 @@ import { trustedMatch } from '../../raft/state/progress.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
-import type { Link } from '../../transport/network.ts';
+import type { LinkEvent } from '../../transport/network.ts';
 import { majority } from '../../util/majority.ts';
 import { by, Durations, type Numbers } from '../../util/metrics.ts';
 import type { SnapshotNews } from '../snapshots/events.ts';
@@ -61,7 +61,7 @@ export class RaftCounts {
     else this.#runs.length = 0;
   }
 
-  link({ peer, up }: Link): void {
+  link({ peer, up }: LinkEvent): void {
     const breaks = this.links.get(peer)?.breaks ?? 0;
     this.links.set(peer, { up, breaks: up ? breaks : breaks + 1 });
   }

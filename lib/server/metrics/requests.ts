@@ -1,5 +1,5 @@
-import { OPERATIONS, operationOf } from '../../protocol/client/operations.ts';
-import { CODES, type Refusal, type Reply } from '../../protocol/client/request.ts';
+import { findOperation, OPERATIONS } from '../../protocol/client/operations.ts';
+import { ERROR_CODES, type ErrorReply, type Reply } from '../../protocol/client/request.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
 import { Durations, type DurationsRead, type Numbers } from '../../util/metrics.ts';
 import { LoopCounts } from './event-loop.ts';
@@ -8,7 +8,7 @@ import { LoopCounts } from './event-loop.ts';
 const OPS = [...Object.keys(OPERATIONS), 'other'];
 const OP_PLACES: ReadonlyMap<string, number> = new Map(OPS.map((op, place) => [op, place]));
 const RESULTS = ['ok', 'rejected', 'unknown'] as const;
-const REFUSALS = Object.keys(CODES);
+const REFUSALS = Object.keys(ERROR_CODES);
 
 /** What came of the requests of this node's clients, since it started. */
 class RequestCounts {
@@ -26,7 +26,7 @@ class RequestCounts {
   }
 
   /** @param ms since the request arrived at this node. @param times how many of a run ended so. */
-  answered(op: string, reply: Reply | Refusal, ms: number, times = 1): void {
+  answered(op: string, reply: Reply | ErrorReply, ms: number, times = 1): void {
     const place = OP_PLACES.get(op) ?? OPS.length - 1;
     const result = reply.ok ? 'ok' : reply.outcome;
     (this.#results[place * RESULTS.length + RESULTS.indexOf(result)] as number) += times;
@@ -43,7 +43,7 @@ class RequestCounts {
   /** Writes, or reads, and how long they took, without those that were rejected. */
   read(kind: 'write' | 'read'): DurationsRead {
     return Durations.read(
-      this.#durations.filter((_, i) => operationOf(OPS[i] as string)?.kind === kind),
+      this.#durations.filter((_, i) => findOperation(OPS[i] as string)?.kind === kind),
     );
   }
 

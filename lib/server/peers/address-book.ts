@@ -1,4 +1,4 @@
-import type { Introduction, RefusalOfNode } from '../../protocol/peer/handshake.ts';
+import type { Hello, PeerRejectionReason } from '../../protocol/peer/handshake.ts';
 import { isFeatureEnabled } from '../../raft/membership/cluster-version.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Member, Millis, NodeId } from '../../raft/types.ts';
@@ -17,12 +17,12 @@ type PeersWorld = Pick<LoopWorld, 'network' | 'identity' | 'configured' | 'clock
 
 /** A node that has introduced itself, and that is no member as far as this one knows. */
 export type Guest = {
-  readonly introduction: Introduction;
+  readonly introduction: Hello;
   /** The number of the link to it: its id, if nobody else here has that. */
   readonly link: number;
   heardAt: Millis;
   /** Why it is not taken, to be told; null if it may well become a member. */
-  refusal: RefusalOfNode | null;
+  refusal: PeerRejectionReason | null;
 };
 
 /**
@@ -65,9 +65,9 @@ export class Peers {
   constructor(world: PeersWorld, boot: RaftStatus) {
     this.#world = world;
     this.view = boot;
-    const { origin = null, history = null } = world.identity;
+    const { origin = null, clusterId = null } = world.identity;
     const isRestored =
-      origin !== null && history === null && isFeatureEnabled(boot.configuration, 'clusterId');
+      origin !== null && clusterId === null && isFeatureEnabled(boot.configuration, 'clusterId');
     this.#kin = isRestored ? new Map() : null;
     this.#adopt(boot);
     this.#takeHints();
@@ -185,13 +185,13 @@ export class Peers {
   }
 
   /** True if a member has introduced itself from where it is dialled. */
-  isDialledAt(introduction: Introduction): boolean {
+  isDialledAt(introduction: Hello): boolean {
     const places = this.#moved.get(introduction.from) ?? this.#members.get(introduction.from);
     return places !== undefined && isThere(places, introduction);
   }
 
   /** A member has introduced itself: it is dialled where it says that it is. */
-  meet(introduction: Introduction): void {
+  meet(introduction: Hello): void {
     const { from } = introduction;
     const member = this.#members.get(from);
     this.#hints.delete(from);
@@ -201,7 +201,7 @@ export class Peers {
   }
 
   /** Somebody has who is no member. @returns how it is known from now on. */
-  welcome(introduction: Introduction, refusal: RefusalOfNode | null): Guest {
+  welcome(introduction: Hello, refusal: PeerRejectionReason | null): Guest {
     const { cluster, from, incarnation, peer, events } = introduction;
     const now = this.#world.clock.now();
     const name = JSON.stringify([cluster, from, incarnation, peer, events]);

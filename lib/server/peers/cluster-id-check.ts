@@ -1,4 +1,4 @@
-import type { Belongs } from '../../protocol/peer/handshake.ts';
+import type { ClusterInfo } from '../../protocol/peer/handshake.ts';
 import { committedClusterId } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
@@ -6,7 +6,7 @@ import type { LoopWorld } from '../context.ts';
 import type { Peers } from './address-book.ts';
 
 /** The sender of a message: a node ID and the incarnation of its data directory. */
-type Sender = Pick<Belongs, 'from' | 'incarnation'>;
+type Sender = Pick<ClusterInfo, 'from' | 'incarnation'>;
 
 /**
  * Detects peers that belong to a different cluster with the same name. Node IDs and addresses
@@ -17,7 +17,7 @@ export class ClusterIdCheck {
   readonly #context: Pick<LoopWorld, 'identity' | 'note'>;
   readonly #peers: Peers;
   /** The latest report received under each node ID. */
-  readonly #reports = new Map<NodeId, Belongs>();
+  readonly #reports = new Map<NodeId, ClusterInfo>();
   /** For each node ID, the incarnation that rejected this node for a cluster ID mismatch. */
   readonly #rejectedBy = new Map<NodeId, number>();
   #clusterId: number | null;
@@ -25,7 +25,7 @@ export class ClusterIdCheck {
   constructor(context: Pick<LoopWorld, 'identity' | 'note'>, peers: Peers) {
     this.#context = context;
     this.#peers = peers;
-    this.#clusterId = context.identity.history ?? null;
+    this.#clusterId = context.identity.clusterId ?? null;
   }
 
   /** The committed cluster ID, or null if the cluster has none or this node has not seen it yet. */
@@ -43,16 +43,16 @@ export class ClusterIdCheck {
   }
 
   /** Creates this node's report for a peer. */
-  createReport(to: NodeId): Omit<Belongs, 'kind' | keyof Sender> {
+  createReport(to: NodeId): Omit<ClusterInfo, 'kind' | keyof Sender> {
     return {
-      history: this.#clusterId,
+      clusterId: this.#clusterId,
       origin: this.#context.identity.origin ?? null,
-      knows: this.#peers.member(to)?.incarnation ?? null,
-      isLed: this.#peers.view.leader !== null,
+      receiverIncarnation: this.#peers.member(to)?.incarnation ?? null,
+      hasLeader: this.#peers.view.leader !== null,
     };
   }
 
-  onReport(report: Belongs): void {
+  onReport(report: ClusterInfo): void {
     this.#reports.set(report.from, report);
     this.checkMismatch(report);
   }
@@ -81,7 +81,7 @@ export class ClusterIdCheck {
 
   /** True if the sender has a different incarnation on record for this node's ID. */
   expectsOtherIncarnation(sender: Sender): boolean {
-    const expected = this.#findReport(sender)?.knows ?? null;
+    const expected = this.#findReport(sender)?.receiverIncarnation ?? null;
     return expected !== null && expected !== this.#context.identity.incarnation;
   }
 
@@ -92,16 +92,21 @@ export class ClusterIdCheck {
   isReplaced(id: NodeId): boolean {
     const report = this.#reports.get(id);
     const recorded = this.#peers.member(id)?.incarnation ?? null;
-    if (!report?.isLed || recorded === null || report.incarnation === recorded) return false;
-    return this.#clusterId === null || report.history !== this.#clusterId;
+    if (!report?.hasLeader || recorded === null || report.incarnation === recorded) return false;
+    return this.#clusterId === null || report.clusterId !== this.#clusterId;
   }
 
-  #findReport({ from, incarnation }: Sender): Belongs | null {
+  #findReport({ from, incarnation }: Sender): ClusterInfo | null {
     const report = this.#reports.get(from);
     return report?.incarnation === incarnation ? report : null;
   }
 
-  #isMismatch({ from, incarnation, history: peerClusterId, origin: peerOrigin }: Belongs): boolean {
+  #isMismatch({
+    from,
+    incarnation,
+    clusterId: peerClusterId,
+    origin: peerOrigin,
+  }: ClusterInfo): boolean {
     if (this.#rejectedBy.get(from) === incarnation) return true;
     const { role, configuration } = this.#peers.view;
     const isLeader = role === 'leader';

@@ -1,4 +1,4 @@
-import type { Introduction, Speaks } from '../../protocol/peer/handshake.ts';
+import type { Hello, VersionInfo } from '../../protocol/peer/handshake.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { Clock } from '../context.ts';
 import type { Peers } from './address-book.ts';
@@ -20,7 +20,7 @@ export class DuplicateCheck {
   }
 
   /** Records the process ID that a version advertisement carries. */
-  recordProcessId(advertisement: Speaks): void {
+  recordProcessId(advertisement: VersionInfo): void {
     const detector = this.#detectors.get(advertisement.from) ?? new Duplicates();
     this.#detectors.set(advertisement.from, detector);
     detector.onSpeaks(advertisement, this.#clock.now());
@@ -36,7 +36,7 @@ export class DuplicateCheck {
    * its known one. The sender is then a copy, not a member that has moved. It must not receive
    * Raft messages, or it would acknowledge entries that the real member lacks.
    */
-  checkAddress(hello: Introduction, isLinkUp: boolean): boolean {
+  checkAddress(hello: Hello, isLinkUp: boolean): boolean {
     if (!this.#peers.isDialledAt(hello)) return !this.#confirmed.has(hello.from);
     if (isLinkUp) this.#confirmed.add(hello.from);
     return true;

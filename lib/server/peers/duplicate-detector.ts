@@ -1,4 +1,4 @@
-import type { Speaks } from '../../protocol/peer/handshake.ts';
+import type { VersionInfo } from '../../protocol/peer/handshake.ts';
 import type { Millis } from '../../raft/types.ts';
 
 /** A run that is heard again so soon after the other may have been on its way when it ended. */
@@ -31,15 +31,15 @@ type Runs = {
 export class Duplicates {
   #runs: Runs | null = null;
 
-  onSpeaks({ incarnation, run }: Speaks, now: Millis): void {
-    if (run === 0) return;
+  onSpeaks({ incarnation, processId }: VersionInfo, now: Millis): void {
+    if (processId === 0) return;
     const runs = this.#runs;
-    if (runs?.incarnation !== incarnation || run > runs.newest) {
-      const first = { incarnation, newest: run, heardAt: now, isNewest: true, since: now };
+    if (runs?.incarnation !== incarnation || processId > runs.newest) {
+      const first = { incarnation, newest: processId, heardAt: now, isNewest: true, since: now };
       this.#runs = { ...first, returns: 0 };
       return;
     }
-    const isNewest = run === runs.newest;
+    const isNewest = processId === runs.newest;
     if (isNewest) runs.heardAt = now;
     if (isNewest === runs.isNewest) return;
     if (now - runs.since >= APART_MS) runs.returns += 1;

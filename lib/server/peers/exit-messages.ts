@@ -1,9 +1,13 @@
-import type { Refused } from '../../protocol/peer/handshake.ts';
+import type { PeerRejection } from '../../protocol/peer/handshake.ts';
 import { upgradeAdvice } from '../../raft/membership/cluster-version.ts';
 import type { NodeId } from '../../raft/types.ts';
 
 /** Explains to the operator why a peer rejected node `self`, and what to do about it. */
-export function describeRejection(rejection: Refused, self: NodeId, maxSupported: number): string {
+export function describeRejection(
+  rejection: PeerRejection,
+  self: NodeId,
+  maxSupported: number,
+): string {
   const { from, cluster, index } = rejection;
   switch (rejection.reason) {
     case 'outdated':

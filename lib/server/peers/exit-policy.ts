@@ -1,4 +1,4 @@
-import type { Refused } from '../../protocol/peer/handshake.ts';
+import type { PeerRejection } from '../../protocol/peer/handshake.ts';
 import { enabledVersion } from '../../raft/membership/cluster-version.ts';
 import { isQuorum } from '../../raft/membership/quorum.ts';
 import { committedConfiguration } from '../../raft/state/configurations.ts';
@@ -80,22 +80,22 @@ export class ExitPolicy {
   }
 
   /** @throws {IdentityError} if the rejection shows that this node cannot continue. */
-  onRejection(rejection: Refused): void {
+  onRejection(rejection: PeerRejection): void {
     const { identity, versions } = this.#context;
     // A rejection of another incarnation is meant for a different process with this node's ID.
-    if (rejection.refused !== identity.incarnation || this.#isRemoved) return;
+    if (rejection.rejectedIncarnation !== identity.incarnation || this.#isRemoved) return;
     if (!this.#handleRejection(rejection)) return;
     throw new IdentityError(describeRejection(rejection, identity.node, versions.maxSupported));
   }
 
   /** This method and the four `#handle…` methods below return true if the rejection is fatal. */
-  #handleRejection(rejection: Refused): boolean {
+  #handleRejection(rejection: PeerRejection): boolean {
     const { identity, peers, versions } = this.#context;
     switch (rejection.reason) {
       case 'forgetful':
         return peers.view.last < rejection.index;
       case 'twin':
-        return rejection.run !== 0 && rejection.run === identity.run;
+        return rejection.processId !== 0 && rejection.processId === identity.processId;
       case 'outdated':
         // The peer may have missed this node's version advertisement.
         return rejection.version > versions.maxSupported;
@@ -110,7 +110,7 @@ export class ExitPolicy {
     }
   }
 
-  #handleClusterNameMismatch({ from: id, cluster }: Refused): boolean {
+  #handleClusterNameMismatch({ from: id, cluster }: PeerRejection): boolean {
     const { logger, peers } = this.#context;
     if (peers.view.last === 0) return true;
     // An established cluster must not stop because another one has taken over a member's address.
@@ -118,7 +118,7 @@ export class ExitPolicy {
     return false;
   }
 
-  #handleClusterIdMismatch(rejection: Refused): boolean {
+  #handleClusterIdMismatch(rejection: PeerRejection): boolean {
     const { clusterIds, logger } = this.#context;
     clusterIds.onRejectedBy(rejection);
     this.#rejectingNodes.add(rejection.from);
@@ -127,7 +127,7 @@ export class ExitPolicy {
     return false;
   }
 
-  #handleNotMember(rejection: Refused): boolean {
+  #handleNotMember(rejection: PeerRejection): boolean {
     const { clusterIds, identity, peers } = this.#context;
     // Another cluster sends this reason until it has received this node's cluster ID.
     if (clusterIds.checkMismatch(rejection)) return false;
@@ -143,7 +143,7 @@ export class ExitPolicy {
     return false;
   }
 
-  #handleIncarnationMismatch({ from, incarnation, index }: Refused): boolean {
+  #handleIncarnationMismatch({ from, incarnation, index }: PeerRejection): boolean {
     const { identity, peers } = this.#context;
     const status = peers.view;
     const self = peers.member(identity.node);

@@ -1,9 +1,13 @@
-import { encodeRefused, type Mail, mailOf } from '../../protocol/peer/envelope.ts';
+import {
+  encodePeerMessage,
+  encodeRejection,
+  type PeerMessage,
+} from '../../protocol/peer/envelope.ts';
 import type {
-  Belongs,
-  Introduction,
-  RefusalOfNode,
-  Speaks,
+  ClusterInfo,
+  Hello,
+  PeerRejectionReason,
+  VersionInfo,
 } from '../../protocol/peer/handshake.ts';
 import type { Input } from '../../raft/input.ts';
 import { isFeatureEnabled, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
@@ -11,7 +15,7 @@ import type { LogRegression, Output } from '../../raft/output.ts';
 import { hasSameCommittedConfiguration } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Member, NodeId } from '../../raft/types.ts';
-import type { Link } from '../../transport/network.ts';
+import type { LinkEvent } from '../../transport/network.ts';
 import { type LogFields, type Logger, rateLimited } from '../../util/logger.ts';
 import type { LoopWorld } from '../context.ts';
 import { type Guest, isSame, type Peers } from './address-book.ts';
@@ -42,7 +46,7 @@ export class Handshake {
   readonly #memberUpdater: Registrar;
   readonly #openLinks = new Set<number>();
   /** Hellos that are waiting for their sender's cluster ID report. */
-  readonly #deferredHellos = new Map<NodeId, Introduction>();
+  readonly #deferredHellos = new Map<NodeId, Hello>();
   #previousStatus: RaftStatus;
 
   /** @param submit passes an input to the Raft core. */
@@ -85,7 +89,7 @@ export class Handshake {
     for (const regression of output.logRegressions) this.#sendLogRegression(regression);
   }
 
-  onLink({ peer: link, up }: Link): void {
+  onLink({ peer: link, up }: LinkEvent): void {
     if (!up) {
       this.#openLinks.delete(link);
       this.#versions.onDisconnected(link);
@@ -105,7 +109,7 @@ export class Handshake {
     for (const link of this.#openLinks) this.#sendHandshake(link);
   }
 
-  onMessage(message: Mail): void {
+  onMessage(message: PeerMessage): void {
     if (message.kind === 'Speaks') this.#onAdvertisement(message);
     if (message.kind === 'Belongs') this.#onClusterIdReport(message);
     if (message.kind === 'Introduction') this.#onHello(message);
@@ -118,7 +122,7 @@ export class Handshake {
     this.#clusterIds.onConfigurationChanged(status);
   }
 
-  #onAdvertisement(advertisement: Speaks): void {
+  #onAdvertisement(advertisement: VersionInfo): void {
     const { from, incarnation } = advertisement;
     const wasSupported = this.#versions.peerSupportsClusterId(from);
     this.#versions.recordCapabilities(advertisement);
@@ -130,14 +134,14 @@ export class Handshake {
     this.#duplicates.recordProcessId(advertisement);
   }
 
-  #onClusterIdReport(report: Belongs): void {
+  #onClusterIdReport(report: ClusterInfo): void {
     const hello = this.#deferredHellos.get(report.from);
     this.#deferredHellos.delete(report.from);
     this.#clusterIds.onReport(report);
     if (hello?.incarnation === report.incarnation) this.#onHello(hello);
   }
 
-  #onHello(hello: Introduction): void {
+  #onHello(hello: Hello): void {
     if (!this.#checkClusterAndNodeId(hello)) return;
     const member = this.#peers.member(hello.from);
     // Accepting a member for the first time pins its incarnation, so wait for its cluster ID.
@@ -155,7 +159,7 @@ export class Handshake {
   }
 
   /** Returns false, after rejecting the sender, if it is in another cluster or has this node's ID. */
-  #checkClusterAndNodeId(hello: Introduction): boolean {
+  #checkClusterAndNodeId(hello: Hello): boolean {
     const { identity } = this.#context;
     if (hello.cluster !== identity.cluster) {
       this.#logRejection(hello, 'foreign', { cluster: hello.cluster });
@@ -176,7 +180,7 @@ export class Handshake {
     return true;
   }
 
-  #onNonMemberHello(hello: Introduction, version: number): void {
+  #onNonMemberHello(hello: Hello, version: number): void {
     if (this.#isTooOld(version)) return this.#trackNonMember(hello, 'outdated');
     // Only a leader whose latest configuration is committed can be sure who is not a member.
     const { role, commit, configurationIndex } = this.#peers.view;
@@ -184,7 +188,7 @@ export class Handshake {
     this.#trackNonMember(hello, isCertain ? 'removed' : null);
   }
 
-  #onIncarnationMismatch(hello: Introduction): void {
+  #onIncarnationMismatch(hello: Hello): void {
     this.#exitPolicy.exitIfQuorumReplaced();
     // A follower's member list may be out of date, so it leaves the rejection to its leader.
     const { role, leader } = this.#peers.view;
@@ -193,7 +197,7 @@ export class Handshake {
     this.#trackNonMember(hello, canNotify ? 'wiped' : null);
   }
 
-  #onMemberHello(hello: Introduction, member: Member, version: number): void {
+  #onMemberHello(hello: Hello, member: Member, version: number): void {
     if (this.#duplicates.findDuplicateProcess(hello.from) !== null) {
       this.#logRejection(hello, 'twin');
       return this.#trackNonMember(hello, 'twin');
@@ -209,7 +213,7 @@ export class Handshake {
     this.#memberUpdater.onIntroduction(hello, version);
   }
 
-  #expectsClusterIdReport(hello: Introduction): boolean {
+  #expectsClusterIdReport(hello: Hello): boolean {
     return (
       this.#versions.supportsClusterId &&
       this.#versions.peerSupportsClusterId(hello.from) &&
@@ -221,16 +225,12 @@ export class Handshake {
     return version < this.#versions.clusterVersion;
   }
 
-  #logRejection(
-    hello: Introduction,
-    reason: RefusalOfNode | 'namesake',
-    details?: LogFields,
-  ): void {
+  #logRejection(hello: Hello, reason: PeerRejectionReason | 'namesake', details?: LogFields): void {
     this.#logger.warn('node.refused', { id: hello.from, reason, ...details, peer: hello.peer });
   }
 
   /** Dials a sender that is not accepted as a member, and sends it `rejection` unless that is null. */
-  #trackNonMember(hello: Introduction, rejection: RefusalOfNode | null): void {
+  #trackNonMember(hello: Hello, rejection: PeerRejectionReason | null): void {
     this.#sendRejection(this.#peers.welcome(hello, rejection));
   }
 
@@ -238,16 +238,22 @@ export class Handshake {
     const to = this.#peers.addressee(link);
     if (to === null) return;
     const { network, identity, listens } = this.#context;
-    const advertisement = { version: this.#versions.maxSupported, run: identity.run ?? 0 };
-    network.toPeer(link, mailOf('Speaks', advertisement, to, identity));
+    const advertisement = {
+      version: this.#versions.maxSupported,
+      processId: identity.processId ?? 0,
+    };
+    network.toPeer(link, encodePeerMessage('Speaks', advertisement, to, identity));
     this.#sendClusterIdIfSupported(link, to);
-    network.toPeer(link, mailOf('Introduction', listens, to, identity));
+    network.toPeer(link, encodePeerMessage('Introduction', listens, to, identity));
   }
 
   #sendClusterIdIfSupported(link: number, to: NodeId): void {
     if (!this.#versions.peerSupportsClusterId(to)) return;
     const { network, identity } = this.#context;
-    network.toPeer(link, mailOf('Belongs', this.#clusterIds.createReport(to), to, identity));
+    network.toPeer(
+      link,
+      encodePeerMessage('Belongs', this.#clusterIds.createReport(to), to, identity),
+    );
   }
 
   /** Does nothing while the link is down; `onLink` retries for non-members when it comes up. */
@@ -257,9 +263,9 @@ export class Handshake {
     const details = {
       index: this.#peers.view.configurationIndex,
       version: this.#versions.clusterVersion,
-      run: this.#duplicates.findDuplicateProcess(hello.from) ?? 0,
+      processId: this.#duplicates.findDuplicateProcess(hello.from) ?? 0,
     };
-    network.toPeer(link, encodeRefused(hello, reason, details, identity));
+    network.toPeer(link, encodeRejection(hello, reason, details, identity));
   }
 
   /** Notifies a follower that has lost acknowledged entries, which only its leader can detect. */
@@ -274,7 +280,7 @@ export class Handshake {
       return;
     const { network, identity } = this.#context;
     const to = { from: id, cluster: identity.cluster, incarnation: member.incarnation };
-    const details = { index: ackedIndex, version: OLDEST_VERSION, run: 0 };
-    network.toPeer(id, encodeRefused(to, 'forgetful', details, identity));
+    const details = { index: ackedIndex, version: OLDEST_VERSION, processId: 0 };
+    network.toPeer(id, encodeRejection(to, 'forgetful', details, identity));
   }
 }

@@ -1,4 +1,4 @@
-import type { Introduction } from '../../protocol/peer/handshake.ts';
+import type { Hello } from '../../protocol/peer/handshake.ts';
 import type { Input } from '../../raft/input.ts';
 import {
   enabledVersion,
@@ -44,7 +44,7 @@ export class Registrar {
   }
 
   /** @param version that its program speaks. */
-  onIntroduction(introduction: Introduction, version: number): void {
+  onIntroduction(introduction: Hello, version: number): void {
     const { from: id, incarnation, peer, client, events } = introduction;
     this.#heard.set(id, { id, peer, client, events, incarnation, version });
     this.#settled = null;

@@ -1,4 +1,4 @@
-import type { Mail } from '../../protocol/peer/envelope.ts';
+import type { PeerMessage } from '../../protocol/peer/envelope.ts';
 import type { Output } from '../../raft/output.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
 import type { LoopWorld } from '../context.ts';
@@ -42,7 +42,7 @@ export class SlowLinkDetector {
     this.#heartbeats.set(round % TRACKED_ROUNDS, { round, sentAt: this.#context.clock.now() });
   }
 
-  onMessage(received: Mail): void {
+  onMessage(received: PeerMessage): void {
     if (this.#hasWarned || received.kind !== 'Received') return;
     const { from, message } = received;
     const latest = this.#latest;

@@ -1,4 +1,4 @@
-import type { Introduction, Speaks } from '../../protocol/peer/handshake.ts';
+import type { Hello, VersionInfo } from '../../protocol/peer/handshake.ts';
 import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { committedVersion } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
@@ -53,13 +53,13 @@ export class VersionNegotiation {
   }
 
   /** Records which handshake messages the process behind a node ID understands. */
-  recordCapabilities({ from, version }: Speaks): void {
+  recordCapabilities({ from, version }: VersionInfo): void {
     if (version >= CLUSTER_ID_VERSION) this.#peersWithClusterId.add(from);
     else this.#peersWithClusterId.delete(from);
   }
 
   /** Records the version to assume for the sender's next hellos. */
-  recordAdvertisement({ from, incarnation, version }: Speaks): void {
+  recordAdvertisement({ from, incarnation, version }: VersionInfo): void {
     this.#advertisements.set(from, { incarnation, version, hellosLeft: HELLOS_PER_ADVERTISEMENT });
   }
 
@@ -67,7 +67,7 @@ export class VersionNegotiation {
    * Returns the highest version that the sender of a hello supports. Call it once per hello. A
    * sender without a recent advertisement runs the oldest version, which does not send any.
    */
-  consumeAdvertisement({ from, incarnation }: Introduction): number {
+  consumeAdvertisement({ from, incarnation }: Hello): number {
     const advertisement = this.#advertisements.get(from);
     if (advertisement?.incarnation !== incarnation || advertisement.hellosLeft === 0) {
       return OLDEST_VERSION;

@@ -1,5 +1,10 @@
-import { changesIn } from '../../protocol/client/command.ts';
-import { type Refusal, type Reply, type Request, refuse } from '../../protocol/client/request.ts';
+import { parseMembershipChanges } from '../../protocol/client/command.ts';
+import {
+  type ErrorReply,
+  errorReply,
+  type Reply,
+  type Request,
+} from '../../protocol/client/request.ts';
 import { readUint } from '../../protocol/msgpack/scan.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import type { RejectedRequests } from '../../raft/output.ts';
@@ -41,7 +46,7 @@ export class Administration {
       });
       return;
     }
-    const changes = changesIn(asked as Request);
+    const changes = parseMembershipChanges(asked as Request);
     if (changes === null || 'ok' in changes) return;
     this.#asked.add(requestId);
     this.#world.submit({ kind: 'ReconfigureRequested', requestId, changes });
@@ -97,23 +102,23 @@ export class Administration {
   }
 
   /** This node leads no more: whoever does may go on with a change that was under way. */
-  lose(lost: Refusal): void {
+  lose(lost: ErrorReply): void {
     for (const token of this.#asked) this.#settle(token, lost);
     this.#asked.clear();
   }
 
-  #settle(token: number, reply: Reply | Refusal): void {
+  #settle(token: number, reply: Reply | ErrorReply): void {
     const pending = this.#world.pending.find(token);
     if (pending) this.#world.answers.give(pending, reply);
   }
 }
 
-const TOO_LONG = refuse('CONFIG_IN_PROGRESS', 'other changes took all the time');
-const NEVER_TAKEN = refuse(
+const TOO_LONG = errorReply('CONFIG_IN_PROGRESS', 'other changes took all the time');
+const NEVER_TAKEN = errorReply(
   'BAD_REQUEST',
   'the state machine of this node cannot be copied, so there are no snapshots of it',
 );
-const NOTHING_TAKEN = refuse(
+const NOTHING_TAKEN = errorReply(
   'NOT_READY',
   'no snapshot was taken: nothing is applied yet, or the disk is full (the log of the node says so)',
 );

@@ -1,15 +1,15 @@
-import { PlainRun } from '../../protocol/client/fast-batch.ts';
+import { FastPathBatch } from '../../protocol/client/fast-batch.ts';
 import {
   decodeRequest,
-  type Refusal,
+  type ErrorReply,
+  errorReply,
   type Reply,
   type Request,
   type RequestId,
-  refuse,
 } from '../../protocol/client/request.ts';
 import type { Forward } from '../../protocol/peer/envelope.ts';
-import type { ReceivedItem } from '../../protocol/peer/forwarded-batch.ts';
-import type { Client, ClientMessage } from '../../transport/network.ts';
+import type { ReceivedForwardedItem } from '../../protocol/peer/forwarded-batch.ts';
+import type { ClientMessage, ClientRoute } from '../../transport/network.ts';
 import type { Administration } from './admin.ts';
 import { answerAbout } from './local-queries.ts';
 import type { Kind, Pending } from './pending.ts';
@@ -48,12 +48,16 @@ export class Admission {
   fromNode({ from: node, items: requests }: Forward): readonly Pending[] {
     const taken: Pending[] = [];
     for (let i = 0; i < requests.length; ) {
-      const { token } = requests[i] as ReceivedItem;
+      const { internalId } = requests[i] as ReceivedForwardedItem;
       const frames: Uint8Array[] = [];
-      for (; requests[i]?.token === token + frames.length; i += 1) {
-        frames.push((requests[i] as ReceivedItem).frame);
+      for (; requests[i]?.internalId === internalId + frames.length; i += 1) {
+        frames.push((requests[i] as ReceivedForwardedItem).frame);
       }
-      this.#takeAll(splitForwarded(this.#world, frames), { kind: 'node', node, token }, taken);
+      this.#takeAll(
+        splitForwarded(this.#world, frames),
+        { kind: 'node', node, token: internalId },
+        taken,
+      );
     }
     return taken;
   }
@@ -64,7 +68,7 @@ export class Admission {
     for (const one of all) {
       const asker = first.kind === 'node' ? { ...first, token: first.token + place } : first;
       if (one instanceof Uint8Array) this.#take(one, asker, taken);
-      else if (!(one instanceof PlainRun)) this.#reply(asker, one.id, '', one.refusal);
+      else if (!(one instanceof FastPathBatch)) this.#reply(asker, one.id, '', one.refusal);
       else if (this.#isWelcome(one, asker)) {
         taken.push(this.#add(asker, one, one.op === 'get' ? 'read' : 'write'));
       } else this.#takeAll(one.requests, asker, taken);
@@ -73,16 +77,16 @@ export class Admission {
     return taken;
   }
 
-  #add(asker: Asker, asked: Request | PlainRun, kind: Kind): Pending {
+  #add(asker: Asker, asked: Request | FastPathBatch, kind: Kind): Pending {
     return this.#world.pending.add(asker, asked, kind, this.#world.clock.now());
   }
 
-  #isWelcome(run: PlainRun, asker: Asker): boolean {
-    const { ids, bytes, op, history, isInSession } = run;
+  #isWelcome(run: FastPathBatch, asker: Asker): boolean {
+    const { ids, bytes, op, clusterId, isInSession } = run;
     const { machine } = this.#world;
     const view = this.#world.getStatus();
-    const visitor = asker.kind === 'client' && asker.client.visitor;
-    const request = { op, history, session: isInSession ? 1 : null };
+    const visitor = asker.kind === 'client' && asker.client.principal;
+    const request = { op, history: clusterId, session: isInSession ? 1 : null };
     try {
       return (
         machine.keys !== undefined &&
@@ -112,27 +116,27 @@ export class Admission {
   }
 
   /** Encodes the reply before counting it, so that a reply that cannot be encoded is not counted. */
-  #reply(asker: Asker, id: RequestId | null, op: string, reply: Reply | Refusal): void {
+  #reply(asker: Asker, id: RequestId | null, op: string, reply: Reply | ErrorReply): void {
     this.#world.replies.reply(asker, id, reply);
     if (asker.kind === 'client') this.#world.counts?.requests.answered(op, reply, 0);
   }
 
   /** What is to be done with a request, or what it is told at once. */
-  #judge(request: Request, asker: Asker): Kind | Reply | Refusal {
+  #judge(request: Request, asker: Asker): Kind | Reply | ErrorReply {
     const { machine, pending } = this.#world;
     const view = this.#world.getStatus();
     // what another node passes on it has checked
-    const visitor = (asker.kind === 'client' && asker.client.visitor) || null;
+    const visitor = (asker.kind === 'client' && asker.client.principal) || null;
     const answer =
       (visitor && this.#rights.objection(visitor, request.op)) ??
       (view && strangerTo(request, view)) ??
       answerAbout(request.op, this.#world, view, visitor);
     if (answer) return answer;
     if (this.#isLeaving(asker)) {
-      return refuse('SHUTTING_DOWN', 'this node is stopping: ask another');
+      return errorReply('SHUTTING_DOWN', 'this node is stopping: ask another');
     }
     if (pending.hasRoom(1, 0)) return kindOf(request, machine, view);
-    return refuse('BUSY', 'this node holds as many requests as it may');
+    return errorReply('BUSY', 'this node holds as many requests as it may');
   }
 
   /** What other nodes forward must not be sent away as if they were stopping, too. */
@@ -143,12 +147,12 @@ export class Admission {
 
 function countOf(all: readonly FramePart[]): number {
   let count = 0;
-  for (const one of all) count += one instanceof PlainRun ? one.ids.length : 1;
+  for (const one of all) count += one instanceof FastPathBatch ? one.ids.length : 1;
   return count;
 }
 
 /** Whoever sent a message of `awaited` requests. */
-function askerOf(client: Client, awaited: number, isPacking: boolean): Asker {
+function askerOf(client: ClientRoute, awaited: number, isPacking: boolean): Asker {
   const key = client.route.toString('latin1') + (isPacking ? '+' : '');
   const together = client.envelope.length > 0 ? { awaited, frames: [] } : null;
   return { kind: 'client', client, key, together, isPacking };

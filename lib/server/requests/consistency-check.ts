@@ -1,7 +1,7 @@
 import { decodeReply, encodeRequest } from '../../protocol/client/request.ts';
 import { isUint } from '../../protocol/codec.ts';
 import { isObject } from '../../protocol/msgpack/decode.ts';
-import { type Answer, encodeForward } from '../../protocol/peer/envelope.ts';
+import { encodeForward, type ForwardReply } from '../../protocol/peer/envelope.ts';
 import { committedClusterId } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
@@ -43,20 +43,20 @@ export class DatabaseComparison {
     const { network, identity } = this.#world;
     const frame = encodeRequest(1, 'digest', { history });
     for (const node of othersOf(view, identity.node)) {
-      const token = this.#world.pending.takeTokens();
-      this.#asked.set(token, node);
+      const internalId = this.#world.pending.takeTokens();
+      this.#asked.set(internalId, node);
       // who cannot be reached now is asked another time
-      for (const frames of encodeForward([{ token, frame }], node, identity)) {
+      for (const frames of encodeForward([{ internalId, frame }], node, identity)) {
         network.toPeer(node, frames);
       }
     }
   }
 
-  onAnswer(from: NodeId, { items: answers }: Answer): void {
+  onAnswer(from: NodeId, { items: answers }: ForwardReply): void {
     if (this.#asked.size === 0) return;
-    for (const { token, frame } of answers) {
-      if (this.#asked.get(token) !== from) continue;
-      this.#asked.delete(token);
+    for (const { internalId, frame } of answers) {
+      if (this.#asked.get(internalId) !== from) continue;
+      this.#asked.delete(internalId);
       const decoded = decodeReply(frame);
       const told = typeof decoded === 'object' && decoded.reply.ok && decoded.reply['digests'];
       if (Array.isArray(told)) this.#compare(from, told.filter(isDigest));

@@ -1,4 +1,4 @@
-import { type Code, type Refusal, refuse } from '../../protocol/client/request.ts';
+import { type ErrorCode, type ErrorReply, errorReply } from '../../protocol/client/request.ts';
 import {
   type RaftRejectionReason,
   REJECTION_MESSAGES,
@@ -10,12 +10,12 @@ import type { NodeId } from '../../raft/types.ts';
 export function refusalOf(
   { reason, leader, detail }: RejectedRequests,
   view: RaftStatus | null,
-): Refusal {
+): ErrorReply {
   if (reason === 'NotLeader') return notLeader(view, leader);
-  return refuse(CODES[reason], detail ?? REJECTION_MESSAGES[reason]);
+  return errorReply(CODES[reason], detail ?? REJECTION_MESSAGES[reason]);
 }
 
-const CODES: Readonly<Record<Exclude<RaftRejectionReason, 'NotLeader'>, Code>> = {
+const CODES: Readonly<Record<Exclude<RaftRejectionReason, 'NotLeader'>, ErrorCode>> = {
   Busy: 'BUSY',
   Transferring: 'TRANSFERRING',
   ConfigInProgress: 'CONFIG_IN_PROGRESS',
@@ -27,9 +27,9 @@ const CODES: Readonly<Record<Exclude<RaftRejectionReason, 'NotLeader'>, Code>> =
 };
 
 /** Sends a client to whoever leads; `view` says where that is. */
-export function notLeader(view: RaftStatus | null, leader: NodeId | null): Refusal {
+export function notLeader(view: RaftStatus | null, leader: NodeId | null): ErrorReply {
   const member = view?.configuration.members.find(({ id }) => id === leader);
-  if (!member) return refuse('NO_LEADER', 'no leader is known at the moment: try again');
+  if (!member) return errorReply('NO_LEADER', 'no leader is known at the moment: try again');
   const { id, client } = member;
-  return refuse('NOT_LEADER', `server ${id} leads: ask it`, { id, client });
+  return errorReply('NOT_LEADER', `server ${id} leads: ask it`, { id, client });
 }

@@ -1,6 +1,6 @@
-import { type Refusal, refuse } from '../../protocol/client/request.ts';
+import { type ErrorReply, errorReply } from '../../protocol/client/request.ts';
 import { encodeForward } from '../../protocol/peer/envelope.ts';
-import type { Item } from '../../protocol/peer/forwarded-batch.ts';
+import type { ForwardedItem } from '../../protocol/peer/forwarded-batch.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { notLeader } from './errors.ts';
 import type { Pending } from './pending.ts';
@@ -18,7 +18,7 @@ export function forward(world: DeskWorld, all: readonly Pending[]): void {
   const view = world.getStatus();
   const leader = view?.leader ?? null;
   const sent: Pending[] = [];
-  const requests: Item[] = [];
+  const requests: ForwardedItem[] = [];
   for (const pending of all) {
     if (leader === null || pending.asker.kind === 'node') {
       answers.give(pending, notLeader(view, leader));
@@ -28,7 +28,7 @@ export function forward(world: DeskWorld, all: readonly Pending[]): void {
     sent.push(pending);
     for (let place = 0; place < pending.count; place += 1) {
       if (pending.idAt(place) === null) continue;
-      requests.push({ token: pending.token + place, frame: pending.frame(place) });
+      requests.push({ internalId: pending.token + place, frame: pending.frame(place) });
     }
   }
   if (leader === null || sent.length === 0) return;
@@ -41,10 +41,10 @@ export function forward(world: DeskWorld, all: readonly Pending[]): void {
 }
 
 /** What is for the leader has not left this node. */
-export function notTaken({ linked }: DeskWorld, leader: NodeId): Refusal {
+export function notTaken({ linked }: DeskWorld, leader: NodeId): ErrorReply {
   return linked.has(leader)
-    ? refuse('BUSY', `more is on its way to server ${leader}, which leads, than may be`)
-    : refuse('NO_LEADER', `server ${leader}, which leads, cannot be reached`);
+    ? errorReply('BUSY', `more is on its way to server ${leader}, which leads, than may be`)
+    : errorReply('NO_LEADER', `server ${leader}, which leads, cannot be reached`);
 }
 
 /**
@@ -66,11 +66,11 @@ export function loseContact({ answers, pending }: DeskWorld, node: NodeId): void
 }
 
 /** What is known of a request whose time is up. */
-export function overdue({ forwardedTo, asked }: Pending, leader: NodeId | null): Refusal {
+export function overdue({ forwardedTo, asked }: Pending, leader: NodeId | null): ErrorReply {
   if (forwardedTo !== null && forwardedTo !== leader) return contactLost(forwardedTo);
-  return refuse('TIMEOUT', `not done within ${asked.timeoutMs} ms; it may yet be`);
+  return errorReply('TIMEOUT', `not done within ${asked.timeoutMs} ms; it may yet be`);
 }
 
-function contactLost(node: NodeId): Refusal {
-  return refuse('LEADERSHIP_LOST', `contact with server ${node} was lost: it may be done`);
+function contactLost(node: NodeId): ErrorReply {
+  return errorReply('LEADERSHIP_LOST', `contact with server ${node} was lost: it may be done`);
 }

@@ -1,11 +1,11 @@
-import { newTicket, TICKET_MS } from '../../auth/dashboard-token.ts';
+import { createTicket, TICKET_TTL_MS } from '../../auth/dashboard-token.ts';
 import {
-  notSwitchedOn,
+  findOperation,
+  formatVersionError,
   OPERATIONS,
-  type OperationsThat,
-  operationOf,
+  type OperationsWith,
 } from '../../protocol/client/operations.ts';
-import { type Refusal, type Reply, refuse } from '../../protocol/client/request.ts';
+import { type ErrorReply, errorReply, type Reply } from '../../protocol/client/request.ts';
 import type { EventFields } from '../../protocol/events.ts';
 import { maxSupportedVersion } from '../../raft/membership/cluster-version.ts';
 import { isVoter } from '../../raft/membership/quorum.ts';
@@ -17,7 +17,7 @@ import {
 } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index } from '../../raft/types.ts';
-import type { Visitor } from '../../transport/authenticator.ts';
+import type { Principal } from '../../transport/authenticator.ts';
 import type { LoopWorld, ServiceWorld } from '../context.ts';
 import { SnapshotTraffic } from '../snapshots/transfers.ts';
 import { objectionIn } from './validate.ts';
@@ -27,33 +27,33 @@ export function answerAbout(
   op: string,
   world: ServiceWorld,
   view: RaftStatus | null,
-  asker: Visitor | null,
-): Reply | Refusal | null {
+  asker: Principal | null,
+): Reply | ErrorReply | null {
   const { machine } = world;
   // a machine of a user may have an operation of that name
   const isTheirs = op === 'digest' ? !machine.digests : op === 'page' && machine.route(op) !== null;
   if (!isAbout(op) || isTheirs) return null;
-  if (!view) return refuse('NOT_READY', 'this node is still starting: try again');
+  if (!view) return errorReply('NOT_READY', 'this node is still starting: try again');
   const { since } = OPERATIONS[op];
   const objection = objectionIn(view, (version) => {
     if (since <= version) return null;
-    return refuse('UNKNOWN_OP', notSwitchedOn(`the operation ${op}`, since, version));
+    return errorReply('UNKNOWN_OP', formatVersionError(`the operation ${op}`, since, version));
   });
   return objection ?? ANSWERS[op](world, view, asker);
 }
 
-type About = OperationsThat<{ kind: 'about' }>;
+type About = OperationsWith<{ kind: 'local' }>;
 
 function isAbout(op: string): op is About {
-  return operationOf(op)?.kind === 'about';
+  return findOperation(op)?.kind === 'local';
 }
 
 const ANSWERS: {
   readonly [Name in About]: (
     world: ServiceWorld,
     view: RaftStatus,
-    asker: Visitor | null,
-  ) => Reply | Refusal;
+    asker: Principal | null,
+  ) => Reply | ErrorReply;
 } = {
   status: (world, view) => {
     const { quorumId } = world;
@@ -64,9 +64,9 @@ const ANSWERS: {
   // whoever may read may see it
   page: ({ page, identity: { node } }, _, asker) => {
     if (!page)
-      return refuse('BAD_REQUEST', `node ${node} has no page: give it an address, \`http\``);
-    const ticket = newTicket(page.secret, node, asker?.name ?? null);
-    return { ok: true, link: `${page.http}/#${ticket}`, ttl: TICKET_MS };
+      return errorReply('BAD_REQUEST', `node ${node} has no page: give it an address, \`http\``);
+    const ticket = createTicket(page.secret, node, asker?.name ?? null);
+    return { ok: true, link: `${page.http}/#${ticket}`, ttl: TICKET_TTL_MS };
   },
 };
 
@@ -76,7 +76,7 @@ export function statusOf(world: LoopWorld | ServiceWorld, view: RaftStatus) {
   const { role, term, leader, commit, last, first, snapshot } = view;
   const { configuration, configurationIndex } = view;
   const { outgoing, incoming } = world.snapshots?.traffic ?? new SnapshotTraffic();
-  const history = committedClusterId(view) ?? identity.history ?? null;
+  const history = committedClusterId(view) ?? identity.clusterId ?? null;
   return {
     node: identity.node,
     cluster: identity.cluster,
@@ -99,7 +99,7 @@ export function statusOf(world: LoopWorld | ServiceWorld, view: RaftStatus) {
     uptime: Math.round(clock.now() - world.startedAt),
     version,
     packed: true,
-    ...(accessCounts && { keys: accessCounts.keys }),
+    ...(accessCounts && { keys: accessCounts.keyringDigest }),
   };
 }
 

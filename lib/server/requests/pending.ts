@@ -1,4 +1,4 @@
-import { PlainRun } from '../../protocol/client/fast-batch.ts';
+import { FastPathBatch } from '../../protocol/client/fast-batch.ts';
 import type { Request, RequestId } from '../../protocol/client/request.ts';
 import type { Index, Millis, NodeId, Term } from '../../raft/types.ts';
 import type { Limits } from '../context.ts';
@@ -17,7 +17,7 @@ const ANSWERED = -1;
 export class Pending {
   readonly token: number;
   readonly asker: Asker;
-  readonly asked: Request | PlainRun;
+  readonly asked: Request | FastPathBatch;
   readonly kind: Kind;
   /** When it arrived at this node. */
   readonly since: Millis;
@@ -36,21 +36,27 @@ export class Pending {
   left: number;
   readonly #ids: RequestId[];
 
-  constructor(token: number, asker: Asker, asked: Request | PlainRun, kind: Kind, since: Millis) {
+  constructor(
+    token: number,
+    asker: Asker,
+    asked: Request | FastPathBatch,
+    kind: Kind,
+    since: Millis,
+  ) {
     this.token = token;
     this.asker = asker;
     this.asked = asked;
     this.kind = kind;
     this.since = since;
     this.deadline = since + asked.timeoutMs;
-    this.#ids = asked instanceof PlainRun ? asked.ids : [asked.id];
+    this.#ids = asked instanceof FastPathBatch ? asked.ids : [asked.id];
     this.count = this.#ids.length;
-    this.bytes = asked instanceof PlainRun ? asked.bytes : asked.frame.length;
+    this.bytes = asked instanceof FastPathBatch ? asked.bytes : asked.frame.length;
     this.left = this.count;
   }
 
   frame(place: number): Uint8Array {
-    return this.asked instanceof PlainRun ? this.asked.request(place) : this.asked.frame;
+    return this.asked instanceof FastPathBatch ? this.asked.request(place) : this.asked.frame;
   }
 
   /** What the client calls the request at `place`; null if that has its answer. */
@@ -104,8 +110,8 @@ export class PendingTable {
     return token;
   }
 
-  add(asker: Asker, asked: Request | PlainRun, kind: Kind, now: Millis): Pending {
-    const count = asked instanceof PlainRun ? asked.ids.length : 1;
+  add(asker: Asker, asked: Request | FastPathBatch, kind: Kind, now: Millis): Pending {
+    const count = asked instanceof FastPathBatch ? asked.ids.length : 1;
     const pending = new Pending(this.takeTokens(count), asker, asked, kind, now);
     this.#all.push(pending);
     this.size += count;

@@ -1,4 +1,4 @@
-import { PlainRun } from '../../protocol/client/fast-batch.ts';
+import { FastPathBatch } from '../../protocol/client/fast-batch.ts';
 import type { Request } from '../../protocol/client/request.ts';
 import { readUint } from '../../protocol/msgpack/scan.ts';
 import type { Index, Millis } from '../../raft/types.ts';
@@ -77,7 +77,7 @@ export class ReadQueue {
   #answer(pending: Pending): void {
     const { answers, machine, clock } = this.#world;
     const { asked } = pending;
-    if (asked instanceof PlainRun) {
+    if (asked instanceof FastPathBatch) {
       assert(machine.keys !== undefined, 'only a machine that has keys is asked for them');
       this.#bytes += answers.read(pending, asked, machine.keys, BYTES_MAX - this.#bytes);
     } else this.#bytes += this.#read(pending, asked);
@@ -115,6 +115,6 @@ export class ReadQueue {
 }
 
 function atLeastOf({ asked }: Pending): number {
-  const atLeast = asked instanceof PlainRun ? undefined : asked.args.get('atLeast');
+  const atLeast = asked instanceof FastPathBatch ? undefined : asked.args.get('atLeast');
   return (atLeast && readUint(atLeast)) ?? 0;
 }

@@ -1,7 +1,11 @@
 import { readQuorum } from '../../protocol/client/arguments.ts';
-import { PlainRun } from '../../protocol/client/fast-batch.ts';
+import { FastPathBatch } from '../../protocol/client/fast-batch.ts';
 import { readString } from '../../protocol/msgpack/scan.ts';
-import { type AskIndex, mailOf, type NamedIndex } from '../../protocol/peer/envelope.ts';
+import {
+  encodePeerMessage,
+  type ReadIndex,
+  type ReadIndexReply,
+} from '../../protocol/peer/envelope.ts';
 import { isQuorum } from '../../raft/membership/quorum.ts';
 import type { Index, NodeId } from '../../raft/types.ts';
 import { notLeader } from './errors.ts';
@@ -92,11 +96,16 @@ export class Reads {
     for (const byLease of [false, true]) {
       const reads = all.filter((read) => isOpen(read) && (modeOf(read) === 'lease') === byLease);
       if (reads.length === 0) continue;
-      const token = pending.takeTokens();
-      this.#asked.set(token, { leader, reads });
-      if (leader === identity.node) this.#askCore(token, byLease);
-      else if (!network.toPeer(leader, mailOf('AskIndex', { token, byLease }, leader, identity))) {
-        this.#asked.delete(token);
+      const internalId = pending.takeTokens();
+      this.#asked.set(internalId, { leader, reads });
+      if (leader === identity.node) this.#askCore(internalId, byLease);
+      else if (
+        !network.toPeer(
+          leader,
+          encodePeerMessage('AskIndex', { internalId, byLease }, leader, identity),
+        )
+      ) {
+        this.#asked.delete(internalId);
         const refusal = notTaken(this.#world, leader);
         for (const read of reads) answers.give(read, refusal);
       }
@@ -112,9 +121,9 @@ export class Reads {
   }
 
   /** Another node has reads, and takes us for the leader: our core knows whether we are. */
-  onAsk(node: NodeId, { token, byLease }: AskIndex): void {
+  onAsk(node: NodeId, { internalId, byLease }: ReadIndex): void {
     const own = this.#world.pending.takeTokens();
-    this.#asking.set(own, { node, token });
+    this.#asking.set(own, { node, token: internalId });
     this.#askCore(own, byLease);
   }
 
@@ -123,29 +132,29 @@ export class Reads {
     const { identity, replies } = this.#world;
     for (const own of tokens) {
       const asking = this.#asking.get(own);
-      if (!asking) this.onIndex(identity.node, { token: own, index });
+      if (!asking) this.onIndex(identity.node, { internalId: own, index });
       else {
-        const { node, token } = asking;
+        const { node, token: internalId } = asking;
         this.#asking.delete(own);
-        replies.send(node, mailOf('Index', { token, index }, node, identity));
+        replies.send(node, encodePeerMessage('Index', { internalId, index }, node, identity));
       }
     }
   }
 
   /** Whom we asked names an index, or does not lead. */
-  onIndex(from: NodeId, { token, index }: Pick<NamedIndex, 'token' | 'index'>): void {
-    const asked = this.#asked.get(token);
+  onIndex(from: NodeId, { internalId, index }: Pick<ReadIndexReply, 'internalId' | 'index'>): void {
+    const asked = this.#asked.get(internalId);
     if (asked?.leader !== from) return;
-    this.#asked.delete(token);
+    this.#asked.delete(internalId);
     if (index === null) this.#refuse(asked.reads, from);
     else for (const read of asked.reads.filter(isOpen)) this.#queue.add(read, index);
   }
 
   /** Whoever was asked and `isLost` will not answer, or says what is no longer so. */
   giveUp(isLost: (leader: NodeId) => boolean): void {
-    for (const [token, { leader, reads }] of this.#asked) {
+    for (const [internalId, { leader, reads }] of this.#asked) {
       // nor is an answer needed that nobody waits for any more
-      if (isLost(leader) || !reads.some(isOpen)) this.onIndex(leader, { token, index: null });
+      if (isLost(leader) || !reads.some(isOpen)) this.onIndex(leader, { internalId, index: null });
     }
   }
 
@@ -163,12 +172,12 @@ function isOpen({ left }: Pending): boolean {
 }
 
 function othersOf(pending: Pending): readonly number[] {
-  if (pending.asked instanceof PlainRun || modeOf(pending) !== 'linearizable') return [];
+  if (pending.asked instanceof FastPathBatch || modeOf(pending) !== 'linearizable') return [];
   const quorum = pending.asked.args.get('quorum');
   return (quorum && readQuorum(quorum)) ?? [];
 }
 
 function modeOf({ asked }: Pending): string {
-  const read = asked instanceof PlainRun ? undefined : asked.args.get('read');
+  const read = asked instanceof FastPathBatch ? undefined : asked.args.get('read');
   return (read && readString(read)) ?? 'linearizable';
 }

@@ -1,14 +1,14 @@
-import { packed } from '../../protocol/client/multi-request.ts';
+import { packFrames } from '../../protocol/client/multi-request.ts';
 import {
+  type ErrorReply,
   encodeReply,
-  type Refusal,
   type Reply,
   type RequestId,
 } from '../../protocol/client/request.ts';
-import { encodeAnswer } from '../../protocol/peer/envelope.ts';
-import type { Item } from '../../protocol/peer/forwarded-batch.ts';
+import { encodeForwardReply } from '../../protocol/peer/envelope.ts';
+import type { ForwardedItem } from '../../protocol/peer/forwarded-batch.ts';
 import type { NodeId } from '../../raft/types.ts';
-import type { Client } from '../../transport/network.ts';
+import type { ClientRoute } from '../../transport/network.ts';
 import type { ServiceWorld } from '../context.ts';
 
 /** Who asked: a client of this node, or a node that forwarded a client's request to us. */
@@ -16,7 +16,7 @@ export type Asker = AskingClient | AskingNode;
 
 export type AskingClient = {
   readonly kind: 'client';
-  readonly client: Client;
+  readonly client: ClientRoute;
   /** Replies to one client travel together, those that are packed by themselves. */
   readonly key: string;
   /** A REQ socket takes one message for each it sent: replies wait until all of them are there. */
@@ -47,7 +47,7 @@ type Sent = Pick<AskingClient, 'client' | 'isPacking'> & { readonly frames: Uint
 export class Replies {
   readonly #world: RepliesWorld;
   readonly #toClients = new Map<string, Sent>();
-  readonly #toNodes = new Map<NodeId, Item[]>();
+  readonly #toNodes = new Map<NodeId, ForwardedItem[]>();
   readonly #kept = new Map<NodeId, (readonly Uint8Array[])[]>();
 
   constructor(world: RepliesWorld) {
@@ -55,7 +55,7 @@ export class Replies {
   }
 
   /** @returns the bytes of the reply. */
-  reply(asker: Asker, id: RequestId | null, reply: Reply | Refusal, place = 0): number {
+  reply(asker: Asker, id: RequestId | null, reply: Reply | ErrorReply, place = 0): number {
     const frame = encodeReply(id, reply);
     this.pass(asker, frame, 1, place);
     return frame.length;
@@ -65,7 +65,7 @@ export class Replies {
   pass(asker: Asker, frame: Uint8Array, count = 1, place = 0): void {
     if (asker.kind === 'node') {
       const answers = this.#toNodes.get(asker.node);
-      const answer = { token: asker.token + place, frame };
+      const answer = { internalId: asker.token + place, frame };
       if (answers) answers.push(answer);
       else this.#toNodes.set(asker.node, [answer]);
       return;
@@ -83,7 +83,7 @@ export class Replies {
   }
 
   #toClient({ client, isPacking, frames }: Sent): void {
-    this.#world.network.toClient(client, isPacking ? packed(frames) : frames);
+    this.#world.network.toClient(client, isPacking ? packFrames(frames) : frames);
   }
 
   /** True while something waits for room in a link: try again soon. */
@@ -101,7 +101,7 @@ export class Replies {
     for (const gathered of this.#toClients.values()) this.#toClient(gathered);
     this.#toClients.clear();
     for (const [node, answers] of this.#toNodes) {
-      for (const frames of encodeAnswer(answers, node, this.#world.identity))
+      for (const frames of encodeForwardReply(answers, node, this.#world.identity))
         this.send(node, frames);
     }
     this.#toNodes.clear();

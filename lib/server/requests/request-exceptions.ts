@@ -1,5 +1,5 @@
 import { inspect } from 'node:util';
-import { type Refusal, refuse } from '../../protocol/client/request.ts';
+import { type ErrorReply, errorReply } from '../../protocol/client/request.ts';
 import { StorageError } from '../../util/errors.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
 import type { ServiceWorld } from '../context.ts';
@@ -14,13 +14,13 @@ import type { ServiceWorld } from '../context.ts';
 export class RequestExceptions {
   readonly #logger: Logger;
   readonly #counts: ServiceWorld['counts'];
-  readonly #reply: Refusal;
+  readonly #reply: ErrorReply;
 
   constructor(context: Pick<ServiceWorld, 'logger' | 'clock' | 'counts' | 'identity'>) {
     // Clients choose the operation and can influence the message, so neither may be a key of the limit.
     this.#logger = rateLimited(context.logger, { by: [], burst: 5, now: context.clock.now });
     this.#counts = context.counts;
-    this.#reply = refuse(
+    this.#reply = errorReply(
       'INTERNAL_ERROR',
       `the request caused an internal error on node ${context.identity.node} and had no effect: look for request.failed in the log of that node`,
     );
@@ -32,7 +32,7 @@ export class RequestExceptions {
    * @param op the operation, or null if the request could not be parsed.
    * @throws {StorageError} if `error` is one. A node with a failed disk or database must stop.
    */
-  report(error: unknown, op: string | null): Refusal {
+  report(error: unknown, op: string | null): ErrorReply {
     if (error instanceof StorageError) throw error;
     const details =
       error instanceof Error

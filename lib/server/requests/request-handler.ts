@@ -1,10 +1,10 @@
-import { refuse } from '../../protocol/client/request.ts';
-import type { Mail } from '../../protocol/peer/envelope.ts';
+import { errorReply } from '../../protocol/client/request.ts';
+import type { PeerMessage } from '../../protocol/peer/envelope.ts';
 import type { RejectedRequests } from '../../raft/output.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { Applied } from '../../storage/state-machine.ts';
-import type { ClientMessage, Link } from '../../transport/network.ts';
+import type { ClientMessage, LinkEvent } from '../../transport/network.ts';
 import type { ServiceWorld } from '../context.ts';
 import type { Decided } from '../output-summary.ts';
 import { Administration } from './admin.ts';
@@ -84,7 +84,7 @@ export class Desk {
   }
 
   /** What another desk sent; mail of the core itself is not for us. */
-  onMail(mail: Mail): void {
+  onMail(mail: PeerMessage): void {
     if (mail.kind === 'Forward') this.#dispatch(this.#admission.fromNode(mail));
     if (mail.kind === 'Answer') {
       this.#world.answers.onAnswer(mail.from, mail);
@@ -154,7 +154,7 @@ export class Desk {
     this.#queue.serve();
   }
 
-  onLink({ peer, up }: Link): void {
+  onLink({ peer, up }: LinkEvent): void {
     if (up) this.#world.linked.add(peer);
     else {
       this.#world.linked.delete(peer);
@@ -187,12 +187,12 @@ export class Desk {
   /** Answers whoever still waits: what is in the log may yet happen, the rest will not. */
   giveUp(): void {
     this.#administration.isHandingOver = false;
-    const unknown = refuse('LEADERSHIP_LOST', 'this node stopped before the outcome was known');
-    const rejected = refuse('SHUTTING_DOWN', 'this node is stopping: ask another');
+    const unknown = errorReply('LEADERSHIP_LOST', 'this node stopped before the outcome was known');
+    const rejected = errorReply('SHUTTING_DOWN', 'this node is stopping: ask another');
     for (const pending of this.#world.pending.filter(() => true)) {
       this.#world.answers.give(pending, pending.kind === 'read' ? rejected : unknown);
     }
   }
 }
 
-const LOST = refuse('LEADERSHIP_LOST', 'this node stopped leading before that was committed');
+const LOST = errorReply('LEADERSHIP_LOST', 'this node stopped leading before that was committed');

@@ -1,8 +1,8 @@
-import type { PlainRun } from '../../protocol/client/fast-batch.ts';
-import { Found, PlainReplies } from '../../protocol/client/fast-reply.ts';
-import { PACKED_BYTES_MAX } from '../../protocol/client/multi-request.ts';
-import { peekReply, type Refusal, type Reply } from '../../protocol/client/request.ts';
-import type { Answer } from '../../protocol/peer/envelope.ts';
+import type { FastPathBatch } from '../../protocol/client/fast-batch.ts';
+import { FastGetResult, FastReplyWriter } from '../../protocol/client/fast-reply.ts';
+import { MULTI_FRAME_BYTES_MAX } from '../../protocol/client/multi-request.ts';
+import { type ErrorReply, peekReply, type Reply } from '../../protocol/client/request.ts';
+import type { ForwardReply } from '../../protocol/peer/envelope.ts';
 import type { Input } from '../../raft/input.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
@@ -30,7 +30,7 @@ export type DeskWorld = ServiceWorld & {
 
 const OK: Reply = { ok: true };
 /** Replies to a run leave in pieces of about this size, so that packed frames keep theirs. */
-const PIECE_BYTES = PACKED_BYTES_MAX / 2;
+const PIECE_BYTES = MULTI_FRAME_BYTES_MAX / 2;
 
 /** Answers what is pending: each request once, whoever comes first with its answer. */
 export class Answers {
@@ -38,8 +38,8 @@ export class Answers {
   // used for each request, where every step to them shows
   readonly #pending: PendingTable;
   readonly #replies: Replies;
-  readonly #plain = new PlainReplies();
-  readonly #found = new Found();
+  readonly #plain = new FastReplyWriter();
+  readonly #found = new FastGetResult();
   /** How many replies are in `#plain`. */
   #written = 0;
 
@@ -50,7 +50,7 @@ export class Answers {
   }
 
   /** Tells all from `from` to before `to` the same that have no answer yet. @returns the bytes of it. */
-  give(pending: Pending, reply: Reply | Refusal, from = 0, to = pending.count): number {
+  give(pending: Pending, reply: Reply | ErrorReply, from = 0, to = pending.count): number {
     const { left } = pending;
     let bytes = 0;
     for (let place = from; place < to; place += 1) {
@@ -70,7 +70,7 @@ export class Answers {
     for (let i = 0; i < count; i += 1) {
       const id = pending.idAt(place + i);
       if (id === null) continue;
-      this.#plain.written(id as number, rev + i, pending.index + place + i);
+      this.#plain.writePut(id as number, rev + i, pending.index + place + i);
       this.#close(pending, place + i);
     }
     this.#pass(pending.asker);
@@ -78,7 +78,7 @@ export class Answers {
   }
 
   /** Reads what a run of gets asks for, until that makes `bytesMax`. @returns the bytes. */
-  read(pending: Pending, run: PlainRun, keys: Keys, bytesMax: number): number {
+  read(pending: Pending, run: FastPathBatch, keys: Keys, bytesMax: number): number {
     const { count } = pending;
     let served = 0;
     let bytes = 0;
@@ -88,8 +88,8 @@ export class Answers {
       const before = this.#plain.size;
       try {
         if (keys.find(run.key(place), this.#found)) {
-          this.#plain.found(id as number, this.#found, keys.rev);
-        } else this.#plain.missing(id as number, keys.rev);
+          this.#plain.writeFound(id as number, this.#found, keys.rev);
+        } else this.#plain.writeNotFound(id as number, keys.rev);
       } catch (error) {
         bytes += this.give(pending, this.#world.exceptions.report(error, 'get'), place, place + 1);
         continue;
@@ -104,12 +104,12 @@ export class Answers {
   }
 
   /** Hands over what the leader answers to what was forwarded to it. */
-  onAnswer(from: NodeId, { items: answers }: Answer): void {
-    for (const { token, frame } of answers) {
-      const pending = this.#pending.find(token);
+  onAnswer(from: NodeId, { items: answers }: ForwardReply): void {
+    for (const { internalId, frame } of answers) {
+      const pending = this.#pending.find(internalId);
       // it may be answered already, because its time was up
       if (pending?.forwardedTo !== from) continue;
-      const place = token - pending.token;
+      const place = internalId - pending.token;
       if (pending.idAt(place) === null) continue;
       this.#pending.close(pending, place);
       if (this.#world.counts) this.#count(pending, peekReply(frame), 1);
@@ -128,12 +128,12 @@ export class Answers {
   /** Hands over the replies that were written since the last time. */
   #pass(asker: Asker, place = 0): void {
     if (this.#written === 0) return;
-    this.#replies.pass(asker, this.#plain.take(), this.#written, place);
+    this.#replies.pass(asker, this.#plain.flush(), this.#written, place);
     this.#written = 0;
   }
 
   /** For the metrics: once for each request, at the node that it came to. */
-  #count({ asker, asked, since }: Pending, reply: Reply | Refusal, times: number): void {
+  #count({ asker, asked, since }: Pending, reply: Reply | ErrorReply, times: number): void {
     if (asker.kind !== 'client' || times === 0) return;
     const { counts, clock } = this.#world;
     counts?.requests.answered(asked.op, reply, clock.now() - since, times);

@@ -1,18 +1,22 @@
-import { PlainRun, requestsIn } from '../../protocol/client/fast-batch.ts';
-import { FRAME_REQUESTS_MAX, hasTooManyMaps, mapsIn } from '../../protocol/client/multi-request.ts';
-import type { RefusedRequest, RequestId } from '../../protocol/client/request.ts';
-import { readRequestId, refuse } from '../../protocol/client/request.ts';
+import { FastPathBatch, splitRequests } from '../../protocol/client/fast-batch.ts';
+import {
+  FRAME_REQUESTS_MAX,
+  hasTooManyMaps,
+  splitMaps,
+} from '../../protocol/client/multi-request.ts';
+import type { InvalidRequest, RequestId } from '../../protocol/client/request.ts';
+import { errorReply, readRequestId } from '../../protocol/client/request.ts';
 import { asBuffer } from '../../protocol/msgpack/walk.ts';
 import type { DeskWorld } from './responder.ts';
 
 /** A fast-path batch, one request that is not parsed yet, or one that is already rejected. */
-export type FramePart = PlainRun | Uint8Array | RefusedRequest;
+export type FramePart = FastPathBatch | Uint8Array | InvalidRequest;
 
 type Context = Pick<DeskWorld, 'limits' | 'exceptions'>;
 
-const TOO_MANY: RefusedRequest = {
+const TOO_MANY: InvalidRequest = {
   id: null,
-  refusal: refuse(
+  refusal: errorReply(
     'TOO_LARGE',
     `the frame holds more than ${FRAME_REQUESTS_MAX} requests, and none of them had an effect: send smaller frames`,
   ),
@@ -22,10 +26,10 @@ const TOO_MANY: RefusedRequest = {
 export function splitFrame(context: Context, frame: Buffer): readonly FramePart[] {
   if (hasTooManyMaps(frame)) return [TOO_MANY];
   try {
-    return requestsIn(frame, context.limits.valueBytes);
+    return splitRequests(frame, context.limits.valueBytes);
   } catch {
     // Parsing the requests one by one finds the one that throws, and reports it.
-    return mapsIn(frame).map((request) => parseAlone(context, request));
+    return splitMaps(frame).map((request) => parseAlone(context, request));
   }
 }
 
@@ -36,7 +40,7 @@ export function splitForwarded(
 ): readonly FramePart[] {
   const joined = Buffer.concat(items);
   try {
-    const parts = hasTooManyMaps(joined) ? [] : requestsIn(joined, context.limits.valueBytes);
+    const parts = hasTooManyMaps(joined) ? [] : splitRequests(joined, context.limits.valueBytes);
     return hasSameBoundaries(parts, items) ? parts : items;
   } catch {
     return items.map((item) => parseAlone(context, item));
@@ -46,7 +50,7 @@ export function splitForwarded(
 function parseAlone({ limits, exceptions }: Context, request: Uint8Array): FramePart {
   try {
     // The fast path runs again in apply, so a request that makes it throw must not reach the log.
-    if (!hasTooManyMaps(request)) requestsIn(asBuffer(request), limits.valueBytes);
+    if (!hasTooManyMaps(request)) splitRequests(asBuffer(request), limits.valueBytes);
     return request;
   } catch (error) {
     return { id: recoverId(request), refusal: exceptions.report(error, null) };
@@ -55,13 +59,13 @@ function parseAlone({ limits, exceptions }: Context, request: Uint8Array): Frame
 
 /** A truncated item must not be completed by the bytes of the next one. */
 function hasSameBoundaries(
-  parts: readonly (PlainRun | Uint8Array)[],
+  parts: readonly (FastPathBatch | Uint8Array)[],
   items: readonly Uint8Array[],
 ): boolean {
   let next = 0;
   for (const part of parts) {
     let start = 0;
-    for (const end of part instanceof PlainRun ? part.ends : [part.length]) {
+    for (const end of part instanceof FastPathBatch ? part.ends : [part.length]) {
       if (items[next++]?.length !== end - start) return false;
       start = end;
     }

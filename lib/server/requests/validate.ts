@@ -1,17 +1,12 @@
-import { readAsked } from '../../protocol/client/command.ts';
-import {
-  isWithoutEffect,
-  operationOf,
-  ROLES,
-  type Role,
-} from '../../protocol/client/operations.ts';
-import { type Refusal, type Request, refuse } from '../../protocol/client/request.ts';
+import { parseOperation } from '../../protocol/client/command.ts';
+import { findOperation, isReadOnly, ROLES, type Role } from '../../protocol/client/operations.ts';
+import { type ErrorReply, errorReply, type Request } from '../../protocol/client/request.ts';
 import { needsClusterId } from '../../raft/membership/cluster-id.ts';
 import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { committedClusterId, committedVersion } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
-import type { Visitor } from '../../transport/authenticator.ts';
+import type { Principal } from '../../transport/authenticator.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
 import type { ServiceWorld } from '../context.ts';
 import type { Kind } from './pending.ts';
@@ -19,24 +14,28 @@ import type { Kind } from './pending.ts';
 type Checks = Pick<StateMachine, 'route' | 'check' | 'logTime'>;
 
 /** What has to be done with a request, or why it cannot be taken. */
-export function kindOf(request: Request, machine: Checks, view: RaftStatus | null): Kind | Refusal {
+export function kindOf(
+  request: Request,
+  machine: Checks,
+  view: RaftStatus | null,
+): Kind | ErrorReply {
   const { op } = request;
-  const kind = operationOf(op)?.kind;
+  const kind = findOperation(op)?.kind;
   // it takes no arguments, and never minded any
   if (kind === 'snapshot') return kind;
   if (kind === 'transfer' || kind === 'change') {
     const objection = objectionIn(view, (version) => {
-      const asked = readAsked(request, undefined, version);
+      const asked = parseOperation(request, undefined, version);
       return 'ok' in asked ? asked : null;
     });
     return objection ?? kind;
   }
   // all others are the machine's: that of a user has operations of its own, maybe under the same names
   const route = machine.route(op);
-  if (route === null) return refuse('UNKNOWN_OP', `no operation is called ${op}`);
+  if (route === null) return errorReply('UNKNOWN_OP', `no operation is called ${op}`);
   if (route === 'write' && request.session !== null && !machine.logTime) {
     // a promise that an effect happens once must not be broken in silence
-    return refuse('SESSION_EXPIRED', 'this state machine keeps no sessions; leave session out');
+    return errorReply('SESSION_EXPIRED', 'this state machine keeps no sessions; leave session out');
   }
   return objectionIn(view, (version) => machine.check(request, version)) ?? route;
 }
@@ -49,25 +48,25 @@ export function kindOf(request: Request, machine: Checks, view: RaftStatus | nul
 export function strangerTo(
   { history, op, session }: Pick<Request, 'history' | 'op' | 'session'>,
   view: RaftStatus,
-): Refusal | null {
+): ErrorReply | null {
   const { configuration } = view;
   // the one that is effective is the committed one, if any client knows it
   if (history !== null && history !== configuration.history) {
     const committed = committedClusterId(view);
     if (committed !== null && committed !== history) {
-      return refuse(
+      return errorReply(
         'OTHER_HISTORY',
         `this cluster has the history ${committed}, and the request is for ${history}: it was founded anew or restored since, or its address passed to this one. Ask status, and begin anew: sessions, leases and revs of the other one mean nothing here`,
       );
     }
-    if (committed === null && operationOf(op)?.kind !== 'about') return NOT_KNOWN;
+    if (committed === null && findOperation(op)?.kind !== 'local') return NOT_KNOWN;
   }
   if (configuration.history !== undefined || !needsClusterId(configuration)) return null;
-  const isInSession = session !== null && !isWithoutEffect(op);
-  return isInSession || operationOf(op)?.prolongs ? NOT_BEGUN : null;
+  const isInSession = session !== null && !isReadOnly(op);
+  return isInSession || findOperation(op)?.renewsTtl ? NOT_BEGUN : null;
 }
 
-const NOT_KNOWN = refuse(
+const NOT_KNOWN = errorReply(
   'NOT_READY',
   'this node does not know yet which history its cluster has: ask again, or another node',
 );
@@ -76,7 +75,7 @@ const NOT_KNOWN = refuse(
  * Numbers of sessions and leases come from the history, so none is given before there is one, and none is
  * believed: in a cluster that was restored it could be that of another client by chance.
  */
-const NOT_BEGUN = refuse(
+const NOT_BEGUN = errorReply(
   'NOT_READY',
   'the history of this cluster is about to begin, and with it sessions and leases: ask again',
 );
@@ -93,8 +92,8 @@ const NOT_BEGUN = refuse(
  */
 export function objectionIn(
   view: RaftStatus | null,
-  check: (version: number) => Refusal | null,
-): Refusal | null {
+  check: (version: number) => ErrorReply | null,
+): ErrorReply | null {
   const version = view ? committedVersion(view) : OLDEST_VERSION;
   const refusal = check(version);
   if (refusal === null || !view) return refusal;
@@ -109,10 +108,10 @@ export function objectionIn(
   }
   const silent = members.filter((member) => member.version === undefined).map(({ id }) => id);
   const who = silent.length === 0 ? 'All do' : `Not heard yet: ${silent.join(', ')}`;
-  return refuse('NOT_READY', `${refusal.message}. ${who}, so ask again in a moment`);
+  return errorReply('NOT_READY', `${refusal.message}. ${who}, so ask again in a moment`);
 }
 
-const STRANGER = refuse(
+const STRANGER = errorReply(
   'UNAUTHORIZED',
   'this node does not know whose connection this is: connect again',
 );
@@ -128,27 +127,27 @@ export class Rights {
   }
 
   /** Why whoever that is may not ask for `op`; null if it may. */
-  objection(visitor: Visitor, op: string): Refusal | null {
+  objection(visitor: Principal, op: string): ErrorReply | null {
     if (this.allow(visitor, op)) return null;
     const { name, role } = visitor;
-    this.#world.accessCounts?.deny(role);
+    this.#world.accessCounts?.countDeniedRequest(role);
     if (name === null) return STRANGER;
     this.#logger.warn('access.denied', { client: name, op, role });
     const why =
       role === null
         ? `the key of ${name} has been taken away`
         : `${op} needs the role ${this.#neededFor(op)}, and ${name} has ${role}`;
-    return refuse('UNAUTHORIZED', why);
+    return errorReply('UNAUTHORIZED', why);
   }
 
-  allow({ role }: Visitor, op: string): boolean {
+  allow({ role }: Principal, op: string): boolean {
     if (role === null || role === 'admin') return role === 'admin';
     return ROLES.indexOf(role) >= ROLES.indexOf(this.#neededFor(op));
   }
 
   /** A state machine of a user has writes of its own, maybe under the name of a read of ours. */
   #neededFor(op: string): Role {
-    const known = operationOf(op)?.role ?? 'read';
+    const known = findOperation(op)?.role ?? 'read';
     return known !== 'admin' && this.#world.machine.route(op) === 'write' ? 'write' : known;
   }
 }

@@ -1,5 +1,5 @@
-import { PlainRun } from '../../protocol/client/fast-batch.ts';
-import { type Refusal, refuse } from '../../protocol/client/request.ts';
+import { FastPathBatch } from '../../protocol/client/fast-batch.ts';
+import { type ErrorReply, errorReply } from '../../protocol/client/request.ts';
 import type { Proposal } from '../../raft/input.ts';
 import type { AcceptedProposals } from '../../raft/output.ts';
 import type { Index } from '../../raft/types.ts';
@@ -28,7 +28,7 @@ export function propose(world: DeskWorld, writes: readonly Pending[]): void {
 
 function createProposal({ machine }: DeskWorld, pending: Pending): Proposal {
   const { token: requestId, asked, count } = pending;
-  const isRun = asked instanceof PlainRun;
+  const isRun = asked instanceof FastPathBatch;
   const payloads = isRun && count > 1 ? asked.payloads : { payload: pending.frame(0) };
   // whether it begins or prolongs the life of something, as every write in a session does
   const timed = isRun ? asked.isInSession : machine.logTime?.isTimed(asked) === true;
@@ -66,7 +66,7 @@ function tell({ answers }: DeskWorld, to: Pending, applied: Applied, first: Inde
   const place = first - to.index;
   // a session has the answer to an earlier try
   const isNew = reply.ok && reply['index'] === first;
-  if (isNew && to.asked instanceof PlainRun) {
+  if (isNew && to.asked instanceof FastPathBatch) {
     answers.written(to, place, end - first, reply['rev'] as number);
   } else answers.give(to, reply, place, place + 1);
 }
@@ -75,7 +75,7 @@ function tell({ answers }: DeskWorld, to: Pending, applied: Applied, first: Inde
  * This node leads no more. What became an entry of ours, after the last that we knew to be committed, may yet be
  * committed, or never. Nobody waits for its place in the log: the entry that is applied there may be another's.
  */
-export function loseWrites({ answers, pending }: DeskWorld, commit: Index, lost: Refusal): void {
+export function loseWrites({ answers, pending }: DeskWorld, commit: Index, lost: ErrorReply): void {
   for (const one of pending.filter(({ end }) => end > commit + 1)) {
     one.end = Math.max(commit + 1, one.index);
     answers.give(one, lost, one.end - one.index);
@@ -89,7 +89,7 @@ export function skipWrites({ answers, pending }: DeskWorld, to: Index): void {
   }
 }
 
-const SKIPPED = refuse(
+const SKIPPED = errorReply(
   'LEADERSHIP_LOST',
   'this node lost the leadership and caught up by a snapshot: the write may be done',
 );

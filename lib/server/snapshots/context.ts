@@ -1,4 +1,4 @@
-import { encodeMail } from '../../protocol/peer/envelope.ts';
+import { encodeRaftMessage } from '../../protocol/peer/envelope.ts';
 import type { Message } from '../../raft/message.ts';
 import { committedVersion } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
@@ -28,5 +28,5 @@ export function sendToPeer(
   message: Message,
 ): boolean {
   const envelope = { from: identity.node, to, message };
-  return network.toPeer(to, encodeMail(envelope, identity, committedVersion(view())));
+  return network.toPeer(to, encodeRaftMessage(envelope, identity, committedVersion(view())));
 }

@@ -1,20 +1,20 @@
 import type { Config } from '../../../config/schema.ts';
 import type { Keyring } from '../../auth/keyring.ts';
 import { asBuffer } from '../../protocol/msgpack/walk.ts';
-import type { Identity, Mail } from '../../protocol/peer/envelope.ts';
+import type { NodeIdentity, PeerMessage } from '../../protocol/peer/envelope.ts';
 import {
   decodeItems,
   encodeItems,
-  type Item,
-  type ReceivedItem,
+  type ForwardedItem,
+  type ReceivedForwardedItem,
 } from '../../protocol/peer/forwarded-batch.ts';
 import type { Input } from '../../raft/input.ts';
 import { copyRecords, decodeEntry, type Entry, recordBytes } from '../../raft/log/entry.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import type { Index } from '../../raft/types.ts';
 import type { Change, CopiedState, Digesting, StateMachine } from '../../storage/state-machine.ts';
-import type { AccessOptions } from '../../transport/authenticator.ts';
-import type { Peer } from '../../transport/network.ts';
+import type { AuthOptions } from '../../transport/authenticator.ts';
+import type { PeerEndpoints } from '../../transport/network.ts';
 import { assert } from '../../util/assert.ts';
 import type { LogFields, LogLevel } from '../../util/logger.ts';
 import type { Places } from '../context.ts';
@@ -37,8 +37,8 @@ export type ServiceEnd = {
       readonly traffic: SnapshotTraffic | null;
     },
   ): void;
-  mail(mail: Sealed<Mail>): void;
-  setPeers(peers: readonly Peer[]): void;
+  mail(mail: Sealed<PeerMessage>): void;
+  setPeers(peers: readonly PeerEndpoints[]): void;
   setKeys(keyring: Keyring): void;
   /** Those of the state machine, which gives and takes the pieces one by one. */
   copy(write: (bytes: Uint8Array) => Promise<void>): Promise<CopiedState>;
@@ -70,7 +70,7 @@ export type LoopEnd = {
 /** All that the thread is told when it is started: plain data, and memory that is shared. */
 export type ServiceOrder = {
   readonly config: Config;
-  readonly identity: Identity;
+  readonly identity: NodeIdentity;
   readonly dbPath: string;
   readonly logLast: Index;
   /** A module that exports `openMachine`, or null for the key-value database. */
@@ -96,7 +96,7 @@ export type Serving = {
   readonly listens: Places;
   readonly counts: SharedArrayBuffer | null;
   /** Null without keys. Both threads count in the same memory. */
-  readonly access: (Omit<AccessOptions, 'counts'> & { readonly counts: SharedArrayBuffer }) | null;
+  readonly access: (Omit<AuthOptions, 'counts'> & { readonly counts: SharedArrayBuffer }) | null;
   readonly page: PageDoor | undefined;
 };
 
@@ -135,23 +135,23 @@ export function unpackEntries(packed: Uint8Array): readonly Entry[] {
   return entries;
 }
 
-export function packItems(items: readonly Item[]) {
+export function packItems(items: readonly ForwardedItem[]) {
   return { count: items.length, packed: encodeItems(items) as Packed };
 }
 
 /** The items again; their frames are views of what was packed. */
-function unpackItems({ count = 0, packed }: Sealed<unknown>): readonly ReceivedItem[] {
+function unpackItems({ count = 0, packed }: Sealed<unknown>): readonly ReceivedForwardedItem[] {
   const items = packed ? decodeItems(asBuffer(packed), count) : [];
   assert(typeof items !== 'string', 'a run is whole on the way to another thread');
   return items;
 }
 
-export function sealMail(mail: Mail): Sealed<Mail> {
+export function sealMail(mail: PeerMessage): Sealed<PeerMessage> {
   if (!('items' in mail)) return { value: withOwnBytes(mail), packed: null };
   return { value: { ...mail, items: [] }, ...packItems(mail.items) };
 }
 
-export function openMail(sealed: Sealed<Mail>): Mail {
+export function openMail(sealed: Sealed<PeerMessage>): PeerMessage {
   const { value } = sealed;
   return 'items' in value ? { ...value, items: unpackItems(sealed) } : value;
 }
@@ -160,8 +160,8 @@ export function sealInput(input: Input): Sealed<Input> {
   if (input.kind !== 'Proposed') return { value: withOwnBytes(input), packed: null };
   const nothing = new Uint8Array(0);
   const proposals = input.proposals.map((proposal) => ({ ...proposal, payload: nothing }));
-  const items = input.proposals.map(({ requestId, payload }) => ({
-    token: requestId,
+  const items = input.proposals.map(({ requestId: internalId, payload }) => ({
+    internalId,
     frame: payload,
   }));
   return { value: { ...input, proposals }, ...packItems(items) };
@@ -172,7 +172,7 @@ export function openInput(sealed: Sealed<Input>): Input {
   if (value.kind !== 'Proposed') return value;
   const payloads = unpackItems(sealed);
   const proposals = value.proposals.map((proposal, i) => {
-    return { ...proposal, payload: (payloads[i] as ReceivedItem).frame };
+    return { ...proposal, payload: (payloads[i] as ReceivedForwardedItem).frame };
   });
   return { ...value, proposals };
 }

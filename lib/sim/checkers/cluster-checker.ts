@@ -1,7 +1,7 @@
 import { checkState, checkStep, type Facts, factsOf } from '../../diagnostics/invariants.ts';
 import { decodeEvent } from '../../protocol/events.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
-import { encodeMail, OPCODES } from '../../protocol/peer/envelope.ts';
+import { encodeRaftMessage, OPCODES } from '../../protocol/peer/envelope.ts';
 import type { Turn } from '../../raft/input.ts';
 import type { Entry } from '../../raft/log/entry.ts';
 import { isMember, votersOnly } from '../../raft/membership/quorum.ts';
@@ -239,7 +239,7 @@ class Case implements Watched {
     );
     const incarnation = incarnationOf(id, this.#judge.disksBefore);
     const identity = { cluster: CLUSTER, node: id, incarnation };
-    const [header = Buffer.alloc(0)] = encodeMail(envelope, identity, oath.version);
+    const [header = Buffer.alloc(0)] = encodeRaftMessage(envelope, identity, oath.version);
     const isDecided = frames[0] !== undefined && Buffer.compare(frames[0], header) === 0;
     rule(isDecided, `n${id} sends n${to} other than it has decided`);
     this.#judge.oracle.leaves(this, oath);

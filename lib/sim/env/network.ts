@@ -1,10 +1,10 @@
-import { mapsIn } from '../../protocol/client/multi-request.ts';
+import { splitMaps } from '../../protocol/client/multi-request.ts';
 import { valueEnd } from '../../protocol/msgpack/walk.ts';
 import { OPCODES } from '../../protocol/peer/envelope.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
-import type { Visitor } from '../../transport/authenticator.ts';
+import type { Principal } from '../../transport/authenticator.ts';
 import type { ClientMessage } from '../../transport/network.ts';
-import { BEATS_WAITING_MAX } from '../../transport/receive.ts';
+import { HEARTBEAT_QUEUE_MAX } from '../../transport/receive.ts';
 import type { NetworkPlan } from '../plan.ts';
 import type { Chance } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';
@@ -143,13 +143,13 @@ export class SimNetwork {
 
   /** Frames reach a server's port for mail, or for beats, as if they came from `from`. */
   inject(
-    port: 'fromPeers' | 'beats',
+    port: 'fromPeers' | 'heartbeats',
     from: Party,
     to: NodeId,
     frames: readonly Buffer[],
     read?: () => void,
   ): void {
-    const isBeat = port === 'beats';
+    const isBeat = port === 'heartbeats';
     this.#host(to).run(() => {
       if (isBeat) read?.();
       this.#sim.tell('arrived', from, to, frames);
@@ -168,12 +168,12 @@ export class SimNetwork {
       const isDeaf = this.#plan.parts.deaf > 0 && from === 1 && to === 2;
       if (isDeaf) faults.deaf += 1;
       if (isDeaf || this.#strikes(line.chance, 'beats')) continue;
-      if (line.unread >= BEATS_WAITING_MAX) {
+      if (line.unread >= HEARTBEAT_QUEUE_MAX) {
         faults.beats += 1;
         continue;
       }
       const arriving = this.#damaged(frames, line.chance);
-      line.send(this.#delay(line), (read) => this.inject('beats', from, to, arriving, read));
+      line.send(this.#delay(line), (read) => this.inject('heartbeats', from, to, arriving, read));
     }
   }
 
@@ -183,13 +183,13 @@ export class SimNetwork {
     to: NodeId,
     frames: readonly Buffer[],
     delimited: boolean,
-    visitor?: Visitor,
+    principal?: Principal,
   ): boolean {
     const line = this.lines.find('requests', from, to);
     const isBothWays = this.lines.find('replies', to, from)?.isUp;
     if (!line?.isUp || !isBothWays) return false;
     const envelope = delimited ? [Buffer.alloc(0)] : [];
-    const client = { route: routeOf(from, line.epoch), envelope, ...(visitor && { visitor }) };
+    const client = { route: routeOf(from, line.epoch), envelope, ...(principal && { principal }) };
     const message: ClientMessage = { client, frames };
     line.send(this.#delay(line), (read) => {
       this.#host(to).run(() => this.#sockets.get(to)?.fromClients.push(message, read));
@@ -205,7 +205,7 @@ export class SimNetwork {
     if (!line?.isUp || !requests?.isUp || !routeOf(to, requests.epoch).equals(route)) return;
     line.send(this.#delay(line), (read) => {
       read();
-      this.#sim.clients.replied(frames.flatMap(mapsIn));
+      this.#sim.clients.replied(frames.flatMap(splitMaps));
     });
   }
 }

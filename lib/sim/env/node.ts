@@ -1,5 +1,5 @@
 import { type NodeHandle, type NodeListener, startNode } from '../../../streams/node-handle.ts';
-import type { Identity } from '../../protocol/peer/envelope.ts';
+import type { NodeIdentity } from '../../protocol/peer/envelope.ts';
 import type { Turn } from '../../raft/input.ts';
 import {
   enabledVersion,
@@ -125,11 +125,11 @@ export class SimServer {
     this.#directory = { ...other.#directory, hasLog: true };
   }
 
-  #identity(version: number): Identity {
-    const { node, incarnation, history } = this.#directory;
+  #identity(version: number): NodeIdentity {
+    const { node, incarnation, history: clusterId } = this.#directory;
     // of two that run at once it tells who was there first
-    const run = 1 + Math.round(this.host.begunAt * 1024);
-    return { cluster: CLUSTER, node, incarnation, version, run, history };
+    const processId = 1 + Math.round(this.host.begunAt * 1024);
+    return { cluster: CLUSTER, node, incarnation, version, processId, clusterId };
   }
 
   async #boot(life: number, version: number): Promise<void> {
@@ -197,7 +197,11 @@ export class SimServer {
     return bootState({ ...start, now: this.host.now() }, recovered);
   }
 
-  #world({ log, machine, snapshots }: RecoveredServer, boot: RaftState, identity: Identity): World {
+  #world(
+    { log, machine, snapshots }: RecoveredServer,
+    boot: RaftState,
+    identity: NodeIdentity,
+  ): World {
     const { network, plan } = this.#sim;
     const { clock, life } = this.host;
     this.#shutdown = new ShutdownSignal();

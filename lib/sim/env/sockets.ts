@@ -1,15 +1,21 @@
-import { HEARTBEAT } from '../../protocol/events.ts';
+import { HEARTBEAT_TOPIC } from '../../protocol/events.ts';
 import type { NodeId } from '../../raft/types.ts';
-import type { Client, ClientMessage, Link, Network, Peer } from '../../transport/network.ts';
-import { BEATS_WAITING_MAX, Pushed } from '../../transport/receive.ts';
+import type {
+  ClientMessage,
+  ClientRoute,
+  LinkEvent,
+  Network,
+  PeerEndpoints,
+} from '../../transport/network.ts';
+import { AsyncQueue, HEARTBEAT_QUEUE_MAX } from '../../transport/receive.ts';
 import type { Simulation } from '../simulation.ts';
 
 /** The sockets of one process: the ports of lib/net, with a simulated network behind them. */
 export class Sockets implements Network {
-  readonly fromPeers: Pushed<readonly Buffer[]> = new Pushed();
-  readonly fromClients = new Pushed<ClientMessage>();
-  readonly beats: Pushed<readonly Buffer[]> = new Pushed(BEATS_WAITING_MAX);
-  readonly links = new Pushed<Link>();
+  readonly fromPeers: AsyncQueue<readonly Buffer[]> = new AsyncQueue();
+  readonly fromClients = new AsyncQueue<ClientMessage>();
+  readonly heartbeats: AsyncQueue<readonly Buffer[]> = new AsyncQueue(HEARTBEAT_QUEUE_MAX);
+  readonly links = new AsyncQueue<LinkEvent>();
   readonly #id: NodeId;
   readonly #sim: Simulation;
 
@@ -22,7 +28,7 @@ export class Sockets implements Network {
     this.#sim = sim;
   }
 
-  setPeers(peers: readonly Peer[]): readonly string[] {
+  setPeers(peers: readonly PeerEndpoints[]): readonly string[] {
     const before = this.#dialled;
     this.#dialled = new Map(peers.map((peer) => [peer.id, partyAt(peer.peer)]));
     const tellChanges = (now: typeof before, other: typeof before, up: boolean): void => {
@@ -51,25 +57,25 @@ export class Sockets implements Network {
     return party !== undefined && this.#sim.network.sendMail(this.#id, party, frames);
   }
 
-  toClient({ route }: Client, frames: readonly Uint8Array[]): void {
+  toClient({ route }: ClientRoute, frames: readonly Uint8Array[]): void {
     this.#sim.network.reply(this.#id, route, frames);
   }
 
-  wants(topic: string): boolean {
-    return topic === HEARTBEAT || this.#sim.plan.clients.isWatched;
+  hasSubscriber(topic: string): boolean {
+    return topic === HEARTBEAT_TOPIC || this.#sim.plan.clients.isWatched;
   }
 
-  wantsWithin(prefix: string): boolean {
-    return this.wants(prefix);
+  hasSubscriberUnder(prefix: string): boolean {
+    return this.hasSubscriber(prefix);
   }
 
-  subscribed(start: string): readonly string[] {
+  listSubscriptions(start: string): readonly string[] {
     return this.#sim.watches.subscribed(this.#id).filter((topic) => topic.startsWith(start));
   }
 
   publish(topic: string, body: Uint8Array): void {
     const { network, judge, watches } = this.#sim;
-    if (topic === HEARTBEAT) network.publishBeat(this.#id, topic, body);
+    if (topic === HEARTBEAT_TOPIC) network.publishBeat(this.#id, topic, body);
     this.#sim.look(() => {
       judge.of(this.#id)?.published(topic, body);
       watches.published(this.#id, topic, body);
@@ -77,7 +83,8 @@ export class Sockets implements Network {
   }
 
   async close(): Promise<void> {
-    for (const source of [this.fromPeers, this.fromClients, this.beats, this.links]) source.end();
+    for (const source of [this.fromPeers, this.fromClients, this.heartbeats, this.links])
+      source.end();
   }
 }
 

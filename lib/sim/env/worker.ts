@@ -9,7 +9,7 @@ import type { RaftState } from '../../raft/state/state.ts';
 import type { World } from '../../server/context.ts';
 import type { LineClock, LinePort } from '../../server/worker/channel.ts';
 import type { DiskSnapshots } from '../../storage/snapshot/store.ts';
-import { Pushed } from '../../transport/receive.ts';
+import { AsyncQueue } from '../../transport/receive.ts';
 import { withOther } from './instrumented.ts';
 
 /**
@@ -57,8 +57,8 @@ function channel(clock: LineClock): readonly [LinePort, LinePort] {
   return [port(0), port(1)];
 }
 
-function twice<T>(source: AsyncIterable<T>): readonly [Pushed<T>, Pushed<T>] {
-  const both = [new Pushed<T>(), new Pushed<T>()] as const;
+function twice<T>(source: AsyncIterable<T>): readonly [AsyncQueue<T>, AsyncQueue<T>] {
+  const both = [new AsyncQueue<T>(), new AsyncQueue<T>()] as const;
   const pump = async (): Promise<void> => {
     for await (const item of source) for (const one of both) one.push(item);
     for (const one of both) one.end();

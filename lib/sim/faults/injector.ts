@@ -1,7 +1,7 @@
 import { NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { Output } from '../../raft/output.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
-import type { Visitor } from '../../transport/authenticator.ts';
+import type { Principal } from '../../transport/authenticator.ts';
 import type { Link } from '../env/connections.ts';
 import type { Crash } from '../env/memory-file.ts';
 import type { SimServer } from '../env/node.ts';
@@ -15,7 +15,7 @@ import { Operators } from './membership-changes.ts';
 import { type Action, fewOf, tellStrike } from './schedule.ts';
 
 /** Clients whose keys do not allow them to write: one that may read, and one whose key was taken away. */
-const INTRUDERS: readonly Visitor[] = [
+const INTRUDERS: readonly Principal[] = [
   { name: 'reader', role: 'read' },
   { name: 'removed', role: null },
 ];
@@ -172,7 +172,8 @@ export class Trouble {
       if (!isServing) return false;
       // if it were done, others would read what nobody has written
       clients.wish(id, 'put', { key: 'k1', value: 'stolen' }, chance.pick(INTRUDERS));
-      if (chance.happens(0.3)) return network.inject('beats', peer, id, strangeBeat(chance, peer));
+      if (chance.happens(0.3))
+        return network.inject('heartbeats', peer, id, strangeBeat(chance, peer));
       return network.inject('fromPeers', peer, id, strangeMail(chance, peer, id));
     },
   };

@@ -1,6 +1,6 @@
-import { beatFields, encodeEvent, HEARTBEAT } from '../../protocol/events.ts';
+import { createHeartbeatFields, encodeEvent, HEARTBEAT_TOPIC } from '../../protocol/events.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
-import { encodeMail } from '../../protocol/peer/envelope.ts';
+import { encodeRaftMessage } from '../../protocol/peer/envelope.ts';
 import { makeEntry } from '../../raft/log/entry.ts';
 import type { Message } from '../../raft/message.ts';
 import type { NodeId } from '../../raft/types.ts';
@@ -21,7 +21,7 @@ const LEAD: Message = {
 const VOTE: Message = { kind: 'RequestVote', term: TERM, last: { index: 900, term: TERM - 1 } };
 
 function sealed(cluster: string, from: NodeId, to: NodeId, message: Message): Uint8Array[] {
-  return encodeMail(
+  return encodeRaftMessage(
     { from, to, message },
     { cluster, node: from, incarnation: incarnationOf(from) },
   );
@@ -66,9 +66,9 @@ export function strangeBeat(chance: Chance, from: NodeId): readonly Buffer[] {
   ] as const);
   const commit = { index: 0, term: 0 };
   const beat = { kind: 'Heartbeat', term: TERM, round: 1, commit } as const;
-  const fields = beatFields(beat, { cluster, node, incarnation: incarnationOf(node) });
+  const fields = createHeartbeatFields(beat, { cluster, node, incarnation: incarnationOf(node) });
   const event = { node, at: 1, seq: 1, ...fields, ...changed };
-  return [Buffer.from(HEARTBEAT), encodeEvent(event)];
+  return [Buffer.from(HEARTBEAT_TOPIC), encodeEvent(event)];
 }
 
 /** Entries that do not follow what they are said to follow. */

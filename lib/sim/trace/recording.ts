@@ -1,6 +1,6 @@
 import { tellMessage } from '../../diagnostics/format.ts';
-import { decodeBeat } from '../../protocol/events.ts';
-import { decodeMail, type OPCODES } from '../../protocol/peer/envelope.ts';
+import { decodeHeartbeat } from '../../protocol/events.ts';
+import { decodePeerMessage, type OPCODES } from '../../protocol/peer/envelope.ts';
 import type { Turn } from '../../raft/input.ts';
 import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
@@ -153,9 +153,9 @@ const LIMITS = { recordBytes: 1 << 30 };
 function tellMail(frames: readonly Uint8Array[], to: NodeId): { kind: MailKind; text: string } {
   const identity = { cluster: CLUSTER, node: to, incarnation: 0 };
   const [topic, body] = frames;
-  const beat = topic && body ? decodeBeat(topic, body, identity) : 'no beat';
+  const beat = topic && body ? decodeHeartbeat(topic, body, identity) : 'no beat';
   if (typeof beat !== 'string') return { kind: 'Heartbeat', text: tellMessage(beat.heartbeat) };
-  const mail = decodeMail(frames, identity, LIMITS);
+  const mail = decodePeerMessage(frames, identity, LIMITS);
   if (typeof mail === 'string') return { kind: 'Unreadable', text: 'damaged' };
   if (mail.kind !== 'Received') return { kind: mail.kind, text: mail.kind };
   return { kind: mail.message.kind, text: tellMessage(mail.message) };

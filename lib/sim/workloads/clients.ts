@@ -1,11 +1,11 @@
 import {
   decodeReply,
+  type ErrorReply,
   encodeRequest,
-  type Refusal,
   type Reply,
 } from '../../protocol/client/request.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
-import type { Visitor } from '../../transport/authenticator.ts';
+import type { Principal } from '../../transport/authenticator.ts';
 import { PLACE_OF_CODE } from '../coverage.ts';
 import type { Party } from '../env/connections.ts';
 import { type Answer, type Operation, tellAsk } from '../history/operation.ts';
@@ -31,10 +31,10 @@ const QUORUM_PART = 0.5;
 const READ_DRAWS_MAX = 32;
 
 /** Half of the connections are made with a key. */
-const WRITER: Visitor = { name: 'writer', role: 'write' };
+const WRITER: Principal = { name: 'writer', role: 'write' };
 
 /** What a server has said; null if nobody knows what became of the request. */
-export type Heard = Reply | Refusal | null;
+export type Heard = Reply | ErrorReply | null;
 
 /** A logical client: it asks again and again, one thing at a time, or once. */
 type Client = {
@@ -178,7 +178,7 @@ export class Clients {
   }
 
   /** Somebody wants `op` to be done, and waits for no answer. @returns false if there is no connection to the server. */
-  wish(server: NodeId, op: string, args: object, visitor?: Visitor): boolean {
+  wish(server: NodeId, op: string, args: object, visitor?: Principal): boolean {
     const { network, plan } = this.#sim;
     this.#lastId += 1;
     const timeoutMs = Math.max(1, Math.round(plan.clients.timeoutMs));
@@ -240,7 +240,7 @@ export class Clients {
    * A copy of a request ended without a result. What its refusal says of the copies before it is nothing, unless
    * it is the first reply once more.
    */
-  #onEnd(open: Open, refusal: Refusal | null): void {
+  #onEnd(open: Open, refusal: ErrorReply | null): void {
     const { client, ask, attempts } = open;
     const code = refusal?.outcome === 'rejected' ? refusal.code : null;
     if (code !== null && (attempts === 1 || code === 'LEASE_EXPIRED'))

@@ -1,4 +1,4 @@
-import type { Refusal, Reply } from '../../protocol/client/request.ts';
+import type { ErrorReply, Reply } from '../../protocol/client/request.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { Chance } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';
@@ -77,7 +77,10 @@ export class QuorumReads {
    * A reply has come. @returns the request that is answered by now, and how: null if its client cannot tell who led then.
    * None while others must answer.
    */
-  heard(id: number, reply: Reply | Refusal): [id: number, reply: Reply | Refusal | null] | null {
+  heard(
+    id: number,
+    reply: Reply | ErrorReply,
+  ): [id: number, reply: Reply | ErrorReply | null] | null {
     const asked = this.#asked.get(id);
     const read = asked?.[2] ?? this.#reads.get(id);
     if (!read) return [id, reply];
@@ -94,7 +97,7 @@ export class QuorumReads {
 
   #learn(
     [server, name, read]: readonly [NodeId, number | undefined, Read],
-    reply: Reply | Refusal,
+    reply: Reply | ErrorReply,
   ) {
     const status: Reply | null = reply.ok ? reply : null;
     const quorumId = status?.['quorumId'];

@@ -4,8 +4,8 @@ import { KeptLease } from '../../client/recipes/keep-alive-lease.ts';
 import { Line } from '../../client/recipes/wait-queue.ts';
 import type { RequestOptions } from '../../client/request.ts';
 import { backoffMs, isAskedAgain } from '../../client/retry.ts';
-import { isWithoutEffect } from '../../protocol/client/operations.ts';
-import type { Refusal } from '../../protocol/client/request.ts';
+import { isReadOnly } from '../../protocol/client/operations.ts';
+import type { ErrorReply } from '../../protocol/client/request.ts';
 import type { Millis } from '../../raft/types.ts';
 import { Host } from '../env/host.ts';
 import type { Members } from '../history/operation.ts';
@@ -81,7 +81,7 @@ export class Programs {
 }
 
 const LOOK_MS = 50;
-const LOST: Refusal = { ok: false, code: 'TIMEOUT', outcome: 'unknown', message: 'lost' };
+const LOST: ErrorReply = { ok: false, code: 'TIMEOUT', outcome: 'unknown', message: 'lost' };
 /** How often a process is stopped before a step of its work, for up to a few times what its lease lives. */
 const STOPPED_PART = 0.2;
 const FIRST_ID = 1000;
@@ -186,7 +186,7 @@ class Program {
       const refusal = (await this.#hear({ op, ...args }, endMs - now())) ?? LOST;
       if (refusal.ok) return refusal;
       const waitMs = backoffMs(attempt, this.#chance.between(0, 1));
-      const isOver = !isAskedAgain(refusal, op, isWithoutEffect(op));
+      const isOver = !isAskedAgain(refusal, op, isReadOnly(op));
       if (isOver || now() + waitMs >= endMs) throw new RaftmqError(op, refusal);
       await this.#pause(waitMs);
     }

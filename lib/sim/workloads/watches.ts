@@ -1,7 +1,7 @@
 import type { WatchItem } from '../../client/client.ts';
 import { prefixClaims } from '../../client/watch/revision-range.ts';
 import { type Answer, type Ask, SILENCE_MS, WatchState } from '../../client/watch/watch-state.ts';
-import { batchTopic, decodeEvent, keyTopic, markTopic } from '../../protocol/events.ts';
+import { batchTopic, decodeEvent, keyTopic, progressTopic } from '../../protocol/events.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { Changes, WatchJudge } from '../checkers/changes.ts';
 import type { Line } from '../env/connections.ts';
@@ -25,7 +25,7 @@ export class Watches {
     this.#watches = prefixes.map((prefix) => new SimWatch(sim, this.changes, prefix));
     // as the client library does, or as other programs may
     const topicOf = seed % 2 === 0 ? batchTopic : keyTopic;
-    this.#topics = prefixes.flatMap((prefix) => [markTopic(prefix), topicOf(prefix)]);
+    this.#topics = prefixes.flatMap((prefix) => [progressTopic(prefix), topicOf(prefix)]);
     for (let id = 1; prefixes.length > 0 && id <= size; id += 1)
       sim.network.lines.add('events', id, size + 1);
   }

@@ -14,18 +14,18 @@ import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import { curveKeyPair } from 'zeromq';
-import { newKeyPair, publicKeyOf, z85 } from '../../../lib/auth/curve.ts';
+import { derivePublicKey, encodeZ85, generateKeyPair } from '../../../lib/auth/curve.ts';
 import {
   addClient,
-  makeClusterKeys,
+  createClusterKeys,
   removeKeys,
   switchClusterKeys,
 } from '../../../lib/auth/edit-keys.ts';
-import { inShell } from '../../../lib/auth/key-file.ts';
+import { shellQuote } from '../../../lib/auth/key-file.ts';
 import {
+  createKeyringPoller,
   type Keyring,
-  keyWatcher,
-  readClientKeys,
+  readClientCredentials,
   readKeyring,
 } from '../../../lib/auth/keyring.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
@@ -35,11 +35,11 @@ import { command } from '../cli/command.ts';
 
 /** A cluster with one client, as `raftmq keys` makes them. */
 function start(t: ExecutionContext) {
-  const here = temporaryDirectory(t);
-  const keys = join(here, 'keys');
-  makeClusterKeys(keys, 'cluster');
-  addClient(keys, 'alice', 'write', { publicFile: null, here });
-  return { here, keys, own: join(here, 'alice.key_secret') };
+  const outputDirectory = temporaryDirectory(t);
+  const keys = join(outputDirectory, 'keys');
+  createClusterKeys(keys, 'cluster');
+  addClient(keys, 'alice', 'write', { publicFile: null, outputDirectory });
+  return { here: outputDirectory, keys, own: join(outputDirectory, 'alice.key_secret') };
 }
 
 function problems(t: ExecutionContext, action: () => unknown): readonly string[] {
@@ -49,11 +49,11 @@ function problems(t: ExecutionContext, action: () => unknown): readonly string[]
 test('pairs are those of ZeroMQ, which know each other', (t) => {
   // the example of ZeroMQ RFC 32
   const bytes = Buffer.from('864fd26fb559f75b', 'hex');
-  t.is(z85(bytes), 'HelloWorld');
+  t.is(encodeZ85(bytes), 'HelloWorld');
   const { publicKey, secretKey } = curveKeyPair();
-  t.is(publicKeyOf(secretKey), publicKey);
-  const made = newKeyPair();
-  t.is(publicKeyOf(made.secretKey), made.publicKey);
+  t.is(derivePublicKey(secretKey), publicKey);
+  const made = generateKeyPair();
+  t.is(derivePublicKey(made.secretKey), made.publicKey);
 });
 
 test('only their owner can read secrets, and a client file is all that the client needs', (t) => {
@@ -61,7 +61,7 @@ test('only their owner can read secrets, and a client file is all that the clien
   for (const file of [own, join(keys, 'cluster.key_secret')])
     t.is(statSync(file).mode & 0o777, 0o600);
   const { cluster, clients } = readKeyring(keys);
-  const { name, pair, serverKeys } = readClientKeys(own);
+  const { name, pair, serverKeys } = readClientCredentials(own);
   t.is(name, 'alice');
   t.deepEqual(serverKeys, [cluster.publicKey]);
   t.deepEqual([...clients], [[pair.publicKey, { name: 'alice', role: 'write' }]]);
@@ -82,9 +82,9 @@ const SAVED: Readonly<Record<string, (text: string) => string | Buffer>> = {
 for (const [how, save] of Object.entries(SAVED)) {
   test(`a key file is read as it was meant, with ${how}`, (t) => {
     const { own } = start(t);
-    const before = readClientKeys(own);
+    const before = readClientCredentials(own);
     writeFileSync(own, save(readFileSync(own, 'utf8')));
-    t.deepEqual(readClientKeys(own), before);
+    t.deepEqual(readClientCredentials(own), before);
   });
 }
 
@@ -95,18 +95,18 @@ const MISTAKES: Readonly<Record<string, readonly [(at: Place) => unknown, RegExp
   'others can read the secret': [
     ({ own }) => {
       chmodSync(own, 0o644);
-      readClientKeys(own);
+      readClientCredentials(own);
     },
     /others can read it: chmod 600 \S+alice\.key_secret$/,
   ],
   'the public half only': [
-    ({ keys }) => readClientKeys(join(keys, 'clients/alice.key')),
+    ({ keys }) => readClientCredentials(join(keys, 'clients/alice.key')),
     /the public half of a key only: the file NAME\.key_secret has both/,
   ],
   'a part of the file only': [
     ({ own }) => {
       writeFileSync(own, readFileSync(own, 'utf8').slice(0, -10));
-      readClientKeys(own);
+      readClientCredentials(own);
     },
     /line 11: secret-key has \d\d characters, and a key has 40/,
   ],
@@ -115,23 +115,23 @@ const MISTAKES: Readonly<Record<string, readonly [(at: Place) => unknown, RegExp
       const text = readFileSync(own, 'utf8');
       writeFileSync(
         own,
-        text.replace(/(public-key = ").{40}/, () => `public-key = "${newKeyPair().publicKey}`),
+        text.replace(/(public-key = ").{40}/, () => `public-key = "${generateKeyPair().publicKey}`),
       );
-      readClientKeys(own);
+      readClientCredentials(own);
     },
     /are of two pairs/,
   ],
   'another file': [
     ({ own }) => {
       writeFileSync(own, '{"cluster": "local"}');
-      readClientKeys(own);
+      readClientCredentials(own);
     },
     /is no key file: there is no public-key/,
   ],
   'a pair that the client made itself, without the cluster': [
     ({ own }) => {
       writeFileSync(own, readFileSync(own, 'utf8').replace(/^ +server-key.*$/m, ''));
-      readClientKeys(own);
+      readClientCredentials(own);
     },
     /does not say which cluster it is for: put the cluster's cluster.key beside it/,
   ],
@@ -176,11 +176,12 @@ const MISTAKES: Readonly<Record<string, readonly [(at: Place) => unknown, RegExp
     /everybody can change it: chmod o-w/,
   ],
   'a second key of the cluster': [
-    ({ keys }) => makeClusterKeys(keys, 'cluster'),
+    ({ keys }) => createClusterKeys(keys, 'cluster'),
     /is left as it is; for another one: raftmq keys new --next/,
   ],
   'a name that is a path': [
-    ({ keys, here }) => addClient(keys, '../x', 'read', { publicFile: null, here }),
+    ({ keys, here: outputDirectory }) =>
+      addClient(keys, '../x', 'read', { publicFile: null, outputDirectory }),
     /"\.\.\/x" is no name for a key/,
   ],
 };
@@ -207,14 +208,14 @@ test('all faults of a directory are told at once, and stray files are none', (t)
 });
 
 test('a running node learns of keys that come and go, and keeps what it knows while there is a fault', async (t) => {
-  const { here, keys } = start(t);
+  const { here: outputDirectory, keys } = start(t);
   const names = (found: Keyring | ConfigError | null) =>
     found && 'clients' in found ? [...found.clients.values()].map(({ name }) => name) : found;
   const ring = readKeyring(keys);
   t.deepEqual(names(ring), ['alice']);
-  const changed = keyWatcher(keys, ring);
+  const changed = createKeyringPoller(keys, ring);
   t.is(await changed(), null);
-  addClient(keys, 'bob', 'read', { publicFile: null, here });
+  addClient(keys, 'bob', 'read', { publicFile: null, outputDirectory });
   t.deepEqual(names(await changed()), ['alice', 'bob']);
   removeKeys(keys, 'alice');
   t.deepEqual(names(await changed()), ['bob']);
@@ -231,20 +232,20 @@ test('a running node learns of keys that come and go, and keeps what it knows wh
 test('the key of a cluster is changed in steps, each of which all nodes can read', (t) => {
   const { keys, own } = start(t);
   const before = readKeyring(keys).cluster;
-  makeClusterKeys(keys, 'next');
-  const [next] = readKeyring(keys).others;
+  createClusterKeys(keys, 'next');
+  const [next] = readKeyring(keys).rotationPairs;
   t.deepEqual(readKeyring(keys).cluster, before);
   // a client takes both, too
   copyFileSync(join(keys, 'next.key'), join(own, '../next.key'));
-  t.deepEqual(readClientKeys(own).serverKeys, [before.publicKey, next?.publicKey]);
+  t.deepEqual(readClientCredentials(own).serverKeys, [before.publicKey, next?.publicKey]);
   switchClusterKeys(keys);
-  t.deepEqual(readKeyring(keys), { ...readKeyring(keys), cluster: next, others: [before] });
+  t.deepEqual(readKeyring(keys), { ...readKeyring(keys), cluster: next, rotationPairs: [before] });
   removeKeys(keys, 'previous');
-  t.deepEqual(readKeyring(keys).others, []);
+  t.deepEqual(readKeyring(keys).rotationPairs, []);
   t.deepEqual(readdirSync(keys).sort(), ['clients', 'cluster.key', 'cluster.key_secret']);
   // in the end the key of the cluster beside that of a client counts in place of the old one
   copyFileSync(join(keys, 'cluster.key'), join(own, '../cluster.key'));
-  t.deepEqual(readClientKeys(own).serverKeys, [next?.publicKey]);
+  t.deepEqual(readClientCredentials(own).serverKeys, [next?.publicKey]);
 });
 
 const PYTHON = '/usr/bin/python3';
@@ -254,8 +255,8 @@ test('pyzmq reads our files, and we read those of pyzmq', (t) => {
     t.pass();
     return;
   }
-  const { here, keys, own } = start(t);
-  mkdirSync(join(here, 'py'));
+  const { here: outputDirectory, keys, own } = start(t);
+  mkdirSync(join(outputDirectory, 'py'));
   const script = `
 import sys, zmq.auth
 here, own, cluster = sys.argv[1:]
@@ -264,20 +265,23 @@ zmq.auth.create_certificates(here + '/py', 'bob')`;
   const { stdout, stderr } = spawnSync(PYTHON, [
     '-c',
     script,
-    here,
+    outputDirectory,
     own,
     join(keys, 'cluster.key'),
   ]);
-  const { pair } = readClientKeys(own);
+  const { pair } = readClientCredentials(own);
   const { cluster } = readKeyring(keys);
   const read = `${stdout}`.trim().split(' ');
   t.deepEqual(read, [pair.publicKey, pair.secretKey, cluster.publicKey], `${stderr}`);
 
-  addClient(keys, 'bob', 'admin', { publicFile: join(here, 'py/bob.key'), here });
-  const bob = join(here, 'py/bob.key_secret');
+  addClient(keys, 'bob', 'admin', {
+    publicFile: join(outputDirectory, 'py/bob.key'),
+    outputDirectory,
+  });
+  const bob = join(outputDirectory, 'py/bob.key_secret');
   chmodSync(bob, 0o600);
-  copyFileSync(join(keys, 'cluster.key'), join(here, 'py/cluster.key'));
-  t.deepEqual(readKeyring(keys).clients.get(readClientKeys(bob).pair.publicKey), {
+  copyFileSync(join(keys, 'cluster.key'), join(outputDirectory, 'py/cluster.key'));
+  t.deepEqual(readKeyring(keys).clients.get(readClientCredentials(bob).pair.publicKey), {
     name: 'bob',
     role: 'admin',
   });
@@ -306,6 +310,6 @@ test('raftmq keys makes them, and says which nodes go by them', async (t) => {
 });
 
 test('a path in a command is one word', (t) => {
-  t.is(inShell('keys/a.key'), 'keys/a.key');
-  t.is(inShell("it's $HOME"), `'it'\\''s $HOME'`);
+  t.is(shellQuote('keys/a.key'), 'keys/a.key');
+  t.is(shellQuote("it's $HOME"), `'it'\\''s $HOME'`);
 });

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { Packr } from 'msgpackr';
 import { Router } from 'zeromq';
-import { z85 } from '../../../lib/auth/curve.ts';
-import { addClient, makeClusterKeys } from '../../../lib/auth/edit-keys.ts';
+import { encodeZ85 } from '../../../lib/auth/curve.ts';
+import { addClient, createClusterKeys } from '../../../lib/auth/edit-keys.ts';
 import { readKeyring } from '../../../lib/auth/keyring.ts';
 import { type ClientOptions, connect } from '../../../lib/client/client.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
@@ -21,13 +21,13 @@ test.after.always(() => {
 });
 const file = (name: string): string => join(root, `${name}.key_secret`);
 const [ours, theirs] = ['ours', 'theirs'].map((name) => {
-  makeClusterKeys(join(root, name), 'cluster');
+  createClusterKeys(join(root, name), 'cluster');
   return join(root, name);
 }) as [string, string];
-addClient(ours, 'alice', 'write', { publicFile: null, here: root });
-addClient(theirs, 'bob', 'write', { publicFile: null, here: root });
+addClient(ours, 'alice', 'write', { publicFile: null, outputDirectory: root });
+addClient(theirs, 'bob', 'write', { publicFile: null, outputDirectory: root });
 const known = new Set(readKeyring(ours).clients.keys());
-addClient(ours, 'eve', 'write', { publicFile: null, here: root });
+addClient(ours, 'eve', 'write', { publicFile: null, outputDirectory: root });
 
 /** Whom the nodes of this process let in (ZeroMQ RFC 27). */
 const door = new Router({ linger: 0 });
@@ -35,7 +35,7 @@ test.before(async () => {
   await door.bind('inproc://zeromq.zap.01');
   void (async () => {
     for await (const [route, , version, id, , , , , key] of door) {
-      const status = known.has(z85(key ?? Buffer.alloc(0))) ? '200' : '400';
+      const status = known.has(encodeZ85(key ?? Buffer.alloc(0))) ? '200' : '400';
       await door.send([route ?? '', '', version ?? '', id ?? '', status, '', '', '']);
     }
   })();

@@ -2,11 +2,15 @@ import test from 'ava';
 import { sceneOf } from '../../../lib/dashboard/election-diagram.ts';
 import { Model } from '../../../lib/dashboard/model.ts';
 import { pastOf } from '../../../lib/dashboard/timeline.ts';
-import type { Happening, Letter, Report } from '../../../lib/protocol/dashboard-events.ts';
+import type {
+  LogEvent,
+  NodeReport,
+  TracedMessage,
+} from '../../../lib/protocol/dashboard-events.ts';
 
 /** Node 1 led term 3 until it was killed; node 2 leads term 4, by the vote of node 3, whose clock is 5 s ahead. */
 const AHEAD = 5000;
-const TOLD: Readonly<Record<number, { happenings: Happening[]; letters: Letter[] }>> = {
+const TOLD: Readonly<Record<number, { happenings: LogEvent[]; letters: TracedMessage[] }>> = {
   2: {
     happenings: [
       [1, 1000, 'info', 'leader', { leader: 1, term: 3 }],
@@ -35,7 +39,7 @@ function model(): Model {
   const members = { index: 1, voters: [1, 2, 3], outgoing: [], learners: [] };
   for (const [id, news] of Object.entries(TOLD)) {
     known.take({ node: Number(id), news }, 0);
-    known.take({ node: Number(id), report: { members } as unknown as Report }, 0);
+    known.take({ node: Number(id), report: { members } as unknown as NodeReport }, 0);
   }
   return known;
 }

@@ -15,7 +15,7 @@ import {
 } from '../../../lib/diagnostics/recorder/read-recording.ts';
 import { replay } from '../../../lib/diagnostics/recorder/replay.ts';
 import { FORMAT, makeBlock } from '../../../lib/diagnostics/recorder/segment.ts';
-import { Fields, fieldsIn, valueIn } from '../../../lib/protocol/codec.ts';
+import { decodeFields, encodeFields, FieldReader } from '../../../lib/protocol/codec.ts';
 import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import type { Input, Turn } from '../../../lib/raft/input.ts';
@@ -50,7 +50,7 @@ function fromDisk(value: unknown): unknown[] {
 }
 
 function packState(state: SavedState): Buffer {
-  return pack(fieldsIn(STATE, state));
+  return pack(encodeFields(STATE, state));
 }
 
 test('a state and a turn that were on disk give the same outcome and the same next state', async (t) => {
@@ -61,7 +61,9 @@ test('a state and a turn that were on disk give the same outcome and the same ne
   const began = (_: Millis, id: NodeId, state: RaftState) => void written.set(id, packState(state));
   const turn = (_: Millis, id: NodeId, taken: Turn, outcome: Output): void => {
     const before = unpack(written.get(id) as Buffer) as { value: unknown[] };
-    const state = restoreState(valueIn(STATE, new Fields(before.value as unknown[], FORMAT)));
+    const state = restoreState(
+      decodeFields(STATE, new FieldReader(before.value as unknown[], FORMAT)),
+    );
     const again = takeTurn(fromDisk(itemsOfTurn(taken)), FORMAT);
     const replayed = step(state, again);
     written.set(id, packState(outcome.state));
@@ -196,7 +198,10 @@ for (const [what, received] of [
     const { snapshot } = received;
     const n2 = createNode(2, { term: 1 });
     step(n2, turn(received));
-    const again = valueIn(STATE, new Fields(fromDisk(fieldsIn(STATE, n2)) as unknown[], FORMAT));
+    const again = decodeFields(
+      STATE,
+      new FieldReader(fromDisk(encodeFields(STATE, n2)) as unknown[], FORMAT),
+    );
     t.deepEqual(again.snapshot, snapshot);
     t.is(again.wasMember, true);
     t.deepEqual(restoreState(again).status, n2.status);
@@ -236,8 +241,8 @@ test('a recording keeps what is switched on, from which entry on', (t) => {
       configuration: bootstrapConfiguration([{ ...createMember(1), version: 2 }, SPEAKING], 2),
     },
   ];
-  const fields = fieldsIn(STATE, { ...LIFE.segment.image, configurations });
-  const again = valueIn(STATE, new Fields(fields, FORMAT));
+  const fields = encodeFields(STATE, { ...LIFE.segment.image, configurations });
+  const again = decodeFields(STATE, new FieldReader(fields, FORMAT));
   t.deepEqual(again.configurations, configurations);
 });
 

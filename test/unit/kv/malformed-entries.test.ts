@@ -1,5 +1,5 @@
 import test from 'ava';
-import { PlainRun, requestsIn } from '../../../lib/protocol/client/fast-batch.ts';
+import { FastPathBatch, splitRequests } from '../../../lib/protocol/client/fast-batch.ts';
 import { encodeRequest } from '../../../lib/protocol/client/request.ts';
 import { makeEntries } from '../../../lib/raft/log/entry.ts';
 import { eachApplied } from '../../../lib/storage/state-machine.ts';
@@ -43,7 +43,7 @@ test('a write is rejected before it is proposed if a number in it exceeds 48 bit
     const { frame } = request(write);
     t.is(machine.check(request(write))?.code, code);
     // The fast path skips `check`, so it must decline what `check` rejects.
-    t.is(requestsIn(Buffer.from(frame), 1024)[0] instanceof PlainRun, code === undefined);
+    t.is(splitRequests(Buffer.from(frame), 1024)[0] instanceof FastPathBatch, code === undefined);
   }
 });
 

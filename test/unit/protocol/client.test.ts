@@ -1,41 +1,41 @@
 import test from 'ava';
 import { Packr, pack as packAsMsgpackr, unpack as unpackAsMsgpackr } from 'msgpackr';
-import { PlainRun, requestsIn } from '../../../lib/protocol/client/fast-batch.ts';
+import { FastPathBatch, splitRequests } from '../../../lib/protocol/client/fast-batch.ts';
 import {
-  Found,
-  PlainReplies,
-  putKept,
+  FastGetResult,
+  FastReplyWriter,
   REPLY_BYTES_MAX,
+  writeCachedPutReply,
 } from '../../../lib/protocol/client/fast-reply.ts';
-import { PlainRequests } from '../../../lib/protocol/client/fast-request.ts';
+import { FastRequestEncoder } from '../../../lib/protocol/client/fast-request.ts';
 import {
-  CODES,
-  type Code,
   decodeReplies,
   decodeReply,
   decodeRequest,
+  ERROR_CODES,
+  type ErrorCode,
   encodeReply,
   encodeRequest,
-  NOWHERE,
-  type Place,
+  errorReply,
+  type InvalidRequest,
+  NO_ROUTING,
   REQUEST_OVERHEAD_BYTES,
-  type RefusedRequest,
   type Request,
-  refuse,
+  type RequestRouting,
 } from '../../../lib/protocol/client/request.ts';
 import {
-  type Beat,
-  beatFields,
-  decodeBeat,
+  createHeartbeatFields,
   decodeEvent,
+  decodeHeartbeat,
   encodeEvent,
-  HEARTBEAT,
+  HEARTBEAT_TOPIC,
   keyTopic,
+  type PeerHeartbeat,
 } from '../../../lib/protocol/events.ts';
 import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
-import { pack, packForAll } from '../../../lib/protocol/msgpack/encode.ts';
+import { pack, packPortable } from '../../../lib/protocol/msgpack/encode.ts';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
-import type { Identity } from '../../../lib/protocol/peer/envelope.ts';
+import type { NodeIdentity } from '../../../lib/protocol/peer/envelope.ts';
 import type { Message } from '../../../lib/raft/message.ts';
 
 const limits = { valueBytes: 4096 };
@@ -46,7 +46,7 @@ function taken(frame: Uint8Array): Request {
   return request;
 }
 
-function refused(members: object): RefusedRequest {
+function refused(members: object): InvalidRequest {
   const request = decodeRequest(pack(members), limits);
   if ('refusal' in request) return request;
   throw new Error('taken');
@@ -78,8 +78,8 @@ test('a put or a get that says nothing unusual is known as plain, in a session a
     [{ ...put, value: 'x'.repeat(5000) }, false],
     [{ ...put, other: 1 }, false],
   ] as const) {
-    const [run] = requestsIn(encodeRequest(1, 'put', args), limits.valueBytes);
-    t.is(run instanceof PlainRun, isPlain, JSON.stringify(args).slice(0, 99));
+    const [run] = splitRequests(encodeRequest(1, 'put', args), limits.valueBytes);
+    t.is(run instanceof FastPathBatch, isPlain, JSON.stringify(args).slice(0, 99));
   }
   for (const [args, isPlain] of [
     [{ key: 'a' }, true],
@@ -89,14 +89,14 @@ test('a put or a get that says nothing unusual is known as plain, in a session a
     [{ key: 'a', value: 1 }, false],
     [{}, false],
   ] as const) {
-    const [run] = requestsIn(encodeRequest(1, 'get', args), limits.valueBytes);
-    t.is(run instanceof PlainRun && run.op === 'get', isPlain, JSON.stringify(args));
+    const [run] = splitRequests(encodeRequest(1, 'get', args), limits.valueBytes);
+    t.is(run instanceof FastPathBatch && run.op === 'get', isPlain, JSON.stringify(args));
   }
 });
 
 test('a plain request that is written quickly says what it would say otherwise', (t) => {
-  const requests = new PlainRequests();
-  const asked: [op: string, args: object, place?: Place, isPlain?: false][] = [
+  const requests = new FastRequestEncoder();
+  const asked: [op: string, args: object, place?: RequestRouting, isPlain?: false][] = [
     ['put', { key: 'a', value: { b: [1] } }],
     ['get', { key: 'é' }],
     ['put', { key: 'k'.repeat(300), value: null }, { session: 2 ** 40, seq: 1 }],
@@ -113,7 +113,7 @@ test('a plain request that is written quickly says what it would say otherwise',
     ['put', { key: 5, value: 1 }, {}, false],
     ['put', { key: 'a', value: { b: () => 1 } }, {}, false],
   ];
-  for (const [i, [op, args, place = NOWHERE, isPlain = true]] of asked.entries()) {
+  for (const [i, [op, args, place = NO_ROUTING, isPlain = true]] of asked.entries()) {
     const written = requests.encode(i, op, { ...args }, place);
     const otherwise = isPlain
       ? unpackMap(encodeRequest(i, op, { ...args }, undefined, place))
@@ -123,27 +123,30 @@ test('a plain request that is written quickly says what it would say otherwise',
 });
 
 test('replies to plain requests are the bytes that others would be', (t) => {
-  const replies = new PlainReplies();
+  const replies = new FastReplyWriter();
   const value = pack({ a: 'x'.repeat(300) });
-  const found = Object.assign(new Found(), { bytes: Buffer.concat([NOISE, value]), valueStart: 5 });
+  const found = Object.assign(new FastGetResult(), {
+    bytes: Buffer.concat([NOISE, value]),
+    valueStart: 5,
+  });
   const edges = [0, 1, 7, 8, 16, 31, 32, 47].flatMap((bits) => [2 ** bits - 1, 2 ** bits]);
   for (const count of edges) {
     const id = count % 2 ** 32;
-    replies.written(id, count, count + 1);
-    const written = replies.take();
+    replies.writePut(id, count, count + 1);
+    const written = replies.flush();
     t.deepEqual(written, encodeReply(id, { ok: true, rev: count, index: count + 1 }));
-    const kept = pack({ ok: true, rev: new Raw(packForAll(count)), index: 1 });
+    const kept = pack({ ok: true, rev: new Raw(packPortable(count)), index: 1 });
     const room = Buffer.alloc(REPLY_BYTES_MAX);
-    t.deepEqual(room.subarray(0, putKept(room, 0, count, 1)), kept);
+    t.deepEqual(room.subarray(0, writeCachedPutReply(room, 0, count, 1)), kept);
     Object.assign(found, { rev: count, created: 1, version: count });
-    replies.found(id, found, count);
-    replies.missing(id, count);
+    replies.writeFound(id, found, count);
+    replies.writeNotFound(id, count);
     const numbers = { rev: count, created: 1, version: count, at: count };
     const expected = [
       encodeReply(id, { ok: true, found: true, value: new Raw(value), ...numbers }),
       encodeReply(id, { ok: true, found: false, at: count }),
     ];
-    t.deepEqual(replies.take(), Buffer.concat(expected));
+    t.deepEqual(replies.flush(), Buffer.concat(expected));
     const all = [written, ...expected, written];
     t.deepEqual(decodeReplies(Buffer.concat(all)), all.map(decodeReply));
     for (let end = 1; end < written.length; end += 1) {
@@ -226,15 +229,15 @@ test('numbers of a reply are numbers to msgpackr, whatever their size', (t) => {
 });
 
 test('who sends a record of msgpackr is told how to send a map', (t) => {
-  const { refusal } = decodeRequest(new Packr().pack({ id: 1, op: 'status' })) as RefusedRequest;
+  const { refusal } = decodeRequest(new Packr().pack({ id: 1, op: 'status' })) as InvalidRequest;
   t.regex(refusal.message, /useRecords: false/);
 });
 
 const refuses = test.macro({
-  exec(t, members: object, code: Code, message: RegExp, id: number | null = 1) {
+  exec(t, members: object, code: ErrorCode, message: RegExp, id: number | null = 1) {
     const { id: answered, refusal } = refused(members);
     t.is(answered, id);
-    t.like(refusal, { ok: false, code, outcome: CODES[code] });
+    t.like(refusal, { ok: false, code, outcome: ERROR_CODES[code] });
     t.regex(refusal.message, message);
   },
   title: (_, members, code) => `${code} answers ${JSON.stringify(members)}`,
@@ -298,9 +301,9 @@ test('a reply comes back with its id, and values decoded', (t) => {
     value: { a: [Buffer.from('b'), null] },
   } as const;
   t.deepEqual(decodeReply(encodeReply(5, reply)), { id: 5, reply });
-  const refusal = refuse('NOT_LEADER', 'ask the leader', { id: 2, client: 'tcp://h:1' });
+  const refusal = errorReply('NOT_LEADER', 'ask the leader', { id: 2, client: 'tcp://h:1' });
   t.deepEqual(decodeReply(encodeReply(null, refusal)), { id: null, reply: refusal });
-  const compacted = { ...refuse('COMPACTED', 'gone'), oldest: 9 };
+  const compacted = { ...errorReply('COMPACTED', 'gone'), oldest: 9 };
   t.deepEqual(decodeReply(encodeReply(1, compacted)), { id: 1, reply: compacted });
 });
 
@@ -313,13 +316,13 @@ test('a value nested as deep as a request takes comes back in any reply', (t) =>
 });
 
 test('a refusal says by its code whether the request may have taken effect', (t) => {
-  t.deepEqual(refuse('TIMEOUT', 'late'), {
+  t.deepEqual(errorReply('TIMEOUT', 'late'), {
     ok: false,
     code: 'TIMEOUT',
     message: 'late',
     outcome: 'unknown',
   });
-  t.false('leader' in refuse('NO_LEADER', 'none', null));
+  t.false('leader' in errorReply('NO_LEADER', 'none', null));
 });
 
 const isNoReply = test.macro({
@@ -374,9 +377,9 @@ test('a request may say for which history it is; that is no argument of its oper
   t.deepEqual([...own.args.keys()], ['history']);
 });
 
-const one: Identity = { cluster: 'local', node: 1, incarnation: 2 ** 50 };
-const two: Identity = { cluster: 'local', node: 2, incarnation: 7 };
-const topic = Buffer.from(HEARTBEAT);
+const one: NodeIdentity = { cluster: 'local', node: 1, incarnation: 2 ** 50 };
+const two: NodeIdentity = { cluster: 'local', node: 2, incarnation: 7 };
+const topic = Buffer.from(HEARTBEAT_TOPIC);
 const stamp = { node: 1, at: 1_700_000_000_000, seq: 5 };
 const heartbeat: Message<'Heartbeat'> = {
   kind: 'Heartbeat',
@@ -385,8 +388,9 @@ const heartbeat: Message<'Heartbeat'> = {
   round: 17,
 };
 
-const read = (event: object, at: Buffer = topic): Beat | string => decodeBeat(at, pack(event), two);
-const beat = { ...stamp, ...beatFields(heartbeat, one) };
+const read = (event: object, at: Buffer = topic): PeerHeartbeat | string =>
+  decodeHeartbeat(at, pack(event), two);
+const beat = { ...stamp, ...createHeartbeatFields(heartbeat, one) };
 
 test('a beat is an event like any other, and comes back as the heartbeat it was', (t) => {
   t.deepEqual(read(beat), { from: 1, incarnation: one.incarnation, heartbeat });
@@ -396,7 +400,7 @@ test('a beat is an event like any other, and comes back as the heartbeat it was'
 
 test('a beat of a log where nothing is committed', (t) => {
   const empty = { ...heartbeat, commit: { index: 0, term: 0 } };
-  t.like(read({ ...stamp, ...beatFields(empty, one) }), { heartbeat: empty });
+  t.like(read({ ...stamp, ...createHeartbeatFields(empty, one) }), { heartbeat: empty });
 });
 
 test('members that a newer node adds do no harm', (t) => {
@@ -435,7 +439,7 @@ test('one bit of the meaning that flips is noticed', (t) => {
   for (let bit = 0; bit < body.length * 8; bit += 1) {
     const flipped = Buffer.from(body);
     flipped[bit >> 3] = (flipped[bit >> 3] ?? 0) ^ (1 << (bit & 7));
-    const read = decodeBeat(topic, flipped, two);
+    const read = decodeHeartbeat(topic, flipped, two);
     if (typeof read !== 'string') t.deepEqual(read.heartbeat, heartbeat);
   }
 });

@@ -1,24 +1,28 @@
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { CHANGES_MAX } from '../../../lib/protocol/client/arguments.ts';
-import { type Command, changesIn, parseCommand } from '../../../lib/protocol/client/command.ts';
+import {
+  type Command,
+  parseCommand,
+  parseMembershipChanges,
+} from '../../../lib/protocol/client/command.ts';
 import {
   OPERATIONS,
-  type Operation,
+  type OperationSpec,
   READ_OPTIONS,
 } from '../../../lib/protocol/client/operations.ts';
 import {
-  type Code,
   decodeRequest,
+  type ErrorCode,
+  type ErrorReply,
   encodeRequest,
-  type Refusal,
 } from '../../../lib/protocol/client/request.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
 
 const limits = { valueBytes: 1000 };
 
-function parse(op: string, args: Record<string, unknown>): Command | Refusal {
+function parse(op: string, args: Record<string, unknown>): Command | ErrorReply {
   const request = decodeRequest(encodeRequest(1, op, args));
   return 'refusal' in request ? request.refusal : parseCommand(request, limits);
 }
@@ -97,7 +101,13 @@ test('a txn holds conditions and steps', (t) => {
 });
 
 const refuses = test.macro({
-  exec(t, op: string, args: Record<string, unknown>, message: string, code: Code = 'BAD_REQUEST') {
+  exec(
+    t,
+    op: string,
+    args: Record<string, unknown>,
+    message: string,
+    code: ErrorCode = 'BAD_REQUEST',
+  ) {
     const refusal = parse(op, args);
     t.like(refusal, { ok: false, code });
     t.true('message' in refusal && refusal.message.includes(message), JSON.stringify(refusal));
@@ -205,7 +215,7 @@ const gated = test.macro({
     if ('refusal' in request) return t.fail();
     const refusal = parseCommand(request, limits, 2);
     t.like(refusal, { ok: false, code: 'BAD_REQUEST', outcome: 'rejected' });
-    const { message } = refusal as Refusal;
+    const { message } = refusal as ErrorReply;
     t.true(message.includes(`${what} needs version 3 of the cluster, which has 2`), message);
     t.like(parseCommand(request, limits, 3), { op });
     t.like(parseCommand(request), { op });
@@ -251,7 +261,7 @@ const MEMBER = { ...NODE, incarnation: null };
 function read(op: string, args: Readonly<Record<string, unknown>>, id = 7) {
   const request = decodeRequest(encodeRequest(id, op, args));
   if ('refusal' in request) throw new Error(request.refusal.message);
-  return changesIn(request);
+  return parseMembershipChanges(request);
 }
 
 const added = (as: string, more: object = {}) => ({
@@ -378,7 +388,7 @@ function argumentsIn(cell: string): readonly string[] {
 
 test('the table of operations in the documentation is that of the code', (t) => {
   const rows = documented();
-  for (const [name, operation] of Object.entries(OPERATIONS) as [string, Operation][]) {
+  for (const [name, operation] of Object.entries(OPERATIONS) as [string, OperationSpec][]) {
     const { args, kind, since } = operation;
     const own = Object.entries(args).filter(([argument]) => !(argument in READ_OPTIONS));
     const written = own.map(([argument, { optional }]) => `${argument}${optional ? '?' : ''}`);
@@ -395,7 +405,7 @@ test('the table of operations in the documentation is that of the code', (t) => 
 });
 
 test('an operation that programs of the first version lack has a later version: a cluster that is upgraded would differ', (t) => {
-  const first = Object.entries(OPERATIONS as Readonly<Record<string, Operation>>)
+  const first = Object.entries(OPERATIONS as Readonly<Record<string, OperationSpec>>)
     .filter(([, { since }]) => since === 1)
     .map(([name]) => name.replace(/^(lease|session|member)\..*/, '$1'));
   const known =

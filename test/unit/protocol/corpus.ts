@@ -57,7 +57,7 @@ export const MALFORMED: readonly Malformed[] = [
   { what: 'a megabyte of maps in maps', hex: `83 ${ID} ${OP} a16b`, fill: 1 << 20, with: 0x81 },
   { what: 'nesting one level too deep', hex: `83 ${ID} ${OP} a16b ${'91'.repeat(32)} c0` },
   { what: 'a map of more members than any request has', hex: 'de0041', fill: 200, with: 1 },
-  { what: '65 members', hex: `de0041 ${members(65)}` },
+  { what: '65 members', hex: `de0041 ${encodeFields(65)}` },
 
   { what: 'a name that is a number', hex: '8101c0' },
   { what: 'a name that is nil', hex: '81c0c0' },
@@ -103,14 +103,14 @@ export const MALFORMED: readonly Malformed[] = [
   { what: 'an unknown extension', hex: 'd40500' },
 ];
 
-function members(count: number): string {
+function encodeFields(count: number): string {
   let hex = '';
   for (let i = 0; i < count; i++) hex += `a261${(0x30 + i).toString(16)}c0`;
   return hex;
 }
 
 /** The bytes of one of them. */
-export function bytesOf({ hex, fill = 0, with: byte = 0 }: Malformed): Buffer {
+export function toBytes({ hex, fill = 0, with: byte = 0 }: Malformed): Buffer {
   const start = Buffer.from(hex.replaceAll(' ', ''), 'hex');
   return Buffer.concat([start, Buffer.alloc(fill, byte)]);
 }

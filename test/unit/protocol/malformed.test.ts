@@ -1,22 +1,22 @@
 import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
-import { changesIn, parseCommand } from '../../../lib/protocol/client/command.ts';
-import { PlainRun, requestsIn } from '../../../lib/protocol/client/fast-batch.ts';
-import { mapsIn } from '../../../lib/protocol/client/multi-request.ts';
+import { parseCommand, parseMembershipChanges } from '../../../lib/protocol/client/command.ts';
+import { FastPathBatch, splitRequests } from '../../../lib/protocol/client/fast-batch.ts';
+import { splitMaps } from '../../../lib/protocol/client/multi-request.ts';
 import {
   decodeReply,
   decodeRequest,
   encodeReply,
   encodeRequest,
-  type RefusedRequest,
+  type InvalidRequest,
   type Request,
 } from '../../../lib/protocol/client/request.ts';
 import {
-  beatFields,
-  decodeBeat,
+  createHeartbeatFields,
   decodeEvent,
+  decodeHeartbeat,
   encodeEvent,
-  HEARTBEAT,
+  HEARTBEAT_TOPIC,
 } from '../../../lib/protocol/events.ts';
 import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
@@ -30,22 +30,22 @@ import {
   scanMap,
 } from '../../../lib/protocol/msgpack/scan.ts';
 import {
-  decodeMail,
+  decodePeerMessage,
   encodeForward,
-  encodeMail,
-  type Identity,
+  encodeRaftMessage,
+  type NodeIdentity,
 } from '../../../lib/protocol/peer/envelope.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import { Chance } from '../../../lib/sim/prng.ts';
 import { assert } from '../../../lib/util/assert.ts';
 import { leader, TestNode } from '../raft/test-node.ts';
-import { bytesOf, MALFORMED } from './corpus.ts';
-import { sealed } from './peer-frames.ts';
+import { MALFORMED, toBytes } from './corpus.ts';
+import { framesWithChecksum } from './peer-frames.ts';
 
-const one: Identity = { cluster: 'local', node: 1, incarnation: 5 };
-const two: Identity = { cluster: 'local', node: 2, incarnation: 7 };
+const one: NodeIdentity = { cluster: 'local', node: 1, incarnation: 5 };
+const two: NodeIdentity = { cluster: 'local', node: 2, incarnation: 7 };
 const limits = { valueBytes: 1 << 20, recordBytes: 1 << 20 };
-const topic = Buffer.from(HEARTBEAT);
+const topic = Buffer.from(HEARTBEAT_TOPIC);
 
 /** Everything that reads what strangers sent. */
 function decodeAll(bytes: Buffer): void {
@@ -61,29 +61,29 @@ function decodeAll(bytes: Buffer): void {
   const request = decodeRequest(bytes, limits);
   if (!('refusal' in request)) {
     parseCommand(request, limits);
-    changesIn(request);
+    parseMembershipChanges(request);
   }
-  const parts = requestsIn(bytes, limits.valueBytes);
+  const parts = splitRequests(bytes, limits.valueBytes);
   const [first] = parts;
-  if (first instanceof PlainRun && first.ids.length === 1 && parts.length === 1) {
+  if (first instanceof FastPathBatch && first.ids.length === 1 && parts.length === 1) {
     assertSame(first, request);
   }
-  const all = parts.flatMap((one) => (one instanceof PlainRun ? one.requests : [one]));
-  assert(isDeepStrictEqual(all, mapsIn(bytes)), 'a frame is taken to pieces in another way');
+  const all = parts.flatMap((one) => (one instanceof FastPathBatch ? one.requests : [one]));
+  assert(isDeepStrictEqual(all, splitMaps(bytes)), 'a frame is taken to pieces in another way');
   decodeReply(bytes);
-  decodeMail([bytes], two, limits);
-  decodeMail([HEADER, bytes], two, limits);
-  decodeMail([FORWARD_HEADER, bytes], two, limits);
-  decodeBeat(topic, bytes, two);
+  decodePeerMessage([bytes], two, limits);
+  decodePeerMessage([HEADER, bytes], two, limits);
+  decodePeerMessage([FORWARD_HEADER, bytes], two, limits);
+  decodeHeartbeat(topic, bytes, two);
   decodeEvent(topic, bytes);
 }
 
 /** A plain request is what every reader of requests says that it is, and is taken. */
-function assertSame(run: PlainRun, request: Request | RefusedRequest): void {
+function assertSame(run: FastPathBatch, request: Request | InvalidRequest): void {
   const isTaken = !('refusal' in request) && !('ok' in parseCommand(request, limits));
   assert(isTaken, 'what is no request is taken for a plain one');
   const { id, op, timeoutMs, history, session, args } = request;
-  const told = [run.ids[0], run.op, run.timeoutMs, run.history, run.isInSession];
+  const told = [run.ids[0], run.op, run.timeoutMs, run.clusterId, run.isInSession];
   const key = op === 'get' ? readString(args.get('key') as Raw) : null;
   assert(
     isDeepStrictEqual(told, [id, op, timeoutMs, history, session !== null]) &&
@@ -93,7 +93,7 @@ function assertSame(run: PlainRun, request: Request | RefusedRequest): void {
 }
 
 const ONE = new Raw(Buffer.from([1]));
-const appendEntries = encodeMail(
+const appendEntries = encodeRaftMessage(
   {
     from: 1,
     to: 2,
@@ -108,7 +108,7 @@ const appendEntries = encodeMail(
   one,
 );
 const [HEADER = Buffer.alloc(0)] = appendEntries;
-const forward = encodeForward([{ token: 1, frame: Buffer.from('request') }], 2, one)[0] ?? [];
+const forward = encodeForward([{ internalId: 1, frame: Buffer.from('request') }], 2, one)[0] ?? [];
 const [FORWARD_HEADER = Buffer.alloc(0)] = forward;
 
 const isRefused = test.macro({
@@ -117,19 +117,19 @@ const isRefused = test.macro({
     const taken = 'refusal' in request ? request : parseCommand(request, limits);
     t.true('refusal' in taken || 'ok' in taken);
     t.is(typeof decodeReply(bytes), 'string');
-    t.is(typeof decodeMail([bytes], two, limits), 'string');
-    t.is(typeof decodeBeat(topic, bytes, two), 'string');
+    t.is(typeof decodePeerMessage([bytes], two, limits), 'string');
+    t.is(typeof decodeHeartbeat(topic, bytes, two), 'string');
     t.is(typeof decodeEvent(topic, bytes), 'string');
   },
   title: (what) => `refused by every decoder: ${what}`,
 });
 
-for (const malformed of MALFORMED) test(malformed.what, isRefused, bytesOf(malformed));
+for (const malformed of MALFORMED) test(malformed.what, isRefused, toBytes(malformed));
 
 test.serial(
   'N03: the whole corpus takes little time and memory, and leaves nothing behind',
   (t) => {
-    const corpus = MALFORMED.map(bytesOf);
+    const corpus = MALFORMED.map(toBytes);
     const rss = process.memoryUsage().rss;
     const cpu = process.cpuUsage();
     for (const bytes of corpus) decodeAll(bytes);
@@ -142,7 +142,7 @@ test.serial(
     t.false('polluted' in {});
     t.like(decodeRequest(encodeRequest(1, 'get', { key: 'a' })), { id: 1, op: 'get' });
     t.deepEqual(unpack(pack({ a: [1] })), { value: { a: [1] } });
-    t.is(typeof decodeMail(appendEntries, two, limits), 'object');
+    t.is(typeof decodePeerMessage(appendEntries, two, limits), 'object');
   },
 );
 
@@ -164,7 +164,10 @@ test.serial('N14: whatever the bytes, no decoder throws', (t) => {
       node: 1,
       at: 1,
       seq: 1,
-      ...beatFields({ kind: 'Heartbeat', term: 2, commit: { index: 3, term: 1 }, round: 4 }, one),
+      ...createHeartbeatFields(
+        { kind: 'Heartbeat', term: 2, commit: { index: 3, term: 1 }, round: 4 },
+        one,
+      ),
     }),
     ...appendEntries,
     ...forward,
@@ -183,13 +186,16 @@ test.serial('N14: whatever the bytes, no decoder throws', (t) => {
   const odd = [0, 1, 2, 3, -1, 1.5, Number.NaN, 2 ** 48, 2n ** 63n, true, null, 'x', [], {}];
   const lies = (): readonly Uint8Array[] => {
     const fields = Array.from({ length: below(6) }, () => odd[below(odd.length)]);
-    return sealed([1, 'local', 1, 2, 5, 1 + below(18), ...fields], below(2) ? noise() : undefined);
+    return framesWithChecksum(
+      [1, 'local', 1, 2, 5, 1 + below(18), ...fields],
+      below(2) ? noise() : undefined,
+    );
   };
   for (let tried = 0; tried < 20_000; tried += 1) {
     const bytes = tried % 2 === 0 ? noise() : mutation();
     try {
       decodeAll(bytes);
-      decodeMail(lies(), two, limits);
+      decodePeerMessage(lies(), two, limits);
     } catch (reason) {
       t.fail(`${bytes.toString('hex')}: ${reason}`);
       return;
@@ -208,14 +214,17 @@ function lie(chance: Chance): readonly Uint8Array[] {
   const opcode = chance.whole(1, OPCODES);
   const fields = Array.from({ length: chance.whole(1, 5) }, () => chance.pick(FIELDS));
   const head = [1, 'local', chance.whole(2, 4), 1, 7, opcode, ...fields];
-  if (opcode !== 5 || chance.happens(0.3)) return sealed(head);
+  if (opcode !== 5 || chance.happens(0.3)) return framesWithChecksum(head);
   const { index, term } = { index: chance.whole(0, 4), term: chance.whole(0, 3) };
   const entries = Array.from({ length: chance.whole(1, 3) }, (_, i) =>
     makeEntry(index + 1 + i, chance.whole(Math.max(1, term), 4), 'command'),
   );
   const append = [chance.whole(1, 5), index, index === 0 ? 0 : term, chance.whole(0, 9)];
   const run = Buffer.concat(entries.map(({ record }) => record));
-  return sealed([1, 'local', chance.whole(2, 4), 1, 7, 5, ...append, entries.length], run);
+  return framesWithChecksum(
+    [1, 'local', chance.whole(2, 4), 1, 7, 5, ...append, entries.length],
+    run,
+  );
 }
 
 /** A server in some role, with a log of its own. */
@@ -235,7 +244,7 @@ test('N14: whatever a peer says under a right checksum, it is refused or breaks 
   for (let life = 0; life < 1000; life += 1) {
     const n1 = anybody(chance);
     for (let i = 0; i < 20; i += 1) {
-      const mail = decodeMail(lie(chance), one, limits);
+      const mail = decodePeerMessage(lie(chance), one, limits);
       if (typeof mail === 'string') refused += 1;
       else if (mail.kind === 'Received') {
         taken.add(mail.message.kind);

@@ -3,7 +3,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import { Packr, Unpackr } from 'msgpackr';
 import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
-import { pack, packForAll } from '../../../lib/protocol/msgpack/encode.ts';
+import { pack, packPortable } from '../../../lib/protocol/msgpack/encode.ts';
 import { COMPARED_BYTES_MAX, sameValue } from '../../../lib/protocol/msgpack/equal.ts';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
 import { anyValue } from './values.ts';
@@ -225,7 +225,7 @@ test('what cannot be kept is refused with its place', (t) => {
 test('an answer leaves whatever it says', (t) => {
   const value = { a: () => 1, b: Promise.resolve(1), c: 'half \ud83d', d: 2 ** 40, e: 2n ** 64n };
   const expected = { a: null, b: null, c: 'half \ufffd', d: 2 ** 40, e: null };
-  t.deepEqual(unpacked(packForAll(value)), expected);
+  t.deepEqual(unpacked(packPortable(value)), expected);
 });
 
 test('a getter is read once, and may write something itself', (t) => {

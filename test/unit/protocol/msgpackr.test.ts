@@ -4,7 +4,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import { isDecodableByMsgpackr } from '../../../lib/protocol/msgpack/decodable.ts';
 import { decodeWithoutMsgpackr, unpack } from '../../../lib/protocol/msgpack/decode.ts';
-import { pack, packBehind, packForAll } from '../../../lib/protocol/msgpack/encode.ts';
+import { pack, packAfter, packPortable } from '../../../lib/protocol/msgpack/encode.ts';
 import { valueEnd } from '../../../lib/protocol/msgpack/walk.ts';
 import { anyValue } from './values.ts';
 
@@ -33,7 +33,7 @@ const KNOWN_BYTES: readonly (readonly [value: unknown, hex: string, asReply?: st
 test('pack and packForAll write the bytes that nodes of every version write', (t) => {
   for (const [value, hex, asReply = hex] of KNOWN_BYTES) {
     t.deepEqual(pack(value), bytesOf(hex), hex);
-    t.deepEqual(packForAll(value), bytesOf(asReply), asReply);
+    t.deepEqual(packPortable(value), bytesOf(asReply), asReply);
   }
 });
 
@@ -45,14 +45,14 @@ test('packBehind writes the same bytes as pack, on the fast path and off it', (t
   fc.assert(
     fc.property(text, fc.oneof(text, binary, anyValue), (key, value) => {
       const expected = Buffer.concat([bytesOf('010203'), pack(key), pack(value)]);
-      written.push([packBehind(bytesOf('010203'), [key, value]), expected]);
+      written.push([packAfter(bytesOf('010203'), [key, value]), expected]);
     }),
     { numRuns: 500, seed: 1 },
   );
   // Comparing at the end also shows that no later call overwrote an earlier result.
   t.true(written.every(([actual, expected]) => actual.equals(expected)));
   for (const invalid of ['\ud800', `${'a'.repeat(40)}\ud800`]) {
-    t.throws(() => packBehind(bytesOf('01'), [invalid]), { message: /lone surrogate/ });
+    t.throws(() => packAfter(bytesOf('01'), [invalid]), { message: /lone surrogate/ });
   }
 });
 

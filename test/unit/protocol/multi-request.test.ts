@@ -1,5 +1,9 @@
 import test from 'ava';
-import { mapsIn, PACKED_BYTES_MAX, packed } from '../../../lib/protocol/client/multi-request.ts';
+import {
+  MULTI_FRAME_BYTES_MAX,
+  packFrames,
+  splitMaps,
+} from '../../../lib/protocol/client/multi-request.ts';
 import { encodeRequest } from '../../../lib/protocol/client/request.ts';
 import { ALICE, get, nodeWorld, put, REQ } from '../streams/node-fixture.ts';
 
@@ -7,7 +11,7 @@ const bytes = (maps: readonly Uint8Array[]): readonly string[] =>
   maps.map((map) => Buffer.from(map).toString('hex'));
 
 const SMALL = put(1);
-const LARGE = encodeRequest(2, 'put', { key: 'a', value: 'x'.repeat(PACKED_BYTES_MAX) });
+const LARGE = encodeRequest(2, 'put', { key: 'a', value: 'x'.repeat(MULTI_FRAME_BYTES_MAX) });
 
 const ROWS: readonly (readonly [string, readonly Buffer[], number])[] = [
   ['nothing', [], 0],
@@ -19,9 +23,9 @@ const ROWS: readonly (readonly [string, readonly Buffer[], number])[] = [
 
 for (const [what, maps, frames] of ROWS) {
   test(`${what}: packed and read back in ${frames} frames`, (t) => {
-    const together = packed(maps);
+    const together = packFrames(maps);
     t.is(together.length, frames);
-    t.deepEqual(bytes(together.flatMap(mapsIn)), bytes(maps));
+    t.deepEqual(bytes(together.flatMap(splitMaps)), bytes(maps));
   });
 }
 
@@ -61,7 +65,7 @@ test('packed replies fill frames of the same size, however many belong together'
   await ask(ALICE, Buffer.concat(Array.from({ length: 50 }, (_, id) => get(id))));
   const total = sizes.reduce((sum, size) => sum + size, 0);
   t.true(total > 500_000 && total < 505_000);
-  t.true(Math.max(...sizes) <= PACKED_BYTES_MAX);
+  t.true(Math.max(...sizes) <= MULTI_FRAME_BYTES_MAX);
   t.true(sizes.length < 20);
   running.stop();
 });

@@ -2,10 +2,10 @@ import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { checksum } from '../../../lib/util/checksum.ts';
 
 /** Frames with any header at all, under a checksum that is right. */
-export function sealed(fields: readonly unknown[], run?: Uint8Array): Uint8Array[] {
+export function framesWithChecksum(fields: readonly unknown[], body?: Uint8Array): Uint8Array[] {
   const packed = pack(fields);
   const sum = Buffer.alloc(4);
   sum.writeUInt32LE(checksum(packed));
   const header = Buffer.concat([packed, sum]);
-  return run ? [header, run] : [header];
+  return body ? [header, body] : [header];
 }

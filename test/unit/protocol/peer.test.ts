@@ -3,17 +3,17 @@ import test from 'ava';
 import fc from 'fast-check';
 import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
 import {
-  decodeMail,
-  encodeAnswer,
+  decodePeerMessage,
   encodeForward,
-  encodeMail,
-  encodeRefused,
-  type Identity,
-  type Mail,
-  mailOf,
+  encodeForwardReply,
+  encodePeerMessage,
+  encodeRaftMessage,
+  encodeRejection,
+  type NodeIdentity,
+  type PeerMessage,
 } from '../../../lib/protocol/peer/envelope.ts';
-import { RUN_BYTES_MAX } from '../../../lib/protocol/peer/forwarded-batch.ts';
-import type { Introduction } from '../../../lib/protocol/peer/handshake.ts';
+import { BATCH_BYTES_MAX } from '../../../lib/protocol/peer/forwarded-batch.ts';
+import type { Hello } from '../../../lib/protocol/peer/handshake.ts';
 import { type Entry, makeEntries, makeEntry } from '../../../lib/raft/log/entry.ts';
 import type { Snapshot } from '../../../lib/raft/log/snapshot.ts';
 import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
@@ -24,14 +24,16 @@ import { play } from '../../../lib/sim/run-seed.ts';
 import type { Watcher } from '../../../lib/sim/trace/tracer.ts';
 import { checksum } from '../../../lib/util/checksum.ts';
 import { snapshot } from '../raft/snapshot-fixture.ts';
-import { sealed } from './peer-frames.ts';
+import { framesWithChecksum } from './peer-frames.ts';
 
-const one: Identity = { cluster: 'local', node: 1, incarnation: 2 ** 50 };
-const two: Identity = { cluster: 'local', node: 2, incarnation: 7 };
+const one: NodeIdentity = { cluster: 'local', node: 1, incarnation: 2 ** 50 };
+const two: NodeIdentity = { cluster: 'local', node: 2, incarnation: 7 };
 const limits = { recordBytes: 1000 };
 
-const mailTo = (message: Message): Uint8Array[] => encodeMail({ from: 1, to: 2, message }, one);
-const read = (frames: readonly Uint8Array[]): Mail | string => decodeMail(frames, two, limits);
+const mailTo = (message: Message): Uint8Array[] =>
+  encodeRaftMessage({ from: 1, to: 2, message }, one);
+const read = (frames: readonly Uint8Array[]): PeerMessage | string =>
+  decodePeerMessage(frames, two, limits);
 
 /** Consecutive entries after `prev`, with these terms. */
 function entriesAfter(prev: number, ...terms: readonly number[]): Entry[] {
@@ -42,7 +44,7 @@ function entriesAfter(prev: number, ...terms: readonly number[]): Entry[] {
 const KINDS = 11;
 
 /** Mail with each of its entries by itself, wherever in memory they lie. */
-function told(mail: Mail | string): unknown {
+function told(mail: PeerMessage | string): unknown {
   if (typeof mail === 'string' || mail.kind !== 'Received') return mail;
   if (mail.message.kind !== 'AppendEntries') return mail;
   const entries = mail.message.entries.map((entry) => [entry.index, entry.term, entry.record]);
@@ -52,8 +54,8 @@ function told(mail: Mail | string): unknown {
 test('whatever servers in trouble tell each other arrives as it left', async (t) => {
   const kinds = new Set<string>();
   const hear = (from: NodeId, to: NodeId, message: Message): void => {
-    const mail = decodeMail(
-      encodeMail({ from, to, message }, { ...one, node: from }),
+    const mail = decodePeerMessage(
+      encodeRaftMessage({ from, to, message }, { ...one, node: from }),
       { ...one, node: to },
       { recordBytes: 1 << 20 },
     );
@@ -71,14 +73,19 @@ test('whatever servers in trouble tell each other arrives as it left', async (t)
 test('a question for an index and its answer arrive as they left', (t) => {
   const from = { from: 1, incarnation: 2 ** 50 };
   for (const byLease of [true, false]) {
-    const mail = read(mailOf('AskIndex', { token: 2 ** 47, byLease }, 2, one));
-    t.deepEqual(mail, { kind: 'AskIndex', ...from, token: 2 ** 47, byLease });
+    const mail = read(encodePeerMessage('AskIndex', { internalId: 2 ** 47, byLease }, 2, one));
+    t.deepEqual(mail, { kind: 'AskIndex', ...from, internalId: 2 ** 47, byLease });
   }
   for (const index of [0, 2 ** 48 - 1, null]) {
-    const mail = read(mailOf('Index', { token: 0, index }, 2, one));
-    t.deepEqual(mail, { kind: 'Index', ...from, token: 0, index });
+    const mail = read(encodePeerMessage('Index', { internalId: 0, index }, 2, one));
+    t.deepEqual(mail, { kind: 'Index', ...from, internalId: 0, index });
   }
-  const [header = Buffer.alloc(0)] = mailOf('Index', { token: 0, index: 1 }, 2, one);
+  const [header = Buffer.alloc(0)] = encodePeerMessage(
+    'Index',
+    { internalId: 0, index: 1 },
+    2,
+    one,
+  );
   t.is(read([header, Buffer.from('run')]), 'Index from 1: a run where none belongs');
 });
 
@@ -92,9 +99,9 @@ test('N01: one bit that flips anywhere is noticed', (t) => {
       entries: entriesAfter(4, 2, 3),
       commit: 4,
     }),
-    ...encodeForward([{ token: 5, frame: Buffer.from('request') }], 2, one),
-    mailOf('AskIndex', { token: 6, byLease: true }, 2, one),
-    mailOf('Index', { token: 6, index: 7 }, 2, one),
+    ...encodeForward([{ internalId: 5, frame: Buffer.from('request') }], 2, one),
+    encodePeerMessage('AskIndex', { internalId: 6, byLease: true }, 2, one),
+    encodePeerMessage('Index', { internalId: 6, index: 7 }, 2, one),
   ];
   for (const frames of messages) {
     t.is(typeof read(frames), 'object');
@@ -147,7 +154,7 @@ test('nothing of what was received is kept: frames may be reused at once', (t) =
 });
 
 const forwardOf = (...requests: readonly string[]): Uint8Array[] => {
-  const items = requests.map((text, token) => ({ token, frame: Buffer.from(text) }));
+  const items = requests.map((text, internalId) => ({ internalId, frame: Buffer.from(text) }));
   return encodeForward(items, 2, one)[0] ?? [];
 };
 
@@ -160,7 +167,7 @@ test('the same entries for several followers are put together once', (t) => {
   } as const;
   const entries = entriesAfter(0, 1, 1);
   const [first, second] = [2, 3].map((to) =>
-    encodeMail({ from: 1, to, message: { ...append, entries } }, one),
+    encodeRaftMessage({ from: 1, to, message: { ...append, entries } }, one),
   );
   t.is(first?.[1], second?.[1]);
   const run = makeEntries(1, 1, 'command', [{ payload: Buffer.from('ab'), ends: [1, 2] }]);
@@ -171,7 +178,7 @@ test('the same entries for several followers are put together once', (t) => {
 
 test('requests and answers travel in runs, with their tokens', (t) => {
   const item = fc.record({
-    token: fc.nat({ max: 2 ** 47 }),
+    internalId: fc.nat({ max: 2 ** 47 }),
     frame: fc.uint8Array({ maxLength: 50 }).map((bytes) => Buffer.from(bytes)),
   });
   fc.assert(
@@ -179,7 +186,7 @@ test('requests and answers travel in runs, with their tokens', (t) => {
       const [forward = []] = encodeForward(items, 2, one);
       const from = { from: 1, incarnation: one.incarnation };
       t.deepEqual(read(forward), { kind: 'Forward', ...from, items });
-      const [answer = []] = encodeAnswer(items, 2, one);
+      const [answer = []] = encodeForwardReply(items, 2, one);
       t.deepEqual(read(answer), { kind: 'Answer', ...from, items });
     }),
     { numRuns: 200 },
@@ -187,18 +194,20 @@ test('requests and answers travel in runs, with their tokens', (t) => {
 });
 
 test('a run that would be too long for one message is cut into several, none lost', (t) => {
-  const items = Array.from({ length: 30 }, (_, token) => ({
-    token,
-    frame: Buffer.alloc(token === 12 ? RUN_BYTES_MAX * 2 : 100_000, token),
+  const items = Array.from({ length: 30 }, (_, internalId) => ({
+    internalId,
+    frame: Buffer.alloc(internalId === 12 ? BATCH_BYTES_MAX * 2 : 100_000, internalId),
   }));
-  const messages = encodeAnswer(items, 2, one);
+  const messages = encodeForwardReply(items, 2, one);
   t.is(messages.length, 5);
-  const mails = messages.map((frames) => read(frames)) as (Mail & { kind: 'Answer' })[];
+  const mails = messages.map((frames) => read(frames)) as (PeerMessage & { kind: 'Answer' })[];
   t.deepEqual(
-    mails.flatMap(({ items }) => items.map(({ token }) => token)),
-    items.map(({ token }) => token),
+    mails.flatMap(({ items }) => items.map(({ internalId }) => internalId)),
+    items.map(({ internalId }) => internalId),
   );
-  t.true(mails.flatMap(({ items }) => items).every(({ token, frame }) => frame[0] === token));
+  t.true(
+    mails.flatMap(({ items }) => items).every(({ internalId, frame }) => frame[0] === internalId),
+  );
   t.deepEqual(encodeForward([], 2, one), []);
 });
 
@@ -241,54 +250,73 @@ test('a snapshot names all members of a cluster of a hundred, whatever their hos
 });
 
 const PLACES = { peer: 'tcp://h:1', client: 'tcp://h:2', events: 'tcp://h:3' };
-const other: Identity = { cluster: 'other', node: 2, incarnation: 33 };
+const other: NodeIdentity = { cluster: 'other', node: 2, incarnation: 33 };
 
 test('an introduction is read as it was written, by a node of any cluster', (t) => {
   const { cluster, incarnation } = one;
   for (const reader of [two, other]) {
-    const read = decodeMail(mailOf('Introduction', PLACES, 2, one), reader, limits);
+    const read = decodePeerMessage(
+      encodePeerMessage('Introduction', PLACES, 2, one),
+      reader,
+      limits,
+    );
     t.deepEqual(read, { kind: 'Introduction', cluster, from: 1, incarnation, ...PLACES });
   }
   // the longest there can be
   const port = (id: number): string => `tcp://${'a.'.repeat(125)}abc:6553${id}`;
   const places = { peer: port(1), client: port(2), events: port(3) };
   const longest = { cluster: 'c'.repeat(64), node: 2 ** 31 - 1, incarnation: 2 ** 48 };
-  t.like(read(mailOf('Introduction', places, 2, longest)), places);
+  t.like(read(encodePeerMessage('Introduction', places, 2, longest)), places);
 });
 
 test('a refusal is read by the node it is for, whatever the cluster and the id of who sends it', (t) => {
-  const introduced = decodeMail(
-    mailOf('Introduction', PLACES, 2, one),
+  const introduced = decodePeerMessage(
+    encodePeerMessage('Introduction', PLACES, 2, one),
     other,
     limits,
-  ) as Introduction;
-  const refused = { kind: 'Refused', from: 1, incarnation: 33, refused: one.incarnation };
+  ) as Hello;
+  const rejectedIncarnation = {
+    kind: 'Refused',
+    from: 1,
+    incarnation: 33,
+    rejectedIncarnation: one.incarnation,
+  };
   // of a twin it names the run that it is about
-  for (const [reason, run] of [
+  for (const [reason, processId] of [
     ['foreign', 0],
     ['twin', 812],
   ] as const) {
-    const known = { index: 7, version: 1, run };
-    const frames = encodeRefused(introduced, reason, known, { ...other, node: 1 });
-    const found = decodeMail(frames, one, limits);
-    t.deepEqual(found, { ...refused, reason, cluster: 'other', ...known });
+    const known = { index: 7, version: 1, processId };
+    const frames = encodeRejection(introduced, reason, known, { ...other, node: 1 });
+    const found = decodePeerMessage(frames, one, limits);
+    t.deepEqual(found, { ...rejectedIncarnation, reason, cluster: 'other', ...known });
   }
 });
 
 test('what a node speaks, which run it is and what it tells of its history arrive as they left', (t) => {
   const from = { from: 1, incarnation: one.incarnation };
-  const run = Number.MAX_SAFE_INTEGER;
+  const processId = Number.MAX_SAFE_INTEGER;
   const spoken = { kind: 'Speaks', ...from, version: NEWEST_VERSION };
-  t.deepEqual(read(mailOf('Speaks', { version: NEWEST_VERSION, run }, 2, one)), { ...spoken, run });
-  t.deepEqual(read(mailOf('Speaks', { version: NEWEST_VERSION, run: 0 }, 2, one)), {
+  t.deepEqual(read(encodePeerMessage('Speaks', { version: NEWEST_VERSION, processId }, 2, one)), {
     ...spoken,
-    run: 0,
+    processId,
   });
+  t.deepEqual(
+    read(encodePeerMessage('Speaks', { version: NEWEST_VERSION, processId: 0 }, 2, one)),
+    {
+      ...spoken,
+      processId: 0,
+    },
+  );
   for (const told of [
-    { history: 2 ** 48 - 1, origin: 0xffff_ffff, knows: 7, isLed: true },
-    { history: null, origin: null, knows: null, isLed: false },
+    { clusterId: 2 ** 48 - 1, origin: 0xffff_ffff, receiverIncarnation: 7, hasLeader: true },
+    { clusterId: null, origin: null, receiverIncarnation: null, hasLeader: false },
   ]) {
-    t.deepEqual(read(mailOf('Belongs', told, 2, one)), { kind: 'Belongs', ...from, ...told });
+    t.deepEqual(read(encodePeerMessage('Belongs', told, 2, one)), {
+      kind: 'Belongs',
+      ...from,
+      ...told,
+    });
   }
 });
 
@@ -304,7 +332,7 @@ type Rows = Readonly<Record<string, readonly [fields: Fields, reason: RegExp, ru
 function refuses(rows: Rows): void {
   for (const [name, [fields, reason, run]] of Object.entries(rows)) {
     test(`${name} is refused`, (t) => {
-      const mail = read(sealed(fields, run));
+      const mail = read(framesWithChecksum(fields, run));
       t.is(typeof mail, 'string');
       t.regex(mail as string, reason);
     });
@@ -351,10 +379,11 @@ test('N07: a number that is none, or beyond all that there can be, is refused', 
       [mail(6, 1, true, value), /index is not/],
       [mail(7, 1, 0, 0, value), /round is not/],
     ] as const) {
-      t.regex(String(read(sealed(fields))), reason, String(value));
+      t.regex(String(read(framesWithChecksum(fields))), reason, String(value));
     }
   }
-  for (const value of [0, 2 ** 40 + 1]) t.regex(String(read(sealed(mail(4, value, true)))), /term/);
+  for (const value of [0, 2 ** 40 + 1])
+    t.regex(String(read(framesWithChecksum(mail(4, value, true)))), /term/);
 });
 
 /** AppendEntries of term 3 after entry 4 of term 2, with so many entries. */
@@ -417,7 +446,7 @@ refuses({
 test('a run of items that lies about itself is refused', (t) => {
   const items = (count: unknown, run: string): unknown => {
     const bytes = Buffer.from(run, 'hex');
-    const [header, body] = sealed(mail(16, count), bytes) as [Buffer, Buffer];
+    const [header, body] = framesWithChecksum(mail(16, count), bytes) as [Buffer, Buffer];
     const packed = header.subarray(0, -4);
     header.writeUInt32LE(checksum(bytes, checksum(packed)), packed.length);
     return read([header, body]);
@@ -433,16 +462,16 @@ test('a run of items that lies about itself is refused', (t) => {
   ] as const) {
     t.regex(items(count, run) as string, reason);
   }
-  t.regex(read(sealed(mail(16, 1))) as string, /0 items in a run of 1/);
+  t.regex(read(framesWithChecksum(mail(16, 1))) as string, /0 items in a run of 1/);
 });
 
 test('N13: a part of a snapshot beyond its end, or of one that ends before its configuration, is refused', (t) => {
-  const one: Identity = { cluster: 'local', node: 1, incarnation: 7 };
+  const one: NodeIdentity = { cluster: 'local', node: 1, incarnation: 7 };
   const part = (offset: number, length: number, more: object = {}) => {
     const kind = 'InstallSnapshot' as const;
     const of = { ...snapshot('7/1'), ...more };
     const message = { kind, term: 1, snapshot: of, offset, chunk: Buffer.alloc(length) };
-    return read(encodeMail({ from: 1, to: 2, message }, one));
+    return read(encodeRaftMessage({ from: 1, to: 2, message }, one));
   };
   t.is(typeof part(95, 5), 'object');
   t.regex(part(95, 6) as string, /a chunk up to 101, beyond the end of a snapshot of 100 bytes/);

@@ -2,7 +2,7 @@ import { deepStrictEqual } from 'node:assert';
 import test from 'ava';
 import fc from 'fast-check';
 import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
-import { pack, packForAll } from '../../../lib/protocol/msgpack/encode.ts';
+import { pack, packPortable } from '../../../lib/protocol/msgpack/encode.ts';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
 import { exactTime } from '../../../lib/protocol/msgpack/timestamp.ts';
 
@@ -43,7 +43,7 @@ test('a timestamp is written back unchanged when it is alone, nested or a map ke
   for (const [hex] of TIMESTAMPS) {
     for (const bytes of [hex, `81 a161 91 ${hex}`, `81 ${hex} 01`].map(bytesOf)) {
       t.deepEqual(pack(decode(bytes)), bytes, hex);
-      t.deepEqual(packForAll(decode(bytes)), bytes, hex);
+      t.deepEqual(packPortable(decode(bytes)), bytes, hex);
     }
   }
 });

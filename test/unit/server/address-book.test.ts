@@ -1,5 +1,5 @@
 import test from 'ava';
-import type { Introduction } from '../../../lib/protocol/peer/handshake.ts';
+import type { Hello } from '../../../lib/protocol/peer/handshake.ts';
 import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import type { Member } from '../../../lib/raft/types.ts';
@@ -18,7 +18,7 @@ const member = (id: number, incarnation: number | null = null): Member => ({
   ...at(id),
   incarnation,
 });
-const introduction = (from: number, incarnation: number, host = 'h'): Introduction => ({
+const introduction = (from: number, incarnation: number, host = 'h'): Hello => ({
   kind: 'Introduction',
   cluster: 'test',
   from,

@@ -1,7 +1,7 @@
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import { firstValueFrom } from 'rxjs';
-import { mailOf } from '../../../lib/protocol/peer/envelope.ts';
+import { encodePeerMessage } from '../../../lib/protocol/peer/envelope.ts';
 import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
 import { Duplicates } from '../../../lib/server/peers/duplicate-detector.ts';
 import { IdentityError } from '../../../lib/util/errors.ts';
@@ -11,7 +11,7 @@ import { at, belongs, introduction, member, refused, setUp, speaks } from './han
 const SECOND = 1000;
 
 test('a node tells its history to whoever reads that, at once and before each introduction', (t) => {
-  const { mail$, link$, sent } = setUp({ belongs: { history: 5 } });
+  const { mail$, link$, sent } = setUp({ belongs: { clusterId: 5 } });
   link$.next({ peer: 2, up: true });
   mail$.next(speaks(2, 2));
   t.deepEqual(sent(), [
@@ -43,14 +43,14 @@ const TOGETHER = { isTold: false, isTaken: true };
 const APART = { isTold: true, isTaken: false };
 
 const MEETINGS: readonly [string, World, Parameters<typeof belongs>[1], typeof APART][] = [
-  ['the same history', setUp({ belongs: { history: 5 } }), { history: 5, origin: 8 }, TOGETHER],
-  ['another history', setUp({ belongs: { history: 5 } }), { history: 6 }, APART],
-  ['none yet', setUp({ belongs: { history: 5 } }), {}, TOGETHER],
-  ['one, where a follower may be behind', setUp(), { history: 6 }, TOGETHER],
+  ['the same history', setUp({ belongs: { clusterId: 5 } }), { clusterId: 5, origin: 8 }, TOGETHER],
+  ['another history', setUp({ belongs: { clusterId: 5 } }), { clusterId: 6 }, APART],
+  ['none yet', setUp({ belongs: { clusterId: 5 } }), {}, TOGETHER],
+  ['one, where a follower may be behind', setUp(), { clusterId: 6 }, TOGETHER],
   ['another backup', setUp({ belongs: { origin: 7 } }), { origin: 8 }, APART],
   [
     'another backup, and behind',
-    setUp({ belongs: { history: 5, origin: 7 } }),
+    setUp({ belongs: { clusterId: 5, origin: 7 } }),
     { origin: 8 },
     APART,
   ],
@@ -83,8 +83,12 @@ test('what a node says of its history is heard whatever is known of it', async (
   const { world, peers, network } = setUp({ belongs: { origin: 7 }, switchedOn: 3 });
   peers.estrange(2, 22, true);
   const heard = firstValueFrom(mailFromPeers(world, peers));
-  const told = { history: null, origin: 7, knows: null, isLed: false };
-  const frames = mailOf('Belongs', told, 1, { cluster: 'test', node: 2, incarnation: 22 });
+  const told = { clusterId: null, origin: 7, receiverIncarnation: null, hasLeader: false };
+  const frames = encodePeerMessage('Belongs', told, 1, {
+    cluster: 'test',
+    node: 2,
+    incarnation: 22,
+  });
   network.fromPeers.push(frames.map((frame) => Buffer.from(frame)));
   t.like(await heard, { kind: 'Belongs', from: 2, origin: 7 });
 });
@@ -92,7 +96,7 @@ test('what a node says of its history is heard whatever is known of it', async (
 test('a leader knows that its cluster has no history, and refuses who has one', (t) => {
   const world = setUp();
   world.decide({ role: 'leader', leader: 1 });
-  t.deepEqual(meets(world, { history: 6 }), APART);
+  t.deepEqual(meets(world, { clusterId: 6 }), APART);
   t.false(JSON.stringify(world.inputs).includes('"id":3'), 'nor is it written down');
 });
 
@@ -103,14 +107,14 @@ test('a new leader goes by the history in its log before it can commit anything'
     history: 6,
   };
   world.decide({ role: 'leader', leader: 1, configuration, configurationIndex: 6 });
-  t.deepEqual(meets(world, { history: 6 }), TOGETHER);
-  t.deepEqual(meets(world, { history: 7 }), APART);
+  t.deepEqual(meets(world, { clusterId: 6 }), TOGETHER);
+  t.deepEqual(meets(world, { clusterId: 7 }), APART);
 });
 
 test('a process of another history is refused also while the member of its id is there', (t) => {
-  const world = setUp({ belongs: { history: 5 } });
-  t.deepEqual(meets(world, { history: 6 }), APART);
-  world.mail$.next(belongs(3, { incarnation: 34, history: 5 }));
+  const world = setUp({ belongs: { clusterId: 5 } });
+  t.deepEqual(meets(world, { clusterId: 6 }), APART);
+  world.mail$.next(belongs(3, { incarnation: 34, clusterId: 5 }));
   world.mail$.next(introduction(3, { incarnation: 34 }));
   t.deepEqual(
     [33, 34].map((incarnation) => world.peers.objection(3, incarnation) === null),
@@ -119,9 +123,9 @@ test('a process of another history is refused also while the member of its id is
 });
 
 test('of two nodes that know no leader neither sends the other away', (t) => {
-  const world = setUp({ belongs: { history: 5 } });
+  const world = setUp({ belongs: { clusterId: 5 } });
   world.decide({ leader: null });
-  t.deepEqual(meets(world, { history: 6 }), { isTold: false, isTaken: false });
+  t.deepEqual(meets(world, { clusterId: 6 }), { isTold: false, isTaken: false });
 });
 
 function ends(t: ExecutionContext, errors: readonly unknown[], why: RegExp): void {
@@ -142,7 +146,7 @@ test('a node of an old history ends once it has been without a leader for a whil
 });
 
 test('a stranger at the address of one member does not end a node whose cluster may go on', (t) => {
-  const { mail$, decide, clock, errors } = setUp({ belongs: { history: 5 } });
+  const { mail$, decide, clock, errors } = setUp({ belongs: { clusterId: 5 } });
   mail$.next(refused('history', { from: 3 }));
   decide({ leader: 2 });
   decide({ leader: null });
@@ -159,7 +163,7 @@ test('a node whose members had changed ends as well, once no majority of them co
     const members = [member(1, 11), member(4, 44), member(5, 55)];
     const { mail$, link$, decide, clock, errors, peers } = setUp({
       members,
-      belongs: { history: 5 },
+      belongs: { clusterId: 5 },
     });
     mail$.next(belongs(2));
     mail$.next(introduction(2));
@@ -195,7 +199,7 @@ test('a member in office is not sent away by who comes back with data of before 
 
 test('a member believes another that it knows, and no single stranger, while it has no leader', (t) => {
   const members = [member(1, 11), member(2, 22), member(3, 33)];
-  const { mail$, decide, clock, errors } = setUp({ members, belongs: { history: 5 } });
+  const { mail$, decide, clock, errors } = setUp({ members, belongs: { clusterId: 5 } });
   decide({ leader: null });
   clock.advance(5 * SECOND);
   mail$.next(refused('wiped', { incarnation: 23 }));
@@ -205,12 +209,12 @@ test('a member believes another that it knows, and no single stranger, while it 
 });
 
 test('a node is not removed by the word of another history', (t) => {
-  const { mail$, decide, removed } = setUp({ belongs: { history: 5 } });
+  const { mail$, decide, removed } = setUp({ belongs: { clusterId: 5 } });
   decide({ leader: 3 });
-  mail$.next(belongs(2, { history: 6 }));
+  mail$.next(belongs(2, { clusterId: 6 }));
   mail$.next(refused('removed'));
   t.deepEqual(removed, []);
-  mail$.next(belongs(2, { history: 5 }));
+  mail$.next(belongs(2, { clusterId: 5 }));
   mail$.next(refused('removed'));
   t.deepEqual(removed, [7]);
 });
@@ -226,8 +230,8 @@ test('a node whose majority goes on with other data ends, and not while they wai
   const { mail$, decide, clock, errors } = setUp({ members });
   decide({ leader: null });
   clock.advance(5 * SECOND);
-  const hears = (id: number, isLed: boolean): void => {
-    mail$.next(belongs(id, { incarnation: id * 7, isLed }));
+  const hears = (id: number, hasLeader: boolean): void => {
+    mail$.next(belongs(id, { incarnation: id * 7, hasLeader }));
     mail$.next(introduction(id, { incarnation: id * 7 }));
   };
   for (const id of [2, 3]) hears(id, false);
@@ -239,11 +243,11 @@ test('a node whose majority goes on with other data ends, and not while they wai
 
 test('a node stays whose majority was replaced, member by member, while it was away', (t) => {
   const members = [member(1, 11), member(2, 22), member(3, 33)];
-  const { mail$, decide, clock, errors } = setUp({ members, belongs: { history: 5 } });
+  const { mail$, decide, clock, errors } = setUp({ members, belongs: { clusterId: 5 } });
   decide({ leader: null });
   clock.advance(5 * SECOND);
   for (const id of [2, 3]) {
-    mail$.next(belongs(id, { incarnation: id * 7, history: 5 }));
+    mail$.next(belongs(id, { incarnation: id * 7, clusterId: 5 }));
     mail$.next(introduction(id, { incarnation: id * 7 }));
   }
   t.deepEqual(errors, []);
@@ -271,10 +275,10 @@ test('who takes this node for another is not written down as the member', (t) =>
     members: [member(1, 11, 2), member(2, 22, 2), member(3)],
   });
   decide({ role: 'leader', leader: 1 });
-  mail$.next(belongs(3, { knows: 12 }));
+  mail$.next(belongs(3, { receiverIncarnation: 12 }));
   mail$.next(introduction(3));
   t.deepEqual(inputs, []);
-  mail$.next(belongs(3, { knows: 11 }));
+  mail$.next(belongs(3, { receiverIncarnation: 11 }));
   mail$.next(introduction(3));
   t.is(inputs.length, 1);
 });
@@ -282,10 +286,13 @@ test('who takes this node for another is not written down as the member', (t) =>
 const [OLDER, NEWER, NEWEST] = [501, 502, 503];
 
 /** Node 2 says at these moments, in seconds, which run it is. @returns whom it takes for a twin then. */
-function heard(all: readonly (readonly [run: number, seconds: number])[], incarnation = 22) {
+function heard(all: readonly (readonly [processId: number, seconds: number])[], incarnation = 22) {
   const twins = new Duplicates();
-  return all.map(([run, seconds]) => {
-    twins.onSpeaks({ kind: 'Speaks', from: 2, incarnation, version: 2, run }, seconds * SECOND);
+  return all.map(([processId, seconds]) => {
+    twins.onSpeaks(
+      { kind: 'Speaks', from: 2, incarnation, version: 2, processId },
+      seconds * SECOND,
+    );
     return twins.refusedAt(seconds * SECOND);
   });
 }
@@ -328,8 +335,11 @@ test('who does not tell which run it is has no twin', (t) => {
 
 test('a twin that has ended is forgotten, and the next one is found like the first', (t) => {
   const twins = new Duplicates();
-  const say = (run: number, seconds: number): number | null => {
-    twins.onSpeaks({ kind: 'Speaks', from: 2, incarnation: 22, version: 2, run }, seconds * SECOND);
+  const say = (processId: number, seconds: number): number | null => {
+    twins.onSpeaks(
+      { kind: 'Speaks', from: 2, incarnation: 22, version: 2, processId },
+      seconds * SECOND,
+    );
     return twins.refusedAt(seconds * SECOND);
   };
   for (let i = 0; i < 6; i += 1) say(i % 2 ? NEWER : OLDER, i);
@@ -378,9 +388,9 @@ test('a member keeps its place while another process runs with its data, until i
   decide({ role: 'leader', leader: 1 });
   const dialled = () => network.peers.find(({ id }) => id === 2)?.peer;
   link$.next({ peer: 2, up: true });
-  for (const run of [OLDER, NEWER]) {
-    mail$.next(speaks(2, 2, run));
-    mail$.next(introduction(2, run === OLDER ? {} : COPY));
+  for (const processId of [OLDER, NEWER]) {
+    mail$.next(speaks(2, 2, processId));
+    mail$.next(introduction(2, processId === OLDER ? {} : COPY));
   }
   t.is(dialled(), at(2).peer);
   t.deepEqual(inputs, [], 'nor is it written down as having moved');
@@ -391,8 +401,8 @@ test('a member keeps its place while another process runs with its data, until i
 
 test('only the run that is refused as a twin ends, and says what to do', (t) => {
   const { mail$, errors } = setUp();
-  for (const run of [0, 110, 112]) mail$.next(refused('twin', { run }));
+  for (const processId of [0, 110, 112]) mail$.next(refused('twin', { processId }));
   t.deepEqual(errors, []);
-  mail$.next(refused('twin', { run: 111 }));
+  mail$.next(refused('twin', { processId: 111 }));
   t.regex(String(errors[0]), /duplicate process: .* as node 1 with the same data.*Stop one/);
 });

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { addClient, makeClusterKeys, removeKeys } from '../../../lib/auth/edit-keys.ts';
+import { addClient, createClusterKeys, removeKeys } from '../../../lib/auth/edit-keys.ts';
 import { freePorts } from '../../../lib/cli/bench/ports.ts';
 import { connect } from '../../../lib/client/client.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
@@ -66,8 +66,8 @@ test('without keys, what users have written is shown on this machine only', asyn
 test('with keys, only who comes by a link sees anything, once, and for as long as the key is good', async (t) => {
   const root = temporaryDirectory(t);
   const keys = join(root, 'keys');
-  makeClusterKeys(keys, 'cluster');
-  addClient(keys, 'alice', 'read', { publicFile: null, here: root });
+  createClusterKeys(keys, 'cluster');
+  addClient(keys, 'alice', 'read', { publicFile: null, outputDirectory: root });
   const { page, endpoint } = await start(t, { access: { keys } });
   t.is(await hello(t, page), 401);
   const client = connect({ endpoints: [endpoint], keys: join(root, 'alice.key_secret') });

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { type BatchFields, decodeEvent, markTopic } from '../../../lib/protocol/events.ts';
+import { type BatchFields, decodeEvent, progressTopic } from '../../../lib/protocol/events.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { Output } from '../../../lib/raft/output.ts';
@@ -161,7 +161,7 @@ test('a state that was replaced whole is marked as one of which nothing is known
 
 function watching(rev: number, ...prefixes: readonly string[]) {
   const marks = new Marks<{ readonly rev: number; readonly key: string }>(rev);
-  marks.watch(prefixes.map(markTopic), []);
+  marks.watch(prefixes.map(progressTopic), []);
   return marks;
 }
 

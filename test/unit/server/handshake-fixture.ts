@@ -1,6 +1,10 @@
 import { Subject } from 'rxjs';
-import { decodeMail, type Identity, type Mail } from '../../../lib/protocol/peer/envelope.ts';
-import type { Belongs, Introduction, Refused } from '../../../lib/protocol/peer/handshake.ts';
+import {
+  decodePeerMessage,
+  type NodeIdentity,
+  type PeerMessage,
+} from '../../../lib/protocol/peer/envelope.ts';
+import type { ClusterInfo, Hello, PeerRejection } from '../../../lib/protocol/peer/handshake.ts';
 import type { Input } from '../../../lib/raft/input.ts';
 import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
 import type {
@@ -13,7 +17,7 @@ import type { Member } from '../../../lib/raft/types.ts';
 import type { World } from '../../../lib/server/context.ts';
 import { Peers } from '../../../lib/server/peers/address-book.ts';
 import { REGISTRAR } from '../../../lib/server/peers/member-info-updater.ts';
-import type { Link } from '../../../lib/transport/network.ts';
+import type { LinkEvent } from '../../../lib/transport/network.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { introduceNodes } from '../../../streams/handshake.ts';
 import { FakeNetwork } from '../../support/fake-network.ts';
@@ -28,20 +32,20 @@ export const member = (id: number, incarnation: number | null = null, version?: 
   const one = { id, ...at(id), incarnation };
   return version === undefined ? one : { ...one, version };
 };
-export const speaks = (from: number, version: number, run = 0): Mail => {
-  return { kind: 'Speaks', from, incarnation: from * 11, version, run };
+export const speaks = (from: number, version: number, processId = 0): PeerMessage => {
+  return { kind: 'Speaks', from, incarnation: from * 11, version, processId };
 };
-export const belongs = (from: number, change: Partial<Belongs> = {}): Belongs => ({
+export const belongs = (from: number, change: Partial<ClusterInfo> = {}): ClusterInfo => ({
   kind: 'Belongs',
   from,
   incarnation: from * 11,
-  history: null,
+  clusterId: null,
   origin: null,
-  knows: null,
-  isLed: true,
+  receiverIncarnation: null,
+  hasLeader: true,
   ...change,
 });
-export const introduction = (from: number, change: Partial<Introduction> = {}): Introduction => ({
+export const introduction = (from: number, change: Partial<Hello> = {}): Hello => ({
   kind: 'Introduction',
   cluster: 'test',
   from,
@@ -49,16 +53,19 @@ export const introduction = (from: number, change: Partial<Introduction> = {}): 
   ...at(from),
   ...change,
 });
-export const refused = (reason: Refused['reason'], change: Partial<Refused> = {}): Refused => ({
+export const refused = (
+  reason: PeerRejection['reason'],
+  change: Partial<PeerRejection> = {},
+): PeerRejection => ({
   kind: 'Refused',
   from: 2,
   incarnation: 22,
   reason,
-  refused: 11,
+  rejectedIncarnation: 11,
   index: 7,
   cluster: 'test',
   version: 1,
-  run: 0,
+  processId: 0,
   ...change,
 });
 
@@ -68,7 +75,7 @@ export function setUp({
   isJoining = false,
   version = 2,
   switchedOn = 1,
-  belongs = {} as Pick<Identity, 'history' | 'origin'>,
+  belongs = {} as Pick<NodeIdentity, 'clusterId' | 'origin'>,
   logger = SILENT,
 } = {}) {
   const network = new FakeNetwork();
@@ -78,7 +85,7 @@ export function setUp({
   const world = {
     network,
     clock,
-    identity: { cluster: 'test', node: 1, incarnation: 11, version, run: 111, ...belongs },
+    identity: { cluster: 'test', node: 1, incarnation: 11, version, processId: 111, ...belongs },
     listens: at(1),
     configured: [],
     isJoining,
@@ -95,8 +102,8 @@ export function setUp({
   view = { ...view, configuration, configurationIndex: 3, configurations };
   const peers = new Peers(world, view);
   const [mail$, link$, decided$] = [
-    new Subject<Mail>(),
-    new Subject<Link>(),
+    new Subject<PeerMessage>(),
+    new Subject<LinkEvent>(),
     new Subject<Output>(),
   ];
   const inputs: Input[] = [];
@@ -127,7 +134,11 @@ export function setUp({
         ['test', 3],
         ['other', 9],
       ] as const) {
-        const mail = decodeMail(frames, { cluster, node, incarnation: 0 }, { recordBytes: 1000 });
+        const mail = decodePeerMessage(
+          frames,
+          { cluster, node, incarnation: 0 },
+          { recordBytes: 1000 },
+        );
         if (typeof mail !== 'string')
           return mail.kind === 'Refused' ? [node, mail.reason] : [node, mail.kind];
       }

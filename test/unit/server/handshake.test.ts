@@ -112,8 +112,8 @@ test('a node that is refused as wiped ends with the reason and what to do', (t) 
 
 test('what is about another process under its name does not concern it', (t) => {
   const { mail$, errors } = setUp();
-  mail$.next(refused('wiped', { refused: 12 }));
-  mail$.next(refused('foreign', { refused: 12 }));
+  mail$.next(refused('wiped', { rejectedIncarnation: 12 }));
+  mail$.next(refused('foreign', { rejectedIncarnation: 12 }));
   t.deepEqual(errors, []);
 });
 

@@ -1,14 +1,14 @@
 import test from 'ava';
 import {
+  findOperation,
   OPERATIONS,
-  operationOf,
   ROLES,
   type Role,
 } from '../../../lib/protocol/client/operations.ts';
 import { encodeForward } from '../../../lib/protocol/peer/envelope.ts';
 import { Rights } from '../../../lib/server/requests/validate.ts';
-import { AccessCounts } from '../../../lib/transport/auth-metrics.ts';
-import type { Visitor } from '../../../lib/transport/authenticator.ts';
+import { AuthMetrics } from '../../../lib/transport/auth-metrics.ts';
+import type { Principal } from '../../../lib/transport/authenticator.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { ALICE, get, identityOf, nodeWorld, put } from '../streams/node-fixture.ts';
 
@@ -29,12 +29,12 @@ const MAY: Readonly<Record<Role, readonly string[]>> = {
 const machine = {
   route: (op: string) => {
     if (op === 'count' || op === 'members') return 'write' as const;
-    const kind = operationOf(op)?.kind;
+    const kind = findOperation(op)?.kind;
     return kind === 'read' || kind === 'write' ? kind : null;
   },
 };
 
-const rights = (counts = new AccessCounts()): Rights =>
+const rights = (counts = new AuthMetrics()): Rights =>
   new Rights({
     machine: machine as never,
     logger: SILENT,
@@ -65,7 +65,7 @@ test('each role may do what it may, and nothing more', (t) => {
 });
 
 test('whose key is gone, and who has no name, may nothing at all', (t) => {
-  const counts = new AccessCounts();
+  const counts = new AuthMetrics();
   const desk = rights(counts);
   for (const op of [...Object.keys(OPERATIONS), 'unknown']) {
     for (const name of ['alice', null]) {
@@ -73,7 +73,7 @@ test('whose key is gone, and who has no name, may nothing at all', (t) => {
     }
   }
   const denied = new Map(
-    counts.numbers.raftmq_requests_denied_total.map(([{ role }, times]) => [role, times]),
+    counts.metrics.raftmq_requests_denied_total.map(([{ role }, times]) => [role, times]),
   );
   t.is(denied.get('none'), 2 * (Object.keys(OPERATIONS).length + 1));
 });
@@ -84,13 +84,13 @@ for (const isThreaded of [false, true]) {
     const { ask, lead, hear, peers, quiet, running } = nodeWorld({ isThreaded });
     await quiet();
     await lead();
-    const as = (visitor: Visitor) => ({ ...ALICE, visitor });
+    const as = (principal: Principal) => ({ ...ALICE, principal });
     const denied = await ask(as({ name: 'bob', role: 'read' }), put(1));
     const message = 'put needs the role write, and bob has read';
     t.like(denied[0] as object, { id: 1, code: 'UNAUTHORIZED', message });
     t.like((await ask(as({ name: 'alice', role: 'write' }), put(2)))[0] as object, { rev: 1 });
     t.like((await ask(ALICE, put(3)))[0] as object, { rev: 2 });
-    for (const frames of encodeForward([{ token: 7, frame: put(4) }], 1, identityOf(3))) {
+    for (const frames of encodeForward([{ internalId: 7, frame: put(4) }], 1, identityOf(3))) {
       await hear(frames);
     }
     t.is(peers.told(3, 'Answer').length, 1);

@@ -1,11 +1,11 @@
 import test from 'ava';
 import { NEVER, Subject } from 'rxjs';
-import type { Mail } from '../../../lib/protocol/peer/envelope.ts';
+import type { PeerMessage } from '../../../lib/protocol/peer/envelope.ts';
 import type { Output } from '../../../lib/raft/output.ts';
 import { PauseDetector } from '../../../lib/server/pause-detector.ts';
 import { versionNews } from '../../../lib/server/requests/local-queries.ts';
 import { ShutdownSignal } from '../../../lib/server/shutdown-signal.ts';
-import type { Link } from '../../../lib/transport/network.ts';
+import type { LinkEvent } from '../../../lib/transport/network.ts';
 import type { LogFields } from '../../../lib/util/logger.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { narrate } from '../../../streams/logging.ts';
@@ -31,7 +31,7 @@ for (const [what, [leader, { gone = [], lateMs = 0, term = 8 }, event, why]] of 
     const clock = manualClock();
     const told: [string, LogFields | undefined][] = [];
     const tell = (...said: [string, LogFields?]): void => void told.push([said[0], said[1]]);
-    const [decided$, link$] = [new Subject<Output>(), new Subject<Link>()];
+    const [decided$, link$] = [new Subject<Output>(), new Subject<LinkEvent>()];
     const pauses = new PauseDetector();
     const world = {
       clock,
@@ -68,7 +68,7 @@ function toldOfLinks(ms: number, lateMs = 0): readonly (LogFields | undefined)[]
   const clock = manualClock();
   const told: (LogFields | undefined)[] = [];
   const warn = (_: string, fields?: LogFields): void => void told.push(fields);
-  const [decided$, mail$] = [new Subject<Output>(), new Subject<Mail>()];
+  const [decided$, mail$] = [new Subject<Output>(), new Subject<PeerMessage>()];
   tellSlowLinks({ clock, logger: { ...SILENT, warn } }, decided$, mail$).subscribe();
   const quiet = quietOutcome({ role: 'leader', term: 8 });
   const view = {
@@ -84,7 +84,7 @@ function toldOfLinks(ms: number, lateMs = 0): readonly (LogFields | undefined)[]
         [2, 7],
       ] as const) {
         const message = { kind: 'HeartbeatReply', term, round };
-        mail$.next({ kind: 'Received', from, message } as Mail);
+        mail$.next({ kind: 'Received', from, message } as PeerMessage);
       }
     });
     clock.advance(10);

@@ -1,6 +1,10 @@
 import { encodeRequest } from '../../../lib/protocol/client/request.ts';
-import { decodeBeat, HEARTBEAT } from '../../../lib/protocol/events.ts';
-import { decodeMail, encodeMail, type Mail } from '../../../lib/protocol/peer/envelope.ts';
+import { decodeHeartbeat, HEARTBEAT_TOPIC } from '../../../lib/protocol/events.ts';
+import {
+  decodePeerMessage,
+  encodeRaftMessage,
+  type PeerMessage,
+} from '../../../lib/protocol/peer/envelope.ts';
 import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
 import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
 import type { Message } from '../../../lib/raft/message.ts';
@@ -12,7 +16,7 @@ import type { World } from '../../../lib/server/context.ts';
 import { ShutdownSignal } from '../../../lib/server/shutdown-signal.ts';
 import { startThreadedNode } from '../../../lib/sim/env/worker.ts';
 import type { LogStore } from '../../../lib/storage/log-store.ts';
-import type { Client } from '../../../lib/transport/network.ts';
+import type { ClientRoute } from '../../../lib/transport/network.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { type NodeListener, startNode } from '../../../streams/node-handle.ts';
 import { FakeNetwork } from '../../support/fake-network.ts';
@@ -25,9 +29,9 @@ import { SETTINGS } from '../raft/builders.ts';
  * disk does to it is said in a line, and what it does is seen from outside only.
  */
 
-export const ALICE: Client = { route: Buffer.from('alice'), envelope: [] };
-export const BOB: Client = { route: Buffer.from('bob'), envelope: [] };
-export const REQ: Client = { route: Buffer.from('req'), envelope: [Buffer.alloc(0)] };
+export const ALICE: ClientRoute = { route: Buffer.from('alice'), envelope: [] };
+export const BOB: ClientRoute = { route: Buffer.from('bob'), envelope: [] };
+export const REQ: ClientRoute = { route: Buffer.from('req'), envelope: [Buffer.alloc(0)] };
 
 export const put = (id: number, args: object = {}): Buffer =>
   encodeRequest(id, 'put', { key: 'k', value: id, ...args });
@@ -159,7 +163,7 @@ export function nodeWorld({ isThreaded, pendingRequests = 100, configuration }: 
     leave: () => shutdown.request(),
     view: () => view as RaftStatus,
     /** @returns what clients have been told since the last time. */
-    async ask(client: Client, ...frames: readonly Buffer[]): Promise<readonly unknown[]> {
+    async ask(client: ClientRoute, ...frames: readonly Buffer[]): Promise<readonly unknown[]> {
       network.fromClients.push({ client, frames });
       await quiet();
       return network.takeReplies();
@@ -189,7 +193,7 @@ class FakePeers {
   /** Who leads, and beats while time passes, if it is one of them. */
   leads: { readonly id: number; readonly term: number } | null = null;
   /** What they were told besides: requests, answers, introductions. */
-  readonly #mail: { readonly to: number; readonly mail: Mail }[] = [];
+  readonly #mail: { readonly to: number; readonly mail: PeerMessage }[] = [];
   readonly #network: FakeNetwork;
   readonly #last = new Map<number, EntryId>();
 
@@ -198,11 +202,11 @@ class FakePeers {
     const { publish } = network;
     network.publish = (topic, body) => {
       publish.call(network, topic, body);
-      if (topic === HEARTBEAT) this.#onBeat(Buffer.from(topic), body);
+      if (topic === HEARTBEAT_TOPIC) this.#onBeat(Buffer.from(topic), body);
     };
     network.toPeer = (to, frames) => {
       if (network.unreachable.has(to)) return false;
-      const mail = decodeMail(frames, identityOf(to), { recordBytes: 1 << 20 });
+      const mail = decodePeerMessage(frames, identityOf(to), { recordBytes: 1 << 20 });
       if (typeof mail === 'string') throw new Error(mail);
       if (mail.kind !== 'Received') this.#mail.push({ to, mail });
       else {
@@ -214,14 +218,14 @@ class FakePeers {
   }
 
   /** What was said to `to`, of one kind, since the last time. */
-  told<K extends Mail['kind']>(to: number, kind: K): readonly (Mail & { kind: K })[] {
+  told<K extends PeerMessage['kind']>(to: number, kind: K): readonly (PeerMessage & { kind: K })[] {
     const taken = this.#mail.filter((one) => one.to === to && one.mail.kind === kind);
     for (const one of taken) this.#mail.splice(this.#mail.indexOf(one), 1);
-    return taken.map(({ mail }) => mail as Mail & { kind: K });
+    return taken.map(({ mail }) => mail as PeerMessage & { kind: K });
   }
 
   says(from: number, message: Message): void {
-    const frames = encodeMail({ from, to: 1, message }, identityOf(from));
+    const frames = encodeRaftMessage({ from, to: 1, message }, identityOf(from));
     this.#network.fromPeers.push(frames.map((frame) => Buffer.from(frame)));
   }
 
@@ -232,7 +236,7 @@ class FakePeers {
   }
 
   #onBeat(topic: Uint8Array, body: Uint8Array): void {
-    const beat = decodeBeat(topic, body, identityOf(2));
+    const beat = decodeHeartbeat(topic, body, identityOf(2));
     if (typeof beat === 'string') throw new Error(beat);
     if (!this.answer) return;
     const { term, round } = beat.heartbeat;

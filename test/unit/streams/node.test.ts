@@ -96,7 +96,7 @@ test('N05: bytes that are no mail, or mail of strangers, change nothing', async 
   const { after, peers, ends, running, network } = await setUp();
   network.fromPeers.push([]);
   network.fromPeers.push([Buffer.from('GET / HTTP/1.1')]);
-  network.beats.push([Buffer.from('raft.heartbeat')]);
+  network.heartbeats.push([Buffer.from('raft.heartbeat')]);
   t.deepEqual(await after(() => peers.says(9, FIRST)), []);
   t.deepEqual(ends, []);
   running.stop();

@@ -105,10 +105,10 @@ async function leader(t: ExecutionContext): Promise<ReturnType<typeof nodeWorld>
 }
 
 async function forward(node: ReturnType<typeof nodeWorld>, frames: readonly Buffer[]) {
-  const items = frames.map((frame, i) => ({ token: 100 + i, frame }));
+  const items = frames.map((frame, i) => ({ internalId: 100 + i, frame }));
   for (const message of encodeForward(items, 1, identityOf(2))) await node.hear(message);
   const answers = node.peers.told(2, 'Answer').flatMap((answer) => answer.items);
-  return answers.sort((a, b) => a.token - b.token).map(({ frame }) => decodeReply(frame));
+  return answers.sort((a, b) => a.internalId - b.internalId).map(({ frame }) => decodeReply(frame));
 }
 
 test.serial('an exception in the request parser fails only its own request', async (t) => {

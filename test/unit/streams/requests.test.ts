@@ -1,6 +1,10 @@
 import test, { type ExecutionContext } from 'ava';
 import { decodeReply, encodeReply, encodeRequest } from '../../../lib/protocol/client/request.ts';
-import { encodeAnswer, encodeForward, mailOf } from '../../../lib/protocol/peer/envelope.ts';
+import {
+  encodeForward,
+  encodeForwardReply,
+  encodePeerMessage,
+} from '../../../lib/protocol/peer/envelope.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
 import {
   ALICE,
@@ -296,11 +300,11 @@ promise(
       [put(1), put(2)],
     );
     t.is(others.length, 0);
-    const answers = (forward?.items ?? []).map(({ token }) => {
-      return { token, frame: encodeReply(token, { ok: true, rev: 7 }) };
+    const answers = (forward?.items ?? []).map(({ internalId }) => {
+      return { internalId, frame: encodeReply(internalId, { ok: true, rev: 7 }) };
     });
     for (const from of [3, 2, 2]) {
-      for (const frames of encodeAnswer(answers, 1, identityOf(from))) await hear(frames);
+      for (const frames of encodeForwardReply(answers, 1, identityOf(from))) await hear(frames);
       // of server 3 nobody has asked anything
       const expected =
         from === 3 || network.replies.length === 0
@@ -351,13 +355,13 @@ promise(
     const { lead, hear, pass, peers, network, quiet } = node;
     await lead();
     const forward = encodeForward(
-      [put(1), put(2)].map((frame, i) => ({ token: 70 + i, frame })),
+      [put(1), put(2)].map((frame, i) => ({ internalId: 70 + i, frame })),
       1,
       identityOf(3),
     );
     for (const frames of forward) await hear(frames);
     const [answer, ...others] = peers.told(3, 'Answer');
-    t.deepEqual([answer?.items.map(({ token }) => token), others.length], [[70, 71], 0]);
+    t.deepEqual([answer?.items.map(({ internalId }) => internalId), others.length], [[70, 71], 0]);
 
     network.unreachable.add(3);
     for (const frames of forward) await hear(frames);
@@ -390,17 +394,17 @@ promise(
       get(6),
       get(7),
     ];
-    const items = frames.map((frame, i) => ({ token: i < 4 ? 70 + i : 90 + i, frame }));
+    const items = frames.map((frame, i) => ({ internalId: i < 4 ? 70 + i : 90 + i, frame }));
     for (const mail of encodeForward(items, 1, identityOf(3))) await hear(mail);
     await pass(100);
     const answers = peers.told(3, 'Answer').flatMap((answer) => answer.items);
-    const told = answers.map(({ token, frame }) => {
+    const told = answers.map(({ internalId, frame }) => {
       const decoded = decodeReply(frame);
-      return { token, id: typeof decoded === 'string' ? decoded : decoded.id };
+      return { internalId, id: typeof decoded === 'string' ? decoded : decoded.id };
     });
     t.deepEqual(
-      told.sort((a, b) => a.token - b.token),
-      items.map(({ token }, i) => ({ token, id: i + 1 })),
+      told.sort((a, b) => a.internalId - b.internalId),
+      items.map(({ internalId }, i) => ({ internalId, id: i + 1 })),
     );
   },
 );
@@ -410,7 +414,7 @@ promise(
   async (t, node) => {
     await follow(node);
     const { hear, peers } = node;
-    for (const frames of encodeForward([{ token: 70, frame: put(1) }], 1, identityOf(3))) {
+    for (const frames of encodeForward([{ internalId: 70, frame: put(1) }], 1, identityOf(3))) {
       await hear(frames);
     }
     t.is(peers.told(2, 'Forward').length, 0);
@@ -426,10 +430,10 @@ promise(
     t.deepEqual(await ask(ALICE, get(1), get(2), get(3, { read: 'lease' })), []);
     const [round, lease, ...others] = peers.told(2, 'AskIndex');
     t.deepEqual([round?.byLease, lease?.byLease, others.length], [false, true, 0]);
-    const token = round?.token ?? 0;
-    await hear(mailOf('Index', { token, index: 1 }, 1, identityOf(3)));
+    const internalId = round?.internalId ?? 0;
+    await hear(encodePeerMessage('Index', { internalId, index: 1 }, 1, identityOf(3)));
     t.deepEqual(network.takeReplies(), [], 'only from whom it was asked');
-    await hear(mailOf('Index', { token, index: 2 }, 1, identityOf(2)));
+    await hear(encodePeerMessage('Index', { internalId, index: 2 }, 1, identityOf(2)));
     t.deepEqual(network.takeReplies(), [], 'not before it has applied that far');
     peers.says(2, append(1, FIRST, [put(5)], 2));
     await quiet();
@@ -437,9 +441,16 @@ promise(
       { id: 1, value: 5 },
       { id: 2, value: 5 },
     ]);
-    await hear(mailOf('Index', { token, index: 2 }, 1, identityOf(2)));
+    await hear(encodePeerMessage('Index', { internalId, index: 2 }, 1, identityOf(2)));
     t.deepEqual(network.takeReplies(), [], 'L05: once');
-    await hear(mailOf('Index', { token: lease?.token ?? 0, index: null }, 1, identityOf(2)));
+    await hear(
+      encodePeerMessage(
+        'Index',
+        { internalId: lease?.internalId ?? 0, index: null },
+        1,
+        identityOf(2),
+      ),
+    );
     // it cannot confirm that it leads
     said(t, network.takeReplies(), rejected('NO_LEADER', 3));
   },
@@ -455,7 +466,14 @@ promise(
     peers.says(3, append(2, FIRST, [put(5)], 1));
     await quiet();
     said(t, network.takeReplies(), [{ id: 1, code: 'NOT_LEADER', leader: { id: 3 } }]);
-    await hear(mailOf('Index', { token: asked?.token ?? 0, index: 0 }, 1, identityOf(2)));
+    await hear(
+      encodePeerMessage(
+        'Index',
+        { internalId: asked?.internalId ?? 0, index: 0 },
+        1,
+        identityOf(2),
+      ),
+    );
     t.deepEqual(network.takeReplies(), []);
   },
 );
@@ -467,7 +485,14 @@ promise(
     const { ask, peers, hear, network, pass, quiet } = node;
     await ask(ALICE, get(1), get(2, { read: 'stale', atLeast: 2 }), get(3, { timeout: 100 }));
     const [asked] = peers.told(2, 'AskIndex');
-    await hear(mailOf('Index', { token: asked?.token ?? 0, index: 2 }, 1, identityOf(2)));
+    await hear(
+      encodePeerMessage(
+        'Index',
+        { internalId: asked?.internalId ?? 0, index: 2 },
+        1,
+        identityOf(2),
+      ),
+    );
     await pass(150);
     said(t, network.takeReplies(), [{ id: 3, code: 'TIMEOUT' }]);
     t.is(peers.told(2, 'Forward').length, 0);
@@ -487,15 +512,15 @@ promise(
       kind: 'AskIndex',
       from: 2,
       incarnation: 22,
-      token: 70,
+      internalId: 70,
       byLease: false,
     } as const;
-    await hear(mailOf('AskIndex', question, 1, identityOf(2)));
-    t.like(peers.told(2, 'Index')[0], { token: 70, index: null });
+    await hear(encodePeerMessage('AskIndex', question, 1, identityOf(2)));
+    t.like(peers.told(2, 'Index')[0], { internalId: 70, index: null });
     await lead();
-    await hear(mailOf('AskIndex', { ...question, token: 71 }, 1, identityOf(2)));
+    await hear(encodePeerMessage('AskIndex', { ...question, internalId: 71 }, 1, identityOf(2)));
     await quiet();
-    t.like(peers.told(2, 'Index')[0], { token: 71, index: view().commit });
+    t.like(peers.told(2, 'Index')[0], { internalId: 71, index: view().commit });
   },
 );
 
@@ -551,7 +576,7 @@ promise(
     await node.quiet();
     said(t, await ask(ALICE, put(2)), rejected('SHUTTING_DOWN', 2));
     // what others have forwarded to it is not sent away as from a node that stops
-    for (const frames of encodeForward([{ token: 7, frame: put(3) }], 1, identityOf(3))) {
+    for (const frames of encodeForward([{ internalId: 7, frame: put(3) }], 1, identityOf(3))) {
       await hear(frames);
     }
     peers.answer = true;
@@ -689,7 +714,7 @@ promise(
     await write();
     t.is(peers.told(2, 'Forward').length, 0, 'it is too soon');
 
-    const { token } = asked?.items[0] ?? { token: 0 };
+    const { internalId } = asked?.items[0] ?? { internalId: 0 };
     const digests = [4, 8].map((index) => ({ index, sum: 5 }));
     const frame = encodeReply(1, { ok: true, digests });
     const status = encodeRequest(9, 'status', {});
@@ -697,7 +722,7 @@ promise(
       [3, []], // it was asked by another name
       [2, [2]],
     ] as const) {
-      for (const frames of encodeAnswer([{ token, frame }], 1, identityOf(from)))
+      for (const frames of encodeForwardReply([{ internalId, frame }], 1, identityOf(from)))
         await hear(frames);
       const [{ differing: told } = {}] = (await ask(ALICE, status)) as { differing?: unknown }[];
       t.deepEqual(told, differing);

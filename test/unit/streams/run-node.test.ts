@@ -12,7 +12,7 @@ import { freePorts } from '../../../lib/cli/bench/ports.ts';
 import { Client, connect } from '../../../lib/client/client.ts';
 import { encodeRequest } from '../../../lib/protocol/client/request.ts';
 import { decodeEvent } from '../../../lib/protocol/events.ts';
-import { decodeMail, encodeMail } from '../../../lib/protocol/peer/envelope.ts';
+import { decodePeerMessage, encodeRaftMessage } from '../../../lib/protocol/peer/envelope.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import { ORIGIN } from '../../../lib/raft/types.ts';
@@ -358,7 +358,7 @@ test('a follower takes the largest value that any node may be set to take, whate
   const prev = { index: 0, term: 0 };
   const message = { kind: 'AppendEntries', term: 1, prev, entries, commit: 0 } as const;
   const of = (node: number) => ({ cluster: 'test', node, incarnation: node });
-  const frames = encodeMail({ from: 1, to: 2, message }, of(1));
-  t.like(decodeMail(frames, of(2), limits), { kind: 'Received', from: 1 });
+  const frames = encodeRaftMessage({ from: 1, to: 2, message }, of(1));
+  t.like(decodePeerMessage(frames, of(2), limits), { kind: 'Received', from: 1 });
   t.true(frames.every(({ length }) => length <= limits.peerFrameBytes));
 });

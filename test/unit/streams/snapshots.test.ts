@@ -1,6 +1,6 @@
 import test from 'ava';
 import { NEVER, Subject } from 'rxjs';
-import { decodeMail, type Identity } from '../../../lib/protocol/peer/envelope.ts';
+import { decodePeerMessage, type NodeIdentity } from '../../../lib/protocol/peer/envelope.ts';
 import type { Snapshot } from '../../../lib/raft/log/snapshot.ts';
 import { bootstrapConfiguration, votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { Message } from '../../../lib/raft/message.ts';
@@ -26,12 +26,12 @@ import { fileOf, MemorySnapshots } from '../../support/memory-snapshots.ts';
 const CHUNK_BYTES = 10;
 const TERM = 3;
 
-const identity = (node: number): Identity => ({ cluster: 'test', node, incarnation: 1 });
+const identity = (node: number): NodeIdentity => ({ cluster: 'test', node, incarnation: 1 });
 
 /** All messages that a node has sent since the last look, as the other one decodes them. */
 function look<M extends Message>(network: FakeNetwork, to: number): M[] {
   return network.mail.splice(0).map(({ frames }) => {
-    const mail = decodeMail(frames, identity(to), { recordBytes: 1000 });
+    const mail = decodePeerMessage(frames, identity(to), { recordBytes: 1000 });
     if (typeof mail === 'string' || mail.kind !== 'Received') throw new Error(String(mail));
     return mail.message as M;
   });

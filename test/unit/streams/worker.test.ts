@@ -7,7 +7,7 @@ import { realClock } from '../../../lib/server/clock.ts';
 import { Line, PARCELS_MAX } from '../../../lib/server/worker/channel.ts';
 import { packEntries, packItems, withOwnBytes } from '../../../lib/server/worker/messages.ts';
 import { packFault, unpackFault } from '../../../lib/server/worker/rpc.ts';
-import { Pushed } from '../../../lib/transport/receive.ts';
+import { AsyncQueue } from '../../../lib/transport/receive.ts';
 import {
   ConfigError,
   InvariantViolation,
@@ -67,7 +67,7 @@ test('no more than so many parcels are on their way: what is said meanwhile leav
 
 test('while the other side is too far behind nothing is taken from a socket', async (t) => {
   const { line, acknowledge, fill } = setUp(t);
-  const socket = new Pushed<string>();
+  const socket = new AsyncQueue<string>();
   const iterator = line.heldBack(socket)[Symbol.asyncIterator]();
   socket.push('first');
   t.is((await iterator.next()).value, 'first');
@@ -124,7 +124,7 @@ function posted<T>(value: T, bytes?: Uint8Array<ArrayBuffer>): T {
 test('nothing is handed over but what was packed: others still read the memory it was in', (t) => {
   const batch = Buffer.allocUnsafeSlow(8192).fill(7);
   const frame = batch.subarray(100, 300);
-  const items = packItems([{ token: 1, frame }]);
+  const items = packItems([{ internalId: 1, frame }]);
   posted(items, items.packed);
   t.is(items.packed.length, 0, 'the packed memory is gone');
   t.is(frame[199], 7);

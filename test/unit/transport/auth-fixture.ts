@@ -1,22 +1,22 @@
 import type { ExecutionContext } from 'ava';
 import { Context, Dealer, type Socket, type SocketOptions } from 'zeromq';
-import { type KeyPair, newKeyPair } from '../../../lib/auth/curve.ts';
+import { generateKeyPair, type KeyPair } from '../../../lib/auth/curve.ts';
 import type { Keyring } from '../../../lib/auth/keyring.ts';
-import { AccessCounts } from '../../../lib/transport/auth-metrics.ts';
-import type { AccessOptions } from '../../../lib/transport/authenticator.ts';
-import type { Addresses, Keyed, Network } from '../../../lib/transport/network.ts';
+import { AuthMetrics } from '../../../lib/transport/auth-metrics.ts';
+import type { AuthOptions } from '../../../lib/transport/authenticator.ts';
+import type { KeyringTarget, Network, NodeEndpoints } from '../../../lib/transport/network.ts';
 import { openNetwork } from '../../../lib/transport/open-network.ts';
 import type { LogFields, Logger } from '../../../lib/util/logger.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { LIMITS } from './network-fixture.ts';
 
-export const CLUSTER = newKeyPair();
-export const [ALICE, BOB, EVE] = [newKeyPair(), newKeyPair(), newKeyPair()];
+export const CLUSTER = generateKeyPair();
+export const [ALICE, BOB, EVE] = [generateKeyPair(), generateKeyPair(), generateKeyPair()];
 
 /** Alice may write, Bob read, and nobody knows Eve. */
-export const RING: Keyring = {
+export const KEYRING: Keyring = {
   cluster: CLUSTER,
-  others: [],
+  rotationPairs: [],
   clients: new Map([
     [ALICE.publicKey, { name: 'alice', role: 'write' }],
     [BOB.publicKey, { name: 'bob', role: 'read' }],
@@ -24,27 +24,27 @@ export const RING: Keyring = {
 };
 
 /** What was logged: the event, and its fields. */
-export type Told = (readonly [event: string, fields: LogFields])[];
+export type LoggedEvents = (readonly [event: string, fields: LogFields])[];
 
-export function listener(told: Told): Logger {
-  return { ...SILENT, warn: (event, fields = {}) => void told.push([event, fields]) };
+export function createRecordingLogger(logged: LoggedEvents): Logger {
+  return { ...SILENT, warn: (event, fields = {}) => void logged.push([event, fields]) };
 }
 
 /** Opens a node; it is closed after the test. */
-export async function openKeyed(
+export async function openWithKeys(
   t: ExecutionContext,
-  all: readonly Addresses[],
-  options: { id?: number; told?: Told; counts?: AccessCounts } & Partial<AccessOptions> = {},
-): Promise<Network & Keyed> {
-  const { id = 1, told = [], keyring = RING, plain = 'never' } = options;
+  nodes: readonly NodeEndpoints[],
+  options: { id?: number; logged?: LoggedEvents; counts?: AuthMetrics } & Partial<AuthOptions> = {},
+): Promise<Network & KeyringTarget> {
+  const { id = 1, logged = [], keyring = KEYRING, plain = 'never' } = options;
   const network = await openNetwork({
-    self: all.find((node) => node.id === id) as Addresses,
+    self: nodes.find((node) => node.id === id) as NodeEndpoints,
     limits: LIMITS,
-    logger: listener(told),
-    access: { keyring, plain, counts: options.counts ?? new AccessCounts() },
+    logger: createRecordingLogger(logged),
+    access: { keyring, plain, counts: options.counts ?? new AuthMetrics() },
   });
   t.teardown(() => network.close());
-  network.setPeers(all.filter((node) => node.id !== id));
+  network.setPeers(nodes.filter((node) => node.id !== id));
   return network;
 }
 
@@ -54,11 +54,11 @@ export function connect<S extends Socket & { connect(endpoint: string): void }>(
   Type: new (options: SocketOptions<S>) => S,
   endpoint: string,
   keys: KeyPair | null,
-  more: Partial<S> = {},
+  options: Partial<S> = {},
   serverKey = CLUSTER.publicKey,
 ): S {
   const socket = new Type({ context: new Context() } as unknown as SocketOptions<S>);
-  Object.assign(socket, { linger: 0, reconnectInterval: 20 }, more);
+  Object.assign(socket, { linger: 0, reconnectInterval: 20 }, options);
   if (keys) {
     const { publicKey: curvePublicKey, secretKey: curveSecretKey } = keys;
     Object.assign(socket, { curveServerKey: serverKey, curvePublicKey, curveSecretKey });
@@ -69,15 +69,15 @@ export function connect<S extends Socket & { connect(endpoint: string): void }>(
 }
 
 /** The same for a client that says `text` at once. */
-export function say(
+export function connectAndSend(
   t: ExecutionContext,
   endpoint: string,
   keys: KeyPair | null,
   text: string,
-  more: Partial<Dealer> = {},
+  options: Partial<Dealer> = {},
   serverKey = CLUSTER.publicKey,
 ): Dealer {
-  const dealer = connect(t, Dealer, endpoint, keys, more, serverKey);
+  const dealer = connect(t, Dealer, endpoint, keys, options, serverKey);
   void dealer.send(text);
   return dealer;
 }

@@ -3,14 +3,14 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
 import { Context, Dealer, Request, Router, Subscriber } from 'zeromq';
-import { newKeyPair } from '../../../lib/auth/curve.ts';
-import { AccessCounts } from '../../../lib/transport/auth-metrics.ts';
-import { Access } from '../../../lib/transport/authenticator.ts';
-import { warnOfPorts } from '../../../lib/transport/bind-retry.ts';
-import { Admission } from '../../../lib/transport/connection-gate.ts';
+import { generateKeyPair } from '../../../lib/auth/curve.ts';
+import { AuthMetrics } from '../../../lib/transport/auth-metrics.ts';
+import { Authenticator } from '../../../lib/transport/authenticator.ts';
+import { warnAboutEndpoints } from '../../../lib/transport/bind-retry.ts';
+import { ConnectionGate } from '../../../lib/transport/connection-gate.ts';
 import { listenAt } from '../../../lib/transport/listen.ts';
-import type { Addresses } from '../../../lib/transport/network.ts';
-import { clientPort } from '../../../lib/transport/sockets.ts';
+import type { NodeEndpoints } from '../../../lib/transport/network.ts';
+import { clientPortOptions } from '../../../lib/transport/sockets.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import {
@@ -18,67 +18,68 @@ import {
   BOB,
   CLUSTER,
   connect,
+  connectAndSend,
+  createRecordingLogger,
   EVE,
-  listener,
-  openKeyed,
-  RING,
-  say,
-  type Told,
+  KEYRING,
+  type LoggedEvents,
+  openWithKeys,
 } from './auth-fixture.ts';
-import { addresses, eventually, LIMITS, linked, reader, text } from './network-fixture.ts';
+import { addresses, eventually, LIMITS, reader, text, waitForLinks } from './network-fixture.ts';
 
 test('a node knows each client by its key, whatever that claims', async (t) => {
   const all = await addresses(1);
-  const [{ client }] = all as [Addresses];
-  const received = reader((await openKeyed(t, all)).fromClients);
-  say(t, client, ALICE, 'alice');
-  say(t, client, BOB, 'bob', { routingId: 'alice' });
-  say(t, client, BOB, 'bob again', { routingId: 'alice' });
-  say(t, client, CLUSTER, 'a node');
+  const [{ client }] = all as [NodeEndpoints];
+  const received = reader((await openWithKeys(t, all)).fromClients);
+  connectAndSend(t, client, ALICE, 'alice');
+  connectAndSend(t, client, BOB, 'bob', { routingId: 'alice' });
+  connectAndSend(t, client, BOB, 'bob again', { routingId: 'alice' });
+  connectAndSend(t, client, CLUSTER, 'a node');
   void connect(t, Request, client, BOB).send('bob by REQ');
   const heard = await received.take(5);
   t.deepEqual(
-    heard.map(({ client: { visitor }, frames }) => `${text(frames)}: ${visitor?.role}`).sort(),
+    heard.map(({ client: { principal }, frames }) => `${text(frames)}: ${principal?.role}`).sort(),
     ['a node: admin', 'alice: write', 'bob again: read', 'bob by REQ: read', 'bob: read'],
   );
 });
 
 test('what a client claims never overtakes the answer about its key', async (t) => {
   const all = await addresses(1);
-  const [{ client }] = all as [Addresses];
-  const received = reader((await openKeyed(t, all)).fromClients);
-  for (let i = 0; i < 60; i++) say(t, client, ALICE, `${i}`, { routingId: `claims ${i}` });
+  const [{ client }] = all as [NodeEndpoints];
+  const received = reader((await openWithKeys(t, all)).fromClients);
+  for (let i = 0; i < 60; i++)
+    connectAndSend(t, client, ALICE, `${i}`, { routingId: `claims ${i}` });
   const heard = await received.take(60);
-  t.deepEqual([...new Set(heard.map(({ client: { visitor } }) => visitor?.name))], ['alice']);
+  t.deepEqual([...new Set(heard.map(({ client: { principal } }) => principal?.name))], ['alice']);
 });
 
 test('strangers are refused at every port, told and counted', async (t) => {
   const all = await addresses(1);
-  const [{ client, events, peer }] = all as [Addresses];
-  const told: Told = [];
-  const counts = new AccessCounts();
-  const network = await openKeyed(t, all, { told, counts });
+  const [{ client, events, peer }] = all as [NodeEndpoints];
+  const logged: LoggedEvents = [];
+  const counts = new AuthMetrics();
+  const network = await openWithKeys(t, all, { logged, counts });
   const received = reader(network.fromClients);
   const mail = reader(network.fromPeers);
   for (const at of [client, peer]) {
-    say(t, at, EVE, 'unknown');
-    say(t, at, null, 'no key');
-    say(t, at, ALICE, 'another cluster', {}, EVE.publicKey);
+    connectAndSend(t, at, EVE, 'unknown');
+    connectAndSend(t, at, null, 'no key');
+    connectAndSend(t, at, ALICE, 'another cluster', {}, EVE.publicKey);
   }
-  say(t, peer, ALICE, 'a client where nodes meet');
+  connectAndSend(t, peer, ALICE, 'a client where nodes meet');
   for (const keys of [EVE, null]) connect(t, Subscriber, events, keys).subscribe('kv.');
   const refused = () =>
-    counts.numbers.raftmq_handshakes_refused_total
+    counts.metrics.raftmq_handshakes_refused_total
       .filter(([, times]) => times > 0)
       // one without a key may go before ZeroMQ says so
       .map(([labels]) => `${labels['port']} ${labels['reason']}`.replace('broken-off', 'no-key'));
   await eventually(() => new Set(refused()).size === 9, 'not all were refused');
-  say(t, client, ALICE, 'alice');
-  say(t, peer, CLUSTER, 'a node');
+  connectAndSend(t, client, ALICE, 'alice');
+  connectAndSend(t, peer, CLUSTER, 'a node');
   t.deepEqual(text((await received.next()).frames), ['alice']);
   t.deepEqual(text(await mail.next()), ['a node']);
-  t.false(network.wantsWithin('kv.'));
-  const unknown = told.map(([event, fields]) => [
+  t.false(network.hasSubscriberUnder('kv.'));
+  const unknown = logged.map(([event, fields]) => [
     event,
     fields['port'],
     fields['key'] ?? fields['client'],
@@ -91,18 +92,18 @@ test('strangers are refused at every port, told and counted', async (t) => {
 
 test('a crowd that is refused and dials again neither gets in nor holds up others', async (t) => {
   const all = await addresses(1);
-  const [{ client }] = all as [Addresses];
-  const counts = new AccessCounts();
-  const network = await openKeyed(t, all, { counts });
+  const [{ client }] = all as [NodeEndpoints];
+  const counts = new AuthMetrics();
+  const network = await openWithKeys(t, all, { counts });
   const crowd = 12;
   for (let i = 0; i < crowd; i++) {
     const other = i % 2 === 0 ? CLUSTER : EVE;
-    say(t, client, i % 3 === 0 ? null : EVE, 'let me in', {}, other.publicKey);
+    connectAndSend(t, client, i % 3 === 0 ? null : EVE, 'let me in', {}, other.publicKey);
   }
   const refused = () =>
-    counts.numbers.raftmq_handshakes_refused_total.reduce((sum, [, times]) => sum + times, 0);
+    counts.metrics.raftmq_handshakes_refused_total.reduce((sum, [, times]) => sum + times, 0);
   await eventually(() => refused() > 3 * crowd, 'they do not dial again');
-  const alice = say(t, client, ALICE, '0');
+  const alice = connectAndSend(t, client, ALICE, '0');
   const received = reader(network.fromClients);
   for (let i = 0; i < 100; i++) {
     const { client: asker, frames } = await received.next();
@@ -148,8 +149,8 @@ function ready(): Buffer {
 
 test('nothing of any old protocol reaches a node', async (t) => {
   const all = await addresses(1);
-  const [{ client, events, peer }] = all as [Addresses];
-  const network = await openKeyed(t, all);
+  const [{ client, events, peer }] = all as [NodeEndpoints];
+  const network = await openWithKeys(t, all);
   const [received, mail] = [reader(network.fromClients), reader(network.fromPeers)];
   const ended = [client, events, peer].flatMap((endpoint) =>
     Object.values(OLD_PROTOCOLS).map((bytes) => {
@@ -162,37 +163,50 @@ test('nothing of any old protocol reaches a node', async (t) => {
     }),
   );
   await Promise.all(ended);
-  say(t, client, ALICE, 'alice');
-  say(t, peer, CLUSTER, 'a node');
+  connectAndSend(t, client, ALICE, 'alice');
+  connectAndSend(t, peer, CLUSTER, 'a node');
   t.deepEqual(text((await received.next()).frames), ['alice']);
   t.deepEqual(text(await mail.next()), ['a node']);
-  t.false(network.wantsWithin('kv.'));
+  t.false(network.hasSubscriberUnder('kv.'));
 });
 
 test('without a handler that answers nobody comes in, and a slow one only makes them wait', async (t) => {
-  const access = new Access({ keyring: RING, plain: 'never', counts: new AccessCounts() }, SILENT);
+  const access = new Authenticator(
+    { keyring: KEYRING, plain: 'never', counts: new AuthMetrics() },
+    SILENT,
+  );
   const context = new Context();
-  const [node] = (await addresses(1)) as [Addresses];
-  const [port, close] = listenAt(Router, context, clientPort(LIMITS), node, 'client', access);
+  const [node] = (await addresses(1)) as [NodeEndpoints];
+  const [port, close] = listenAt(
+    Router,
+    context,
+    clientPortOptions(LIMITS),
+    node,
+    'client',
+    access,
+  );
   t.teardown(close);
-  say(t, port.lastEndpoint as string, ALICE, 'alice', { handshakeInterval: 100 });
+  connectAndSend(t, port.lastEndpoint as string, ALICE, 'alice', { handshakeInterval: 100 });
   port.receiveTimeout = 150;
   await t.throwsAsync(port.receive(), { code: 'EAGAIN' }, 'there is no handler');
-  const first = new Admission(context, null, SILENT, undefined, access);
+  const first = new ConnectionGate(context, null, SILENT, undefined, access);
   port.receiveTimeout = -1;
   t.is(String((await port.receive())[1]), 'alice', 'it is there later');
   await first.close();
-  say(t, port.lastEndpoint as string, BOB, 'bob');
+  connectAndSend(t, port.lastEndpoint as string, BOB, 'bob');
   port.receiveTimeout = 150;
   await t.throwsAsync(port.receive(), { code: 'EAGAIN' }, 'it has ended');
 });
 
 test('each question is answered once: of a key behind the barrier, of a stranger last', async (t) => {
-  const access = new Access({ keyring: RING, plain: 'never', counts: new AccessCounts() }, SILENT);
+  const access = new Authenticator(
+    { keyring: KEYRING, plain: 'never', counts: new AuthMetrics() },
+    SILENT,
+  );
   const context = new Context();
   const held: (() => void)[] = [];
-  const barrier = { passed: (task: () => void) => held.push(task), close: async () => {} };
-  const admission = new Admission(context, null, SILENT, undefined, access, barrier);
+  const barrier = { afterPass: (task: () => void) => held.push(task), close: async () => {} };
+  const admission = new ConnectionGate(context, null, SILENT, undefined, access, barrier);
   const asking = new Dealer({ context, linger: 0 });
   t.teardown(async () => {
     asking.close();
@@ -234,39 +248,39 @@ function bytesOf(key: string): Buffer {
 
 test('a key that is taken away opens nothing more, on old connections too', async (t) => {
   const all = await addresses(1);
-  const [{ client, events }] = all as [Addresses];
-  const network = await openKeyed(t, all);
+  const [{ client, events }] = all as [NodeEndpoints];
+  const network = await openWithKeys(t, all);
   const received = reader(network.fromClients);
-  const [alice, bob] = [say(t, client, ALICE, 'a'), say(t, client, BOB, 'b')];
+  const [alice, bob] = [connectAndSend(t, client, ALICE, 'a'), connectAndSend(t, client, BOB, 'b')];
   const feeds = [ALICE, BOB].map((keys) => connect(t, Subscriber, events, keys));
   for (const feed of feeds) feed.subscribe('kv.');
   // a SUB that nobody reads does not subscribe again
   const [hers, his] = feeds.map((feed) => feed.receive()) as [Promise<Buffer[]>, Promise<Buffer[]>];
   await received.take(2);
-  await eventually(() => network.wantsWithin('kv.'), 'nobody subscribed');
+  await eventually(() => network.hasSubscriberUnder('kv.'), 'nobody subscribed');
 
-  const clients = new Map([...RING.clients].filter(([key]) => key !== BOB.publicKey));
-  network.setKeys({ ...RING, clients });
+  const clients = new Map([...KEYRING.clients].filter(([key]) => key !== BOB.publicKey));
+  network.setKeyring({ ...KEYRING, clients });
   void bob.send('b');
-  t.like((await received.next()).client.visitor, { name: 'bob', role: null });
+  t.like((await received.next()).client.principal, { name: 'bob', role: null });
   void alice.send('a');
-  t.like((await received.next()).client.visitor, { name: 'alice', role: 'write' });
-  await eventually(() => !network.wantsWithin('kv.'), 'subscribers stayed');
-  await eventually(() => network.wantsWithin('kv.'), 'none came back');
+  t.like((await received.next()).client.principal, { name: 'alice', role: 'write' });
+  await eventually(() => !network.hasSubscriberUnder('kv.'), 'subscribers stayed');
+  await eventually(() => network.hasSubscriberUnder('kv.'), 'none came back');
   network.publish('kv.a', Buffer.from('1'));
   t.is(String((await hers)[1]), '1');
   t.is(await Promise.race([his, pause(50, 'nothing')]), 'nothing');
 
-  network.setKeys(RING);
+  network.setKeyring(KEYRING);
   void bob.send('b');
-  t.like((await received.next()).client.visitor, { name: 'bob', role: 'read' });
+  t.like((await received.next()).client.principal, { name: 'bob', role: 'read' });
 });
 
 test('a node without keys says so once if other machines can reach it', async (t) => {
-  const told: Told = [];
+  const told: LoggedEvents = [];
   const warn = (...hosts: readonly string[]) => {
     const places = hosts.map((host) => ({ endpoint: `tcp://${host}:7201`, setting: 'client' }));
-    return warnOfPorts(places, false, listener(told));
+    return warnAboutEndpoints(places, false, createRecordingLogger(told));
   };
   await warn('127.0.0.1', 'localhost', '[::1]');
   t.deepEqual(told, []);
@@ -275,19 +289,19 @@ test('a node without keys says so once if other machines can reach it', async (t
 });
 
 test('a ZeroMQ without CURVE is told at the start', (t) => {
-  const options = { keyring: RING, plain: 'never', counts: new AccessCounts() } as const;
-  t.throws(() => new Access(options, SILENT, false), {
+  const options = { keyring: KEYRING, plain: 'never', counts: new AuthMetrics() } as const;
+  t.throws(() => new Authenticator(options, SILENT, false), {
     instanceOf: ConfigError,
     message: /access\.keys.*without CURVE.*install/,
   });
 });
 
-const NEXT = newKeyPair();
+const NEXT = generateKeyPair();
 const [OLD, BOTH, SWITCHED, NEW] = [
-  RING,
-  { ...RING, others: [NEXT] },
-  { ...RING, cluster: NEXT, others: [CLUSTER] },
-  { ...RING, cluster: NEXT },
+  KEYRING,
+  { ...KEYRING, rotationPairs: [NEXT] },
+  { ...KEYRING, cluster: NEXT, rotationPairs: [CLUSTER] },
+  { ...KEYRING, cluster: NEXT },
 ];
 
 /** Nodes that stand beside each other while a cluster moves to keys, and to others. */
@@ -303,14 +317,16 @@ for (const [name, ...two] of [
 ] as const) {
   test(`nodes reach each other: ${name}`, async (t) => {
     const all = await addresses(2);
-    const [a, b] = await Promise.all(two.map((one, i) => openKeyed(t, all, { id: i + 1, ...one })));
+    const [a, b] = await Promise.all(
+      two.map((one, i) => openWithKeys(t, all, { id: i + 1, ...one })),
+    );
     if (!a || !b) return t.fail();
-    await Promise.all([linked(a), linked(b)]);
+    await Promise.all([waitForLinks(a), waitForLinks(b)]);
     const [atA, atB] = [reader(a.fromPeers), reader(b.fromPeers)];
     t.true(a.toPeer(2, [Buffer.from('to b')]));
     t.true(b.toPeer(1, [Buffer.from('to a')]));
     t.deepEqual([text(await atA.next()), text(await atB.next())], [['to a'], ['to b']]);
-    const beats = reader(b.beats);
+    const beats = reader(b.heartbeats);
     const beating = setInterval(() => a.publish('raft.heartbeat', Buffer.from('beat')), 20);
     t.teardown(() => clearInterval(beating));
     t.is(text(await beats.next())[1], 'beat');

@@ -3,7 +3,7 @@ import { Dealer, Request } from 'zeromq';
 import { encodeRequest } from '../../../lib/protocol/client/request.ts';
 import type { ClientMessage } from '../../../lib/transport/network.ts';
 import { type Logger, SILENT } from '../../../lib/util/logger.ts';
-import { addresses, eventually, open, reader, text, within } from './network-fixture.ts';
+import { addresses, eventually, open, reader, text, withTimeout } from './network-fixture.ts';
 import { shakeHands } from './zmtp.ts';
 
 async function node(t: ExecutionContext, logger?: Logger) {
@@ -20,7 +20,7 @@ function dealer(t: ExecutionContext, endpoint: string): Dealer {
 }
 
 async function answer(socket: Dealer | Request): Promise<string[]> {
-  return text(await within(socket.receive(), 'no reply'));
+  return text(await withTimeout(socket.receive(), 'no reply'));
 }
 
 test('all frames of one message are one, and so are the replies to it', async (t) => {

@@ -7,7 +7,15 @@ import { type ToolSources, toolRoutes } from '../../../lib/server/http/routes.ts
 import { openHttp } from '../../../lib/server/http/server.ts';
 import { TransportError } from '../../../lib/util/errors.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
-import { addresses, eventually, open, openAll, reader, text, within } from './network-fixture.ts';
+import {
+  addresses,
+  eventually,
+  open,
+  openAll,
+  reader,
+  text,
+  withTimeout,
+} from './network-fixture.ts';
 import { shakeHands } from './zmtp.ts';
 
 const BODY = Buffer.from('body');
@@ -16,27 +24,27 @@ test('an event reaches who subscribed to a prefix of its topic', async (t) => {
   const all = await addresses(1);
   const node = await open(t, all);
   const subscriber = subscribed(t, all[0]?.events ?? '', 'kv.orders/');
-  await eventually(() => node.wants('kv.orders/1'), 'the subscription did not arrive');
+  await eventually(() => node.hasSubscriber('kv.orders/1'), 'the subscription did not arrive');
   node.publish('kv.other', BODY);
   node.publish('kv.orders/é', BODY);
-  t.deepEqual(text(await within(subscriber.receive(), 'no event')), ['kv.orders/é', 'body']);
+  t.deepEqual(text(await withTimeout(subscriber.receive(), 'no event')), ['kv.orders/é', 'body']);
 });
 
 test('nothing is wanted while nobody is there to want it, but beats', async (t) => {
   const all = await addresses(1);
   const node = await open(t, all);
-  t.false(node.wants('kv.a'));
+  t.false(node.hasSubscriber('kv.a'));
   const [one, two] = [0, 1].map(() => subscribed(t, all[0]?.events ?? '', 'kv.'));
-  await eventually(() => node.wants('kv.a'), 'the subscription did not arrive');
-  t.false(node.wants('raft.role'));
+  await eventually(() => node.hasSubscriber('kv.a'), 'the subscription did not arrive');
+  t.false(node.hasSubscriber('raft.role'));
   one?.subscribe('raft.');
-  await eventually(() => node.wants('raft.role'), 'the subscription did not arrive');
+  await eventually(() => node.hasSubscriber('raft.role'), 'the subscription did not arrive');
   one?.close();
-  await eventually(() => !node.wants('raft.role'), 'who left is still there');
-  t.true(node.wants('kv.a'), 'the other is still there');
+  await eventually(() => !node.hasSubscriber('raft.role'), 'who left is still there');
+  t.true(node.hasSubscriber('kv.a'), 'the other is still there');
   two?.unsubscribe('kv.');
-  await eventually(() => !node.wants('kv.a'), 'the cancelled subscription is still there');
-  t.true(node.wants('raft.heartbeat'));
+  await eventually(() => !node.hasSubscriber('kv.a'), 'the cancelled subscription is still there');
+  t.true(node.hasSubscriber('raft.heartbeat'));
 });
 
 test('a subscriber that reads nothing loses events; nobody waits for it', async (t) => {
@@ -46,7 +54,10 @@ test('a subscriber that reads nothing loses events; nobody waits for it', async 
   stuck.pause();
   stuck.write(Buffer.from([0, 4, 1, ...Buffer.from('kv.')]));
   const reading = subscribed(t, all[0]?.events ?? '', 'kv.', 'end');
-  await eventually(() => node.wants('kv.a') && node.wants('end'), 'no subscriptions');
+  await eventually(
+    () => node.hasSubscriber('kv.a') && node.hasSubscriber('end'),
+    'no subscriptions',
+  );
   const large = Buffer.alloc(4 << 10);
   let read = 0;
   let last = '';
@@ -64,7 +75,7 @@ test('a subscriber that reads nothing loses events; nobody waits for it', async 
     if (i % 50 === 49) await eventually(() => read > i - 500, 'the other waits');
   }
   node.publish('end', BODY);
-  await within(done, 'the other waits');
+  await withTimeout(done, 'the other waits');
   t.is(read, count, 'who keeps up loses nothing');
 });
 
@@ -78,14 +89,14 @@ test('subscriptions that no topic could match, and messages from below, are igno
   await strange.send(['a message', 'of two frames']);
   await strange.send(Buffer.concat([Buffer.from([1]), Buffer.alloc(2000, 'x')]));
   await strange.send('\x01done');
-  await eventually(() => node.wants('done'), 'the last one did not arrive');
-  t.false(node.wants('kv.a'));
-  t.false(node.wants('x'.repeat(2000)));
+  await eventually(() => node.hasSubscriber('done'), 'the last one did not arrive');
+  t.false(node.hasSubscriber('kv.a'));
+  t.false(node.hasSubscriber('x'.repeat(2000)));
 });
 
 test('beats of all peers arrive, and only beats', async (t) => {
   const [one, two, three] = await openAll(t, await addresses(3));
-  const beats = reader((one as NonNullable<typeof one>).beats);
+  const beats = reader((one as NonNullable<typeof one>).heartbeats);
   const heard = new Set<string>();
   // a subscription is on its way for a while, and nobody tells when it has arrived
   const timer = setInterval(() => {

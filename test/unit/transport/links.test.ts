@@ -1,22 +1,22 @@
 import type { Socket } from 'node:net';
 import test from 'ava';
 import { Dealer } from 'zeromq';
-import type { Addresses, Link, Network } from '../../../lib/transport/network.ts';
-import { Pushed } from '../../../lib/transport/receive.ts';
+import type { LinkEvent, Network, NodeEndpoints } from '../../../lib/transport/network.ts';
+import { AsyncQueue } from '../../../lib/transport/receive.ts';
 import {
   addresses,
   down,
   eventually,
-  linked,
   open,
   openAll,
   reader,
   text,
   up,
-  within,
+  waitForLinks,
+  withTimeout,
 } from './network-fixture.ts';
 import { PeerProcess } from './peer-processes.ts';
-import { dial, frame, GREETING, impostor, ready, shakeHands } from './zmtp.ts';
+import { dial, frame, GREETING, ready, shakeHands, startFakePeer } from './zmtp.ts';
 
 test('links tell when a peer comes and when it goes', async (t) => {
   const all = await addresses(3);
@@ -36,7 +36,7 @@ test('links tell when a peer comes and when it goes', async (t) => {
 
 test('peers come and go: whoever is new is dialled, whoever is left out is not any more', async (t) => {
   const all = await addresses(3);
-  const [, second, third] = all as [Addresses, Addresses, Addresses];
+  const [, second, third] = all as [NodeEndpoints, NodeEndpoints, NodeEndpoints];
   const one = await open(t, all.slice(0, 1));
   const [two, three] = await Promise.all([open(t, all, 2), open(t, all, 3)]);
   const links = reader(one.links);
@@ -62,10 +62,10 @@ test('peers come and go: whoever is new is dialled, whoever is left out is not a
 
 test('a link to a peer that stays is left alone, and an endpoint that is none is told and left out', async (t) => {
   const all = await addresses(2);
-  const [, second] = all as [Addresses, Addresses];
+  const [, second] = all as [NodeEndpoints, NodeEndpoints];
   const one = await open(t, all);
   await open(t, all, 2);
-  await linked(one);
+  await waitForLinks(one);
   const problems = one.setPeers([{ ...second }, { ...second, id: 7, peer: 'tcp://*:1' }]);
   t.is(problems.length, 1);
   t.regex(problems[0] ?? '', /^peer of node 7: found "tcp:\/\/\*:1", but nobody can connect/);
@@ -96,7 +96,7 @@ test.serial(
 );
 
 test('N10: of beats that nobody reads the newest are kept', async (t) => {
-  const pushed = new Pushed<number>(64);
+  const pushed = new AsyncQueue<number>(64);
   const beats = Array.from({ length: 500 }, (_, i) => i + 1);
   for (const beat of beats) pushed.push(beat);
   pushed.end();
@@ -106,11 +106,11 @@ test('N10: of beats that nobody reads the newest are kept', async (t) => {
 });
 
 test('a reader that waits is told of the end, or why there is one', async (t) => {
-  const ends = new Pushed<Link>();
+  const ends = new AsyncQueue<LinkEvent>();
   const ended = reader(ends).next();
   ends.end();
   await t.throwsAsync(ended, { message: 'it has ended' });
-  const fails = new Pushed<Link>();
+  const fails = new AsyncQueue<LinkEvent>();
   const failed = reader(fails).next();
   fails.end(new Error('no more sockets'));
   await t.throwsAsync(failed, { message: 'no more sockets' });
@@ -122,14 +122,14 @@ const comesUpAfter = test.macro({
     const all = await addresses(2);
     const [mail, events] = [all[1]?.peer ?? '', all[1]?.events ?? ''];
     const impostors = await Promise.all([
-      impostor(t, mail, (socket) => socket.write(says)),
-      impostor(t, events, (socket) => socket.write(says)),
+      startFakePeer(t, mail, (socket) => socket.write(says)),
+      startFakePeer(t, events, (socket) => socket.write(says)),
     ]);
     const one = await open(t, all);
-    await Promise.all(impostors.map(({ met }) => met));
-    await Promise.all(impostors.map(({ leave }) => leave()));
+    await Promise.all(impostors.map(({ connected }) => connected));
+    await Promise.all(impostors.map(({ shutDown }) => shutDown()));
     const two = await open(t, all, 2);
-    await linked(one);
+    await waitForLinks(one);
     await hearsOnce(t, one, two);
   },
   title: (name) => `a link comes up although ${name} answered first`,
@@ -146,7 +146,7 @@ async function hearsOnce(
   const mail = await reader(two.fromPeers).take(numbers.length);
   t.deepEqual(mail.flatMap(text), numbers);
 
-  const beats = reader(one.beats);
+  const beats = reader(one.heartbeats);
   const first = beats.next();
   // a subscription is on its way for a while, and nobody tells when it has arrived
   const timer = setInterval(() => two.publish('raft.heartbeat', Buffer.from('early')), 5);
@@ -169,13 +169,13 @@ test('a web server', comesUpAfter, Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n
 test('a link comes up although what answers there neither speaks nor hangs up', async (t) => {
   const all = await addresses(2);
   const one = await open(t, all);
-  const { met, close } = await impostor(t, all[1]?.peer ?? '', (socket) =>
+  const { connected, close } = await startFakePeer(t, all[1]?.peer ?? '', (socket) =>
     socket.write('HTTP/1.1 200 OK\r\n\r\n'),
   );
-  await met;
+  await connected;
   close();
   await open(t, all, 2);
-  await linked(one);
+  await waitForLinks(one);
   t.true(one.toPeer(2, [Buffer.from('to the node')]));
 });
 
@@ -263,7 +263,7 @@ test('N11: a peer that was killed finds nothing of old when it returns', async (
   const before = await PeerProcess.start(t, all, 2);
   t.true((await links.next()).up);
   t.true(one.toPeer(2, [Buffer.from('before')]));
-  await eventually(() => before.got.length === 1, 'mail did not arrive');
+  await eventually(() => before.received.length === 1, 'mail did not arrive');
   before.stop();
   await fill(one, 2);
   await before.kill();
@@ -272,8 +272,8 @@ test('N11: a peer that was killed finds nothing of old when it returns', async (
   const after = await PeerProcess.start(t, all, 2);
   t.true((await links.next()).up);
   t.true(one.toPeer(2, [Buffer.from('after')]));
-  await eventually(() => after.got.length > 0, 'mail did not arrive');
-  t.deepEqual(after.got, ['after']);
+  await eventually(() => after.received.length > 0, 'mail did not arrive');
+  t.deepEqual(after.received, ['after']);
 });
 
 test('N09 N10: a peer that reads nothing, or is stopped, is refused mail and holds up no other', async (t) => {
@@ -282,7 +282,7 @@ test('N09 N10: a peer that reads nothing, or is stopped, is refused mail and hol
   await PeerProcess.start(t, all, 2, 'ignores');
   const stopped = await PeerProcess.start(t, all, 3);
   const well = await open(t, all, 4);
-  await linked(one, 3);
+  await waitForLinks(one, 3);
   stopped.stop();
   await Promise.all([fill(one, 2), fill(one, 3)]);
   const mail = reader(well.fromPeers);
@@ -292,7 +292,7 @@ test('N09 N10: a peer that reads nothing, or is stopped, is refused mail and hol
     t.deepEqual(text(await mail.next()), [`${i}`]);
   }
   stopped.resume();
-  await eventually(() => stopped.got.length > 0, 'it did not go on');
+  await eventually(() => stopped.received.length > 0, 'it did not go on');
 });
 
 test('N03: a frame beyond the limit ends its connection; the node and everybody else go on', async (t) => {
@@ -306,7 +306,7 @@ test('N03: a frame beyond the limit ends its connection; the node and everybody 
   t.deepEqual(text(await mail.next()), ['first']);
   const disconnected = new Promise((resolve) => stranger.events.on('disconnect', resolve));
   await stranger.send([Buffer.from('header'), Buffer.alloc((1 << 20) + 1)]);
-  await within(disconnected, 'the connection is still there');
+  await withTimeout(disconnected, 'the connection is still there');
   await stranger.send('again');
   t.true(one?.toPeer(2, [Buffer.from('others')]));
   const next = (await mail.take(2)).flatMap(text).sort();

@@ -1,11 +1,11 @@
 /** Opens two nodes that talk, closes them, and leaves nothing that keeps the process alive. */
 
-import type { Addresses } from '../../../lib/transport/network.ts';
+import type { NodeEndpoints } from '../../../lib/transport/network.ts';
 import { openNetwork } from '../../../lib/transport/open-network.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { LIMITS } from './network-fixture.ts';
 
-const all: readonly Addresses[] = JSON.parse(process.argv[2] ?? '[]');
+const all: readonly NodeEndpoints[] = JSON.parse(process.argv[2] ?? '[]');
 const networks = await Promise.all(
   all.map((self) => openNetwork({ self, limits: LIMITS, logger: SILENT })),
 );

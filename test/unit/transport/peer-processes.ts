@@ -2,36 +2,36 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import type { ExecutionContext } from 'ava';
-import type { Addresses } from '../../../lib/transport/network.ts';
-import { within } from './network-fixture.ts';
+import type { NodeEndpoints } from '../../../lib/transport/network.ts';
+import { withTimeout } from './network-fixture.ts';
 
 const PROGRAM = fileURLToPath(new URL('peer-process.js', import.meta.url));
 
 /** A peer in a process of its own, killed after the test. */
 export class PeerProcess {
   /** First frames of the messages that it got. */
-  readonly got: string[] = [];
+  readonly received: string[] = [];
   readonly #child: ChildProcess;
 
   private constructor(child: ChildProcess) {
     this.#child = child;
     child.on('message', (message) => {
-      if (message !== 'open') this.got.push(String(message));
+      if (message !== 'open') this.received.push(String(message));
     });
   }
 
   /** Starts node `id` of `all`; resolves when its sockets are open. */
   static async start(
     t: ExecutionContext,
-    all: readonly Addresses[],
+    nodes: readonly NodeEndpoints[],
     id: number,
     reads: 'reads' | 'ignores' = 'reads',
   ): Promise<PeerProcess> {
-    const child = fork(PROGRAM, [`${id}`, reads, JSON.stringify(all)]);
+    const child = fork(PROGRAM, [`${id}`, reads, JSON.stringify(nodes)]);
     t.teardown(() => child.kill('SIGKILL'));
     const peer = new PeerProcess(child);
     const exit = once(child, 'exit').then(([code]) => Promise.reject(new Error(`exit ${code}`)));
-    await within(Promise.race([once(child, 'message'), exit]), 'it did not open its sockets');
+    await withTimeout(Promise.race([once(child, 'message'), exit]), 'it did not open its sockets');
     return peer;
   }
 

@@ -5,32 +5,38 @@ import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import fc from 'fast-check';
 import { Context, Dealer, Router, XPublisher } from 'zeromq';
-import { Admission } from '../../../lib/transport/connection-gate.ts';
+import { ConnectionGate } from '../../../lib/transport/connection-gate.ts';
 import { listenAt } from '../../../lib/transport/listen.ts';
-import type { Addresses } from '../../../lib/transport/network.ts';
+import type { NodeEndpoints } from '../../../lib/transport/network.ts';
 import { openNetwork } from '../../../lib/transport/open-network.ts';
 import { PORTS } from '../../../lib/transport/ports.ts';
-import { messages } from '../../../lib/transport/receive.ts';
+import { receiveMessages } from '../../../lib/transport/receive.ts';
 import {
-  beatFeed,
-  clientPort,
-  EVENT_PORT,
-  peerLink,
-  peerPort,
+  clientPortOptions,
+  createHeartbeatSocket,
+  createPeerSocket,
+  EVENT_PORT_OPTIONS,
+  peerPortOptions,
 } from '../../../lib/transport/sockets.ts';
 import { PREFIXES_MAX, Subscriptions } from '../../../lib/transport/subscriptions.ts';
 import { TransportError } from '../../../lib/util/errors.ts';
 import { type LogFields, SILENT } from '../../../lib/util/logger.ts';
-import { addresses, LIMITS, open, openAll, reader, within } from './network-fixture.ts';
+import { addresses, LIMITS, open, openAll, reader, withTimeout } from './network-fixture.ts';
 
 test('every socket of a node limits frames, and none sends heartbeats of ZeroMQ, which can end the process', async (t) => {
   const context = new Context({ blocky: false });
-  const to = { context, ipv6: false, way: null };
-  const [node] = (await addresses(1)) as [Addresses];
-  const [mail] = listenAt(Router, context, peerPort(LIMITS), node, 'peer', null);
-  const [asked] = listenAt(Router, context, clientPort(LIMITS), node, 'client', null);
-  const [events] = listenAt(XPublisher, context, EVENT_PORT, node, 'events', null);
-  const sockets = { mail, asked, events, link: peerLink(to, LIMITS), feed: beatFeed(to) };
+  const to = { context, ipv6: false, credentials: null };
+  const [node] = (await addresses(1)) as [NodeEndpoints];
+  const [mail] = listenAt(Router, context, peerPortOptions(LIMITS), node, 'peer', null);
+  const [asked] = listenAt(Router, context, clientPortOptions(LIMITS), node, 'client', null);
+  const [events] = listenAt(XPublisher, context, EVENT_PORT_OPTIONS, node, 'events', null);
+  const sockets = {
+    mail,
+    asked,
+    events,
+    link: createPeerSocket(to, LIMITS),
+    feed: createHeartbeatSocket(to),
+  };
   t.teardown(() => {
     for (const socket of Object.values(sockets)) socket.close();
   });
@@ -52,14 +58,14 @@ test('the end of a socket that is closed while it waits is no error, whatever it
       },
     };
     const read: number[] = [];
-    for await (const message of messages(socket, (one) => one)) read.push(message);
+    for await (const message of receiveMessages(socket, (one) => one)) read.push(message);
     t.deepEqual(read, []);
   }
 });
 
 test('an error of a socket that is open is thrown', async (t) => {
   const socket = { closed: false, receive: () => Promise.reject(new Error('EFAULT')) };
-  const next = messages(socket, (one) => one)
+  const next = receiveMessages(socket, (one) => one)
     [Symbol.asyncIterator]()
     .next();
   await t.throwsAsync(next, { message: 'EFAULT' });
@@ -70,7 +76,7 @@ test('clients are turned away while few open files are left, and come in by them
   const told: LogFields[] = [];
   const logger = { ...SILENT, warn: (_: string, fields: LogFields = {}) => void told.push(fields) };
   let open = 80;
-  const admission = new Admission(context, 100, logger, () => open);
+  const admission = new ConnectionGate(context, 100, logger, () => open);
   const port = new Router({ context, linger: 0, zapDomain: 'client' });
   await port.bind('tcp://127.0.0.1:*');
   const client = new Dealer({ linger: 0, reconnectInterval: 10 });
@@ -99,7 +105,7 @@ function cancel(prefix: string | Uint8Array): Buffer {
 
 function table(...messages: readonly Buffer[]): Subscriptions {
   const subscriptions = new Subscriptions();
-  for (const message of messages) subscriptions.take(message);
+  for (const message of messages) subscriptions.handleMessage(message);
   return subscriptions;
 }
 
@@ -111,16 +117,16 @@ test('an answer is that of a look at every prefix', (t) => {
       const subscriptions = new Subscriptions();
       const prefixes = new Set<string>();
       for (const { prefix, subscribes } of events) {
-        subscriptions.take(subscribes ? subscribe(prefix) : cancel(prefix));
+        subscriptions.handleMessage(subscribes ? subscribe(prefix) : cancel(prefix));
         if (subscribes) prefixes.add(prefix);
         else prefixes.delete(prefix);
       }
       for (const topic of topics) {
         const wanted = [...prefixes].some((prefix) => topic.startsWith(prefix));
-        t.is(subscriptions.wants(topic), wanted, `${topic} of ${[...prefixes]}`);
+        t.is(subscriptions.hasSubscriber(topic), wanted, `${topic} of ${[...prefixes]}`);
         const start = topic.replaceAll('é', '');
         const meets = (one: string): boolean => one.startsWith(start) || start.startsWith(one);
-        t.is(subscriptions.wantsWithin(start), [...prefixes].some(meets));
+        t.is(subscriptions.hasSubscriberUnder(start), [...prefixes].some(meets));
       }
     }),
   );
@@ -129,35 +135,35 @@ test('an answer is that of a look at every prefix', (t) => {
 test('with too many prefixes everything is wanted, until there are fewer', (t) => {
   const many = Array.from({ length: PREFIXES_MAX }, (_, i) => `kv.${i}/`);
   const subscriptions = table(...many.map(subscribe));
-  t.false(subscriptions.wants('raft.role'));
-  subscriptions.take(subscribe('kv.one-more'));
-  t.true(subscriptions.wants('raft.role'));
-  subscriptions.take(cancel('kv.one-more'));
-  t.false(subscriptions.wants('raft.role'));
-  t.true(subscriptions.wants('kv.9999/x'));
+  t.false(subscriptions.hasSubscriber('raft.role'));
+  subscriptions.handleMessage(subscribe('kv.one-more'));
+  t.true(subscriptions.hasSubscriber('raft.role'));
+  subscriptions.handleMessage(cancel('kv.one-more'));
+  t.false(subscriptions.hasSubscriber('raft.role'));
+  t.true(subscriptions.hasSubscriber('kv.9999/x'));
 });
 
 test('the prefixes that begin with something are told as text, the same until one comes or goes', (t) => {
   const [first = 0] = Buffer.from('é');
   const within = Buffer.concat([Buffer.from('mark.'), Buffer.from([first])]);
   const subscriptions = table(...['mark.é', 'kv.', 'mark.', 'mark', 'mark.a'].map(subscribe));
-  subscriptions.take(subscribe(within));
+  subscriptions.handleMessage(subscribe(within));
   const told = subscriptions.startingWith('mark.');
   t.deepEqual([...told], ['mark.', 'mark.a', 'mark.é']);
   t.is(subscriptions.startingWith('mark.'), told);
-  subscriptions.take(cancel('mark.a'));
+  subscriptions.handleMessage(cancel('mark.a'));
   t.deepEqual([...subscriptions.startingWith('mark.')], ['mark.', 'mark.é']);
 });
 
-async function alone(self: Addresses, peers: readonly Addresses[] = []) {
-  const network = await openNetwork({ self, limits: LIMITS, logger: SILENT, patienceMs: 0 });
+async function alone(self: NodeEndpoints, peers: readonly NodeEndpoints[] = []) {
+  const network = await openNetwork({ self, limits: LIMITS, logger: SILENT, bindTimeoutMs: 0 });
   network.setPeers(peers);
   return network;
 }
 
 for (const port of PORTS) {
   test(`a ${port} port that is in use is an error that says so, and leaves nothing open`, async (t) => {
-    const [holder, self] = (await addresses(2)) as [Addresses, Addresses];
+    const [holder, self] = (await addresses(2)) as [NodeEndpoints, NodeEndpoints];
     await open(t, [holder]);
     const error = await t.throwsAsync(alone({ ...self, [port]: holder[port] }), {
       instanceOf: TransportError,
@@ -174,7 +180,7 @@ for (const port of PORTS) {
 
 const isRefused = test.macro({
   async exec(t, endpoint: string, says: RegExp) {
-    const [self, peer] = (await addresses(2)) as [Addresses, Addresses];
+    const [self, peer] = (await addresses(2)) as [NodeEndpoints, NodeEndpoints];
     for (const port of PORTS) {
       const error = await t.throwsAsync(alone({ ...self, [port]: endpoint }), {
         instanceOf: TransportError,
@@ -201,7 +207,7 @@ test(isRefused, 'udp://127.0.0.1:7101', /tcp:\/\/HOST:PORT/);
     const connection = connect((server.address() as AddressInfo).port, '127.0.0.1');
     await once(connection, 'connect');
     t.teardown(() => server.close());
-    const [node] = (await addresses(1)) as [Addresses];
+    const [node] = (await addresses(1)) as [NodeEndpoints];
     const self = { ...node, events: `tcp://127.0.0.1:${connection.localPort}` };
     const error = await t.throwsAsync(alone(self), { instanceOf: TransportError });
     t.regex(error.message, /events of node 1.*nobody listens there, but a connection.*ports below/);
@@ -234,25 +240,25 @@ test('closing ends whoever reads, frees the ports, and may be done again', async
   const all = await addresses(2);
   const [one, two] = await openAll(t, all);
   if (!one || !two) return t.fail();
-  const reads = [one.fromPeers, one.fromClients, one.beats, one.links].map(async (source) => {
+  const reads = [one.fromPeers, one.fromClients, one.heartbeats, one.links].map(async (source) => {
     const read: unknown[] = [];
     for await (const value of source) read.push(value);
     return read;
   });
   await Promise.all([one.close(), one.close()]);
-  t.deepEqual(await within(Promise.all(reads), 'somebody still reads'), [[], [], [], []]);
+  t.deepEqual(await withTimeout(Promise.all(reads), 'somebody still reads'), [[], [], [], []]);
   await one.close();
   t.false(one.toPeer(2, [Buffer.from('x')]));
   one.toClient({ route: Buffer.from('x'), envelope: [] }, [Buffer.from('x')]);
   one.publish('raft.role', Buffer.from('x'));
-  for (let i = 0; i < 100; i++) await (await alone(all[0] as Addresses, all.slice(1))).close();
+  for (let i = 0; i < 100; i++) await (await alone(all[0] as NodeEndpoints, all.slice(1))).close();
 });
 
 test('a process ends by itself once its network is closed', async (t) => {
   const program = fileURLToPath(new URL('open-and-close.js', import.meta.url));
   const child = fork(program, [JSON.stringify(await addresses(2))], { stdio: 'inherit' });
   t.teardown(() => child.kill('SIGKILL'));
-  const [code, signal] = await within(once(child, 'exit'), 'the process does not end');
+  const [code, signal] = await withTimeout(once(child, 'exit'), 'the process does not end');
   t.is(signal, null);
   t.is(code, 0);
 });

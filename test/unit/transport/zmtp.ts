@@ -52,46 +52,46 @@ export async function shakeHands(
   const socket = await dial(t, endpoint);
   socket.write(Buffer.concat([GREETING, ready(socketType)]));
   // a node that is sent more before it has said READY hangs up
-  let heard = '';
-  while (!heard.includes('READY')) heard += String((await once(socket, 'data'))[0]);
+  let received = '';
+  while (!received.includes('READY')) received += String((await once(socket, 'data'))[0]);
   socket.pause();
   return socket;
 }
 
 /** Something else that listens where a node should. */
-export type Impostor = {
+export type FakePeer = {
   /** Resolves when somebody has connected. */
-  readonly met: Promise<unknown>;
+  readonly connected: Promise<unknown>;
   readonly sockets: ReadonlySet<Socket>;
   /** Leaves the port to whoever comes next, and keeps its connections. */
   close(): void;
   /** Leaves the port, and hangs up. */
-  leave(): Promise<void>;
+  shutDown(): Promise<void>;
 };
 
-export async function impostor(
+export async function startFakePeer(
   t: ExecutionContext,
   endpoint: string,
-  says: (socket: Socket) => void,
-): Promise<Impostor> {
+  onConnection: (socket: Socket) => void,
+): Promise<FakePeer> {
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {
     sockets.add(socket);
     socket.on('error', () => {});
     socket.resume();
-    says(socket);
+    onConnection(socket);
   });
-  const hangUp = (): void => {
+  const destroySockets = (): void => {
     for (const socket of sockets) socket.destroy();
   };
-  t.teardown(hangUp);
+  t.teardown(destroySockets);
   t.teardown(() => server.close());
   const { hostname, port } = new URL(endpoint.replace('tcp:', 'http:'));
   server.listen(Number(port), hostname);
   await once(server, 'listening');
-  const leave = async (): Promise<void> => {
-    hangUp();
+  const shutDown = async (): Promise<void> => {
+    destroySockets();
     await once(server.close(), 'close');
   };
-  return { met: once(server, 'connection'), sockets, close: () => server.close(), leave };
+  return { connected: once(server, 'connection'), sockets, close: () => server.close(), shutDown };
 }

@@ -1,8 +1,12 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
-import { isAdmitted, newTicket, ticketTaker } from '../../../lib/auth/dashboard-token.ts';
-import { makeClusterKeys } from '../../../lib/auth/edit-keys.ts';
+import {
+  createTicket,
+  createTicketRedeemer,
+  isSessionValid,
+} from '../../../lib/auth/dashboard-token.ts';
+import { createClusterKeys } from '../../../lib/auth/edit-keys.ts';
 import { readKeyFile } from '../../../lib/auth/key-file.ts';
 import { readKeyring } from '../../../lib/auth/keyring.ts';
 import { meantBy, parseLine } from '../../../lib/cli/request-parser.ts';
@@ -63,17 +67,17 @@ test('readKeyring throws a ConfigError when a file is in place of a directory', 
   t.throws(() => readKeyring(directory), { instanceOf: ConfigError, message: /keys is not a dir/ });
   rmSync(directory);
   mkdirSync(directory, { mode: 0o700 });
-  makeClusterKeys(directory, 'cluster');
+  createClusterKeys(directory, 'cluster');
   writeFileSync(join(directory, 'clients'), '');
   t.throws(() => readKeyring(directory), { instanceOf: ConfigError, message: /clients is not a/ });
 });
 
 test('a dashboard token is rejected when text follows its signature', (t) => {
   const secret = Buffer.alloc(32);
-  const redeem = ticketTaker(secret, 1);
-  const ticket = newTicket(secret, 1, null);
+  const redeem = createTicketRedeemer(secret, 1);
+  const ticket = createTicket(secret, 1, null);
   t.is(redeem(`${ticket}.x`, null), null);
   const session = redeem(ticket, null) ?? '';
-  t.true(isAdmitted(secret, session, null));
-  t.false(isAdmitted(secret, `${session}.x`, null));
+  t.true(isSessionValid(secret, session, null));
+  t.false(isSessionValid(secret, `${session}.x`, null));
 });

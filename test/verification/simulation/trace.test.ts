@@ -1,5 +1,5 @@
 import test from 'ava';
-import { encodeMail } from '../../../lib/protocol/peer/envelope.ts';
+import { encodeRaftMessage } from '../../../lib/protocol/peer/envelope.ts';
 import type { Turn } from '../../../lib/raft/input.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import type { Envelope } from '../../../lib/raft/message.ts';
@@ -40,7 +40,7 @@ const REPLY: Envelope = {
 };
 
 function framesOf(envelope: Envelope): readonly Uint8Array[] {
-  return encodeMail(envelope, { cluster: CLUSTER, node: envelope.from, incarnation: 1 });
+  return encodeRaftMessage(envelope, { cluster: CLUSTER, node: envelope.from, incarnation: 1 });
 }
 
 const SAYS = 'n1 → n3  AppendEntries term=5 prev=11/4 commit=11 entries=12..13/5';

@@ -1,7 +1,7 @@
 import type { Change, Entries } from '../../../../lib/client/client.ts';
 import { prefixClaims } from '../../../../lib/client/watch/revision-range.ts';
 import type { Answer, Ask } from '../../../../lib/client/watch/watch-state.ts';
-import { batchTopic, markTopic } from '../../../../lib/protocol/events.ts';
+import { batchTopic, progressTopic } from '../../../../lib/protocol/events.ts';
 import { Marks } from '../../../../lib/server/events/watch-progress.ts';
 
 /** An event as it is published. */
@@ -28,7 +28,7 @@ class ModelNode {
   }
 
   subscribe(prefixes: readonly string[]): void {
-    this.#marked = prefixes.map(markTopic);
+    this.#marked = prefixes.map(progressTopic);
     this.#batched = prefixes.map(batchTopic);
   }
 
@@ -59,7 +59,7 @@ class ModelNode {
   marks(): readonly Event[] {
     this.#marks.watch(this.#marked, this.#batched);
     this.#marks.skipTo(this.rev);
-    return this.#marks.due().map(({ prefix, ...fields }) => told(markTopic(prefix), fields));
+    return this.#marks.due().map(({ prefix, ...fields }) => told(progressTopic(prefix), fields));
   }
 }
 

@@ -1,11 +1,11 @@
 import { concatMap, map, NEVER, of } from 'rxjs';
 import type { WaitOptions } from '../../../../lib/client/client.ts';
 import type { Claim } from '../../../../lib/client/watch/revision-range.ts';
-import { refuse } from '../../../../lib/protocol/client/request.ts';
+import { errorReply } from '../../../../lib/protocol/client/request.ts';
 import type { Envelope } from '../../../../lib/raft/message.ts';
 import type { Pending } from '../../../../lib/server/requests/pending.ts';
 import { withOther } from '../../../../lib/sim/env/instrumented.ts';
-import type { Visitor } from '../../../../lib/transport/authenticator.ts';
+import type { Principal } from '../../../../lib/transport/authenticator.ts';
 import { patch, replace } from '../inject.ts';
 
 /** How a node carries out what its core decides, with one thread or two. */
@@ -95,7 +95,7 @@ export const DISK = {
   ),
 };
 
-const WRITER: Visitor = { name: 'writer', role: 'write' };
+const WRITER: Principal = { name: 'writer', role: 'write' };
 
 type DeskWorld = ConstructorParameters<
   typeof import('../../../../lib/server/requests/reads.ts').Reads
@@ -118,7 +118,7 @@ export const CLIENTS = {
   'lost-leadership-told-as-rejected': replace(
     () => import('../../../../lib/protocol/client/request.ts'),
     {
-      refuse: (real, code, message, leader) =>
+      errorReply: (real, code, message, leader) =>
         real(code === 'LEADERSHIP_LOST' ? 'NO_LEADER' : code, message, leader),
     },
   ),
@@ -173,7 +173,7 @@ export const CLIENTS = {
     {
       loseContact: (_, { answers, pending }, node) => {
         for (const one of pending.filter(({ forwardedTo }) => forwardedTo === node))
-          answers.give(one, refuse('NO_LEADER', `server ${node} cannot be reached`));
+          answers.give(one, errorReply('NO_LEADER', `server ${node} cannot be reached`));
       },
     },
   ),
@@ -185,7 +185,7 @@ export const CLIENTS = {
     {
       Rights: (Rights) =>
         class extends Rights {
-          override objection(visitor: Visitor, op: string) {
+          override objection(visitor: Principal, op: string) {
             return super.objection(visitor.role === null ? WRITER : visitor, op);
           }
         },

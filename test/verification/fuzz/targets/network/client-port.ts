@@ -1,8 +1,8 @@
 import { deepStrictEqual, notEqual, ok } from 'node:assert/strict';
 import { Dealer } from 'zeromq';
 import type { Config } from '../../../../../config/schema.ts';
-import { changesIn } from '../../../../../lib/protocol/client/command.ts';
-import { mapsIn } from '../../../../../lib/protocol/client/multi-request.ts';
+import { parseMembershipChanges } from '../../../../../lib/protocol/client/command.ts';
+import { splitMaps } from '../../../../../lib/protocol/client/multi-request.ts';
 import { decodeRequest, encodeReply } from '../../../../../lib/protocol/client/request.ts';
 import { unpackMap } from '../../../../../lib/protocol/msgpack/decode.ts';
 import type { FuzzSession, FuzzTarget } from '../../target.ts';
@@ -20,7 +20,7 @@ const DELIMITER = Buffer.alloc(0);
 function isSafeToSend(frame: Uint8Array): boolean {
   const request = decodeRequest(frame);
   if ('refusal' in request) return true;
-  const changes = changesIn(request);
+  const changes = parseMembershipChanges(request);
   if (Array.isArray(changes) && changes.some((change) => 'member' in change)) return false;
   return !request.args.has('atLeast') || request.timeoutMs <= 200;
 }
@@ -62,7 +62,7 @@ async function start(runtime: Config['runtime']): Promise<FuzzSession> {
       deepStrictEqual(node.errors, []);
       const frames = await socket.receive().catch(() => null);
       ok(frames, `${expected.size} requests got no reply. ${node.errors.join('\n')}`);
-      const replies = frames.filter(({ length }) => length > 0).flatMap(mapsIn);
+      const replies = frames.filter(({ length }) => length > 0).flatMap(splitMaps);
       for (const reply of replies) expected.remove(reply);
     }
   };
@@ -72,8 +72,8 @@ async function start(runtime: Config['runtime']): Promise<FuzzSession> {
     async check(input, random) {
       // Cutting off the last byte turns an unsafe frame into a malformed one.
       let frame = input;
-      while (!mapsIn(frame).every(isSafeToSend)) frame = frame.subarray(0, -1);
-      for (const request of mapsIn(frame)) expected.add(request);
+      while (!splitMaps(frame).every(isSafeToSend)) frame = frame.subarray(0, -1);
+      for (const request of splitMaps(frame)) expected.add(request);
       await socket.send(random.happens(0.2) ? [DELIMITER, frame] : [frame]);
       await receiveUntil(MAX_IN_FLIGHT);
     },

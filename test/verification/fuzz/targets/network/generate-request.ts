@@ -3,7 +3,7 @@ import {
   type ArgumentTable,
   CONDITION,
   OPERATIONS,
-  type Operation,
+  type OperationSpec,
 } from '../../../../../lib/protocol/client/operations.ts';
 import { pack } from '../../../../../lib/protocol/msgpack/encode.ts';
 import { Raw } from '../../../../../lib/protocol/msgpack/raw.ts';
@@ -49,7 +49,7 @@ function listOf(random: Chance, item: () => unknown): unknown[] {
   return length > 3 ? new Array(length).fill(item()) : Array.from({ length }, item);
 }
 
-const TABLE: Readonly<Record<string, Operation>> = OPERATIONS;
+const TABLE: Readonly<Record<string, OperationSpec>> = OPERATIONS;
 const NAMES = Object.keys(TABLE);
 const STEPS = NAMES.filter((name) => TABLE[name]?.isStep);
 
@@ -69,7 +69,7 @@ const PLAUSIBLE: Record<Argument['type'], (random: Chance, argument: Argument) =
   key: (random) => random.pick(KEYS),
   value: hostileValue,
   expect: (random) => random.pick([{ absent: true }, { rev: 1 }, { value: hostileValue(random) }]),
-  holder: (random) => random.pick([LEASE, 'keep']),
+  leaseOption: (random) => random.pick([LEASE, 'keep']),
   bound: (random) => random.pick(['', ...KEYS]),
   uint: (random, { min, max }) => random.pick([min, max, SESSION, LEASE]),
   boolean: (random) => random.happens(0.5),
@@ -77,7 +77,7 @@ const PLAUSIBLE: Record<Argument['type'], (random: Chance, argument: Argument) =
   quorum: (random) => listOf(random, () => random.pick(NUMBERS)),
   member: (random) => random.whole(1, 3),
   endpoint: (random) => `tcp://node.invalid:${random.whole(0, 66_000)}`,
-  node: (random, { members = {} }) => argumentsFor(members, random),
+  node: (random, { fields = {} }) => argumentsFor(fields, random),
   conditions: (random) => listOf(random, () => argumentsFor(CONDITION, random)),
   steps: (random) => listOf(random, () => step(random)),
   changes: (random) => listOf(random, () => memberChange(random)),

@@ -4,16 +4,21 @@ import {
   decodeReplies,
   decodeReply,
   encodeReply,
+  errorReply,
   peekReply,
-  refuse,
 } from '../../../../../lib/protocol/client/request.ts';
-import { BATCH, batchPrefix, decodeEvent, MARK } from '../../../../../lib/protocol/events.ts';
+import {
+  BATCH_TOPIC_PREFIX,
+  decodeEvent,
+  PROGRESS_TOPIC_PREFIX,
+  parseBatchTopic,
+} from '../../../../../lib/protocol/events.ts';
 import { unpack } from '../../../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../../../lib/protocol/msgpack/encode.ts';
 import { sameValue } from '../../../../../lib/protocol/msgpack/equal.ts';
 import { Raw } from '../../../../../lib/protocol/msgpack/raw.ts';
 import { toJson, toText } from '../../../../../lib/protocol/msgpack/to-text.ts';
-import { DEPTH_MAX_AROUND, valueEnd } from '../../../../../lib/protocol/msgpack/walk.ts';
+import { MESSAGE_DEPTH_MAX, valueEnd } from '../../../../../lib/protocol/msgpack/walk.ts';
 import { Marks } from '../../../../../lib/server/events/watch-progress.ts';
 import type { Chance } from '../../../../../lib/sim/prng.ts';
 import { Subscriptions } from '../../../../../lib/transport/subscriptions.ts';
@@ -51,7 +56,7 @@ function decodeEach(frame: Buffer): readonly unknown[] {
   const replies: unknown[] = [];
   let start = 0;
   do {
-    const found = valueEnd(frame, start, DEPTH_MAX_AROUND);
+    const found = valueEnd(frame, start, MESSAGE_DEPTH_MAX);
     const end = found < 0 ? frame.length : found;
     replies.push(decodeReply(frame.subarray(start, end)));
     start = end;
@@ -68,7 +73,10 @@ export const replies: FuzzTarget = {
       pack(PUT_REPLY),
       encodeReply(2 ** 31, { ok: true, rev: 2 ** 40, index: 2 ** 41 }),
       encodeReply(3, { ok: true, found: true, value: { a: [1] }, rev: 1, at: 2 }),
-      encodeReply(4, refuse('NOT_LEADER', 'ask node 2', { id: 2, client: 'tcp://node.invalid:1' })),
+      encodeReply(
+        4,
+        errorReply('NOT_LEADER', 'ask node 2', { id: 2, client: 'tcp://node.invalid:1' }),
+      ),
     ],
     generate: (random) => Buffer.concat([0, 1].map(() => withHostileFields(PUT_REPLY, random))),
     check(input) {
@@ -107,18 +115,21 @@ export const subscriptions: FuzzTarget = {
     samples: TOPICS.map((topic) => Buffer.concat([Buffer.of(1), topic])),
     check(input) {
       const table = new Subscriptions();
-      table.take(input);
+      table.handleMessage(input);
       for (const topic of TOPICS) {
         const prefix = input.subarray(1);
         const matches = input[0] === 1 && topic.subarray(0, prefix.length).equals(prefix);
-        deepStrictEqual(table.wants(topic.toString()), matches);
+        deepStrictEqual(table.hasSubscriber(topic.toString()), matches);
       }
       const marks = new Marks(0);
-      marks.watch(table.startingWith(MARK), table.startingWith(BATCH));
+      marks.watch(
+        table.startingWith(PROGRESS_TOPIC_PREFIX),
+        table.startingWith(BATCH_TOPIC_PREFIX),
+      );
       marks.note({ rev: 1, key: 'a/é' });
       marks.takeBatches();
-      table.startingWith(BATCH).map(batchPrefix);
-      table.take(Buffer.concat([Buffer.of(0), input.subarray(1)]));
+      table.startingWith(BATCH_TOPIC_PREFIX).map(parseBatchTopic);
+      table.handleMessage(Buffer.concat([Buffer.of(0), input.subarray(1)]));
       deepStrictEqual(table.startingWith(''), []);
     },
   }),

@@ -1,9 +1,12 @@
 import { deepStrictEqual, ok } from 'node:assert/strict';
 import { openMachine } from '../../../../../lib/kv/state-machine.ts';
-import { changesIn, parseCommand } from '../../../../../lib/protocol/client/command.ts';
-import { PlainRun, requestsIn } from '../../../../../lib/protocol/client/fast-batch.ts';
-import { PlainRequest, readPlain } from '../../../../../lib/protocol/client/fast-request.ts';
-import { mapsIn } from '../../../../../lib/protocol/client/multi-request.ts';
+import {
+  parseCommand,
+  parseMembershipChanges,
+} from '../../../../../lib/protocol/client/command.ts';
+import { FastPathBatch, splitRequests } from '../../../../../lib/protocol/client/fast-batch.ts';
+import { FastRequest, readFastRequest } from '../../../../../lib/protocol/client/fast-request.ts';
+import { splitMaps } from '../../../../../lib/protocol/client/multi-request.ts';
 import {
   decodeRequest,
   encodeReply,
@@ -23,8 +26,8 @@ const PORT_LIMITS = { valueBytes: 1024 };
 
 /** The result of the fast path for `bytes[start..end)`, or null if it declines. */
 function parseFast(bytes: Buffer, start: number, end: number): object | null {
-  const fast = new PlainRequest();
-  const stop = readPlain(bytes, start, end, fast);
+  const fast = new FastRequest();
+  const stop = readFastRequest(bytes, start, end, fast);
   if (stop === -1) return null;
   ok(stop > start && stop <= end, `the fast path stopped at ${stop}, outside ${start}..${end}`);
   return {
@@ -32,7 +35,7 @@ function parseFast(bytes: Buffer, start: number, end: number): object | null {
     id: fast.id,
     op: fast.isGet ? 'get' : 'put',
     timeoutMs: fast.timeoutMs || TIMEOUT_MS_DEFAULT,
-    history: fast.history || null,
+    history: fast.clusterId || null,
     session: [fast.session || null, fast.seq || null, fast.acked],
     key: bytes.toString('latin1', fast.keyStart, fast.keyEnd),
     value: fast.isGet ? null : bytes.subarray(fast.valueStart, fast.valueEnd),
@@ -43,7 +46,7 @@ function parseFast(bytes: Buffer, start: number, end: number): object | null {
 function parseGeneral(frame: Uint8Array, limits?: typeof PORT_LIMITS): Record<string, unknown> {
   const request = decodeRequest(frame, limits);
   if ('refusal' in request) return request.refusal;
-  changesIn(request);
+  parseMembershipChanges(request);
   const command = parseCommand(request, limits);
   if ('ok' in command) return command;
   const { id, op, timeoutMs, history, session, seq, acked } = request;
@@ -72,12 +75,12 @@ export const fastPath: FuzzTarget = {
   }),
 };
 
-function checkBatch(batch: PlainRun): void {
+function checkBatch(batch: FastPathBatch): void {
   for (const [i, request] of batch.requests.entries()) {
     const { id, op, timeoutMs, history, session, key } = parseGeneral(request, PORT_LIMITS);
     const isInSession = Array.isArray(session) && session[0] !== null;
     deepStrictEqual(
-      [batch.ids[i], batch.op, batch.timeoutMs, batch.history, batch.isInSession],
+      [batch.ids[i], batch.op, batch.timeoutMs, batch.clusterId, batch.isInSession],
       [id, op, timeoutMs, history, isInSession],
     );
     if (op === 'get') deepStrictEqual(batch.key(i).toString(), key);
@@ -95,11 +98,13 @@ export const frames: FuzzTarget = {
       return Buffer.concat(new Array(copies).fill(frame));
     },
     check(input) {
-      const parts = requestsIn(input, PORT_LIMITS.valueBytes);
-      const requests = parts.flatMap((part) => (part instanceof PlainRun ? part.requests : [part]));
-      deepStrictEqual(requests, mapsIn(input));
+      const parts = splitRequests(input, PORT_LIMITS.valueBytes);
+      const requests = parts.flatMap((part) =>
+        part instanceof FastPathBatch ? part.requests : [part],
+      );
+      deepStrictEqual(requests, splitMaps(input));
       for (const part of parts) {
-        if (part instanceof PlainRun) checkBatch(part);
+        if (part instanceof FastPathBatch) checkBatch(part);
         else parseGeneral(part, PORT_LIMITS);
       }
     },
@@ -142,7 +147,7 @@ export const logEntries: FuzzTarget = {
     samples: sampleFrames(),
     generate: generateFrame,
     check(input, random) {
-      const commands = mapsIn(input).slice(0, 8);
+      const commands = splitMaps(input).slice(0, 8);
       const other = generateRequest(random);
       // Each command is in the log twice, as it is after a retry.
       const log = [...SETUP, ...commands, other, ...commands, mutate(other, random)];

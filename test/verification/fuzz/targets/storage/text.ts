@@ -2,9 +2,13 @@ import { deepEqual, equal, ok } from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { isKey, publicKeyOf, z85 } from '../../../../../lib/auth/curve.ts';
-import { isAdmitted, newTicket, ticketTaker } from '../../../../../lib/auth/dashboard-token.ts';
-import { readClientKeys, readKeyring } from '../../../../../lib/auth/keyring.ts';
+import { derivePublicKey, encodeZ85, isValidKey } from '../../../../../lib/auth/curve.ts';
+import {
+  createTicket,
+  createTicketRedeemer,
+  isSessionValid,
+} from '../../../../../lib/auth/dashboard-token.ts';
+import { readClientCredentials, readKeyring } from '../../../../../lib/auth/keyring.ts';
 import { parseLine } from '../../../../../lib/cli/request-parser.ts';
 import { MemoryDisk } from '../../../../../lib/sim/env/disk-memory.ts';
 import { findIdentity, NAME } from '../../../../../lib/storage/data-dir/identity.ts';
@@ -135,7 +139,7 @@ const identity: FuzzTarget = {
   }),
 };
 
-const SECRET_KEY = z85(Buffer.alloc(32, 7));
+const SECRET_KEY = encodeZ85(Buffer.alloc(32, 7));
 
 const keyFiles: FuzzTarget = {
   name: 'key-files',
@@ -143,7 +147,7 @@ const keyFiles: FuzzTarget = {
   start() {
     const directory = mkdtempSync(join(tmpdir(), 'raftmq-'));
     const path = join(directory, 'cluster.key_secret');
-    const publicKey = publicKeyOf(SECRET_KEY);
+    const publicKey = derivePublicKey(SECRET_KEY);
     const metadata = `# comment\nmetadata\n  role = 'read'\n  server-key = ${publicKey}\n`;
     const text = `${metadata}curve\n  public-key = "${publicKey}" # x\n  secret-key = "${SECRET_KEY}"\n`;
     return {
@@ -151,9 +155,11 @@ const keyFiles: FuzzTarget = {
       async check(input) {
         writeFileSync(path, input, { mode: 0o600 });
         await allowError(ConfigError, path, () =>
-          ok(isKey(readKeyring(directory).cluster.publicKey)),
+          ok(isValidKey(readKeyring(directory).cluster.publicKey)),
         );
-        await allowError(ConfigError, path, () => ok(readClientKeys(path).serverKeys.every(isKey)));
+        await allowError(ConfigError, path, () =>
+          ok(readClientCredentials(path).serverKeys.every(isValidKey)),
+        );
       },
       close: () => rmSync(directory, { recursive: true }),
     };
@@ -168,17 +174,17 @@ const tokens: FuzzTarget = {
     samples: [Buffer.from('body.signature')],
     check(input, random) {
       const secret = Buffer.alloc(32, 1);
-      const ticket = newTicket(secret, 1, null);
-      const session = ticketTaker(secret, 1)(ticket, null) ?? '';
-      ok(isAdmitted(secret, session, null));
+      const ticket = createTicket(secret, 1, null);
+      const session = createTicketRedeemer(secret, 1)(ticket, null) ?? '';
+      ok(isSessionValid(secret, session, null));
       for (const token of [
         input,
         mutate(Buffer.from(ticket), random),
         mutate(Buffer.from(session), random),
       ]) {
         const text = token.toString('latin1');
-        equal(ticketTaker(secret, 1)(text, null) !== null, text === ticket);
-        equal(isAdmitted(secret, text, null), text === session);
+        equal(createTicketRedeemer(secret, 1)(text, null) !== null, text === ticket);
+        equal(isSessionValid(secret, text, null), text === session);
       }
     },
   }),

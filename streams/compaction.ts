@@ -29,7 +29,7 @@ export function compactLog(
     const index = upTo;
     // it may begin earlier: what is given back are whole files
     const base = await log.compact(index);
-    await store.keepFrom(base.index);
+    await store.setLogBase(base.index);
     done = index;
   };
   const noted$ = decided$.pipe(

@@ -9,7 +9,7 @@ import type { Places } from '../lib/server/context.ts';
 import { isThere } from '../lib/server/peers/address-book.ts';
 import { describeUnsupportedVersion } from '../lib/server/peers/exit-messages.ts';
 import { FOUNDER, type Standing, unknownNode } from '../lib/server/peers/join-options.ts';
-import { identityIn } from '../lib/storage/data-dir/data-directory.ts';
+import { readIdentity } from '../lib/storage/data-dir/data-directory.ts';
 import { ConfigError, IdentityError } from '../lib/util/errors.ts';
 import { type Logger, rateLimited } from '../lib/util/logger.ts';
 import { type RunningNode, runNode } from './run-node.ts';
@@ -74,7 +74,7 @@ export async function runMember(
 async function findStanding(joining: Joining): Promise<Standing> {
   const { config, id, endpoints } = joining;
   const path = join(config.data, `${id}`);
-  const stored = await identityIn(path);
+  const stored = await readIdentity(path);
   const isHere = stored !== null && stored.removed === null;
   const listens = joining.listens ?? config.nodes.find((one) => one.id === id) ?? null;
   if (isHere && stored.members.length === 0) {

@@ -30,8 +30,8 @@ import {
 } from '../lib/server/peers/join-options.ts';
 import { ShutdownSignal } from '../lib/server/shutdown-signal.ts';
 import { openDataDirectory } from '../lib/storage/data-dir/data-directory.ts';
-import { foundersOf, refuseIfOutdated } from '../lib/storage/data-dir/identity.ts';
-import { dataBeside } from '../lib/storage/data-dir/misplaced.ts';
+import { checkVersionSupported, toInitialMembers } from '../lib/storage/data-dir/identity.ts';
+import { findMisplacedData } from '../lib/storage/data-dir/misplaced.ts';
 import { Closers } from '../lib/util/cleanup-stack.ts';
 import { ConfigError } from '../lib/util/errors.ts';
 import type { Logger } from '../lib/util/logger.ts';
@@ -109,8 +109,14 @@ async function start(
   const keys = Keys.read(config, logger);
   const path = join(config.data, `${id}`);
   if (!known && !place.listens && !hasIdentity(path)) throw unknownNode(config, id);
-  const joins = place.isJoining ? place.listens : null;
-  const applicant = { cluster, node: id, members: foundersOf(nodes), joins, version: speaks };
+  const joinEndpoints = place.isJoining ? place.listens : null;
+  const applicant = {
+    cluster,
+    node: id,
+    members: toInitialMembers(nodes),
+    joinEndpoints,
+    version: speaks,
+  };
   const directory = opened.add(await openDataDirectory(path, applicant));
   await site?.open(directory, logger, opened);
   const { incarnation, history: clusterId, origin } = directory;
@@ -120,10 +126,10 @@ async function start(
   const runtime = runtimeOf(ground);
   const recovered = await recoverFiles(ground, runtime.openMachine);
   opened.add(recovered.log.store);
-  opened.add(recovered.machine);
+  opened.add(recovered.stateMachine);
   const founders = await foundersFor(place, directory, recovered.log.last.index);
   const boot = bootState({ id, founders, isNew: directory.isNew, ...startOf(config) }, recovered);
-  refuseIfOutdated(directory.path, enabledVersion(boot.configuration), speaks);
+  checkVersionSupported(directory.path, enabledVersion(boot.configuration), speaks);
   const { members } = boot.configuration;
   const listens = place.listens ?? known ?? memberIn(members, id) ?? directory.listens;
   if (!listens) throw unknownNode(config, id);
@@ -157,7 +163,7 @@ async function start(
   const { last, term } = boot.status;
   const { path: data, isNew } = directory;
   logger.info('node.start', { version: world.version, ...places, term, last, data, isNew });
-  const beside = isNew ? dataBeside(data, { cluster, node: id }) : null;
+  const beside = isNew ? findMisplacedData(data, { cluster, node: id }) : null;
   if (beside !== null) logger.warn('data.beside', { path: beside });
   site?.begin(world, opened.add(livePage(world, config, keys)).routes);
   return supervise(run(boot), world, shutdown, opened);

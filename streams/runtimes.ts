@@ -7,7 +7,7 @@ import type { Ground } from '../lib/server/boot.ts';
 import type { LoopWorld, World } from '../lib/server/context.ts';
 import { limitsOf } from '../lib/server/limits.ts';
 import { importMachine, openKeyValues } from '../lib/server/open-state-machine.ts';
-import type { Recoverable, StateMachine } from '../lib/storage/state-machine.ts';
+import type { RecoverableStateMachine, StateMachine } from '../lib/storage/state-machine.ts';
 import type { KeyringTarget, RaftNetwork } from '../lib/transport/network.ts';
 import { openNetwork, openRaftNetwork } from '../lib/transport/open-network.ts';
 import { assert } from '../lib/util/assert.ts';
@@ -19,7 +19,7 @@ import { openServiceThread } from './worker/service-thread.ts';
 /** Where state machine and clients are: all in this thread, or in another. */
 export type Runtime = {
   /** @throws {StorageError}; {ConfigError} if a module has no state machine. */
-  readonly openMachine: (logLast: Index) => Promise<Recoverable>;
+  readonly openMachine: (logLast: Index) => Promise<RecoverableStateMachine>;
   /** Opens the sockets. @throws {TransportError} */
   readonly open: (world: CommonWorld, opened: Closers) => Promise<Node>;
 };

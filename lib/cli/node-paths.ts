@@ -1,11 +1,11 @@
 import { readdirSync } from 'node:fs';
-import { nodeDirectories } from '../tools/doctor/layout.ts';
+import { findNodeDirectories } from '../tools/doctor/layout.ts';
 import { refuse, refuseUnreadable } from '../util/config-errors.ts';
 
 /** What words of the command line mean; what they do not is refused. */
 
 export function nodesAt(path: string): readonly string[] {
-  const found = listing(path, nodeDirectories);
+  const found = listing(path, findNodeDirectories);
   if (found.length > 0) return found;
   return refuse(`${path} holds no data of a node: name a directory such as data or data/1`);
 }

@@ -12,41 +12,44 @@ import type { Configuration, EntryId, NodeId, Term } from '../raft/types.ts';
 /** An entry is `index/term`, a run of entries of one term `first..last/term`. */
 
 /** One line: who this server is, what it holds, and as a leader what it knows of the others. */
-export function tellState(state: RaftState): string {
+export function formatState(state: RaftState): string {
   const { id, role, hard, log, commit, applyingIndex } = state;
-  const base = log.base.index > 0 ? ` base=${tellEntry(log.base)}` : '';
-  const facts = `${tellMessage(hard)}${base} log=${tellLog(log)} commit=${commit}`;
+  const base = log.base.index > 0 ? ` base=${formatEntryId(log.base)}` : '';
+  const summary = `${formatFields(hard)}${base} log=${formatLog(log)} commit=${commit}`;
   const stored = log.persisted === log.last.index ? '' : ` stored=${log.persisted}`;
-  const behind = applyingIndex === commit ? '' : ` released=${applyingIndex}`;
-  const duty = role.name === 'leader' ? tellLeader(role) : '';
-  const members = `${tellMembers(state)}${tellTransfer(state)}`;
-  return `${server(id)} ${tellRole(state)} ${facts}${stored}${behind}${members}${duty}`;
+  const applying = applyingIndex === commit ? '' : ` released=${applyingIndex}`;
+  const leadership = role.name === 'leader' ? formatLeader(role) : '';
+  const members = `${formatMembership(state)}${formatTransfer(state)}`;
+  return `${formatNode(id)} ${formatRole(state)} ${summary}${stored}${applying}${members}${leadership}`;
 }
 
-function tellTransfer({ transfer }: RaftState): string {
+function formatTransfer({ transfer }: RaftState): string {
   if (!transfer) return '';
-  return ` transfer=${transfer.to === null ? 'anybody' : server(transfer.to)}${transfer.sentTimeoutNow ? '(sent)' : ''}`;
+  return ` transfer=${transfer.to === null ? 'anybody' : formatNode(transfer.to)}${transfer.sentTimeoutNow ? '(sent)' : ''}`;
 }
 
-function tellRole({ role }: RaftState): string {
+function formatRole({ role }: RaftState): string {
   if (role.name === 'leader') return role.name;
   if (role.name === 'follower') {
-    return role.leader === null ? role.name : `follower of ${server(role.leader)}`;
+    return role.leader === null ? role.name : `follower of ${formatNode(role.leader)}`;
   }
-  const votes = [...role.votes].map(([id, granted]) => `${server(id)}:${granted ? 'yes' : 'no'}`);
+  const votes = [...role.votes].map(
+    ([id, granted]) => `${formatNode(id)}:${granted ? 'yes' : 'no'}`,
+  );
   return votes.length === 0 ? role.name : `${role.name}(${votes.join(' ')})`;
 }
 
-function tellLeader({ round, reads, progress }: Leader): string {
+function formatLeader({ round, reads, progress }: Leader): string {
   const { waiting, inflight } = reads;
   const parts = [` round=${round}`];
   if (waiting.length > 0) parts.push(` waiting=${waiting.join()}`);
   if (inflight) parts.push(` reads=${inflight.requestIds.join()}@${inflight.round}`);
-  for (const [id, one] of progress) parts.push(` | ${server(id)} ${tellProgress(one)}`);
+  for (const [id, follower] of progress)
+    parts.push(` | ${formatNode(id)} ${formatProgress(follower)}`);
   return parts.join('');
 }
 
-export function tellProgress(progress: Progress): string {
+export function formatProgress(progress: Progress): string {
   const { mode, match, next, pendingSnapshot, inflight, probeSent, loading } = progress;
   const parts = [`${mode} match=${match} next=${next}`];
   if (pendingSnapshot > 0) parts.push(`${mode === 'snapshot' ? mode : 'kept'}=${pendingSnapshot}`);
@@ -57,100 +60,102 @@ export function tellProgress(progress: Progress): string {
 }
 
 /** The whole log as runs of one term, `1..3/1 4/2`; `-` if it is empty. */
-export function tellLog({ terms, last }: Log): string {
-  const runs = terms.map(({ term, first }, i) => {
-    return run(first, (terms[i + 1]?.first ?? last.index + 1) - 1, term);
+export function formatLog({ terms, last }: Log): string {
+  const ranges = terms.map(({ term, first }, i) => {
+    return formatRange(first, (terms[i + 1]?.first ?? last.index + 1) - 1, term);
   });
-  return runs.join(' ') || '-';
+  return ranges.join(' ') || '-';
 }
 
 /** `2..5/1 6/2`: the entries 2 to 5 of term 1, and 6 of term 2. */
-export function tellEntries(entries: readonly EntryId[]): string {
-  const runs: string[] = [];
+export function formatEntries(entries: readonly EntryId[]): string {
+  const ranges: string[] = [];
   for (let from = 0; from < entries.length; ) {
     const { index, term } = entries[from] as EntryId;
     let to = from;
     while (entries[to + 1]?.term === term) to += 1;
-    runs.push(run(index, index + to - from, term));
+    ranges.push(formatRange(index, index + to - from, term));
     from = to + 1;
   }
-  return runs.join(' ') || '-';
+  return ranges.join(' ') || '-';
 }
 
 /**
  * A message, or anything else that happens to a server or is decided by it: each member as `name=value`, or as its
  * name alone if it is true.
  */
-export function tellMessage(m: object): string {
-  return Object.entries(m)
-    .filter(([name, value]) => value !== undefined && (value !== null || SERVERS.has(name)))
-    .map(([name, value]) => tellMember(name, value))
+export function formatFields(fields: object): string {
+  return Object.entries(fields)
+    .filter(([name, value]) => value !== undefined && (value !== null || NODE_FIELDS.has(name)))
+    .map(([name, value]) => formatField(name, value))
     .join(' ');
 }
 
-function tellMember(name: string, value: unknown): string {
+function formatField(name: string, value: unknown): string {
   if (name === 'kind') return String(value);
   if (value === true) return name;
-  return name === 'message' ? tellMessage(value as Message) : `${name}=${tellValue(name, value)}`;
+  return name === 'message'
+    ? formatFields(value as Message)
+    : `${name}=${formatValue(name, value)}`;
 }
 
-const SERVERS: ReadonlySet<string> = new Set(['id', 'from', 'to', 'peer', 'leader', 'vote']);
+const NODE_FIELDS: ReadonlySet<string> = new Set(['id', 'from', 'to', 'peer', 'leader', 'vote']);
 
-function tellValue(name: string, value: unknown): string {
-  if (SERVERS.has(name)) return value === null ? 'nobody' : server(value as NodeId);
-  if (name === 'entries') return tellEntries(value as readonly EntryId[]);
+function formatValue(name: string, value: unknown): string {
+  if (NODE_FIELDS.has(name)) return value === null ? 'nobody' : formatNode(value as NodeId);
+  if (name === 'entries') return formatEntries(value as readonly EntryId[]);
   if (value instanceof Uint8Array) return `${value.length}B`;
-  if (Array.isArray(value)) return value.map((one) => tellValue('', one)).join();
+  if (Array.isArray(value)) return value.map((item) => formatValue('', item)).join();
   if (typeof value !== 'object' || value === null) return String(value);
   return 'index' in value && 'term' in value
-    ? tellEntry(value as EntryId)
-    : `(${tellMessage(value)})`;
+    ? formatEntryId(value as EntryId)
+    : `(${formatFields(value)})`;
 }
 
-export function tellInput(input: Input): string {
-  if (input.kind !== 'Proposed') return tellMessage(input);
+export function formatInput(input: Input): string {
+  if (input.kind !== 'Proposed') return formatFields(input);
   return `Proposed tokens=${proposedRequestIds(input.proposals).join()}`;
 }
 
-const NO_DECISIONS: ReadonlySet<string> = new Set(['state', 'status', 'wakeAt']);
+const NON_ACTION_FIELDS: ReadonlySet<string> = new Set(['state', 'status', 'wakeAt']);
 
 /** One line a decision, in the order in which they may be carried out; none if nothing is to do. */
-export function tellOutcome(outcome: Output): readonly string[] {
-  return Object.entries(outcome).flatMap(([name, decided]) => {
-    const each = NO_DECISIONS.has(name) ? [] : [decided ?? []].flat();
-    return each.map((one) => `${name} ${typeof one === 'object' ? tellMessage(one) : one}`);
+export function formatOutput(outcome: Output): readonly string[] {
+  return Object.entries(outcome).flatMap(([name, value]) => {
+    const items = NON_ACTION_FIELDS.has(name) ? [] : [value ?? []].flat();
+    return items.map((item) => `${name} ${typeof item === 'object' ? formatFields(item) : item}`);
   });
 }
 
-function run(first: number, last: number, term: Term): string {
+function formatRange(first: number, last: number, term: Term): string {
   return first === last ? `${first}/${term}` : `${first}..${last}/${term}`;
 }
 
-export function tellEntry({ index, term }: EntryId): string {
+export function formatEntryId({ index, term }: EntryId): string {
   return `${index}/${term}`;
 }
 
-function server(id: NodeId): string {
+function formatNode(id: NodeId): string {
   return `n${id}`;
 }
 
 /** Formats node IDs as `n1 n2 n3`. */
 export function formatNodeList(ids: readonly NodeId[]): string {
-  return ids.map(server).join(' ');
+  return ids.map(formatNode).join(' ');
 }
 
 /** Nothing as long as the configuration is the one that the log starts from. */
-function tellMembers(state: RaftState): string {
+function formatMembership(state: RaftState): string {
   const { index, configuration } = latestConfiguration(state);
   const isFirst = state.configurations.length === 1;
-  return isFirst ? '' : ` members=${tellConfiguration(configuration)}@${index}`;
+  return isFirst ? '' : ` members=${formatConfiguration(configuration)}@${index}`;
 }
 
 /**
  * `n1,n2,n3`; `n1,n4<n1,n2` while joint; learners after a `+`, with a `^` if they are promoted; and the
  * version that is switched on, ` v2`, unless that is the first; and the history, ` h` and its number.
  */
-export function tellConfiguration(configuration: Configuration): string {
+export function formatConfiguration(configuration: Configuration): string {
   const { voters, outgoing, learners, promoting } = configuration;
   const name = (id: NodeId): string => `n${id}${promoting.includes(id) ? '^' : ''}`;
   const parts = [voters.map(name).join()];

@@ -15,16 +15,16 @@ import type { Leader, RaftState } from '../raft/state/state.ts';
 import type { RaftStatus } from '../raft/state/status.ts';
 import type { Index } from '../raft/types.ts';
 import { InvariantViolation } from '../util/errors.ts';
-import { tellState } from './format.ts';
+import { formatState } from './format.ts';
 
 /**
  * What one server must keep, each rule by a name that says it. What takes several servers to see (election safety,
  * log matching) is for whoever watches them all.
  */
-type Rule<Subject extends readonly unknown[]> = (...subject: Subject) => boolean;
+type Invariant<Args extends readonly unknown[]> = (...args: Args) => boolean;
 
 /** What must be remembered of a state to judge and explain the next one, because `step` edits it in place. */
-export function factsOf(state: RaftState) {
+export function summarizeState(state: RaftState) {
   const { id, role, hard, now, commit, applyingIndex, electionDeadline, unpersistedSince, log } =
     state;
   const { base, persisted, last, epoch, firstCached } = log;
@@ -57,46 +57,47 @@ export function factsOf(state: RaftState) {
   };
 }
 
-export type Facts = Readonly<ReturnType<typeof factsOf>>;
+export type StateSummary = Readonly<ReturnType<typeof summarizeState>>;
 
 /** @throws {InvariantViolation} naming the first rule that does not hold. */
-export function checkStep(before: Facts, outcome: Output): void {
+export function checkStep(before: StateSummary, outcome: Output): void {
   checkState(outcome.state);
   const { state } = outcome;
-  check(TURN_RULES, [outcome, before], state);
+  check(TURN_INVARIANTS, [outcome, before], state);
   const { role, hard } = state;
-  const isKept = before.role === 'leader' && before.hard.term === hard.term;
-  if (isKept && role.name === 'leader') check(OFFICE_RULES, [outcome, before, role], state);
+  const isSameLeadership = before.role === 'leader' && before.hard.term === hard.term;
+  if (isSameLeadership && role.name === 'leader')
+    check(LEADERSHIP_INVARIANTS, [outcome, before, role], state);
 }
 
 export function checkState(state: RaftState): void {
-  check(STATE_RULES, [state], state);
+  check(STATE_INVARIANTS, [state], state);
   const { role } = state;
   if (role.name !== 'leader') return;
-  check(LEADER_RULES, [state, role], state);
+  check(LEADER_INVARIANTS, [state, role], state);
   for (const [id, progress] of role.progress) {
-    check(PROGRESS_RULES, [progress, state, role], state, `n${id}: `);
+    check(PROGRESS_INVARIANTS, [progress, state, role], state, `n${id}: `);
   }
 }
 
-function check<Subject extends readonly unknown[]>(
-  rules: readonly [name: string, Rule<Subject>][],
-  subject: Subject,
+function check<Args extends readonly unknown[]>(
+  invariants: readonly [name: string, Invariant<Args>][],
+  args: Args,
   state: RaftState,
-  of = '',
+  prefix = '',
 ): void {
   // taking each pair apart would cost more than most rules do
-  for (const rule of rules) {
-    const holds = rule[1];
-    if (!holds(...subject)) {
-      throw new InvariantViolation(`${of}${rule[0]}; but ${tellState(state)}`);
+  for (const invariant of invariants) {
+    const holds = invariant[1];
+    if (!holds(...args)) {
+      throw new InvariantViolation(`${prefix}${invariant[0]}; but ${formatState(state)}`);
     }
   }
 }
 
-const STATE_RULES = Object.entries<Rule<[RaftState]>>({
-  'stored is at most last': ({ log }) => log.persisted <= end(log),
-  'commit is at most last': ({ commit, log }) => commit <= end(log),
+const STATE_INVARIANTS = Object.entries<Invariant<[RaftState]>>({
+  'stored is at most last': ({ log }) => log.persisted <= lastIndex(log),
+  'commit is at most last': ({ commit, log }) => commit <= lastIndex(log),
   'released is as far as the log is committed and stored': ({ applyingIndex, commit, log }) =>
     applyingIndex === Math.min(commit, log.persisted),
   'a snapshot stands for whatever the log has let go, and all that was released': (state) => {
@@ -104,7 +105,7 @@ const STATE_RULES = Object.entries<Rule<[RaftState]>>({
     return index === 0 || ((state.snapshot?.index ?? 0) >= index && index <= state.applyingIndex);
   },
   'the log holds whatever a snapshot stands for': ({ snapshot, log }) =>
-    (snapshot?.index ?? 0) <= end(log),
+    (snapshot?.index ?? 0) <= lastIndex(log),
   'no entry is of a term to come': ({ log, hard }) => log.last.term <= hard.term,
   'memory holds whatever is not stored': ({ log }) => log.firstCached <= log.persisted + 1,
   'only a vote of a term can be cast': ({ hard }) => hard.vote === null || hard.term > 0,
@@ -116,7 +117,7 @@ const STATE_RULES = Object.entries<Rule<[RaftState]>>({
   'the latest configuration is effective': ({ configuration, configurations }) =>
     configurations.at(-1)?.configuration === configuration,
   'configurations rise, up to the end of the log': ({ configurations: all, log }) =>
-    all.every(({ index }, i) => index > (all[i - 1]?.index ?? -1) && index <= end(log)),
+    all.every(({ index }, i) => index > (all[i - 1]?.index ?? -1) && index <= lastIndex(log)),
   'only learners are promoted, and nobody is a voter and a learner': ({ configuration: now }) =>
     now.promoting.every((id) => now.learners.includes(id)) &&
     now.learners.every((id) => !now.voters.includes(id)),
@@ -124,9 +125,9 @@ const STATE_RULES = Object.entries<Rule<[RaftState]>>({
     now.members.every(({ version = enabledVersion(now) }) => version >= enabledVersion(now)),
   // what the log starts from may be of later than its place: that of a snapshot
   'what is switched on is never switched off': ({ configurations: [, ...all] }) =>
-    all.every((one, i) => {
-      const before = all[i - 1] ?? one;
-      return enabledVersion(one.configuration) >= enabledVersion(before.configuration);
+    all.every((current, i) => {
+      const before = all[i - 1] ?? current;
+      return enabledVersion(current.configuration) >= enabledVersion(before.configuration);
     }),
   // an office that is handed over
   'a transfer is given up in time': ({ transfer, now }) => !transfer || transfer.deadline > now,
@@ -136,18 +137,18 @@ const STATE_RULES = Object.entries<Rule<[RaftState]>>({
     !transfer?.sentTimeoutNow || transfer.to !== null,
 });
 
-const LEADER_RULES = Object.entries<Rule<[state: RaftState, role: Leader]>>({
+const LEADER_INVARIANTS = Object.entries<Invariant<[state: RaftState, role: Leader]>>({
   'a leader has an entry of its own term at its end': ({ log, hard }) =>
     log.last.term === hard.term,
   'uncommittedBytes are those of the entries after commit': ({ log, commit }, role) =>
-    role.uncommittedBytes === recordBytes(log.cached(commit + 1, end(log))),
+    role.uncommittedBytes === recordBytes(log.cached(commit + 1, lastIndex(log))),
   'a beat tells no more than is committed': (state, role) => role.announcedCommit <= state.commit,
   'reads are attached to a beat that was published, at an index that is committed': (
     { commit },
     { reads: { inflight }, round },
   ) => !inflight || (inflight.round <= round && inflight.index <= commit),
   'reads are attached only once an entry of the term is committed': (state, { reads }) =>
-    !reads.inflight || hasCommittedOwn(state),
+    !reads.inflight || hasCommittedInTerm(state),
   // who takes part
   'a leader replicates to every member but itself, and to nobody else but those that depart': (
     { configuration, id },
@@ -165,9 +166,11 @@ const LEADER_RULES = Object.entries<Rule<[state: RaftState, role: Leader]>>({
     catchUps.every(({ id }) => configuration.learners.includes(id)) &&
     new Set(catchUps.map(({ id }) => id)).size === catchUps.length,
   'nobody waits for a change that is complete': (state, { change }) =>
-    !change || state.configuration.outgoing.length > 0 || isUnderWay(state),
+    !change || state.configuration.outgoing.length > 0 || hasUncommittedConfiguration(state),
   'a joint configuration is left as soon as it is committed': (state) =>
-    state.configuration.outgoing.length === 0 || !hasCommittedOwn(state) || isUnderWay(state),
+    state.configuration.outgoing.length === 0 ||
+    !hasCommittedInTerm(state) ||
+    hasUncommittedConfiguration(state),
   'a leader votes, until it is committed that it does not; then it hands over': (state) =>
     !hasLostVote(state) || state.transfer !== null,
   // what is known of a quorum
@@ -183,9 +186,11 @@ const LEADER_RULES = Object.entries<Rule<[state: RaftState, role: Leader]>>({
     !transfer?.sentTimeoutNow || transfer.term !== hard.term || role.sentTimeoutNow,
 });
 
-const PROGRESS_RULES = Object.entries<Rule<[of: Progress, state: RaftState, role: Leader]>>({
+const PROGRESS_INVARIANTS = Object.entries<
+  Invariant<[of: Progress, state: RaftState, role: Leader]>
+>({
   'match is less than next': ({ match, next }) => match < next,
-  'next is at most one past the end': ({ next }, { log }) => next <= end(log) + 1,
+  'next is at most one past the end': ({ next }, { log }) => next <= lastIndex(log) + 1,
   'nobody answers a beat to come': (progress, _state, role) => progress.round <= role.round,
   'nobody is heard in the future': (progress, state) => progress.lastContactAt <= state.now,
   'inflightBytes are those of the messages in flight': ({ inflight, inflightBytes }) =>
@@ -205,15 +210,15 @@ const PROGRESS_RULES = Object.entries<Rule<[of: Progress, state: RaftState, role
   ) =>
     mode === 'snapshot' ||
     pendingSnapshot === 0 ||
-    (pendingSnapshot > match && pendingSnapshot <= end(log)),
+    (pendingSnapshot > match && pendingSnapshot <= lastIndex(log)),
   'a probe has nothing else in flight': ({ mode, inflight }) =>
     mode === 'replicate' || inflight.length === 0,
   'only a probe waits for its answer': ({ mode, probeSent }) => mode === 'probe' || !probeSent,
   'whoever lacks entries and has room was sent some': (progress, { log, settings }) =>
-    progress.next > end(log) || !canSend(progress, settings),
+    progress.next > lastIndex(log) || !canSend(progress, settings),
 });
 
-const TURN_RULES = Object.entries<Rule<[Output, before: Facts]>>({
+const TURN_INVARIANTS = Object.entries<Invariant<[Output, before: StateSummary]>>({
   'time never goes back': ({ state }, before) => before.now <= state.now,
   'the term never falls': ({ state }, before) => before.hard.term <= state.hard.term,
   'a vote stands as long as its term': ({ state }, { hard }) =>
@@ -239,8 +244,9 @@ const TURN_RULES = Object.entries<Rule<[Output, before: Facts]>>({
     before,
   ) =>
     (log.epoch === before.epoch && log.last.index === before.last.index) ||
-    (write?.entries.at(-1)?.index === log.last.index && endsWhereItBegan(before, write.entries)) ||
-    (write?.base !== undefined && isWhole(write, log.last.index)),
+    (write?.entries.at(-1)?.index === log.last.index &&
+      startsAtValidIndex(before, write.entries)) ||
+    (write?.base !== undefined && coversWholeLog(write, log.last.index)),
   'a receipt speaks of the state that its write left': ({ write, state: { log, hard } }) =>
     write === null ||
     (write.onPersisted.term === hard.term &&
@@ -279,8 +285,8 @@ const TURN_RULES = Object.entries<Rule<[Output, before: Facts]>>({
     (applyBatch === null ||
       applyBatch.entries.every((entry, i) => {
         const index = applyBatch.upTo - applyBatch.entries.length + 1 + i;
-        const past = Math.max(before.released, applyBatch.install?.index ?? 0);
-        return index > past && entry.index === index && state.log.has(entry);
+        const previous = Math.max(before.released, applyBatch.install?.index ?? 0);
+        return index > previous && entry.index === index && state.log.has(entry);
       })),
   'a log begins anew after a snapshot of more than was committed, which is installed': (
     { write, applyBatch, state },
@@ -302,53 +308,60 @@ const TURN_RULES = Object.entries<Rule<[Output, before: Facts]>>({
     !before.isRemoved ||
     state.status.isRemoved ||
     isMember(committedConfiguration(state).configuration, state.id),
-  'who is told to stand holds all, and all is committed': isNominatedRightly,
-  'who hands over takes nothing new': isClosedToProposals,
+  'who is told to stand holds all, and all is committed': isTransferTargetCaughtUp,
+  'who hands over takes nothing new': rejectsProposalsDuringTransfer,
   'the next turn is due after this one': ({ wakeAt, state }) =>
     wakeAt > state.now && wakeAt < Number.POSITIVE_INFINITY,
   'the view shows the state': ({ status, state }) => {
-    const shown = Object.entries(buildStatus(state)) as [keyof RaftStatus, unknown][];
-    return shown.every(([name, value]) => status[name] === value);
+    const expected = Object.entries(buildStatus(state)) as [keyof RaftStatus, unknown][];
+    return expected.every(([name, value]) => status[name] === value);
   },
 });
 
-function isWhole({ base, entries }: LogWrite, last: Index): boolean {
+function coversWholeLog({ base, entries }: LogWrite, last: Index): boolean {
   const from = base?.index ?? 0;
   return from + entries.length === last && entries.every(({ index }, i) => index === from + 1 + i);
 }
 
-function endsWhereItBegan(before: Facts, entries: readonly { readonly index: Index }[]): boolean {
+function startsAtValidIndex(
+  before: StateSummary,
+  entries: readonly { readonly index: Index }[],
+): boolean {
   const from = entries[0]?.index ?? 0;
   return from > before.commit && from <= before.last.index + 1;
 }
 
-const OFFICE_RULES = Object.entries<Rule<[Output, before: Facts, role: Leader]>>({
+const LEADERSHIP_INVARIANTS = Object.entries<
+  Invariant<[Output, before: StateSummary, role: Leader]>
+>({
   'a leader only appends to its log': ({ state: { log } }, before) =>
     log.epoch === before.epoch && log.has(before.last),
   'a leader changes who takes part only once the change before is committed, and an entry of its term':
     ({ state }, before) =>
       state.configurations.every(({ index }, i) => {
-        const past = state.configurations[i - 1]?.index ?? 0;
-        return index <= before.last.index || (past <= state.commit && hasCommittedOwn(state));
+        const previous = state.configurations[i - 1]?.index ?? 0;
+        return (
+          index <= before.last.index || (previous <= state.commit && hasCommittedInTerm(state))
+        );
       }),
   'no read at a leader waits for its disk': ({ readable, state }) =>
     readable.every(({ index }) => index <= state.applyingIndex),
   'rounds never fall': (_outcome, before, role) => before.round <= role.round,
   'a leader commits by counting only entries of its own term': ({ state }, before) =>
-    state.commit === before.commit || hasCommittedOwn(state),
+    state.commit === before.commit || hasCommittedInTerm(state),
   'no match is taken back': (_outcome, before, role) =>
     [...role.progress].every(([id, { match }]) => match >= (before.matches.get(id) ?? 0)),
 });
 
 /** Nothing is proposed to a leader that has begun to hand over, but in the turn in which it begins. */
-function isClosedToProposals({ accepted, state }: Output): boolean {
+function rejectsProposalsDuringTransfer({ accepted, state }: Output): boolean {
   const { transfer, settings, now } = state;
   if (transfer === null || accepted.length === 0) return true;
   return transfer.deadline - settings.electionMsMax >= now;
 }
 
 /** Only who holds all, when all is committed, is told to stand: at least by a leader that stays. */
-function isNominatedRightly({ messages, state }: Output): boolean {
+function isTransferTargetCaughtUp({ messages, state }: Output): boolean {
   const { role, log, commit } = state;
   return messages.every(({ to, message }) => {
     if (message.kind !== 'TimeoutNow' || role.name !== 'leader') return true;
@@ -356,17 +369,17 @@ function isNominatedRightly({ messages, state }: Output): boolean {
   });
 }
 
-function end({ last }: Log): Index {
+function lastIndex({ last }: Log): Index {
   return last.index;
 }
 
 // not asked of the core, which they judge
 
-function hasCommittedOwn({ log, commit, hard }: RaftState): boolean {
+function hasCommittedInTerm({ log, commit, hard }: RaftState): boolean {
   return log.termAt(commit) === hard.term;
 }
 
 /** The effective configuration is not committed yet. */
-function isUnderWay({ configurations, commit }: RaftState): boolean {
+function hasUncommittedConfiguration({ configurations, commit }: RaftState): boolean {
   return (configurations.at(-1)?.index ?? 0) > commit;
 }

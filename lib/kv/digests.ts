@@ -1,5 +1,5 @@
 import type { Index, NodeId } from '../raft/types.ts';
-import type { Comparison, Digest, Digesting } from '../storage/state-machine.ts';
+import type { DigestComparison, DigestTracker, StateDigest } from '../storage/state-machine.ts';
 import { checksum } from '../util/checksum.ts';
 import { u48s } from './engine/u48.ts';
 import type { KeyValueState } from './state.ts';
@@ -8,7 +8,7 @@ import type { KeyValueState } from './state.ts';
 export type DigestState = {
   /** Of all changes up to now. */
   readonly sum: number;
-  readonly last: Digest | null;
+  readonly last: StateDigest | null;
   /** The key after which the next part of the database is looked at; without bytes, the first. */
   readonly cursor: Buffer;
 };
@@ -36,10 +36,10 @@ export type Facts = readonly number[];
  * What goes into them must never change within one version of the cluster: nodes of two programs would
  * find each other different.
  */
-export class Digests implements Digesting {
+export class Digests implements DigestTracker {
   readonly #state: KeyValueState;
   readonly #every: number;
-  readonly #recent: Digest[] = [];
+  readonly #recent: StateDigest[] = [];
   readonly #differing = new Set<NodeId>();
   #cursor: Buffer;
 
@@ -51,7 +51,7 @@ export class Digests implements Digesting {
   }
 
   /** The newest ones, the oldest first. */
-  get recent(): readonly Digest[] {
+  get recent(): readonly StateDigest[] {
     return this.#recent;
   }
 
@@ -66,7 +66,7 @@ export class Digests implements Digesting {
    * @returns the newest digest that both have, and whether it is the same; null if they have none in
    *   common, because one is far behind.
    */
-  compare(node: NodeId, theirs: readonly Digest[]): Comparison | null {
+  compare(node: NodeId, theirs: readonly StateDigest[]): DigestComparison | null {
     const sums = new Map(theirs.map(({ index, sum }) => [index, sum]));
     const common = this.#recent.findLast(({ index }) => sums.has(index));
     if (!common) return null;

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Index } from '../raft/types.ts';
-import { fromSystem, readOnlyDisk, removeFile } from '../storage/fs/node-disk.ts';
+import { readOnlyDisk, removeFile, withStorageError } from '../storage/fs/node-disk.ts';
 import { StorageError } from '../util/errors.ts';
 import { FILE_NAME, LmdbImage } from './lmdb/database-file.ts';
 import { type PageCache, readPageCache } from './lmdb/page-cache.ts';
@@ -46,7 +46,7 @@ export type OpenedDatabase = {
 export async function openDatabase(options: DatabaseOptions): Promise<OpenedDatabase> {
   const { directory, limits } = options;
   const notes: string[] = [];
-  await fromSystem('make', directory, mkdir(directory, { recursive: true }));
+  await withStorageError('make', directory, mkdir(directory, { recursive: true }));
   const cache = options.cache ?? readPageCache(directory);
   const doubt = await doubtIn(directory, cache);
   if (doubt !== null) await discard(directory, doubt, notes);

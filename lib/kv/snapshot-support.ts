@@ -1,4 +1,4 @@
-import type { CopiedState } from '../storage/state-machine.ts';
+import type { SnapshotPoint } from '../storage/state-machine.ts';
 import { InvariantViolation } from '../util/errors.ts';
 import { KeyValueMachine } from './state-machine.ts';
 
@@ -8,7 +8,7 @@ export type WriteBytes = (bytes: Uint8Array) => Promise<void>;
 /** What lies under the key-value database as a whole. */
 export interface Image {
   /** See `StateMachine.copy`. */
-  copy(write: WriteBytes): Promise<CopiedState>;
+  copy(write: WriteBytes): Promise<SnapshotPoint>;
   /** See `StateMachine.install`. @returns the database that lies there then. */
   replace(content: AsyncIterable<Uint8Array>): Promise<KeyValueMachine>;
 }
@@ -24,7 +24,7 @@ export class ReplaceableMachine extends KeyValueMachine {
     this.#image = image;
   }
 
-  async copy(write: WriteBytes): Promise<CopiedState> {
+  async copy(write: WriteBytes): Promise<SnapshotPoint> {
     this.#mustBeOpen();
     return this.#image.copy(async (bytes) => {
       await write(bytes);

@@ -16,11 +16,11 @@ import type { Entry } from '../raft/log/entry.ts';
 import type { EntryId, Index, Term } from '../raft/types.ts';
 import type {
   Applied,
-  Digesting,
-  Keys,
+  DigestTracker,
+  FastPath,
   LogTime,
-  Sizes,
   StateMachine,
+  StateMachineSizes,
 } from '../storage/state-machine.ts';
 import { assert } from '../util/assert.ts';
 import { readAppliedVersion, writeAppliedVersion } from './applied-version.ts';
@@ -127,15 +127,15 @@ export class KeyValueMachine implements StateMachine {
     return this.#expiring;
   }
 
-  get digests(): Digesting {
+  get digests(): DigestTracker {
     return this.#expiring.digests;
   }
 
-  get sizes(): Sizes {
+  get sizes(): StateMachineSizes {
     return { sessions: this.#expiring.sessions.count, leases: this.#state.leases.count };
   }
 
-  get keys(): Keys {
+  get keys(): FastPath {
     return this.#state;
   }
 

@@ -1,7 +1,7 @@
 import type { FastGetResult } from '../protocol/client/fast-reply.ts';
 import type { Key, LeaseOption } from '../protocol/client/operations.ts';
 import type { Raw } from '../protocol/msgpack/raw.ts';
-import type { Change, Keys } from '../storage/state-machine.ts';
+import type { Change, FastPath } from '../storage/state-machine.ts';
 import { Span } from './engine/byte-slice.ts';
 import type { History } from './tables/change-log.ts';
 import type { KeyValue, KeyValues } from './tables/keys.ts';
@@ -12,7 +12,7 @@ import type { Lease, Leases } from './tables/leases.ts';
  * of history, and a key is held by the lease that was written last with it. Writes need the
  * transaction of the machine around them.
  */
-export class KeyValueState implements Keys {
+export class KeyValueState implements FastPath {
   readonly values: KeyValues;
   readonly history: History;
   readonly leases: Leases;

@@ -76,7 +76,7 @@ export class Applier {
   /** The leader waits for what a follower writes, and nobody for what it applies: so that comes afterwards. */
   #begin({ role }: RaftStatus): void {
     const { log, clock } = this.#world;
-    const writing = role === 'leader' ? null : log.underWay;
+    const writing = role === 'leader' ? null : log.pendingCommit;
     if (!writing) return this.#goOn();
     this.#isBusy = true;
     // how it fails is told to who committed

@@ -9,9 +9,9 @@ import type { RaftState } from '../raft/state/state.ts';
 import type { Configuration, ConfigurationAt, Index, Member, NodeId } from '../raft/types.ts';
 import type { DataDirectory } from '../storage/data-dir/data-directory.ts';
 import { realDisk } from '../storage/fs/node-disk.ts';
-import type { Recovered } from '../storage/log-store.ts';
-import { type RecoveredServer, recoverServer } from '../storage/recover-node.ts';
-import type { Recoverable } from '../storage/state-machine.ts';
+import type { RecoveredLog } from '../storage/log-store.ts';
+import { type RecoveredNode, recoverNode } from '../storage/recover-node.ts';
+import type { RecoverableStateMachine } from '../storage/state-machine.ts';
 import type { Logger } from '../util/logger.ts';
 import { realClock } from './clock.ts';
 import type { LoopWorld } from './context.ts';
@@ -42,10 +42,10 @@ export type Ground = {
 /** Brings together what lies in the directory; whatever had to be repaired is told. */
 export async function recoverFiles(
   { config, directory: { walPath, snapshotsPath }, identity: owner, logger }: Ground,
-  openMachine: (logLast: Index) => Promise<Recoverable>,
-): Promise<RecoveredServer<Recoverable>> {
-  const files = { wal: realDisk(walPath), snapshots: realDisk(snapshotsPath), openMachine };
-  const recovered = await recoverServer(files, {
+  openStateMachine: (logLast: Index) => Promise<RecoverableStateMachine>,
+): Promise<RecoveredNode<RecoverableStateMachine>> {
+  const files = { wal: realDisk(walPath), snapshots: realDisk(snapshotsPath), openStateMachine };
+  const recovered = await recoverNode(files, {
     owner,
     segmentBytes: config.wal.segmentBytes,
     tailBytes: Math.min(config.raft.windowBytes, TAIL_BYTES_MAX),
@@ -58,9 +58,9 @@ export async function recoverFiles(
 /** Nothing if the state machine cannot be copied. */
 export function snapshotsOf(
   { snapshot }: Config,
-  { snapshots, machine }: RecoveredServer<Recoverable>,
+  { snapshots, stateMachine }: RecoveredNode<RecoverableStateMachine>,
 ): Pick<LoopWorld, 'snapshots'> {
-  if (!machine.copy || !machine.install) return {};
+  if (!stateMachine.copy || !stateMachine.install) return {};
   return { snapshots: { ...snapshot, store: snapshots, traffic: new SnapshotTraffic() } };
 }
 
@@ -85,7 +85,7 @@ type Start = Readonly<ReturnType<typeof startOf>> & {
 /** The state from which a node goes on. */
 export function bootState(
   { id, founders, isNew, settings, keepBytes, seed, now }: Start,
-  { log, snapshot, machine: { applied } }: RecoveredServer<Recoverable>,
+  { log, snapshot, stateMachine: { applied } }: RecoveredNode<RecoverableStateMachine>,
 ): RaftState {
   const { hard, base, last, terms, tail, store } = log;
   return createState({
@@ -113,7 +113,7 @@ export function bootState(
 export function configurationsFrom(
   founding: Configuration,
   snapshot: Snapshot | null,
-  { base, configurations }: Pick<Recovered, 'base' | 'configurations'>,
+  { base, configurations }: Pick<RecoveredLog, 'base' | 'configurations'>,
 ): readonly ConfigurationAt[] {
   const [held] = configurations;
   if (base.index === 0 || !snapshot) {

@@ -3,7 +3,7 @@ import type { NodeIdentity } from '../protocol/peer/envelope.ts';
 import type { Index, Member, Millis, NodeId } from '../raft/types.ts';
 import type { LogStore } from '../storage/log-store.ts';
 import type { SnapshotStore } from '../storage/snapshot/store.ts';
-import type { Digesting, StateMachine } from '../storage/state-machine.ts';
+import type { DigestTracker, StateMachine } from '../storage/state-machine.ts';
 import type { AuthMetrics } from '../transport/auth-metrics.ts';
 import type { RaftNetwork, ServiceNetwork } from '../transport/network.ts';
 import type { Logger } from '../util/logger.ts';
@@ -52,7 +52,7 @@ export type LoopWorld = CommonWorld & {
 /** What lies outside the part that applies entries and serves clients (service.ts). */
 export type ServiceWorld = CommonWorld & {
   readonly network: ServiceNetwork;
-  readonly log: Pick<LogStore, 'read' | 'underWay'>;
+  readonly log: Pick<LogStore, 'read' | 'pendingCommit'>;
   readonly machine: StateMachine;
   /** What is on its way, if there are snapshots. */
   readonly snapshots?: Pick<SnapshotWorld, 'traffic'>;
@@ -66,7 +66,7 @@ export type ServiceWorld = CommonWorld & {
 };
 
 /** What is known of the databases of other nodes (desk/compare-databases.ts). */
-type Differing = { readonly digests?: Pick<Digesting, 'differing'> | undefined };
+type Differing = { readonly digests?: Pick<DigestTracker, 'differing'> | undefined };
 
 type CommonWorld = {
   readonly clock: Clock;

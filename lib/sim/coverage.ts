@@ -1,4 +1,4 @@
-import type { Facts } from '../diagnostics/invariants.ts';
+import type { StateSummary } from '../diagnostics/invariants.ts';
 import type { Turn } from '../raft/input.ts';
 import { enabledVersion } from '../raft/membership/cluster-version.ts';
 import type { Output } from '../raft/output.ts';
@@ -72,7 +72,7 @@ export const PLACE_OF_CODE: Readonly<Record<string, Place>> = {
 
 /** A turn, and what was so before it. */
 type Seen = Output & {
-  readonly before: Facts;
+  readonly before: StateSummary;
   readonly inputs: Turn['inputs'];
   /** A leader has ceased to lead. */
   readonly isOver: boolean;
@@ -143,7 +143,7 @@ const ENTRIES = Object.entries(SHOWN) as [Place, NonNullable<(typeof SHOWN)[Plac
 /** Counts what one turn came to: `before` is what was so when it began. */
 export function countPlaces(
   counts: Record<Place, number>,
-  before: Facts,
+  before: StateSummary,
   { inputs }: Turn,
   outcome: Output,
 ): void {

@@ -18,7 +18,7 @@ export interface LogStore {
   commit(writes: readonly LogWrite[]): Promise<void> | void;
 
   /** The commit that is under way; null if there is none. Left out by logs that do not say. */
-  readonly underWay?: Promise<void> | null;
+  readonly pendingCommit?: Promise<void> | null;
 
   /**
    * Reads stored entries back: consecutive, from `from` on, at least one, about `bytesMax` of them.
@@ -45,7 +45,7 @@ export interface LogStore {
 }
 
 /** From `low` to `high` the last entry before the newest ones, which take at most `bytesMax` on disk. */
-export function lastBefore(
+export function findTailBoundary(
   log: Pick<LogStore, 'bytesAfter'>,
   bytesMax: number,
   low: Index,
@@ -59,7 +59,7 @@ export function lastBefore(
   return low;
 }
 
-export type Recovered = {
+export type RecoveredLog = {
   readonly store: LogStore;
   readonly hard: HardState;
   readonly base: EntryId;

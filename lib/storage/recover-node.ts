@@ -3,28 +3,28 @@ import type { Index } from '../raft/types.ts';
 import { Closers } from '../util/cleanup-stack.ts';
 import { StorageError } from '../util/errors.ts';
 import type { Disk } from './fs/disk.ts';
-import type { Recovered } from './log-store.ts';
-import type { HeldSnapshot } from './snapshot/content.ts';
+import type { RecoveredLog } from './log-store.ts';
+import type { SnapshotFile } from './snapshot/content.ts';
 import { type DiskSnapshots, openSnapshots } from './snapshot/store.ts';
-import type { Recoverable, StateMachine } from './state-machine.ts';
-import { type RecoverOptions, recover } from './wal/recover.ts';
+import type { RecoverableStateMachine, StateMachine } from './state-machine.ts';
+import { type RecoverOptions, recoverLog } from './wal/recover.ts';
 
-export type ServerFiles<Machine extends Recoverable> = {
+export type NodeFiles<Machine extends RecoverableStateMachine> = {
   readonly wal: Disk;
   readonly snapshots: Disk;
   /** It has applied nothing if what lay there cannot be trusted. */
-  readonly openMachine: (logLast: Index) => Promise<Machine>;
+  readonly openStateMachine: (logLast: Index) => Promise<Machine>;
 };
 
-export type RecoveredServer<Machine extends Recoverable = StateMachine> = {
-  readonly log: Recovered;
+export type RecoveredNode<Machine extends RecoverableStateMachine = StateMachine> = {
+  readonly log: RecoveredLog;
   readonly snapshots: DiskSnapshots;
   /**
    * The newest one whose label can be read. It says which configuration the log starts from, and
    * stands for what the log has let go, as long as the state machine is whole.
    */
   readonly snapshot: Snapshot | null;
-  readonly machine: Machine;
+  readonly stateMachine: Machine;
   readonly notes: readonly string[];
 };
 
@@ -40,68 +40,70 @@ export type RecoveredServer<Machine extends Recoverable = StateMachine> = {
  *   `recover` throws. What was opened until then is closed.
  * @see docs/durability.md
  */
-export async function recoverServer<Machine extends Recoverable>(
-  files: ServerFiles<Machine>,
+export async function recoverNode<Machine extends RecoverableStateMachine>(
+  files: NodeFiles<Machine>,
   options: Omit<RecoverOptions, 'snapshots'>,
-): Promise<RecoveredServer<Machine>> {
+): Promise<RecoveredNode<Machine>> {
   const { snapshots, notes } = await openSnapshots(files.snapshots, options.owner.cluster);
-  const places = snapshots.held.map(({ place }) => place);
-  const log = await recover(files.wal, { ...options, snapshots: places });
-  const opened = new Closers();
-  opened.add(log.store);
+  const positions = snapshots.files.map(({ position }) => position);
+  const log = await recoverLog(files.wal, { ...options, snapshots: positions });
+  const cleanup = new Closers();
+  cleanup.add(log.store);
   try {
-    const machine = opened.add(await files.openMachine(log.last.index));
-    snapshots.serve(machine);
-    const restored = await restore(log, snapshots, machine);
-    await snapshots.keepFrom(log.base.index);
+    const stateMachine = cleanup.add(await files.openStateMachine(log.last.index));
+    snapshots.attach(stateMachine);
+    const restored = await restoreStateMachine(log, snapshots, stateMachine);
+    await snapshots.setLogBase(log.base.index);
     const snapshot = snapshots.at(log.snapshot);
-    return { log, snapshots, snapshot, machine, notes: [...notes, ...log.notes, ...restored] };
-  } catch (reason) {
-    return await opened.closeAfter(reason);
+    return { log, snapshots, snapshot, stateMachine, notes: [...notes, ...log.notes, ...restored] };
+  } catch (error) {
+    return await cleanup.closeAfter(error);
   }
 }
 
-async function restore(
-  { base }: Recovered,
+async function restoreStateMachine(
+  { base }: RecoveredLog,
   snapshots: DiskSnapshots,
-  machine: Recoverable,
+  stateMachine: RecoverableStateMachine,
 ): Promise<string[]> {
-  const { applied } = machine;
-  const { held } = snapshots;
-  const next = machine.install ? await newestWhole(held, Math.max(applied + 1, base.index)) : null;
-  const damaged = held.filter(({ isDamaged }) => isDamaged);
+  const { applied } = stateMachine;
+  const { files } = snapshots;
+  const next = stateMachine.install
+    ? await findNewestIntact(files, Math.max(applied + 1, base.index))
+    : null;
+  const damaged = files.filter(({ isDamaged }) => isDamaged);
   const notes = damaged.map(({ path }) => `${path}: its content is damaged`);
   if (next !== null) {
-    await snapshots.install(next.label.snapshot);
-    const { index } = next.place;
+    await snapshots.install(next.metadata.snapshot);
+    const { index } = next.position;
     return [
       ...notes,
       `installed the snapshot of entry ${index}: the database had applied ${applied}`,
     ];
   }
-  const fault = gapFault(applied, base.index, held[0]?.path ?? null);
-  if (fault !== null) throw fault;
+  const error = checkGap(applied, base.index, files[0]?.path ?? null);
+  if (error !== null) throw error;
   return notes;
 }
 
 /** The newest snapshot that is whole, of entry `from` or later. For one that is damaged an older one steps in. */
-export async function newestWhole(
-  held: readonly HeldSnapshot[],
+export async function findNewestIntact(
+  snapshots: readonly SnapshotFile[],
   from: Index,
-): Promise<HeldSnapshot | null> {
-  for (const one of held) {
-    if (one.place.index < from) return null;
-    if (await one.isWhole()) return one;
+): Promise<SnapshotFile | null> {
+  for (const snapshot of snapshots) {
+    if (snapshot.position.index < from) return null;
+    if (await snapshot.verify()) return snapshot;
   }
   return null;
 }
 
 /** Why a state machine that has applied so much does not go with a log that begins after `base`, or null. */
-export function gapFault(applied: Index, base: Index, newest: string | null): StorageError | null {
+export function checkGap(applied: Index, base: Index, newest: string | null): StorageError | null {
   if (applied >= base) return null;
-  const why = newest === null ? 'there is no snapshot' : `the snapshot ${newest} is damaged`;
+  const reason = newest === null ? 'there is no snapshot' : `the snapshot ${newest} is damaged`;
   return new StorageError(
     'CORRUPT',
-    `the database has applied entry ${applied}, the log begins after entry ${base}, and ${why}: what lies between is nowhere on this disk. Nothing that was promised is lost in the cluster: retire this node and bring in a new one under another id, or put back a copy of the whole data directory`,
+    `the database has applied entry ${applied}, the log begins after entry ${base}, and ${reason}: what lies between is nowhere on this disk. Nothing that was promised is lost in the cluster: retire this node and bring in a new one under another id, or put back a copy of the whole data directory`,
   );
 }

@@ -39,16 +39,16 @@ export interface StateMachine {
    * By which nodes find out whether their states are still the same (lib/server/requests/consistency-check.ts).
    * A machine that takes no digests leaves it out.
    */
-  readonly digests?: Digesting | undefined;
+  readonly digests?: DigestTracker | undefined;
 
   /** How much it holds, for the metrics: asked after every batch, so it must be known. Or left out. */
-  readonly sizes?: Sizes | undefined;
+  readonly sizes?: StateMachineSizes | undefined;
 
   /**
    * For a machine that does plain puts and gets (lib/protocol/client/fast-batch.ts) whatever they hold: these are neither checked
    * nor made requests of. A machine with operations of its own leaves it out.
    */
-  readonly keys?: Keys | undefined;
+  readonly keys?: FastPath | undefined;
 
   /** Answers a read from the state as it is now. */
   read(request: Request): Reply | ErrorReply;
@@ -62,7 +62,7 @@ export interface StateMachine {
    * @returns how far the copied state is.
    * @throws {StorageError} of its own, or what `write` throws.
    */
-  copy?(write: (bytes: Uint8Array) => Promise<void>): Promise<CopiedState>;
+  copy?(write: (bytes: Uint8Array) => Promise<void>): Promise<SnapshotPoint>;
 
   /**
    * Replaces the whole state by one that `copy` wrote; `applied` and `rev` are those of the copied
@@ -77,14 +77,14 @@ export interface StateMachine {
   close(): Promise<void>;
 }
 
-export interface Keys {
+export interface FastPath {
   /** Of the state as it is now. */
   readonly rev: number;
   /** @returns false if there is no such key; else `found` says all of it, until the machine is asked again. */
   find(key: Uint8Array, found: FastGetResult): boolean;
 }
 
-export type Sizes = { readonly sessions: number; readonly leases: number };
+export type StateMachineSizes = { readonly sessions: number; readonly leases: number };
 
 /** What a machine must say of log time (lib/raft/log-clock.ts), in ms. */
 export type LogTime = {
@@ -98,25 +98,28 @@ export type LogTime = {
   isTimed(request: Request): boolean;
 };
 
-export type Digest = { readonly index: Index; readonly sum: number };
+export type StateDigest = { readonly index: Index; readonly sum: number };
 
 /** How the newest digest of two nodes that both have compares. */
-export type Comparison = { readonly index: Index; readonly isSame: boolean };
+export type DigestComparison = { readonly index: Index; readonly isSame: boolean };
 
-export interface Digesting {
+export interface DigestTracker {
   /** The newest ones, the oldest first. */
-  readonly recent: readonly Digest[];
+  readonly recent: readonly StateDigest[];
   /** Nodes that were found to have another state, when they were compared last. */
   readonly differing: readonly NodeId[];
   /** @returns null if no digest is known of both. */
-  compare(node: NodeId, theirs: readonly Digest[]): Comparison | null;
+  compare(node: NodeId, theirs: readonly StateDigest[]): DigestComparison | null;
 }
 
 /** What recovery and snapshots need of a state machine, wherever it is. */
-export type Recoverable = Pick<StateMachine, 'applied' | 'rev' | 'copy' | 'install' | 'close'>;
+export type RecoverableStateMachine = Pick<
+  StateMachine,
+  'applied' | 'rev' | 'copy' | 'install' | 'close'
+>;
 
 /** How far a copy of the state is: the last entry applied to it, and its `rev`. */
-export type CopiedState = { readonly applied: EntryId; readonly rev: number };
+export type SnapshotPoint = { readonly applied: EntryId; readonly rev: number };
 
 export type Applied = {
   readonly index: Index;
@@ -130,18 +133,21 @@ export type Applied = {
 };
 
 /** The reply for whoever asked for the entry at `index`, which is one of those that `applied` stands for. */
-export function replyTo({ index: first, reply }: Applied, index: Index): Reply | ErrorReply | null {
+export function replyForIndex(
+  { index: first, reply }: Applied,
+  index: Index,
+): Reply | ErrorReply | null {
   if (index === first || !reply?.ok) return reply;
   return { ...reply, rev: (reply['rev'] as number) + index - first, index };
 }
 
 /** The same with one for each entry. */
-export function eachApplied(batch: readonly Applied[]): readonly Applied[] {
+export function expandApplied(batch: readonly Applied[]): readonly Applied[] {
   return batch.flatMap((applied) => {
     const { index, changes, count = 1 } = applied;
     if (count === 1) return [applied];
     return changes.map((change, i) => {
-      return { index: index + i, reply: replyTo(applied, index + i), changes: [change] };
+      return { index: index + i, reply: replyForIndex(applied, index + i), changes: [change] };
     });
   });
 }

@@ -22,7 +22,11 @@ import {
   withOwnBytes,
 } from '../../lib/server/worker/messages.ts';
 import { Calls, type Letter, unpackFault } from '../../lib/server/worker/rpc.ts';
-import type { Applied, Recoverable, StateMachine } from '../../lib/storage/state-machine.ts';
+import type {
+  Applied,
+  RecoverableStateMachine,
+  StateMachine,
+} from '../../lib/storage/state-machine.ts';
 import { assert } from '../../lib/util/assert.ts';
 import type { Logger } from '../../lib/util/logger.ts';
 import { effect, untilComplete } from '../operators/effect.ts';
@@ -46,7 +50,7 @@ type Surroundings = Pick<LoopWorld, 'log' | 'network' | 'snapshots' | 'shutdown'
  * The service at the other end of a line, as the loop sees it (service-host.ts is the other end). It stands for the
  * state machine as well: how far that is, and what snapshots need of it, piece by piece.
  */
-export class ServiceProxy implements Recoverable {
+export class ServiceProxy implements RecoverableStateMachine {
   applied = 0;
   rev = 0;
   digests: Progress['digests'] = { differing: [] };

@@ -1,4 +1,4 @@
-import { formatNodeList, tellEntries, tellEntry } from '../../lib/diagnostics/format.ts';
+import { formatEntries, formatEntryId, formatNodeList } from '../../lib/diagnostics/format.ts';
 import type { Envelope, Message } from '../../lib/raft/message.ts';
 import type { Output } from '../../lib/raft/output.ts';
 import type { RaftStatus } from '../../lib/raft/state/status.ts';
@@ -28,7 +28,7 @@ function formatRole({ role, leader }: RaftStatus): string {
 function formatRange(from: Index, to: Index, termAt: (index: Index) => number): string {
   const all: EntryId[] = [];
   for (let index = from; index <= to; index += 1) all.push({ index, term: termAt(index) });
-  return all.length > 0 ? tellEntries(all) : '';
+  return all.length > 0 ? formatEntries(all) : '';
 }
 
 /** `voters n2 n3 n4 and n1 n2 n3, learners n5`: of two sets of voters both have to agree. */
@@ -51,10 +51,10 @@ function formatContent(m: Message): string {
     case 'RequestVoteReply':
       return m.granted ? ': yes' : ': no';
     case 'AppendEntries':
-      return ` after ${tellEntry(m.prev)}: ${tellEntries(m.entries)}`;
+      return ` after ${formatEntryId(m.prev)}: ${formatEntries(m.entries)}`;
     case 'AppendEntriesReply':
       if (m.result === 'matched') return `: has all up to ${m.index}`;
-      return `: does not fit, perhaps after ${tellEntry(m.hint)}`;
+      return `: does not fit, perhaps after ${formatEntryId(m.hint)}`;
     default:
       return '';
   }
@@ -122,7 +122,8 @@ function describeResults(output: Output): readonly string[] {
   return [
     ...accepted.flatMap(({ requestIds, first, term }) =>
       requestIds.map(
-        (requestId, i) => `${requestId} becomes the entry ${tellEntry({ index: first + i, term })}`,
+        (requestId, i) =>
+          `${requestId} becomes the entry ${formatEntryId({ index: first + i, term })}`,
       ),
     ),
     ...rejected.map(({ requestIds, reason }) => `${requestIds.join(' ')} is refused: ${reason}`),

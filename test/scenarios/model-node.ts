@@ -1,4 +1,4 @@
-import { checkStep, factsOf } from '../../lib/diagnostics/invariants.ts';
+import { checkStep, summarizeState } from '../../lib/diagnostics/invariants.ts';
 import type { Input, Turn } from '../../lib/raft/input.ts';
 import { isMember } from '../../lib/raft/membership/quorum.ts';
 import type { Envelope } from '../../lib/raft/message.ts';
@@ -97,7 +97,7 @@ export class ModelNode implements Watched {
       if (input.kind === 'Proposed')
         for (const { requestId } of input.proposals) this.#openRequest(requestId);
     }
-    const before = factsOf(this.state);
+    const before = summarizeState(this.state);
     const output = step(this.state, turn);
     this.state = output.state;
     this.wakeAt = output.wakeAt;

@@ -1,6 +1,6 @@
 import { isSameSnapshot, type Snapshot } from '../../lib/raft/log/snapshot.ts';
 import { votersOnly } from '../../lib/raft/membership/quorum.ts';
-import type { Receiving } from '../../lib/storage/snapshot/content.ts';
+import type { SnapshotDownload } from '../../lib/storage/snapshot/content.ts';
 import type { SnapshotStore } from '../../lib/storage/snapshot/store.ts';
 import { checksum } from '../../lib/util/checksum.ts';
 
@@ -27,7 +27,7 @@ export class MemorySnapshots implements SnapshotStore {
     return snapshot;
   }
 
-  async take(): Promise<Snapshot | null> {
+  async create(): Promise<Snapshot | null> {
     const snapshot = await this.next();
     if (snapshot) {
       this.newest = snapshot;
@@ -40,14 +40,14 @@ export class MemorySnapshots implements SnapshotStore {
     return this.contents.get(sum)?.subarray(offset, offset + length) ?? null;
   }
 
-  hold(): () => void {
+  pin(): () => void {
     this.held += 1;
     return () => {
       this.held -= 1;
     };
   }
 
-  async receive(snapshot: Snapshot): Promise<Receiving> {
+  async receive(snapshot: Snapshot): Promise<SnapshotDownload> {
     const { parts, contents } = this;
     const written = (): Buffer => parts.get(snapshot.checksum) ?? Buffer.alloc(0);
     return {
@@ -65,11 +65,11 @@ export class MemorySnapshots implements SnapshotStore {
         if (!this.newest || !isSameSnapshot(this.newest, snapshot)) this.newest = snapshot;
         return 'complete';
       },
-      abandon: async () => undefined,
+      suspend: async () => undefined,
     };
   }
 
   async install(): Promise<void> {}
 
-  async keepFrom(): Promise<void> {}
+  async setLogBase(): Promise<void> {}
 }

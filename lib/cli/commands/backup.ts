@@ -1,6 +1,6 @@
 import { connect, RaftmqError } from '../../client/client.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
-import { backUp, identityOf, refuseIfThere } from '../../tools/backup/backup.ts';
+import { checkNotExists, createBackup, requireIdentity } from '../../tools/backup/backup.ts';
 import { readAll, refuse } from '../../util/config-errors.ts';
 import { type Arguments, configOf } from '../arguments.ts';
 import { accessOf } from '../connection-options.ts';
@@ -15,10 +15,10 @@ export async function run(given: Arguments): Promise<number> {
     root: () => nodeAt(given.words, whose, 'name one, such as data/1'),
   });
 
-  refuseIfThere(out);
+  checkNotExists(out);
   const asIs = given.options['as-is'] !== undefined;
   if (!asIs && lockHolder(root) !== null) await askForSnapshot(root, given);
-  const { cluster, snapshot } = await backUp(root, out);
+  const { cluster, snapshot } = await createBackup(root, out);
   const { index, term, rev, bytes } = snapshot;
   const told = { file: out, cluster, index, term, rev, bytes };
   const text = `${out}: cluster ${JSON.stringify(cluster)} as of entry ${index} of term ${term}, rev ${rev}, ${bytes} bytes, all checked`;
@@ -27,7 +27,7 @@ export async function run(given: Arguments): Promise<number> {
 }
 
 async function askForSnapshot(root: string, given: Arguments): Promise<void> {
-  const { node, cluster } = await identityOf(root);
+  const { node, cluster } = await requireIdentity(root);
   const config = configOf(given);
   const place = config.nodes.find(({ id }) => id === node)?.client;
   const wrong: (found: string) => never = (found) =>

@@ -2,12 +2,12 @@ import { unpackMap } from '../../protocol/msgpack/decode.ts';
 import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
 import { type Entry, payloadOf, RECORD_HEADER_BYTES } from '../../raft/log/entry.ts';
 import { decodeClock } from '../../raft/log-clock.ts';
-import { pathsIn } from '../../storage/data-dir/data-directory.ts';
-import type { ReplayedBatch, Scan } from '../../storage/wal/scan.ts';
+import { nodePaths } from '../../storage/data-dir/data-directory.ts';
+import type { LogScan, ReplayedBatch } from '../../storage/wal/scan.ts';
 import { segmentId } from '../../storage/wal/segment.ts';
-import { entriesOf } from '../../storage/wal/segment-files.ts';
-import { membersIn } from '../../tools/doctor/check-snapshots.ts';
-import { keptOf, type ReadableLog, readLog } from '../../tools/doctor/read-log.ts';
+import { readEntries } from '../../storage/wal/segment-files.ts';
+import { describeMembership } from '../../tools/doctor/check-snapshots.ts';
+import { countLiveEntries, type ReadableLog, readLog } from '../../tools/doctor/read-log.ts';
 import { printable } from '../../util/characters.ts';
 import { readAll, refuse } from '../../util/config-errors.ts';
 import { StorageError } from '../../util/errors.ts';
@@ -48,18 +48,18 @@ async function print(path: string, question: Question): Promise<string | null> {
     let left = question.limit;
     if (scan !== null && lines === 'batches') {
       await log.batches(async (batch) => {
-        const told = tellBatch(batch, keptOf(batch, scan));
+        const told = tellBatch(batch, countLiveEntries(batch, scan));
         await out.line(json ? JSON.stringify(told) : showBatch(told));
         left -= 1;
         return left > 0;
       });
     }
     if (scan !== null && lines === 'entries') {
-      for await (const entries of entriesOf(scan, ...rangeOf(scan, question))) {
+      for await (const entries of readEntries(scan, ...rangeOf(scan, question))) {
         for (const entry of entries) await out.line(json ? tellEntry(entry) : showEntry(entry));
       }
     }
-    return log.fault?.message ?? null;
+    return log.error?.message ?? null;
   } finally {
     await out.flush();
     await log.close();
@@ -67,8 +67,8 @@ async function print(path: string, question: Question): Promise<string | null> {
 }
 
 /** Terms never fall, so the entries of one lie together. */
-function rangeOf({ positions }: Scan, { from, to, term, limit }: Question) {
-  const { base, last, terms } = positions;
+function rangeOf({ entryIndex }: LogScan, { from, to, term, limit }: Question) {
+  const { base, last, terms } = entryIndex;
   const place = terms.findIndex((start) => term === 0 || start.term === term);
   const start = terms[place];
   if (start === undefined) return [1, 0] as const;
@@ -91,7 +91,7 @@ function readQuestion({ words, options }: Arguments) {
 /** A directory of a log, or those of the nodes. */
 function logsAt(path: string): readonly string[] {
   const isLog = namesAt(path).some((name) => segmentId(name) !== null);
-  return isLog ? [path] : nodesAt(path).map((root) => pathsIn(root).walPath);
+  return isLog ? [path] : nodesAt(path).map((root) => nodePaths(root).walPath);
 }
 
 function linesIn({ batches, entries, from, to, term, limit }: Readonly<Record<string, string>>) {
@@ -105,8 +105,8 @@ function linesIn({ batches, entries, from, to, term, limit }: Readonly<Record<st
 }
 
 function tellSummary(path: string, log: ReadableLog) {
-  const { scan, segments, owner, holder, torn, fault } = log;
-  const { base, last, terms } = scan?.positions ?? NOTHING;
+  const { scan, segments, owner, holder, torn, error: fault } = log;
+  const { base, last, terms } = scan?.entryIndex ?? NOTHING;
   return {
     kind: 'log',
     path,
@@ -121,7 +121,7 @@ function tellSummary(path: string, log: ReadableLog) {
     end: scan?.end ?? 0,
     batches: scan?.sequence ?? 0,
     /** How many of them say nothing new: marks, the first one, and those that end a segment. */
-    empty: scan?.empty ?? 0,
+    empty: scan?.emptyBatches ?? 0,
     first: base.index + 1,
     last: last.index,
     /** Of the last entry: what decides which log is the newest. */
@@ -131,7 +131,7 @@ function tellSummary(path: string, log: ReadableLog) {
     vote: scan?.hard.vote ?? null,
     /** The last batch is a mark: all before it is known to be durable. */
     marked: scan?.hasMark ?? false,
-    snapshots: log.held.map(tellSnapshot),
+    snapshots: log.snapshotFiles.map(tellSnapshot),
     torn,
     fault: fault?.message ?? null,
   };
@@ -139,9 +139,11 @@ function tellSummary(path: string, log: ReadableLog) {
 
 type LogSummary = ReturnType<typeof tellSummary>;
 
-function tellSnapshot({ label: { snapshot, isReceived } }: ReadableLog['held'][number]) {
+function tellSnapshot({
+  metadata: { snapshot, isReceived },
+}: ReadableLog['snapshotFiles'][number]) {
   const { index, term, rev, bytes } = snapshot;
-  return { index, term, rev, bytes, received: isReceived, members: membersIn(snapshot) };
+  return { index, term, rev, bytes, received: isReceived, members: describeMembership(snapshot) };
 }
 
 function showSnapshot(told: ReturnType<typeof tellSnapshot>): string {
@@ -186,10 +188,10 @@ function endOf({ torn, fault, held_by }: LogSummary): string {
 }
 
 function tellBatch({ header, isMark }: ReplayedBatch, kept: number) {
-  const { place, bytes, sequence, first, count, before, hard, mark, next } = header;
+  const { position, bytes, sequence, first, count, previous, hard, mark, nextSegment } = header;
   return {
     kind: 'batch',
-    ...place,
+    ...position,
     bytes,
     sequence,
     first,
@@ -197,13 +199,13 @@ function tellBatch({ header, isMark }: ReplayedBatch, kept: number) {
     /** How many of them, from the first on, no later batch has replaced. */
     kept,
     /** Last entry of those it replaces, which begin with its first; null if it replaces none. */
-    replaces: count > 0 && first <= before.index ? before.index : null,
+    replaces: count > 0 && first <= previous.index ? previous.index : null,
     ...hard,
     /** Everything before this place was durable when it was written. */
     durable: mark,
     mark: isMark,
     /** The segment that the log goes on in after it, or null. */
-    next: next === 0 ? null : next,
+    next: nextSegment === 0 ? null : nextSegment,
   };
 }
 

@@ -1,12 +1,12 @@
 import { join } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
 import { machineLimitsOf } from '../../server/limits.ts';
-import { foundersOf, refuseIfOutdated } from '../../storage/data-dir/identity.ts';
-import { refuseSameName, refuseUnlessEmpty } from '../../tools/backup/backup.ts';
+import { checkVersionSupported, toInitialMembers } from '../../storage/data-dir/identity.ts';
+import { checkEmpty, checkNewClusterName } from '../../tools/backup/backup.ts';
 import {
-  examineSurvivor,
-  recoverAlone,
-  type Survivor,
+  forceNewCluster,
+  inspectRecoverySource,
+  type RecoverySource,
 } from '../../tools/backup/force-new-cluster.ts';
 import { refuse } from '../../util/config-errors.ts';
 import { type Arguments, configOf } from '../arguments.ts';
@@ -20,33 +20,37 @@ export async function run(given: Arguments): Promise<number> {
   const advice = 'name the one whose log is longest (raftmq log)';
   const root = nodeAt(given.words, whose, advice);
 
-  const survivor = await examineSurvivor(root);
+  const survivor = await inspectRecoverySource(root);
   const self = config.nodes.filter(({ id }) => id === survivor.node);
   if (self.length === 0) {
     refuse(`the configuration does not name node ${survivor.node}: it must say where that listens`);
   }
   const target = join(config.data, `${survivor.node}`);
-  refuseSameName(root, survivor, config.cluster);
-  refuseUnlessEmpty(target);
-  refuseIfOutdated(root, survivor.version, config.clusterVersion);
+  checkNewClusterName(root, survivor, config.cluster);
+  checkEmpty(target);
+  checkVersionSupported(root, survivor.version, config.clusterVersion);
   say(plan(survivor, config, target));
   if (given.options['yes'] === undefined) {
     say('Nothing was done. Say --yes to do it.');
     return 0;
   }
-  const { cluster, clusterVersion: speaks } = config;
-  const founded = { cluster, members: foundersOf(self), speaks };
+  const { cluster, clusterVersion: maxSupportedVersion } = config;
+  const founded = { cluster, members: toInitialMembers(self), maxSupportedVersion };
   const limits = machineLimitsOf(config);
-  const { snapshot } = await recoverAlone(survivor, config.data, founded, limits);
+  const { snapshot } = await forceNewCluster(survivor, config.data, founded, limits);
   say(`Done: ${target} begins with entry ${snapshot.index}, rev ${snapshot.rev}.`);
   return 0;
 }
 
-function plan({ root, cluster, node, snapshot, last }: Survivor, config: Config, target: string) {
+function plan(
+  { root, cluster, node, snapshot, last }: RecoverySource,
+  config: Config,
+  target: string,
+) {
   const from =
     snapshot === null
       ? 'its whole log'
-      : `its snapshot of entry ${snapshot.place.index} and its log`;
+      : `its snapshot of entry ${snapshot.position.index} and its log`;
   return [
     `Node ${node} of cluster ${JSON.stringify(cluster)} in ${root}: ${from}, up to entry ${last.index} of term ${last.term}.`,
     `A new cluster ${JSON.stringify(config.cluster)} of node ${node} alone would begin with that, in ${target}; ${root} stays as it is.`,

@@ -1,10 +1,10 @@
 import { existsSync } from 'node:fs';
 import {
-  RecordingFault,
+  RecordingError,
+  type RecordingSegment,
   readRecording,
-  type Segment,
 } from '../../diagnostics/recorder/read-recording.ts';
-import { type Moment, replay } from '../../diagnostics/recorder/replay.ts';
+import { type ReplayedTurn, replay } from '../../diagnostics/recorder/replay.ts';
 import { readAll, refuse } from '../../util/config-errors.ts';
 import type { Arguments } from '../arguments.ts';
 import {
@@ -32,7 +32,7 @@ export async function run(given: Arguments): Promise<number> {
   try {
     return await question({ path, json, out });
   } catch (reason) {
-    if (!(reason instanceof RecordingFault)) throw reason;
+    if (!(reason instanceof RecordingError)) throw reason;
     return fail(reason.message);
   } finally {
     await out.flush();
@@ -48,7 +48,10 @@ async function summarise({ path, json, out }: Asked): Promise<number> {
   return 0;
 }
 
-function* shownTo(summary: Summary, segments: Iterable<Segment>): Generator<Segment> {
+function* shownTo(
+  summary: Summary,
+  segments: Iterable<RecordingSegment>,
+): Generator<RecordingSegment> {
   for (const segment of segments) {
     summary.begin(segment);
     yield segment;
@@ -99,7 +102,7 @@ async function tellAll({ path, json, out }: Asked, from: number, to: number, tex
   );
 }
 
-function* timed(path: string): Generator<{ moment: Moment; since: number }> {
+function* timed(path: string): Generator<{ moment: ReplayedTurn; since: number }> {
   let since: number | null = null;
   for (const moment of replay(readRecording(path))) {
     since ??= wallOf(moment.segment, moment.turn.now);

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { foundersOf } from '../../storage/data-dir/identity.ts';
+import { toInitialMembers } from '../../storage/data-dir/identity.ts';
 import { restoreNodes } from '../../tools/backup/backup.ts';
 import { readAll, refuse } from '../../util/config-errors.ts';
 import { type Arguments, configOf } from '../arguments.ts';
@@ -19,9 +19,9 @@ export async function run(given: Arguments): Promise<number> {
     },
   });
 
-  const { cluster, data, nodes, clusterVersion: speaks } = config;
-  const members = foundersOf(nodes);
-  const labels = await restoreNodes(file, data, wanted, { cluster, members, speaks });
+  const { cluster, data, nodes, clusterVersion: maxSupportedVersion } = config;
+  const members = toInitialMembers(nodes);
+  const labels = await restoreNodes(file, data, wanted, { cluster, members, maxSupportedVersion });
   for (const [i, { snapshot }] of labels.entries()) {
     const node = wanted[i] as number;
     const { index, term, rev } = snapshot;

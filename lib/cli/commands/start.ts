@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
-import { refuseElsewhere } from '../../storage/data-dir/misplaced.ts';
+import { checkNotMisplaced } from '../../storage/data-dir/misplaced.ts';
 import { StorageError } from '../../util/errors.ts';
 import { type Arguments, argvOf, clientArgvOf, configOf, withoutPipe } from '../arguments.ts';
 import { readRecord } from '../format/log.ts';
@@ -21,7 +21,7 @@ const STOP_MS_MAX = 12_000;
 export async function run(read: Arguments): Promise<number> {
   const config = configOf(read);
   const given = withoutPipe(read, config);
-  for (const { id } of config.nodes) refuseElsewhere(resolve(config.data, `${id}`));
+  for (const { id } of config.nodes) checkNotMisplaced(resolve(config.data, `${id}`));
   await checkRights(config);
   const lineup = await lineUp(config, given.settings['nodes'] === undefined);
   if (lineup.starting.length === 0) throw nothingToStart(config, given, lineup);

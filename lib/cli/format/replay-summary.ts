@@ -1,7 +1,7 @@
-import { tellWhy } from '../../diagnostics/explain.ts';
-import { tellInput, tellOutcome, tellState } from '../../diagnostics/format.ts';
-import type { Segment, SegmentEnd } from '../../diagnostics/recorder/read-recording.ts';
-import type { Moment } from '../../diagnostics/recorder/replay.ts';
+import { explainTurn } from '../../diagnostics/explain.ts';
+import { formatInput, formatOutput, formatState } from '../../diagnostics/format.ts';
+import type { RecordingSegment, SegmentEnd } from '../../diagnostics/recorder/read-recording.ts';
+import type { ReplayedTurn } from '../../diagnostics/recorder/replay.ts';
 import type { Input } from '../../raft/input.ts';
 import type { Paint } from '../terminal.ts';
 
@@ -30,7 +30,7 @@ type Event = { readonly turn: number; readonly ms: number; readonly what: string
 type RunSummary = ReturnType<typeof runOf>;
 
 /** One run of a node, from its start or the oldest segment that is left to its end. */
-function runOf({ start, turns, isOlder }: Segment, firstTurn: number) {
+function runOf({ start, turns, isOlder }: RecordingSegment, firstTurn: number) {
   const { node, cluster, version, now } = start;
   const from = timeOf(wallOf({ start }, turns[0]?.turn.now ?? now));
   return {
@@ -58,13 +58,13 @@ function runOf({ start, turns, isOlder }: Segment, firstTurn: number) {
 export class Summary {
   readonly runs: RunSummary[] = [];
   #since: number | null = null;
-  #segment: Segment | null = null;
+  #segment: RecordingSegment | null = null;
   #turns = 0;
   #role = '';
 
-  begin(segment: Segment): void {
+  begin(segment: RecordingSegment): void {
     const { start, turns, bytes, end } = segment;
-    const before = this.#segment?.start.began === start.began ? this.#segment : null;
+    const before = this.#segment?.start.startedAt === start.startedAt ? this.#segment : null;
     this.#segment = segment;
     if (!before) {
       this.runs.push(runOf(segment, this.#turns + 1));
@@ -84,7 +84,7 @@ export class Summary {
     return this.runs.at(-1) as RunSummary;
   }
 
-  add({ segment, turn, number, state, result, hasDigest }: Moment): void {
+  add({ segment, turn, number, state, result, hasDigest }: ReplayedTurn): void {
     const at = wallOf(segment, turn.now);
     this.#since ??= at;
     const ms = Math.round(at - this.#since);
@@ -153,20 +153,20 @@ function shown(events: readonly Event[]): readonly string[] {
 }
 
 /** A turn in words, true after the replay has gone on. `since` is when the recording began. */
-export function tellMoment(moment: Moment, since: number) {
-  const { number, segment, turn, before, state, result, isProven } = moment;
+export function tellMoment(moment: ReplayedTurn, since: number) {
+  const { number, segment, turn, before, state, result, isVerified } = moment;
   const at = wallOf(segment, turn.now);
   const ended = 'thrown' in result ? `the node ended in this turn: ${result.thrown}` : null;
   return {
     turn: number,
     ms: elapsed(at, since),
     time: timeOf(at),
-    in: turn.inputs.map(tellInput),
-    out: 'outcome' in result ? tellOutcome(result.outcome) : [],
-    state: tellState(state),
-    why: 'outcome' in result ? tellWhy(before, turn, result.outcome) : [ended ?? ''],
+    in: turn.inputs.map(formatInput),
+    out: 'outcome' in result ? formatOutput(result.outcome) : [],
+    state: formatState(state),
+    why: 'outcome' in result ? explainTurn(before, turn, result.outcome) : [ended ?? ''],
     /** False if the node ended before it could say what came of the turn, or ran an older program. */
-    proven: isProven,
+    proven: isVerified,
     older: segment.isOlder,
   };
 }
@@ -178,7 +178,7 @@ export function elapsed(at: number, since: number): number {
 }
 
 /** When it was, in ms since the epoch, at `now` of the node's own clock. */
-export function wallOf({ start }: Pick<Segment, 'start'>, now: number): number {
+export function wallOf({ start }: Pick<RecordingSegment, 'start'>, now: number): number {
   return start.wall + (now - start.now);
 }
 

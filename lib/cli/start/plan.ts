@@ -5,11 +5,11 @@ import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Config } from '../../../config/schema.ts';
 import type { NodeAddress } from '../../../config/values.ts';
-import { identityIn } from '../../storage/data-dir/data-directory.ts';
+import { readIdentity } from '../../storage/data-dir/data-directory.ts';
 import type { Identity } from '../../storage/data-dir/identity.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { makeDirectory, storageError } from '../../storage/fs/node-disk.ts';
-import { namesIn } from '../../tools/doctor/layout.ts';
+import { listNames } from '../../tools/doctor/layout.ts';
 import { isUsedByConnectionsOnly } from '../../transport/bind-retry.ts';
 import { ListenError } from '../../transport/listen.ts';
 import { StorageError } from '../../util/errors.ts';
@@ -53,7 +53,7 @@ function strangers(data: string, ids: readonly number[], kept: ReadonlyMap<numbe
   const founders = new Set(known.flatMap(({ members }) => members.map(({ id }) => id)));
   const isNew = (id: number): boolean => {
     const identity = kept.get(id);
-    if (identity === undefined) return namesIn(join(data, `${id}`)).length === 0;
+    if (identity === undefined) return listNames(join(data, `${id}`)).length === 0;
     return identity.history === null && identity.members.length > 0;
   };
   return ids.filter((id) => founders.size > 0 && !founders.has(id) && isNew(id));
@@ -61,8 +61,8 @@ function strangers(data: string, ids: readonly number[], kept: ReadonlyMap<numbe
 
 async function identitiesIn(data: string, cluster: string): Promise<Map<number, Identity>> {
   const found = new Map<number, Identity>();
-  for (const name of namesIn(data).filter((one) => /^[1-9]\d*$/.test(one))) {
-    const identity = await identityIn(join(data, name)).catch((reason: unknown) => {
+  for (const name of listNames(data).filter((one) => /^[1-9]\d*$/.test(one))) {
+    const identity = await readIdentity(join(data, name)).catch((reason: unknown) => {
       if (reason instanceof StorageError) return null; // the node says what is wrong when it starts
       throw reason;
     });

@@ -13,7 +13,7 @@ import { proposedRequestIds } from '../../raft/proposals.ts';
 import type { SavedState } from '../../raft/state/init.ts';
 import type { Leader, RaftRole } from '../../raft/state/state.ts';
 import { type NodeId, ORIGIN } from '../../raft/types.ts';
-import { blank, ENTRIES, ENTRIES_MAX } from './entry-runs.ts';
+import { ENTRIES, ENTRIES_MAX, zeroFilled } from './entry-runs.ts';
 import { CHANGES } from './membership-changes.ts';
 
 /*
@@ -152,14 +152,14 @@ export const STATE = is.record<SavedState>({
  * A turn in a recording: its moment, then each input as a list of fields. Of commands only the length is
  * kept: a recording shows what a node decided, not what its clients stored.
  */
-export function itemsOfTurn({ now, inputs }: Turn): readonly unknown[] {
+export function encodeTurn({ now, inputs }: Turn): readonly unknown[] {
   const items: unknown[] = [now];
   for (const input of inputs) items.push(is.encodeFields(INPUT, input));
   return items;
 }
 
 /** @throws {TypeError} if `value` is not a valid turn. */
-export function takeTurn(value: unknown, format: number): Turn {
+export function decodeTurn(value: unknown, format: number): Turn {
   const [now, ...items] = Array.isArray(value) ? value : [];
   if (!Number.isFinite(now)) throw new TypeError('a turn does not begin with its time');
   let entries = 0;
@@ -180,7 +180,7 @@ export function countEntries(input: Input): number {
 }
 
 /** Tokens count up, mostly by one: each is written as what it is more than the one before. */
-const TOKENS: is.Codec<number[]> = {
+const REQUEST_IDS: is.Codec<number[]> = {
   encode(fields, requestIds) {
     fields.push(requestIds.length);
     let before = 0;
@@ -191,8 +191,8 @@ const TOKENS: is.Codec<number[]> = {
   },
   decode(fields) {
     let requestId = 0;
-    return NUMBERS.decode(fields).map((more) => {
-      requestId += more;
+    return NUMBERS.decode(fields).map((delta) => {
+      requestId += delta;
       return requestId;
     });
   },
@@ -204,7 +204,7 @@ const PAYLOAD = is.integer(0, 1 << 28);
 /** The tokens of all commands, and then of each the bytes of its payload, doubled, and one more if it is timed. */
 const PROPOSALS: is.Codec<Proposal[]> = {
   encode(fields, proposals) {
-    TOKENS.encode(fields, proposedRequestIds(proposals));
+    REQUEST_IDS.encode(fields, proposedRequestIds(proposals));
     for (const { payload, ends = [payload.length], timed } of proposals) {
       let start = 0;
       for (const end of ends) {
@@ -214,9 +214,9 @@ const PROPOSALS: is.Codec<Proposal[]> = {
     }
   },
   decode(fields) {
-    return TOKENS.decode(fields).map((requestId) => {
+    return REQUEST_IDS.decode(fields).map((requestId) => {
       const length = PAYLOAD.decode(fields);
-      const payload = blank(length >>> 1);
+      const payload = zeroFilled(length >>> 1);
       return length % 2 === 0 ? { requestId, payload } : { requestId, payload, timed: true };
     });
   },
@@ -230,7 +230,7 @@ const MESSAGE = is.variant<Message, 'kind'>(
     is.afterRemovedField(5, is.number, ENTRIES),
     {
       encode: (fields, chunk) => void fields.push(chunk.length),
-      decode: (fields) => blank(PAYLOAD.decode(fields)),
+      decode: (fields) => zeroFilled(PAYLOAD.decode(fields)),
     },
   ),
   OPCODES,
@@ -250,7 +250,7 @@ const INPUT = is.variant<Input, 'kind'>('kind', {
   Tick: is.record({}),
   Received: RECEIVED,
   Proposed: is.record({ proposals: PROPOSALS }),
-  ReadIndexRequested: is.record({ byLease: is.ifTrue, requestIds: TOKENS }),
+  ReadIndexRequested: is.record({ byLease: is.ifTrue, requestIds: REQUEST_IDS }),
   LogPersisted: is.record({ term: is.number, last: is.number, epoch: is.number }),
   EntriesLoaded: is.record({ to: is.number, entries: ENTRIES }),
   Unreachable: is.record({ peer: is.number }),

@@ -34,13 +34,12 @@ const { imul } = Math;
  * of recording format 7: keep them when you rename a field or a tag. Hashing a new field requires a new format.
  * Settings, configurations and the view are left out, because they never change or are derived from the rest.
  */
-export function digestOf(outcome: Output): number {
+export function computeDigest(outcome: Output): number {
   const { base, last, persisted, epoch, firstCached } = outcome.state.log;
   const ends = mix(mix(mix(base.index, base.term), last.index), last.term);
   const log = mix(mix(mix(ends, persisted), epoch), firstCached);
   return (
-    (mix(log, hashState(outcome.state)) + hashOutcome(outcome) + hashTexts(outcome, ownLength)) >>>
-    0
+    (mix(log, hashState(outcome.state)) + hashOutput(outcome) + hashTexts(outcome, ownLength)) >>> 0
   );
 }
 
@@ -59,7 +58,7 @@ const SEARCHED_TEXTS_MAX = 2;
  * @returns `unknown` if the digests differ and the output has too many distinct texts to search.
  */
 export function compareDigest(outcome: Output, recorded: number): 'match' | 'mismatch' | 'unknown' {
-  if (digestOf(outcome) === recorded) return 'match';
+  if (computeDigest(outcome) === recorded) return 'match';
   const { protocolErrors, warnings, rejected } = outcome;
   const texts = [
     ...new Set([...protocolErrors, ...warnings, ...rejected.flatMap(({ detail }) => detail ?? [])]),
@@ -68,9 +67,9 @@ export function compareDigest(outcome: Output, recorded: number): 'match' | 'mis
   // The digest is a sum, so the search needs to recompute only the part that has the texts.
   const lengths = texts.map(({ length }) => length);
   const lengthOf = (text: string): number => lengths[texts.indexOf(text)] as number;
-  const wanted = (recorded - digestOf(outcome) + hashTexts(outcome, lengthOf)) | 0;
+  const target = (recorded - computeDigest(outcome) + hashTexts(outcome, lengthOf)) | 0;
   const search = (from: number): boolean => {
-    if (from === texts.length) return hashTexts(outcome, lengthOf) === wanted;
+    if (from === texts.length) return hashTexts(outcome, lengthOf) === target;
     for (let length = 1; length <= TEXT_LENGTH_MAX; length += 1) {
       lengths[from] = length;
       if (search(from + 1)) return true;
@@ -107,7 +106,11 @@ const RESULTS: Readonly<
   Record<Message<'AppendEntriesReply' | 'InstallSnapshotReply'>['result'], number>
 > = { matched: 7, conflict: 8, continue: 8, resume: 6, complete: 8 };
 
-const SHIPMENTS: Readonly<Record<SnapshotAction['kind'], number>> = { send: 4, chunk: 5, reply: 5 };
+const SNAPSHOT_ACTIONS: Readonly<Record<SnapshotAction['kind'], number>> = {
+  send: 4,
+  chunk: 5,
+  reply: 5,
+};
 
 const PERSIST_ACKS: Readonly<Record<LogWrite['onPersisted']['kind'], number>> = { LogPersisted: 6 };
 
@@ -222,7 +225,7 @@ function hashLeader(leader: Leader): number {
       object(6, leader.change, hashChange) +
       list(8, leader.catchUps, hashCatchUp) +
       map(9, leader.departing, hashScalar) +
-      object(7, leader.lease, hashContact) +
+      object(7, leader.lease, hashLeaderLease) +
       scalar(12, leader.sentTimeoutNow)) |
     0
   );
@@ -284,11 +287,11 @@ function hashCatchUp(catchUp: CatchUp): number {
   );
 }
 
-function hashContact(contact: LeaderLease): number {
+function hashLeaderLease(lease: LeaderLease): number {
   return (
-    (mix(9, contact.electedAt) +
-      mix(2, contact.confirmedAt) +
-      list(5, contact.unconfirmed, hashSentHeartbeat)) |
+    (mix(9, lease.electedAt) +
+      mix(2, lease.confirmedAt) +
+      list(5, lease.unconfirmed, hashSentHeartbeat)) |
     0
   );
 }
@@ -298,7 +301,7 @@ function hashSentHeartbeat(heartbeat: LeaderLease['unconfirmed'][number]): numbe
 }
 
 /** Hashes the fields of an output that have no texts. */
-function hashOutcome(outcome: Output): number {
+function hashOutput(outcome: Output): number {
   return (
     (object(5, outcome.write, hashWrite) +
       object(4, outcome.heartbeat, hashMessage) +
@@ -308,9 +311,9 @@ function hashOutcome(outcome: Output): number {
       list(12, outcome.reconfigured, hashReconfigured) +
       list(11, outcome.transferred, hashTransferred) +
       list(8, outcome.readable, hashReadable) +
-      object(7, outcome.applyBatch, hashRelease) +
+      object(7, outcome.applyBatch, hashApplyBatch) +
       list(5, outcome.loads, hashLoad) +
-      list(9, outcome.snapshotActions, hashShipment) +
+      list(9, outcome.snapshotActions, hashSnapshotAction) +
       object(7, outcome.compact, hashEntryId) +
       list(9, outcome.logRegressions, hashLogRegression) +
       mix(6, outcome.wakeAt)) |
@@ -325,11 +328,11 @@ function hashTexts(
 ): number {
   if (protocolErrors.length + warnings.length + rejected.length === 0) return 0;
   const hashText = (text: string): number => hashString(lengthOf(text));
-  const hashRejection = (one: RejectedRequests): number =>
-    (numbers(6, one.requestIds) +
-      tag(6, REJECTIONS[one.reason]) +
-      scalar(6, one.leader) +
-      object(3, one.detail, hashText)) |
+  const hashRejection = (rejection: RejectedRequests): number =>
+    (numbers(6, rejection.requestIds) +
+      tag(6, REJECTIONS[rejection.reason]) +
+      scalar(6, rejection.leader) +
+      object(3, rejection.detail, hashText)) |
     0;
   return (
     (list(6, protocolErrors, hashText) +
@@ -418,27 +421,25 @@ function hashAppendResult(m: Message<'AppendEntriesReply'>): number {
   }
 }
 
-function hashAccepted(one: AcceptedProposals): number {
-  return (numbers(6, one.requestIds) + mix(5, one.first) + mix(4, one.term)) | 0;
+function hashAccepted(accepted: AcceptedProposals): number {
+  return (numbers(6, accepted.requestIds) + mix(5, accepted.first) + mix(4, accepted.term)) | 0;
 }
 
-function hashReconfigured(one: Output['reconfigured'][number]): number {
-  return (mix(5, one.requestId) + mix(5, one.index)) | 0;
+function hashReconfigured(result: Output['reconfigured'][number]): number {
+  return (mix(5, result.requestId) + mix(5, result.index)) | 0;
 }
 
-function hashTransferred(one: Output['transferred'][number]): number {
-  return (numbers(6, one.requestIds) + mix(6, one.leader) + mix(4, one.term)) | 0;
+function hashTransferred(result: Output['transferred'][number]): number {
+  return (numbers(6, result.requestIds) + mix(6, result.leader) + mix(4, result.term)) | 0;
 }
 
-function hashReadable(one: Output['readable'][number]): number {
-  return (numbers(6, one.requestIds) + mix(5, one.index)) | 0;
+function hashReadable(reads: Output['readable'][number]): number {
+  return (numbers(6, reads.requestIds) + mix(5, reads.index)) | 0;
 }
 
-function hashRelease(release: ApplyBatch): number {
+function hashApplyBatch(batch: ApplyBatch): number {
   return (
-    (object(7, release.install, hashSnapshot) +
-      mix(4, release.upTo) +
-      imul(7, release.entries.length)) |
+    (object(7, batch.install, hashSnapshot) + mix(4, batch.upTo) + imul(7, batch.entries.length)) |
     0
   );
 }
@@ -447,24 +448,24 @@ function hashLoad(load: Output['loads'][number]): number {
   return (mix(2, load.to) + mix(4, load.from) + mix(8, load.bytesMax)) | 0;
 }
 
-function hashShipment(shipment: SnapshotAction): number {
-  const common = tag(4, SHIPMENTS[shipment.kind]);
-  switch (shipment.kind) {
+function hashSnapshotAction(action: SnapshotAction): number {
+  const common = tag(4, SNAPSHOT_ACTIONS[action.kind]);
+  switch (action.kind) {
     case 'send':
       return (
         (common +
-          mix(2, shipment.to) +
-          mix(4, shipment.term) +
-          object(8, shipment.snapshot, hashSnapshot) +
-          mix(7, shipment.attempt)) |
+          mix(2, action.to) +
+          mix(4, action.term) +
+          object(8, action.snapshot, hashSnapshot) +
+          mix(7, action.attempt)) |
         0
       );
     case 'chunk':
     case 'reply':
-      return (common + mix(4, shipment.from) + object(7, shipment.message, hashMessage)) | 0;
+      return (common + mix(4, action.from) + object(7, action.message, hashMessage)) | 0;
   }
 }
 
-function hashLogRegression(one: LogRegression): number {
-  return (mix(2, one.id) + mix(4, one.ackedIndex)) | 0;
+function hashLogRegression(regression: LogRegression): number {
+  return (mix(2, regression.id) + mix(4, regression.ackedIndex)) | 0;
 }

@@ -26,80 +26,89 @@ const RECORD_BYTES_MAX = 1 << 28;
 
 /** What the three numbers of a run take at most. */
 const RUN_BYTES_MAX = 3 * 8;
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 
-export const ENTRIES: is.Codec<readonly Entry[]> = { encode: putEntries, decode: takeEntries };
+export const ENTRIES: is.Codec<readonly Entry[]> = { encode: encodeEntries, decode: decodeEntries };
 
-function putEntries(fields: unknown[], given: Iterable<Entry>): void {
-  const entries = [...given];
+function encodeEntries(fields: unknown[], source: Iterable<Entry>): void {
+  const entries = [...source];
   let bytes = Buffer.allocUnsafe(2 * RUN_BYTES_MAX);
   let end = 0;
   for (let i = 0, next = 0; i < entries.length; i = next) {
     const entry = entries[i] as Entry;
-    for (next = i + 1; next < entries.length && isAlike(entry, entries[next] as Entry); ) next += 1;
-    const payload = entry.kind === 'config' ? payloadOf(entry) : NOTHING;
-    const room = end + RUN_BYTES_MAX + payload.length;
-    if (room > bytes.length) bytes = Buffer.concat([bytes.subarray(0, end)], 2 * room);
-    end = putNumber(bytes, end, next - i);
-    end = putNumber(bytes, end, entry.term);
-    end = putNumber(bytes, end, entry.bytes * ENTRY_KINDS.length + ENTRY_KINDS.indexOf(entry.kind));
+    for (next = i + 1; next < entries.length && isSameRun(entry, entries[next] as Entry); )
+      next += 1;
+    const payload = entry.kind === 'config' ? payloadOf(entry) : EMPTY;
+    const needed = end + RUN_BYTES_MAX + payload.length;
+    if (needed > bytes.length) bytes = Buffer.concat([bytes.subarray(0, end)], 2 * needed);
+    end = writeVarint(bytes, end, next - i);
+    end = writeVarint(bytes, end, entry.term);
+    end = writeVarint(
+      bytes,
+      end,
+      entry.bytes * ENTRY_KINDS.length + ENTRY_KINDS.indexOf(entry.kind),
+    );
     bytes.set(payload, end);
     end += payload.length;
   }
   fields.push(entries[0]?.index ?? 0, bytes.subarray(0, end));
 }
 
-function isAlike(a: Entry, b: Entry): boolean {
+function isSameRun(a: Entry, b: Entry): boolean {
   return a.term === b.term && a.bytes === b.bytes && a.kind === b.kind && a.kind !== 'config';
 }
 
-function putNumber(bytes: Buffer, at: number, value: number): number {
-  let end = at;
-  let left = value;
-  for (; left >= 0x80; left = Math.floor(left / 0x80)) bytes[end++] = (left % 0x80) | 0x80;
-  bytes[end++] = left;
+function writeVarint(bytes: Buffer, offset: number, value: number): number {
+  let end = offset;
+  let remaining = value;
+  for (; remaining >= 0x80; remaining = Math.floor(remaining / 0x80))
+    bytes[end++] = (remaining % 0x80) | 0x80;
+  bytes[end++] = remaining;
   return end;
 }
 
 /** Records have the right length, and are blank but for configurations. */
-function takeEntries(fields: is.FieldReader): readonly Entry[] {
+function decodeEntries(fields: is.FieldReader): readonly Entry[] {
   let index = is.index.decode(fields);
   const runs = is.bytes.decode(fields);
   const entries: Entry[] = [];
-  let at = 0;
-  const take = (): number => {
+  let offset = 0;
+  const readVarint = (): number => {
     let value = 0;
-    for (let factor = 1; factor < 2 ** 53 && at < runs.length; factor *= 0x80) {
-      const byte = runs[at++] as number;
+    for (let factor = 1; factor < 2 ** 53 && offset < runs.length; factor *= 0x80) {
+      const byte = runs[offset++] as number;
       value += (byte % 0x80) * factor;
       if (byte < 0x80) return value;
     }
     return -1;
   };
-  while (at < runs.length) {
-    const [count, term, rest] = [take(), take(), take()];
+  while (offset < runs.length) {
+    const [count, term, sizeAndKind] = [readVarint(), readVarint(), readVarint()];
     const [kind, bytes] = [
-      ENTRY_KINDS[rest % ENTRY_KINDS.length],
-      Math.floor(rest / ENTRY_KINDS.length),
+      ENTRY_KINDS[sizeAndKind % ENTRY_KINDS.length],
+      Math.floor(sizeAndKind / ENTRY_KINDS.length),
     ];
-    const payload = runs.subarray(at, kind === 'config' ? at + bytes - RECORD_HEADER_BYTES : at);
-    const isSound = kind && count >= 1 && term >= 1 && bytes >= RECORD_HEADER_BYTES;
-    if (!isSound || bytes > RECORD_BYTES_MAX || entries.length + count > ENTRIES_MAX)
+    const payload = runs.subarray(
+      offset,
+      kind === 'config' ? offset + bytes - RECORD_HEADER_BYTES : offset,
+    );
+    const isValid = kind && count >= 1 && term >= 1 && bytes >= RECORD_HEADER_BYTES;
+    if (!isValid || bytes > RECORD_BYTES_MAX || entries.length + count > ENTRIES_MAX)
       throw new TypeError('a run of entries that cannot be');
     if (kind === 'config' && (count > 1 || payload.length < bytes - RECORD_HEADER_BYTES)) {
       throw new TypeError(`configuration entry ${index} is truncated or repeated`);
     }
-    const run = kind === 'config' ? makeEntry(index, term, kind, payload).run : blank(bytes);
+    const run = kind === 'config' ? makeEntry(index, term, kind, payload).run : zeroFilled(bytes);
     for (const end = index + count; index < end; index += 1) {
       entries.push(new Entry(index, term, kind, run));
     }
-    at += payload.length;
+    offset += payload.length;
   }
   return entries;
 }
 
 /** Stands for bytes that were not recorded: the core asks for nothing but how many they are. */
-export function blank(length: number): Buffer {
+export function zeroFilled(length: number): Buffer {
   if (length > zeroes.length) zeroes = Buffer.alloc(2 * length);
   return zeroes.subarray(0, length);
 }

@@ -16,8 +16,8 @@ const halves = new Int32Array(float.buffer);
 export function mix(hash: number, value: number): number {
   float[0] = value;
   const half = Math.imul(hash ^ (halves[0] as number), FACTOR);
-  const whole = Math.imul(half ^ (half >>> 15) ^ (halves[1] as number), FACTOR);
-  return whole ^ (whole >>> 13);
+  const full = Math.imul(half ^ (half >>> 15) ^ (halves[1] as number), FACTOR);
+  return full ^ (full >>> 13);
 }
 
 export function hashScalar(value: Scalar): number {

@@ -6,10 +6,17 @@ import type { RaftState } from '../../raft/state/state.ts';
 import type { DiskFile, Timer } from '../../storage/fs/disk.ts';
 import { makeDirectory, realDisk } from '../../storage/fs/node-disk.ts';
 import type { Logger } from '../../util/logger.ts';
-import { itemsOfTurn } from './codecs.ts';
-import { digestOf } from './digest.ts';
-import { Ring } from './ring.ts';
-import { BLOCK_BYTES, type End, magic, makeBlock, packStart, TurnsBlock } from './segment.ts';
+import { encodeTurn } from './codecs.ts';
+import { computeDigest } from './digest.ts';
+import { SegmentRing } from './ring.ts';
+import {
+  BLOCK_BYTES,
+  type EndReason,
+  encodeBlock,
+  encodeMagic,
+  encodeStart,
+  TurnsBlock,
+} from './segment.ts';
 
 /** How long a turn may wait before it is written, in ms: what kill -9 takes at most. */
 const FLUSH_MS = 50;
@@ -22,7 +29,7 @@ export type RecorderOptions = {
   readonly logger: Logger;
 };
 
-type Open = { readonly file: DiskFile; fullAt: number; bytes: number };
+type OpenSegment = { readonly file: DiskFile; fullAt: number; bytes: number };
 
 /**
  * Writes down what goes into the fold of a node: states and turns. Whoever has both can take every
@@ -34,125 +41,125 @@ type Open = { readonly file: DiskFile; fullAt: number; bytes: number };
  * the recording goes on with a new state. Whatever fails ends the recording, not the node.
  */
 export class FlightRecorder {
-  readonly #ring: Ring;
+  readonly #ring: SegmentRing;
   readonly #options: RecorderOptions;
-  readonly #began: number;
-  #segment: Open | null = null;
-  readonly #waiting = new TurnsBlock();
+  readonly #startedAt: number;
+  #segment: OpenSegment | null = null;
+  readonly #buffer = new TurnsBlock();
   #cancelFlush: (() => void) | null = null;
-  #making: Promise<void> = Promise.resolve();
+  #preparing: Promise<void> = Promise.resolve();
   #turns = 0;
-  #lost = 0;
-  #isOver = false;
+  #skippedTurns = 0;
+  #isStopped = false;
   /** An end of the process that nothing else sees, such as an uncaught exception. */
   readonly #onExit = (): void => this.flush();
 
-  constructor(ring: Ring, options: RecorderOptions) {
+  constructor(ring: SegmentRing, options: RecorderOptions) {
     this.#ring = ring;
     this.#options = options;
-    this.#began = options.clock.wall();
+    this.#startedAt = options.clock.wall();
     process.once('exit', this.#onExit);
   }
 
   /** A turn is about to be taken. Told before, so that one which ends the node is in the recording. */
   before(state: RaftState, turn: Turn): void {
-    if (this.#isOver) return;
+    if (this.#isStopped) return;
     try {
-      if (!this.#segment) this.#begin(state);
+      if (!this.#segment) this.#openSegment(state);
       this.#turns += 1;
       if (!this.#segment) {
-        this.#lost += 1;
+        this.#skippedTurns += 1;
         return;
       }
-      this.#waiting.add(pack(itemsOfTurn(turn)));
+      this.#buffer.add(pack(encodeTurn(turn)));
       this.#cancelFlush ??= this.#options.clock.after(FLUSH_MS, () => this.flush());
-    } catch (reason) {
-      this.#stop(reason);
+    } catch (error) {
+      this.#stop(error);
     }
   }
 
   after(outcome: Output): void {
-    this.#try((segment) => {
-      this.#waiting.add(pack(digestOf(outcome)));
-      if (this.#waiting.size >= BLOCK_BYTES) this.#write(segment);
-      if (segment.bytes + this.#waiting.size >= segment.fullAt) this.#finish(segment, 'f');
+    this.#withSegment((segment) => {
+      this.#buffer.add(pack(computeDigest(outcome)));
+      if (this.#buffer.size >= BLOCK_BYTES) this.#write(segment);
+      if (segment.bytes + this.#buffer.size >= segment.fullAt) this.#closeSegment(segment, 'f');
     });
   }
 
-  #begin(state: RaftState): void {
-    const file = this.#ring.take();
+  #openSegment(state: RaftState): void {
+    const file = this.#ring.takeNext();
     if (!file) return;
-    const segment: Open = { file, fullAt: 0, bytes: 0 };
+    const segment: OpenSegment = { file, fullAt: 0, bytes: 0 };
     // whoever stops from here on closes it
     this.#segment = segment;
     const { owner, version, clock, logger } = this.#options;
-    const lost = this.#lost;
-    const moment = { began: this.#began, wall: clock.wall(), now: clock.now() };
-    const start = { ...owner, version, ...moment, turnsBefore: this.#turns, lost };
-    const block = makeBlock('S', packStart(start, state));
-    const head = magic();
+    const skippedTurns = this.#skippedTurns;
+    const times = { startedAt: this.#startedAt, wall: clock.wall(), now: clock.now() };
+    const start = { ...owner, version, ...times, turnsBefore: this.#turns, skippedTurns };
+    const block = encodeBlock('S', encodeStart(start, state));
+    const head = encodeMagic();
     file.write(0, [head, block]);
-    if (lost > 0) logger.warn('record.gap', { turns: lost });
-    this.#lost = 0;
+    if (skippedTurns > 0) logger.warn('record.gap', { turns: skippedTurns });
+    this.#skippedTurns = 0;
     segment.bytes = head.length + block.length;
     segment.fullAt = this.#ring.fullAt(segment.bytes);
-    this.#making = this.#ring.makeNext(segment.bytes).catch((reason) => this.#stop(reason));
+    this.#preparing = this.#ring.prepareNext(segment.bytes).catch((error) => this.#stop(error));
   }
 
   /** The operating system keeps them if the process is killed. */
   flush(): void {
-    this.#try((segment) => this.#write(segment));
+    this.#withSegment((segment) => this.#write(segment));
   }
 
-  #try(work: (segment: Open) => void): void {
+  #withSegment(work: (segment: OpenSegment) => void): void {
     try {
       if (this.#segment) work(this.#segment);
-    } catch (reason) {
-      this.#stop(reason);
+    } catch (error) {
+      this.#stop(error);
     }
   }
 
-  #write(segment: Open): void {
+  #write(segment: OpenSegment): void {
     this.#cancelFlush?.();
     this.#cancelFlush = null;
-    if (this.#waiting.size === 0) return;
-    const block = this.#waiting.take();
+    if (this.#buffer.size === 0) return;
+    const block = this.#buffer.drain();
     segment.file.write(segment.bytes, [block]);
     segment.bytes += block.length;
   }
 
-  #finish(segment: Open, end: End): void {
+  #closeSegment(segment: OpenSegment, end: EndReason): void {
     this.#write(segment);
-    const block = makeBlock('E', Buffer.from(end));
+    const block = encodeBlock('E', Buffer.from(end));
     segment.file.write(segment.bytes, [block]);
     this.#segment = null;
-    this.#ring.keep(segment.file.name, segment.bytes + block.length);
-    segment.file.close().catch((reason: unknown) => this.#stop(reason));
+    this.#ring.retain(segment.file.name, segment.bytes + block.length);
+    segment.file.close().catch((error: unknown) => this.#stop(error));
   }
 
   /** Nothing that goes wrong here may touch the node. */
-  #stop(reason: unknown): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+  #stop(error: unknown): void {
+    if (this.#isStopped) return;
+    this.#isStopped = true;
     this.#cancelFlush?.();
-    this.#waiting.clear();
+    this.#buffer.clear();
     void this.#segment?.file.close().catch(() => {}); // it cannot matter any more
     this.#segment = null;
-    warnStopped(this.#options.logger, reason);
+    warnStopped(this.#options.logger, error);
   }
 
   async close(): Promise<void> {
     process.off('exit', this.#onExit);
-    this.#try((segment) => this.#finish(segment, 'c'));
-    this.#isOver = true;
-    await this.#making;
+    this.#withSegment((segment) => this.#closeSegment(segment, 'c'));
+    this.#isStopped = true;
+    await this.#preparing;
     await this.#ring.close().catch(() => {}); // an empty file is left, which the next run removes
   }
 }
 
-function warnStopped(logger: Logger, reason: unknown): void {
-  const why = reason instanceof Error ? reason.message : String(reason);
-  logger.warn('record.stopped', { reason: why });
+function warnStopped(logger: Logger, error: unknown): void {
+  const message = error instanceof Error ? error.message : String(error);
+  logger.warn('record.stopped', { reason: message });
 }
 
 /** Goes on after recordings of earlier runs. Null if nothing can be written there: the log says why. */
@@ -163,9 +170,9 @@ export async function openRecorder(
 ): Promise<FlightRecorder | null> {
   try {
     await makeDirectory(directory);
-    return new FlightRecorder(await Ring.open(realDisk(directory), bytesMax), options);
-  } catch (reason) {
-    warnStopped(options.logger, reason);
+    return new FlightRecorder(await SegmentRing.open(realDisk(directory), bytesMax), options);
+  } catch (error) {
+    warnStopped(options.logger, error);
     return null;
   }
 }

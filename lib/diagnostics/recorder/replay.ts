@@ -5,14 +5,14 @@ import type { Output } from '../../raft/output.ts';
 import { restoreState } from '../../raft/state/init.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import { step } from '../../raft/step.ts';
-import { tellState } from '../format.ts';
-import { checkState, factsOf } from '../invariants.ts';
+import { formatState } from '../format.ts';
+import { checkState, summarizeState } from '../invariants.ts';
 import { STATE } from './codecs.ts';
 import { compareDigest } from './digest.ts';
-import { type RecordedTurn, RecordingFault, type Segment } from './read-recording.ts';
+import { type RecordedTurn, RecordingError, type RecordingSegment } from './read-recording.ts';
 
 /** One turn, taken again. It is true until the next one is asked for: then its state has moved on. */
-export type Moment = ReturnType<typeof take>;
+export type ReplayedTurn = ReturnType<typeof replayTurn>;
 
 /**
  * Takes every turn of a recording again. What comes of each is compared with what was recorded, and
@@ -21,40 +21,38 @@ export type Moment = ReturnType<typeof take>;
  *
  * @throws {RecordingFault} naming the first turn that differs.
  */
-export function* replay(segments: Iterable<Segment>): Generator<Moment> {
-  let last: { segment: Segment; state: RaftState; isWhole: boolean } | null = null;
+export function* replay(segments: Iterable<RecordingSegment>): Generator<ReplayedTurn> {
+  let last: { segment: RecordingSegment; state: RaftState; isVerified: boolean } | null = null;
   let number = 0;
   for (const segment of segments) {
-    const isNext = last?.isWhole && follows(last.segment, segment) && !segment.isOlder;
-    if (last && isNext) mustBeSame(last.state, segment, number);
-    const state = begin(segment);
-    let isWhole = true;
+    const isNext = last?.isVerified && isContinuation(last.segment, segment) && !segment.isOlder;
+    if (last && isNext) assertSameState(last.state, segment, number);
+    const state = restoreSegmentState(segment);
+    let isVerified = true;
     for (const recorded of segment.turns) {
       number += 1;
-      const moment = take(segment, state, recorded, number);
-      isWhole = moment.isProven;
-      yield moment;
-      if ('thrown' in moment.result) break;
+      const replayed = replayTurn(segment, state, recorded, number);
+      isVerified = replayed.isVerified;
+      yield replayed;
+      if ('thrown' in replayed.result) break;
     }
-    last = { segment, state, isWhole };
+    last = { segment, state, isVerified };
   }
 }
 
-export function follows(last: Segment, next: Segment): boolean {
+export function isContinuation(last: RecordingSegment, next: RecordingSegment): boolean {
   const [a, b] = [last.start, next.start];
-  return a.began === b.began && a.turnsBefore + last.turns.length === b.turnsBefore;
+  return a.startedAt === b.startedAt && a.turnsBefore + last.turns.length === b.turnsBefore;
 }
 
-function begin({ image, name, format }: Segment): RaftState {
+function restoreSegmentState({ image, name, format }: RecordingSegment): RaftState {
   try {
     const state = restoreState(image);
     if (format < 4) state.clockAt = state.now;
     checkState(state);
     return state;
-  } catch (reason) {
-    throw new RecordingFault(
-      `${name} cannot be replayed: its first state is impossible: ${reason}`,
-    );
+  } catch (error) {
+    throw new RecordingError(`${name} cannot be replayed: its first state is impossible: ${error}`);
   }
 }
 
@@ -62,33 +60,38 @@ function begin({ image, name, format }: Segment): RaftState {
  * Replays one turn. The turn is not verified if the recording has an older format, if the node died before it
  * recorded the digest, or if `compareDigest` cannot decide.
  */
-function take(segment: Segment, state: RaftState, { turn, digest }: RecordedTurn, number: number) {
-  const moment = {
+function replayTurn(
+  segment: RecordingSegment,
+  state: RaftState,
+  { turn, digest }: RecordedTurn,
+  number: number,
+) {
+  const replayed = {
     number,
     segment,
     turn,
-    before: factsOf(state),
+    before: summarizeState(state),
     state,
     hasDigest: digest !== null,
   };
   let outcome: Output;
   try {
-    outcome = segment.isOlder ? stepAsBefore(state, turn, segment.format) : step(state, turn);
-  } catch (reason) {
-    const hasGoneOn = digest !== null && !segment.isOlder;
-    if (hasGoneOn) throw differs(segment, number, `it now ends with ${reason}`);
-    const thrown = reason instanceof Error ? reason : new Error(String(reason));
-    return { ...moment, result: { thrown }, isProven: false };
+    outcome = segment.isOlder ? stepLegacy(state, turn, segment.format) : step(state, turn);
+  } catch (error) {
+    const wasCompleted = digest !== null && !segment.isOlder;
+    if (wasCompleted) throw mismatchError(segment, number, `it now ends with ${error}`);
+    const thrown = error instanceof Error ? error : new Error(String(error));
+    return { ...replayed, result: { thrown }, isVerified: false };
   }
-  if (segment.isOlder) return { ...moment, result: { outcome }, isProven: false };
+  if (segment.isOlder) return { ...replayed, result: { outcome }, isVerified: false };
   const comparison = digest === null ? 'unknown' : compareDigest(outcome, digest);
   if (comparison === 'mismatch')
-    throw differs(segment, number, `it now comes to ${tellState(state)}`);
-  return { ...moment, result: { outcome }, isProven: comparison === 'match' };
+    throw mismatchError(segment, number, `it now comes to ${formatState(state)}`);
+  return { ...replayed, result: { outcome }, isVerified: comparison === 'match' };
 }
 
 /** As programs did that wrote an older format, as far as others answered otherwise for it. */
-function stepAsBefore(state: RaftState, turn: Turn, format: number): Output {
+function stepLegacy(state: RaftState, turn: Turn, format: number): Output {
   const { role, hard } = state;
   for (const input of turn.inputs) {
     if (role.name !== 'leader' || input.kind !== 'Received') continue;
@@ -97,30 +100,34 @@ function stepAsBefore(state: RaftState, turn: Turn, format: number): Output {
     // they published more beats than would be published now, and these were answered
     role.round = Math.max(role.round, message.round);
   }
-  return format < 4 ? stepByLeadersClock(state, turn) : step(state, turn);
+  return format < 4 ? stepFormat3(state, turn) : step(state, turn);
 }
 
 /**
  * In format 3 time counted from when a leader took office, and none was written before a transfer. Else
  * there would be entries that its disk never heard of.
  */
-function stepByLeadersClock(state: RaftState, turn: Turn): Output {
+function stepFormat3(state: RaftState, turn: Turn): Output {
   const { role, clockAt } = state;
-  const isAsked = turn.inputs.some(({ kind }) => kind === 'TransferRequested');
-  if (isAsked && role.name === 'leader') state.clockAt = role.lease.electedAt;
+  const hasTransferRequest = turn.inputs.some(({ kind }) => kind === 'TransferRequested');
+  if (hasTransferRequest && role.name === 'leader') state.clockAt = role.lease.electedAt;
   const outcome = step(state, turn);
-  if (isAsked) state.clockAt = clockAt;
+  if (hasTransferRequest) state.clockAt = clockAt;
   if (role.name !== 'leader' && state.role.name === 'leader') state.clockAt = state.now;
   return outcome;
 }
 
-function mustBeSame(state: RaftState, next: Segment, number: number): void {
+function assertSameState(state: RaftState, next: RecordingSegment, number: number): void {
   if (pack(encodeFields(STATE, state)).equals(pack(encodeFields(STATE, next.image)))) return;
-  throw differs(next, number, `the state after it is ${tellState(state)}`);
+  throw mismatchError(next, number, `the state after it is ${formatState(state)}`);
 }
 
-function differs({ name, start }: Segment, number: number, how: string): RecordingFault {
-  return new RecordingFault(
-    `${name}: turn ${number} differs from what was recorded by raftmq ${start.version}: ${how}`,
+function mismatchError(
+  { name, start }: RecordingSegment,
+  number: number,
+  detail: string,
+): RecordingError {
+  return new RecordingError(
+    `${name}: turn ${number} differs from what was recorded by raftmq ${start.version}: ${detail}`,
   );
 }

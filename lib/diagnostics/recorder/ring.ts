@@ -13,12 +13,12 @@ const FILES_MIN = 64;
  * The files of a recording: the newest segments, of which the oldest are removed so that all of them
  * have room for two more. The next one is always made ahead, so that it is there when it is needed.
  */
-export class Ring {
+export class SegmentRing {
   readonly #segmentBytes: number;
   readonly #disk: Disk;
   readonly #bytesMax: number;
   readonly #filesMax: number;
-  readonly #kept: { readonly name: string; readonly bytes: number }[] = [];
+  readonly #retained: { readonly name: string; readonly bytes: number }[] = [];
   #next: DiskFile | null = null;
   #id: number;
 
@@ -30,16 +30,16 @@ export class Ring {
     this.#id = id;
   }
 
-  static async open(disk: Disk, bytesMax: number): Promise<Ring> {
-    const found = (await disk.list()).filter((name) => segmentId(name) !== null).sort();
-    const ring = new Ring(disk, bytesMax, segmentId(found.at(-1) ?? '') ?? 0);
-    for (const name of found) {
+  static async open(disk: Disk, bytesMax: number): Promise<SegmentRing> {
+    const names = (await disk.list()).filter((name) => segmentId(name) !== null).sort();
+    const ring = new SegmentRing(disk, bytesMax, segmentId(names.at(-1) ?? '') ?? 0);
+    for (const name of names) {
       const bytes = await withFile(disk, name, (file) => file.size());
       // made ahead by a run that ended before it was needed
       if (bytes === 0) await disk.remove(name);
-      else ring.#kept.push({ name, bytes });
+      else ring.#retained.push({ name, bytes });
     }
-    await ring.makeNext(0);
+    await ring.prepareNext(0);
     return ring;
   }
 
@@ -47,11 +47,11 @@ export class Ring {
    * And room for it and the one that is being written, whose first state takes `startBytes`: the next will be
    * alike.
    */
-  async makeNext(startBytes: number): Promise<void> {
-    const room = this.#bytesMax - 2 * this.fullAt(startBytes);
-    const bytes = (): number => this.#kept.reduce((sum, one) => sum + one.bytes, 0);
-    while (bytes() > room || this.#kept.length + 2 > this.#filesMax) {
-      const oldest = this.#kept.shift();
+  async prepareNext(startBytes: number): Promise<void> {
+    const budget = this.#bytesMax - 2 * this.fullAt(startBytes);
+    const bytes = (): number => this.#retained.reduce((sum, segment) => sum + segment.bytes, 0);
+    while (bytes() > budget || this.#retained.length + 2 > this.#filesMax) {
+      const oldest = this.#retained.shift();
       if (!oldest) break;
       await this.#disk.remove(oldest.name);
     }
@@ -65,18 +65,18 @@ export class Ring {
   }
 
   /** The next file, or null if it is not there yet; whoever takes it has the one after it made. */
-  take(): DiskFile | null {
+  takeNext(): DiskFile | null {
     const next = this.#next;
     this.#next = null;
     return next;
   }
 
-  keep(name: string, bytes: number): void {
-    this.#kept.push({ name, bytes });
+  retain(name: string, bytes: number): void {
+    this.#retained.push({ name, bytes });
   }
 
   async close(): Promise<void> {
-    const next = this.take();
+    const next = this.takeNext();
     if (!next) return;
     await next.close();
     await this.#disk.remove(next.name);

@@ -33,19 +33,19 @@ export const MAGIC_BYTES = 16;
 const BLOCK_HEADER_BYTES = 9;
 
 export type BlockKind = 'S' | 'T' | 'E';
-export type End = 'f' | 'c';
+export type EndReason = 'f' | 'c';
 
-export type Start = Pick<NodeIdentity, 'cluster' | 'node' | 'incarnation'> & {
+export type SegmentStart = Pick<NodeIdentity, 'cluster' | 'node' | 'incarnation'> & {
   /** Of the program: only the same one surely decides the same. */
   readonly version: string;
   /** When this run of the node began, in ms since the epoch: tells its runs apart. */
-  readonly began: number;
+  readonly startedAt: number;
   /** One moment by two clocks: ms since the epoch, and the clock of the turns. */
   readonly wall: number;
   readonly now: Millis;
   readonly turnsBefore: number;
   /** How many right before it were not recorded, because the disk could not keep up. */
-  readonly lost: number;
+  readonly skippedTurns: number;
 };
 
 const NAME = /^(\d{10})\.flight$/;
@@ -59,37 +59,37 @@ export function segmentId(name: string): number | null {
   return digits === undefined ? null : Number(digits);
 }
 
-export function magic(): Buffer {
+export function encodeMagic(): Buffer {
   return Buffer.from(`${MAGIC}${FORMAT}\n`.padEnd(MAGIC_BYTES), 'latin1');
 }
 
 /** @throws {TypeError} if that is no recording that can be read. */
-export function formatOf(bytes: Buffer): number {
+export function readFormat(bytes: Buffer): number {
   const head = bytes.toString('latin1', 0, MAGIC_BYTES);
   const format = Number(new RegExp(`^${MAGIC}(\\d+)\\s*\n?$`).exec(head)?.[1]);
   if (Number.isNaN(format)) throw new TypeError('it is not a flight recording');
   if (format >= FORMAT_MIN && format <= FORMAT) return format;
-  const known = `this version reads ${FORMAT_MIN} to ${FORMAT}`;
-  throw new TypeError(`it is a recording of format ${format}, where ${known}`);
+  const supported = `this version reads ${FORMAT_MIN} to ${FORMAT}`;
+  throw new TypeError(`it is a recording of format ${format}, where ${supported}`);
 }
 
-export function makeBlock(kind: BlockKind, body: Uint8Array): Buffer {
+export function encodeBlock(kind: BlockKind, body: Uint8Array): Buffer {
   const block = Buffer.allocUnsafe(BLOCK_HEADER_BYTES + body.length);
   block.set(body, BLOCK_HEADER_BYTES);
-  sealBlock(block, kind);
+  writeBlockHeader(block, kind);
   return block;
 }
 
-function sealBlock(block: Buffer, kind: BlockKind): void {
+function writeBlockHeader(block: Buffer, kind: BlockKind): void {
   block.writeUInt32LE(block.length - BLOCK_HEADER_BYTES, 0);
   block[8] = kind.charCodeAt(0);
   block.writeUInt32LE(checksum(block.subarray(8)), 4);
 }
 
-export type Block = { readonly kind: string; readonly body: Buffer; readonly end: number };
+export type RecordingBlock = { readonly kind: string; readonly body: Buffer; readonly end: number };
 
 /** Null if there is none that is whole. The body is a view. */
-export function readBlock(bytes: Buffer, offset: number): Block | null {
+export function readBlock(bytes: Buffer, offset: number): RecordingBlock | null {
   if (offset + BLOCK_HEADER_BYTES > bytes.length) return null;
   const end = offset + BLOCK_HEADER_BYTES + bytes.readUInt32LE(offset);
   if (end > bytes.length) return null;
@@ -98,17 +98,17 @@ export function readBlock(bytes: Buffer, offset: number): Block | null {
   return { kind, body: bytes.subarray(offset + BLOCK_HEADER_BYTES, end), end };
 }
 
-export function packStart(start: Start, image: SavedState): Buffer {
+export function encodeStart(start: SegmentStart, image: SavedState): Buffer {
   const values = is.encodeFields(START, start);
   const stored = Object.fromEntries(START_KEYS.map((key, i) => [key, values[i]]));
   return pack({ ...stored, state: is.encodeFields(STATE, image) });
 }
 
 /** @throws {TypeError} if that is no start. */
-export function unpackStart(
+export function decodeStart(
   body: Buffer,
   format: number,
-): { readonly start: Start; readonly image: SavedState } {
+): { readonly start: SegmentStart; readonly image: SavedState } {
   const map = unpackMap(body);
   if (typeof map === 'string') throw new TypeError(map);
   const { state } = map;
@@ -121,16 +121,16 @@ export function unpackStart(
 }
 
 const TEXT = is.string(1 << 16);
-const START = is.record<Start>({
+const START = is.record<SegmentStart>({
   cluster: TEXT,
   node: is.number,
   incarnation: is.number,
   version: TEXT,
-  began: is.number,
+  startedAt: is.number,
   wall: is.number,
   now: is.number,
   turnsBefore: is.number,
-  lost: is.number,
+  skippedTurns: is.number,
 });
 /** The keys under which the start block stores the fields of `START`, in the same order. Never rename them. */
 const START_KEYS = [
@@ -172,9 +172,9 @@ export class TurnsBlock {
   }
 
   /** The whole block, which is then empty again. True until something is added. */
-  take(): Buffer {
+  drain(): Buffer {
     const block = this.#bytes.subarray(0, this.#size);
-    sealBlock(block, 'T');
+    writeBlockHeader(block, 'T');
     this.clear();
     return block;
   }

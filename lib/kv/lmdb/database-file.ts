@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { withFile } from '../../storage/fs/files.ts';
 import { realDisk, removeFile } from '../../storage/fs/node-disk.ts';
-import type { CopiedState } from '../../storage/state-machine.ts';
+import type { SnapshotPoint } from '../../storage/state-machine.ts';
 import { assert } from '../../util/assert.ts';
 import { StagedTables } from '../engine/write-back-store.ts';
 import type { Image, WriteBytes } from '../snapshot-support.ts';
@@ -45,7 +45,7 @@ export class LmdbImage implements Image {
     }
   }
 
-  async copy(write: WriteBytes): Promise<CopiedState> {
+  async copy(write: WriteBytes): Promise<SnapshotPoint> {
     const { file, tables, machine } = this.#opened();
     const { applied: index, appliedTerm: term, rev } = machine;
     const copying = await tables.whole(() => ({ done: file.copy(write) }), setImmediate);

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
 import type { Index, Member, NodeId } from '../../raft/types.ts';
 import type { DataDirectory } from '../../storage/data-dir/data-directory.ts';
-import { NAME } from '../../storage/data-dir/identity.ts';
+import { IDENTITY_FILE } from '../../storage/data-dir/identity.ts';
 import { ConfigError, IdentityError } from '../../util/errors.ts';
 import type { Logger } from '../../util/logger.ts';
 import type { LoopWorld, Places } from '../context.ts';
@@ -54,7 +54,7 @@ export async function foundersFor(
 
 /** True if a node has begun to be kept at `path`: what it is then stands there. */
 export function hasIdentity(path: string): boolean {
-  return existsSync(join(path, NAME));
+  return existsSync(join(path, IDENTITY_FILE));
 }
 
 export function memberIn(members: readonly Member[], id: NodeId): Member | null {

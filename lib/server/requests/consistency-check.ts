@@ -5,7 +5,7 @@ import { encodeForward, type ForwardReply } from '../../protocol/peer/envelope.t
 import { committedClusterId } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
-import type { Digest } from '../../storage/state-machine.ts';
+import type { StateDigest } from '../../storage/state-machine.ts';
 import type { DeskWorld } from './responder.ts';
 
 /** Nodes ask each other at most this often, in ms. */
@@ -63,7 +63,7 @@ export class DatabaseComparison {
     }
   }
 
-  #compare(node: NodeId, theirs: readonly Digest[]): void {
+  #compare(node: NodeId, theirs: readonly StateDigest[]): void {
     const { logger, machine } = this.#world;
     const isKnown = machine.digests?.differing.includes(node);
     const compared = machine.digests?.compare(node, theirs);
@@ -78,6 +78,6 @@ function othersOf({ leader, configuration }: RaftStatus, own: NodeId): readonly 
   return configuration.members.map(({ id }) => id).filter((id) => id !== own);
 }
 
-function isDigest(one: unknown): one is Digest {
+function isDigest(one: unknown): one is StateDigest {
   return isObject(one) && isUint(one['index']) && isUint(one['sum']);
 }

@@ -6,7 +6,7 @@ import type { ForwardReply } from '../../protocol/peer/envelope.ts';
 import type { Input } from '../../raft/input.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
-import type { Keys } from '../../storage/state-machine.ts';
+import type { FastPath } from '../../storage/state-machine.ts';
 import type { ServiceWorld } from '../context.ts';
 import type { TakeSnapshots } from '../snapshots/snapshotter.ts';
 import type { Pending, PendingTable } from './pending.ts';
@@ -78,7 +78,7 @@ export class Answers {
   }
 
   /** Reads what a run of gets asks for, until that makes `bytesMax`. @returns the bytes. */
-  read(pending: Pending, run: FastPathBatch, keys: Keys, bytesMax: number): number {
+  read(pending: Pending, run: FastPathBatch, keys: FastPath, bytesMax: number): number {
     const { count } = pending;
     let served = 0;
     let bytes = 0;

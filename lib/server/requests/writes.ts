@@ -3,7 +3,7 @@ import { type ErrorReply, errorReply } from '../../protocol/client/request.ts';
 import type { Proposal } from '../../raft/input.ts';
 import type { AcceptedProposals } from '../../raft/output.ts';
 import type { Index } from '../../raft/types.ts';
-import { type Applied, replyTo } from '../../storage/state-machine.ts';
+import { type Applied, replyForIndex } from '../../storage/state-machine.ts';
 import type { Pending } from './pending.ts';
 import type { DeskWorld } from './responder.ts';
 
@@ -61,7 +61,7 @@ export function answerWrites(world: DeskWorld, batch: readonly Applied[]): void 
 
 /** Tells what the entries from `first` to before `end` did. */
 function tell({ answers }: DeskWorld, to: Pending, applied: Applied, first: Index, end: Index) {
-  const reply = replyTo(applied, first);
+  const reply = replyForIndex(applied, first);
   if (reply === null) return;
   const place = first - to.index;
   // a session has the answer to an earlier try

@@ -1,7 +1,7 @@
 import { isSameSnapshot, type Snapshot } from '../../raft/log/snapshot.ts';
 import type { Message } from '../../raft/message.ts';
 import type { NodeId } from '../../raft/types.ts';
-import type { Receiving } from '../../storage/snapshot/content.ts';
+import type { SnapshotDownload } from '../../storage/snapshot/content.ts';
 import { type SnapshotContext, sendToPeer } from './context.ts';
 import type { SnapshotNews } from './events.ts';
 
@@ -18,7 +18,7 @@ export type Chunk = { readonly from: NodeId; readonly message: Message<'InstallS
  */
 export class ReceiveSnapshots {
   readonly #site: SnapshotContext;
-  #underWay: { readonly snapshot: Snapshot; readonly receiving: Receiving } | null = null;
+  #underWay: { readonly snapshot: Snapshot; readonly receiving: SnapshotDownload } | null = null;
 
   constructor(site: SnapshotContext) {
     this.#site = site;
@@ -58,7 +58,7 @@ export class ReceiveSnapshots {
     return null;
   }
 
-  async #open(snapshot: Snapshot, from: NodeId): Promise<Receiving> {
+  async #open(snapshot: Snapshot, from: NodeId): Promise<SnapshotDownload> {
     const past = this.#underWay;
     if (past && isSameSnapshot(past.snapshot, snapshot)) return past.receiving;
     await this.#drop();
@@ -69,7 +69,11 @@ export class ReceiveSnapshots {
     return receiving;
   }
 
-  async #finish(receiving: Receiving, snapshot: Snapshot, from: NodeId): Promise<SnapshotNews> {
+  async #finish(
+    receiving: SnapshotDownload,
+    snapshot: Snapshot,
+    from: NodeId,
+  ): Promise<SnapshotNews> {
     this.#forget();
     const isWhole = (await receiving.finish()) === 'complete';
     if (isWhole) this.#reply(from, snapshot, snapshot.bytes, 'complete');
@@ -82,7 +86,7 @@ export class ReceiveSnapshots {
   async #drop(): Promise<void> {
     const past = this.#underWay;
     this.#forget();
-    await past?.receiving.abandon();
+    await past?.receiving.suspend();
   }
 
   #forget(): void {

@@ -1,5 +1,5 @@
 import type { Index } from '../../raft/types.ts';
-import { type LogStore, lastBefore } from '../../storage/log-store.ts';
+import { findTailBoundary, type LogStore } from '../../storage/log-store.ts';
 
 /**
  * Returns the highest index that the log may discard if it keeps `keepBytes` of the entries that
@@ -10,5 +10,5 @@ export function outgrownBefore(
   log: Pick<LogStore, 'bytesAfter'>,
   keepBytes: number,
 ): Index {
-  return lastBefore(log, log.bytesAfter(index) + keepBytes, 0, index);
+  return findTailBoundary(log, log.bytesAfter(index) + keepBytes, 0, index);
 }

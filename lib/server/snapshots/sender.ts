@@ -39,7 +39,7 @@ export class SendSnapshot {
     this.order = order;
     this.#site = site;
     this.#retryTimer = new Timer(site.clock, () => this.#ask());
-    this.#release = site.store.hold(snapshot);
+    this.#release = site.store.pin(snapshot);
     this.#progress = { to, index: snapshot.index, bytes: snapshot.bytes, done: 0, attempt };
     site.traffic.outgoing.set(to, this.#progress);
     this.#ask();

@@ -37,7 +37,7 @@ export class TakeSnapshots {
     return this.#inTurn.run(async () => {
       await this.#site.store.install(snapshot);
       // the log has begun anew after it
-      await this.#site.store.keepFrom(snapshot.index);
+      await this.#site.store.setLogBase(snapshot.index);
     });
   }
 
@@ -83,7 +83,7 @@ export class TakeSnapshots {
     if (machine.applied === 0 || machine.applied === past?.index) return past;
     const begunAt = clock.now();
     try {
-      const snapshot = await store.take((index) => configurationAt(view(), index));
+      const snapshot = await store.create((index) => configurationAt(view(), index));
       this.#rest(snapshot, begunAt);
       if (snapshot === null) this.#failedAt = machine.applied;
       else if (snapshot !== past) {

@@ -12,7 +12,12 @@ import type { Input } from '../../raft/input.ts';
 import { copyRecords, decodeEntry, type Entry, recordBytes } from '../../raft/log/entry.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import type { Index } from '../../raft/types.ts';
-import type { Change, CopiedState, Digesting, StateMachine } from '../../storage/state-machine.ts';
+import type {
+  Change,
+  DigestTracker,
+  SnapshotPoint,
+  StateMachine,
+} from '../../storage/state-machine.ts';
 import type { AuthOptions } from '../../transport/authenticator.ts';
 import type { PeerEndpoints } from '../../transport/network.ts';
 import { assert } from '../../util/assert.ts';
@@ -41,7 +46,7 @@ export type ServiceEnd = {
   setPeers(peers: readonly PeerEndpoints[]): void;
   setKeys(keyring: Keyring): void;
   /** Those of the state machine, which gives and takes the pieces one by one. */
-  copy(write: (bytes: Uint8Array) => Promise<void>): Promise<CopiedState>;
+  copy(write: (bytes: Uint8Array) => Promise<void>): Promise<SnapshotPoint>;
   install(next: () => Promise<Uint8Array | null>): Promise<void>;
   leave(): void;
   /** All is over: close what is open, and end. */
@@ -102,7 +107,7 @@ export type Serving = {
 
 /** How far the state machine is, and which nodes have another database. */
 export type Progress = Pick<StateMachine, 'applied' | 'rev'> & {
-  readonly digests: Pick<Digesting, 'differing'>;
+  readonly digests: Pick<DigestTracker, 'differing'>;
 };
 
 /** `T` without its largest bytes, which are packed; and of how many items they are, if they are no entries. */

@@ -1,4 +1,9 @@
-import { checkState, checkStep, type Facts, factsOf } from '../../diagnostics/invariants.ts';
+import {
+  checkState,
+  checkStep,
+  type StateSummary,
+  summarizeState,
+} from '../../diagnostics/invariants.ts';
 import { decodeEvent } from '../../protocol/events.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
 import { encodeRaftMessage, OPCODES } from '../../protocol/peer/envelope.ts';
@@ -10,8 +15,8 @@ import type { LogWrite, Output } from '../../raft/output.ts';
 import { committedVersion } from '../../raft/state/configurations.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { Configuration, EntryId, Index, NodeId } from '../../raft/types.ts';
-import type { Recovered } from '../../storage/log-store.ts';
-import { type Applied, eachApplied } from '../../storage/state-machine.ts';
+import type { RecoveredLog } from '../../storage/log-store.ts';
+import { type Applied, expandApplied } from '../../storage/state-machine.ts';
 import { checksum } from '../../util/checksum.ts';
 import { countPlaces, PLACES } from '../coverage.ts';
 import { kindOf } from '../env/network.ts';
@@ -136,7 +141,7 @@ class Case implements Watched {
   log: History;
   disk: Promised;
   /** Of the last turn, because the state itself moves on. */
-  #facts: Facts | null = null;
+  #facts: StateSummary | null = null;
   #clock = new LogClock();
   /** Mail that has been decided and has to leave in this order, once it may. */
   #oaths: Oath[] = [];
@@ -155,7 +160,7 @@ class Case implements Watched {
   }
 
   /** It must find what was called stored, and of the write that was under way all or nothing. */
-  async recovered({ store, hard, base, last, notes }: Recovered): Promise<void> {
+  async recovered({ store, hard, base, last, notes }: RecoveredLog): Promise<void> {
     const { places } = this.#judge;
     const log = this.#judge.upTo(base);
     while (log.last < last.index) log.put(await store.read(log.last + 1, READ_BYTES));
@@ -182,7 +187,7 @@ class Case implements Watched {
   began(state: RaftState): void {
     checkState(state);
     this.#clock = new LogClock(state.now);
-    this.#facts = factsOf(state);
+    this.#facts = summarizeState(state);
   }
 
   /** A turn was taken, and nothing of it is carried out yet. */
@@ -207,12 +212,12 @@ class Case implements Watched {
       this.#jumps.push(applyBatch.install.rev);
     }
     this.log.put(write?.entries ?? []);
-    const before = this.#facts as Facts;
+    const before = this.#facts as StateSummary;
     checkStep(before, outcome);
     this.#clock.seen(id, outcome);
     countPlaces(places, before, turn, outcome);
     oracle.judge(this, before, outcome);
-    this.#facts = factsOf(state);
+    this.#facts = summarizeState(state);
     const version = committedVersion(state);
     oracle.versions.uses(id, version);
     if (state.snapshot) oracle.versions.holds(id, state.snapshot);
@@ -281,7 +286,7 @@ class Case implements Watched {
   /** Entries were applied: each where it belongs. */
   applied(entries: readonly Entry[], batch: readonly Applied[]): void {
     const { id } = this;
-    const done = eachApplied(batch);
+    const done = expandApplied(batch);
     const isEach = done.length === entries.length;
     rule(isEach, `n${id} applies ${entries.length} entries as ${done.length}`);
     entries.forEach((entry, i) => {

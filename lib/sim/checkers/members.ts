@@ -1,4 +1,4 @@
-import type { Facts } from '../../diagnostics/invariants.ts';
+import type { StateSummary } from '../../diagnostics/invariants.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import {
   enabledVersion,
@@ -26,7 +26,7 @@ export function mustBeComplete({ id, log }: Watched, index: Index, state: RaftSt
 /** What a turn did to the configurations of a server follows the rules of the thesis, chapter 4. */
 export function judgeMembers(
   { id, log }: Watched,
-  before: Facts,
+  before: StateSummary,
   state: RaftState,
   versions: Versions,
 ): void {

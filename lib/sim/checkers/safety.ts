@@ -1,4 +1,4 @@
-import type { Facts } from '../../diagnostics/invariants.ts';
+import type { StateSummary } from '../../diagnostics/invariants.ts';
 import { isVoter } from '../../raft/membership/quorum.ts';
 import type { Envelope, Message } from '../../raft/message.ts';
 import type { Output } from '../../raft/output.ts';
@@ -65,7 +65,7 @@ export class Oracle {
   }
 
   /** Judges one turn of one server; its log shows what the turn wrote already. */
-  judge(server: Watched, before: Facts, outcome: Output): void {
+  judge(server: Watched, before: StateSummary, outcome: Output): void {
     const { state, status, write, messages, heartbeat, reconfigured } = outcome;
     const { id } = server;
     const { role } = state;
@@ -130,7 +130,7 @@ export class Oracle {
   }
 
   /** What a leader takes a follower to have is on the follower's disk, unless that has moved on. */
-  #countsRightly({ id, log }: Watched, before: Facts, { role, hard }: RaftState): void {
+  #countsRightly({ id, log }: Watched, before: StateSummary, { role, hard }: RaftState): void {
     if (role.name !== 'leader') return;
     for (const [peer, { match }] of role.progress) {
       if (match === (before.matches.get(peer) ?? 0) || this.#forgotten.has(peer)) continue;
@@ -149,7 +149,7 @@ export class Oracle {
   #commit(
     { id, log }: Watched,
     index: Index,
-    before: Facts,
+    before: StateSummary,
     { role, hard, commit }: RaftState,
   ): void {
     const hasLed = role.name === 'leader' || before.role === 'leader';

@@ -215,7 +215,7 @@ export class MemoryDisk implements Disk {
         }
       },
       sync: () => this.#sync({ kind: 'sync', name: file.name }, () => file.sync(), file),
-      syncNow: () => {
+      syncBlocking: () => {
         this.#begin({ kind: 'sync', name: file.name }, file);
         this.#options.blocked?.();
         file.sync()();

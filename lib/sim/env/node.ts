@@ -15,8 +15,8 @@ import type { World } from '../../server/context.ts';
 import { ShutdownSignal } from '../../server/shutdown-signal.ts';
 import { SnapshotTraffic } from '../../server/snapshots/transfers.ts';
 import type { TurnRecorder } from '../../server/turn-recorder.ts';
-import { refuseIfOutdated } from '../../storage/data-dir/identity.ts';
-import { type RecoveredServer, recoverServer } from '../../storage/recover-node.ts';
+import { checkVersionSupported } from '../../storage/data-dir/identity.ts';
+import { type RecoveredNode, recoverNode } from '../../storage/recover-node.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
 import { createLog } from '../../storage/wal/segment-writer.ts';
 import { SILENT } from '../../util/logger.ts';
@@ -137,15 +137,15 @@ export class SimServer {
     const identity = this.#identity(version);
     this.#speaks = version;
     this.#sim.look(() => judge.oracle.versions.speaks(this.id, version));
-    refuseIfOutdated('its directory', this.#directory.switchedTo, version);
+    checkVersionSupported('its directory', this.#directory.switchedTo, version);
     // until there is an identity that says so, what lies there is no log (data-directory.ts)
     if (!this.#directory.hasLog) this.storage.clear();
     const { disk: wal, snapshots } = this.storage;
     const { segmentBytes } = plan.disk;
     if (!this.#directory.hasLog) await createLog(wal, identity, segmentBytes);
     if (this.host.life !== life) return;
-    const recovered = await recoverServer(
-      { wal, snapshots, openMachine: async () => this.#openMachine() },
+    const recovered = await recoverNode(
+      { wal, snapshots, openStateMachine: async () => this.#openMachine() },
       {
         owner: identity,
         segmentBytes,
@@ -158,10 +158,10 @@ export class SimServer {
     if (this.host.life !== life) return;
     await this.#mustHaveAll(recovered);
     if (this.host.life !== life) return;
-    this.machine = recovered.machine;
+    this.machine = recovered.stateMachine;
     const boot = this.#stateAtStart(recovered);
     this.#directory.hasLog = true;
-    refuseIfOutdated('its log', enabledVersion(boot.configuration), version);
+    checkVersionSupported('its log', enabledVersion(boot.configuration), version);
     this.state = boot;
     this.#sim.look(() => {
       judge.of(this.id)?.began(boot);
@@ -177,7 +177,7 @@ export class SimServer {
     return watchedMachine(this.#sim, this.id, machine);
   }
 
-  async #mustHaveAll({ log }: RecoveredServer): Promise<void> {
+  async #mustHaveAll({ log }: RecoveredNode): Promise<void> {
     try {
       await this.#sim.judge.of(this.id)?.recovered(log);
     } catch (reason) {
@@ -187,7 +187,7 @@ export class SimServer {
     }
   }
 
-  #stateAtStart(recovered: RecoveredServer): RaftState {
+  #stateAtStart(recovered: RecoveredNode): RaftState {
     const { size, settings, snapshots } = this.#sim.plan;
     const { node: id, hasLog } = this.#directory;
     const founders = Array.from({ length: isNew(this.id) ? 0 : size }, (_, i) => memberOf(i + 1));
@@ -198,7 +198,7 @@ export class SimServer {
   }
 
   #world(
-    { log, machine, snapshots }: RecoveredServer,
+    { log, stateMachine, snapshots }: RecoveredNode,
     boot: RaftState,
     identity: NodeIdentity,
   ): World {
@@ -211,8 +211,8 @@ export class SimServer {
       clock,
       network: network.open(this.id),
       log: watchedLog(this.#sim, this, log.store),
-      machine,
-      ...(machine.copy && { snapshots: { store: snapshots, ...plan.snapshots, traffic } }),
+      machine: stateMachine,
+      ...(stateMachine.copy && { snapshots: { store: snapshots, ...plan.snapshots, traffic } }),
       logger: { ...SILENT, warn: hears, error: hears },
       identity,
       listens: memberOf(this.id),
@@ -289,7 +289,7 @@ export class SimServer {
     mustHoldLease(this, heard);
   }
 
-  #run(life: number, boot: RaftState, world: World, { snapshots }: RecoveredServer): void {
+  #run(life: number, boot: RaftState, world: World, { snapshots }: RecoveredNode): void {
     const { seed, threadedPart } = this.#sim.plan;
     const isThreaded = chanceOf(seed, 'threads', this.id, life).happens(threadedPart);
     const onError = (reason: unknown): void => this.#fail(life, reason);

@@ -13,7 +13,7 @@ import { type Image, ReplaceableMachine } from '../../kv/snapshot-support.ts';
 import { type MachineLimits, openMachine } from '../../kv/state-machine.ts';
 import { unpack } from '../../protocol/msgpack/decode.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
-import type { CopiedState } from '../../storage/state-machine.ts';
+import type { SnapshotPoint } from '../../storage/state-machine.ts';
 import { assert } from '../../util/assert.ts';
 import { StorageError } from '../../util/errors.ts';
 
@@ -160,7 +160,7 @@ export function openInMemory(tables: MemoryTables, limits: MachineLimits): Repla
   let staged = new StagedTables(tables, STAGED);
   let machine = openMachine(staged, limits);
   const image: Image = {
-    copy: async (write): Promise<CopiedState> => {
+    copy: async (write): Promise<SnapshotPoint> => {
       const { applied: index, appliedTerm: term, rev } = machine;
       await write(await staged.whole(() => tables.image(), NO_PAUSE));
       return { applied: { index, term }, rev };

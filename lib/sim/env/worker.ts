@@ -20,7 +20,7 @@ import { withOther } from './instrumented.ts';
 export function startThreadedNode(
   boot: RaftState,
   world: World,
-  store: Pick<DiskSnapshots, 'serve'>,
+  store: Pick<DiskSnapshots, 'attach'>,
   listener: NodeListener,
 ): NodeHandle {
   const { clock, logger, network, machine } = world;
@@ -31,7 +31,7 @@ export function startThreadedNode(
   const [ours, theirs] = twice(network.links);
   const shared = withOther(network, { links: theirs, close: async () => {} });
   near.run({ ...world, network: shared }, world.startedAt);
-  store.serve(far);
+  store.attach(far);
   const service = far.service(world);
   const own = { machine: far, network: withOther(network, { links: ours }) };
   const node = startNodeWithService(boot, { ...world, ...own }, service, listener);

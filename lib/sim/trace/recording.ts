@@ -1,4 +1,4 @@
-import { tellMessage } from '../../diagnostics/format.ts';
+import { formatFields } from '../../diagnostics/format.ts';
 import { decodeHeartbeat } from '../../protocol/events.ts';
 import { decodePeerMessage, type OPCODES } from '../../protocol/peer/envelope.ts';
 import type { Turn } from '../../raft/input.ts';
@@ -154,11 +154,11 @@ function tellMail(frames: readonly Uint8Array[], to: NodeId): { kind: MailKind; 
   const identity = { cluster: CLUSTER, node: to, incarnation: 0 };
   const [topic, body] = frames;
   const beat = topic && body ? decodeHeartbeat(topic, body, identity) : 'no beat';
-  if (typeof beat !== 'string') return { kind: 'Heartbeat', text: tellMessage(beat.heartbeat) };
+  if (typeof beat !== 'string') return { kind: 'Heartbeat', text: formatFields(beat.heartbeat) };
   const mail = decodePeerMessage(frames, identity, LIMITS);
   if (typeof mail === 'string') return { kind: 'Unreadable', text: 'damaged' };
   if (mail.kind !== 'Received') return { kind: mail.kind, text: mail.kind };
-  return { kind: mail.message.kind, text: tellMessage(mail.message) };
+  return { kind: mail.message.kind, text: formatFields(mail.message) };
 }
 
 export function tellStand({ id, role, term }: Stand): string {

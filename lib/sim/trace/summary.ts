@@ -1,6 +1,6 @@
-import { tellNews } from '../../diagnostics/explain.ts';
-import { tellOutcome } from '../../diagnostics/format.ts';
-import { type Facts, factsOf } from '../../diagnostics/invariants.ts';
+import { explainChanges } from '../../diagnostics/explain.ts';
+import { formatOutput } from '../../diagnostics/format.ts';
+import { type StateSummary, summarizeState } from '../../diagnostics/invariants.ts';
 import type { Turn } from '../../raft/input.ts';
 import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
@@ -38,7 +38,7 @@ export class Story implements Watcher {
   readonly #lines: Line[] = [];
   readonly #details: Line[] = [];
   #order = 0;
-  readonly #pasts = new Map<NodeId, Facts>();
+  readonly #pasts = new Map<NodeId, StateSummary>();
   /** What went on since the last line: how far leaders have committed, and answers to clients. */
   readonly #commits = new Map<NodeId, Index>();
   #answers = 0;
@@ -50,7 +50,7 @@ export class Story implements Watcher {
     const { hard, log } = state;
     const { term, vote } = hard;
     const { index } = log.last;
-    this.#pasts.set(id, factsOf(state));
+    this.#pasts.set(id, summarizeState(state));
     const voted = vote === null ? 'no vote' : `a vote for n${vote}`;
     const holds = index === 0 ? 'an empty log' : `a log that ends at ${index}/${log.last.term}`;
     this.#tell(at, 'event', `n${id} begins in term ${term} with ${voted} and ${holds}`);
@@ -67,7 +67,7 @@ export class Story implements Watcher {
 
   turn(at: Millis, id: NodeId, turn: Turn, outcome: Output): void {
     const before = this.#pasts.get(id);
-    this.#pasts.set(id, factsOf(outcome.state));
+    this.#pasts.set(id, summarizeState(outcome.state));
     if (!before) return;
     const { status, state, protocolErrors } = outcome;
     const { role, term, commit } = status;
@@ -75,10 +75,10 @@ export class Story implements Watcher {
     const isNew = role !== before.role || term !== before.hard.term;
     const isEvent = hasOffice !== (before.role === 'leader') || state.log.epoch > before.epoch;
     const who = isNew ? tellStand({ at, id, role, term }) : `n${id}`;
-    const news = tellNews(before, turn, outcome);
+    const news = explainChanges(before, turn, outcome);
     for (const why of news) this.#tell(at, isEvent ? 'event' : 'step', `${who}: ${why}`);
     for (const alarm of protocolErrors) this.#tell(at, 'event', `n${id} is alarmed: ${alarm}`);
-    for (const line of tellOutcome(outcome)) {
+    for (const line of formatOutput(outcome)) {
       // beats repeat what is said of entries elsewhere
       if (!line.includes('Heartbeat')) this.#tell(at, 'detail', `n${id} ${line}`);
     }

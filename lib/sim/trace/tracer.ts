@@ -1,4 +1,4 @@
-import { tellInput, tellOutcome, tellState } from '../../diagnostics/format.ts';
+import { formatInput, formatOutput, formatState } from '../../diagnostics/format.ts';
 import type { Turn } from '../../raft/input.ts';
 import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
@@ -66,13 +66,13 @@ export class Transcript implements Watcher {
   }
 
   began(at: Millis, id: NodeId, state: RaftState): void {
-    this.noted(at, id, `begins: ${tellState(state)}`);
+    this.noted(at, id, `begins: ${formatState(state)}`);
   }
 
   turn(at: Millis, id: NodeId, { inputs }: Turn, outcome: Output): void {
-    for (const input of inputs) this.noted(at, id, `< ${tellInput(input)}`);
-    for (const line of tellOutcome(outcome)) this.noted(at, id, `  ${line}`);
-    this.noted(at, id, `= ${tellState(outcome.state)}`);
+    for (const input of inputs) this.noted(at, id, `< ${formatInput(input)}`);
+    for (const line of formatOutput(outcome)) this.noted(at, id, `  ${line}`);
+    this.noted(at, id, `= ${formatState(outcome.state)}`);
   }
 
   asked(at: Millis, client: number, server: NodeId, text: () => string): void {

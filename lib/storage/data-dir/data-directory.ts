@@ -5,24 +5,24 @@ import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { StorageError } from '../../util/errors.ts';
 import type { Disk } from '../fs/disk.ts';
 import {
-  fromSystem,
   makeDirectory,
   readOnlyDisk,
   realDisk,
   syncDirectory,
+  withStorageError,
 } from '../fs/node-disk.ts';
 import {
-  type Applicant,
-  establishIdentity,
+  type ExpectedIdentity,
+  ensureIdentity,
   findIdentity,
   type Identity,
   writeIdentity,
 } from './identity.ts';
-import { releaseLock, takeLock } from './lock.ts';
-import { refuseElsewhere } from './misplaced.ts';
+import { acquireLock, releaseLock } from './lock.ts';
+import { checkNotMisplaced } from './misplaced.ts';
 
 /** Where a node keeps what. */
-export function pathsIn(directory: string) {
+export function nodePaths(directory: string) {
   const path = resolve(directory);
   return {
     path,
@@ -47,72 +47,72 @@ const INCARNATION_MAX = 2 ** 48 - 1;
  *   node's data lies elsewhere, REMOVED if the cluster has removed it and it does not join, TOO_NEW, CORRUPT if it has
  *   lost its log or its identity, FULL, IO.
  */
-export async function openDataDirectory(path: string, applicant: Applicant) {
-  const paths = pathsIn(path);
+export async function openDataDirectory(path: string, expected: ExpectedIdentity) {
+  const paths = nodePaths(path);
   const { path: root, walPath, snapshotsPath } = paths;
-  refuseElsewhere(root);
-  await makeDirectories(root, walPath);
-  const lock = takeLock(root);
+  checkNotMisplaced(root);
+  await createDirectories(root, walPath);
+  const lock = acquireLock(root);
   try {
-    const made = await fromSystem('make', snapshotsPath, makeDirectory(snapshotsPath));
-    if (made !== undefined) await syncDirectory(root);
+    const created = await withStorageError('make', snapshotsPath, makeDirectory(snapshotsPath));
+    if (created !== undefined) await syncDirectory(root);
     const incarnation = randomInt(1, INCARNATION_MAX);
     const disk = realDisk(root);
-    const identity = await establishIdentity(disk, realDisk(walPath), applicant, incarnation);
-    const kept = new KeptIdentity(disk, identity);
+    const identity = await ensureIdentity(disk, realDisk(walPath), expected, incarnation);
+    const identityFile = new IdentityFile(disk, identity);
     return {
       ...identity,
       ...paths,
       /** It was made by this very call: no server has run from it, and promised anything. */
       isNew: identity.incarnation === incarnation,
-      change: (change: Partial<Changing>) => kept.change(change),
+      change: (change: Partial<MutableFields>) => identityFile.change(change),
       /** What is stored in it must be closed before. */
       close: async () => {
-        await kept.written;
+        await identityFile.written;
         releaseLock(lock);
       },
     };
-  } catch (reason) {
+  } catch (error) {
     releaseLock(lock);
-    throw reason;
+    throw error;
   }
 }
 
 /** Null if nothing was ever stored there. */
-export function identityIn(directory: string, applicant: Applicant | null = null) {
-  const { path, walPath } = pathsIn(directory);
-  return findIdentity(readOnlyDisk(path), readOnlyDisk(walPath), applicant);
+export function readIdentity(directory: string, expected: ExpectedIdentity | null = null) {
+  const { path, walPath } = nodePaths(directory);
+  return findIdentity(readOnlyDisk(path), readOnlyDisk(walPath), expected);
 }
 
 /**
  * Makes the directory of the log and those above it, and makes them durable: each is recorded in
  * the one above it. Those two levels up may have been made by a start that was cut short.
  */
-async function makeDirectories(root: string, walPath: string): Promise<void> {
-  const made = await fromSystem('make', walPath, makeDirectory(walPath));
+async function createDirectories(root: string, walPath: string): Promise<void> {
+  const created = await withStorageError('make', walPath, makeDirectory(walPath));
   const grandparent = dirname(dirname(root));
-  const top = made === undefined ? grandparent : dirname(made);
+  const top = created === undefined ? grandparent : dirname(created);
   const highest = top.length < grandparent.length ? top : grandparent;
   for (let path = root; ; path = dirname(path)) {
-    await syncReadable(path);
+    await syncIfReadable(path);
     if (path === highest) return;
   }
 }
 
-async function syncReadable(path: string): Promise<void> {
+async function syncIfReadable(path: string): Promise<void> {
   try {
     await syncDirectory(path);
-  } catch (reason) {
+  } catch (error) {
     // What we may not even read was made by somebody else, long before.
-    const { cause } = reason as StorageError;
-    if ((cause as NodeJS.ErrnoException | undefined)?.code !== 'EACCES') throw reason;
+    const { cause } = error as StorageError;
+    if ((cause as NodeJS.ErrnoException | undefined)?.code !== 'EACCES') throw error;
   }
 }
 
-type Changing = Pick<Identity, 'members' | 'listens' | 'removed' | 'version' | 'history'>;
+type MutableFields = Pick<Identity, 'members' | 'listens' | 'removed' | 'version' | 'history'>;
 
 /** The identity of a directory that is held: its changes are written one after the other. */
-export class KeptIdentity {
+export class IdentityFile {
   identity: Identity;
   /** Resolves once all changes so far are on disk, or have failed. */
   written: Promise<void> = Promise.resolve();
@@ -124,7 +124,7 @@ export class KeptIdentity {
   }
 
   /** Versions of a cluster only rise. */
-  async change(change: Partial<Changing>): Promise<void> {
+  async change(change: Partial<MutableFields>): Promise<void> {
     const version = Math.max(this.identity.version, change.version ?? OLDEST_VERSION);
     const identity = { ...this.identity, ...change, version };
     if (isDeepStrictEqual(identity, this.identity)) return;

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { StorageError } from '../../util/errors.ts';
 import { storageError } from '../fs/node-disk.ts';
 
-export const LOCK = 'lock';
+export const LOCK_FILE = 'lock';
 
 /** What is used of the addon: of `length` 0 the whole file is locked. Throws EAGAIN if another has it. */
 type Addon = { tryLock(fd: number, offset: number, length: number, exclusive: boolean): void };
@@ -32,32 +32,32 @@ function tryLock(fd: number, exclusive: boolean): boolean {
   try {
     addon.tryLock(fd, 0, 0, exclusive);
     return true;
-  } catch (reason) {
-    if ((reason as NodeJS.ErrnoException).code === 'EAGAIN') return false;
-    throw reason;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'EAGAIN') return false;
+    throw error;
   }
 }
 
 let addon: Addon | undefined;
 
 /** Takes the kernel's lock, which ends with the process however that ends. @returns the descriptor that holds it. */
-export function takeLock(root: string): number {
-  const path = join(root, LOCK);
+export function acquireLock(root: string): number {
+  const path = join(root, LOCK_FILE);
   try {
     const fd = openSync(path, 'a+');
-    let isKept = false;
+    let isAcquired = false;
     try {
       if (tryLock(fd, true)) {
         ftruncateSync(fd);
         writeSync(fd, `${process.pid}\n`);
-        isKept = true;
+        isAcquired = true;
         return fd;
       }
     } finally {
-      if (!isKept) closeSync(fd);
+      if (!isAcquired) closeSync(fd);
     }
-  } catch (reason) {
-    throw storageError('lock', path, reason);
+  } catch (error) {
+    throw storageError('lock', path, error);
   }
   const holder = readFileSync(path, 'utf8').trim();
   throw new StorageError(
@@ -82,7 +82,7 @@ export function releaseLock(fd: number): void {
  * held.
  */
 export function lockHolder(root: string): string | null {
-  const path = join(root, LOCK);
+  const path = join(root, LOCK_FILE);
   try {
     const fd = openSync(path, 'r');
     try {
@@ -91,8 +91,8 @@ export function lockHolder(root: string): string | null {
       closeSync(fd);
     }
     return readFileSync(path, 'utf8').trim();
-  } catch (reason) {
-    if ((reason as NodeJS.ErrnoException).code === 'ENOENT') return null;
-    throw storageError('look at', path, reason);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
+    throw storageError('look at', path, error);
   }
 }

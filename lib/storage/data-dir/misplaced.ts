@@ -1,26 +1,26 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { StorageError } from '../../util/errors.ts';
-import { type Identity, NAME, parseIdentity } from './identity.ts';
+import { IDENTITY_FILE, type Identity, parseIdentity } from './identity.ts';
 
-type Name = Pick<Identity, 'cluster' | 'node'>;
+type NodeName = Pick<Identity, 'cluster' | 'node'>;
 
 /**
  * Keeps a node from beginning anew in a directory that only seems to be its own: one inside of the directory of a
  * node, which was named in place of the one above it; or one into which a copy was put a level too deep, as
  * `cp -r` and `rsync` do where the directory is there already.
  */
-export function refuseElsewhere(root: string): void {
-  if (existsSync(join(root, NAME))) return;
+export function checkNotMisplaced(root: string): void {
+  if (existsSync(join(root, IDENTITY_FILE))) return;
   const data = dirname(root);
-  for (const above of [data, dirname(data)]) {
-    if (!isOfNode(above)) continue;
+  for (const ancestor of [data, dirname(data)]) {
+    if (!isNodeDirectory(ancestor)) continue;
     throw new StorageError(
       'FOREIGN',
-      `${above} is the directory of one node, and another would begin anew inside of it: name the directory above it, ${dirname(above)}`,
+      `${ancestor} is the directory of one node, and another would begin anew inside of it: name the directory above it, ${dirname(ancestor)}`,
     );
   }
-  const nested = foldersIn(root).find(isOfNode);
+  const nested = listChildren(root).find(isNodeDirectory);
   if (nested === undefined) return;
   throw new StorageError(
     'FOREIGN',
@@ -29,16 +29,16 @@ export function refuseElsewhere(root: string): void {
 }
 
 /** Other data of a node that has begun anew: it may have been moved there on purpose, or copied a level too deep. */
-export function dataBeside(root: string, name: Name): string | null {
-  const folders = foldersIn(dirname(root)).map((folder) => join(folder, basename(root)));
-  return folders.find((folder) => isOfNode(folder) && isFor(folder, name)) ?? null;
+export function findMisplacedData(root: string, name: NodeName): string | null {
+  const folders = listChildren(dirname(root)).map((folder) => join(folder, basename(root)));
+  return folders.find((folder) => isNodeDirectory(folder) && belongsTo(folder, name)) ?? null;
 }
 
-function isOfNode(path: string): boolean {
-  return existsSync(join(path, NAME)) && existsSync(join(path, 'wal'));
+function isNodeDirectory(path: string): boolean {
+  return existsSync(join(path, IDENTITY_FILE)) && existsSync(join(path, 'wal'));
 }
 
-function foldersIn(path: string): readonly string[] {
+function listChildren(path: string): readonly string[] {
   try {
     return readdirSync(path).map((name) => join(path, name));
   } catch {
@@ -47,10 +47,10 @@ function foldersIn(path: string): readonly string[] {
 }
 
 /** Others may keep their clusters side by side. */
-function isFor(path: string, { cluster, node }: Name): boolean {
+function belongsTo(path: string, { cluster, node }: NodeName): boolean {
   try {
-    const found = parseIdentity(readFileSync(join(path, NAME)), path);
-    return found.cluster === cluster && found.node === node;
+    const identity = parseIdentity(readFileSync(join(path, IDENTITY_FILE)), path);
+    return identity.cluster === cluster && identity.node === node;
   } catch {
     return false; // what cannot be read is nobody's, or another user's
   }

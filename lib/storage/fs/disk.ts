@@ -32,7 +32,7 @@ export interface DiskFile {
   /** Makes every write so far durable (fdatasync) without blocking this thread. */
   sync(): Promise<void>;
   /** The same in this thread: blocks it for the length of a sync, but saves two thread switches. */
-  syncNow(): void;
+  syncBlocking(): void;
   close(): Promise<void>;
 }
 

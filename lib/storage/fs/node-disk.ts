@@ -8,15 +8,16 @@ import type { Disk, DiskFile } from './disk.ts';
 import { isDirectory } from './files.ts';
 
 export function realDisk(path: string): Disk {
-  keepSpares();
-  const at = (name: string): string => join(path, name);
+  reserveFds();
+  const pathTo = (name: string): string => join(path, name);
   return {
     path,
-    list: () => withRoom('list', path, () => fs.promises.readdir(path)),
-    open: (name) => openFile(at(name), name, 'r+'),
-    create: (name) => openFile(at(name), name, 'wx+'),
-    rename: (from, to) => fromSystem('rename', at(from), fs.promises.rename(at(from), at(to))),
-    remove: (name) => fromSystem('remove', at(name), fs.promises.unlink(at(name))),
+    list: () => retryOnFdLimit('list', path, () => fs.promises.readdir(path)),
+    open: (name) => openFile(pathTo(name), name, 'r+'),
+    create: (name) => openFile(pathTo(name), name, 'wx+'),
+    rename: (from, to) =>
+      withStorageError('rename', pathTo(from), fs.promises.rename(pathTo(from), pathTo(to))),
+    remove: (name) => withStorageError('remove', pathTo(name), fs.promises.unlink(pathTo(name))),
     syncDirectory: () => syncDirectory(path),
   };
 }
@@ -32,81 +33,81 @@ export function readOnlyDisk(path: string): Disk {
 }
 
 export async function syncDirectory(path: string): Promise<void> {
-  const directory = await withRoom('open', path, () => fs.promises.open(path, 'r'));
+  const directory = await retryOnFdLimit('open', path, () => fs.promises.open(path, 'r'));
   try {
-    await fromSystem('sync', path, directory.sync());
+    await withStorageError('sync', path, directory.sync());
   } finally {
     await directory.close();
   }
 }
 
 export function removeFile(path: string): Promise<void> {
-  return fromSystem('remove', path, fs.promises.rm(path, { recursive: true, force: true }));
+  return withStorageError('remove', path, fs.promises.rm(path, { recursive: true, force: true }));
 }
 
 /** Open files that are kept for when there are no others: a log that waits for its next segment stalls. */
-const SPARES = 4;
-const spares: number[] = [];
+const RESERVED_FDS = 4;
+const reservedFds: number[] = [];
 let isRefilling = false;
 
-function keepSpares(): void {
+function reserveFds(): void {
   if (isRefilling) return;
   try {
-    while (spares.length < SPARES) spares.push(fs.openSync('/dev/null', 'r'));
+    while (reservedFds.length < RESERVED_FDS) reservedFds.push(fs.openSync('/dev/null', 'r'));
   } catch {
     // none now: later
     isRefilling = true;
-    void setTimeout(ROOM_MS, null, { ref: false }).then(() => {
+    void setTimeout(RETRY_DELAY_MS, null, { ref: false }).then(() => {
       isRefilling = false;
-      keepSpares();
+      reserveFds();
     });
   }
 }
 
 /** Tries for a while if open files are used up: clients that dial all at once take them until they are turned away. */
-async function withRoom<T>(action: string, path: string, open: () => Promise<T>): Promise<T> {
-  for (let tries = 1; ; tries += 1) {
+async function retryOnFdLimit<T>(action: string, path: string, open: () => Promise<T>): Promise<T> {
+  for (let attempt = 1; ; attempt += 1) {
     try {
       const opened = await open();
-      keepSpares();
+      reserveFds();
       return opened;
-    } catch (reason) {
-      const { code } = reason as NodeJS.ErrnoException;
-      const isForWant = code === 'EMFILE' || code === 'ENFILE';
-      if (!isForWant || tries === ROOM_TRIES) throw storageError(action, path, reason);
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException;
+      const isFdLimit = code === 'EMFILE' || code === 'ENFILE';
+      if (!isFdLimit || attempt === ATTEMPTS_MAX) throw storageError(action, path, error);
       // one is given up for whoever asks the system next
-      const spare = spares.pop();
-      if (spare === undefined) await setTimeout(ROOM_MS);
-      else fs.closeSync(spare);
+      const reserved = reservedFds.pop();
+      if (reserved === undefined) await setTimeout(RETRY_DELAY_MS);
+      else fs.closeSync(reserved);
     }
   }
 }
 
-const ROOM_MS = 10;
-const ROOM_TRIES = 500;
+const RETRY_DELAY_MS = 10;
+const ATTEMPTS_MAX = 500;
 
 const openFd = promisify<string, string, number>(fs.open);
 
 async function openFile(path: string, name: string, flags: string): Promise<DiskFile> {
-  const fd = await withRoom('open', path, () => openFd(path, flags));
-  const run = <T>(action: string, work: () => T): T => {
+  const fd = await retryOnFdLimit('open', path, () => openFd(path, flags));
+  const guard = <T>(action: string, work: () => T): T => {
     try {
       return work();
-    } catch (reason) {
-      throw storageError(action, path, reason);
+    } catch (error) {
+      throw storageError(action, path, error);
     }
   };
   return {
     name,
-    size: async () => run('look at', () => fs.fstatSync(fd).size),
+    size: async () => guard('look at', () => fs.fstatSync(fd).size),
     read: (position, length, scratch) =>
-      fromSystem('read', path, readAll(fd, position, length, scratch)),
+      withStorageError('read', path, readAll(fd, position, length, scratch)),
     write(position, bytes) {
       for (const part of bytes) {
         let written = 0;
         // The system may take less than it is given, for instance just before it is full.
         while (written < part.length) {
-          written += run('write', () =>
+          written += guard('write', () =>
             fs.writeSync(fd, part, written, part.length - written, position + written),
           );
         }
@@ -115,12 +116,12 @@ async function openFile(path: string, name: string, flags: string): Promise<Disk
     },
     sync() {
       const synced = new Promise<void>((resolve, reject) => {
-        fs.fdatasync(fd, (failure) => (failure ? reject(failure) : resolve()));
+        fs.fdatasync(fd, (error) => (error ? reject(error) : resolve()));
       });
-      return fromSystem('sync', path, synced);
+      return withStorageError('sync', path, synced);
     },
-    syncNow: () => run('sync', () => fs.fdatasyncSync(fd)),
-    close: async () => run('close', () => fs.closeSync(fd)),
+    syncBlocking: () => guard('sync', () => fs.fdatasyncSync(fd)),
+    close: async () => guard('close', () => fs.closeSync(fd)),
   };
 }
 
@@ -131,35 +132,39 @@ async function readAll(
   scratch?: Buffer,
 ): Promise<Buffer> {
   // Views of it may be kept, so it must not share memory with anything else.
-  const into = scratch?.subarray(0, length) ?? Buffer.allocUnsafeSlow(length);
+  const buffer = scratch?.subarray(0, length) ?? Buffer.allocUnsafeSlow(length);
   let filled = 0;
   while (filled < length) {
     const bytes = await new Promise<number>((resolve, reject) => {
-      fs.read(fd, into, filled, length - filled, position + filled, (failure, count) =>
-        failure ? reject(failure) : resolve(count),
+      fs.read(fd, buffer, filled, length - filled, position + filled, (error, count) =>
+        error ? reject(error) : resolve(count),
       );
     });
     if (bytes === 0) break;
     filled += bytes;
   }
-  return into.subarray(0, filled);
+  return buffer.subarray(0, filled);
 }
 
-export async function fromSystem<T>(action: string, path: string, work: Promise<T>): Promise<T> {
+export async function withStorageError<T>(
+  action: string,
+  path: string,
+  work: Promise<T>,
+): Promise<T> {
   try {
     return await work;
-  } catch (reason) {
-    throw storageError(action, path, reason);
+  } catch (error) {
+    throw storageError(action, path, error);
   }
 }
 
-export function storageError(action: string, path: string, reason: unknown): StorageError {
-  if (reason instanceof StorageError) return reason;
-  const { code = '', message } = reason as NodeJS.ErrnoException;
+export function storageError(action: string, path: string, error: unknown): StorageError {
+  if (error instanceof StorageError) return error;
+  const { code = '', message } = error as NodeJS.ErrnoException;
   const isFull = code === 'ENOSPC' || code === 'EDQUOT';
   const remedy = REMEDIES[code] ?? 'check the disk and the kernel log, then start again';
-  const says = `cannot ${action} ${path}: ${message}; ${remedy}`;
-  return new StorageError(isFull ? 'FULL' : 'IO', says, { cause: reason });
+  const text = `cannot ${action} ${path}: ${message}; ${remedy}`;
+  return new StorageError(isFull ? 'FULL' : 'IO', text, { cause: error });
 }
 
 const REMEDIES: Record<string, string> = {
@@ -182,12 +187,12 @@ export async function makeDirectory(path: string): Promise<string | undefined> {
   try {
     await mkdir(path);
     return path;
-  } catch (reason) {
-    const { code } = reason as NodeJS.ErrnoException;
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
     if (code === 'EEXIST' && (await stat(path)).isDirectory()) return undefined;
-    if (code !== 'ENOENT' || dirname(path) === path) throw reason;
+    if (code !== 'ENOENT' || dirname(path) === path) throw error;
   }
-  const above = await makeDirectory(dirname(path));
+  const created = await makeDirectory(dirname(path));
   await mkdir(path);
-  return above ?? path;
+  return created ?? path;
 }

@@ -24,90 +24,102 @@ import type { DiskFile } from '../fs/disk.ts';
  * snapshot are equal on all servers of a cluster.
  */
 export const CHUNK_BYTES = 1024 * 1024;
-export const END_BYTES = 32;
+export const FOOTER_BYTES = 32;
 /** The newest that can be read. What a cluster does not know yet is not written (features.ts). */
 const FORMAT = 3;
 const MAGIC = 0x50514d52;
 
-export type Label = {
+export type SnapshotMetadata = {
   readonly cluster: string;
   readonly snapshot: Snapshot;
-  readonly sums: readonly number[];
+  readonly chunkChecksums: readonly number[];
   readonly isReceived: boolean;
 };
 
-type Unsummed = Omit<Label, 'snapshot'> & { readonly snapshot: Omit<Snapshot, 'checksum'> };
+type UnsealedMetadata = Omit<SnapshotMetadata, 'snapshot'> & {
+  readonly snapshot: Omit<Snapshot, 'checksum'>;
+};
 
 /** The label with the checksum of its snapshot, and the bytes that go behind the content. */
-export function encodeLabel({ cluster, snapshot, sums, isReceived }: Unsummed): {
-  readonly label: Label;
+export function encodeTrailer({
+  cluster,
+  snapshot,
+  chunkChecksums,
+  isReceived,
+}: UnsealedMetadata): {
+  readonly metadata: SnapshotMetadata;
   readonly bytes: Buffer;
 } {
-  const description = describe(cluster, snapshot);
-  const bytes = Buffer.alloc(4 * sums.length + description.length + END_BYTES);
-  for (const [i, sum] of sums.entries()) bytes.writeUInt32LE(sum, 4 * i);
-  bytes.set(description, 4 * sums.length);
-  const end = bytes.subarray(bytes.length - END_BYTES);
-  const sum = checksum(bytes.subarray(0, bytes.length - END_BYTES));
-  end.writeUInt32LE(MAGIC, 0);
-  end.writeUInt32LE(formatOf(snapshot), 8);
-  end.writeUInt32LE(sum, 12);
-  end.writeUIntLE(snapshot.bytes, 16, 6);
-  end.writeUInt32LE(description.length, 22);
-  end[26] = isReceived ? 1 : 0;
-  end.writeUInt32LE(checksum(end.subarray(8)), 4);
-  const label = { cluster, snapshot: { ...snapshot, checksum: sum }, sums, isReceived };
-  return { label, bytes };
+  const description = encodeDescription(cluster, snapshot);
+  const bytes = Buffer.alloc(4 * chunkChecksums.length + description.length + FOOTER_BYTES);
+  for (const [i, sum] of chunkChecksums.entries()) bytes.writeUInt32LE(sum, 4 * i);
+  bytes.set(description, 4 * chunkChecksums.length);
+  const footer = bytes.subarray(bytes.length - FOOTER_BYTES);
+  const sum = checksum(bytes.subarray(0, bytes.length - FOOTER_BYTES));
+  footer.writeUInt32LE(MAGIC, 0);
+  footer.writeUInt32LE(minimumFormat(snapshot), 8);
+  footer.writeUInt32LE(sum, 12);
+  footer.writeUIntLE(snapshot.bytes, 16, 6);
+  footer.writeUInt32LE(description.length, 22);
+  footer[26] = isReceived ? 1 : 0;
+  footer.writeUInt32LE(checksum(footer.subarray(8)), 4);
+  const metadata = {
+    cluster,
+    snapshot: { ...snapshot, checksum: sum },
+    chunkChecksums,
+    isReceived,
+  };
+  return { metadata, bytes };
 }
 
-function formatOf({ configurationIndex, configuration }: Omit<Snapshot, 'checksum'>): number {
+function minimumFormat({ configurationIndex, configuration }: Omit<Snapshot, 'checksum'>): number {
   if (configuration.history !== undefined) return 3;
   return configurationIndex === undefined ? 1 : 2;
 }
 
-function describe(cluster: string, snapshot: Omit<Snapshot, 'checksum'>): Buffer {
+function encodeDescription(cluster: string, snapshot: Omit<Snapshot, 'checksum'>): Buffer {
   const { index, term, rev, bytes, configurationIndex } = snapshot;
   const configuration = JSON.parse(
     Buffer.from(encodeConfiguration(snapshot.configuration)).toString(),
   );
-  const about = { cluster, index, term, rev, bytes, configurationIndex, configuration };
-  return Buffer.from(JSON.stringify(about));
+  const description = { cluster, index, term, rev, bytes, configurationIndex, configuration };
+  return Buffer.from(JSON.stringify(description));
 }
 
-export function chunksOf(bytes: number): number {
+export function chunkCount(bytes: number): number {
   return Math.ceil(bytes / CHUNK_BYTES);
 }
 
 /** The label of a snapshot, or what is wrong with it. */
-export async function readLabel(file: DiskFile): Promise<Label | string> {
+export async function readMetadata(file: DiskFile): Promise<SnapshotMetadata | string> {
   const size = await file.size();
-  const end = await file.read(Math.max(0, size - END_BYTES), END_BYTES);
-  if (end.length < END_BYTES || end.readUInt32LE(0) !== MAGIC)
+  const footer = await file.read(Math.max(0, size - FOOTER_BYTES), FOOTER_BYTES);
+  if (footer.length < FOOTER_BYTES || footer.readUInt32LE(0) !== MAGIC)
     return 'it does not end like a snapshot';
-  if (end.readUInt32LE(4) !== checksum(end.subarray(8))) return 'its end is damaged';
-  const format = end.readUInt32LE(8);
+  if (footer.readUInt32LE(4) !== checksum(footer.subarray(8))) return 'its end is damaged';
+  const format = footer.readUInt32LE(8);
   if (format > FORMAT) return `it has format ${format}, and this version knows ${FORMAT}`;
-  const contentBytes = end.readUIntLE(16, 6);
-  const chunks = chunksOf(contentBytes);
-  const labelBytes = 4 * chunks + end.readUInt32LE(22);
-  const due = contentBytes + labelBytes + END_BYTES;
-  if (size !== due) return `it has ${size} bytes, and should have ${due}`;
+  const contentBytes = footer.readUIntLE(16, 6);
+  const chunks = chunkCount(contentBytes);
+  const metadataBytes = 4 * chunks + footer.readUInt32LE(22);
+  const expectedSize = contentBytes + metadataBytes + FOOTER_BYTES;
+  if (size !== expectedSize) return `it has ${size} bytes, and should have ${expectedSize}`;
 
-  const bytes = await file.read(contentBytes, labelBytes);
+  const bytes = await file.read(contentBytes, metadataBytes);
   const sum = checksum(bytes);
-  if (sum !== end.readUInt32LE(12)) return 'its description is damaged';
-  const sums = Array.from({ length: chunks }, (_, i) => bytes.readUInt32LE(4 * i));
+  if (sum !== footer.readUInt32LE(12)) return 'its description is damaged';
+  const chunkChecksums = Array.from({ length: chunks }, (_, i) => bytes.readUInt32LE(4 * i));
   const described = parseDescription(bytes.toString('utf8', 4 * chunks), contentBytes);
   if (typeof described === 'string') return described;
   const snapshot = { ...described.snapshot, checksum: sum };
-  return { cluster: described.cluster, snapshot, sums, isReceived: end[26] === 1 };
+  return { cluster: described.cluster, snapshot, chunkChecksums, isReceived: footer[26] === 1 };
 }
 
 /** Validates the description. A matching checksum does not prove that this program wrote it. */
 function parseDescription(
   text: string,
   contentBytes: number,
-): Pick<Unsummed, 'cluster' | 'snapshot'> | string {
+): Pick<UnsealedMetadata, 'cluster' | 'snapshot'> | string {
   let described: Record<string, unknown>;
   try {
     described = Object(JSON.parse(text));
@@ -135,27 +147,27 @@ function isU48(value: unknown): value is number {
   return typeof value === 'number' && Number.isInteger(value) && value >= 0 && value < 2 ** 48;
 }
 
-export const TAKING = 'taking.tmp';
+export const TEMP_SNAPSHOT_FILE = 'taking.tmp';
 
-type Named = Pick<Snapshot, 'index' | 'term' | 'checksum'>;
+type SnapshotId = Pick<Snapshot, 'index' | 'term' | 'checksum'>;
 
 /** `INDEX-TERM-CHECKSUM.snapshot`, in hexadecimal: sorted by name is sorted by index. */
-export function snapshotName({ index, term, checksum }: Named): string {
+export function snapshotName({ index, term, checksum }: SnapshotId): string {
   const digits = (count: number, length: number) => count.toString(16).padStart(length, '0');
   return `${digits(index, 12)}-${digits(term, 12)}-${digits(checksum, 8)}.snapshot`;
 }
 
-export function partName(snapshot: Named): string {
+export function partialName(snapshot: SnapshotId): string {
   return `${snapshotName(snapshot)}.part`;
 }
 
 const NAME = /^([0-9a-f]{12})-([0-9a-f]{12})-([0-9a-f]{8})\.snapshot(\.part)?$/;
 
 /** What a file in the directory of snapshots is by its name; `unknown` is not one of ours. */
-export function kindOfName(name: string): 'snapshot' | 'part' | 'temporary' | 'unknown' {
+export function classifyFileName(name: string): 'snapshot' | 'part' | 'temporary' | 'unknown' {
   // the database puts a lock file beside a copy while it is looked into
-  if (name.startsWith(TAKING)) return 'temporary';
-  const found = NAME.exec(name);
-  if (found === null) return 'unknown';
-  return found[4] === undefined ? 'snapshot' : 'part';
+  if (name.startsWith(TEMP_SNAPSHOT_FILE)) return 'temporary';
+  const match = NAME.exec(name);
+  if (match === null) return 'unknown';
+  return match[4] === undefined ? 'snapshot' : 'part';
 }

@@ -4,15 +4,21 @@ import { assert } from '../../util/assert.ts';
 import { StorageError } from '../../util/errors.ts';
 import type { Disk } from '../fs/disk.ts';
 import { withFile } from '../fs/files.ts';
-import type { Recoverable } from '../state-machine.ts';
+import type { RecoverableStateMachine } from '../state-machine.ts';
 import {
-  HeldSnapshot,
-  type Receiving,
-  received,
+  completedDownload,
   receiveSnapshot,
+  type SnapshotDownload,
+  SnapshotFile,
   writeSnapshot,
 } from './content.ts';
-import { kindOfName, type Label, partName, readLabel, snapshotName } from './format.ts';
+import {
+  classifyFileName,
+  partialName,
+  readMetadata,
+  type SnapshotMetadata,
+  snapshotName,
+} from './format.ts';
 
 /**
  * The snapshots of one node on disk. Everything handed out as a `Snapshot` is complete, was checked
@@ -24,36 +30,37 @@ import { kindOfName, type Label, partName, readLabel, snapshotName } from './for
 export class DiskSnapshots {
   readonly #disk: Disk;
   readonly #cluster: string;
-  #held: HeldSnapshot[];
+  #files: SnapshotFile[];
   /** Files that say nothing any more; they go with the next snapshot that is there to stay. */
-  #ruined: ReadonlyMap<string, string>;
+  #unusable: ReadonlyMap<string, string>;
   /** The log begins after it, as far as is known. */
   #logBase: Index = 0;
-  #machine: Recoverable | null = null;
+  #stateMachine: RecoverableStateMachine | null = null;
 
-  constructor(disk: Disk, cluster: string, { held, ruined }: SnapshotFiles) {
+  constructor(disk: Disk, cluster: string, { snapshotFiles, unusable }: SnapshotListing) {
     this.#disk = disk;
     this.#cluster = cluster;
-    this.#held = [...held];
-    this.#ruined = ruined;
+    this.#files = [...snapshotFiles];
+    this.#unusable = unusable;
   }
 
-  get held(): readonly HeldSnapshot[] {
-    return this.#held;
+  get files(): readonly SnapshotFile[] {
+    return this.#files;
   }
 
   /** Replaced by `take`, and by a `Receiving` that is complete. */
   get newest(): Snapshot | null {
-    return this.#held.find(({ isDamaged }) => !isDamaged)?.label.snapshot ?? null;
+    return this.#files.find(({ isDamaged }) => !isDamaged)?.metadata.snapshot ?? null;
   }
 
   at(id: EntryId | null): Snapshot | null {
-    const isIt = ({ place }: HeldSnapshot) => place.index === id?.index && place.term === id.term;
-    return this.#held.find(isIt)?.label.snapshot ?? null;
+    const matches = ({ position }: SnapshotFile) =>
+      position.index === id?.index && position.term === id.term;
+    return this.#files.find(matches)?.metadata.snapshot ?? null;
   }
 
-  serve(machine: Recoverable): void {
-    this.#machine = machine;
+  attach(stateMachine: RecoverableStateMachine): void {
+    this.#stateMachine = stateMachine;
   }
 
   /**
@@ -64,12 +71,13 @@ export class DiskSnapshots {
    *   nothing was applied at all, or the state machine cannot be copied.
    * @throws {StorageError} FULL or IO, with nothing changed but a temporary file.
    */
-  async take(configurationAt: (index: Index) => ConfigurationAt): Promise<Snapshot | null> {
-    const machine = this.#machine;
-    if (!machine?.copy || machine.applied === (this.newest?.index ?? 0)) return this.newest;
-    const copy = machine.copy.bind(machine);
+  async create(configurationAt: (index: Index) => ConfigurationAt): Promise<Snapshot | null> {
+    const stateMachine = this.#stateMachine;
+    if (!stateMachine?.copy || stateMachine.applied === (this.newest?.index ?? 0))
+      return this.newest;
+    const copy = stateMachine.copy.bind(stateMachine);
     try {
-      const label = await writeSnapshot(this.#disk, null, async (write) => {
+      const metadata = await writeSnapshot(this.#disk, null, async (write) => {
         const { applied, rev } = await copy(write);
         const snapshot = {
           ...applied,
@@ -78,77 +86,77 @@ export class DiskSnapshots {
         };
         return { cluster: this.#cluster, snapshot, isReceived: false };
       });
-      await this.#add(label);
-      return label.snapshot;
+      await this.#add(metadata);
+      return metadata.snapshot;
     } finally {
-      await this.#remove((name) => kindOfName(name) === 'temporary');
+      await this.#remove((name) => classifyFileName(name) === 'temporary');
     }
   }
 
   /** At most `length` bytes, and some; null if that snapshot is gone, or damaged, which makes it go. */
   async read(snapshot: Snapshot, offset: number, length: number): Promise<Buffer | null> {
-    const held = this.#find(snapshot);
-    if (!held || held.isDamaged) return null;
-    held.holders += 1;
+    const file = this.#find(snapshot);
+    if (!file || file.isDamaged) return null;
+    file.pinCount += 1;
     try {
-      return await held.read(offset, length);
+      return await file.read(offset, length);
     } finally {
-      held.holders -= 1;
+      file.pinCount -= 1;
     }
   }
 
   /** Keeps a snapshot, that may be sent, from being removed, until the returned function is called: once. */
-  hold(snapshot: Snapshot): () => void {
-    const held = this.#find(snapshot);
-    if (held) held.holders += 1;
+  pin(snapshot: Snapshot): () => void {
+    const file = this.#find(snapshot);
+    if (file) file.pinCount += 1;
     return () => {
-      if (held) held.holders -= 1;
+      if (file) file.pinCount -= 1;
     };
   }
 
   /** Goes on with what was received of exactly this one, maybe before a restart; others are dropped. One at a time. */
-  async receive(snapshot: Snapshot): Promise<Receiving> {
-    if (this.#find(snapshot)?.isDamaged === false) return received(snapshot);
-    const own = partName(snapshot);
-    await this.#remove((name) => kindOfName(name) === 'part' && name !== own);
-    return receiveSnapshot(this.#disk, this.#cluster, snapshot, (label) => this.#add(label));
+  async receive(snapshot: Snapshot): Promise<SnapshotDownload> {
+    if (this.#find(snapshot)?.isDamaged === false) return completedDownload(snapshot);
+    const ownName = partialName(snapshot);
+    await this.#remove((name) => classifyFileName(name) === 'part' && name !== ownName);
+    return receiveSnapshot(this.#disk, this.#cluster, snapshot, (metadata) => this.#add(metadata));
   }
 
   /** Replaces the whole state of the state machine, to which nothing may be applied meanwhile. */
   async install(snapshot: Snapshot): Promise<void> {
-    const held = this.#find(snapshot);
-    const machine = this.#machine;
+    const file = this.#find(snapshot);
+    const stateMachine = this.#stateMachine;
     assert(
-      held !== undefined && machine?.install !== undefined,
+      file !== undefined && stateMachine?.install !== undefined,
       'what is installed is there, and can be',
     );
-    const fault = (what: string) =>
-      new StorageError('CORRUPT', `the snapshot ${held.path} ${what}`);
-    if (!(await held.isWhole())) throw fault('is damaged');
-    await machine.install(held.content());
-    const { applied } = machine;
+    const corruptError = (detail: string) =>
+      new StorageError('CORRUPT', `the snapshot ${file.path} ${detail}`);
+    if (!(await file.verify())) throw corruptError('is damaged');
+    await stateMachine.install(file.content());
+    const { applied } = stateMachine;
     if (applied === snapshot.index) return;
-    throw fault(`is of entry ${snapshot.index}, and its content of entry ${applied}`);
+    throw corruptError(`is of entry ${snapshot.index}, and its content of entry ${applied}`);
   }
 
   /** The log now begins after `base`: what can no longer be continued by it may go. */
-  async keepFrom(base: Index): Promise<void> {
+  async setLogBase(base: Index): Promise<void> {
     this.#logBase = base;
-    await this.#retire();
+    await this.#prune();
   }
 
-  #find(snapshot: Snapshot): HeldSnapshot | undefined {
-    return this.#held.find(({ name }) => name === snapshotName(snapshot));
+  #find(snapshot: Snapshot): SnapshotFile | undefined {
+    return this.#files.find(({ name }) => name === snapshotName(snapshot));
   }
 
-  async #add(label: Label): Promise<void> {
-    const added = new HeldSnapshot(this.#disk, label);
-    const others = this.#held.filter(({ name }) => name !== added.name);
-    this.#held = [...others, added].sort(byIndex);
-    const ruined = this.#ruined;
-    this.#ruined = new Map();
-    await this.#remove((name) => ruined.has(name));
-    await this.#retire();
+  async #add(metadata: SnapshotMetadata): Promise<void> {
+    const added = new SnapshotFile(this.#disk, metadata);
+    const others = this.#files.filter(({ name }) => name !== added.name);
+    this.#files = [...others, added].sort(newestFirst);
+    const unusable = this.#unusable;
+    this.#unusable = new Map();
+    await this.#remove((name) => unusable.has(name));
+    await this.#prune();
   }
 
   /**
@@ -156,34 +164,34 @@ export class DiskSnapshots {
    * there, and those that are being sent. A damaged one goes when there is a newer one: until then
    * its label may be all that tells the configuration.
    */
-  async #retire(): Promise<void> {
-    const [newest, before] = this.#held.filter(({ isDamaged }) => !isDamaged);
+  async #prune(): Promise<void> {
+    const [newest, previous] = this.#files.filter(({ isDamaged }) => !isDamaged);
     if (newest === undefined) return;
-    const applied = this.#machine?.applied ?? 0;
-    const isUseful = (held: HeldSnapshot): boolean =>
-      held === newest ||
-      (held === before && held.place.index >= this.#logBase) ||
-      held.place.index > Math.min(applied, newest.place.index) ||
-      held.holders > 0;
-    const useless = this.#held.filter((held) => !isUseful(held)).map(({ name }) => name);
-    this.#held = this.#held.filter(isUseful);
-    await this.#remove((name) => useless.includes(name));
+    const applied = this.#stateMachine?.applied ?? 0;
+    const isNeeded = (file: SnapshotFile): boolean =>
+      file === newest ||
+      (file === previous && file.position.index >= this.#logBase) ||
+      file.position.index > Math.min(applied, newest.position.index) ||
+      file.pinCount > 0;
+    const obsolete = this.#files.filter((file) => !isNeeded(file)).map(({ name }) => name);
+    this.#files = this.#files.filter(isNeeded);
+    await this.#remove((name) => obsolete.includes(name));
   }
 
-  async #remove(isUseless: (name: string) => boolean): Promise<void> {
-    const useless = (await this.#disk.list()).filter(isUseless);
-    for (const name of useless) await this.#disk.remove(name);
+  async #remove(shouldRemove: (name: string) => boolean): Promise<void> {
+    const obsolete = (await this.#disk.list()).filter(shouldRemove);
+    for (const name of obsolete) await this.#disk.remove(name);
   }
 }
 
 /** What the loop of a node asks of them. */
 export type SnapshotStore = Pick<
   DiskSnapshots,
-  'newest' | 'take' | 'read' | 'hold' | 'receive' | 'install' | 'keepFrom'
+  'newest' | 'create' | 'read' | 'pin' | 'receive' | 'install' | 'setLogBase'
 >;
 
-function byIndex(a: HeldSnapshot, b: HeldSnapshot): number {
-  return b.label.snapshot.index - a.label.snapshot.index;
+function newestFirst(a: SnapshotFile, b: SnapshotFile): number {
+  return b.metadata.snapshot.index - a.metadata.snapshot.index;
 }
 
 /**
@@ -195,43 +203,55 @@ function byIndex(a: HeldSnapshot, b: HeldSnapshot): number {
  * way for it; that of those taken here when it is used.
  */
 export async function openSnapshots(disk: Disk, cluster: string) {
-  const files = await surveySnapshots(disk, cluster);
-  for (const name of files.temporary) await disk.remove(name);
+  const listing = await listSnapshots(disk, cluster);
+  for (const name of listing.temporary) await disk.remove(name);
   // Also for the names that are there: the process that made them may have ended before its sync.
   await disk.syncDirectory();
-  for (const held of files.held) if (held.label.isReceived) await held.isWhole();
-  const others = files.unknown.map((name) => {
+  for (const file of listing.snapshotFiles) if (file.metadata.isReceived) await file.verify();
+  const others = listing.unknown.map((name) => {
     return `${disk.path}/${name}: not a file of this program, left alone`;
   });
-  const notes = [...others, ...files.ruined.values()];
-  return { snapshots: new DiskSnapshots(disk, cluster, files), notes };
+  const notes = [...others, ...listing.unusable.values()];
+  return { snapshots: new DiskSnapshots(disk, cluster, listing), notes };
 }
 
-export type SnapshotFiles = Awaited<ReturnType<typeof surveySnapshots>>;
+export type SnapshotListing = Awaited<ReturnType<typeof listSnapshots>>;
 
 /**
  * Snapshots whose labels can be read, the newest first, and the names of others. Changes nothing.
  *
  * @param cluster null if it does not matter whose they are.
  */
-export async function surveySnapshots(disk: Disk, cluster: string | null) {
+export async function listSnapshots(disk: Disk, cluster: string | null) {
   const names = [...(await disk.list())].sort();
-  const of = (kind: ReturnType<typeof kindOfName>) =>
-    names.filter((name) => kindOfName(name) === kind);
-  const held: HeldSnapshot[] = [];
+  const namesOfKind = (kind: ReturnType<typeof classifyFileName>) =>
+    names.filter((name) => classifyFileName(name) === kind);
+  const snapshotFiles: SnapshotFile[] = [];
   /** By their names, what is wrong with those that say nothing, or nothing for this cluster. */
-  const ruined = new Map<string, string>();
-  for (const name of of('snapshot')) {
-    const label = await withFile(disk, name, readLabel);
-    const problem = problemOf(label, name, cluster);
-    if (problem === null) held.unshift(new HeldSnapshot(disk, label as Label));
-    else ruined.set(name, `${disk.path}/${name}: of no use: ${problem}`);
+  const unusable = new Map<string, string>();
+  for (const name of namesOfKind('snapshot')) {
+    const metadata = await withFile(disk, name, readMetadata);
+    const problem = findProblem(metadata, name, cluster);
+    if (problem === null)
+      snapshotFiles.unshift(new SnapshotFile(disk, metadata as SnapshotMetadata));
+    else unusable.set(name, `${disk.path}/${name}: of no use: ${problem}`);
   }
-  return { held, ruined, unknown: of('unknown'), temporary: of('temporary'), parts: of('part') };
+  return {
+    snapshotFiles,
+    unusable,
+    unknown: namesOfKind('unknown'),
+    temporary: namesOfKind('temporary'),
+    parts: namesOfKind('part'),
+  };
 }
 
-function problemOf(label: Label | string, name: string, cluster: string | null): string | null {
-  if (typeof label === 'string') return label;
-  if (cluster !== null && label.cluster !== cluster) return `it is of cluster "${label.cluster}"`;
-  return snapshotName(label.snapshot) === name ? null : 'its name is that of another';
+function findProblem(
+  metadata: SnapshotMetadata | string,
+  name: string,
+  cluster: string | null,
+): string | null {
+  if (typeof metadata === 'string') return metadata;
+  if (cluster !== null && metadata.cluster !== cluster)
+    return `it is of cluster "${metadata.cluster}"`;
+  return snapshotName(metadata.snapshot) === name ? null : 'its name is that of another';
 }

@@ -9,7 +9,7 @@ import { decodeConfiguration } from '../../raft/membership/codec.ts';
 import type { ConfigurationAt, EntryId, HardState, Index, Term } from '../../raft/types.ts';
 import { checksum, checksumOf } from '../../util/checksum.ts';
 import { putU32, putU48, u32At, u48At } from '../../util/little-endian.ts';
-import { corrupt, type LogPosition, SECTOR_BYTES } from './segment.ts';
+import { corruptLogError, type LogPosition, SECTOR_BYTES } from './segment.ts';
 
 /**
  * The file format of the write-ahead log, inner part: one batch is what one sync makes durable.
@@ -39,27 +39,27 @@ import { corrupt, type LogPosition, SECTOR_BYTES } from './segment.ts';
  */
 export type BatchHeader = {
   readonly owner: number;
-  readonly place: LogPosition;
+  readonly position: LogPosition;
   readonly bytes: number;
   readonly sequence: number;
-  readonly chain: number;
+  readonly previousChecksum: number;
   readonly count: number;
   readonly first: Index;
   readonly hard: HardState;
-  readonly next: number;
+  readonly nextSegment: number;
   /** Everything before it is durable. A batch is written when that is so of all before it: so it is its place. */
   readonly mark: LogPosition;
-  readonly before: EntryId;
-  readonly begins: boolean;
+  readonly previous: EntryId;
+  readonly startsLog: boolean;
 };
 
 export const HEADER_BYTES = 96;
-export const END_BYTES = 16;
+export const FOOTER_BYTES = 16;
 const MAGIC = 0x42514d52;
-const END_MAGIC = 0x45514d52;
+const FOOTER_MAGIC = 0x45514d52;
 
 export function batchBytes(entries: readonly Entry[]): number {
-  const bytes = HEADER_BYTES + recordBytes(entries) + END_BYTES;
+  const bytes = HEADER_BYTES + recordBytes(entries) + FOOTER_BYTES;
   return Math.ceil(bytes / SECTOR_BYTES) * SECTOR_BYTES;
 }
 
@@ -70,36 +70,36 @@ type NewHeader = Omit<BatchHeader, 'bytes' | 'count' | 'first' | 'mark'>;
 export function encodeBatch(header: NewHeader, entries: readonly Entry[], into: Buffer): number {
   encodeHeader(header, entries, into);
   const offset = copyRecords(entries, into, HEADER_BYTES);
-  const end = into.length - END_BYTES;
+  const end = into.length - FOOTER_BYTES;
   into.fill(0, offset, end);
   const sum = checksum(into.subarray(0, end));
   putU32(into, end, sum);
   putU48(into, end + 4, header.sequence);
   into[end + 10] = 0;
   into[end + 11] = 0;
-  putU32(into, end + 12, END_MAGIC);
+  putU32(into, end + 12, FOOTER_MAGIC);
   return sum;
 }
 
 function encodeHeader(header: NewHeader, entries: readonly Entry[], into: Buffer): void {
-  const { place, before, hard } = header;
+  const { position, previous, hard } = header;
   putU32(into, 0, MAGIC);
   putU32(into, 8, header.owner);
   putU32(into, 12, entries.length);
-  putU48(into, 16, place.segment);
-  putU48(into, 22, place.offset);
+  putU48(into, 16, position.segment);
+  putU48(into, 22, position.offset);
   putU48(into, 28, into.length);
   putU48(into, 34, header.sequence);
-  putU32(into, 40, header.chain);
-  putU48(into, 44, entries[0]?.index ?? before.index + 1);
+  putU32(into, 40, header.previousChecksum);
+  putU48(into, 44, entries[0]?.index ?? previous.index + 1);
   putU48(into, 50, hard.term);
   putU48(into, 56, hard.vote ?? 0);
-  putU48(into, 62, header.next);
-  putU48(into, 68, place.segment);
-  putU48(into, 74, place.offset);
-  putU48(into, 80, before.index);
-  putU48(into, 86, before.term);
-  putU32(into, 92, header.begins ? 1 : 0);
+  putU48(into, 62, header.nextSegment);
+  putU48(into, 68, position.segment);
+  putU48(into, 74, position.offset);
+  putU48(into, 80, previous.index);
+  putU48(into, 86, previous.term);
+  putU32(into, 92, header.startsLog ? 1 : 0);
   putU32(into, 4, checksumOf(into, 8, HEADER_BYTES));
 }
 
@@ -108,34 +108,34 @@ export function decodeHeader(
   bytes: Buffer,
   offset: number,
   owner: number,
-  place: LogPosition,
+  position: LogPosition,
 ): BatchHeader | null {
   // Cheapest first: this is asked of every sector when a log is searched for later batches.
   if (bytes.length - offset < HEADER_BYTES || u32At(bytes, offset) !== MAGIC) return null;
   if (u32At(bytes, offset + 4) !== checksumOf(bytes, offset + 8, offset + HEADER_BYTES))
     return null;
-  if (u48At(bytes, offset + 16) !== place.segment) return null;
-  if (u48At(bytes, offset + 22) !== place.offset) return null;
+  if (u48At(bytes, offset + 16) !== position.segment) return null;
+  if (u48At(bytes, offset + 22) !== position.offset) return null;
   if (u32At(bytes, offset + 8) !== owner) return null;
   return {
     owner,
-    place,
+    position,
     count: u32At(bytes, offset + 12),
     bytes: u48At(bytes, offset + 28),
     sequence: u48At(bytes, offset + 34),
-    chain: u32At(bytes, offset + 40),
+    previousChecksum: u32At(bytes, offset + 40),
     first: u48At(bytes, offset + 44),
     hard: { term: u48At(bytes, offset + 50), vote: u48At(bytes, offset + 56) || null },
-    next: u48At(bytes, offset + 62),
+    nextSegment: u48At(bytes, offset + 62),
     mark: { segment: u48At(bytes, offset + 68), offset: u48At(bytes, offset + 74) },
-    before: { index: u48At(bytes, offset + 80), term: u48At(bytes, offset + 86) },
-    begins: u32At(bytes, offset + 92) === 1,
+    previous: { index: u48At(bytes, offset + 80), term: u48At(bytes, offset + 86) },
+    startsLog: u32At(bytes, offset + 92) === 1,
   };
 }
 
 /** Null if the batch is not complete, or not as it was written. */
 export function verifyBatch(batch: Buffer): number | null {
-  const end = batch.length - END_BYTES;
+  const end = batch.length - FOOTER_BYTES;
   const sum = checksumOf(batch, 0, end);
   return sum === u32At(batch, end) ? sum : null;
 }
@@ -144,10 +144,10 @@ export function verifyBatch(batch: Buffer): number | null {
  * How much of the end of batch number `sequence` the last bytes of `sector` show. One flipped bit
  * leaves a part, so a rotten batch does not pass for one that was never finished.
  */
-export function endIn(sector: Buffer, sequence: number): 'whole' | 'part' | 'none' {
-  const end = sector.length - END_BYTES;
+export function matchFooter(sector: Buffer, sequence: number): 'whole' | 'part' | 'none' {
+  const end = sector.length - FOOTER_BYTES;
   const hasSequence = u48At(sector, end + 4) === sequence;
-  const hasMagic = u32At(sector, end + 12) === END_MAGIC;
+  const hasMagic = u32At(sector, end + 12) === FOOTER_MAGIC;
   if (hasSequence && hasMagic) return 'whole';
   return hasSequence || hasMagic ? 'part' : 'none';
 }
@@ -156,36 +156,40 @@ export function endIn(sector: Buffer, sequence: number): 'whole' | 'part' | 'non
 export function checkRecords(
   header: BatchHeader,
   batch: Buffer,
-  termBefore: Term,
+  previousTerm: Term,
   path: string,
 ): readonly ConfigurationAt[] {
   const configurations: ConfigurationAt[] = [];
-  const end = batch.length - END_BYTES;
-  let at = HEADER_BYTES;
-  let termMin = termBefore;
+  const end = batch.length - FOOTER_BYTES;
+  let offset = HEADER_BYTES;
+  let termMin = previousTerm;
   for (let i = 0; i < header.count; i += 1) {
-    const { bytes, kind, term, index } = peekRecord(batch, at);
-    const isInside = bytes >= RECORD_HEADER_BYTES && at + bytes <= end;
+    const { bytes, kind, term, index } = peekRecord(batch, offset);
+    const isInside = bytes >= RECORD_HEADER_BYTES && offset + bytes <= end;
     const follows = index === header.first + i && term >= termMin && term <= header.hard.term;
     if (!isInside || !follows) {
-      throw corrupt(path, header.place.offset + at, 'the records of a batch do not fit together');
+      throw corruptLogError(
+        path,
+        header.position.offset + offset,
+        'the records of a batch do not fit together',
+      );
     }
     if (kind === 'config') {
       const configuration = decodeConfiguration(
-        batch.subarray(at + RECORD_HEADER_BYTES, at + bytes),
+        batch.subarray(offset + RECORD_HEADER_BYTES, offset + bytes),
       );
       // none is ever stored that cannot be read
       if (typeof configuration === 'string') {
-        throw corrupt(
+        throw corruptLogError(
           path,
-          header.place.offset + at,
+          header.position.offset + offset,
           `entry ${index} of the log is ${configuration}`,
         );
       }
       configurations.push({ index, configuration });
     }
     termMin = term;
-    at += bytes;
+    offset += bytes;
   }
   return configurations;
 }

@@ -5,17 +5,17 @@ import { assert } from '../../util/assert.ts';
 import { HEADER_BYTES } from './batch.ts';
 
 /** Where entries that follow each other lie in one segment. */
-export type Stretch = {
+export type Extent = {
   readonly segment: number;
   readonly offsets: Uint32Array;
   readonly end: number;
 };
 
 /** What the log has in one segment: consecutive entries, of which `first + i` begins at `offsets[i]`. */
-type Part = {
+type SegmentIndex = {
   readonly segment: number;
   /** What its batches build on. */
-  readonly before: EntryId;
+  readonly previous: EntryId;
   /** The lowest entry that one of its batches begins with. */
   lowest: Index;
   first: Index;
@@ -29,16 +29,16 @@ type Part = {
  * Where each entry of the log lies on disk, and the term of each. Four to eight bytes an entry: a segment's
  * entries are consecutive, so only their offsets are kept.
  */
-export class Positions {
+export class EntryIndex {
   #base: EntryId;
   #last: EntryId;
   #terms: TermStart[] = [];
-  readonly #parts: Part[] = [];
+  readonly #segments: SegmentIndex[] = [];
 
   constructor(base: EntryId, segment: number) {
     this.#base = base;
     this.#last = base;
-    this.#begin(segment);
+    this.#addSegment(segment);
   }
 
   get base(): EntryId {
@@ -56,8 +56,8 @@ export class Positions {
 
   /** Takes note of the next batch, at `offset` of `segment`: its `count` entries replace `first` and all after it. */
   add(segment: number, offset: number, batch: Buffer, first: Index, count: number): void {
-    const last = this.#parts.at(-1) as Part;
-    const part = last.segment === segment ? last : this.#begin(segment);
+    const last = this.#segments.at(-1) as SegmentIndex;
+    const part = last.segment === segment ? last : this.#addSegment(segment);
     if (count === 0) return;
     part.lowest = Math.min(part.lowest, first);
     this.#truncate(first);
@@ -67,40 +67,40 @@ export class Positions {
       grown.set(part.offsets);
       part.offsets = grown;
     }
-    let at = HEADER_BYTES;
-    let known = this.#terms.at(-1)?.term;
+    let recordOffset = HEADER_BYTES;
+    let currentTerm = this.#terms.at(-1)?.term;
     for (let i = 0; i < count; i += 1) {
-      const { bytes, term } = peekRecord(batch, at);
-      part.offsets[part.count + i] = offset + at;
-      at += bytes;
-      if (term === known) continue;
-      known = term;
+      const { bytes, term } = peekRecord(batch, recordOffset);
+      part.offsets[part.count + i] = offset + recordOffset;
+      recordOffset += bytes;
+      if (term === currentTerm) continue;
+      currentTerm = term;
       this.#terms.push({ term, first: first + i });
     }
     part.count += count;
-    part.end = offset + at;
-    this.#last = { index: first + count - 1, term: known as Term };
+    part.end = offset + recordOffset;
+    this.#last = { index: first + count - 1, term: currentTerm as Term };
   }
 
-  #begin(segment: number): Part {
+  #addSegment(segment: number): SegmentIndex {
     const part = {
       segment,
-      before: this.#last,
+      previous: this.#last,
       lowest: Number.POSITIVE_INFINITY,
       first: 0,
       offsets: new Uint32Array(0),
       count: 0,
       end: 0,
     };
-    this.#parts.push(part);
+    this.#segments.push(part);
     return part;
   }
 
   #truncate(from: Index): void {
     if (from > this.#last.index) return;
     assert(from > this.#base.index, `entry ${from} is no longer in the log`);
-    for (let i = this.#parts.length - 1; i >= 0; i -= 1) {
-      const part = this.#parts[i] as Part;
+    for (let i = this.#segments.length - 1; i >= 0; i -= 1) {
+      const part = this.#segments[i] as SegmentIndex;
       const count = Math.max(0, from - part.first);
       if (count < part.count) {
         part.end = part.offsets[count] as number;
@@ -120,12 +120,12 @@ export class Positions {
    */
   compact(upTo: Index): number | null {
     let lowest = Number.POSITIVE_INFINITY;
-    for (let i = this.#parts.length - 1; i > 0; i -= 1) {
-      const { segment, before, lowest: own } = this.#parts[i] as Part;
+    for (let i = this.#segments.length - 1; i > 0; i -= 1) {
+      const { segment, previous, lowest: own } = this.#segments[i] as SegmentIndex;
       lowest = Math.min(lowest, own);
-      if (before.index > upTo || lowest <= before.index) continue;
-      this.#parts.splice(0, i);
-      this.#base = before;
+      if (previous.index > upTo || lowest <= previous.index) continue;
+      this.#segments.splice(0, i);
+      this.#base = previous;
       return segment;
     }
     return null;
@@ -133,7 +133,7 @@ export class Positions {
 
   bytesAfter(index: Index): number {
     let bytes = 0;
-    for (const { first, offsets, count, end } of this.#parts) {
+    for (const { first, offsets, count, end } of this.#segments) {
       const start = Math.max(0, index + 1 - first);
       if (start < count) bytes += end - (offsets[start] as number);
     }
@@ -141,9 +141,9 @@ export class Positions {
   }
 
   /** True if that is the entry at its index, or the place before the first one. */
-  holds({ index, term }: EntryId): boolean {
-    const isThere = index >= this.#base.index && index <= this.#last.index;
-    return isThere && this.termBefore(index + 1) === term;
+  contains({ index, term }: EntryId): boolean {
+    const isInRange = index >= this.#base.index && index <= this.#last.index;
+    return isInRange && this.termBefore(index + 1) === term;
   }
 
   termBefore(index: Index): Term {
@@ -154,8 +154,8 @@ export class Positions {
    * The offsets of `from` and of what follows it in the same segment and in so many `bytes`, and where the last
    * of them ends at the latest. A copy: it stays right when the log is rewritten meanwhile.
    */
-  stretch(from: Index, bytes: number): Stretch {
-    const part = this.#parts.find(({ first, count }) => first <= from && from < first + count);
+  extent(from: Index, bytes: number): Extent {
+    const part = this.#segments.find(({ first, count }) => first <= from && from < first + count);
     assert(
       part !== undefined,
       `entry ${from} is not stored; the log holds ${this.#base.index + 1} to ${this.#last.index}`,

@@ -7,7 +7,7 @@ import { SECTOR_BYTES } from './segment.ts';
  * no payload holds but by a chance of 2^-64. So a blank word inside a batch is proof that the disk
  * did not get all of it, which zeros would not be: payloads are full of zeros.
  */
-export class Blank {
+export class FillPattern {
   readonly #seed: number;
 
   constructor(owner: number, segment: number) {
@@ -28,11 +28,11 @@ export class Blank {
     return Buffer.from(scratch, 0, length);
   }
 
-  sectors(bytes: Buffer, offset: number): boolean[] {
-    const blank = this.bytes(offset, bytes.length);
+  findUnwrittenSectors(bytes: Buffer, offset: number): boolean[] {
+    const pattern = this.bytes(offset, bytes.length);
     const flags: boolean[] = [];
     for (let at = 0; at < bytes.length; at += SECTOR_BYTES) {
-      flags.push(bytes.compare(blank, at, at + SECTOR_BYTES, at, at + SECTOR_BYTES) === 0);
+      flags.push(bytes.compare(pattern, at, at + SECTOR_BYTES, at, at + SECTOR_BYTES) === 0);
     }
     return flags;
   }

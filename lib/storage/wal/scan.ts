@@ -2,27 +2,27 @@ import type { ConfigurationAt } from '../../raft/types.ts';
 import { StorageError } from '../../util/errors.ts';
 import type { DiskFile } from '../fs/disk.ts';
 import { type BatchHeader, checkRecords, decodeHeader, verifyBatch } from './batch.ts';
-import { movesBack } from './coalesce.ts';
-import { Positions } from './entry-index.ts';
-import { corrupt, FIRST_BATCH, SECTOR_BYTES } from './segment.ts';
-import type { Segment, SegmentFiles } from './segment-files.ts';
-import { Chain } from './segment-writer.ts';
+import { regresses } from './coalesce.ts';
+import { EntryIndex } from './entry-index.ts';
+import { corruptLogError, FIRST_BATCH_OFFSET, SECTOR_BYTES } from './segment.ts';
+import type { SegmentFiles, WalSegment } from './segment-files.ts';
+import { SegmentWriter } from './segment-writer.ts';
 
-export type ScanEnd = {
+export type ScanResult = {
   /** What the intact part holds; null if there is no intact first batch. */
-  readonly scan: Scan | null;
-  readonly fault: StorageError | null;
+  readonly scan: LogScan | null;
+  readonly error: StorageError | null;
 };
 
 export type ReplayedBatch = {
   readonly header: BatchHeader;
   /** The whole batch; a view that is valid until the next one. */
   readonly bytes: Buffer;
-  readonly segment: Segment;
+  readonly segment: WalSegment;
   readonly isMark: boolean;
 };
 
-type Watch = (batch: ReplayedBatch) => Promise<boolean>;
+type BatchVisitor = (batch: ReplayedBatch) => Promise<boolean>;
 
 /**
  * Reads a log from its first batch on, each segment from front to back, and replays it: a batch
@@ -33,53 +33,60 @@ type Watch = (batch: ReplayedBatch) => Promise<boolean>;
  * @returns with the fault CORRUPT if an intact batch contradicts what comes before it, or a segment
  *   is missing or has a damaged header; FOREIGN, TOO_NEW, IO.
  */
-export async function scanLog(files: SegmentFiles, first: number, watch?: Watch): Promise<ScanEnd> {
-  const scan = new Scan(files);
-  let fault: StorageError | null = null;
+export async function scanLog(
+  files: SegmentFiles,
+  first: number,
+  visit?: BatchVisitor,
+): Promise<ScanResult> {
+  const scan = new LogScan(files);
+  let error: StorageError | null = null;
   try {
-    const window = new Window();
-    for (let id = first; id !== 0; id = scan.next) {
-      await readBatches(scan, await files.openNext(id), window, watch);
+    const buffer = new ReadBuffer();
+    for (let id = first; id !== 0; id = scan.nextSegment) {
+      await readBatches(scan, await files.openNext(id), buffer, visit);
     }
-  } catch (reason) {
-    if (!(reason instanceof StorageError)) throw reason;
-    fault = reason;
+  } catch (cause) {
+    if (!(cause instanceof StorageError)) throw cause;
+    error = cause;
   }
-  if (scan.sequence > 0) return { scan, fault };
+  if (scan.sequence > 0) return { scan, error };
   const damaged = 'the first batch of the log is damaged';
-  return { scan: null, fault: fault ?? corrupt(files.pathOf(first), FIRST_BATCH, damaged) };
+  return {
+    scan: null,
+    error: error ?? corruptLogError(files.pathOf(first), FIRST_BATCH_OFFSET, damaged),
+  };
 }
 
 async function readBatches(
-  scan: Scan,
-  segment: Segment,
-  window: Window,
-  watch: Watch | undefined,
+  scan: LogScan,
+  segment: WalSegment,
+  buffer: ReadBuffer,
+  visit: BatchVisitor | undefined,
 ): Promise<void> {
-  scan.next = 0;
-  scan.end = FIRST_BATCH;
-  window.moveTo(segment.file);
-  while (scan.end < segment.bytes && scan.next === 0) {
+  scan.nextSegment = 0;
+  scan.end = FIRST_BATCH_OFFSET;
+  buffer.moveTo(segment.file);
+  while (scan.end < segment.bytes && scan.nextSegment === 0) {
     const offset = scan.end;
     const place = { segment: segment.id, offset };
     // to wait for what was read costs more than to look at it
-    const sector = window.at(offset, SECTOR_BYTES) ?? (await window.read(offset, SECTOR_BYTES));
+    const sector = buffer.at(offset, SECTOR_BYTES) ?? (await buffer.read(offset, SECTOR_BYTES));
     const header = decodeHeader(sector, 0, scan.files.owner, place);
     if (header === null) return;
     scan.check(header);
-    const bytes = window.at(offset, header.bytes) ?? (await window.read(offset, header.bytes));
+    const bytes = buffer.at(offset, header.bytes) ?? (await buffer.read(offset, header.bytes));
     // The read is short if the file was truncated after it was opened.
     const checksum = bytes.length === header.bytes ? verifyBatch(bytes) : null;
     if (checksum === null) return;
     scan.add(header, bytes, checksum);
-    if (!watch || (await watch({ header, bytes, segment, isMark: scan.hasMark }))) continue;
-    scan.next = 0;
+    if (!visit || (await visit({ header, bytes, segment, isMark: scan.hasMark }))) continue;
+    scan.nextSegment = 0;
     return;
   }
 }
 
 /** A part of a file in memory that moves forward as it is read: few system calls, and always the same memory. */
-class Window {
+class ReadBuffer {
   #memory = Buffer.allocUnsafeSlow(1024 * 1024);
   #file: DiskFile | null = null;
   #start = 0;
@@ -110,49 +117,52 @@ class Window {
 }
 
 /** Describes a contradiction between the fields of a batch header, or returns null. */
-function headerProblem({
-  place,
+function findHeaderProblem({
+  position,
   sequence,
   first,
   count,
-  before,
-  next,
+  previous,
+  nextSegment,
 }: BatchHeader): string | null {
   if (sequence === 0) return 'a batch has sequence number 0, but numbering starts at 1';
   if (first === 0) return `batch ${sequence} starts at entry 0, but the first entry is 1`;
-  if (count === 0 && first !== before.index + 1) {
-    return `batch ${sequence} is empty, but starts at entry ${first} instead of ${before.index + 1}`;
+  if (count === 0 && first !== previous.index + 1) {
+    return `batch ${sequence} is empty, but starts at entry ${first} instead of ${previous.index + 1}`;
   }
-  if (next !== 0 && next <= place.segment) {
-    return `batch ${sequence} continues in segment ${next}, which does not follow segment ${place.segment}`;
+  if (nextSegment !== 0 && nextSegment <= position.segment) {
+    return `batch ${sequence} continues in segment ${nextSegment}, which does not follow segment ${position.segment}`;
   }
   return null;
 }
 
 /** What a log holds from its first batch up to the first place where no intact batch follows. */
-export class Scan extends Chain {
+export class LogScan extends SegmentWriter {
   /** The entries that carry a configuration, rising by index. */
   readonly configurations: ConfigurationAt[] = [];
   /** How many batches say nothing new. */
-  empty = 0;
-  lastBatch: { readonly segment: Segment; readonly offset: number; readonly bytes: number } | null =
-    null;
+  emptyBatches = 0;
+  lastBatch: {
+    readonly segment: WalSegment;
+    readonly offset: number;
+    readonly bytes: number;
+  } | null = null;
   /** Id of the segment that continues the log, or 0 if it ends here. */
-  next = 0;
+  nextSegment = 0;
 
   /** The header is intact and was written to this very place: anything odd is not a torn write. */
   check(header: BatchHeader): void {
-    const { place, bytes, sequence, chain } = header;
-    const { offset } = place;
+    const { position, bytes, sequence, previousChecksum } = header;
+    const { offset } = position;
     const { path, bytes: bytesMax } = this.segment;
     if (bytes < SECTOR_BYTES || bytes > bytesMax - offset || bytes % SECTOR_BYTES !== 0) {
-      throw corrupt(path, offset, `a batch claims ${bytes} bytes, which cannot be`);
+      throw corruptLogError(path, offset, `a batch claims ${bytes} bytes, which cannot be`);
     }
-    const problem = headerProblem(header);
-    if (problem !== null) throw corrupt(path, offset, problem);
-    const follows = sequence === this.sequence + 1 && chain === this.checksum;
+    const problem = findHeaderProblem(header);
+    if (problem !== null) throw corruptLogError(path, offset, problem);
+    const follows = sequence === this.sequence + 1 && previousChecksum === this.checksum;
     if (this.sequence === 0 || follows) return;
-    throw corrupt(path, offset, `batch ${sequence} does not follow batch ${this.sequence}`);
+    throw corruptLogError(path, offset, `batch ${sequence} does not follow batch ${this.sequence}`);
   }
 
   /**
@@ -162,28 +172,29 @@ export class Scan extends Chain {
    */
   add(header: BatchHeader, bytes: Buffer, checksum: number): void {
     const { segment } = this;
-    const { place, before, first, count, hard, sequence } = header;
-    if (this.sequence === 0) this.positions = new Positions(before, segment.id);
-    const { last, base } = this.positions;
-    const isNext = before.index === last.index && before.term === last.term;
-    if (!isNext || first > last.index + 1 || movesBack(this.hard, hard)) {
+    const { position, previous, first, count, hard, sequence } = header;
+    if (this.sequence === 0) this.entryIndex = new EntryIndex(previous, segment.id);
+    const { last, base } = this.entryIndex;
+    const isNext = previous.index === last.index && previous.term === last.term;
+    if (!isNext || first > last.index + 1 || regresses(this.hard, hard)) {
       const end = `ends with entry ${last.index} in term ${this.hard.term}`;
-      const found = `batch ${sequence} does not continue the log, which ${end}`;
-      throw corrupt(segment.path, place.offset, found);
+      const detail = `batch ${sequence} does not continue the log, which ${end}`;
+      throw corruptLogError(segment.path, position.offset, detail);
     }
-    const isBehind = first <= base.index;
-    const termBefore = isBehind ? 0 : this.positions.termBefore(first);
+    const startsBeforeBase = first <= base.index;
+    const termBefore = startsBeforeBase ? 0 : this.entryIndex.termBefore(first);
     const configurations = checkRecords(header, bytes, termBefore, segment.path);
     if (count > 0) {
       while ((this.configurations.at(-1)?.index ?? 0) >= first) this.configurations.pop();
     }
-    if (isBehind) this.positions = new Positions({ index: first - 1, term: 0 }, segment.id);
+    if (startsBeforeBase)
+      this.entryIndex = new EntryIndex({ index: first - 1, term: 0 }, segment.id);
     else for (const configuration of configurations) this.configurations.push(configuration);
-    this.settle({ hard, first, count, bytes, checksum });
-    if (isBehind) this.positions = new Positions(this.positions.last, segment.id);
-    if (this.hasMark) this.empty += 1;
+    this.recordDurable({ hard, first, count, bytes, checksum });
+    if (startsBeforeBase) this.entryIndex = new EntryIndex(this.entryIndex.last, segment.id);
+    if (this.hasMark) this.emptyBatches += 1;
     this.sequence = sequence;
-    this.lastBatch = { segment, offset: place.offset, bytes: header.bytes };
-    this.next = header.next;
+    this.lastBatch = { segment, offset: position.offset, bytes: header.bytes };
+    this.nextSegment = header.nextSegment;
   }
 }

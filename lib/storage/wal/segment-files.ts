@@ -2,13 +2,13 @@ import { type Entry, readRecord } from '../../raft/log/entry.ts';
 import type { Index } from '../../raft/types.ts';
 import { assert } from '../../util/assert.ts';
 import type { Disk, DiskFile } from '../fs/disk.ts';
-import type { Positions, Stretch } from './entry-index.ts';
-import { Blank } from './fill-pattern.ts';
+import type { EntryIndex, Extent } from './entry-index.ts';
+import { FillPattern } from './fill-pattern.ts';
 import {
   checkSegmentHeader,
-  corrupt,
+  corruptLogError,
   encodeSegmentHeader,
-  FIRST_BATCH,
+  FIRST_BATCH_OFFSET,
   SECTOR_BYTES,
   SEGMENT_BYTES_MAX,
   SEGMENT_BYTES_MIN,
@@ -16,7 +16,7 @@ import {
   temporaryName,
 } from './segment.ts';
 
-export type Segment = {
+export type WalSegment = {
   readonly id: number;
   readonly bytes: number;
   readonly file: DiskFile;
@@ -26,9 +26,9 @@ export type Segment = {
 /** Written and synced at a time, so that the syncs of commits never wait behind much. */
 const STEP_BYTES = 512 * 1024;
 
-export type MakeOptions = {
+export type CreateSegmentOptions = {
   /** The first batch, where the log begins with this segment. */
-  readonly opening?: Buffer;
+  readonly firstBatch?: Buffer;
   /** Waited for between two steps; default not at all. */
   readonly pause?: () => Promise<void>;
 };
@@ -39,7 +39,7 @@ export class SegmentFiles {
   /** What `ownerCheck` says of the owner. */
   readonly owner: number;
   /** What is open of the log, the oldest first. */
-  readonly segments: Segment[] = [];
+  readonly segments: WalSegment[] = [];
   readonly #reads = new Set<Promise<unknown>>();
   #removed: Promise<void> = Promise.resolve();
 
@@ -48,8 +48,8 @@ export class SegmentFiles {
     this.owner = owner;
   }
 
-  get last(): Segment {
-    return this.segments.at(-1) as Segment;
+  get last(): WalSegment {
+    return this.segments.at(-1) as WalSegment;
   }
 
   pathOf(id: number): string {
@@ -57,10 +57,14 @@ export class SegmentFiles {
   }
 
   /** Opens the segment that the log begins with, or goes on in. */
-  async openNext(id: number): Promise<Segment> {
-    const [name, path, before] = [segmentName(id), this.pathOf(id), this.segments.at(-1)];
-    if (before !== undefined && !(await this.disk.list()).includes(name)) {
-      throw corrupt(path, 0, `the file is missing, although ${before.path} goes on in it`);
+  async openNext(id: number): Promise<WalSegment> {
+    const [name, path, previous] = [segmentName(id), this.pathOf(id), this.segments.at(-1)];
+    if (previous !== undefined && !(await this.disk.list()).includes(name)) {
+      throw corruptLogError(
+        path,
+        0,
+        `the file is missing, although ${previous.path} goes on in it`,
+      );
     }
     const file = await this.disk.open(name);
     try {
@@ -69,9 +73,9 @@ export class SegmentFiles {
       checkSegmentHeader(sector, bytes, { path, owner: this.owner, id });
       this.segments.push({ id, bytes, file, path });
       return this.last;
-    } catch (reason) {
+    } catch (error) {
       await file.close();
-      throw reason;
+      throw error;
     }
   }
 
@@ -79,7 +83,11 @@ export class SegmentFiles {
    * Makes a new segment of at least `bytesMin`, blank and durable. It gets its name only when it is complete, so a
    * crash on the way leaves a temporary file and nothing else.
    */
-  async make(id: number, bytesMin: number, { opening, pause }: MakeOptions = {}): Promise<Segment> {
+  async create(
+    id: number,
+    bytesMin: number,
+    { firstBatch, pause }: CreateSegmentOptions = {},
+  ): Promise<WalSegment> {
     const bytes = Math.max(SEGMENT_BYTES_MIN, Math.ceil(bytesMin / SECTOR_BYTES) * SECTOR_BYTES);
     assert(
       bytes <= SEGMENT_BYTES_MAX,
@@ -89,30 +97,30 @@ export class SegmentFiles {
     const file = await this.disk.create(name);
     try {
       await this.#fill(file, id, bytes, pause);
-      if (opening !== undefined) {
-        file.write(FIRST_BATCH, [opening]);
+      if (firstBatch !== undefined) {
+        file.write(FIRST_BATCH_OFFSET, [firstBatch]);
         await file.sync();
       }
-      const isTaken = (await this.disk.list()).includes(segmentName(id));
-      assert(!isTaken, `segment ${id} exists, a new one would replace what is stored in it`);
+      const exists = (await this.disk.list()).includes(segmentName(id));
+      assert(!exists, `segment ${id} exists, a new one would replace what is stored in it`);
       await this.disk.rename(name, segmentName(id));
       name = segmentName(id);
       await this.disk.syncDirectory();
-    } catch (reason) {
+    } catch (error) {
       // The reason is told, whatever else fails with it, and recovery removes temporary files.
       await file.close().catch(() => {});
       await this.disk.remove(name).catch(() => {});
-      throw reason;
+      throw error;
     }
     return { id, bytes, file, path: this.pathOf(id) };
   }
 
   async #fill(file: DiskFile, id: number, bytes: number, pause?: () => Promise<void>) {
-    const blank = new Blank(this.owner, id);
+    const pattern = new FillPattern(this.owner, id);
     const scratch = new ArrayBuffer(Math.min(STEP_BYTES, bytes));
     for (let offset = 0; offset < bytes; offset += STEP_BYTES) {
       if (offset > 0) await pause?.();
-      const step = blank.bytes(offset, Math.min(STEP_BYTES, bytes - offset), scratch);
+      const step = pattern.bytes(offset, Math.min(STEP_BYTES, bytes - offset), scratch);
       if (offset === 0) step.set(encodeSegmentHeader(this.owner, id, bytes));
       file.write(offset, [step]);
       await file.sync();
@@ -120,10 +128,10 @@ export class SegmentFiles {
   }
 
   /** Entries from `from` on, about `bytes` of them; the first is read whole even if it is larger. */
-  async read(positions: Positions, from: Index, bytes: number): Promise<readonly Entry[]> {
-    const stretch = positions.stretch(from, bytes);
-    const segment = this.segments.find(({ id }) => id === stretch.segment) as Segment;
-    const read = readStretch(segment, from, stretch);
+  async read(entryIndex: EntryIndex, from: Index, bytes: number): Promise<readonly Entry[]> {
+    const extent = entryIndex.extent(from, bytes);
+    const segment = this.segments.find(({ id }) => id === extent.segment) as WalSegment;
+    const read = readExtent(segment, from, extent);
     this.#reads.add(read);
     try {
       return await read;
@@ -137,8 +145,8 @@ export class SegmentFiles {
    * good before the next one is touched: what is left of the log must have no gap.
    */
   removeBefore(id: number): Promise<void> {
-    const before = this.#removed.catch(() => {});
-    this.#removed = before.then(() => this.#removeBefore(id));
+    const previous = this.#removed.catch(() => {});
+    this.#removed = previous.then(() => this.#removeBefore(id));
     return this.#removed;
   }
 
@@ -151,7 +159,7 @@ export class SegmentFiles {
     }
   }
 
-  async remove({ file, id }: Segment): Promise<void> {
+  async remove({ file, id }: WalSegment): Promise<void> {
     await file.close();
     await this.disk.remove(segmentName(id));
   }
@@ -166,34 +174,38 @@ export class SegmentFiles {
 const READ_BYTES = 1024 * 1024;
 
 /** Reads the entries `from` to `to` of a log, a stretch at a time. */
-export async function* entriesOf(
-  { positions, files }: { readonly positions: Positions; readonly files: SegmentFiles },
+export async function* readEntries(
+  { entryIndex, files }: { readonly entryIndex: EntryIndex; readonly files: SegmentFiles },
   from: Index,
   to: Index,
 ): AsyncGenerator<readonly Entry[]> {
   for (let next = from; next <= to; ) {
-    const entries = await files.read(positions, next, READ_BYTES);
+    const entries = await files.read(entryIndex, next, READ_BYTES);
     yield entries.slice(0, to + 1 - next);
     next += entries.length;
   }
 }
 
-async function readStretch(
-  { file, path, bytes }: Segment,
+async function readExtent(
+  { file, path, bytes }: WalSegment,
   from: Index,
-  { offsets, end }: Stretch,
+  { offsets, end }: Extent,
 ): Promise<readonly Entry[]> {
   const start = offsets[0] as number;
-  const stretch = await file.read(start, end - start);
+  const data = await file.read(start, end - start);
   const entries: Entry[] = [];
   for (const offset of offsets) {
-    const wanted = from + entries.length;
-    const entry = readRecord(stretch, offset - start, bytes);
+    const expectedIndex = from + entries.length;
+    const entry = readRecord(data, offset - start, bytes);
     if (typeof entry === 'string') {
-      throw corrupt(path, offset, `entry ${wanted} is damaged (${entry})`);
+      throw corruptLogError(path, offset, `entry ${expectedIndex} is damaged (${entry})`);
     }
-    if (entry.index !== wanted) {
-      throw corrupt(path, offset, `entry ${entry.index} lies where ${wanted} was stored`);
+    if (entry.index !== expectedIndex) {
+      throw corruptLogError(
+        path,
+        offset,
+        `entry ${entry.index} lies where ${expectedIndex} was stored`,
+      );
     }
     entries.push(entry);
   }

@@ -1,18 +1,18 @@
 import { type EntryId, type HardState, ORIGIN } from '../../raft/types.ts';
 import type { Disk } from '../fs/disk.ts';
 import { batchBytes, encodeBatch } from './batch.ts';
-import type { Content } from './coalesce.ts';
-import { Positions } from './entry-index.ts';
+import type { BatchContent } from './coalesce.ts';
+import { EntryIndex } from './entry-index.ts';
 import {
-  FIRST_BATCH,
+  FIRST_BATCH_OFFSET,
   isTemporary,
+  type LogOwner,
   type LogPosition,
-  type Owner,
-  ownerCheck,
+  ownerChecksum,
   SECTOR_BYTES,
   segmentId,
 } from './segment.ts';
-import { type Segment, SegmentFiles } from './segment-files.ts';
+import { SegmentFiles, type WalSegment } from './segment-files.ts';
 
 /** Small, so that a node is up at once; each segment after it is larger, up to the full size. */
 const FIRST_SEGMENT_BYTES = 1024 * 1024;
@@ -20,7 +20,7 @@ const FIRST_SEGMENT_BYTES = 1024 * 1024;
 const BUFFER_BYTES_MAX = 8 * 1024 * 1024;
 
 /** A batch as it lies on the disk. Its bytes are valid until the next one is written or read. */
-export type Batch = {
+export type EncodedBatch = {
   readonly hard: HardState;
   readonly first: number;
   readonly count: number;
@@ -29,9 +29,9 @@ export type Batch = {
 };
 
 /** What the batches of a log come to, whether they are read or written: each adds to it once it is durable. */
-export class Chain {
+export class SegmentWriter {
   readonly files: SegmentFiles;
-  positions = new Positions(ORIGIN, 0);
+  entryIndex = new EntryIndex(ORIGIN, 0);
   hard: HardState = { term: 0, vote: null };
   /** Number of the last batch, counted from 1. */
   sequence = 0;
@@ -40,7 +40,7 @@ export class Chain {
   /** The last batch says nothing new, but that all before it is durable. */
   hasMark = false;
   /** Where the next batch goes. */
-  end = FIRST_BATCH;
+  end = FIRST_BATCH_OFFSET;
   #buffer = Buffer.allocUnsafeSlow(0);
 
   constructor(files: SegmentFiles) {
@@ -48,28 +48,28 @@ export class Chain {
   }
 
   /** Where the log ends: the last one that is open. */
-  get segment(): Segment {
+  get segment(): WalSegment {
     return this.files.last;
   }
 
   /** True if the batch fits into the segment, and after it the one that ends the segment. */
-  hasRoom({ entries }: Content): boolean {
+  fits({ entries }: BatchContent): boolean {
     return this.end + batchBytes(entries) + SECTOR_BYTES <= this.segment.bytes;
   }
 
   /** Hands a batch to the operating system. @param next id of the next segment, if this batch ends this one. */
-  write({ hard, entries }: Content, next = 0): Batch {
-    const bytes = this.#room(batchBytes(entries));
-    const place = { segment: this.segment.id, offset: this.end };
-    const header = this.#header(place, hard, this.positions.last, next, false);
+  write({ hard, entries }: BatchContent, nextSegment = 0): EncodedBatch {
+    const bytes = this.#reserve(batchBytes(entries));
+    const position = { segment: this.segment.id, offset: this.end };
+    const header = this.#header(position, hard, this.entryIndex.last, nextSegment, false);
     const checksum = encodeBatch(header, entries, bytes);
     this.segment.file.write(this.end, [bytes]);
     return { hard, first: entries[0]?.index ?? 0, count: entries.length, bytes, checksum };
   }
 
   /** The batch is durable. */
-  settle({ hard, first, count, bytes, checksum }: Batch): void {
-    this.positions.add(this.segment.id, this.end, bytes, first, count);
+  recordDurable({ hard, first, count, bytes, checksum }: EncodedBatch): void {
+    this.entryIndex.add(this.segment.id, this.end, bytes, first, count);
     this.hasMark = count === 0 && hard.term === this.hard.term && hard.vote === this.hard.vote;
     this.hard = hard;
     this.sequence += 1;
@@ -81,26 +81,41 @@ export class Chain {
    * Goes on in a new segment, with which the log begins after `base`: its first batch says so, and is in it
    * before it has its name.
    */
-  async begin(segmentBytes: number, hard: HardState, base: EntryId): Promise<void> {
+  async startLog(segmentBytes: number, hard: HardState, base: EntryId): Promise<void> {
     const id = (this.files.segments.at(-1)?.id ?? 0) + 1;
-    const place = { segment: id, offset: FIRST_BATCH };
-    const opening = Buffer.alloc(SECTOR_BYTES);
-    const header = this.#header(place, hard, base, 0, true);
-    const checksum = encodeBatch(header, [], opening);
+    const position = { segment: id, offset: FIRST_BATCH_OFFSET };
+    const firstBatch = Buffer.alloc(SECTOR_BYTES);
+    const header = this.#header(position, hard, base, 0, true);
+    const checksum = encodeBatch(header, [], firstBatch);
     const bytes = Math.min(segmentBytes, FIRST_SEGMENT_BYTES);
-    this.files.segments.push(await this.files.make(id, bytes, { opening }));
-    this.positions = new Positions(base, id);
-    this.end = FIRST_BATCH;
-    this.settle({ hard, first: 0, count: 0, bytes: opening, checksum });
+    this.files.segments.push(await this.files.create(id, bytes, { firstBatch }));
+    this.entryIndex = new EntryIndex(base, id);
+    this.end = FIRST_BATCH_OFFSET;
+    this.recordDurable({ hard, first: 0, count: 0, bytes: firstBatch, checksum });
     this.hasMark = false;
   }
 
-  #header(place: LogPosition, hard: HardState, before: EntryId, next: number, begins: boolean) {
-    const { files, sequence, checksum: chain } = this;
-    return { owner: files.owner, place, sequence: sequence + 1, chain, hard, next, before, begins };
+  #header(
+    position: LogPosition,
+    hard: HardState,
+    previous: EntryId,
+    nextSegment: number,
+    startsLog: boolean,
+  ) {
+    const { files, sequence, checksum: previousChecksum } = this;
+    return {
+      owner: files.owner,
+      position,
+      sequence: sequence + 1,
+      previousChecksum,
+      hard,
+      nextSegment,
+      previous,
+      startsLog,
+    };
   }
 
-  #room(bytes: number): Buffer {
+  #reserve(bytes: number): Buffer {
     if (bytes > BUFFER_BYTES_MAX) return Buffer.allocUnsafeSlow(bytes);
     if (bytes > this.#buffer.length) {
       const larger = Math.max(64 * 1024, Math.min(bytes * 2, BUFFER_BYTES_MAX));
@@ -113,13 +128,13 @@ export class Chain {
 /** Makes the log of a node that never stored anything, over what a start has left behind that was cut short. */
 export async function createLog(
   disk: Disk,
-  owner: Owner,
+  owner: LogOwner,
   segmentBytes = FIRST_SEGMENT_BYTES,
 ): Promise<void> {
   for (const name of await disk.list()) {
     if (segmentId(name) !== null || isTemporary(name)) await disk.remove(name);
   }
-  const chain = new Chain(new SegmentFiles(disk, ownerCheck(owner)));
-  await chain.begin(segmentBytes, chain.hard, ORIGIN);
-  await chain.files.close();
+  const writer = new SegmentWriter(new SegmentFiles(disk, ownerChecksum(owner)));
+  await writer.startLog(segmentBytes, writer.hard, ORIGIN);
+  await writer.files.close();
 }

@@ -17,7 +17,7 @@ import { StorageError } from '../../util/errors.ts';
  * first batch is written, so that a later sync has data to write but no size or block to record.
  */
 export const SECTOR_BYTES = 512;
-export const FIRST_BATCH = SECTOR_BYTES;
+export const FIRST_BATCH_OFFSET = SECTOR_BYTES;
 export const FORMAT = 1;
 const MAGIC = 0x53514d52;
 
@@ -41,14 +41,14 @@ export function isBefore(a: LogPosition, b: LogPosition): boolean {
 }
 
 /** Whose log this is. A new incarnation of a node begins a new log. */
-export type Owner = {
+export type LogOwner = {
   readonly cluster: string;
   readonly node: NodeId;
   readonly incarnation: number;
 };
 
 /** Stands for the owner in every header, so that files cannot change hands unnoticed. */
-export function ownerCheck({ cluster, node, incarnation }: Owner): number {
+export function ownerChecksum({ cluster, node, incarnation }: LogOwner): number {
   return checksum(Buffer.from(JSON.stringify([cluster, node, incarnation])));
 }
 
@@ -83,7 +83,7 @@ export function encodeSegmentHeader(owner: number, id: number, bytes: number): B
   return sector;
 }
 
-export function ownerIn(sector: Buffer): number | null {
+export function readOwnerChecksum(sector: Buffer): number | null {
   const isHeader = sector.length === SECTOR_BYTES && sector.readUInt32LE(0) === MAGIC;
   return isHeader ? sector.readUInt32LE(12) : null;
 }
@@ -98,7 +98,7 @@ export function checkSegmentHeader(
     sector.length === SECTOR_BYTES &&
     sector.readUInt32LE(0) === MAGIC &&
     sector.readUInt32LE(4) === checksum(sector.subarray(8));
-  if (!intact) throw corrupt(path, 0, 'the header of the segment is damaged');
+  if (!intact) throw corruptLogError(path, 0, 'the header of the segment is damaged');
 
   const format = sector.readUInt32LE(8);
   if (format > FORMAT) {
@@ -113,18 +113,19 @@ export function checkSegmentHeader(
       `${path} belongs to the log of another node: put back the files of this node's own directory`,
     );
   }
-  const named = sector.readUIntLE(16, 6);
-  if (named !== id) throw corrupt(path, 0, `its header says segment ${named}, its name ${id}`);
+  const headerId = sector.readUIntLE(16, 6);
+  if (headerId !== id)
+    throw corruptLogError(path, 0, `its header says segment ${headerId}, its name ${id}`);
   const bytes = sector.readUIntLE(22, 6);
   if (bytes === size) return;
-  throw corrupt(path, size, `the file has ${size} bytes, it was made with ${bytes}`);
+  throw corruptLogError(path, size, `the file has ${size} bytes, it was made with ${bytes}`);
 }
 
 /** Says that bytes which may have been acknowledged cannot be read back. */
-export function corrupt(path: string, offset: number, found: string): StorageError {
+export function corruptLogError(path: string, offset: number, detail: string): StorageError {
   return new StorageError(
     'CORRUPT',
-    `${path} at offset ${offset}: ${found}. Acknowledged entries may be in it, so nothing was changed. ${REMEDY}`,
+    `${path} at offset ${offset}: ${detail}. Acknowledged entries may be in it, so nothing was changed. ${REMEDY}`,
   );
 }
 

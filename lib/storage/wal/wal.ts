@@ -5,10 +5,10 @@ import { InvariantViolation } from '../../util/errors.ts';
 import type { Timer } from '../fs/disk.ts';
 import type { LogStore } from '../log-store.ts';
 import { batchBytes } from './batch.ts';
-import { type Coalesced, type Content, coalesce, type Storable } from './coalesce.ts';
-import { Spare } from './preallocate.ts';
-import { FIRST_BATCH, nextSegmentBytes, SECTOR_BYTES } from './segment.ts';
-import type { Batch, Chain } from './segment-writer.ts';
+import { type BatchContent, type CoalescedWrite, coalesce, type WalWrite } from './coalesce.ts';
+import { PreallocatedSegment } from './preallocate.ts';
+import { FIRST_BATCH_OFFSET, nextSegmentBytes, SECTOR_BYTES } from './segment.ts';
+import type { EncodedBatch, SegmentWriter } from './segment-writer.ts';
 
 export type WalOptions = {
   /** Full size of a segment; the first ones of a log are smaller. An entry may be larger. */
@@ -32,113 +32,114 @@ const SYNCS_AVERAGED = 8;
 /** The write-ahead log: a chain of batches, one a sync, in segments that are made in advance. */
 export class Wal implements LogStore {
   readonly #options: Required<WalOptions>;
-  readonly #chain: Chain;
-  readonly #spare: Spare;
+  readonly #writer: SegmentWriter;
+  readonly #preallocated: PreallocatedSegment;
   /** Why nothing can be stored or read any more. */
-  #closed: Error | null = null;
+  #closeReason: Error | null = null;
   /** It is being closed: the last mark is on its way, and nothing may come between. */
   #isClosing = false;
-  underWay: Promise<void> | null = null;
+  pendingCommit: Promise<void> | null = null;
   /** The mark that is being written. It never fails: a failure is kept in `#closed`. */
-  #marking: Promise<void> | null = null;
+  #pendingMark: Promise<void> | null = null;
   #commits = 0;
   #stopTimer: (() => void) | null = null;
   #syncMs = 0;
-  #tellFailure: (reason: unknown) => void = () => {};
+  #reportFailure: (error: unknown) => void = () => {};
   readonly failed: Promise<never> = new Promise((_, reject) => {
-    this.#tellFailure = reject;
+    this.#reportFailure = reject;
   });
 
-  constructor(chain: Chain, options: WalOptions) {
+  constructor(writer: SegmentWriter, options: WalOptions) {
     this.#options = { inThreadBytes: IN_THREAD_BYTES, idleMs: IDLE_MS, ...options };
-    this.#chain = chain;
-    this.#spare = new Spare(chain.files, options.timer);
+    this.#writer = writer;
+    this.#preallocated = new PreallocatedSegment(writer.files, options.timer);
     // Whoever does not ask is told by the next call.
     this.failed.catch(() => {});
-    if (!chain.hasMark) this.#startTimer();
+    if (!writer.hasMark) this.#startTimer();
   }
 
-  commit(writes: readonly Storable[]): Promise<void> | void {
-    this.#mustBeOpen();
+  commit(writes: readonly WalWrite[]): Promise<void> | void {
+    this.#assertOpen();
     assert(!this.#isClosing, 'the log is being closed');
-    assert(this.underWay === null, 'the log takes one commit at a time');
-    const content = coalesce(writes, this.#chain.hard, this.#chain.positions.last);
+    assert(this.pendingCommit === null, 'the log takes one commit at a time');
+    const content = coalesce(writes, this.#writer.hard, this.#writer.entryIndex.last);
     if (content === null) return;
     this.#commits += 1;
     this.#startTimer();
-    if (this.#isQuick(content)) {
-      this.#storeNow(content);
+    if (this.#canSyncInThread(content)) {
+      this.#storeInThread(content);
       return;
     }
-    this.underWay = this.#commitLater(content);
-    return this.underWay;
+    this.pendingCommit = this.#commitAsync(content);
+    return this.pendingCommit;
   }
 
   async read(from: Index, bytesMax: number): Promise<readonly Entry[]> {
-    this.#mustBeOpen();
-    const { positions, files } = this.#chain;
+    this.#assertOpen();
+    const { entryIndex, files } = this.#writer;
     // it was there when the caller looked, and has been compacted since
-    return from <= positions.base.index ? [] : files.read(positions, from, bytesMax);
+    return from <= entryIndex.base.index ? [] : files.read(entryIndex, from, bytesMax);
   }
 
   async compact(upTo: Index): Promise<EntryId> {
-    this.#mustBeOpen();
-    const { positions, files } = this.#chain;
-    const segment = positions.compact(Math.min(upTo, positions.last.index));
+    this.#assertOpen();
+    const { entryIndex, files } = this.#writer;
+    const segment = entryIndex.compact(Math.min(upTo, entryIndex.last.index));
     if (segment !== null) await files.removeBefore(segment);
-    return this.#chain.positions.base;
+    return this.#writer.entryIndex.base;
   }
 
   bytesAfter(index: Index): number {
-    return this.#chain.positions.bytesAfter(index);
+    return this.#writer.entryIndex.bytesAfter(index);
   }
 
   /** Waits for the commit in flight, and marks all that is stored unless storing has failed. */
   async close(): Promise<void> {
     this.#isClosing = true;
     // How it ends is told to who committed, and kept in #closed.
-    await this.underWay?.catch(() => {});
+    await this.pendingCommit?.catch(() => {});
     this.#stopTimer?.();
-    await this.#marking;
+    await this.#pendingMark;
     try {
-      if (this.#closed === null && !this.#chain.hasMark) await this.#store(this.#nothing());
+      if (this.#closeReason === null && !this.#writer.hasMark)
+        await this.#store(this.#emptyContent());
     } finally {
-      this.#closed ??= new InvariantViolation('the log is closed');
-      await this.#spare.close();
-      await this.#chain.files.close();
+      this.#closeReason ??= new InvariantViolation('the log is closed');
+      await this.#preallocated.close();
+      await this.#writer.files.close();
     }
   }
 
-  async #commitLater(content: Coalesced): Promise<void> {
+  async #commitAsync(content: CoalescedWrite): Promise<void> {
     try {
-      if (this.#marking !== null) await this.#marking;
-      if (content.base !== null) await this.#beginAnew(content.hard, content.base);
+      if (this.#pendingMark !== null) await this.#pendingMark;
+      if (content.base !== null) await this.#reset(content.hard, content.base);
       if (content.base === null || content.entries.length > 0) await this.#store(content);
     } finally {
-      this.underWay = null;
+      this.pendingCommit = null;
     }
   }
 
-  async #store(content: Content): Promise<void> {
-    this.#mustBeOpen();
+  async #store(content: BatchContent): Promise<void> {
+    this.#assertOpen();
     try {
-      if (!this.#chain.hasRoom(content)) await this.#rotate(content);
+      if (!this.#writer.fits(content)) await this.#rotate(content);
       await this.#append(content);
-      this.#lookAhead();
-    } catch (reason) {
-      throw this.#fail(reason);
+      this.#preallocateIfDue();
+    } catch (error) {
+      throw this.#fail(error);
     }
   }
 
-  #storeNow(content: Content): void {
+  #storeInThread(content: BatchContent): void {
     try {
       const startedAt = this.#options.timer.now();
-      const batch = this.#chain.write(content);
-      this.#chain.segment.file.syncNow();
-      this.#settle(batch, startedAt);
-      this.#lookAhead();
-    } catch (reason) {
-      throw this.#fail(reason);
+      const batch = this.#writer.write(content);
+      this.#writer.segment.file.syncBlocking();
+      this.#recordSync(batch, startedAt);
+      this.#preallocateIfDue();
+    } catch (error) {
+      throw this.#fail(error);
     }
   }
 
@@ -146,68 +147,68 @@ export class Wal implements LogStore {
    * Leaves all segments behind for a new one that says so. It is durable before the others go, so
    * recovery finds either log, and knows from the snapshot which of them counts.
    */
-  async #beginAnew(hard: HardState, base: EntryId): Promise<void> {
-    this.#mustBeOpen();
+  async #reset(hard: HardState, base: EntryId): Promise<void> {
+    this.#assertOpen();
     try {
-      await this.#spare.discard();
-      await this.#chain.begin(this.#options.segmentBytes, hard, base);
-      await this.#chain.files.removeBefore(this.#chain.segment.id);
-    } catch (reason) {
-      throw this.#fail(reason);
+      await this.#preallocated.discard();
+      await this.#writer.startLog(this.#options.segmentBytes, hard, base);
+      await this.#writer.files.removeBefore(this.#writer.segment.id);
+    } catch (error) {
+      throw this.#fail(error);
     }
   }
 
-  async #append(content: Content, next?: number): Promise<void> {
+  async #append(content: BatchContent, next?: number): Promise<void> {
     const startedAt = this.#options.timer.now();
-    const batch = this.#chain.write(content, next);
-    await this.#chain.segment.file.sync();
-    this.#settle(batch, startedAt);
+    const batch = this.#writer.write(content, next);
+    await this.#writer.segment.file.sync();
+    this.#recordSync(batch, startedAt);
   }
 
   /**
    * Ends the active segment with a batch that names the next one, and goes on there. The next one
    * was durable before it is named, and is named before it is used: so a lost file is missed.
    */
-  async #rotate({ entries }: Content): Promise<void> {
-    const id = this.#chain.segment.id + 1;
-    const bytesMin = FIRST_BATCH + batchBytes(entries) + SECTOR_BYTES;
-    const next = await this.#spare.take(id, bytesMin, this.#nextBytes());
+  async #rotate({ entries }: BatchContent): Promise<void> {
+    const id = this.#writer.segment.id + 1;
+    const bytesMin = FIRST_BATCH_OFFSET + batchBytes(entries) + SECTOR_BYTES;
+    const next = await this.#preallocated.take(id, bytesMin, this.#nextBytes());
     try {
-      await this.#append(this.#nothing(), id);
+      await this.#append(this.#emptyContent(), id);
     } finally {
       // closed with the others, whatever comes of it
-      this.#chain.files.segments.push(next);
+      this.#writer.files.segments.push(next);
     }
-    this.#chain.end = FIRST_BATCH;
+    this.#writer.end = FIRST_BATCH_OFFSET;
   }
 
-  #settle(batch: Batch, startedAt: Millis): void {
-    this.#chain.settle(batch);
+  #recordSync(batch: EncodedBatch, startedAt: Millis): void {
+    this.#writer.recordDurable(batch);
     this.#syncMs += (this.#options.timer.now() - startedAt - this.#syncMs) / SYNCS_AVERAGED;
   }
 
-  #lookAhead(): void {
-    const { end, segment } = this.#chain;
-    if (end * 2 > segment.bytes) this.#spare.begin(segment.id + 1, this.#nextBytes());
+  #preallocateIfDue(): void {
+    const { end, segment } = this.#writer;
+    if (end * 2 > segment.bytes) this.#preallocated.start(segment.id + 1, this.#nextBytes());
   }
 
-  #nothing(): Content {
-    return { hard: this.#chain.hard, entries: [] };
+  #emptyContent(): BatchContent {
+    return { hard: this.#writer.hard, entries: [] };
   }
 
   #nextBytes(): number {
-    return nextSegmentBytes(this.#chain.segment.bytes, this.#options.segmentBytes);
+    return nextSegmentBytes(this.#writer.segment.bytes, this.#options.segmentBytes);
   }
 
   /** A lone small write on a quick disk is over sooner without a detour through the thread pool. */
-  #isQuick(content: Coalesced): boolean {
+  #canSyncInThread(content: CoalescedWrite): boolean {
     return (
       content.base === null &&
-      this.#marking === null &&
+      this.#pendingMark === null &&
       this.#syncMs <= IN_THREAD_MS_MAX &&
       content.entries.length <= IN_THREAD_ENTRIES_MAX &&
       batchBytes(content.entries) <= this.#options.inThreadBytes &&
-      this.#chain.hasRoom(content)
+      this.#writer.fits(content)
     );
   }
 
@@ -223,29 +224,29 @@ export class Wal implements LogStore {
    */
   #onTimer(commits: number): void {
     this.#stopTimer = null;
-    if (this.#closed !== null) return;
-    if (this.underWay !== null || this.#commits !== commits) {
+    if (this.#closeReason !== null) return;
+    if (this.pendingCommit !== null || this.#commits !== commits) {
       this.#startTimer();
       return;
     }
-    this.#marking = this.#store(this.#nothing()).then(
+    this.#pendingMark = this.#store(this.#emptyContent()).then(
       () => {
-        this.#marking = null;
+        this.#pendingMark = null;
       },
       // Nobody waits for a mark, so its node would go on with a log that takes nothing more.
-      (reason: unknown) => this.#tellFailure(reason),
+      (error: unknown) => this.#reportFailure(error),
     );
   }
 
-  #mustBeOpen(): void {
-    if (this.#closed !== null) throw this.#closed;
+  #assertOpen(): void {
+    if (this.#closeReason !== null) throw this.#closeReason;
   }
 
   /** The end: what the disk holds now is found out by reading it back after a restart. */
-  #fail(reason: unknown): unknown {
-    this.#closed ??= reason as Error;
+  #fail(error: unknown): unknown {
+    this.#closeReason ??= error as Error;
     this.#stopTimer?.();
     this.#stopTimer = null;
-    return this.#closed;
+    return this.#closeReason;
   }
 }

@@ -4,46 +4,55 @@ import { type Snapshot, toSnapshotMembership } from '../../raft/log/snapshot.ts'
 import { enabledVersion, NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { bootstrapConfiguration } from '../../raft/membership/quorum.ts';
 import type { Member, NodeId } from '../../raft/types.ts';
-import { identityIn, openDataDirectory, pathsIn } from '../../storage/data-dir/data-directory.ts';
-import { type Identity, refuseIfOutdated } from '../../storage/data-dir/identity.ts';
-import { withFile } from '../../storage/fs/files.ts';
-import { fromSystem, makeDirectory, readOnlyDisk, realDisk } from '../../storage/fs/node-disk.ts';
-import { newestWhole } from '../../storage/recover-node.ts';
 import {
-  type About,
-  HeldSnapshot,
-  type Source,
+  nodePaths,
+  openDataDirectory,
+  readIdentity,
+} from '../../storage/data-dir/data-directory.ts';
+import { checkVersionSupported, type Identity } from '../../storage/data-dir/identity.ts';
+import { withFile } from '../../storage/fs/files.ts';
+import {
+  makeDirectory,
+  readOnlyDisk,
+  realDisk,
+  withStorageError,
+} from '../../storage/fs/node-disk.ts';
+import { findNewestIntact } from '../../storage/recover-node.ts';
+import {
+  SnapshotFile,
+  type SnapshotInfo,
+  type SnapshotSource,
   writeSnapshot,
 } from '../../storage/snapshot/content.ts';
-import { type Label, readLabel } from '../../storage/snapshot/format.ts';
+import { readMetadata, type SnapshotMetadata } from '../../storage/snapshot/format.ts';
 import { StorageError } from '../../util/errors.ts';
-import { snapshotsIn } from '../doctor/check-snapshots.ts';
+import { listNodeSnapshots } from '../doctor/check-snapshots.ts';
 
 /** Copies the newest whole snapshot of a node, which may run: a snapshot never changes. Every byte is checked. */
-export async function backUp(root: string, out: string): Promise<Label> {
+export async function createBackup(root: string, out: string): Promise<SnapshotMetadata> {
   const file = resolve(out);
-  refuseIfThere(file);
-  const { cluster } = await identityOf(root);
-  const { held } = await snapshotsIn(root, cluster);
-  const newest = await newestWhole(held, 0);
+  checkNotExists(file);
+  const { cluster } = await requireIdentity(root);
+  const { snapshotFiles } = await listNodeSnapshots(root, cluster);
+  const newest = await findNewestIntact(snapshotFiles, 0);
   if (newest !== null) {
-    const source = newest.source({ ...newest.label, isReceived: false });
+    const source = newest.source({ ...newest.metadata, isReceived: false });
     return await writeSnapshot(realDisk(dirname(file)), basename(file), source);
   }
   throw new StorageError(
     'CORRUPT',
-    `${pathsIn(root).snapshotsPath} holds no snapshot that is whole: start the node if it does not run, ask it for one (raftmq snapshot), and try again`,
+    `${nodePaths(root).snapshotsPath} holds no snapshot that is whole: start the node if it does not run, ask it for one (raftmq snapshot), and try again`,
   );
 }
 
-export function refuseIfThere(path: string): void {
+export function checkNotExists(path: string): void {
   if (!existsSync(path)) return;
   throw new StorageError('IO', `${path} exists already: name another one, or move it away`);
 }
 
-export async function identityOf(root: string): Promise<Identity> {
-  const found = await identityIn(root);
-  if (found?.hasLog) return found;
+export async function requireIdentity(root: string): Promise<Identity> {
+  const identity = await readIdentity(root);
+  if (identity?.hasLog) return identity;
   throw new StorageError('CORRUPT', `${root} holds nothing that a node ever stored`);
 }
 
@@ -52,22 +61,22 @@ export type NewCluster = {
   readonly cluster: string;
   readonly members: readonly Member[];
   /** Up to which version of a cluster its program speaks; all that this one knows if left out. */
-  readonly speaks?: number;
+  readonly maxSupportedVersion?: number;
 };
 
 /**
  * What a snapshot says that such a cluster begins with. All that its program speaks is switched on, so that it has a
  * history of its own before anybody is served: numbers of sessions and leases in that state are of another one.
  */
-export function beginning(
-  { cluster, members, speaks = NEWEST_VERSION }: NewCluster,
+export function initialSnapshotInfo(
+  { cluster, members, maxSupportedVersion = NEWEST_VERSION }: NewCluster,
   { index, term, rev }: Pick<Snapshot, 'index' | 'term' | 'rev'>,
-): About {
-  const from = toSnapshotMembership({
+): SnapshotInfo {
+  const membership = toSnapshotMembership({
     index,
-    configuration: bootstrapConfiguration(members, speaks),
+    configuration: bootstrapConfiguration(members, maxSupportedVersion),
   });
-  return { cluster, snapshot: { index, term, rev, ...from }, isReceived: true };
+  return { cluster, snapshot: { index, term, rev, ...membership }, isReceived: true };
 }
 
 /** Makes the data directories of several nodes, all of them or none. */
@@ -75,33 +84,33 @@ export function restoreNodes(
   file: string,
   data: string,
   nodes: readonly NodeId[],
-  founded: NewCluster,
-): Promise<readonly Label[]> {
-  for (const node of nodes) refuseUnlessEmpty(join(data, `${node}`));
-  const fill = async (): Promise<readonly Label[]> => {
-    const labels: Label[] = [];
-    for (const node of nodes) labels.push(await restoreNode(file, data, node, founded));
-    return labels;
+  newCluster: NewCluster,
+): Promise<readonly SnapshotMetadata[]> {
+  for (const node of nodes) checkEmpty(join(data, `${node}`));
+  const fill = async (): Promise<readonly SnapshotMetadata[]> => {
+    const restored: SnapshotMetadata[] = [];
+    for (const node of nodes) restored.push(await restoreNode(file, data, node, newCluster));
+    return restored;
   };
   // one inside of the other: if anything fails, all of them go
-  const inAll = nodes.reduceRight(
+  const restoreAll = nodes.reduceRight(
     (work, node) => () => inEmptyDirectory(join(data, `${node}`), work),
     fill,
   );
-  return inAll();
+  return restoreAll();
 }
 
 /** Makes a directory for `work` to fill, if need be. If that fails, whatever was made there goes again. */
 export async function inEmptyDirectory<T>(directory: string, work: () => Promise<T>): Promise<T> {
   const path = resolve(directory);
-  refuseUnlessEmpty(path);
-  const top = await fromSystem('make', path, makeDirectory(path));
+  checkEmpty(path);
+  const top = await withStorageError('make', path, makeDirectory(path));
   try {
     return await work();
-  } catch (reason) {
+  } catch (error) {
     for (const name of readdirSync(path)) rmSync(join(path, name), { recursive: true });
     if (top !== undefined) rmSync(top, { recursive: true, force: true });
-    throw reason;
+    throw error;
   }
 }
 
@@ -110,45 +119,55 @@ async function restoreNode(
   file: string,
   data: string,
   node: NodeId,
-  founded: NewCluster,
-): Promise<Label> {
+  newCluster: NewCluster,
+): Promise<SnapshotMetadata> {
   const path = resolve(file);
   const [disk, name] = [readOnlyDisk(dirname(path)), basename(path)];
-  const label = await withFile(disk, name, readLabel);
-  if (typeof label === 'string') {
+  const metadata = await withFile(disk, name, readMetadata);
+  if (typeof metadata === 'string') {
     const remedy = 'name a file that raftmq backup has written, or another copy of it';
-    throw new StorageError('CORRUPT', `${path} is no whole backup: ${label}; ${remedy}`);
+    throw new StorageError('CORRUPT', `${path} is no whole backup: ${metadata}; ${remedy}`);
   }
-  refuseSameName(path, label, founded.cluster);
-  refuseIfOutdated(path, enabledVersion(label.snapshot.configuration), founded.speaks);
-  const held = new HeldSnapshot(disk, label, name);
-  const source = held.source(beginning(founded, label.snapshot));
-  return makeNode(join(data, `${node}`), node, founded, source, label.snapshot.checksum);
+  checkNewClusterName(path, metadata, newCluster.cluster);
+  checkVersionSupported(
+    path,
+    enabledVersion(metadata.snapshot.configuration),
+    newCluster.maxSupportedVersion,
+  );
+  const backup = new SnapshotFile(disk, metadata, name);
+  const source = backup.source(initialSnapshotInfo(newCluster, metadata.snapshot));
+  return createNodeDirectory(
+    join(data, `${node}`),
+    node,
+    newCluster,
+    source,
+    metadata.snapshot.checksum,
+  );
 }
 
 /** Fills the directory of a node that begins with a snapshot, and with it a new history. */
-export async function makeNode(
+export async function createNodeDirectory(
   root: string,
   node: NodeId,
   { cluster, members }: NewCluster,
-  source: Source,
+  source: SnapshotSource,
   origin?: number,
-): Promise<Label> {
-  const { snapshotsPath } = pathsIn(root);
-  await fromSystem('make', snapshotsPath, makeDirectory(snapshotsPath));
+): Promise<SnapshotMetadata> {
+  const { snapshotsPath } = nodePaths(root);
+  await withStorageError('make', snapshotsPath, makeDirectory(snapshotsPath));
   // First the state, then the name under which a node may use it.
-  const label = await writeSnapshot(realDisk(snapshotsPath), null, source);
-  const begun = { origin: origin ?? label.snapshot.checksum };
-  const directory = await openDataDirectory(root, { cluster, node, members, ...begun });
+  const metadata = await writeSnapshot(realDisk(snapshotsPath), null, source);
+  const origins = { origin: origin ?? metadata.snapshot.checksum };
+  const directory = await openDataDirectory(root, { cluster, node, members, ...origins });
   try {
-    await directory.change({ version: enabledVersion(label.snapshot.configuration) });
+    await directory.change({ version: enabledVersion(metadata.snapshot.configuration) });
   } finally {
     await directory.close();
   }
-  return label;
+  return metadata;
 }
 
-export function refuseUnlessEmpty(root: string): void {
+export function checkEmpty(root: string): void {
   if (!existsSync(root)) return;
   if (!statSync(root).isDirectory()) throw new StorageError('IO', `${root} is no directory`);
   const [first] = readdirSync(root);
@@ -159,12 +178,12 @@ export function refuseUnlessEmpty(root: string): void {
   );
 }
 
-export function refuseSameName(
+export function checkNewClusterName(
   path: string,
-  label: { readonly cluster: string },
+  metadata: { readonly cluster: string },
   cluster: string,
 ): void {
-  if (label.cluster !== cluster) return;
+  if (metadata.cluster !== cluster) return;
   throw new StorageError(
     'FOREIGN',
     `${path} is of cluster ${JSON.stringify(cluster)}, and a new cluster needs a name of its own, so that the old nodes are refused: name one with --cluster`,

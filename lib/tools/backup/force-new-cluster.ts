@@ -5,41 +5,41 @@ import type { ReplaceableMachine } from '../../kv/snapshot-support.ts';
 import type { MachineLimits } from '../../kv/state-machine.ts';
 import { enabledVersion, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { ORIGIN } from '../../raft/types.ts';
-import { pathsIn } from '../../storage/data-dir/data-directory.ts';
-import { refuseIfOutdated } from '../../storage/data-dir/identity.ts';
+import { nodePaths } from '../../storage/data-dir/data-directory.ts';
+import { checkVersionSupported } from '../../storage/data-dir/identity.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
-import { newestWhole } from '../../storage/recover-node.ts';
-import type { HeldSnapshot } from '../../storage/snapshot/content.ts';
-import type { Label } from '../../storage/snapshot/format.ts';
-import { entriesOf } from '../../storage/wal/segment-files.ts';
+import { findNewestIntact } from '../../storage/recover-node.ts';
+import type { SnapshotFile } from '../../storage/snapshot/content.ts';
+import type { SnapshotMetadata } from '../../storage/snapshot/format.ts';
+import { readEntries } from '../../storage/wal/segment-files.ts';
 import { StorageError } from '../../util/errors.ts';
 import { type ReadableLog, readLog } from '../doctor/read-log.ts';
 import {
-  beginning,
-  identityOf,
+  checkNewClusterName,
+  createNodeDirectory,
   inEmptyDirectory,
-  makeNode,
+  initialSnapshotInfo,
   type NewCluster,
-  refuseSameName,
+  requireIdentity,
 } from './backup.ts';
 
 /** What a node that has outlived its cluster still holds. */
-export type Survivor = Awaited<ReturnType<typeof examineSurvivor>>;
+export type RecoverySource = Awaited<ReturnType<typeof inspectRecoverySource>>;
 
 /** Looks at the directory of a node that does not run, and reads its snapshots. Changes nothing. */
-export async function examineSurvivor(root: string) {
-  refuseIfRuns(root);
-  const { cluster, node, version } = await identityOf(root);
-  const log = await openLogOf(root);
+export async function inspectRecoverySource(root: string) {
+  checkNotRunning(root);
+  const { cluster, node, version } = await requireIdentity(root);
+  const log = await openIntactLog(root);
   try {
-    const snapshot = await snapshotOf(root, log);
-    const positions = log.scan?.positions;
+    const snapshot = await findUsableSnapshot(root, log);
+    const positions = log.scan?.entryIndex;
     // one that the log does not hold takes its place, whatever comes after it there
-    const isInstead = snapshot !== null && !positions?.holds(snapshot.place);
-    const { index, term } = isInstead ? snapshot.place : (positions?.last ?? ORIGIN);
+    const replacesLog = snapshot !== null && !positions?.contains(snapshot.position);
+    const { index, term } = replacesLog ? snapshot.position : (positions?.last ?? ORIGIN);
     // what its cluster has switched on, as far as is known here
-    const switchedOn = Math.max(version, versionIn(log));
-    return { root, cluster, node, snapshot, last: { index, term }, version: switchedOn };
+    const enabledVersion = Math.max(version, findClusterVersion(log));
+    return { root, cluster, node, snapshot, last: { index, term }, version: enabledVersion };
   } finally {
     await log.close();
   }
@@ -49,26 +49,26 @@ export async function examineSurvivor(root: string) {
  * Makes the data directory of a new cluster of one, in `data`: this node, with all that it holds, whether it was
  * ever acknowledged or not. Its own directory stays as it is.
  */
-export async function recoverAlone(
-  survivor: Survivor,
+export async function forceNewCluster(
+  source: RecoverySource,
   data: string,
-  founded: NewCluster,
+  newCluster: NewCluster,
   limits: MachineLimits,
-): Promise<Label> {
-  const { root, node, version } = survivor;
-  refuseIfRuns(root);
-  refuseIfOutdated(root, version, founded.speaks);
-  refuseSameName(root, survivor, founded.cluster);
+): Promise<SnapshotMetadata> {
+  const { root, node, version } = source;
+  checkNotRunning(root);
+  checkVersionSupported(root, version, newCluster.maxSupportedVersion);
+  checkNewClusterName(root, source, newCluster.cluster);
   const target = resolve(data, `${node}`);
   return await inEmptyDirectory(target, async () => {
     const directory = mkdtempSync(join(resolve(data), '.recovering-'));
     try {
-      const { machine } = await openDatabase({ directory, logLast: survivor.last.index, limits });
+      const { machine } = await openDatabase({ directory, logLast: source.last.index, limits });
       try {
-        await rebuild(machine, survivor);
-        return await makeNode(target, node, founded, async (write) => {
+        await rebuild(machine, source);
+        return await createNodeDirectory(target, node, newCluster, async (write) => {
           const { applied, rev } = await machine.copy(write);
-          return beginning(founded, { ...applied, rev });
+          return initialSnapshotInfo(newCluster, { ...applied, rev });
         });
       } finally {
         await machine.close();
@@ -80,15 +80,15 @@ export async function recoverAlone(
 }
 
 async function rebuild(
-  machine: ReplaceableMachine,
-  { root, snapshot, last }: Survivor,
+  stateMachine: ReplaceableMachine,
+  { root, snapshot, last }: RecoverySource,
 ): Promise<void> {
-  if (snapshot !== null) await machine.install(snapshot.content());
-  const log = await openLogOf(root);
+  if (snapshot !== null) await stateMachine.install(snapshot.content());
+  const log = await openIntactLog(root);
   try {
     if (log.scan === null) return;
-    for await (const entries of entriesOf(log.scan, machine.applied + 1, last.index)) {
-      machine.apply(entries);
+    for await (const entries of readEntries(log.scan, stateMachine.applied + 1, last.index)) {
+      stateMachine.apply(entries);
     }
   } finally {
     await log.close();
@@ -96,39 +96,41 @@ async function rebuild(
 }
 
 /** Null if the log is enough. */
-async function snapshotOf(
+async function findUsableSnapshot(
   root: string,
-  { held, scan, snapshot, isReplaced }: ReadableLog,
-): Promise<HeldSnapshot | null> {
-  const joined = held.filter(({ place }) => {
-    return (isReplaced && place.index === snapshot?.index) || scan?.positions.holds(place);
+  { snapshotFiles, scan, snapshot, isReplaced }: ReadableLog,
+): Promise<SnapshotFile | null> {
+  const candidates = snapshotFiles.filter(({ position }) => {
+    return (
+      (isReplaced && position.index === snapshot?.index) || scan?.entryIndex.contains(position)
+    );
   });
-  const { index } = scan?.positions.base ?? ORIGIN;
-  const found = await newestWhole(joined, index);
+  const { index } = scan?.entryIndex.base ?? ORIGIN;
+  const found = await findNewestIntact(candidates, index);
   if (found !== null || index === 0) return found;
   throw new StorageError(
     'CORRUPT',
-    `${pathsIn(root).snapshotsPath} holds no whole snapshot of entry ${index} or later, where the log begins: recover another node, or restore a backup`,
+    `${nodePaths(root).snapshotsPath} holds no whole snapshot of entry ${index} or later, where the log begins: recover another node, or restore a backup`,
   );
 }
 
-function versionIn({ scan, isReplaced, held, snapshot }: ReadableLog): number {
+function findClusterVersion({ scan, isReplaced, snapshotFiles, snapshot }: ReadableLog): number {
   const { configuration } = (isReplaced ? undefined : scan?.configurations.at(-1)) ?? {};
   if (configuration !== undefined) return enabledVersion(configuration);
   // what it says of itself holds, whatever became of its content
-  const beside = held.find(({ place }) => place.index === snapshot?.index);
-  return beside ? enabledVersion(beside.label.snapshot.configuration) : OLDEST_VERSION;
+  const file = snapshotFiles.find(({ position }) => position.index === snapshot?.index);
+  return file ? enabledVersion(file.metadata.snapshot.configuration) : OLDEST_VERSION;
 }
 
-async function openLogOf(root: string): Promise<ReadableLog> {
-  const log = await readLog(pathsIn(root).walPath);
+async function openIntactLog(root: string): Promise<ReadableLog> {
+  const log = await readLog(nodePaths(root).walPath);
   if (log === null) throw new StorageError('CORRUPT', `${root} has no log`);
-  if (log.fault === null) return log;
+  if (log.error === null) return log;
   await log.close();
-  throw log.fault;
+  throw log.error;
 }
 
-function refuseIfRuns(root: string): void {
+function checkNotRunning(root: string): void {
   const holder = lockHolder(root);
   if (holder === null) return;
   throw new StorageError(

@@ -10,65 +10,65 @@ import type { Index } from '../../raft/types.ts';
 import { isDirectory } from '../../storage/fs/files.ts';
 import { storageError } from '../../storage/fs/node-disk.ts';
 import { StorageError } from '../../util/errors.ts';
-import { isFromSystem, note, ok, refusal, type Said, warning } from './finding.ts';
+import { type CheckResult, fatal, isSystemError, note, ok, warning } from './finding.ts';
 
 /** Whether the image of the log would be trusted, and goes with the log. @returns what it has applied, if known. */
 export async function* checkDatabase(
   root: string,
   logLast: Index | null,
-): AsyncGenerator<Said, Index | null> {
+): AsyncGenerator<CheckResult, Index | null> {
   const directory = join(root, 'db');
   if (!isDirectory(directory)) {
-    if (existsSync(directory)) yield refusal(storageError('make', directory, NO_DIRECTORY));
+    if (existsSync(directory)) yield fatal(storageError('make', directory, NOT_A_DIRECTORY));
     else {
-      const says = `${directory}: there is none; a start makes it from the newest snapshot and the log`;
-      yield note(says);
+      const message = `${directory}: there is none; a start makes it from the newest snapshot and the log`;
+      yield note(message);
     }
     return 0;
   }
-  const doubt = await doubtIn(directory, readPageCache(directory));
-  if (doubt !== null) {
-    yield note(rebuilt(directory, doubt));
+  const rebuildCause = await doubtIn(directory, readPageCache(directory));
+  if (rebuildCause !== null) {
+    yield note(describeRebuild(directory, rebuildCause));
     return 0;
   }
   try {
-    const applied = await appliedIn(directory);
-    const fault = logLast === null ? null : aheadFault(directory, applied, logLast);
-    if (fault !== null) yield refusal(fault);
+    const applied = await readAppliedIndex(directory);
+    const error = logLast === null ? null : aheadFault(directory, applied, logLast);
+    if (error !== null) yield fatal(error);
     else yield ok(`${directory}/${FILE_NAME}: applied up to entry ${applied}`);
     return applied;
-  } catch (reason) {
-    if (isLost(reason)) {
-      yield note(rebuilt(directory, reason.message));
+  } catch (thrown) {
+    if (isLost(thrown)) {
+      yield note(describeRebuild(directory, thrown.message));
       return 0;
     }
-    if (reason instanceof StorageError || isFromSystem(reason)) {
+    if (thrown instanceof StorageError || isSystemError(thrown)) {
       // such as no room for temporary files, which a start does not need
-      yield warning(`${directory}: not looked into: ${reason.message}`);
+      yield warning(`${directory}: not looked into: ${thrown.message}`);
       return null;
     }
-    throw reason;
+    throw thrown;
   }
 }
 
-function rebuilt(directory: string, why: string): string {
-  return `${directory}: a start rebuilds it from the newest snapshot and the log: ${why}`;
+function describeRebuild(directory: string, cause: string): string {
+  return `${directory}: a start rebuilds it from the newest snapshot and the log: ${cause}`;
 }
 
-const NO_DIRECTORY = { code: 'ENOTDIR', message: 'ENOTDIR: it is no directory' };
+const NOT_A_DIRECTORY = { code: 'ENOTDIR', message: 'ENOTDIR: it is no directory' };
 
 /**
  * What an image of the database that nobody uses has applied. The file is opened through a link elsewhere, because
  * LMDB puts its lock file beside the name that it is given. The image must be trusted (`doubtIn`): LMDB ends the
  * process over some that are torn.
  */
-async function appliedIn(directory: string): Promise<Index> {
+async function readAppliedIndex(directory: string): Promise<Index> {
   const file = resolve(directory, FILE_NAME);
   const size = statSync(file, { throwIfNoEntry: false })?.size ?? 0;
   if (size === 0) return 0;
-  const elsewhere = mkdtempSync(join(tmpdir(), 'raftmq-doctor-'));
+  const scratch = mkdtempSync(join(tmpdir(), 'raftmq-doctor-'));
   try {
-    const link = join(elsewhere, FILE_NAME);
+    const link = join(scratch, FILE_NAME);
     symlinkSync(file, link);
     const tables = new LmdbTables(link, () => {}, true);
     try {
@@ -76,10 +76,10 @@ async function appliedIn(directory: string): Promise<Index> {
     } finally {
       await tables.close();
     }
-  } catch (reason) {
-    if (!(reason instanceof StorageError)) throw reason;
-    throw new StorageError(reason.code, reason.message.replaceAll(elsewhere, directory));
+  } catch (thrown) {
+    if (!(thrown instanceof StorageError)) throw thrown;
+    throw new StorageError(thrown.code, thrown.message.replaceAll(scratch, directory));
   } finally {
-    rmSync(elsewhere, { recursive: true, force: true });
+    rmSync(scratch, { recursive: true, force: true });
   }
 }

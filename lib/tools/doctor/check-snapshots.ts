@@ -2,59 +2,59 @@ import { existsSync } from 'node:fs';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import { enabledVersion, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { Configuration } from '../../raft/types.ts';
-import { pathsIn } from '../../storage/data-dir/data-directory.ts';
+import { nodePaths } from '../../storage/data-dir/data-directory.ts';
 import { readOnlyDisk } from '../../storage/fs/node-disk.ts';
-import type { HeldSnapshot } from '../../storage/snapshot/content.ts';
-import { type SnapshotFiles, surveySnapshots } from '../../storage/snapshot/store.ts';
-import { note, ok, type Said, warning } from './finding.ts';
+import type { SnapshotFile } from '../../storage/snapshot/content.ts';
+import { listSnapshots, type SnapshotListing } from '../../storage/snapshot/store.ts';
+import { type CheckResult, note, ok, warning } from './finding.ts';
 
 /** Reads and checks every snapshot of a node. @returns those whose labels can be read, newest first. */
 export async function* checkSnapshots(
   root: string,
   cluster: string,
-): AsyncGenerator<Said, readonly HeldSnapshot[]> {
-  const { held: all, ruined, parts } = await snapshotsIn(root, cluster);
-  for (const says of ruined.values()) yield warning(says);
-  const there: HeldSnapshot[] = [];
-  for (const held of all) {
-    const whole = await isWhole(held);
-    if (whole === null) continue;
-    there.push(held);
-    yield whole ? ok(inWords(held)) : damaged(held);
+): AsyncGenerator<CheckResult, readonly SnapshotFile[]> {
+  const { snapshotFiles, unusable, parts } = await listNodeSnapshots(root, cluster);
+  for (const message of unusable.values()) yield warning(message);
+  const present: SnapshotFile[] = [];
+  for (const file of snapshotFiles) {
+    const isIntact = await verifyIfPresent(file);
+    if (isIntact === null) continue;
+    present.push(file);
+    yield isIntact ? ok(describeSnapshot(file)) : damageWarning(file);
   }
   for (const name of parts) {
-    const says = `${pathsIn(root).snapshotsPath}/${name}: received in part; it goes on when the leader sends that one again, else it is removed`;
-    yield note(says);
+    const message = `${nodePaths(root).snapshotsPath}/${name}: received in part; it goes on when the leader sends that one again, else it is removed`;
+    yield note(message);
   }
-  return there;
+  return present;
 }
 
-export function snapshotsIn(root: string, cluster: string | null): Promise<SnapshotFiles> {
-  return surveySnapshots(readOnlyDisk(pathsIn(root).snapshotsPath), cluster);
+export function listNodeSnapshots(root: string, cluster: string | null): Promise<SnapshotListing> {
+  return listSnapshots(readOnlyDisk(nodePaths(root).snapshotsPath), cluster);
 }
 
 /** @returns null of one that has gone meanwhile, as those of a running node may. */
-async function isWhole(held: HeldSnapshot): Promise<boolean | null> {
+async function verifyIfPresent(file: SnapshotFile): Promise<boolean | null> {
   try {
-    return await held.isWhole();
-  } catch (reason) {
-    if (existsSync(held.path)) throw reason;
+    return await file.verify();
+  } catch (error) {
+    if (existsSync(file.path)) throw error;
     return null;
   }
 }
 
-function inWords({ path, label }: HeldSnapshot): string {
-  const { index, term, rev, bytes } = label.snapshot;
-  const from = label.isReceived ? 'received' : 'taken here';
-  return `${path}: ${from}, entry ${index} of term ${term}, rev ${rev}, ${bytes} bytes as they were written, ${membersIn(label.snapshot)}`;
+function describeSnapshot({ path, metadata }: SnapshotFile): string {
+  const { index, term, rev, bytes } = metadata.snapshot;
+  const from = metadata.isReceived ? 'received' : 'taken here';
+  return `${path}: ${from}, entry ${index} of term ${term}, rev ${rev}, ${bytes} bytes as they were written, ${describeMembership(metadata.snapshot)}`;
 }
 
-export function membersIn({ configuration, configurationIndex }: Snapshot): string {
-  const members = membersOf(configuration);
+export function describeMembership({ configuration, configurationIndex }: Snapshot): string {
+  const members = describeConfiguration(configuration);
   return configurationIndex === undefined ? members : `${members} (entry ${configurationIndex})`;
 }
 
-function membersOf(configuration: Configuration): string {
+function describeConfiguration(configuration: Configuration): string {
   const { voters, outgoing, learners } = configuration;
   const parts = [`voters ${voters.join(', ')}`];
   if (outgoing.length > 0) parts.push(`outgoing ${outgoing.join(', ')}`);
@@ -65,7 +65,7 @@ function membersOf(configuration: Configuration): string {
   return parts.join('; ');
 }
 
-function damaged({ path }: HeldSnapshot): Said {
+function damageWarning({ path }: SnapshotFile): CheckResult {
   return warning(
     `${path}: its content is damaged; the node starts as long as its database is whole or an older snapshot steps in: start it, and ask it for another one (raftmq snapshot)`,
   );

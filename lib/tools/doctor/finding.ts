@@ -2,7 +2,7 @@ import { storageError } from '../../storage/fs/node-disk.ts';
 import { type StorageCode, StorageError } from '../../util/errors.ts';
 
 export type Finding = {
-  readonly level: Level;
+  readonly level: FindingLevel;
   /** What was looked at, such as `log`. */
   readonly part: string;
   /** A sentence: what, where, and what to do if anything is to be done. */
@@ -14,42 +14,42 @@ export type Finding = {
  * `ok`: as it should be. `note`: worth knowing, and a start takes care of it. `warning`: the node starts,
  * but somebody should see to it. `refuses`: the node does not start.
  */
-export type Level = 'ok' | 'note' | 'warning' | 'refuses';
+export type FindingLevel = 'ok' | 'note' | 'warning' | 'refuses';
 
-export type Said = Omit<Finding, 'part'>;
+export type CheckResult = Omit<Finding, 'part'>;
 
-const saying =
-  (level: Level) =>
-  (says: string): Said => ({ level, says, code: null });
+const withLevel =
+  (level: FindingLevel) =>
+  (says: string): CheckResult => ({ level, says, code: null });
 
-export const ok = saying('ok');
-export const note = saying('note');
-export const warning = saying('warning');
+export const ok = withLevel('ok');
+export const note = withLevel('note');
+export const warning = withLevel('warning');
 
-export function refusal({ code, message }: StorageError): Said {
+export function fatal({ code, message }: StorageError): CheckResult {
   return { level: 'refuses', says: message, code };
 }
 
 /** Carries out the check of a part. What the operating system or the store ends it with is a refusal. */
-export async function* check<T>(
+export async function* runCheck<T>(
   part: string,
-  saying: Generator<Said, T> | AsyncGenerator<Said, T>,
+  results: Generator<CheckResult, T> | AsyncGenerator<CheckResult, T>,
 ): AsyncGenerator<Finding, T | null> {
   try {
     for (;;) {
-      const next = await saying.next();
+      const next = await results.next();
       if (next.done) return next.value;
       yield { part, ...next.value };
     }
-  } catch (reason) {
-    if (reason instanceof StorageError) yield { part, ...refusal(reason) };
-    else if (isFromSystem(reason)) {
-      yield { part, ...refusal(storageError('look at', reason.path ?? '', reason)) };
-    } else throw reason;
+  } catch (error) {
+    if (error instanceof StorageError) yield { part, ...fatal(error) };
+    else if (isSystemError(error)) {
+      yield { part, ...fatal(storageError('look at', error.path ?? '', error)) };
+    } else throw error;
     return null;
   }
 }
 
-export function isFromSystem(reason: unknown): reason is NodeJS.ErrnoException {
-  return reason instanceof Error && 'syscall' in reason;
+export function isSystemError(error: unknown): error is NodeJS.ErrnoException {
+  return error instanceof Error && 'syscall' in error;
 }

@@ -17,7 +17,7 @@ import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts'
 import { encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
 import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
 import { openDataDirectory } from '../../../lib/storage/data-dir/data-directory.ts';
-import { foundersOf } from '../../../lib/storage/data-dir/identity.ts';
+import { toInitialMembers } from '../../../lib/storage/data-dir/identity.ts';
 import { Closers } from '../../../lib/util/cleanup-stack.ts';
 import { fingerprint } from '../../support/fingerprint.ts';
 import { generatedEntries } from '../../support/generated-log.ts';
@@ -25,7 +25,7 @@ import { temporaryDirectory } from '../../support/temporary.ts';
 import { type FakeNode, fakeCluster } from '../client/fake-node.ts';
 import { memoryMachine } from '../kv/state-machine-fixture.ts';
 import { hard, write } from '../storage/wal-fixture.ts';
-import { startIn } from '../tools/node-directory.ts';
+import { recoverDirectory } from '../tools/node-directory.ts';
 import { command } from './command.ts';
 import { crampedRaftmq } from './process.ts';
 
@@ -37,7 +37,7 @@ const SNAPSHOT = 60;
 const LAST = 100;
 
 function founders(ids: readonly number[]) {
-  return foundersOf(ids.map(addressOf));
+  return toInitialMembers(ids.map(addressOf));
 }
 
 function addressOf(id: number) {
@@ -62,16 +62,16 @@ async function oldNode(t: ExecutionContext, takes = true): Promise<string> {
   const opened = new Closers();
   const directory = opened.add(await openDataDirectory(root, OLD));
   const owner = { ...OLD, incarnation: directory.incarnation };
-  const { log, machine, snapshots } = await startIn(directory, owner);
+  const { log, stateMachine, snapshots } = await recoverDirectory(directory, owner);
   opened.add(log.store);
-  opened.add(machine);
+  opened.add(stateMachine);
   await log.store.commit([write([], hard(1))]);
   for (let first = 1; first <= LAST; first += 20) {
     const entries = agreed(first, first + 19);
     await log.store.commit([write(entries)]);
-    machine.apply(entries);
+    stateMachine.apply(entries);
     if (takes && first + 19 === SNAPSHOT) {
-      await snapshots.take(() => ({ index: SWITCHED, configuration: CONFIGURATION }));
+      await snapshots.create(() => ({ index: SWITCHED, configuration: CONFIGURATION }));
     }
   }
   await opened.close();
@@ -95,10 +95,10 @@ async function started(data: string, node: number, voters: readonly number[]) {
   const applicant = { cluster: 'new', node, members: founders(voters) };
   const directory = opened.add(await openDataDirectory(root, applicant));
   const owner = { ...applicant, incarnation: directory.incarnation };
-  const { log, machine, snapshot } = await startIn(directory, owner);
+  const { log, stateMachine, snapshot } = await recoverDirectory(directory, owner);
   opened.add(log.store);
-  opened.add(machine);
-  const digest = machine instanceof ReplaceableMachine ? machine.digest() : '';
+  opened.add(stateMachine);
+  const digest = stateMachine instanceof ReplaceableMachine ? stateMachine.digest() : '';
   await opened.close();
   const { configuration, configurationIndex } = snapshot ?? {};
   const { voters: found, version } = configuration ?? {};

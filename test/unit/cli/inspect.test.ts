@@ -5,8 +5,8 @@ import test from 'ava';
 import { runCommand } from '../../../lib/cli/run-command.ts';
 import {
   type BlockKind,
+  encodeBlock,
   MAGIC_BYTES,
-  makeBlock,
   readBlock,
 } from '../../../lib/diagnostics/recorder/segment.ts';
 import { encodeRequest } from '../../../lib/protocol/client/request.ts';
@@ -16,11 +16,11 @@ import { realDisk } from '../../../lib/storage/fs/node-disk.ts';
 import { SECTOR_BYTES } from '../../../lib/storage/wal/segment.ts';
 import { fingerprint } from '../../support/fingerprint.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
-import { longestOf, tapesOf } from '../diagnostics/tape.ts';
-import { FIRST, flipped, THIRD } from '../storage/wal-corruption.ts';
+import { findLongest, recordSeed } from '../diagnostics/tape.ts';
+import { FIRST, flipBit, THIRD } from '../storage/wal-corruption.ts';
 import { entries, hard, openLog, write } from '../storage/wal-fixture.ts';
 import { changeFile, lastBatch, SECOND_BATCH } from '../tools/corruption-cases.ts';
-import { changeLog, leftBy, NODE } from '../tools/node-directory.ts';
+import { changeLog, copyTemplate, NODE } from '../tools/node-directory.ts';
 import { command } from './command.ts';
 
 /** What `doctor` or `log` says of a directory; nothing below it is changed. */
@@ -37,7 +37,7 @@ async function look(
 }
 
 test('doctor: a healthy directory is 0, in a line each finding and a verdict', async (t) => {
-  const root = await leftBy(t, 'closed');
+  const root = await copyTemplate(t, 'closed');
   const { code, lines, stderr } = await look(t, 'doctor', root);
   t.deepEqual([code, stderr, lines[0], lines.at(-1)], [0, '', root, '  healthy']);
   t.true(lines.slice(1, -1).every((line) => /^ {2}ok {7}(\w+) {2,10}\S/.test(line)));
@@ -47,11 +47,11 @@ test('doctor: a healthy directory is 0, in a line each finding and a verdict', a
 });
 
 test('doctor: a directory of several nodes is all of them, and one that is refused makes it 1', async (t) => {
-  const data = dirname(await leftBy(t, 'closed'));
+  const data = dirname(await copyTemplate(t, 'closed'));
   const other = await openDataDirectory(join(data, '2'), { ...NODE, node: 2 });
   await other.close();
   t.is((await look(t, 'doctor', data)).code, 0);
-  changeLog(join(data, '1'), (files) => flipped(files, FIRST, (SECOND_BATCH + 300) * 8));
+  changeLog(join(data, '1'), (files) => flipBit(files, FIRST, (SECOND_BATCH + 300) * 8));
   const { code, stdout } = await look(t, 'doctor', data);
   t.is(code, 1);
   t.regex(stdout, /^ {2}refuses {2}log +\S+000000000001\.wal at offset 1024: no intact batch/m);
@@ -66,7 +66,7 @@ test('doctor: a directory of several nodes is all of them, and one that is refus
 });
 
 test('doctor: a configuration is held against the directory: cluster and node', async (t) => {
-  const root = await leftBy(t, 'closed');
+  const root = await copyTemplate(t, 'closed');
   const config = (cluster: string, ids: readonly number[]): string => {
     const file = join(temporaryDirectory(t), 'config.json');
     const nodes = ids.map((id) => ({
@@ -93,7 +93,7 @@ test('doctor: a configuration is held against the directory: cluster and node', 
 });
 
 test('a node that runs need not be stopped, and that is said', async (t) => {
-  const root = await leftBy(t, 'closed');
+  const root = await copyTemplate(t, 'closed');
   const directory = await openDataDirectory(root, NODE);
   const doctor = await look(t, 'doctor', root);
   const log = await look(t, 'log', root);
@@ -212,7 +212,7 @@ test('log --batches shows what each sync made durable, and what was replaced', a
 });
 
 test('log: a torn end is told and is no fault', async (t) => {
-  const root = await leftBy(t, 'killed');
+  const root = await copyTemplate(t, 'killed');
   changeFile(join(root, 'wal', THIRD), (bytes) => {
     const end = lastBatch(bytes) + 1024;
     bytes.fill(0, end - SECTOR_BYTES, end);
@@ -227,8 +227,8 @@ test('log: a torn end is told and is no fault', async (t) => {
 });
 
 test('log: where it rots or is missing all that comes before is printed, and the place is named', async (t) => {
-  const root = await leftBy(t, 'closed');
-  changeLog(root, (files) => flipped(files, THIRD, (SECOND_BATCH + 900) * 8));
+  const root = await copyTemplate(t, 'closed');
+  changeLog(root, (files) => flipBit(files, THIRD, (SECOND_BATCH + 900) * 8));
   for (const [lines, last] of [
     ['--entries', /^14\/1 .*\n$/m],
     ['--batches', /batch 17 .* entry 14\n$/],
@@ -251,7 +251,7 @@ test('log: where it rots or is missing all that comes before is printed, and the
 });
 
 test('log: without its identity it is shown all the same, one of another node is not', async (t) => {
-  const root = await leftBy(t, 'closed');
+  const root = await copyTemplate(t, 'closed');
   const copy = join(temporaryDirectory(t), 'copy');
   cpSync(join(root, 'wal'), copy, { recursive: true });
   const alone = await look(t, 'log', copy);
@@ -265,7 +265,7 @@ test('log: without its identity it is shown all the same, one of another node is
 });
 
 test('log: of a node that runs it is read up to its moving end', async (t) => {
-  const root = await leftBy(t, 'closed');
+  const root = await copyTemplate(t, 'closed');
   const directory = await openDataDirectory(root, NODE);
   const owner = { ...NODE, incarnation: directory.incarnation };
   const { store } = await openLog(realDisk(directory.walPath), { owner });
@@ -323,12 +323,12 @@ test.serial(
   },
 );
 
-const TAPES = tapesOf(6);
+const TAPES = recordSeed(6);
 
 /** The file of a recording without any node. */
 async function recording(t: ExecutionContext): Promise<string> {
   const file = join(temporaryDirectory(t), '0000000001.flight');
-  writeFileSync(file, longestOf(await TAPES).bytes);
+  writeFileSync(file, findLongest(await TAPES).bytes);
   return file;
 }
 
@@ -375,7 +375,7 @@ test('replay: a turn that comes out otherwise is named, with the version that re
     // the digest is what a block ends with
     const body = Buffer.from(block.body);
     if (blocks.length === 7) body[body.length - 1] = (body.at(-1) ?? 0) ^ 1;
-    blocks.push(makeBlock(block.kind as BlockKind, body));
+    blocks.push(encodeBlock(block.kind as BlockKind, body));
     at = block.end;
   }
   writeFileSync(file, Buffer.concat([bytes.subarray(0, MAGIC_BYTES), ...blocks]));

@@ -3,10 +3,13 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { Summary } from '../../../lib/cli/format/replay-summary.ts';
-import { compareDigest, digestOf } from '../../../lib/diagnostics/recorder/digest.ts';
-import { readSegment, type Segment } from '../../../lib/diagnostics/recorder/read-recording.ts';
+import { compareDigest, computeDigest } from '../../../lib/diagnostics/recorder/digest.ts';
+import {
+  type RecordingSegment,
+  readSegment,
+} from '../../../lib/diagnostics/recorder/read-recording.ts';
 import { replay } from '../../../lib/diagnostics/recorder/replay.ts';
-import { MAGIC_BYTES, packStart, readBlock } from '../../../lib/diagnostics/recorder/segment.ts';
+import { encodeStart, MAGIC_BYTES, readBlock } from '../../../lib/diagnostics/recorder/segment.ts';
 import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import type { Output } from '../../../lib/raft/output.ts';
@@ -15,7 +18,7 @@ import { createNode, step, turn } from '../raft/builders.ts';
 
 /** Recordings that released versions wrote (test/fixtures/README.md). Never regenerate them to make a test pass. */
 
-type Fixture = { readonly bytes: Buffer; readonly segment: Segment };
+type Fixture = { readonly bytes: Buffer; readonly segment: RecordingSegment };
 
 function readFixtures(t: ExecutionContext, format: number): readonly Fixture[] {
   const directory = temporaryDirectory(t);
@@ -40,9 +43,9 @@ test('replay verifies the digest of every turn in the format 7 recordings', (t) 
   let turns = 0;
   for (const { segment } of readFixtures(t, 7)) {
     t.is(segment.format, 7);
-    for (const { isProven, number } of replay([segment])) {
+    for (const { isVerified, number } of replay([segment])) {
       turns += 1;
-      if (!isProven) unverified.push(`${segment.name}: turn ${number}`);
+      if (!isVerified) unverified.push(`${segment.name}: turn ${number}`);
     }
   }
   t.deepEqual(
@@ -86,7 +89,11 @@ test('the start block of a format 7 recording is decoded and encoded with its st
   };
   for (const { bytes, segment } of readFixtures(t, 7)) {
     const stored = readBlock(bytes, MAGIC_BYTES)?.body as Buffer;
-    t.deepEqual(fieldsOf(packStart(segment.start, segment.image)), fieldsOf(stored), segment.name);
+    t.deepEqual(
+      fieldsOf(encodeStart(segment.start, segment.image)),
+      fieldsOf(stored),
+      segment.name,
+    );
   }
 });
 
@@ -126,7 +133,7 @@ for (const [what, recorded, replayed] of [
   ],
 ] satisfies [string, Partial<Output>, Partial<Output>][]) {
   test(`a turn matches its digest after rewording ${what}, unless something else differs`, (t) => {
-    const digest = digestOf(withTexts(recorded));
+    const digest = computeDigest(withTexts(recorded));
     t.is(compareDigest(withTexts(replayed), digest), 'match');
     t.is(compareDigest(withTexts({ ...replayed, wakeAt: OUTCOME.wakeAt + 1 }), digest), 'mismatch');
     t.is(compareDigest(OUTCOME, digest), 'mismatch');
@@ -135,9 +142,9 @@ for (const [what, recorded, replayed] of [
 
 test('the comparison is undecided when a turn has three reworded texts', (t) => {
   const recorded = withTexts({ protocolErrors: ['a', 'b', 'c'] });
-  t.is(compareDigest(recorded, digestOf(recorded)), 'match');
+  t.is(compareDigest(recorded, computeDigest(recorded)), 'match');
   t.is(
-    compareDigest(withTexts({ protocolErrors: ['aa', 'bb', 'cc'] }), digestOf(recorded)),
+    compareDigest(withTexts({ protocolErrors: ['aa', 'bb', 'cc'] }), computeDigest(recorded)),
     'unknown',
   );
 });

@@ -1,7 +1,7 @@
 import test from 'ava';
-import { tellWhy } from '../../../lib/diagnostics/explain.ts';
-import { tellInput, tellOutcome, tellState } from '../../../lib/diagnostics/format.ts';
-import { checkStep, factsOf } from '../../../lib/diagnostics/invariants.ts';
+import { explainTurn } from '../../../lib/diagnostics/explain.ts';
+import { formatInput, formatOutput, formatState } from '../../../lib/diagnostics/format.ts';
+import { checkStep, summarizeState } from '../../../lib/diagnostics/invariants.ts';
 import type { Input } from '../../../lib/raft/input.ts';
 import type { Message } from '../../../lib/raft/message.ts';
 import type { Output } from '../../../lib/raft/output.ts';
@@ -61,7 +61,7 @@ const WRONG: readonly [rule: RegExp, input: Input, wrong: (right: Output) => Par
 for (const [rule, input, wrong] of WRONG) {
   test(`a turn is wrong unless ${rule.source}`, (t) => {
     const n1 = new TestNode(1, { log: '1 1' });
-    const before = factsOf(n1.output.state);
+    const before = summarizeState(n1.output.state);
     const outcome = n1.turn(input);
     t.notThrows(() => checkStep(before, outcome));
     const error = t.throws(() => checkStep(before, { ...outcome, ...wrong(outcome) }), {
@@ -120,8 +120,8 @@ const WHY: readonly (readonly [
 for (const [what, one, input, ...rules] of WHY) {
   test(`it is told why: ${what}`, (t) => {
     const n1 = typeof one === 'function' ? one() : new TestNode(1, one);
-    const before = factsOf(n1.output.state);
-    const told = tellWhy(before, { now: n1.now, inputs: [input] }, n1.turn(input));
+    const before = summarizeState(n1.output.state);
+    const told = explainTurn(before, { now: n1.now, inputs: [input] }, n1.turn(input));
     t.is(told.length, rules.length, told.join('\n'));
     for (const [i, rule] of rules.entries()) t.true(told[i]?.includes(rule), told[i]);
   });
@@ -130,9 +130,9 @@ for (const [what, one, input, ...rules] of WHY) {
 test('why an office changes hands: a deadline, votes, and the silence of a quorum', (t) => {
   const n1 = new TestNode(1);
   const why = (act: () => Output): string => {
-    const before = factsOf(n1.output.state);
+    const before = summarizeState(n1.output.state);
     const outcome = act();
-    return tellWhy(before, { now: n1.now, inputs: [] }, outcome).join('\n');
+    return explainTurn(before, { now: n1.now, inputs: [] }, outcome).join('\n');
   };
   t.regex(
     why(() => n1.timeout()),
@@ -150,13 +150,13 @@ test('why an office changes hands: a deadline, votes, and the silence of a quoru
 
 test('states, inputs and decisions are told in words, entries as runs of a term', (t) => {
   const n1 = stableLeader({ log: '1 1 1' });
-  t.regex(tellState(n1.output.state), /^n1 leader term=2 .* log=1\.\.3\/1 4\/2 commit=4 /);
-  t.is(tellInput(proposed([5, 6])), 'Proposed tokens=5,6');
-  const told = tellOutcome(n1.propose(5, 6));
+  t.regex(formatState(n1.output.state), /^n1 leader term=2 .* log=1\.\.3\/1 4\/2 commit=4 /);
+  t.is(formatInput(proposed([5, 6])), 'Proposed tokens=5,6');
+  const told = formatOutput(n1.propose(5, 6));
   t.regex(
     told.join('\n'),
     /^write entries=5\.\.6\/2 .*\nfree .* to=n2 AppendEntries .*\n.*\naccepted tokens=5,6 /,
   );
   n1.transferTo(2);
-  t.regex(tellState(n1.output.state), / transfer=n2 /);
+  t.regex(formatState(n1.output.state), / transfer=n2 /);
 });

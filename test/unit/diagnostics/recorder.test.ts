@@ -1,8 +1,11 @@
 import test from 'ava';
-import { readSegment, type Segment } from '../../../lib/diagnostics/recorder/read-recording.ts';
+import {
+  type RecordingSegment,
+  readSegment,
+} from '../../../lib/diagnostics/recorder/read-recording.ts';
 import { FlightRecorder } from '../../../lib/diagnostics/recorder/recorder.ts';
 import { replay } from '../../../lib/diagnostics/recorder/replay.ts';
-import { Ring } from '../../../lib/diagnostics/recorder/ring.ts';
+import { SegmentRing } from '../../../lib/diagnostics/recorder/ring.ts';
 import { segmentName } from '../../../lib/diagnostics/recorder/segment.ts';
 import { restoreState } from '../../../lib/raft/state/init.ts';
 import { step } from '../../../lib/raft/step.ts';
@@ -10,10 +13,10 @@ import { MemoryDisk, type MemoryDiskOptions } from '../../../lib/sim/env/disk-me
 import type { DiskFile } from '../../../lib/storage/fs/disk.ts';
 import { type LogFields, type Logger, SILENT } from '../../../lib/util/logger.ts';
 import { manualClock } from '../../support/manual-clock.ts';
-import { longestOf, tapesOf } from './tape.ts';
+import { findLongest, recordSeed } from './tape.ts';
 
 const RING_BYTES = 8 << 10;
-const { image, turns } = longestOf(await tapesOf(2)).segment;
+const { image, turns } = findLongest(await recordSeed(2)).segment;
 
 /** A recorder on a disk in memory, and a server that takes the turns of a long life. */
 async function setUp(
@@ -26,7 +29,7 @@ async function setUp(
   const warn = (event: string, fields: LogFields = {}) => warned.push({ event, fields });
   const logger: Logger = { ...SILENT, warn };
   const owner = { cluster: 'test', node: image.id, incarnation: 1 };
-  const ring = await Ring.open(disk, ringBytes);
+  const ring = await SegmentRing.open(disk, ringBytes);
   const recorder = new FlightRecorder(ring, { owner, version: '0', clock, logger });
   const state = restoreState(image);
   let next = 0;
@@ -52,7 +55,7 @@ async function filesOf(disk: MemoryDisk): Promise<Map<string, Buffer>> {
   return files;
 }
 
-async function segmentsOf(disk: MemoryDisk): Promise<Segment[]> {
+async function segmentsOf(disk: MemoryDisk): Promise<RecordingSegment[]> {
   const files = [...(await filesOf(disk))].filter(([, bytes]) => bytes.length > 0);
   return files.map(([name, bytes]) => readSegment(bytes, name));
 }
@@ -101,7 +104,7 @@ test('a turn that ends the node is in the recording', async (t) => {
   const [segment] = await segmentsOf(disk);
   t.deepEqual(segment?.turns.at(-1), { turn: { now: 7, inputs: [] }, digest: null });
   t.deepEqual(
-    [...replay([segment as Segment])].map(({ isProven }) => isProven),
+    [...replay([segment as RecordingSegment])].map(({ isVerified }) => isVerified),
     [true, true, true, false],
   );
 });
@@ -143,10 +146,10 @@ test('turns are left out, counted and told while the next file is not there', as
   const segments = await segmentsOf(disk);
   const [before, after] = segments;
   if (!before || !after) return t.fail('there are two segments');
-  const { lost, turnsBefore } = after.start;
-  t.is(before.turns.length + lost, 1000);
+  const { skippedTurns, turnsBefore } = after.start;
+  t.is(before.turns.length + skippedTurns, 1000);
   t.is(turnsBefore, 1000);
-  t.deepEqual(warned, [{ event: 'record.gap', fields: { turns: lost } }]);
+  t.deepEqual(warned, [{ event: 'record.gap', fields: { turns: skippedTurns } }]);
   t.true(after.turns.length > 0);
   t.is([...replay(segments)].length, segments.flatMap(({ turns }) => turns).length);
 });

@@ -4,17 +4,17 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
-import { tellOutcome, tellState } from '../../../lib/diagnostics/format.ts';
-import { itemsOfTurn, STATE, takeTurn } from '../../../lib/diagnostics/recorder/codecs.ts';
-import { digestOf } from '../../../lib/diagnostics/recorder/digest.ts';
+import { formatOutput, formatState } from '../../../lib/diagnostics/format.ts';
+import { decodeTurn, encodeTurn, STATE } from '../../../lib/diagnostics/recorder/codecs.ts';
+import { computeDigest } from '../../../lib/diagnostics/recorder/digest.ts';
 import {
-  RecordingFault,
+  RecordingError,
+  type RecordingSegment,
   readRecording,
   readSegment,
-  type Segment,
 } from '../../../lib/diagnostics/recorder/read-recording.ts';
 import { replay } from '../../../lib/diagnostics/recorder/replay.ts';
-import { FORMAT, makeBlock } from '../../../lib/diagnostics/recorder/segment.ts';
+import { encodeBlock, FORMAT } from '../../../lib/diagnostics/recorder/segment.ts';
 import { decodeFields, encodeFields, FieldReader } from '../../../lib/protocol/codec.ts';
 import { unpack } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
@@ -31,14 +31,14 @@ import { temporaryDirectory } from '../../support/temporary.ts';
 import { createNode, step, turn } from '../raft/builders.ts';
 import { createMember } from '../raft/membership-fixture.ts';
 import { receivedWithConfigurationIndex, snapshotReceived } from '../raft/snapshot-fixture.ts';
-import { longestOf, SMALL, type Tape, tapesOf } from './tape.ts';
+import { findLongest, type MemoryRecording, recordSeed, SMALL } from './tape.ts';
 
 const SEED = 6;
-const TAPES = await tapesOf(SEED);
+const TAPES = await recordSeed(SEED);
 /** One life of a server, to cut, alter and spoil. */
-const LIFE = longestOf(TAPES.filter(receivesMessages), 200);
+const LIFE = findLongest(TAPES.filter(receivesMessages), 200);
 
-function receivesMessages({ segment }: Tape): boolean {
+function receivesMessages({ segment }: MemoryRecording): boolean {
   return segment.turns.some(({ turn }) => turn.inputs.some(({ kind }) => kind === 'Received'));
 }
 
@@ -64,17 +64,17 @@ test('a state and a turn that were on disk give the same outcome and the same ne
     const state = restoreState(
       decodeFields(STATE, new FieldReader(before.value as unknown[], FORMAT)),
     );
-    const again = takeTurn(fromDisk(itemsOfTurn(taken)), FORMAT);
+    const again = decodeTurn(fromDisk(encodeTurn(taken)), FORMAT);
     const replayed = step(state, again);
     written.set(id, packState(outcome.state));
     turns += 1;
     roles.add(outcome.status.role);
     const isSame =
-      digestOf(replayed) === digestOf(outcome) &&
+      computeDigest(replayed) === computeDigest(outcome) &&
       replayed.wakeAt === outcome.wakeAt &&
-      tellOutcome(replayed).join() === tellOutcome(outcome).join() &&
+      formatOutput(replayed).join() === formatOutput(outcome).join() &&
       packState(state).equals(written.get(id) as Buffer);
-    if (!isSame) t.fail(`${tellState(outcome.state)} is not ${tellState(state)}`);
+    if (!isSame) t.fail(`${formatState(outcome.state)} is not ${formatState(state)}`);
   };
   const { violation } = await play(SEED, SMALL, [{ began, turn }]);
   t.is(violation, null);
@@ -86,9 +86,9 @@ test('a state and a turn that were on disk give the same outcome and the same ne
 test('every life of every server of a cluster in trouble replays to its end', (t) => {
   for (const { segment } of TAPES) {
     let last = 0;
-    for (const { number, isProven } of replay([segment])) {
+    for (const { number, isVerified } of replay([segment])) {
       last = number;
-      if (!isProven) t.fail(`turn ${number} is not proven`);
+      if (!isVerified) t.fail(`turn ${number} is not proven`);
     }
     t.is(last, segment.turns.length);
   }
@@ -108,7 +108,7 @@ test('a turn that was altered is named, whichever part of it was', (t) => {
   ];
   for (const one of instead) {
     const forged = { ...segment, turns: turns.with(at, one) };
-    const error = t.throws(() => [...replay([forged])], { instanceOf: RecordingFault });
+    const error = t.throws(() => [...replay([forged])], { instanceOf: RecordingError });
     t.regex(error.message, new RegExp(`^tape: turn ${at + 1} differs from what was recorded`));
   }
 });
@@ -118,7 +118,7 @@ test('a turn that ends the node is the last one, and replays to the same end', (
   const bad = { kind: 'Unheard' } as unknown as Input;
   const turns = [{ turn: { now: 0, inputs: [bad] }, digest: null }];
   const [moment] = [...replay([{ ...segment, turns }])];
-  t.false(moment?.isProven);
+  t.false(moment?.isVerified);
   t.true(moment && 'thrown' in moment.result && moment.result.thrown instanceof InvariantViolation);
 });
 
@@ -127,7 +127,7 @@ test('a next segment that begins with another state is named', (t) => {
   const start = { ...segment.start, turnsBefore: segment.turns.length };
   const { image } = segment;
   const next = { ...segment, name: 'next', start, image: { ...image, random: image.random + 1 } };
-  const error = t.throws(() => [...replay([segment, next])], { instanceOf: RecordingFault });
+  const error = t.throws(() => [...replay([segment, next])], { instanceOf: RecordingError });
   t.regex(error.message, /^next: turn \d+ differs .* the state after it is n\d+ /);
 });
 
@@ -154,7 +154,7 @@ test('a bit that flips ends the recording before its block, or makes it unreadab
       t.true(read.turns.length < segment.turns.length);
       t.is([...replay([read])].length, read.turns.length);
     } catch (reason) {
-      if (!(reason instanceof RecordingFault)) return t.fail(`byte ${at}: ${reason}`);
+      if (!(reason instanceof RecordingError)) return t.fail(`byte ${at}: ${reason}`);
     }
   }
 });
@@ -176,13 +176,13 @@ test('garbage with sound checksums is refused, or replayed, but never an acciden
     for (let n = 1 + chance(3); n > 0; n -= 1) body[chance(body.length)] = chance(256);
     const forged =
       run % 2 === 0
-        ? Buffer.concat([head, makeBlock('S', body), rest])
-        : Buffer.concat([head, makeBlock('S', start), makeBlock('T', body)]);
+        ? Buffer.concat([head, encodeBlock('S', body), rest])
+        : Buffer.concat([head, encodeBlock('S', start), encodeBlock('T', body)]);
     try {
       for (const moment of replay([readSegment(forged, 'forged')])) t.truthy(moment.number);
     } catch (reason) {
       refused += 1;
-      if (!(reason instanceof RecordingFault))
+      if (!(reason instanceof RecordingError))
         return t.fail(`run ${run}: ${(reason as Error).stack}`);
     }
   }
@@ -213,7 +213,7 @@ for (const [what, received] of [
       { kind: 'SnapshotCreated', snapshot },
       { kind: 'Received', from: 1, message },
     ];
-    const turned = takeTurn(fromDisk(itemsOfTurn({ now: 5, inputs })), FORMAT);
+    const turned = decodeTurn(fromDisk(encodeTurn({ now: 5, inputs })), FORMAT);
     t.deepEqual(turned, { now: 5, inputs: [...inputs] });
   });
 }
@@ -230,7 +230,7 @@ test('a recording keeps what a member tells of its program', (t) => {
     now: 1,
     inputs: [{ kind: 'ReconfigureRequested', requestId: 7, changes }],
   } as const;
-  t.deepEqual(takeTurn(fromDisk(itemsOfTurn(turn)), FORMAT), turn);
+  t.deepEqual(decodeTurn(fromDisk(encodeTurn(turn)), FORMAT), turn);
 });
 
 test('a recording keeps what is switched on, from which entry on', (t) => {
@@ -247,7 +247,7 @@ test('a recording keeps what is switched on, from which entry on', (t) => {
 });
 
 /** The last file of a recording that was made long ago. */
-function olderSegment(t: ExecutionContext, name: string): Segment | undefined {
+function olderSegment(t: ExecutionContext, name: string): RecordingSegment | undefined {
   const file = `test/fixtures/${name}`;
   if (name.endsWith('.flight.gz')) return readSegment(gunzipSync(readFileSync(file)), name);
   const directory = temporaryDirectory(t);
@@ -266,11 +266,11 @@ for (const [name, format, committed] of [
     t.deepEqual([segment.format, segment.isOlder, segment.end.kind], [format, true, 'closed']);
     let [turns, commit] = [0, 0];
     const roles = new Set<string>();
-    for (const { isProven, result, state } of replay([segment])) {
+    for (const { isVerified, result, state } of replay([segment])) {
       turns += 1;
       commit = state.commit;
       roles.add(state.role.name);
-      t.false(isProven);
+      t.false(isVerified);
       t.true('outcome' in result);
     }
     t.is(turns, segment.turns.length);

@@ -1,7 +1,14 @@
-import { itemsOfTurn } from '../../../lib/diagnostics/recorder/codecs.ts';
-import { digestOf } from '../../../lib/diagnostics/recorder/digest.ts';
-import { readSegment, type Segment } from '../../../lib/diagnostics/recorder/read-recording.ts';
-import { magic, makeBlock, packStart } from '../../../lib/diagnostics/recorder/segment.ts';
+import { encodeTurn } from '../../../lib/diagnostics/recorder/codecs.ts';
+import { computeDigest } from '../../../lib/diagnostics/recorder/digest.ts';
+import {
+  type RecordingSegment,
+  readSegment,
+} from '../../../lib/diagnostics/recorder/read-recording.ts';
+import {
+  encodeBlock,
+  encodeMagic,
+  encodeStart,
+} from '../../../lib/diagnostics/recorder/segment.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import type { Turn } from '../../../lib/raft/input.ts';
 import type { Output } from '../../../lib/raft/output.ts';
@@ -13,19 +20,19 @@ import { play } from '../../../lib/sim/run-seed.ts';
 export const SMALL = { size: 3, troubleMs: 600, connections: 1 };
 
 /** A recording of one life of a server, made in memory: one segment, a block a turn. */
-export class Tape {
+export class MemoryRecording {
   readonly #blocks: Buffer[];
 
   constructor(state: RaftState) {
     const owner = { cluster: 'tape', node: state.id, incarnation: 1 };
-    const times = { began: 0, wall: 0, now: 0, turnsBefore: 0, lost: 0 };
+    const times = { startedAt: 0, wall: 0, now: 0, turnsBefore: 0, skippedTurns: 0 };
     const start = { ...owner, version: '0', ...times };
-    this.#blocks = [magic(), makeBlock('S', packStart(start, state))];
+    this.#blocks = [encodeMagic(), encodeBlock('S', encodeStart(start, state))];
   }
 
   add(turn: Turn, outcome: Output): void {
     this.#blocks.push(
-      makeBlock('T', Buffer.concat([pack(itemsOfTurn(turn)), pack(digestOf(outcome))])),
+      encodeBlock('T', Buffer.concat([pack(encodeTurn(turn)), pack(computeDigest(outcome))])),
     );
   }
 
@@ -33,33 +40,36 @@ export class Tape {
     return Buffer.concat(this.#blocks);
   }
 
-  get segment(): Segment {
+  get segment(): RecordingSegment {
     return readSegment(this.bytes, 'tape');
   }
 }
 
 /** Recordings of all lives of all servers of a small cluster in trouble. */
-export async function tapesOf(seed: number): Promise<readonly Tape[]> {
-  const tapes: Tape[] = [];
-  const running = new Map<NodeId, Tape>();
+export async function recordSeed(seed: number): Promise<readonly MemoryRecording[]> {
+  const recordings: MemoryRecording[] = [];
+  const running = new Map<NodeId, MemoryRecording>();
   await play(seed, SMALL, [
     {
       began: (_, id, state) => {
-        const tape = new Tape(state);
-        tapes.push(tape);
-        running.set(id, tape);
+        const recording = new MemoryRecording(state);
+        recordings.push(recording);
+        running.set(id, recording);
       },
       turn: (_, id, turn, outcome) => running.get(id)?.add(turn, outcome),
     },
   ]);
-  return tapes;
+  return recordings;
 }
 
 /** The longest of these lives that has no more than so many turns. */
-export function longestOf(tapes: readonly Tape[], turnsMax = Number.POSITIVE_INFINITY): Tape {
-  const lengthOf = ({ segment }: Tape): number => segment.turns.length;
-  const [longest] = tapes
-    .filter((tape) => lengthOf(tape) <= turnsMax)
+export function findLongest(
+  recordings: readonly MemoryRecording[],
+  turnsMax = Number.POSITIVE_INFINITY,
+): MemoryRecording {
+  const lengthOf = ({ segment }: MemoryRecording): number => segment.turns.length;
+  const [longest] = recordings
+    .filter((recording) => lengthOf(recording) <= turnsMax)
     .sort((a, b) => lengthOf(b) - lengthOf(a));
   if (!longest) throw new Error('no life is that short');
   return longest;

@@ -7,7 +7,7 @@ import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
 import { encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
-import { eachApplied, type StateMachine } from '../../../lib/storage/state-machine.ts';
+import { expandApplied, type StateMachine } from '../../../lib/storage/state-machine.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import {
   entriesAfter,
@@ -39,7 +39,7 @@ const RESULTS = [false, false, true, true];
 
 /** Applies entries in one batch and returns the results of their comparisons. */
 function compare(machine: StateMachine, entries: readonly Entry[]): readonly unknown[] {
-  return eachApplied(machine.apply(entries))
+  return expandApplied(machine.apply(entries))
     .map(({ reply }) => received(reply))
     .flatMap((reply) => reply['swapped'] ?? reply['succeeded'] ?? []);
 }

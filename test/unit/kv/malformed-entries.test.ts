@@ -2,7 +2,7 @@ import test from 'ava';
 import { FastPathBatch, splitRequests } from '../../../lib/protocol/client/fast-batch.ts';
 import { encodeRequest } from '../../../lib/protocol/client/request.ts';
 import { makeEntries } from '../../../lib/raft/log/entry.ts';
-import { eachApplied } from '../../../lib/storage/state-machine.ts';
+import { expandApplied } from '../../../lib/storage/state-machine.ts';
 import { nested } from '../../verification/fuzz/targets/network/generate-request.ts';
 import {
   apply,
@@ -74,7 +74,7 @@ test('a truncated put in the log is rejected, whether or not another entry follo
   for (let length = 0; length < whole.length; length += 1) {
     const cut = { payload: whole.subarray(0, length) };
     const entries = makeEntries(1, 1, 'command', [cut, { payload: whole }, cut]);
-    const replies = eachApplied(memoryMachine().apply(entries)).map(({ reply }) => reply);
+    const replies = expandApplied(memoryMachine().apply(entries)).map(({ reply }) => reply);
     t.like(replies, [{ code: 'BAD_REQUEST' }, { rev: 1 }, { code: 'BAD_REQUEST' }]);
   }
 });

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { KeyOrder } from '../../../lib/kv/engine/sorted-index.ts';
-import { chance } from '../storage/wal-fixture.ts';
+import { seededRandom } from '../storage/wal-fixture.ts';
 
 const COUNT = 6000;
 
@@ -19,7 +19,7 @@ for (const [kind, keyOf] of Object.entries(KINDS)) {
   for (const isShuffled of [false, true]) {
     const comes = isShuffled ? 'in any order' : 'one after the other';
     test(`rows are in the order of their keys: keys ${kind}, which come ${comes}`, (t) => {
-      const random = chance(7);
+      const random = seededRandom(7);
       const places = Array.from({ length: COUNT }, (_, i) => ({
         i,
         at: isShuffled ? random() : i,

@@ -13,7 +13,11 @@ import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
 import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
 import { encodeClock } from '../../../lib/raft/log-clock.ts';
 import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
-import { type Change, eachApplied, type StateMachine } from '../../../lib/storage/state-machine.ts';
+import {
+  type Change,
+  expandApplied,
+  type StateMachine,
+} from '../../../lib/storage/state-machine.ts';
 
 export const LIMITS: MachineLimits = {
   valueBytes: 1 << 20,
@@ -45,7 +49,7 @@ export function entriesAfter(applied: number, asked: readonly Asked[]): readonly
 /** Applies `asked` in one batch. */
 export function apply(machine: StateMachine, ...asked: readonly Asked[]): readonly unknown[] {
   const applied = machine.apply(entriesAfter(machine.applied, asked));
-  return eachApplied(applied).map(({ reply }) => received(reply));
+  return expandApplied(applied).map(({ reply }) => received(reply));
 }
 
 /** Opens a session as the entry after those that were applied. @returns its number. */

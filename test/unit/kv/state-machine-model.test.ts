@@ -13,7 +13,7 @@ import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
 import { DatabaseModel } from '../../../lib/sim/history/database-model.ts';
 import type { Ask } from '../../../lib/sim/history/operation.ts';
 import { Chance } from '../../../lib/sim/prng.ts';
-import { type Applied, eachApplied } from '../../../lib/storage/state-machine.ts';
+import { type Applied, expandApplied } from '../../../lib/storage/state-machine.ts';
 import { generatedEntries } from '../../support/generated-log.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import {
@@ -178,7 +178,7 @@ test('no bytes in the log make applying fail, and two nodes make the same of the
         ...junk.map((payload, i) => makeEntry(good.length + 1 + i, 1, 'command', payload)),
       ];
       same(
-        eachApplied(one.apply(entries)).map(shown),
+        expandApplied(one.apply(entries)).map(shown),
         entries.flatMap((entry) => two.apply([entry])).map(shown),
       );
       same(one.digest(), two.digest());
@@ -189,7 +189,7 @@ test('no bytes in the log make applying fail, and two nodes make the same of the
 });
 
 function replies(machine: KeyValueMachine, asked: readonly Asked[]): string[] {
-  return eachApplied(machine.apply(entriesAfter(machine.applied, asked))).map(shown);
+  return expandApplied(machine.apply(entriesAfter(machine.applied, asked))).map(shown);
 }
 
 function shown({ index, reply, changes }: Applied): string {
@@ -243,7 +243,7 @@ for (const [side, make] of [
       0,
       raws.map(([name, bytes]) => put(name, new Raw(bytes))),
     );
-    const applied = eachApplied(machine.apply(entries));
+    const applied = expandApplied(machine.apply(entries));
     const cas = entriesAfter(
       machine.applied,
       raws.map(([name]) => ({ op: 'cas', key: name, expect: { absent: true }, value: 0 })),

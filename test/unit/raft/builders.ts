@@ -1,4 +1,4 @@
-import { checkStep, factsOf } from '../../../lib/diagnostics/invariants.ts';
+import { checkStep, summarizeState } from '../../../lib/diagnostics/invariants.ts';
 import type { Input, Turn } from '../../../lib/raft/input.ts';
 import { isUrgent } from '../../../lib/raft/input-priority.ts';
 import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
@@ -129,7 +129,7 @@ export function createNode(id: NodeId, recovered: Recovered = {}): RaftState {
  * may wait for another decides nothing.
  */
 export function step(state: RaftState, turn: Turn): Output {
-  const before = factsOf(state);
+  const before = summarizeState(state);
   const { status } = state;
   const mayWait =
     turn.now < nextDeadline(state) && !turn.inputs.some((item) => isUrgent(state, item));

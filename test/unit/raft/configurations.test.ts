@@ -1,6 +1,6 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { tellConfiguration } from '../../../lib/diagnostics/format.ts';
+import { formatConfiguration } from '../../../lib/diagnostics/format.ts';
 import {
   applyChanges,
   leaveJoint,
@@ -89,7 +89,7 @@ const NOW: Configuration = {
   learners: [4, 5],
   promoting: [5],
 };
-const SAME = tellConfiguration(NOW);
+const SAME = formatConfiguration(NOW);
 
 const promote = (id: NodeId): MembershipChange => ({ kind: 'promote', id });
 const demote = (id: NodeId): MembershipChange => ({ kind: 'demote', id });
@@ -99,7 +99,7 @@ const update = (member: Member): MembershipChange => ({ kind: 'update', member }
 /** What comes of a change: the configuration in words, or why there is none. */
 function resultOf(now: Configuration, changes: readonly MembershipChange[]): string {
   const next = applyChanges(now, changes);
-  return 'reason' in next ? next.reason : tellConfiguration(next);
+  return 'reason' in next ? next.reason : formatConfiguration(next);
 }
 
 const moved = { ...createMember(1), peer: 'tcp://elsewhere:1' };
@@ -148,7 +148,7 @@ test('addresses are changed without a vote of anybody new; two members may chang
   const [one, two] = [createMember(1), createMember(2)];
   const next = applyChanges(NOW, [update({ ...two, id: 1 }), update({ ...one, id: 2 })]);
   if ('reason' in next) return t.fail(next.detail);
-  t.is(tellConfiguration(next), SAME);
+  t.is(formatConfiguration(next), SAME);
   t.deepEqual([next.members[0]?.peer, next.members[1]?.peer], [two.peer, one.peer]);
 });
 
@@ -165,7 +165,7 @@ test('who leaves is known by address until the joint configuration is left', (t)
   if ('reason' in joint) return t.fail(joint.detail);
   t.is(joint.members.length, 5);
   const after = leaveJoint(joint);
-  t.is(tellConfiguration(after), 'n1+n4,n5^,n2');
+  t.is(formatConfiguration(after), 'n1+n4,n5^,n2');
   t.deepEqual(
     after.members.map(({ id }) => id),
     [1, 2, 4, 5],

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { tellConfiguration } from '../../../lib/diagnostics/format.ts';
+import { formatConfiguration } from '../../../lib/diagnostics/format.ts';
 import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
 import { CATCH_UP_ROUNDS_MAX } from '../../../lib/raft/membership/catch-up.ts';
 import type { MembershipChange } from '../../../lib/raft/membership/change.ts';
@@ -17,7 +17,7 @@ import { leader, stableLeader, TestNode } from './test-node.ts';
 
 /** The effective configuration: `n1,n2<n1,n2,n3+n4` are voters to come, voters that go, learners. */
 function members(one: TestNode): string {
-  return tellConfiguration(one.status.configuration);
+  return formatConfiguration(one.status.configuration);
 }
 
 /** An operator asks for a change; the entry it makes is stored at once. */
@@ -234,7 +234,7 @@ test('the configurations that the log may fall back to are shown, from where it 
   change(n1, 8, remove(3));
   agree(n1, 2, 3, 2);
   const shown = (): readonly string[] =>
-    n1.status.configurations.map((one) => `${one.index} ${tellConfiguration(one.configuration)}`);
+    n1.status.configurations.map((one) => `${one.index} ${formatConfiguration(one.configuration)}`);
   const later = ['3 n1,n2<n1,n2,n3+n4', '4 n1,n2+n4'];
   t.deepEqual(shown(), ['0 n1,n2,n3', '2 n1,n2,n3+n4', ...later]);
   n1.turn(snapshotCreated('3/1'));

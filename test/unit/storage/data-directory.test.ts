@@ -12,19 +12,19 @@ import { dirname, join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
-import { KeptIdentity, openDataDirectory } from '../../../lib/storage/data-dir/data-directory.ts';
+import { IdentityFile, openDataDirectory } from '../../../lib/storage/data-dir/data-directory.ts';
 import {
-  type Applicant,
-  establishIdentity,
-  foundersOf,
+  type ExpectedIdentity,
+  ensureIdentity,
+  toInitialMembers,
 } from '../../../lib/storage/data-dir/identity.ts';
-import { dataBeside } from '../../../lib/storage/data-dir/misplaced.ts';
+import { findMisplacedData } from '../../../lib/storage/data-dir/misplaced.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
-import { chance, entries, hard, openLog, write } from './wal-fixture.ts';
+import { entries, hard, openLog, seededRandom, write } from './wal-fixture.ts';
 
-const MEMBERS = foundersOf([1, 2, 3].map(at));
-const NODE: Applicant = { cluster: 'test', node: 3, members: MEMBERS };
+const MEMBERS = toInitialMembers([1, 2, 3].map(at));
+const NODE: ExpectedIdentity = { cluster: 'test', node: 3, members: MEMBERS };
 
 function at(id: number) {
   const port = (base: number): string => `tcp://127.0.0.1:${base + id}`;
@@ -122,7 +122,7 @@ test('the members that a directory began with count, whatever the configuration 
   t.deepEqual(first.members, MEMBERS);
   await first.close();
   for (const ids of [[3], [1, 2, 3, 4, 5], [1, 3, 4], []]) {
-    const members = foundersOf(ids.map(at));
+    const members = toInitialMembers(ids.map(at));
     const again = await openDataDirectory(path, { ...NODE, members });
     t.deepEqual(again.members, MEMBERS);
     t.is(again.incarnation, first.incarnation);
@@ -132,13 +132,13 @@ test('the members that a directory began with count, whatever the configuration 
 
 test('a node that is added to a cluster begins without members, and keeps where it listens', async (t) => {
   const path = temporaryDirectory(t);
-  const joins = { peer: 'tcp://a:1', client: 'tcp://a:2', events: 'tcp://a:3' };
-  const first = await openDataDirectory(path, { ...NODE, joins });
+  const joinEndpoints = { peer: 'tcp://a:1', client: 'tcp://a:2', events: 'tcp://a:3' };
+  const first = await openDataDirectory(path, { ...NODE, joinEndpoints });
   t.deepEqual(first.members, []);
-  t.deepEqual(first.listens, joins);
+  t.deepEqual(first.listens, joinEndpoints);
   await first.close();
   const again = await openDataDirectory(path, NODE);
-  t.deepEqual([again.members, again.listens], [[], joins]);
+  t.deepEqual([again.members, again.listens], [[], joinEndpoints]);
   await again.close();
 });
 
@@ -151,8 +151,8 @@ test('a removed node does not start from its directory again, unless it joins an
   t.is(code, 'REMOVED');
   t.regex(message, /was removed from its cluster \(entry 12\): start it with --join/);
 
-  const joins = { peer: 'tcp://a:1', client: 'tcp://a:2', events: 'tcp://a:3' };
-  const back = await openDataDirectory(path, { ...NODE, joins });
+  const joinEndpoints = { peer: 'tcp://a:1', client: 'tcp://a:2', events: 'tcp://a:3' };
+  const back = await openDataDirectory(path, { ...NODE, joinEndpoints });
   t.is(back.incarnation, directory.incarnation);
   t.deepEqual(back.members, MEMBERS);
   await back.close();
@@ -167,7 +167,7 @@ test('an identity of format 1, which names ids only, is read and written anew', 
   const old = { format: 1, cluster: 'test', node: 3, incarnation, voters: [1, 2, 3], hasLog: true };
   writeFileSync(file, JSON.stringify(old));
 
-  const { code, message } = await refused(t, path, { ...NODE, members: foundersOf([at(3)]) });
+  const { code, message } = await refused(t, path, { ...NODE, members: toInitialMembers([at(3)]) });
   t.is(code, 'FOREIGN');
   t.regex(message, /of nodes 1, 2, 3, and the configuration does not say where node 1 is/);
   const read = await openDataDirectory(path, NODE);
@@ -193,8 +193,8 @@ test('no node begins anew where its data lies a level too deep, or inside of ano
 
   const above = temporaryDirectory(t);
   cpSync(path, join(above, 'data', '3'), { recursive: true });
-  t.is(dataBeside(join(above, '3'), NODE), join(above, 'data', '3'));
-  t.is(dataBeside(join(above, '3'), { ...NODE, cluster: 'other' }), null);
+  t.is(findMisplacedData(join(above, '3'), NODE), join(above, 'data', '3'));
+  t.is(findMisplacedData(join(above, '3'), { ...NODE, cluster: 'other' }), null);
 });
 
 test('the path of a file, or one that may not be made, is an error that names it', async (t) => {
@@ -225,7 +225,7 @@ async function failAtEach(
         return failing.isArmed && count >= number ? ('io' as const) : null;
       };
       const failing = { isArmed: false, disk: () => new MemoryDisk({ fault }) };
-      await play(failing, chance(number * 10 + seed));
+      await play(failing, seededRandom(number * 10 + seed));
     }
     if (count < number) return;
   }
@@ -247,17 +247,17 @@ test('D09: a first start that is cut short at any operation can be repeated, and
   await failAtEach(2, async (failing, random) => {
     const [root, wal] = [failing.disk(), failing.disk()];
     failing.isArmed = true;
-    await isDone(establishIdentity(root, wal, NODE, 1));
+    await isDone(ensureIdentity(root, wal, NODE, 1));
     const crash = { kept: random(), torn: 0 };
     const [root2, wal2] = [root.crash(random, crash), wal.crash(random, crash)];
-    const owner = await establishIdentity(root2, wal2, NODE, 2);
+    const owner = await ensureIdentity(root2, wal2, NODE, 2);
     const { store, last } = await openLog(wal2, { owner });
     t.is(last.index, 0);
     await store.commit([write(entries(1, 1, 'a'), hard(1))]);
     await store.close();
     states += 1;
 
-    const gone = establishIdentity(root2.restart(), new MemoryDisk(), NODE, 3);
+    const gone = ensureIdentity(root2.restart(), new MemoryDisk(), NODE, 3);
     await t.throwsAsync(gone, { instanceOf: StorageError, code: 'CORRUPT' });
   });
   t.true(states > 25, `${states}`);
@@ -282,12 +282,12 @@ async function textOf(root: MemoryDisk): Promise<Record<string, unknown>> {
 
 test('O02: a directory has the first format until the cluster switches on more, and then a newer one', async (t) => {
   const [root, wal] = [new MemoryDisk(), new MemoryDisk()];
-  const kept = new KeptIdentity(root, await establishIdentity(root, wal, NODE, 7));
+  const kept = new IdentityFile(root, await ensureIdentity(root, wal, NODE, 7));
   t.like(await textOf(root), { format: 2, version: undefined });
   await kept.change({ version: 2 });
   t.like(await textOf(root), { format: 3, version: 2, node: 3, incarnation: 7 });
-  t.is((await establishIdentity(root, wal, NODE, 8)).version, 2);
-  const refused = establishIdentity(root, wal, OLDER, 8);
+  t.is((await ensureIdentity(root, wal, NODE, 8)).version, 2);
+  const refused = ensureIdentity(root, wal, OLDER, 8);
   const { code, message } = (await t.throwsAsync(refused, {
     instanceOf: StorageError,
   })) as StorageError;
@@ -300,7 +300,7 @@ test('O02: a directory has the first format until the cluster switches on more, 
 
 test('changes that are asked for at once are all made', async (t) => {
   const [root, wal] = [new MemoryDisk(), new MemoryDisk()];
-  const kept = new KeptIdentity(root, await establishIdentity(root, wal, NODE, 7));
+  const kept = new IdentityFile(root, await ensureIdentity(root, wal, NODE, 7));
   await Promise.all([kept.change({ version: 2 }), kept.change({ removed: 9 })]);
   t.like(await textOf(root), { version: 2, removed: 9 });
 });
@@ -309,15 +309,15 @@ test('O02: a crash while a directory is brought to a new format leaves what open
   const outcomes = new Set<string>();
   await failAtEach(4, async (failing, random) => {
     const [root, wal] = [failing.disk(), new MemoryDisk()];
-    const kept = new KeptIdentity(root, await establishIdentity(root, wal, NODE, 7));
+    const kept = new IdentityFile(root, await ensureIdentity(root, wal, NODE, 7));
     failing.isArmed = true;
     const isChanged = await isDone(kept.change({ version: 2 }));
     const crashed = root.crash(random, { kept: random(), torn: 0 });
-    const found = await establishIdentity(crashed, wal, NODE, 8);
+    const found = await ensureIdentity(crashed, wal, NODE, 8);
     t.is(found.incarnation, 7);
     if (isChanged) t.is(found.version, 2);
     // an older program takes it back as long as it does not say more, and refuses it from then on
-    const older = establishIdentity(crashed.restart(), wal, OLDER, 9);
+    const older = ensureIdentity(crashed.restart(), wal, OLDER, 9);
     if (found.version === 1) t.is((await older).incarnation, 7);
     else await t.throwsAsync(older, { instanceOf: StorageError, code: 'TOO_NEW' });
     outcomes.add(`${isChanged} ${found.version}`);

@@ -2,8 +2,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import test from 'ava';
-import { RecordingFault, readSegment } from '../../../lib/diagnostics/recorder/read-recording.ts';
-import { MAGIC_BYTES, makeBlock, readBlock } from '../../../lib/diagnostics/recorder/segment.ts';
+import { RecordingError, readSegment } from '../../../lib/diagnostics/recorder/read-recording.ts';
+import { encodeBlock, MAGIC_BYTES, readBlock } from '../../../lib/diagnostics/recorder/segment.ts';
 import { Blocks, Rows } from '../../../lib/kv/engine/memtable.ts';
 import { u48 } from '../../../lib/kv/engine/u48.ts';
 import { copyFile } from '../../../lib/kv/lmdb/compacting-copy.ts';
@@ -14,22 +14,22 @@ import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import { parseIdentity } from '../../../lib/storage/data-dir/identity.ts';
 import { withFile } from '../../../lib/storage/fs/files.ts';
-import { readLabel } from '../../../lib/storage/snapshot/format.ts';
+import { readMetadata } from '../../../lib/storage/snapshot/format.ts';
 import { encodeBatch } from '../../../lib/storage/wal/batch.ts';
-import { ownerCheck } from '../../../lib/storage/wal/segment.ts';
-import { keptOf, readLog } from '../../../lib/tools/doctor/read-log.ts';
+import { ownerChecksum } from '../../../lib/storage/wal/segment.ts';
+import { countLiveEntries, readLog } from '../../../lib/tools/doctor/read-log.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { createLmdbFile, readJournal } from '../../verification/fuzz/targets/storage/database.ts';
 import { DESCRIPTION, snapshotWith } from '../../verification/fuzz/targets/storage/snapshot.ts';
 import { jsonBytes } from '../../verification/fuzz/targets/storage/support.ts';
 import {
-  changed,
+  editFile,
+  expectRecoveryError,
   FIRST,
-  type Files,
-  forge,
-  refusal,
-  seal,
+  fixBatchChecksum,
+  type LogFiles,
+  setHeaderField,
   threeEntries,
 } from './wal-corruption.ts';
 import { diskWith, hard, OWNER } from './wal-fixture.ts';
@@ -39,17 +39,26 @@ import { diskWith, hard, OWNER } from './wal-fixture.ts';
 const CORRUPT = { instanceOf: StorageError, code: 'CORRUPT' };
 
 /** Returns a log whose first batch has one entry, at `index`, and follows entry 5. */
-async function logStartingWith(index: number): Promise<Files> {
-  return changed(await threeEntries(true), FIRST, (bytes) => {
-    const place = { segment: 1, offset: 512 };
-    const position = { place, sequence: 1, chain: 0, next: 0, before: { index: 5, term: 1 } };
-    const header = { ...position, owner: ownerCheck(OWNER), hard: hard(1), begins: true };
+async function logStartingWith(index: number): Promise<LogFiles> {
+  return editFile(await threeEntries(true), FIRST, (bytes) => {
+    const position = { segment: 1, offset: 512 };
+    const fields = {
+      position,
+      sequence: 1,
+      previousChecksum: 0,
+      nextSegment: 0,
+      previous: { index: 5, term: 1 },
+    };
+    const header = { ...fields, owner: ownerChecksum(OWNER), hard: hard(1), startsLog: true };
     encodeBatch(header, [makeEntry(index, 1, 'noop')], bytes.subarray(512, 1024));
   });
 }
 
 test('log recovery rejects a batch that starts at entry 0', async (t) => {
-  t.regex((await refusal(await logStartingWith(0))).message, /\.wal at offset 512: .* entry 0/);
+  t.regex(
+    (await expectRecoveryError(await logStartingWith(0))).message,
+    /\.wal at offset 512: .* entry 0/,
+  );
 });
 
 test('log recovery rejects a batch header whose fields contradict each other', async (t) => {
@@ -59,11 +68,11 @@ test('log recovery rejects a batch header whose fields contradict each other', a
     { field: 62, value: 1, message: /continues in segment 1/ },
   ];
   for (const { field, value, message } of cases) {
-    const files = changed(await threeEntries(true), FIRST, (bytes) => {
-      forge(bytes, 512, field, value);
-      seal(bytes, 512, 512);
+    const files = editFile(await threeEntries(true), FIRST, (bytes) => {
+      setHeaderField(bytes, 512, field, value);
+      fixBatchChecksum(bytes, 512, 512);
     });
-    t.regex((await refusal(files)).message, message);
+    t.regex((await expectRecoveryError(files)).message, message);
   }
 });
 
@@ -71,13 +80,15 @@ test('keptOf counts no entries of a batch that lies before the start of the log'
   const disk = await diskWith(await logStartingWith(3));
   const log = await readLog(join(temporaryDirectory(t), 'wal'), disk);
   const kept: number[] = [];
-  await log?.batches(async (batch) => log.scan !== null && kept.push(keptOf(batch, log.scan)) > 0);
+  await log?.batches(
+    async (batch) => log.scan !== null && kept.push(countLiveEntries(batch, log.scan)) > 0,
+  );
   t.deepEqual(kept, [0]);
 });
 
 test('readLabel reports a malformed snapshot description', async (t) => {
   const read = (description: Buffer) =>
-    withFile(MemoryDisk.holding([['file', snapshotWith(description)]]), 'file', readLabel);
+    withFile(MemoryDisk.holding([['file', snapshotWith(description)]]), 'file', readMetadata);
   t.like(await read(jsonBytes(DESCRIPTION)), { snapshot: { index: 9, configurationIndex: 3 } });
   const changes = [
     ...[{ cluster: 1 }, { index: null }, { term: -1 }, { rev: '5' }, { bytes: 2 ** 40 }],
@@ -99,7 +110,7 @@ const [LOADED, RECONFIGURED] = [5, 8];
 
 function readTurns(values: readonly unknown[], start = START) {
   const turns = Buffer.concat(values.map((value) => Buffer.from(pack(value))));
-  const blocks = [makeBlock('S', start), makeBlock('T', turns)];
+  const blocks = [encodeBlock('S', start), encodeBlock('T', turns)];
   return readSegment(Buffer.concat([RECORDING.subarray(0, MAGIC_BYTES), ...blocks]), 'file').turns;
 }
 
@@ -113,13 +124,13 @@ test('readSegment rejects malformed turns', (t) => {
     [[[1, [LOADED, 2, 1, Buffer.of(1, 1, 30 * 4 + 2)]]], /configuration entry 1 is truncated/],
   ];
   for (const [values, message] of cases) {
-    t.throws(() => readTurns(values), { instanceOf: RecordingFault, message });
+    t.throws(() => readTurns(values), { instanceOf: RecordingError, message });
   }
 });
 
 test('readSegment rejects a start block whose time is not a number', (t) => {
   const start = pack({ ...(unpackMap(START) as object), wall: 'noon' });
-  t.throws(() => readTurns([], start), { instanceOf: RecordingFault, message: /wall is not/ });
+  t.throws(() => readTurns([], start), { instanceOf: RecordingError, message: /wall is not/ });
 });
 
 test('readSegment does not retain the entries that a short run expands to', (t) => {

@@ -1,46 +1,46 @@
 import type { ReplaceableMachine } from '../../../lib/kv/snapshot-support.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import { MemoryTables, openInMemory } from '../../../lib/sim/env/tables-memory.ts';
-import type { Recovered } from '../../../lib/storage/log-store.ts';
-import { type RecoveredServer, recoverServer } from '../../../lib/storage/recover-node.ts';
-import type { Receiving } from '../../../lib/storage/snapshot/content.ts';
+import type { RecoveredLog } from '../../../lib/storage/log-store.ts';
+import { type RecoveredNode, recoverNode } from '../../../lib/storage/recover-node.ts';
+import type { SnapshotDownload } from '../../../lib/storage/snapshot/content.ts';
 import { createLog } from '../../../lib/storage/wal/segment-writer.ts';
 import { generatedEntries, generatedEntry } from '../../support/generated-log.ts';
 import { LIMITS, memoryMachine } from '../kv/state-machine-fixture.ts';
-import { founding } from './snapshot-fixture.ts';
+import { initialConfiguration } from './snapshot-fixture.ts';
 import { hard, hasLog, ManualTimer, OWNER, readRange, write } from './wal-fixture.ts';
 
 /** What a server keeps while its processes come and go. */
-export type Site = {
+export type NodeDisks = {
   readonly wal: MemoryDisk;
   readonly snapshots: MemoryDisk;
   readonly tables: MemoryTables;
 };
 
-export function newSite(): Site {
+export function createDisks(): NodeDisks {
   return { wal: new MemoryDisk(), snapshots: new MemoryDisk(), tables: new MemoryTables() };
 }
 
 /** The same after the process has ended. */
-export function restarted({ wal, snapshots, tables }: Site): Site {
+export function restarted({ wal, snapshots, tables }: NodeDisks): NodeDisks {
   return { wal: wal.restart(), snapshots: snapshots.restart(), tables };
 }
 
 /** A server that holds the generated log, whose entries have term 1. */
-export class ServerProcess {
-  readonly found: RecoveredServer;
-  readonly machine: ReplaceableMachine;
+export class NodeProcess {
+  readonly recovered: RecoveredNode;
+  readonly stateMachine: ReplaceableMachine;
   #last: number;
 
-  constructor(found: RecoveredServer, machine: ReplaceableMachine) {
-    this.found = found;
-    this.machine = machine;
-    this.#last = found.log.last.index;
+  constructor(recovered: RecoveredNode, stateMachine: ReplaceableMachine) {
+    this.recovered = recovered;
+    this.stateMachine = stateMachine;
+    this.#last = recovered.log.last.index;
   }
 
-  static async start({ wal, snapshots, tables }: Site): Promise<ServerProcess> {
-    const machine = openInMemory(tables, LIMITS);
-    const openMachine = async () => machine;
+  static async start({ wal, snapshots, tables }: NodeDisks): Promise<NodeProcess> {
+    const stateMachine = openInMemory(tables, LIMITS);
+    const openStateMachine = async () => stateMachine;
     const options = {
       owner: OWNER,
       segmentBytes: 4096,
@@ -49,12 +49,12 @@ export class ServerProcess {
       inThreadBytes: 0,
     };
     if (!(await hasLog(wal))) await createLog(wal, OWNER, options.segmentBytes);
-    const found = await recoverServer({ wal, snapshots, openMachine }, options);
-    return new ServerProcess(found, machine);
+    const recovered = await recoverNode({ wal, snapshots, openStateMachine }, options);
+    return new NodeProcess(recovered, stateMachine);
   }
 
-  get log(): Recovered {
-    return this.found.log;
+  get log(): RecoveredLog {
+    return this.recovered.log;
   }
 
   /** Stores the entries up to `index`, each in a batch of its own, and applies them. */
@@ -70,51 +70,51 @@ export class ServerProcess {
 
   /** As the loop does after a start: applies what the log holds. */
   async applyAll(): Promise<void> {
-    const from = this.machine.applied + 1;
+    const from = this.stateMachine.applied + 1;
     if (from > this.#last) return;
-    this.machine.apply(await readRange(this.log.store, from, this.#last));
+    this.stateMachine.apply(await readRange(this.log.store, from, this.#last));
   }
 
   async snapshot(): Promise<void> {
-    await this.found.snapshots.take(founding);
+    await this.recovered.snapshots.create(initialConfiguration);
   }
 
   async compact(index: number): Promise<void> {
     const base = await this.log.store.compact(index);
-    await this.found.snapshots.keepFrom(base.index);
+    await this.recovered.snapshots.setLogBase(base.index);
   }
 
   /** Takes in the newest snapshot of another server, and goes on from there. */
-  async takeOver(from: ServerProcess): Promise<void> {
+  async installFrom(from: NodeProcess): Promise<void> {
     await this.receive(from);
-    await this.beginAnew(from);
+    await this.resetTo(from);
   }
 
-  async receive(from: ServerProcess): Promise<void> {
-    const snapshot = from.found.snapshots.newest;
+  async receive(from: NodeProcess): Promise<void> {
+    const snapshot = from.recovered.snapshots.newest;
     if (snapshot === null) throw new Error('there is no snapshot to send');
-    const receiving: Receiving = await this.found.snapshots.receive(snapshot);
-    while (receiving.offset < snapshot.bytes) {
-      const bytes = await from.found.snapshots.read(snapshot, receiving.offset, 1000);
-      await receiving.write(bytes ?? Buffer.alloc(0));
+    const download: SnapshotDownload = await this.recovered.snapshots.receive(snapshot);
+    while (download.offset < snapshot.bytes) {
+      const bytes = await from.recovered.snapshots.read(snapshot, download.offset, 1000);
+      await download.write(bytes ?? Buffer.alloc(0));
     }
-    const end = await receiving.finish();
+    const end = await download.finish();
     if (end !== 'complete') throw new Error(`received a ${end} snapshot`);
   }
 
-  async beginAnew(from: ServerProcess): Promise<void> {
-    const { newest } = from.found.snapshots;
+  async resetTo(from: NodeProcess): Promise<void> {
+    const { newest } = from.recovered.snapshots;
     if (newest === null) throw new Error('there is no snapshot to go on from');
     const { index, term } = newest;
     await this.log.store.commit([{ ...write([]), base: { index, term } }]);
-    await this.found.snapshots.install(newest);
-    await this.found.snapshots.keepFrom(index);
+    await this.recovered.snapshots.install(newest);
+    await this.recovered.snapshots.setLogBase(index);
     this.#last = index;
   }
 
   /** What is wrong with it, or null: it holds the generated log up to `last`, and all of its effects. */
-  async fault(last: number): Promise<string | null> {
-    const { log, snapshot } = this.found;
+  async findProblem(last: number): Promise<string | null> {
+    const { log, snapshot } = this.recovered;
     if (log.last.index !== last) return `the log ends at ${log.last.index}, not at ${last}`;
     if (log.base.index > (snapshot?.index ?? 0)) {
       return `there is a gap between the snapshot of ${snapshot?.index} and ${log.base.index}`;
@@ -128,6 +128,6 @@ export class ServerProcess {
     await this.applyAll();
     const expected = memoryMachine();
     if (last > 0) expected.apply(generatedEntries(1, last));
-    return this.machine.digest() === expected.digest() ? null : 'the state machine is another';
+    return this.stateMachine.digest() === expected.digest() ? null : 'the state machine is another';
   }
 }

@@ -2,12 +2,12 @@ import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
 import { type Crash, kills, powerCuts } from '../../verification/crash-states/faults.ts';
-import { newSite, restarted, ServerProcess, type Site } from './node-fixture.ts';
+import { createDisks, type NodeDisks, NodeProcess, restarted } from './node-fixture.ts';
 
 /** Snapshots at 20 and 40, entries up to 50; the log begins at or before `base`. */
-async function seasoned(base: number): Promise<Site> {
-  const site = newSite();
-  const server = await ServerProcess.start(site);
+async function seasoned(base: number): Promise<NodeDisks> {
+  const site = createDisks();
+  const server = await NodeProcess.start(site);
   await server.store(20);
   await server.snapshot();
   await server.store(40);
@@ -19,12 +19,12 @@ async function seasoned(base: number): Promise<Site> {
 }
 
 /** The same after a power cut: the database is lost. */
-function withoutDatabase(site: Site): Site {
+function withoutDatabase(site: NodeDisks): NodeDisks {
   return { ...site, tables: new MemoryTables() };
 }
 
 /** Turns over a bit of the content of the newest snapshot. */
-function rotNewest({ snapshots }: Site): void {
+function rotNewest({ snapshots }: NodeDisks): void {
   const [newest] = snapshots.names
     .filter((name) => name.endsWith('.snapshot'))
     .sort()
@@ -35,85 +35,89 @@ function rotNewest({ snapshots }: Site): void {
 test('rule 18: for a damaged snapshot the one before it steps in, if the log goes on from it', async (t) => {
   const site = withoutDatabase(await seasoned(20));
   rotNewest(site);
-  const server = await ServerProcess.start(site);
-  t.is(server.machine.applied, 20);
-  t.is(await server.fault(50), null);
-  t.regex(server.found.notes.join(), /its content is damaged/);
-  t.is(server.found.snapshots.newest?.index, 20);
+  const server = await NodeProcess.start(site);
+  t.is(server.stateMachine.applied, 20);
+  t.is(await server.findProblem(50), null);
+  t.regex(server.recovered.notes.join(), /its content is damaged/);
+  t.is(server.recovered.snapshots.newest?.index, 20);
 });
 
 test('S12: a snapshot that was received is gone on from, wherever the process ended', async (t) => {
-  const leader = await ServerProcess.start(await seasoned(40));
+  const leader = await NodeProcess.start(await seasoned(40));
   for (const stop of ['received', 'begun', 'installed'] as const) {
-    const site = newSite();
-    const server = await ServerProcess.start(site);
+    const site = createDisks();
+    const server = await NodeProcess.start(site);
     await server.store(5);
     await server.receive(leader);
     if (stop !== 'received') {
-      const { newest } = leader.found.snapshots;
+      const { newest } = leader.recovered.snapshots;
       const base = { index: newest?.index ?? 0, term: 1 };
       await server.log.store.commit([{ hard: null, entries: [], onPersisted: RECEIPT, base }]);
     }
-    if (stop === 'installed') await server.beginAnew(leader);
+    if (stop === 'installed') await server.resetTo(leader);
     const next = restarted(site);
-    const again = await ServerProcess.start(next);
-    t.is(await again.fault(40), null, stop);
+    const again = await NodeProcess.start(next);
+    t.is(await again.findProblem(40), null, stop);
     await again.store(45);
-    t.is(await (await ServerProcess.start(restarted(next))).fault(45), null, stop);
+    t.is(await (await NodeProcess.start(restarted(next))).findProblem(45), null, stop);
   }
 });
 
 const RECEIPT = { kind: 'LogPersisted', last: 40, term: 1, epoch: 1 } as const;
 
 test('a snapshot that rotted before the log made way for it never came', async (t) => {
-  const leader = await ServerProcess.start(await seasoned(40));
-  const site = newSite();
-  const server = await ServerProcess.start(site);
+  const leader = await NodeProcess.start(await seasoned(40));
+  const site = createDisks();
+  const server = await NodeProcess.start(site);
   await server.store(5);
   await server.receive(leader);
   rotNewest(site);
-  const again = await ServerProcess.start(restarted(site));
-  t.is(await again.fault(5), null);
-  t.is(again.found.snapshot, null);
-  t.is(again.found.snapshots.newest, null);
+  const again = await NodeProcess.start(restarted(site));
+  t.is(await again.findProblem(5), null);
+  t.is(again.recovered.snapshot, null);
+  t.is(again.recovered.snapshots.newest, null);
   // it can be sent again
-  await again.takeOver(leader);
-  t.is(again.found.snapshots.newest?.index, 40);
-  t.is(again.machine.applied, 40);
+  await again.installFrom(leader);
+  t.is(again.recovered.snapshots.newest?.index, 40);
+  t.is(again.stateMachine.applied, 40);
 });
 
 /** Of each disk so many of the things that a power cut may leave are tried, spread over all of them. */
 const CUTS_MAX = 25;
 
 /** What a next process may find, and where the log then has to end: one of these. */
-type Found = { readonly site: Site; readonly lasts: readonly number[]; readonly told: string };
+type Found = {
+  readonly site: NodeDisks;
+  readonly lasts: readonly number[];
+  readonly describe: string;
+};
 
 /**
  * Does `work` in a process that `site` belongs to, and takes down what a kill or a power cut may
  * leave before every operation of either disk, and at the end.
  */
 async function cutAtEachStep(
-  start: Site,
+  start: NodeDisks,
   lasts: readonly number[],
-  work: (server: ServerProcess) => Promise<void>,
+  work: (server: NodeProcess) => Promise<void>,
 ): Promise<readonly Found[]> {
   const found: Found[] = [];
   let isCut = false;
   const cut = (name: string): null => {
     if (isCut)
       for (const one of crashesOf(site))
-        found.push({ ...one, lasts, told: `${name}, ${one.told}` });
+        found.push({ ...one, lasts, describe: `${name}, ${one.describe}` });
     return null;
   };
   const options = {
     fault: ({ kind, name }: { kind: string; name: string }) => cut(`${kind} ${name}`),
   };
-  const site: Site = {
+  const site: NodeDisks = {
     wal: start.wal.restart(options),
     snapshots: start.snapshots.restart(options),
     tables: start.tables,
   };
-  const server = await ServerProcess.start(site);
+  const server = await NodeProcess.start(site);
   await server.applyAll();
   isCut = true;
   await work(server);
@@ -121,20 +125,24 @@ async function cutAtEachStep(
   return found;
 }
 
-function* crashesOf({ wal, snapshots, tables }: Site): Generator<{ site: Site; told: string }> {
+function* crashesOf({
+  wal,
+  snapshots,
+  tables,
+}: NodeDisks): Generator<{ site: NodeDisks; describe: string }> {
   const copy = new MemoryTables();
   copy.restore(tables.image());
   const [a, b] = [first(kills(wal, null)), first(kills(snapshots, null))];
-  yield { site: { wal: a.start({}), snapshots: b.start({}), tables: copy }, told: 'killed' };
+  yield { site: { wal: a.start({}), snapshots: b.start({}), tables: copy }, describe: 'killed' };
   const [logs, files] = [spread(powerCuts(wal)), spread(powerCuts(snapshots))];
   // either disk in all that may be left of it, with the other one in two ways: as little, as much
   for (const log of logs) for (const file of ends(files)) yield lost(log, file);
   for (const file of files) for (const log of ends(logs)) yield lost(log, file);
 }
 
-function lost(log: Crash, file: Crash): { site: Site; told: string } {
+function lost(log: Crash, file: Crash): { site: NodeDisks; describe: string } {
   const site = { wal: log.start({}), snapshots: file.start({}), tables: new MemoryTables() };
-  return { site, told: `log: ${log.told()}; snapshots: ${file.told()}` };
+  return { site, describe: `log: ${log.describe()}; snapshots: ${file.describe()}` };
 }
 
 function first<T>(all: Iterable<T>): T {
@@ -159,26 +167,26 @@ function ends(crashes: readonly Crash[]): readonly Crash[] {
 
 /** Starts a process on everything that was found, checks it, and sees that it goes on. */
 async function recoverAll(t: ExecutionContext, all: readonly Found[]): Promise<void> {
-  for (const { site, lasts, told } of all) {
+  for (const { site, lasts, describe } of all) {
     try {
-      const server = await ServerProcess.start(site);
+      const server = await NodeProcess.start(site);
       const { last } = server.log;
-      t.true(lasts.includes(last.index), `${told}: the log ends at ${last.index}`);
-      t.is(await server.fault(last.index), null, told);
+      t.true(lasts.includes(last.index), `${describe}: the log ends at ${last.index}`);
+      t.is(await server.findProblem(last.index), null, describe);
       await server.store(last.index + 1);
       await server.snapshot();
       await server.compact(last.index);
-      const again = await ServerProcess.start({ ...restarted(site), tables: new MemoryTables() });
-      t.is(await again.fault(last.index + 1), null, `${told}, and once more`);
+      const again = await NodeProcess.start({ ...restarted(site), tables: new MemoryTables() });
+      t.is(await again.findProblem(last.index + 1), null, `${describe}, and once more`);
     } catch (reason) {
-      return t.fail(`${told}: ${reason}`);
+      return t.fail(`${describe}: ${reason}`);
     }
   }
 }
 
-async function grown(last: number, snapshotAt: readonly number[]): Promise<Site> {
-  const site = newSite();
-  const server = await ServerProcess.start(site);
+async function grown(last: number, snapshotAt: readonly number[]): Promise<NodeDisks> {
+  const site = createDisks();
+  const server = await NodeProcess.start(site);
   for (const index of snapshotAt) {
     await server.store(index);
     await server.snapshot();
@@ -207,11 +215,11 @@ test('S17 D18: entries are stored while the log is compacted, whatever a crash l
 });
 
 test('S22: a snapshot is received and gone on from, whatever a crash leaves of it', async (t) => {
-  const leader = await ServerProcess.start(await grown(40, [40]));
+  const leader = await NodeProcess.start(await grown(40, [40]));
   for (const before of [await grown(6, []), await grown(24, [8, 20])]) {
-    const { last } = (await ServerProcess.start(restarted(before))).log;
+    const { last } = (await NodeProcess.start(restarted(before))).log;
     const found = await cutAtEachStep(before, [last.index, 40, 41], async (server) => {
-      await server.takeOver(leader);
+      await server.installFrom(leader);
       await server.store(41);
     });
     t.true(found.length > 200, `${found.length}`);

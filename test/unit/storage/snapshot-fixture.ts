@@ -10,7 +10,7 @@ import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import { MemoryTables, openInMemory } from '../../../lib/sim/env/tables-memory.ts';
 import type { Disk } from '../../../lib/storage/fs/disk.ts';
 import { realDisk } from '../../../lib/storage/fs/node-disk.ts';
-import type { Receiving } from '../../../lib/storage/snapshot/content.ts';
+import type { SnapshotDownload } from '../../../lib/storage/snapshot/content.ts';
 import { type DiskSnapshots, openSnapshots } from '../../../lib/storage/snapshot/store.ts';
 import { generatedEntries } from '../../support/generated-log.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -21,52 +21,60 @@ import { LIMITS } from '../kv/state-machine-fixture.ts';
 export const CLUSTER = 'test';
 export const MEMBERS = votersOnly([1, 2, 3]);
 /** What a cluster began with, which has switched nothing on. */
-export const founding = (): ConfigurationAt => ({ index: 0, configuration: MEMBERS });
+export const initialConfiguration = (): ConfigurationAt => ({ index: 0, configuration: MEMBERS });
 
 /** A server: what lies on its disk, and its state machine. */
-export type Server = {
+export type SnapshotNode = {
   readonly disk: Disk;
   readonly snapshots: DiskSnapshots;
-  readonly machine: ReplaceableMachine;
+  readonly stateMachine: ReplaceableMachine;
 };
 
-export type Kind = 'on disk' | 'in memory';
-export const KINDS: readonly Kind[] = ['in memory', 'on disk'];
+export type StorageKind = 'on disk' | 'in memory';
+export const KINDS: readonly StorageKind[] = ['in memory', 'on disk'];
 
-export async function newServer(t: ExecutionContext, kind: Kind): Promise<Server> {
+export async function createNode(t: ExecutionContext, kind: StorageKind): Promise<SnapshotNode> {
   if (kind === 'in memory') {
-    return serverOn(new MemoryDisk(), openInMemory(new MemoryTables(), LIMITS));
+    return openNode(new MemoryDisk(), openInMemory(new MemoryTables(), LIMITS));
   }
   const root = temporaryDirectory(t);
   const path = join(root, 'snapshots');
   mkdirSync(path);
   const directory = join(root, 'db');
   const cache = { boot: 'one', mount: 'one' };
-  const { machine } = await openDatabase({ directory, logLast: 1e9, limits: LIMITS, cache });
-  return serverOn(realDisk(path), machine);
+  const { machine: stateMachine } = await openDatabase({
+    directory,
+    logLast: 1e9,
+    limits: LIMITS,
+    cache,
+  });
+  return openNode(realDisk(path), stateMachine);
 }
 
-export async function serverOn(disk: Disk, machine: ReplaceableMachine): Promise<Server> {
+export async function openNode(
+  disk: Disk,
+  stateMachine: ReplaceableMachine,
+): Promise<SnapshotNode> {
   const { snapshots } = await openSnapshots(disk, CLUSTER);
-  snapshots.serve(machine);
-  return { disk, snapshots, machine };
+  snapshots.attach(stateMachine);
+  return { disk, snapshots, stateMachine };
 }
 
 /** Applies the entries up to `index` of a log that all servers have. */
-export function applyUpTo(machine: ReplaceableMachine, index: number): void {
-  for (let next = machine.applied + 1; next <= index; next += 50) {
-    machine.apply(generatedEntries(next, Math.min(index, next + 49)));
+export function applyUpTo(stateMachine: ReplaceableMachine, index: number): void {
+  for (let next = stateMachine.applied + 1; next <= index; next += 50) {
+    stateMachine.apply(generatedEntries(next, Math.min(index, next + 49)));
   }
 }
 
 /** Applies up to `index`, and takes a snapshot there. */
-export async function takeAt(
-  { machine, snapshots }: Server,
+export async function snapshotAt(
+  { stateMachine, snapshots }: SnapshotNode,
   index: number,
-  configurationAt = founding,
+  configurationAt = initialConfiguration,
 ): Promise<Snapshot> {
-  applyUpTo(machine, index);
-  const snapshot = await snapshots.take(configurationAt);
+  applyUpTo(stateMachine, index);
+  const snapshot = await snapshots.create(configurationAt);
   if (snapshot === null) throw new Error('nothing was taken');
   return snapshot;
 }
@@ -75,22 +83,26 @@ export async function takeAt(
 export async function send(
   from: DiskSnapshots,
   snapshot: Snapshot,
-  receiving: Receiving,
+  download: SnapshotDownload,
   length = 10_000,
   upTo = snapshot.bytes,
 ): Promise<void> {
-  while (receiving.offset < upTo) {
-    const bytes = await from.read(snapshot, receiving.offset, length);
+  while (download.offset < upTo) {
+    const bytes = await from.read(snapshot, download.offset, length);
     if (bytes === null) throw new Error('the snapshot is gone');
-    await receiving.write(bytes);
+    await download.write(bytes);
   }
 }
 
 /** Sends all of a snapshot and has it installed. */
-export async function handOver(from: Server, to: Server, snapshot: Snapshot): Promise<string> {
-  const receiving = await to.snapshots.receive(snapshot);
-  await send(from.snapshots, snapshot, receiving);
-  const end = await receiving.finish();
+export async function transferSnapshot(
+  from: SnapshotNode,
+  to: SnapshotNode,
+  snapshot: Snapshot,
+): Promise<string> {
+  const download = await to.snapshots.receive(snapshot);
+  await send(from.snapshots, snapshot, download);
+  const end = await download.finish();
   if (end === 'complete') await to.snapshots.install(snapshot);
   return end;
 }

@@ -1,8 +1,8 @@
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
-import { END_BYTES, HEADER_BYTES } from '../../../lib/storage/wal/batch.ts';
+import { FOOTER_BYTES, HEADER_BYTES } from '../../../lib/storage/wal/batch.ts';
 import { checksum } from '../../../lib/util/checksum.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
-import { diskWith, entries, filesOf, hard, openLog, readAll, write } from './wal-fixture.ts';
+import { diskWith, entries, hard, openLog, readAll, readFiles, write } from './wal-fixture.ts';
 
 /** Logs to damage, and what recovery makes of them. */
 
@@ -11,40 +11,40 @@ export const FIRST = '000000000001.wal';
 export const SECOND = '000000000002.wal';
 export const THIRD = '000000000003.wal';
 
-export type Files = Record<string, Buffer>;
+export type LogFiles = Record<string, Buffer>;
 
 /** Two entries of 600 bytes, then one of 5; the last is covered by no mark unless the log is closed. */
-export async function threeEntries(close: boolean): Promise<Files> {
+export async function threeEntries(close: boolean): Promise<LogFiles> {
   const disk = new MemoryDisk();
   const { store } = await openLog(disk, OPTIONS);
   await store.commit([write(entries(1, 1, 'x'.repeat(600)), hard(1))]);
   await store.commit([write(entries(2, 1, '\0'.repeat(600)))]);
   await store.commit([write(entries(3, 1, 'three'))]);
   if (close) await store.close();
-  return filesOf(disk);
+  return readFiles(disk);
 }
 
-export function flipped(files: Files, name: string, bit: number): Files {
+export function flipBit(files: LogFiles, name: string, bit: number): LogFiles {
   const bytes = Buffer.from(files[name] as Buffer);
   bytes[bit >> 3] = (bytes[bit >> 3] as number) ^ (1 << (bit & 7));
   return { ...files, [name]: bytes };
 }
 
-export function changed(files: Files, name: string, change: (bytes: Buffer) => void): Files {
+export function editFile(files: LogFiles, name: string, change: (bytes: Buffer) => void): LogFiles {
   const bytes = Buffer.from(files[name] as Buffer);
   change(bytes);
   return { ...files, [name]: bytes };
 }
 
 /** Changes a field of the header of the batch at `offset`, and makes the checksum fit. */
-export function forge(bytes: Buffer, offset: number, field: number, value: number): void {
+export function setHeaderField(bytes: Buffer, offset: number, field: number, value: number): void {
   bytes.writeUIntLE(value, offset + field, 6);
   bytes.writeUInt32LE(checksum(bytes.subarray(offset + 8, offset + HEADER_BYTES)), offset + 4);
 }
 
 /** Makes the checksum of a batch fit what is in it. */
-export function seal(bytes: Buffer, offset: number, length: number): void {
-  const end = offset + length - END_BYTES;
+export function fixBatchChecksum(bytes: Buffer, offset: number, length: number): void {
+  const end = offset + length - FOOTER_BYTES;
   bytes.writeUInt32LE(checksum(bytes.subarray(offset, end)), end);
 }
 
@@ -52,22 +52,22 @@ export const BYTES_FIELD = 28;
 export const SEQUENCE_FIELD = 34;
 
 /** What recovery says: the entries, or the error it refuses with. Nothing is changed by a refusal. */
-export async function verdict(files: Files): Promise<string[] | StorageError> {
+export async function tryRecover(files: LogFiles): Promise<string[] | StorageError> {
   const disk = await diskWith(files);
   try {
     return await readAll(await openLog(disk, OPTIONS));
-  } catch (reason) {
-    if (!(reason instanceof StorageError)) throw reason;
-    const left = await filesOf(disk);
+  } catch (error) {
+    if (!(error instanceof StorageError)) throw error;
+    const left = await readFiles(disk);
     for (const name of Object.keys(files)) {
       if (!left[name]?.equals(files[name] as Buffer)) throw new Error(`${name} was changed`);
     }
-    return reason;
+    return error;
   }
 }
 
-export async function refusal(files: Files): Promise<StorageError> {
-  const found = await verdict(files);
+export async function expectRecoveryError(files: LogFiles): Promise<StorageError> {
+  const found = await tryRecover(files);
   if (found instanceof StorageError) return found;
   throw new Error(`recovered ${found.length} entries`);
 }

@@ -1,21 +1,24 @@
 import { createHash } from 'node:crypto';
 import test from 'ava';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
-import { END_BYTES, HEADER_BYTES } from '../../../lib/storage/wal/batch.ts';
-import { FIRST_BATCH, ownerCheck, SECTOR_BYTES } from '../../../lib/storage/wal/segment.ts';
+import { FOOTER_BYTES, HEADER_BYTES } from '../../../lib/storage/wal/batch.ts';
+import {
+  FIRST_BATCH_OFFSET,
+  ownerChecksum,
+  SECTOR_BYTES,
+} from '../../../lib/storage/wal/segment.ts';
 import { checksum } from '../../../lib/util/checksum.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
 import {
-  changed,
+  editFile,
+  expectRecoveryError,
   FIRST,
-  flipped,
+  flipBit,
   OPTIONS,
-  refusal,
   threeEntries,
-  verdict,
+  tryRecover,
 } from './wal-corruption.ts';
 import {
-  chance,
   diskWith,
   entries,
   fileBytes,
@@ -23,7 +26,8 @@ import {
   OWNER,
   openLog,
   readAll,
-  told,
+  seededRandom,
+  showEntry,
   write,
 } from './wal-fixture.ts';
 
@@ -64,7 +68,7 @@ const FILLS: readonly ((before: Buffer) => Buffer)[] = [
   (before) => before,
   ({ length }) => Buffer.alloc(length),
   ({ length }) => {
-    const random = chance(5);
+    const random = seededRandom(5);
     return Buffer.from(Array.from({ length }, () => Math.floor(random() * 256)));
   },
 ];
@@ -117,11 +121,11 @@ test('what is dropped is told with its place, and gone for good before anything 
 
 test('D03: every bit that rots in a last batch without a mark is refused, or does not matter', async (t) => {
   const files = await threeEntries(false);
-  const whole = await verdict(files);
+  const whole = await tryRecover(files);
   let refused = 0;
   const start = 6 * SECTOR_BYTES * 8;
   for (let bit = start; bit < start + SECTOR_BYTES * 8; bit += 1) {
-    const found = await verdict(flipped(files, FIRST, bit));
+    const found = await tryRecover(flipBit(files, FIRST, bit));
     if (found instanceof StorageError) refused += 1;
     else t.deepEqual(found, whole, `bit ${bit - start}`);
   }
@@ -138,7 +142,9 @@ test('D06: any length that rots is refused at its place, and nothing of that siz
     [96, 4],
   ] as const) {
     for (let bit = 0; bit < bytes * 8; bit += 1) {
-      const found = await refusal(flipped(files, FIRST, (2 * SECTOR_BYTES + field) * 8 + bit));
+      const found = await expectRecoveryError(
+        flipBit(files, FIRST, (2 * SECTOR_BYTES + field) * 8 + bit),
+      );
       t.is(found.code, 'CORRUPT');
       t.regex(found.message, /000000000001\.wal at offset 1024/);
     }
@@ -148,13 +154,13 @@ test('D06: any length that rots is refused at its place, and nothing of that siz
 
 test('a last batch is not taken for an unfinished one if there is a part of its end, or anything after it', async (t) => {
   const files = await threeEntries(false);
-  const end = 7 * SECTOR_BYTES - END_BYTES;
+  const end = 7 * SECTOR_BYTES - FOOTER_BYTES;
   for (const damage of [
     (bytes: Buffer) => bytes.fill(7, end, end + 5),
     (bytes: Buffer) => bytes.fill(7, end, end + 1).fill(7, end + 12, end + 13),
     (bytes: Buffer) => bytes.fill(0, 5 * SECTOR_BYTES, 6 * SECTOR_BYTES).fill(7, end - 99, end),
   ]) {
-    t.is((await refusal(changed(files, FIRST, damage))).code, 'CORRUPT');
+    t.is((await expectRecoveryError(editFile(files, FIRST, damage))).code, 'CORRUPT');
   }
 });
 
@@ -162,7 +168,7 @@ test('a stored entry that rots while the log is open is refused when it is read'
   const disk = new MemoryDisk();
   const { store } = await openLog(disk, OPTIONS);
   await store.commit([write(entries(1, 1, 'x'.repeat(600), 'y'), hard(1))]);
-  disk.flip(FIRST, FIRST_BATCH + SECTOR_BYTES + HEADER_BYTES + 30, 3);
+  disk.flip(FIRST, FIRST_BATCH_OFFSET + SECTOR_BYTES + HEADER_BYTES + 30, 3);
   await t.throwsAsync(store.read(1, 1000), {
     code: 'CORRUPT',
     message: /000000000001\.wal at offset 1120: entry 1 is damaged \(checksum\)/,
@@ -190,7 +196,7 @@ test('compaction gives back whole segments, and never more than was asked for', 
     t.true(base.index <= upTo, `asked for ${upTo}, got ${base.index}`);
     t.true(upTo - base.index <= 4, 'a segment holds three entries at most');
     t.deepEqual(await store.read(base.index, 1), [], 'what is gone reads as nothing');
-    t.deepEqual((await store.read(base.index + 1, 1)).map(told), [
+    t.deepEqual((await store.read(base.index + 1, 1)).map(showEntry), [
       `${base.index + 1}/1 ${base.index + 1}`,
     ]);
   }
@@ -220,7 +226,7 @@ test('a compacted log is found as it was left, if a snapshot stands for what is 
   );
   t.deepEqual(found.terms, [{ term: 1, first: base.index + 1 }]);
   await found.store.commit([write(entries(13, 1, 'next'))]);
-  t.deepEqual((await found.store.read(13, 1)).map(told), ['13/1 next']);
+  t.deepEqual((await found.store.read(13, 1)).map(showEntry), ['13/1 next']);
   await found.store.close();
 });
 
@@ -278,7 +284,7 @@ test('wherever a crash comes between the removals of segments, the log is found'
     );
     await found.store.commit([write(entries(17, 4, 'next'))]);
     t.true((await found.store.compact(16)).index >= base.index);
-    t.deepEqual((await found.store.read(17, 1)).map(told), ['17/4 next']);
+    t.deepEqual((await found.store.read(17, 1)).map(showEntry), ['17/4 next']);
     await found.store.close();
   }
   t.true(bases.includes('8/2'), `one begins behind what was replaced: ${bases}`);
@@ -289,7 +295,7 @@ test('entries that are being read stay until they were read', async (t) => {
   const store = await longLog(disk, 12);
   const reading = store.read(1, 1);
   await store.compact(12);
-  t.deepEqual((await reading).map(told), ['1/1 1']);
+  t.deepEqual((await reading).map(showEntry), ['1/1 1']);
   await store.close();
 });
 
@@ -328,7 +334,7 @@ test('the bytes of a log are those that every program of this format writes', as
   await store.commit([write(entries(1, 3, 'one'), hard(3, 2))]);
   await store.commit([write(entries(2, 3, 'two'))]);
   const bytes = await fileBytes(disk, '000000000001.wal');
-  const owner = ownerCheck(OWNER);
+  const owner = ownerChecksum(OWNER);
   const at = 1536; // after the header, the batch that begins the log, and that of entry 1
   const fields: readonly (readonly [place: number, size: number, value: number, name: string])[] = [
     [8, U32, 1, 'format of the segment'],

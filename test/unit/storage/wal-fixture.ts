@@ -3,15 +3,15 @@ import type { LogWrite } from '../../../lib/raft/output.ts';
 import type { HardState, Index, NodeId, Term } from '../../../lib/raft/types.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import type { Disk, Timer } from '../../../lib/storage/fs/disk.ts';
-import type { LogStore, Recovered } from '../../../lib/storage/log-store.ts';
-import { type RecoverOptions, recover } from '../../../lib/storage/wal/recover.ts';
-import { type Owner, segmentId } from '../../../lib/storage/wal/segment.ts';
+import type { LogStore, RecoveredLog } from '../../../lib/storage/log-store.ts';
+import { type RecoverOptions, recoverLog } from '../../../lib/storage/wal/recover.ts';
+import { type LogOwner, segmentId } from '../../../lib/storage/wal/segment.ts';
 import { createLog } from '../../../lib/storage/wal/segment-writer.ts';
 import { fraction, nextRandom } from '../../../lib/util/random.ts';
 
 /** A log with what it needs around it, small and under control. */
 
-export const OWNER: Owner = { cluster: 'test', node: 1, incarnation: 7 };
+export const OWNER: LogOwner = { cluster: 'test', node: 1, incarnation: 7 };
 
 /** Time that passes only when it is told to. */
 export class ManualTimer implements Timer {
@@ -32,7 +32,7 @@ export class ManualTimer implements Timer {
     return this.#tasks.length;
   }
 
-  pass(ms: number): void {
+  advance(ms: number): void {
     this.#now += ms;
     const due = this.#tasks.filter(({ at }) => at <= this.#now);
     this.#tasks = this.#tasks.filter(({ at }) => at > this.#now);
@@ -44,7 +44,7 @@ export class ManualTimer implements Timer {
 export async function openLog(
   disk: Disk,
   options: Partial<RecoverOptions> = {},
-): Promise<Recovered> {
+): Promise<RecoveredLog> {
   const all = {
     owner: OWNER,
     segmentBytes: 64 * 1024,
@@ -54,7 +54,7 @@ export async function openLog(
     ...options,
   };
   if (!(await hasLog(disk))) await createLog(disk, all.owner, all.segmentBytes);
-  return recover(disk, all);
+  return recoverLog(disk, all);
 }
 
 export async function hasLog(disk: Disk): Promise<boolean> {
@@ -81,16 +81,16 @@ export function write(stored: readonly Entry[], state: HardState | null = null):
 }
 
 /** An entry in a form that prints well: `index/term payload`. */
-export function told(entry: Entry): string {
+export function showEntry(entry: Entry): string {
   return `${entry.index}/${entry.term} ${Buffer.from(payloadOf(entry)).toString('latin1')}`;
 }
 
 /** All entries of the log, read back from disk. */
 export async function readAll(
-  { store, base, last }: Pick<Recovered, 'store' | 'base' | 'last'>,
+  { store, base, last }: Pick<RecoveredLog, 'store' | 'base' | 'last'>,
   bytesMax = 4096,
 ): Promise<string[]> {
-  return (await readRange(store, base.index + 1, last.index, bytesMax)).map(told);
+  return (await readRange(store, base.index + 1, last.index, bytesMax)).map(showEntry);
 }
 
 export async function readRange(
@@ -125,14 +125,14 @@ export async function diskWith(files: Record<string, Buffer>): Promise<MemoryDis
 }
 
 /** Everything a disk holds, by file name. */
-export async function filesOf(disk: Disk): Promise<Record<string, Buffer>> {
+export async function readFiles(disk: Disk): Promise<Record<string, Buffer>> {
   const files: Record<string, Buffer> = {};
   for (const name of [...(await disk.list())].sort()) files[name] = await fileBytes(disk, name);
   return files;
 }
 
 /** A seeded generator of numbers in [0, 1). */
-export function chance(seed: number): () => number {
+export function seededRandom(seed: number): () => number {
   let state = nextRandom(seed + 1);
   return () => {
     state = nextRandom(state);

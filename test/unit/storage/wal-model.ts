@@ -1,30 +1,32 @@
 import type { LogWrite } from '../../../lib/raft/output.ts';
 import type { HardState } from '../../../lib/raft/types.ts';
-import type { Recovered } from '../../../lib/storage/log-store.ts';
-import { readAll, told } from './wal-fixture.ts';
+import type { RecoveredLog } from '../../../lib/storage/log-store.ts';
+import { readAll, showEntry } from './wal-fixture.ts';
 
 /** What a log must hold, kept in the simplest way there is. */
-export type LogImage = { readonly hard: HardState; readonly entries: readonly string[] };
+export type LogModel = { readonly hard: HardState; readonly entries: readonly string[] };
 
-export const NOTHING: LogImage = { hard: { term: 0, vote: null }, entries: [] };
+export const EMPTY_LOG: LogModel = { hard: { term: 0, vote: null }, entries: [] };
 
 /** The log after a commit. */
-export function after(image: LogImage, writes: readonly LogWrite[]): LogImage {
-  let { hard, entries } = image;
+export function applyWrites(model: LogModel, writes: readonly LogWrite[]): LogModel {
+  let { hard, entries } = model;
   for (const write of writes) {
     hard = write.hard ?? hard;
     const first = write.entries[0]?.index;
-    if (first !== undefined) entries = [...entries.slice(0, first - 1), ...write.entries.map(told)];
+    if (first !== undefined)
+      entries = [...entries.slice(0, first - 1), ...write.entries.map(showEntry)];
   }
   return { hard, entries };
 }
 
 /** What recovery found, read back from disk, and checked against what it says about it. */
-export async function imageOf(recovered: Recovered): Promise<LogImage> {
+export async function readModel(recovered: RecoveredLog): Promise<LogModel> {
   const all = await readAll(recovered, 2000);
   const { tail, terms, last } = recovered;
   const ends = all.slice(all.length - tail.length);
-  if (tail.map(told).join() !== ends.join()) throw new Error('the tail is not the end of the log');
+  if (tail.map(showEntry).join() !== ends.join())
+    throw new Error('the tail is not the end of the log');
   for (let index = 1; index <= all.length; index += 1) {
     const term = terms.findLast(({ first }) => first <= index)?.term;
     if (!all[index - 1]?.startsWith(`${index}/${term} `))

@@ -98,7 +98,7 @@ test('after a quiet time a mark is written, once, and only then', async (t) => {
   t.is(timer.waiting, 0, 'a new log has nothing to mark');
   const writtenAfter = async (ms: number): Promise<number> => {
     const before = writes;
-    timer.pass(ms);
+    timer.advance(ms);
     await settled();
     return writes - before;
   };
@@ -113,7 +113,7 @@ test('a lone small write is durable on return, others and those on a slow disk i
   const timer = new ManualTimer();
   let syncMs = 0;
   const finish = (end: () => void): void => {
-    timer.pass(syncMs);
+    timer.advance(syncMs);
     end();
   };
   const { store } = await openLog(new MemoryDisk({ finish }), { timer, inThreadBytes: 4096 });
@@ -205,7 +205,7 @@ for (const [kind, fault, code] of [
     const { store } = await openLog(disk, { timer });
     await store.commit([write(entries(1, 1, 'a'), hard(1))]);
     arm();
-    timer.pass(50);
+    timer.advance(50);
     await t.throwsAsync(store.failed ?? Promise.resolve(), { instanceOf: StorageError, code });
     t.throws(() => store.commit([write(entries(2, 1, 'b'))]), { code });
   });
@@ -226,7 +226,7 @@ test('the next segment is made in small steps, which leave the disk to the commi
   for (let i = 0; i < 5; i += 1) {
     await settled();
     seen.push(steps);
-    timer.pass(20);
+    timer.advance(20);
   }
   t.deepEqual(seen, [1, 2, 3, 4, 5]);
   // who needs it now does not wait for pauses
@@ -291,7 +291,7 @@ test('a log that makes way while it is recovered is not marked meanwhile, howeve
   const snapshots = [{ index: 9, term: 1, isReceived: true, isDamaged: false }];
   const timer = new ManualTimer();
   const finish = (done: () => void): void => {
-    timer.pass(50);
+    timer.advance(50);
     queueMicrotask(done);
   };
   const found = await openLog(disk.restart({ finish }), { timer, snapshots });

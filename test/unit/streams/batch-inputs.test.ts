@@ -2,7 +2,7 @@ import test from 'ava';
 import { Subject } from 'rxjs';
 import { readSegment } from '../../../lib/diagnostics/recorder/read-recording.ts';
 import { FlightRecorder } from '../../../lib/diagnostics/recorder/recorder.ts';
-import { Ring } from '../../../lib/diagnostics/recorder/ring.ts';
+import { SegmentRing } from '../../../lib/diagnostics/recorder/ring.ts';
 import { segmentName } from '../../../lib/diagnostics/recorder/segment.ts';
 import type { Input } from '../../../lib/raft/input.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
@@ -172,7 +172,7 @@ test('a recorded fold gives what the fold gives, and a turn that kills it is wri
   const disk = new MemoryDisk();
   const owner = { cluster: 'test', node: 1, incarnation: 1 };
   const options = { owner, version: '0', clock: manualClock(), logger: SILENT };
-  const recorder = new FlightRecorder(await Ring.open(disk, 1 << 20), options);
+  const recorder = new FlightRecorder(await SegmentRing.open(disk, 1 << 20), options);
   const configurations = [{ index: 0, configuration: votersOnly([1, 2, 3]) }];
   const boot = createState({ id: 1, configurations, settings: SETTINGS, seed: 1 });
   const recorded = recording(step, recorder);

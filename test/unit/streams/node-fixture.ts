@@ -132,7 +132,7 @@ export function nodeWorld({ isThreaded, pendingRequests = 100, configuration }: 
     onComplete: () => ends.push('complete'),
   };
   const running = isThreaded
-    ? startThreadedNode(boot, world, { serve: () => {} }, listener)
+    ? startThreadedNode(boot, world, { attach: () => {} }, listener)
     : startNode(boot, world, listener);
 
   /** Lets everything that can happen now happen. */

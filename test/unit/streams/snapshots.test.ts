@@ -362,7 +362,7 @@ test('of the entries before a snapshot those stay that come to so many bytes, ho
 test('a snapshot that the log still goes on from is kept: whole files are given back, and no more', async (t) => {
   const kept = new Promise<number>((resolve) => {
     const log: Pick<LogStore, 'compact'> = { compact: async () => ({ index: 20, term: 1 }) };
-    const store: Pick<SnapshotStore, 'keepFrom'> = { keepFrom: async (base) => resolve(base) };
+    const store: Pick<SnapshotStore, 'setLogBase'> = { setLogBase: async (base) => resolve(base) };
     const decided$ = new Subject<Output>();
     const site = { log, machine: { applied: 50 }, store } as unknown as SnapshotContext;
     const running = compactLog(site, decided$, NEVER).subscribe();

@@ -10,33 +10,33 @@ import {
 import { join } from 'node:path';
 import { HEADER_BYTES } from '../../../lib/storage/wal/batch.ts';
 import { SECTOR_BYTES } from '../../../lib/storage/wal/segment.ts';
-import type { Level } from '../../../lib/tools/doctor/finding.ts';
+import type { FindingLevel } from '../../../lib/tools/doctor/finding.ts';
 import { checksum } from '../../../lib/util/checksum.ts';
 import type { StorageCode } from '../../../lib/util/errors.ts';
 import {
   BYTES_FIELD,
   FIRST,
-  flipped,
-  forge,
+  fixBatchChecksum,
+  flipBit,
   SECOND,
   SEQUENCE_FIELD,
-  seal,
+  setHeaderField,
   THIRD,
 } from '../storage/wal-corruption.ts';
 import { changeLog, LAST } from './node-directory.ts';
 
 /** What a data directory may have been through, and what follows. */
-export type Damage = {
+export type CorruptionCase = {
   /** How the node ended before; in order, unless told. */
-  readonly how?: 'killed' | 'compacted';
+  readonly template?: 'killed' | 'compacted';
   readonly damage: (root: string) => void;
   /** What is said of it, besides that all else is well. */
-  readonly said: readonly Said[];
+  readonly findings: readonly ExpectedFinding[];
   /** The last entry that is there after a start; all of them, unless told. */
   readonly last?: number;
 };
-type Said = readonly [Level, part: string, says: string, StorageCode?];
-type Change = Damage['damage'];
+type ExpectedFinding = readonly [FindingLevel, part: string, says: string, StorageCode?];
+type Corrupt = CorruptionCase['damage'];
 
 export const SECOND_BATCH = 2 * SECTOR_BYTES;
 
@@ -64,24 +64,24 @@ export function tearLast(root: string): void {
 }
 
 const inLog =
-  (name: string, change: (bytes: Buffer) => void): Change =>
+  (name: string, change: (bytes: Buffer) => void): Corrupt =>
   (root) =>
     changeFile(join(root, 'wal', name), change);
 
 const inJson =
-  (name: string, fields: object): Change =>
+  (name: string, fields: object): Corrupt =>
   (root) => {
     const found = JSON.parse(readFileSync(join(root, name), 'utf8')) as object;
     writeFileSync(join(root, name), JSON.stringify({ ...found, ...fields }));
   };
 
 const put =
-  (name: string, text = 'of somebody'): Change =>
+  (name: string, text = 'of somebody'): Corrupt =>
   (root) =>
     writeFileSync(join(root, name), text);
 
-const gone =
-  (...names: string[]): Change =>
+const remove =
+  (...names: string[]): Corrupt =>
   (root) => {
     for (const name of names) rmSync(join(root, name), { recursive: true });
   };
@@ -92,44 +92,49 @@ function snapshotIn(root: string): string {
 
 /** One byte of the snapshot rots, counted from its end if `at` is negative. */
 const inSnapshot =
-  (at: number): Change =>
+  (at: number): Corrupt =>
   (root) =>
     changeFile(join(root, snapshotIn(root)), (bytes) => {
-      const place = (bytes.length + at) % bytes.length;
-      bytes[place] = (bytes[place] ?? 0) ^ 4;
+      const offset = (bytes.length + at) % bytes.length;
+      bytes[offset] = (bytes[offset] ?? 0) ^ 4;
     });
 
 /** The node starts, and holds what it held. */
-const note = (part: string, says: string, damage: Change): Damage => {
-  return { damage, said: [['note', part, says]] };
+const note = (part: string, says: string, damage: Corrupt): CorruptionCase => {
+  return { damage, findings: [['note', part, says]] };
 };
-const rebuilt = (says: string, damage: Change): Damage => note('database', says, damage);
+const rebuilt = (says: string, damage: Corrupt): CorruptionCase => note('database', says, damage);
 
 /** The node does not start, and this is why. */
-const refused = (part: string, code: StorageCode, says: string, damage: Change): Damage => {
-  return { damage, said: [['refuses', part, says, code]] };
+const refused = (
+  part: string,
+  code: StorageCode,
+  says: string,
+  damage: Corrupt,
+): CorruptionCase => {
+  return { damage, findings: [['refuses', part, says, code]] };
 };
-const corrupt = (says: string, damage: Change) => refused('log', 'CORRUPT', says, damage);
-const lost = (says: string, damage: Change) => refused('identity', 'CORRUPT', says, damage);
+const corrupt = (says: string, damage: Corrupt) => refused('log', 'CORRUPT', says, damage);
+const lost = (says: string, damage: Corrupt) => refused('identity', 'CORRUPT', says, damage);
 
-const NEVER_USED: readonly Said[] = [
+const NEVER_USED: readonly ExpectedFinding[] = [
   ['note', 'identity', 'nothing was ever stored here'],
   ['note', 'database', 'there is none'],
 ];
 
 /** A start, `raftmq doctor` and `raftmq log` say the same of each. */
-export const DAMAGES: Readonly<Record<string, Damage>> = {
-  nothing: { damage: () => {}, said: [] },
-  'kill -9': { how: 'killed', damage: () => {}, said: [] },
+export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
+  nothing: { damage: () => {}, findings: [] },
+  'kill -9': { template: 'killed', damage: () => {}, findings: [] },
 
   // the log
   'a last batch without its end': {
-    how: 'killed',
+    template: 'killed',
     damage: (root) => {
       tearLast(root);
-      gone('db')(root);
+      remove('db')(root);
     },
-    said: [
+    findings: [
       ['note', 'log', '1024 bytes of an unfinished batch (it has no end)'],
       ['note', 'database', 'there is none'],
     ],
@@ -141,14 +146,14 @@ export const DAMAGES: Readonly<Record<string, Damage>> = {
   'a file of others': note('files', 'not a file of this program', put('README')),
   'a batch in the middle that rots': corrupt(
     `${FIRST} at offset 1024: no intact batch, although`,
-    (root) => changeLog(root, (files) => flipped(files, FIRST, (SECOND_BATCH + 300) * 8)),
+    (root) => changeLog(root, (files) => flipBit(files, FIRST, (SECOND_BATCH + 300) * 8)),
   ),
   'a last batch that is complete and rots': {
     ...corrupt(
       'complete but damaged',
       inLog(THIRD, (bytes) => bytes.fill(7, lastBatch(bytes) + 200, lastBatch(bytes) + 201)),
     ),
-    how: 'killed',
+    template: 'killed',
   },
   'a first batch that rots': corrupt(
     'the first batch of the log is damaged',
@@ -156,22 +161,22 @@ export const DAMAGES: Readonly<Record<string, Damage>> = {
   ),
   'a batch that claims more than its segment': corrupt(
     'at offset 1024: a batch claims',
-    inLog(FIRST, (bytes) => forge(bytes, SECOND_BATCH, BYTES_FIELD, 2 ** 47)),
+    inLog(FIRST, (bytes) => setHeaderField(bytes, SECOND_BATCH, BYTES_FIELD, 2 ** 47)),
   ),
   'a batch that does not follow': corrupt(
     'batch 9 does not follow batch 1',
-    inLog(FIRST, (bytes) => forge(bytes, SECOND_BATCH, SEQUENCE_FIELD, 9)),
+    inLog(FIRST, (bytes) => setHeaderField(bytes, SECOND_BATCH, SEQUENCE_FIELD, 9)),
   ),
   'a record that claims more than its batch': corrupt(
     'at offset 1120: the records of a batch do not fit together',
     inLog(FIRST, (bytes) => {
       bytes.writeUInt32LE(0xffff_ffff, SECOND_BATCH + HEADER_BYTES);
-      seal(bytes, SECOND_BATCH, 2 * SECTOR_BYTES);
+      fixBatchChecksum(bytes, SECOND_BATCH, 2 * SECTOR_BYTES);
     }),
   ),
-  'the oldest segment missing': corrupt('the log begins after entry', gone(`wal/${FIRST}`)),
-  'a segment missing in the middle': corrupt(`${SECOND} at offset 0`, gone(`wal/${SECOND}`)),
-  'the last segment missing': corrupt('the file is missing', gone(`wal/${THIRD}`)),
+  'the oldest segment missing': corrupt('the log begins after entry', remove(`wal/${FIRST}`)),
+  'a segment missing in the middle': corrupt(`${SECOND} at offset 0`, remove(`wal/${SECOND}`)),
+  'the last segment missing': corrupt('the file is missing', remove(`wal/${THIRD}`)),
   'a segment cut short': corrupt('has 7000 bytes, it was made with 8192', (root) =>
     truncateSync(join(root, 'wal', FIRST), 7000),
   ),
@@ -200,26 +205,26 @@ export const DAMAGES: Readonly<Record<string, Damage>> = {
 
   // the identity
   'no identity and no log': {
-    damage: gone('identity.json', 'wal', 'db'),
-    said: NEVER_USED,
+    damage: remove('identity.json', 'wal', 'db'),
+    findings: NEVER_USED,
     last: 0,
   },
   'an identity that says there is no log yet': {
     damage: (root) => {
       inJson('identity.json', { hasLog: false })(root);
-      gone('db')(root);
+      remove('db')(root);
     },
-    said: NEVER_USED,
+    findings: NEVER_USED,
     last: 0,
   },
-  'a lost log': lost('says that there is a log, but it is gone', gone('wal')),
-  'a lost identity': lost('there is a log, but no identity.json', gone('identity.json')),
+  'a lost log': lost('says that there is a log, but it is gone', remove('wal')),
+  'a lost identity': lost('there is a log, but no identity.json', remove('identity.json')),
   'an identity that an editor saved in UTF-16': {
     damage: (root) => {
       const text = readFileSync(join(root, 'identity.json'), 'utf8');
       writeFileSync(join(root, 'identity.json'), `\ufeff${text}`, 'utf16le');
     },
-    said: [],
+    findings: [],
   },
   'an empty identity': lost('cannot be read: it is not JSON: column 1', put('identity.json', '')),
   'an identity that is none': lost('identity.json cannot be read', put('identity.json', '[1]')),
@@ -245,14 +250,14 @@ export const DAMAGES: Readonly<Record<string, Damage>> = {
   ),
 
   // the database, which a start makes anew from the newest snapshot and the log
-  'no database': rebuilt('there is none', gone('db')),
-  'a database without its file': rebuilt('data.mdb is missing', gone('db/data.mdb')),
+  'no database': rebuilt('there is none', remove('db')),
+  'a database without its file': rebuilt('data.mdb is missing', remove('db/data.mdb')),
   'a database that is text': rebuilt('not start like', put('db/data.mdb', 'text\n'.repeat(9000))),
   'a database that is zeros': rebuilt('not start like', put('db/data.mdb', '\0'.repeat(90_000))),
   'a database that is cut': rebuilt('pages are missing at its end', (root) =>
     truncateSync(join(root, 'db/data.mdb'), 12_288),
   ),
-  'a database without its stamp': rebuilt('nothing says how it was left', gone('db/stamp.json')),
+  'a database without its stamp': rebuilt('nothing says how it was left', remove('db/stamp.json')),
   'a stamp that is garbage': rebuilt('stamp.json is damaged', put('db/stamp.json', '\0\u0001')),
   'a stamp that is none': rebuilt('stamp.json is damaged', put('db/stamp.json', '{"format":"1"}')),
   'a database that its process died of': rebuilt(
@@ -261,11 +266,11 @@ export const DAMAGES: Readonly<Record<string, Damage>> = {
   ),
   'a database that a power cut may have torn': {
     ...rebuilt('restarted before it was closed', inJson('db/stamp.json', { boot: 'before' })),
-    how: 'killed',
+    template: 'killed',
   },
   'a database that an earlier program was killed with': {
     ...rebuilt('', inJson('db/stamp.json', { mount: undefined })),
-    how: 'killed',
+    template: 'killed',
   },
   'a database of an older format': rebuilt('', inJson('db/stamp.json', { format: 0 })),
   'a database of a newer format': refused(
@@ -275,60 +280,64 @@ export const DAMAGES: Readonly<Record<string, Damage>> = {
     inJson('db/stamp.json', { format: 5 }),
   ),
   'a database that was left without its log': {
-    damage: gone('identity.json', 'wal'),
-    said: [
+    damage: remove('identity.json', 'wal'),
+    findings: [
       ['note', 'identity', 'nothing was ever stored here'],
       ['refuses', 'database', 'has applied entry 16, but the log ends at 0', 'CORRUPT'],
     ],
   },
   'a database ahead of its log, as a disk that lied about a sync leaves it': {
-    how: 'killed',
+    template: 'killed',
     damage: tearLast,
-    said: [
+    findings: [
       ['note', 'log', 'an unfinished batch'],
       ['refuses', 'database', 'has applied entry 16, but the log ends at 15', 'CORRUPT'],
     ],
   },
 
   // snapshots
-  'a snapshot, and a log that begins late': { how: 'compacted', damage: () => {}, said: [] },
+  'a snapshot, and a log that begins late': {
+    template: 'compacted',
+    damage: () => {},
+    findings: [],
+  },
   'a lost database that a snapshot stands for (rule 13)': {
-    how: 'compacted',
-    damage: gone('db'),
-    said: [['note', 'database', 'there is none']],
+    template: 'compacted',
+    damage: remove('db'),
+    findings: [['note', 'database', 'there is none']],
   },
   'a snapshot whose content rots': {
-    how: 'compacted',
+    template: 'compacted',
     damage: inSnapshot(5000),
-    said: [['warning', 'snapshots', 'its content is damaged']],
+    findings: [['warning', 'snapshots', 'its content is damaged']],
   },
   'a snapshot that rots, and no database': {
-    how: 'compacted',
+    template: 'compacted',
     damage: (root) => {
       inSnapshot(5000)(root);
-      gone('db')(root);
+      remove('db')(root);
     },
-    said: [
+    findings: [
       ['warning', 'snapshots', 'its content is damaged'],
       ['note', 'database', 'there is none'],
       ['refuses', 'database', 'what lies between is nowhere on this disk', 'CORRUPT'],
     ],
   },
   'a snapshot that does not say what it is': {
-    how: 'compacted',
+    template: 'compacted',
     damage: inSnapshot(-40),
-    said: [
+    findings: [
       ['warning', 'snapshots', ''],
       ['refuses', 'log', 'no snapshot stands for', 'CORRUPT'],
     ],
   },
   'snapshots that were being taken and received': {
-    how: 'compacted',
+    template: 'compacted',
     damage: (root) => {
       put('snapshots/taking.tmp')(root);
       put(`${snapshotIn(root)}.part`)(root);
     },
-    said: [
+    findings: [
       ['note', 'snapshots', ''],
       ['note', 'files', ''],
     ],
@@ -340,7 +349,7 @@ export const DAMAGES: Readonly<Record<string, Damage>> = {
       put('flight/0000000001.flight')(root);
       put('flight/notes')(root);
     },
-    said: [
+    findings: [
       ['note', 'files', 'notes: not a file of this program'],
       ['note', 'recordings', 'it is not a flight recording; it may be removed'],
     ],

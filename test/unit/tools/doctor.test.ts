@@ -18,36 +18,42 @@ import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import { openDataDirectory } from '../../../lib/storage/data-dir/data-directory.ts';
 import type { Disk, DiskFile } from '../../../lib/storage/fs/disk.ts';
 import { readOnlyDisk, realDisk } from '../../../lib/storage/fs/node-disk.ts';
-import { examineLog } from '../../../lib/storage/wal/recover.ts';
-import { ownerCheck, segmentName } from '../../../lib/storage/wal/segment.ts';
+import { inspectWal } from '../../../lib/storage/wal/recover.ts';
+import { ownerChecksum, segmentName } from '../../../lib/storage/wal/segment.ts';
 import { SegmentFiles } from '../../../lib/storage/wal/segment-files.ts';
 import { checkDirectory } from '../../../lib/tools/doctor/check-directory.ts';
-import { checkRecordings, checkRights, checkSpace } from '../../../lib/tools/doctor/check-files.ts';
+import {
+  checkPermissions,
+  checkRecordings,
+  checkSpace,
+} from '../../../lib/tools/doctor/check-files.ts';
 import type { Finding } from '../../../lib/tools/doctor/finding.ts';
 import { findLostIdentity, readLog } from '../../../lib/tools/doctor/read-log.ts';
 import { Closers } from '../../../lib/util/cleanup-stack.ts';
 import { fingerprint } from '../../support/fingerprint.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { OPTIONS, SECOND } from '../storage/wal-corruption.ts';
-import { chance, entries, hard, openLog, write } from '../storage/wal-fixture.ts';
-import { changeFile, DAMAGES } from './corruption-cases.ts';
+import { entries, hard, openLog, seededRandom, write } from '../storage/wal-fixture.ts';
+import { CORRUPTION_CASES, changeFile } from './corruption-cases.ts';
 import {
+  copyTemplate,
   EXPECTED,
-  findings,
   LAST,
-  leftBy,
   membersOf,
   NODE,
-  refusalOfStart,
+  runDoctor,
+  tryStart,
 } from './node-directory.ts';
 
-for (const [name, { how = 'closed', damage, said, last = LAST }] of Object.entries(DAMAGES)) {
+for (const [name, { template = 'closed', damage, findings, last = LAST }] of Object.entries(
+  CORRUPTION_CASES,
+)) {
   test(`of ${name} doctor and log say what a start makes of it`, async (t) => {
-    const root = await leftBy(t, how);
+    const root = await copyTemplate(t, template);
     damage(root);
-    const found = (await findings(root)).filter(({ level }) => level !== 'ok');
-    t.is(found.length, said.length, JSON.stringify(found));
-    for (const [level, part, says, code = null] of said) {
+    const found = (await runDoctor(root)).filter(({ level }) => level !== 'ok');
+    t.is(found.length, findings.length, JSON.stringify(found));
+    for (const [level, part, says, code = null] of findings) {
       const isTold = found.some(
         (one) => one.part === part && one.level === level && one.says.includes(says),
       );
@@ -56,7 +62,7 @@ for (const [name, { how = 'closed', damage, said, last = LAST }] of Object.entri
     }
     const refusal = found.find(({ level }) => level === 'refuses');
     if (refusal?.part !== 'identity') t.is(await faultOfLog(root), messageOfLog(refusal));
-    const reason = await refusalOfStart(root, last);
+    const reason = await tryStart(root, last);
     t.deepEqual([refusal?.code, refusal?.says], [reason?.code, reason?.message]);
   });
 }
@@ -65,7 +71,7 @@ for (const [name, { how = 'closed', damage, said, last = LAST }] of Object.entri
 async function faultOfLog(root: string): Promise<string | null> {
   const log = await readLog(join(root, 'wal'));
   await log?.close();
-  return log?.fault?.message ?? null;
+  return log?.error?.message ?? null;
 }
 
 function messageOfLog(refusal: Finding | undefined): string | null {
@@ -73,7 +79,7 @@ function messageOfLog(refusal: Finding | undefined): string | null {
 }
 
 test('a snapshot is told with what it says about itself', async (t) => {
-  const told = (await findings(await leftBy(t, 'compacted'))).find(
+  const told = (await runDoctor(await copyTemplate(t, 'compacted'))).find(
     ({ part }) => part === 'snapshots',
   );
   t.regex(
@@ -83,9 +89,9 @@ test('a snapshot is told with what it says about itself', async (t) => {
 });
 
 test('a directory that the configuration does not name is a warning, one of another cluster is refused', async (t) => {
-  const root = await leftBy(t, 'closed');
+  const root = await copyTemplate(t, 'closed');
   const among = (ids: number[], name = 'test') =>
-    findings(root, { ...EXPECTED, cluster: { name, nodes: membersOf(ids) } });
+    runDoctor(root, { ...EXPECTED, cluster: { name, nodes: membersOf(ids) } });
   const strange = (await among([4, 5])).filter(({ level }) => level === 'warning');
   t.regex(strange[0]?.says ?? '', /names the nodes 4, 5, and none of them is 1/);
   const foreign = (await among([1, 2, 3], 'prod')).filter(({ level }) => level === 'refuses');
@@ -93,7 +99,7 @@ test('a directory that the configuration does not name is a warning, one of anot
     foreign.map(({ part, code }) => [part, code]),
     [['identity', 'FOREIGN']],
   );
-  const alone = await findings(root, { ...EXPECTED, cluster: null });
+  const alone = await runDoctor(root, { ...EXPECTED, cluster: null });
   t.true(alone.every(({ level }) => level === 'ok' || level === 'note'));
 });
 
@@ -107,7 +113,7 @@ const ROOM: readonly (readonly [disk: object, log: object | null, level: string,
       'warning',
       /bytes free on the disk of .* takes \d+: .*; make room/,
     ],
-    [{}, { activeBytes: 2 ** 60, spareBytes: 2 ** 60 }, 'ok', /./],
+    [{}, { activeBytes: 2 ** 60, preallocatedBytes: 2 ** 60 }, 'ok', /./],
     [{ bavail: 0, bfree: 0 }, {}, 'refuses', /^0 bytes free .* make room/],
     [{ bavail: 0, bfree: 0 }, null, 'refuses', /^0 bytes free .* make room/],
     [{ ffree: 0 }, {}, 'refuses', /^no inodes free/],
@@ -119,7 +125,7 @@ test('no room for the next segment is a warning before it is an end, as of a sta
   const root = temporaryDirectory(t);
   const whole = { ...statfsSync(root), bsize: 4096, bavail: 99, bfree: 99, files: 9, ffree: 9 };
   for (const [disk, log, level, says] of ROOM) {
-    const facts = log && { last: LAST, activeBytes: 0, spareBytes: 0, ...log };
+    const facts = log && { last: LAST, activeBytes: 0, preallocatedBytes: 0, ...log };
     const segmentBytes = log && 'activeBytes' in log ? 2 ** 60 : 8192;
     const [found] = checkSpace(root, facts, segmentBytes, () => ({ ...whole, ...disk }));
     t.like(found, { level, code: level === 'refuses' ? 'FULL' : null } as never);
@@ -128,7 +134,7 @@ test('no room for the next segment is a warning before it is an end, as of a sta
 });
 
 test('a disk that takes no writes is refused', (t) => {
-  const [found, ...others] = checkRights(temporaryDirectory(t), () => {
+  const [found, ...others] = checkPermissions(temporaryDirectory(t), () => {
     throw Object.assign(new Error('read-only'), { code: 'EROFS' });
   });
   t.deepEqual([found?.level, others], ['refuses', []]);
@@ -136,7 +142,7 @@ test('a disk that takes no writes is refused', (t) => {
 });
 
 test('the database of a node that starts meanwhile is not looked into', async (t) => {
-  const root = await leftBy(t, 'closed');
+  const root = await copyTemplate(t, 'closed');
   const parts: string[] = [];
   for await (const { part } of checkDirectory(root, EXPECTED)) {
     parts.push(part);
@@ -148,10 +154,10 @@ test('the database of a node that starts meanwhile is not looked into', async (t
 });
 
 test('whatever is in the files, it comes to the verdict of a start', async (t) => {
-  const random = chance(7);
+  const random = seededRandom(7);
   const verdicts = new Map<string, number>();
   for (let round = 0; round < 30; round += 1) {
-    const root = await leftBy(t, random() < 0.5 ? 'closed' : 'killed');
+    const root = await copyTemplate(t, random() < 0.5 ? 'closed' : 'killed');
     // LMDB itself reads data.mdb, and ends the process over what a stamp wrongly vouches for
     const names = ['identity.json', 'lock', 'db/stamp.json'].concat(
       readdirSync(join(root, 'wal')).flatMap((name) => [`wal/${name}`, `wal/${name}`]),
@@ -163,8 +169,8 @@ test('whatever is in the files, it comes to the verdict of a start', async (t) =
         bytes[Math.floor(random() * used)] = Math.floor(random() * 256);
       }
     });
-    const refused = (await findings(root)).find(({ level }) => level === 'refuses');
-    const reason = await refusalOfStart(root);
+    const refused = (await runDoctor(root)).find(({ level }) => level === 'refuses');
+    const reason = await tryStart(root);
     t.deepEqual([refused?.code, refused?.says], [reason?.code, reason?.message], name);
     const verdict = reason?.code ?? 'starts';
     verdicts.set(verdict, (verdicts.get(verdict) ?? 0) + 1);
@@ -175,28 +181,28 @@ test('whatever is in the files, it comes to the verdict of a start', async (t) =
 const isRoot = process.getuid?.() === 0;
 
 test('files of another user are a warning', async (t) => {
-  const root = await leftBy(t, 'closed');
+  const root = await copyTemplate(t, 'closed');
   if (!isRoot) {
     t.pass('only root can give files away');
     return;
   }
   chownSync(join(root, 'wal', SECOND), 12_345, 12_345);
-  const [found] = (await findings(root)).filter(({ level }) => level === 'warning');
+  const [found] = (await runDoctor(root)).filter(({ level }) => level === 'warning');
   t.regex(found?.says ?? '', /000000000002\.wal: owned by another user .* chown them alike/);
 });
 
 test('what may not be written is refused, as a start would', async (t) => {
-  const root = await leftBy(t, 'closed');
+  const root = await copyTemplate(t, 'closed');
   if (isRoot) {
     t.pass('root may do everything');
     return;
   }
   chmodSync(join(root, 'wal', SECOND), 0o400);
   const before = fingerprint(root);
-  const refused = (await findings(root)).find(({ level }) => level === 'refuses');
+  const refused = (await runDoctor(root)).find(({ level }) => level === 'refuses');
   t.regex(refused?.says ?? '', /cannot open .*000000000002\.wal.*give this user the right/);
   t.is(fingerprint(root), before);
-  t.is((await refusalOfStart(root))?.code, 'IO');
+  t.is((await tryStart(root))?.code, 'IO');
 });
 
 test('recordings that may not be read or written are a warning: the node starts without them', async (t) => {
@@ -204,13 +210,13 @@ test('recordings that may not be read or written are a warning: the node starts 
     t.pass('root may do everything');
     return;
   }
-  const root = await leftBy(t, 'closed');
+  const root = await copyTemplate(t, 'closed');
   const flight = join(root, 'flight');
   mkdirSync(flight);
   writeFileSync(join(flight, '0000000001.flight'), '');
   for (const path of [join(flight, '0000000001.flight'), flight]) {
     chmodSync(path, 0);
-    t.is(await refusalOfStart(root), null);
+    t.is(await tryStart(root), null);
     const levels: string[] = [];
     const warned: string[] = [];
     for await (const { level, says } of checkDirectory(root, EXPECTED)) {
@@ -236,9 +242,9 @@ test('a recording that its node removes just then is no fault', (t) => {
 test.serial(
   'without a place for temporary files the database is not looked into, which is no refusal',
   async (t) => {
-    const root = await leftBy(t, 'closed');
+    const root = await copyTemplate(t, 'closed');
     process.env['TMPDIR'] = '/no/where';
-    const found = (await findings(root)).filter(({ level }) => level !== 'ok');
+    const found = (await runDoctor(root)).filter(({ level }) => level !== 'ok');
     delete process.env['TMPDIR'];
     t.deepEqual(
       found.map(({ level, part }) => [level, part]),
@@ -288,18 +294,18 @@ test('what a running node writes between two looks is damage to a hasty reader, 
       left -= 1;
     };
     const seen = moving(disk, goOn);
-    const hasty = await examineLog(new SegmentFiles(seen, ownerCheck(owner)), []);
-    t.regex(hasty.fault?.message ?? '', /no intact batch, although .* was written after it/);
+    const hasty = await inspectWal(new SegmentFiles(seen, ownerChecksum(owner)), []);
+    t.regex(hasty.error?.message ?? '', /no intact batch, although .* was written after it/);
     left = times;
     const patient = await readLog(directory.walPath, seen);
-    t.deepEqual([patient?.fault, patient?.torn], [null, null]);
-    t.true((patient?.scan?.positions.last.index ?? 0) >= 2, `${times}`);
+    t.deepEqual([patient?.error, patient?.torn], [null, null]);
+    t.true((patient?.scan?.entryIndex.last.index ?? 0) >= 2, `${times}`);
     await store.close();
   }
 });
 
 test('what a node that starts while its log is read does to it is not taken for damage', async (t) => {
-  const root = await leftBy(t, 'killed');
+  const root = await copyTemplate(t, 'killed');
   const directory = await openDataDirectory(root, NODE);
   await directory.close();
   const owner = { ...NODE, incarnation: directory.incarnation };
@@ -321,8 +327,8 @@ test('what a node that starts while its log is read does to it is not taken for 
   };
   const found = await readLog(path, seen);
   await found?.close();
-  t.deepEqual([found?.fault, found?.holder], [null, `${process.pid}`]);
-  t.is(found?.scan?.positions.last.index, LAST);
+  t.deepEqual([found?.error, found?.holder], [null, `${process.pid}`]);
+  t.is(found?.scan?.entryIndex.last.index, LAST);
 });
 
 test('the log tells what a lost identity has to say, and proves it', async (t) => {

@@ -12,20 +12,20 @@ import {
   type DataDirectory,
   openDataDirectory,
 } from '../../../lib/storage/data-dir/data-directory.ts';
-import { foundersOf } from '../../../lib/storage/data-dir/identity.ts';
+import { toInitialMembers } from '../../../lib/storage/data-dir/identity.ts';
 import { realDisk } from '../../../lib/storage/fs/node-disk.ts';
-import type { Recovered } from '../../../lib/storage/log-store.ts';
-import { type RecoveredServer, recoverServer } from '../../../lib/storage/recover-node.ts';
+import type { RecoveredLog } from '../../../lib/storage/log-store.ts';
+import { type RecoveredNode, recoverNode } from '../../../lib/storage/recover-node.ts';
 import type { StateMachine } from '../../../lib/storage/state-machine.ts';
-import type { Owner } from '../../../lib/storage/wal/segment.ts';
-import { checkDirectory, type Expectation } from '../../../lib/tools/doctor/check-directory.ts';
+import type { LogOwner } from '../../../lib/storage/wal/segment.ts';
+import { checkDirectory, type DoctorOptions } from '../../../lib/tools/doctor/check-directory.ts';
 import type { Finding } from '../../../lib/tools/doctor/finding.ts';
 import { Closers } from '../../../lib/util/cleanup-stack.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
 import { fingerprint } from '../../support/fingerprint.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { LIMITS, memoryMachine, read } from '../kv/state-machine-fixture.ts';
-import type { Files } from '../storage/wal-corruption.ts';
+import type { LogFiles } from '../storage/wal-corruption.ts';
 import { OPTIONS } from '../storage/wal-corruption.ts';
 import { hard, ManualTimer, openLog, readRange, write } from '../storage/wal-fixture.ts';
 
@@ -34,16 +34,16 @@ import { hard, ManualTimer, openLog, readRange, write } from '../storage/wal-fix
 /** Nodes on loopback, as a cluster begins with them. */
 export function membersOf(ids: readonly number[]): readonly Member[] {
   const at = (port: number): string => `tcp://127.0.0.1:${port}`;
-  const places = (id: number) => ({
+  const endpoints = (id: number) => ({
     peer: at(7100 + id),
     client: at(7200 + id),
     events: at(7300 + id),
   });
-  return foundersOf(ids.map((id) => ({ id, ...places(id) })));
+  return toInitialMembers(ids.map((id) => ({ id, ...endpoints(id) })));
 }
 
 export const NODE = { cluster: 'test', node: 1, members: membersOf([1, 2, 3]) };
-export const EXPECTED: Expectation = {
+export const EXPECTED: DoctorOptions = {
   cluster: { name: NODE.cluster, nodes: NODE.members },
   segmentBytes: OPTIONS.segmentBytes,
 };
@@ -59,7 +59,7 @@ function entryAt(index: number): Entry {
 }
 
 /** Made once: sixteen entries in three segments, applied; `closed` in order, as of a kill, or compacted. */
-const made = makeTemplates();
+const templatesReady = makeTemplates();
 
 async function makeTemplates(): Promise<void> {
   const root = join(templates, 'closed');
@@ -94,29 +94,29 @@ async function compact(): Promise<void> {
   const opened = new Closers();
   const directory = opened.add(await openDataDirectory(root, NODE));
   const owner = { ...NODE, incarnation: directory.incarnation };
-  const { log, machine, snapshots } = await startIn(directory, owner);
+  const { log, stateMachine, snapshots } = await recoverDirectory(directory, owner);
   opened.add(log.store);
-  opened.add(machine);
+  opened.add(stateMachine);
   const configuration = { ...bootstrapConfiguration(NODE.members), version: 2 };
-  await snapshots.take(() => ({ index: 3, configuration }));
+  await snapshots.create(() => ({ index: 3, configuration }));
   const base = await log.store.compact(LAST);
   if (base.index === 0) throw new Error('nothing was compacted');
   await opened.close();
 }
 
 /** A copy of one of them, in a directory by the number of the node. */
-export async function leftBy(
+export async function copyTemplate(
   t: { teardown(undo: () => void): void },
-  how: 'closed' | 'killed' | 'compacted',
+  template: 'closed' | 'killed' | 'compacted',
 ): Promise<string> {
-  await made;
+  await templatesReady;
   const root = join(temporaryDirectory(t), '1');
-  cpSync(join(templates, how), root, { recursive: true });
+  cpSync(join(templates, template), root, { recursive: true });
   return root;
 }
 
 /** Changes the files of the log. */
-export function changeLog(root: string, change: (files: Files) => Files): void {
+export function changeLog(root: string, change: (files: LogFiles) => LogFiles): void {
   const wal = join(root, 'wal');
   const before = Object.fromEntries(
     readdirSync(wal).map((name) => [name, readFileSync(join(wal, name))]),
@@ -128,26 +128,26 @@ export function changeLog(root: string, change: (files: Files) => Files): void {
 }
 
 /** What the doctor says; nothing is changed by it. */
-export async function findings(root: string, expected = EXPECTED): Promise<readonly Finding[]> {
+export async function runDoctor(root: string, expected = EXPECTED): Promise<readonly Finding[]> {
   const before = fingerprint(root);
   const found: Finding[] = [];
-  for await (const one of checkDirectory(root, expected)) found.push(one);
+  for await (const finding of checkDirectory(root, expected)) found.push(finding);
   if (fingerprint(root) !== before) throw new Error(`${root} was changed`);
   return found;
 }
 
 /** What a start makes of the files of a node. */
-export function startIn(
+export function recoverDirectory(
   { walPath, snapshotsPath, dbPath }: DataDirectory,
-  owner: Owner,
-): Promise<RecoveredServer> {
+  owner: LogOwner,
+): Promise<RecoveredNode> {
   const files = {
     wal: realDisk(walPath),
     snapshots: realDisk(snapshotsPath),
-    openMachine: async (logLast: number) =>
+    openStateMachine: async (logLast: number) =>
       (await openDatabase({ directory: dbPath, logLast, limits: LIMITS })).machine,
   };
-  return recoverServer(files, { ...OPTIONS, owner, tailBytes: 1 << 20, timer: new ManualTimer() });
+  return recoverNode(files, { ...OPTIONS, owner, tailBytes: 1 << 20, timer: new ManualTimer() });
 }
 
 /**
@@ -156,31 +156,35 @@ export function startIn(
  * @param last the newest entry that has to be there then, and in the database.
  * @returns why it does not start, or null.
  */
-export async function refusalOfStart(root: string, last?: number): Promise<StorageError | null> {
+export async function tryStart(root: string, last?: number): Promise<StorageError | null> {
   const opened = new Closers();
   try {
     const directory = opened.add(await openDataDirectory(root, NODE));
     const owner = { ...NODE, incarnation: directory.incarnation };
-    const { log, machine } = await startIn(directory, owner);
+    const { log, stateMachine } = await recoverDirectory(directory, owner);
     opened.add(log.store);
-    opened.add(machine);
-    if (last !== undefined) await mustHold(log, machine, last);
+    opened.add(stateMachine);
+    if (last !== undefined) await assertContents(log, stateMachine, last);
     return null;
-  } catch (reason) {
-    if (!(reason instanceof StorageError)) throw reason;
-    return reason;
+  } catch (error) {
+    if (!(error instanceof StorageError)) throw error;
+    return error;
   } finally {
     await opened.close();
   }
 }
 
-async function mustHold(log: Recovered, machine: StateMachine, last: number): Promise<void> {
+async function assertContents(
+  log: RecoveredLog,
+  machine: StateMachine,
+  last: number,
+): Promise<void> {
   if (log.last.index !== last) throw new Error(`the log ends at ${log.last.index}, not at ${last}`);
   if (machine.applied < last) {
     machine.apply(await readRange(log.store, machine.applied + 1, last));
   }
-  const whole = memoryMachine();
-  whole.apply(Array.from({ length: last }, (_, i) => entryAt(i + 1)));
+  const expected = memoryMachine();
+  expected.apply(Array.from({ length: last }, (_, i) => entryAt(i + 1)));
   const all = { op: 'changes', since: 0 };
-  deepEqual(read(machine, all), read(whole, all));
+  deepEqual(read(machine, all), read(expected, all));
 }

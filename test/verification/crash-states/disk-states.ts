@@ -3,12 +3,12 @@ import type { MemoryFile } from '../../../lib/sim/env/memory-file.ts';
 import { SECTOR_BYTES } from '../../../lib/storage/wal/segment.ts';
 
 /** One of the things that a power cut may leave of a disk. */
-export type Remains = {
+export type CrashState = {
   /** Equal if and only if the files are, but for a chance of about 2^-64. */
   readonly key: string;
   readonly files: readonly (readonly [string, Buffer])[];
   /** Which changes and sectors arrived, in words. */
-  readonly told: () => string;
+  readonly describe: () => string;
 };
 
 /** Up to so many choices of the sectors of one file all are tried; of more, a systematic family. */
@@ -27,15 +27,15 @@ const TORN_MAX = 3;
  * not synced did or did not happen, each sector that was not synced holds what it held at the last
  * sync or anything that was written to it since, and one may be torn.
  */
-export function* remainsOf(disk: MemoryDisk): Generator<Remains> {
+export function* enumerateCrashStates(disk: MemoryDisk): Generator<CrashState> {
   const { durable, changes } = disk.atStake;
   const contents = new Map<MemoryFile, readonly Content[]>();
-  for (const kept of subsetsOf(changes)) {
+  for (const kept of enumerateSubsets(changes)) {
     const names = new Map(durable);
     for (const change of kept) changeNames(names, change);
     const files = [...names].sort(([a], [b]) => (a < b ? -1 : 1));
     const lists = files.map(([, file]) => {
-      const list = contents.get(file) ?? contentsOf(file);
+      const list = contents.get(file) ?? enumerateContents(file);
       contents.set(file, list);
       return list;
     });
@@ -43,10 +43,10 @@ export function* remainsOf(disk: MemoryDisk): Generator<Remains> {
       yield {
         key: files.map(([name], i) => `${name}=${chosen[i]?.key}`).join(),
         files: files.map(([name], i) => [name, chosen[i]?.bytes as Buffer]),
-        told: () =>
+        describe: () =>
           [
-            ...changes.map((change) => told(change, kept.includes(change))),
-            ...files.map(([name], i) => `${name}: ${chosen[i]?.told()}`),
+            ...changes.map((change) => describeChange(change, kept.includes(change))),
+            ...files.map(([name], i) => `${name}: ${chosen[i]?.describe()}`),
           ].join('; '),
       };
     }
@@ -59,7 +59,7 @@ export function stateKey(disk: MemoryDisk): string {
   const keys = [names, durable].map((files) =>
     [...files].map(([name, file]) => `${name}=${fileKey(file)}`).sort(),
   );
-  return [...keys, changes.map((change) => told(change, true))].join(' | ');
+  return [...keys, changes.map((change) => describeChange(change, true))].join(' | ');
 }
 
 function fileKey(file: MemoryFile): string {
@@ -69,11 +69,11 @@ function fileKey(file: MemoryFile): string {
   return `${fingerprint(file.seen)} ${fingerprint(file.platter)} ${unsynced}`;
 }
 
-function told({ gone, added }: NameChange, happened: boolean): string {
+function describeChange({ gone, added }: NameChange, happened: boolean): string {
   return `${gone ?? 'nothing'} -> ${added ?? 'nothing'} ${happened ? 'kept' : 'lost'}`;
 }
 
-function* subsetsOf(changes: readonly NameChange[]): Generator<readonly NameChange[]> {
+function* enumerateSubsets(changes: readonly NameChange[]): Generator<readonly NameChange[]> {
   const { length } = changes;
   if (length <= CHANGES_MAX) {
     for (let subset = 0; subset < 2 ** length; subset += 1) {
@@ -86,25 +86,26 @@ function* subsetsOf(changes: readonly NameChange[]): Generator<readonly NameChan
 }
 
 /** One content of a file after a power cut. */
-type Content = { readonly key: string; readonly bytes: Buffer; readonly told: () => string };
+type Content = { readonly key: string; readonly bytes: Buffer; readonly describe: () => string };
 
 /** A sector that differs from what is durable, and what it may hold. */
-type Loose = { readonly sector: number; readonly options: readonly Buffer[] };
+type DirtySector = { readonly sector: number; readonly options: readonly Buffer[] };
 
 /** What a file may hold; first nothing of what was not synced, then all of it. */
-function contentsOf(file: MemoryFile): readonly Content[] {
-  const loose: Loose[] = [];
+function enumerateContents(file: MemoryFile): readonly Content[] {
+  const dirty: DirtySector[] = [];
   for (const [sector, versions] of [...file.unsynced].sort(([a], [b]) => a - b)) {
     const start = sector * SECTOR_BYTES;
     const old = file.platter.subarray(start, start + SECTOR_BYTES);
     const options = versions.map(({ content }) => content).filter((bytes) => !bytes.equals(old));
-    if (options.length > 0) loose.push({ sector, options });
+    if (options.length > 0) dirty.push({ sector, options });
   }
   const found = new Map<string, Content>();
-  for (const choice of [...choicesOf(loose), ...tornOf(file, loose)]) {
-    const bytes = patched(file, loose, choice);
+  for (const choice of [...enumerateChoices(dirty), ...enumerateTornChoices(file, dirty)]) {
+    const bytes = applyChoice(file, dirty, choice);
     const key = fingerprint(bytes);
-    if (!found.has(key)) found.set(key, { key, bytes, told: () => toldChoice(loose, choice) });
+    if (!found.has(key))
+      found.set(key, { key, bytes, describe: () => describeChoice(dirty, choice) });
   }
   return [...found.values()];
 }
@@ -112,15 +113,15 @@ function contentsOf(file: MemoryFile): readonly Content[] {
 /** What each loose sector holds; null for what it held at the last sync. */
 type Choice = readonly (Buffer | null)[];
 
-function choicesOf(loose: readonly Loose[]): readonly Choice[] {
-  const newest: Choice = loose.map(({ options }) => options.at(-1) as Buffer);
+function enumerateChoices(dirty: readonly DirtySector[]): readonly Choice[] {
+  const newest: Choice = dirty.map(({ options }) => options.at(-1) as Buffer);
   const only = (isNew: (i: number) => boolean): Choice =>
     newest.map((bytes, i) => (isNew(i) ? bytes : null));
   const ends = [only(() => false), only(() => true)];
-  const count = loose.reduce((product, { options }) => product * (options.length + 1), 1);
+  const count = dirty.reduce((product, { options }) => product * (options.length + 1), 1);
   if (count <= CHOICES_MAX) {
     let all: Choice[] = [[]];
-    for (const { options } of loose) {
+    for (const { options } of dirty) {
       all = all.flatMap((before) => [null, ...options].map((bytes) => [...before, bytes]));
     }
     return [...ends, ...all];
@@ -141,11 +142,11 @@ function choicesOf(loose: readonly Loose[]): readonly Choice[] {
  * One sector is half new and half old, of the others all or none arrived. Not in a file that was
  * never synced: that it may be empty says enough about it.
  */
-function tornOf(file: MemoryFile, loose: readonly Loose[]): readonly Choice[] {
+function enumerateTornChoices(file: MemoryFile, dirty: readonly DirtySector[]): readonly Choice[] {
   if (file.platter.length === 0) return [];
   const choices: Choice[] = [];
-  loose.forEach(({ sector, options }, at) => {
-    if (at >= TORN_MAX && at < loose.length - TORN_MAX) return;
+  dirty.forEach(({ sector, options }, at) => {
+    if (at >= TORN_MAX && at < dirty.length - TORN_MAX) return;
     const newer = options.at(-1) as Buffer;
     const start = sector * SECTOR_BYTES;
     const older = Buffer.alloc(newer.length);
@@ -156,30 +157,30 @@ function tornOf(file: MemoryFile, loose: readonly Loose[]): readonly Choice[] {
         [older, newer],
       ] as const) {
         const torn = Buffer.concat([front.subarray(0, cut), back.subarray(cut)]);
-        choices.push(loose.map((_, i) => (i === at ? torn : null)));
-        choices.push(loose.map((other, i) => (i === at ? torn : (other.options.at(-1) ?? null))));
+        choices.push(dirty.map((_, i) => (i === at ? torn : null)));
+        choices.push(dirty.map((other, i) => (i === at ? torn : (other.options.at(-1) ?? null))));
       }
     }
   });
   return choices;
 }
 
-function patched(file: MemoryFile, loose: readonly Loose[], choice: Choice): Buffer {
+function applyChoice(file: MemoryFile, dirty: readonly DirtySector[], choice: Choice): Buffer {
   let length = file.platter.length;
   choice.forEach((bytes, i) => {
     if (bytes === null) return;
-    length = Math.max(length, (loose[i] as Loose).sector * SECTOR_BYTES + bytes.length);
+    length = Math.max(length, (dirty[i] as DirtySector).sector * SECTOR_BYTES + bytes.length);
   });
   const content = Buffer.alloc(length);
   content.set(file.platter);
   choice.forEach((bytes, i) => {
-    if (bytes !== null) content.set(bytes, (loose[i] as Loose).sector * SECTOR_BYTES);
+    if (bytes !== null) content.set(bytes, (dirty[i] as DirtySector).sector * SECTOR_BYTES);
   });
   return content;
 }
 
-function toldChoice(loose: readonly Loose[], choice: Choice): string {
-  const sectors = loose.map(({ sector, options }, i) => {
+function describeChoice(dirty: readonly DirtySector[], choice: Choice): string {
+  const sectors = dirty.map(({ sector, options }, i) => {
     const version = options.indexOf(choice[i] as Buffer);
     if (choice[i] === null) return `${sector} old`;
     return version < 0 ? `${sector} torn` : `${sector} new`;

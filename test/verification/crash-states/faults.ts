@@ -4,28 +4,32 @@ import {
   type MemoryDiskOptions,
 } from '../../../lib/sim/env/disk-memory.ts';
 import type { Chance } from '../../../lib/sim/env/memory-file.ts';
-import { Blank } from '../../../lib/storage/wal/fill-pattern.ts';
-import { ownerCheck, SECTOR_BYTES, segmentId } from '../../../lib/storage/wal/segment.ts';
+import { FillPattern } from '../../../lib/storage/wal/fill-pattern.ts';
+import { ownerChecksum, SECTOR_BYTES, segmentId } from '../../../lib/storage/wal/segment.ts';
 import { OWNER } from '../../unit/storage/wal-fixture.ts';
-import { type Remains, remainsOf, stateKey } from './disk-states.ts';
+import { type CrashState, enumerateCrashStates, stateKey } from './disk-states.ts';
 
 /** One way in which a process may end, and the disk that the next one finds. */
 export type Crash = {
   /** Equal if the next process finds the same. */
   readonly key: string;
-  readonly told: () => string;
+  readonly describe: () => string;
   readonly start: (options: MemoryDiskOptions) => MemoryDisk;
 };
 
 /** Which sectors a sync that fails has written: none, or every other one. */
-const LIES: readonly (() => Chance)[] = [() => () => 1, () => everyOther(0), () => everyOther(1)];
+const FAILED_SYNC_PATTERNS: readonly (() => Chance)[] = [
+  () => () => 1,
+  () => everyOther(0),
+  () => everyOther(1),
+];
 
 /** Everything that a power cut may leave of the disk as it is now. */
 export function* powerCuts(disk: MemoryDisk): Generator<Crash> {
-  for (const { key, files, told } of remainsOf(disk)) {
+  for (const { key, files, describe } of enumerateCrashStates(disk)) {
     yield {
       key,
-      told: () => `power cut, ${told()}`,
+      describe: () => `power cut, ${describe()}`,
       start: (options) => MemoryDisk.holding(files, options),
     };
   }
@@ -39,12 +43,12 @@ export function* kills(disk: MemoryDisk, operation: DiskOperation | null): Gener
   const state = stateKey(disk);
   const copy = disk.fork();
   const start: Crash['start'] = (options) => copy.fork(options);
-  yield { key: `killed ${state}`, told: () => 'killed', start };
+  yield { key: `killed ${state}`, describe: () => 'killed', start };
   if (operation?.kind !== 'sync') return;
-  for (const [number, lie] of LIES.entries()) {
+  for (const [number, lie] of FAILED_SYNC_PATTERNS.entries()) {
     yield {
       key: `lie ${number} of ${operation.name} ${state}`,
-      told: () => `it fails and lies (${number})`,
+      describe: () => `it fails and lies (${number})`,
       start: (options) => {
         const dying = copy.fork();
         dying.failSync(operation.name, lie());
@@ -64,34 +68,34 @@ function everyOther(first: number): Chance {
 }
 
 /** Bytes of a sector in which a bit rots: in a header, in the middle, in the end of a batch. */
-const ROTTEN = [20, 300, 498];
+const FLIPPED_BYTES = [20, 300, 498];
 
-type Files = Remains['files'];
+type Files = CrashState['files'];
 /** The files of a log, of which one thing is not what it was. */
-export type Rotten = { readonly told: string; readonly files: Files };
+export type CorruptedLog = { readonly describe: string; readonly files: Files };
 
 /** One bit that turned over, anywhere: even in a batch that no mark covers yet. */
-export function* bitsOf(files: Files): Generator<Rotten> {
-  yield* sectorsOf(files, (sector) =>
-    ROTTEN.map((byte) => [`bit ${byte * 8} turned over`, flipped(sector, byte)]),
+export function* bitFlips(files: Files): Generator<CorruptedLog> {
+  yield* corruptSectors(files, (sector) =>
+    FLIPPED_BYTES.map((byte) => [`bit ${byte * 8} turned over`, flipped(sector, byte)]),
   );
 }
 
 /** One sector that was lost or went astray, or one file that is gone, where a mark covers all. */
-export function* faultsOf(files: Files): Generator<Rotten> {
+export function* sectorFaults(files: Files): Generator<CorruptedLog> {
   // An empty directory becomes a new log; that there was one is known from the identity.
   if (files.length > 1) {
     for (const [at, [name]] of files.entries()) {
-      yield { told: `${name} is gone`, files: files.toSpliced(at, 1) };
+      yield { describe: `${name} is gone`, files: files.toSpliced(at, 1) };
     }
   }
-  yield* sectorsOf(files, (_, start, at) => {
+  yield* corruptSectors(files, (_, start, at) => {
     const [name, bytes] = files[at] as Files[number];
     const [, others] = files[(at + 1) % files.length] as Files[number];
-    const blank = new Blank(ownerCheck(OWNER), segmentId(name) ?? 0);
+    const pattern = new FillPattern(ownerChecksum(OWNER), segmentId(name) ?? 0);
     return [
       ['is full of zeros', Buffer.alloc(SECTOR_BYTES)],
-      ['is blank as it was', blank.bytes(start, SECTOR_BYTES)],
+      ['is blank as it was', pattern.bytes(start, SECTOR_BYTES)],
       ['got the next one', bytes.subarray(start + SECTOR_BYTES, start + 2 * SECTOR_BYTES)],
       ['got that of another file', others.subarray(start, start + SECTOR_BYTES)],
     ];
@@ -100,26 +104,26 @@ export function* faultsOf(files: Files): Generator<Rotten> {
 
 type Contents = readonly (readonly [how: string, content: Buffer])[];
 
-function* sectorsOf(
+function* corruptSectors(
   files: Files,
   contentsOf: (sector: Buffer, start: number, at: number) => Contents,
-): Generator<Rotten> {
+): Generator<CorruptedLog> {
   for (const [at, [name, bytes]] of files.entries()) {
     for (let start = 0; start < bytes.length; start += SECTOR_BYTES) {
       const sector = bytes.subarray(start, start + SECTOR_BYTES);
       for (const [how, content] of contentsOf(sector, start, at)) {
         if (content.length === 0 || content.equals(sector)) continue;
-        const rotten = Buffer.from(bytes);
-        rotten.set(content, start);
-        const told = `${name}: sector ${start / SECTOR_BYTES}: ${how}`;
-        yield { told, files: files.toSpliced(at, 1, [name, rotten]) };
+        const corrupted = Buffer.from(bytes);
+        corrupted.set(content, start);
+        const describe = `${name}: sector ${start / SECTOR_BYTES}: ${how}`;
+        yield { describe, files: files.toSpliced(at, 1, [name, corrupted]) };
       }
     }
   }
 }
 
 function flipped(sector: Buffer, byte: number): Buffer {
-  const rotten = Buffer.from(sector);
-  rotten[byte] = (rotten[byte] as number) ^ 4;
-  return rotten;
+  const corrupted = Buffer.from(sector);
+  corrupted[byte] = (corrupted[byte] as number) ^ 4;
+  return corrupted;
 }

@@ -1,6 +1,6 @@
 import { parseArgs } from 'node:util';
-import { OPERATIONS, type Operation, type Setting } from './operations.ts';
-import { explore, type Report, replay, SETTINGS } from './search.ts';
+import { type LogOperation, OPERATIONS, type ProcessSetting } from './operations.ts';
+import { explore, replay, SETTINGS, type SearchReport } from './search.ts';
 
 /**
  * Every crash state of every short sequence of operations on the log.
@@ -22,28 +22,28 @@ const { values } = parseArgs({
   },
 });
 
-const settings = values.setting === undefined ? SETTINGS : [settingOf(values.setting)];
+const settings = values.setting === undefined ? SETTINGS : [parseSetting(values.setting)];
 const report = await (values.sequence === undefined
   ? explore({ operations: Number(values.operations), seconds: Number(values.seconds), settings })
-  : replay(settings[0] as Setting, operationsOf(values.sequence)));
-console.log(values.json ? JSON.stringify(report) : told(report));
+  : replay(settings[0] as ProcessSetting, parseOperations(values.sequence)));
+console.log(values.json ? JSON.stringify(report) : formatReport(report));
 if (report.failure !== null) process.exitCode = 1;
 
-function settingOf(number: string): Setting {
+function parseSetting(number: string): ProcessSetting {
   const setting = SETTINGS[Number(number)];
   if (setting === undefined) throw new Error(`settings are 0 to ${SETTINGS.length - 1}`);
   return setting;
 }
 
-function operationsOf(text: string): readonly Operation[] {
+function parseOperations(text: string): readonly LogOperation[] {
   const known: readonly string[] = OPERATIONS;
   const operations = text.split(',').filter((name) => name !== '');
   const unknown = operations.find((name) => !known.includes(name));
   if (unknown !== undefined) throw new Error(`${unknown} is none of ${known.join(', ')}`);
-  return operations as Operation[];
+  return operations as LogOperation[];
 }
 
-function told(report: Report): string {
+function formatReport(report: SearchReport): string {
   const { sequences, states, distinct, exhaustiveTo, cpuSeconds, failure } = report;
   const lines = [
     `${sequences} sequences; all of at most ${exhaustiveTo} operations`,
@@ -53,6 +53,6 @@ function told(report: Report): string {
   ];
   if (failure === null) return [...lines, 'none failed'].join('\n');
   const { rule, setting, operations, story } = failure;
-  const again = `--setting ${SETTINGS.indexOf(setting)} --sequence "${operations.join(',')}"`;
-  return [...lines, `FAILED: ${rule}`, ...story, `again: ${again}`].join('\n');
+  const reproduce = `--setting ${SETTINGS.indexOf(setting)} --sequence "${operations.join(',')}"`;
+  return [...lines, `FAILED: ${rule}`, ...story, `again: ${reproduce}`].join('\n');
 }

@@ -6,13 +6,13 @@ import type {
   MemoryDisk,
   MemoryDiskOptions,
 } from '../../../lib/sim/env/disk-memory.ts';
-import type { Recovered } from '../../../lib/storage/log-store.ts';
+import type { RecoveredLog } from '../../../lib/storage/log-store.ts';
 import { isTemporary } from '../../../lib/storage/wal/segment.ts';
 import { entries, hard, ManualTimer, openLog, write } from '../../unit/storage/wal-fixture.ts';
-import { after, imageOf, type LogImage } from '../../unit/storage/wal-model.ts';
+import { applyWrites, type LogModel, readModel } from '../../unit/storage/wal-model.ts';
 
 /** What a server may ask of its log. Short names, because they are typed to replay a failure. */
-export type Operation =
+export type LogOperation =
   /** Appends one entry: a batch of one sector. */
   | 'small'
   /** Appends one entry that needs three sectors, most of them zeros. */
@@ -26,7 +26,7 @@ export type Operation =
   /** Nothing for a while, so that the log writes a mark. */
   | 'mark';
 
-export const OPERATIONS: readonly Operation[] = [
+export const OPERATIONS: readonly LogOperation[] = [
   'small',
   'large',
   'replace',
@@ -42,31 +42,31 @@ const LARGE_BYTES = 900;
  *
  * @param number of the operation, so that no two of them store the same.
  */
-export function writesOf(
-  operation: Operation,
-  image: LogImage,
+export function createWrites(
+  operation: LogOperation,
+  model: LogModel,
   number: number,
 ): readonly LogWrite[] {
-  const { term, vote } = image.hard;
-  const length = image.entries.length;
+  const { term, vote } = model.hard;
+  const length = model.entries.length;
   const letter = String.fromCharCode(97 + number);
   switch (operation) {
     case 'small':
-      return [append(image, letter)];
+      return [append(model, letter)];
     case 'large':
-      return [append(image, letter + '\0'.repeat(LARGE_BYTES))];
+      return [append(model, letter + '\0'.repeat(LARGE_BYTES))];
     case 'replace':
       return [newLeader(Math.max(1, length - 1), term, letter)];
     case 'vote':
       return [write([], vote === null ? hard(Math.max(1, term), 2) : hard(term + 1))];
     case 'two':
-      return [append(image, letter), newLeader(length + 1, Math.max(1, term), letter, letter)];
+      return [append(model, letter), newLeader(length + 1, Math.max(1, term), letter, letter)];
     case 'mark':
       return [];
   }
 }
 
-function append({ hard: { term }, entries: { length } }: LogImage, payload: string): LogWrite {
+function append({ hard: { term }, entries: { length } }: LogModel, payload: string): LogWrite {
   if (term > 0) return write(entries(length + 1, term, payload));
   return write(entries(length + 1, 1, payload), hard(1));
 }
@@ -76,18 +76,18 @@ function newLeader(first: number, term: Term, ...payloads: string[]): LogWrite {
 }
 
 /** Every sequence of `length` operations, in order. */
-export function* sequencesOf(length: number): Generator<readonly Operation[]> {
+export function* enumerateSequences(length: number): Generator<readonly LogOperation[]> {
   if (length === 0) {
     yield [];
     return;
   }
-  for (const before of sequencesOf(length - 1)) {
+  for (const before of enumerateSequences(length - 1)) {
     for (const operation of OPERATIONS) yield [...before, operation];
   }
 }
 
 /** How a process runs. */
-export type Setting = {
+export type ProcessSetting = {
   readonly segmentBytes: number;
   /** 0: every sync is waited for; else small batches are synced in the thread. */
   readonly inThreadBytes: number;
@@ -96,60 +96,63 @@ export type Setting = {
 };
 
 /** What a log must hold after a power cut: this, or that and all of the commit under way. */
-export type Promised = { readonly acknowledged: LogImage; readonly attempted: LogImage };
+export type ExpectedLog = { readonly acknowledged: LogModel; readonly attempted: LogModel };
 
 /**
  * Told before each disk operation, which may be made to fail, and with null when something was
  * promised or came to its end.
  */
-export type Watch = (life: Life, operation: DiskOperation | null) => DiskFault | null;
+export type DiskObserver = (
+  logProcess: LogProcess,
+  operation: DiskOperation | null,
+) => DiskFault | null;
 
 /** Longer than it takes until a mark is written. */
 const QUIET_MS = 60;
 
-type Held = { readonly isOfSpare: boolean; readonly end: () => void };
+type PendingSync = { readonly isPreallocation: boolean; readonly end: () => void };
 
 /** One process and its log. No sync ends before all else that could happen before it has happened. */
-export class Life {
+export class LogProcess {
   readonly disk: MemoryDisk;
-  promised: Promised;
-  readonly #setting: Setting;
-  readonly #watch: Watch;
+  expected: ExpectedLog;
+  readonly #setting: ProcessSetting;
+  readonly #observe: DiskObserver;
   readonly #timer = new ManualTimer();
-  #held: Held[] = [];
-  #asked: DiskOperation | null = null;
-  #log: Recovered | null = null;
+  #pendingSyncs: PendingSync[] = [];
+  #lastOperation: DiskOperation | null = null;
+  #log: RecoveredLog | null = null;
 
   constructor(
     disk: (options: MemoryDiskOptions) => MemoryDisk,
-    promised: Promised,
-    setting: Setting,
-    watch: Watch,
+    expected: ExpectedLog,
+    setting: ProcessSetting,
+    observe: DiskObserver,
   ) {
-    this.promised = promised;
+    this.expected = expected;
     this.#setting = setting;
-    this.#watch = watch;
+    this.#observe = observe;
     this.disk = disk({
       fault: (operation) => {
-        this.#asked = operation;
-        return watch(this, operation);
+        this.#lastOperation = operation;
+        return observe(this, operation);
       },
       finish: (end) => {
-        const { kind, name } = this.#asked as DiskOperation;
-        const isOfSpare = kind === 'syncDirectory' || isTemporary(name);
-        this.#held.push({ isOfSpare, end });
+        const { kind, name } = this.#lastOperation as DiskOperation;
+        const isPreallocation = kind === 'syncDirectory' || isTemporary(name);
+        this.#pendingSyncs.push({ isPreallocation, end });
       },
     });
   }
 
   /** Opens the log, and from then on promises what is found in it. */
-  async recover(): Promise<LogImage> {
+  async recover(): Promise<LogModel> {
     const { segmentBytes, inThreadBytes } = this.#setting;
     const options = { segmentBytes, inThreadBytes, timer: this.#timer };
     this.#log = await this.#finish(openLog(this.disk, options));
-    const found = await imageOf(this.#log);
-    this.promised = { acknowledged: found, attempted: found };
-    this.#watch(this, null);
+    const found = await readModel(this.#log);
+    this.expected = { acknowledged: found, attempted: found };
+    this.#observe(this, null);
     return found;
   }
 
@@ -158,37 +161,39 @@ export class Life {
    *
    * @throws {StorageError} if the disk fails, or has failed before.
    */
-  async do(operation: Operation, number: number): Promise<void> {
-    if (operation === 'vote') this.#timer.pass(QUIET_MS);
-    if (operation === 'mark') await this.#beQuiet();
-    else await this.#commit(writesOf(operation, this.promised.acknowledged, number));
-    this.#watch(this, null);
+  async do(operation: LogOperation, number: number): Promise<void> {
+    if (operation === 'vote') this.#timer.advance(QUIET_MS);
+    if (operation === 'mark') await this.#idle();
+    else await this.#commit(createWrites(operation, this.expected.acknowledged, number));
+    this.#observe(this, null);
     const isPrompt = this.#setting.spare === 'between';
-    await this.#settle(() => this.#held.find(({ isOfSpare }) => isPrompt || !isOfSpare));
-    this.#watch(this, null);
+    await this.#settle(() =>
+      this.#pendingSyncs.find(({ isPreallocation }) => isPrompt || !isPreallocation),
+    );
+    this.#observe(this, null);
   }
 
   async #commit(writes: readonly LogWrite[]): Promise<void> {
-    const before = this.promised;
+    const before = this.expected;
     const { acknowledged } = before;
-    const attempted = after(acknowledged, writes);
-    this.promised = { acknowledged, attempted };
+    const attempted = applyWrites(acknowledged, writes);
+    this.expected = { acknowledged, attempted };
     try {
       const committing = this.#log?.store.commit(writes);
       if (committing !== undefined) await this.#finish(committing);
-    } catch (reason) {
+    } catch (error) {
       // If the log had failed before, it took nothing now: what was under way then still is.
-      if (before.attempted !== acknowledged) this.promised = before;
-      throw reason;
+      if (before.attempted !== acknowledged) this.expected = before;
+      throw error;
     }
-    this.promised = { acknowledged: attempted, attempted };
+    this.expected = { acknowledged: attempted, attempted };
   }
 
   /** Twice the idle time: the first may only find that there was a commit meanwhile. */
-  async #beQuiet(): Promise<void> {
+  async #idle(): Promise<void> {
     for (let i = 0; i < 2; i += 1) {
-      this.#timer.pass(QUIET_MS);
-      await this.#settle(() => this.#held.find(({ isOfSpare }) => !isOfSpare));
+      this.#timer.advance(QUIET_MS);
+      await this.#settle(() => this.#pendingSyncs.find(({ isPreallocation }) => !isPreallocation));
     }
   }
 
@@ -204,18 +209,21 @@ export class Life {
     return work;
   }
 
-  #next(): Held | undefined {
+  #next(): PendingSync | undefined {
     const first = this.#setting.spare === 'during';
-    return this.#held.find(({ isOfSpare }) => isOfSpare === first) ?? this.#held[0];
+    return (
+      this.#pendingSyncs.find(({ isPreallocation }) => isPreallocation === first) ??
+      this.#pendingSyncs[0]
+    );
   }
 
-  async #settle(next: () => Held | undefined): Promise<void> {
+  async #settle(next: () => PendingSync | undefined): Promise<void> {
     for (;;) {
       await turn();
-      const held = next();
-      if (held === undefined) return;
-      this.#held = this.#held.filter((other) => other !== held);
-      held.end();
+      const pending = next();
+      if (pending === undefined) return;
+      this.#pendingSyncs = this.#pendingSyncs.filter((other) => other !== pending);
+      pending.end();
     }
   }
 }

@@ -1,4 +1,4 @@
-import { tellMessage, tellState } from '../../../lib/diagnostics/format.ts';
+import { formatFields, formatState } from '../../../lib/diagnostics/format.ts';
 import { InvariantViolation } from '../../../lib/util/errors.ts';
 import type { GlobalState, StateSpace } from './global-state.ts';
 import { thaw } from './node-state.ts';
@@ -108,7 +108,7 @@ function buildCounterexample(
     if (lines.length > 2 * path.length) break;
     state = space.apply(state, step);
     const restored = thaw(space.nodeState(state, node), space.configuration);
-    lines.push(`     = ${tellState(restored)}`);
+    lines.push(`     = ${formatState(restored)}`);
   }
   const kind = error instanceof InvariantViolation ? 'invariant' : 'error';
   const rule = error instanceof Error ? error.message : String(error);
@@ -118,7 +118,7 @@ function buildCounterexample(
 function formatAction(action: NodeAction): string {
   switch (action.kind) {
     case 'receive':
-      return `hears from n${action.envelope.from} ${tellMessage(action.envelope.message)}`;
+      return `hears from n${action.envelope.from} ${formatFields(action.envelope.message)}`;
     case 'campaign':
       return 'waits for a leader in vain, and stands for election';
     case 'sync':

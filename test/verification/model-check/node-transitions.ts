@@ -1,5 +1,5 @@
-import { tellMessage } from '../../../lib/diagnostics/format.ts';
-import { checkStep, factsOf } from '../../../lib/diagnostics/invariants.ts';
+import { formatFields } from '../../../lib/diagnostics/format.ts';
+import { checkStep, summarizeState } from '../../../lib/diagnostics/invariants.ts';
 import type { Input, Turn } from '../../../lib/raft/input.ts';
 import type { Envelope, Message } from '../../../lib/raft/message.ts';
 import type { Output } from '../../../lib/raft/output.ts';
@@ -157,7 +157,7 @@ class NodeRunner {
   #turn(now: number, input: Input): void {
     const state = this.#state;
     const turn: Turn = { now, inputs: [input] };
-    const before = factsOf(state);
+    const before = summarizeState(state);
     const output = step(state, turn);
     checkStep(before, output);
     rule(output.protocolErrors.length === 0, `alarm: ${output.protocolErrors.join()}`);
@@ -224,7 +224,7 @@ class NodeRunner {
     }
     if (m.kind === 'AppendEntries') {
       const { role } = this.#state;
-      rule(role.name === 'leader', `n${from}, a ${role.name}, sends ${tellMessage(m)}`);
+      rule(role.name === 'leader', `n${from}, a ${role.name}, sends ${formatFields(m)}`);
     }
     this.#sent.push(envelope);
   }

@@ -4,8 +4,8 @@ import type { Hunt } from './finding.ts';
 export const HUNTERS: Readonly<Record<string, () => Promise<Hunt>>> = {
   explore: async () => (await import('./model-check-detector.ts')).huntExplore,
   'crash-states': async () => {
-    const { huntCrashStates } = await import('../crash-states/search.ts');
-    return ({ seconds }) => huntCrashStates({ operations: CRASHED_OPERATIONS, seconds });
+    const { findCrashViolation } = await import('../crash-states/search.ts');
+    return ({ seconds }) => findCrashViolation({ operations: CRASHED_OPERATIONS, seconds });
   },
   watches: async () => (await import('./detectors.ts')).huntWatches,
   turns: async () => (await import('./detectors.ts')).huntTurns,

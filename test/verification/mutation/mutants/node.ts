@@ -39,7 +39,7 @@ export const NODES = {
   'older-program-starts-from-a-newer-directory': replace(
     () => import('../../../../lib/storage/data-dir/identity.ts'),
     {
-      refuseIfOutdated: () => {},
+      checkVersionSupported: () => {},
     },
   ),
   'alarm-never-rings': replace(() => import('../../../../streams/timers.ts'), {
@@ -54,12 +54,12 @@ export const NODES = {
 /** The log on disk: what is promised is there, whatever a crash leaves. */
 export const DISK = {
   'batches-are-not-synced': replace(() => import('../../../../lib/storage/wal/segment-writer.ts'), {
-    Chain: (Chain) =>
+    SegmentWriter: (Chain) =>
       class extends Chain {
         override get segment() {
           const segment = super.segment;
           return patch(segment, {
-            file: withOther(segment.file, { sync: async () => {}, syncNow: () => {} }),
+            file: withOther(segment.file, { sync: async () => {}, syncBlocking: () => {} }),
           });
         }
       },

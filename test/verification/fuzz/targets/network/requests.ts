@@ -15,7 +15,7 @@ import {
 } from '../../../../../lib/protocol/client/request.ts';
 import { makeEntries } from '../../../../../lib/raft/log/entry.ts';
 import { MemoryTables } from '../../../../../lib/sim/env/tables-memory.ts';
-import { type Applied, eachApplied } from '../../../../../lib/storage/state-machine.ts';
+import { type Applied, expandApplied } from '../../../../../lib/storage/state-machine.ts';
 import { LIMITS } from '../../../../unit/kv/state-machine-fixture.ts';
 import { mutate, randomBytes } from '../../mutate.ts';
 import type { FuzzTarget } from '../../target.ts';
@@ -127,7 +127,7 @@ function applyBatches(batches: readonly (readonly Uint8Array[])[]): object {
     const payloads = batch.map((payload) => ({ payload }));
     applied.push(...machine.apply(makeEntries(machine.applied + 1, 1, 'command', payloads)));
   }
-  const results = eachApplied(applied).map(({ index, reply, changes }) => {
+  const results = expandApplied(applied).map(({ index, reply, changes }) => {
     return { index, reply: reply && encodeReply(1, reply), changes };
   });
   return { results, digest: openMachine(tables, LIMITS).digest() };

@@ -13,20 +13,20 @@ import {
 } from '../../../../../lib/raft/membership/codec.ts';
 import { MemoryDisk } from '../../../../../lib/sim/env/disk-memory.ts';
 import type { Chance } from '../../../../../lib/sim/prng.ts';
-import { END_BYTES, HEADER_BYTES } from '../../../../../lib/storage/wal/batch.ts';
-import { examineLog } from '../../../../../lib/storage/wal/recover.ts';
+import { FOOTER_BYTES, HEADER_BYTES } from '../../../../../lib/storage/wal/batch.ts';
+import { inspectWal } from '../../../../../lib/storage/wal/recover.ts';
 import { scanLog } from '../../../../../lib/storage/wal/scan.ts';
-import { ownerCheck, SECTOR_BYTES } from '../../../../../lib/storage/wal/segment.ts';
-import { entriesOf, SegmentFiles } from '../../../../../lib/storage/wal/segment-files.ts';
-import { keptOf } from '../../../../../lib/tools/doctor/read-log.ts';
+import { ownerChecksum, SECTOR_BYTES } from '../../../../../lib/storage/wal/segment.ts';
+import { readEntries, SegmentFiles } from '../../../../../lib/storage/wal/segment-files.ts';
+import { countLiveEntries } from '../../../../../lib/tools/doctor/read-log.ts';
 import { checksum } from '../../../../../lib/util/checksum.ts';
 import { StorageError } from '../../../../../lib/util/errors.ts';
 import {
-  filesOf,
   hard,
   OWNER,
   openLog,
   readAll,
+  readFiles,
   write,
 } from '../../../../unit/storage/wal-fixture.ts';
 import type { FuzzTarget } from '../../target.ts';
@@ -53,7 +53,7 @@ async function sampleLog(): Promise<readonly (readonly [string, Buffer])[]> {
     await store.commit([write(sampleEntries(first, i + 1), hard(i + 1, 1))]);
   }
   await store.close();
-  return Object.entries(await filesOf(disk));
+  return Object.entries(await readFiles(disk));
 }
 
 function batchOffsets(log: Buffer): readonly number[] {
@@ -68,8 +68,8 @@ function resealBatches(log: Buffer): void {
     if (at + HEADER_BYTES > log.length) return;
     log.writeUInt32LE(chain, at + 40);
     log.writeUInt32LE(checksum(log.subarray(at + 8, at + HEADER_BYTES)), at + 4);
-    const end = at + log.readUIntLE(at + 28, 6) - END_BYTES;
-    if (end < at + HEADER_BYTES || end + END_BYTES > log.length) continue;
+    const end = at + log.readUIntLE(at + 28, 6) - FOOTER_BYTES;
+    if (end < at + HEADER_BYTES || end + FOOTER_BYTES > log.length) continue;
     chain = checksum(log.subarray(at, end));
     log.writeUInt32LE(chain, end);
   }
@@ -89,15 +89,16 @@ function withChangedFields(log: Buffer, random: Chance): Buffer {
 
 /** Reads a log as `raftmq log --batches` and `raftmq log --entries` do. */
 async function inspectLog(disk: MemoryDisk): Promise<void> {
-  const files = new SegmentFiles(disk, ownerCheck(OWNER));
-  const { scan } = await examineLog(files, []);
+  const files = new SegmentFiles(disk, ownerChecksum(OWNER));
+  const { scan } = await inspectWal(files, []);
   const [first] = files.segments;
   if (scan === null || first === undefined) return;
   await scanLog(new SegmentFiles(disk, files.owner), first.id, async (batch) => {
-    return batch.header.sequence <= scan.sequence && keptOf(batch, scan) >= 0;
+    return batch.header.sequence <= scan.sequence && countLiveEntries(batch, scan) >= 0;
   });
-  const { base, last } = scan.positions;
-  for await (const entries of entriesOf(scan, base.index + 1, last.index)) entries.map(showCommand);
+  const { base, last } = scan.entryIndex;
+  for await (const entries of readEntries(scan, base.index + 1, last.index))
+    entries.map(showCommand);
 }
 
 const wal: FuzzTarget = {

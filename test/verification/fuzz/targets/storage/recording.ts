@@ -2,15 +2,15 @@ import { readFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
 import { Summary, showRun, tellMoment } from '../../../../../lib/cli/format/replay-summary.ts';
 import {
-  RecordingFault,
+  RecordingError,
   readSegment,
 } from '../../../../../lib/diagnostics/recorder/read-recording.ts';
 import { replay } from '../../../../../lib/diagnostics/recorder/replay.ts';
 import {
-  type Block,
   type BlockKind,
+  encodeBlock,
   MAGIC_BYTES,
-  makeBlock,
+  type RecordingBlock,
   readBlock,
 } from '../../../../../lib/diagnostics/recorder/segment.ts';
 import { unpackAt } from '../../../../../lib/protocol/msgpack/decode.ts';
@@ -22,8 +22,8 @@ import { allowError, mutateValue } from './support.ts';
 
 const BLOCKS_MAX = 60;
 
-function blocksOf(file: Buffer): readonly Block[] {
-  const blocks: Block[] = [];
+function blocksOf(file: Buffer): readonly RecordingBlock[] {
+  const blocks: RecordingBlock[] = [];
   let block = readBlock(file, MAGIC_BYTES);
   for (; block && blocks.length < BLOCKS_MAX; block = readBlock(file, block.end))
     blocks.push(block);
@@ -53,7 +53,10 @@ function withDamagedBlock(file: Buffer, random: Chance): Buffer {
   const chosen = random.happens(0.4) ? blocks[0] : random.pick(blocks);
   const damage = random.pick([mutateBody, mutateBody, mutate]);
   const sealed = blocks.map((block) =>
-    makeBlock(block.kind as BlockKind, block === chosen ? damage(block.body, random) : block.body),
+    encodeBlock(
+      block.kind as BlockKind,
+      block === chosen ? damage(block.body, random) : block.body,
+    ),
   );
   const header = file.subarray(0, MAGIC_BYTES);
   return Buffer.concat([header, ...sealed]);
@@ -83,7 +86,7 @@ export const RECORDING_TARGET: FuzzTarget = {
     return {
       samples,
       generate: (random) => withDamagedBlock(random.pick(samples), random),
-      check: (input) => allowError(RecordingFault, 'fuzzed.flight', () => showRecording(input)),
+      check: (input) => allowError(RecordingError, 'fuzzed.flight', () => showRecording(input)),
     };
   },
 };

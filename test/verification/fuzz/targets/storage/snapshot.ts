@@ -1,10 +1,14 @@
 import { deepEqual, ok } from 'node:assert/strict';
 import { MemoryDisk } from '../../../../../lib/sim/env/disk-memory.ts';
 import { withFile } from '../../../../../lib/storage/fs/files.ts';
-import { HeldSnapshot, writeSnapshot } from '../../../../../lib/storage/snapshot/content.ts';
-import { END_BYTES, readLabel, snapshotName } from '../../../../../lib/storage/snapshot/format.ts';
-import { beginning } from '../../../../../lib/tools/backup/backup.ts';
-import { membersIn } from '../../../../../lib/tools/doctor/check-snapshots.ts';
+import { SnapshotFile, writeSnapshot } from '../../../../../lib/storage/snapshot/content.ts';
+import {
+  FOOTER_BYTES,
+  readMetadata,
+  snapshotName,
+} from '../../../../../lib/storage/snapshot/format.ts';
+import { initialSnapshotInfo } from '../../../../../lib/tools/backup/backup.ts';
+import { describeMembership } from '../../../../../lib/tools/doctor/check-snapshots.ts';
 import { checksum } from '../../../../../lib/util/checksum.ts';
 import { StorageError } from '../../../../../lib/util/errors.ts';
 import type { FuzzTarget } from '../../target.ts';
@@ -26,7 +30,7 @@ export const DESCRIPTION = {
 export function snapshotWith(description: Buffer): Buffer {
   const sums = Buffer.alloc(4);
   sums.writeUInt32LE(checksum(CONTENT));
-  const end = Buffer.alloc(END_BYTES);
+  const end = Buffer.alloc(FOOTER_BYTES);
   end.write('RMQP');
   end.writeUInt32LE(3, 8);
   end.writeUInt32LE(checksum(Buffer.concat([sums, description])), 12);
@@ -36,24 +40,27 @@ export function snapshotWith(description: Buffer): Buffer {
 }
 
 function resealEnd(file: Buffer): Buffer {
-  const end = file.subarray(-END_BYTES);
-  if (end.length === END_BYTES) end.writeUInt32LE(checksum(end.subarray(8)), 4);
+  const end = file.subarray(-FOOTER_BYTES);
+  if (end.length === FOOTER_BYTES) end.writeUInt32LE(checksum(end.subarray(8)), 4);
   return file;
 }
 
 /** Reads a file as `raftmq doctor` reads a snapshot, and copies it as `raftmq restore` copies a backup. */
 async function checkFile(file: Buffer): Promise<void> {
   const disk = MemoryDisk.holding([['backup', file]]);
-  const label = await withFile(disk, 'backup', readLabel);
+  const label = await withFile(disk, 'backup', readMetadata);
   if (typeof label === 'string') return;
-  ok(/^[\da-f]{12}-[\da-f]{12}-/.test(snapshotName(label.snapshot)) && membersIn(label.snapshot));
-  const held = new HeldSnapshot(disk, label, 'backup');
-  const isWhole = await held.isWhole();
+  ok(
+    /^[\da-f]{12}-[\da-f]{12}-/.test(snapshotName(label.snapshot)) &&
+      describeMembership(label.snapshot),
+  );
+  const held = new SnapshotFile(disk, label, 'backup');
+  const isWhole = await held.verify();
   await allowError(StorageError, held.path, async () => {
-    const about = beginning({ cluster: 'new', members: MEMBERS }, label.snapshot);
+    const about = initialSnapshotInfo({ cluster: 'new', members: MEMBERS }, label.snapshot);
     const restored = await writeSnapshot(disk, 'restored', held.source(about));
     ok(isWhole, 'damaged content is not restored');
-    deepEqual(await withFile(disk, 'restored', readLabel), restored);
+    deepEqual(await withFile(disk, 'restored', readMetadata), restored);
   });
 }
 

@@ -11,7 +11,7 @@ import {
 import { readClientCredentials, readKeyring } from '../../../../../lib/auth/keyring.ts';
 import { parseLine } from '../../../../../lib/cli/request-parser.ts';
 import { MemoryDisk } from '../../../../../lib/sim/env/disk-memory.ts';
-import { findIdentity, NAME } from '../../../../../lib/storage/data-dir/identity.ts';
+import { findIdentity, IDENTITY_FILE } from '../../../../../lib/storage/data-dir/identity.ts';
 import { decodeText, linesOf } from '../../../../../lib/util/decode.ts';
 import { parseEndpoint } from '../../../../../lib/util/endpoint.ts';
 import { ConfigError, StorageError } from '../../../../../lib/util/errors.ts';
@@ -132,7 +132,7 @@ const identity: FuzzTarget = {
     samples: IDENTITIES.map(jsonBytes),
     generate: (random) => jsonBytes(mutateValue(random.pick(IDENTITIES), random)),
     check(input) {
-      const disk = MemoryDisk.holding([[NAME, input]]);
+      const disk = MemoryDisk.holding([[IDENTITY_FILE, input]]);
       const applicant = { ...OWNER, members: MEMBERS };
       return allowError(StorageError, disk.path, () => findIdentity(disk, disk, applicant));
     },

@@ -14,8 +14,8 @@ export function countMetrics(
 ): Observable<never> {
   if (!metrics) return EMPTY;
   return merge(
-    decided$.pipe(effect((output) => metrics.turned(output))),
-    link$.pipe(effect((link) => metrics.link(link))),
+    decided$.pipe(effect((output) => metrics.onTurn(output))),
+    link$.pipe(effect((link) => metrics.onLink(link))),
     news$.pipe(
       effect(({ kind }) => {
         metrics.snapshots[kind] += 1;

@@ -23,7 +23,7 @@ export function mailFromPeers(world: LoopWorld, peers: Peers): Observable<PeerMe
     const objection = peers.objection(mail.from, mail.incarnation);
     if (objection !== null) return refuse(objection);
     if (mail.kind === 'Received')
-      reporter?.chronicle.onMessage(mail.from, mail.message, clock.now());
+      reporter?.recentEvents.onMessage(mail.from, mail.message, clock.now());
     return mail;
   };
   return readAll(network.fromPeers, clock, mailIn, bytesIn);
@@ -42,7 +42,7 @@ export function beatsFromPeers(world: LoopWorld, peers: Peers): Observable<Input
     const objection = peers.objection(beat.from, beat.incarnation);
     if (objection !== null) return refuse(objection);
     const { from, heartbeat: message } = beat;
-    reporter?.chronicle.onMessage(from, message, clock.now());
+    reporter?.recentEvents.onMessage(from, message, clock.now());
     return { kind: 'Received', from, message };
   });
 }

@@ -10,11 +10,11 @@ import type { NodeId } from '../lib/raft/types.ts';
 import { bootState, type Ground, recoverFiles, snapshotsOf, startOf } from '../lib/server/boot.ts';
 import { realClock } from '../lib/server/clock.ts';
 import type { LoopWorld, Places } from '../lib/server/context.ts';
-import { livePage } from '../lib/server/dashboard/assets.ts';
-import { pageDoor } from '../lib/server/dashboard/auth.ts';
-import { Chronicle } from '../lib/server/dashboard/recent-events.ts';
+import { createLazyDashboard } from '../lib/server/dashboard/assets.ts';
+import { createDashboardAuth } from '../lib/server/dashboard/auth.ts';
+import { RecentEvents } from '../lib/server/dashboard/recent-events.ts';
 import { Reporter } from '../lib/server/dashboard/reporter.ts';
-import { NodeSite } from '../lib/server/http/admin-server.ts';
+import { AdminServer } from '../lib/server/http/admin-server.ts';
 import { Keys } from '../lib/server/keyring-watcher.ts';
 import { limitsOf } from '../lib/server/limits.ts';
 import type { OpenMachine } from '../lib/server/open-state-machine.ts';
@@ -101,11 +101,11 @@ async function start(
   place: Standing,
   opened: Closers,
 ): Promise<RunningNode> {
-  const chronicle = new Chronicle();
+  const chronicle = new RecentEvents();
   const { cluster, nodes, clusterVersion: speaks } = config;
   const known = nodes.find((node) => node.id === id);
-  const site = known?.http === undefined ? null : new NodeSite(known.http, chronicle);
-  const logger = chronicle.listenTo(operator);
+  const site = known?.http === undefined ? null : new AdminServer(known.http, chronicle);
+  const logger = chronicle.wrapLogger(operator);
   const keys = Keys.read(config, logger);
   const path = join(config.data, `${id}`);
   if (!known && !place.listens && !hasIdentity(path)) throw unknownNode(config, id);
@@ -145,13 +145,13 @@ async function start(
     logger,
     recorder,
     reporter: new Reporter(chronicle),
-    page: pageDoor(known?.http, places, keys),
+    page: createDashboardAuth(known?.http, places, keys),
     identity,
     listens: places,
     configured: nodes,
     limits: limitsOf(config),
     accessCounts: keys?.access.counts,
-    ...site?.counted,
+    ...site?.metrics,
     version: version(),
     startedAt: realClock.now(),
     shutdown,
@@ -165,7 +165,7 @@ async function start(
   logger.info('node.start', { version: world.version, ...places, term, last, data, isNew });
   const beside = isNew ? findMisplacedData(data, { cluster, node: id }) : null;
   if (beside !== null) logger.warn('data.beside', { path: beside });
-  site?.begin(world, opened.add(livePage(world, config, keys)).routes);
+  site?.attach(world, opened.add(createLazyDashboard(world, config, keys)).routes);
   return supervise(run(boot), world, shutdown, opened);
 }
 

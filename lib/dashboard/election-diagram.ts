@@ -1,117 +1,148 @@
 import type { TracedMessage, TracedMessageKind } from '../protocol/dashboard-events.ts';
-import type { Model } from './model.ts';
+import type { DashboardModel } from './model.ts';
 import type { Leadership } from './timeline.ts';
 
 /** A message on its way: null for when nobody knows that it left, or when it never came. */
-export type Flight = {
+export type MessageArrow = {
   readonly from: number;
   readonly to: number;
   readonly kind: TracedMessageKind;
   readonly term: number;
   readonly detail: number;
   readonly sentAt: number | null;
-  readonly at: number | null;
+  readonly receivedAt: number | null;
 };
 
-export type Scene = ReturnType<typeof sceneOf>;
+export type ElectionDiagram = ReturnType<typeof buildElectionDiagram>;
 
 /** What is drawn before the last beat of the former leader, and after the election, in ms. */
 const BEFORE_MS = 160;
 const AFTER_MS = 200;
-const LONGEST_MS = 5000;
+const MAX_GAP_MS = 5000;
 
 /** A change of leader, message by message. Times are those of the clock of the node that leads then. */
-export function sceneOf(model: Model, leadership: Leadership, former: Leadership | null) {
+export function buildElectionDiagram(
+  model: DashboardModel,
+  leadership: Leadership,
+  previous: Leadership | null,
+) {
   const { node, term, from: elected, gapMs } = leadership;
-  const asked = [...(model.nodes.get(node)?.letters.values() ?? [])].find(([, way, , kind, of]) => {
-    return way === 'to' && of === term && kind !== 'Heartbeat';
-  });
-  const began = gapMs === null ? (asked?.[0] ?? elected) : elected - gapMs;
-  const from = Math.max(began, elected - LONGEST_MS) - (gapMs === null ? BEFORE_MS / 4 : BEFORE_MS);
+  const firstRequest = [...(model.nodes.get(node)?.letters.values() ?? [])].find(
+    ([, direction, , kind, messageTerm]) => {
+      return direction === 'to' && messageTerm === term && kind !== 'Heartbeat';
+    },
+  );
+  const startedAt = gapMs === null ? (firstRequest?.[0] ?? elected) : elected - gapMs;
+  const from =
+    Math.max(startedAt, elected - MAX_GAP_MS) - (gapMs === null ? BEFORE_MS / 4 : BEFORE_MS);
   const to = elected + AFTER_MS;
-  const ids = model.everybody.map(({ id }) => id);
-  const notes = new Map(ids.map((id) => [id, [...(model.nodes.get(id)?.letters.values() ?? [])]]));
-  const shifts = shiftsTo(leadership.node, ids, notes, from - LONGEST_MS, to + LONGEST_MS);
-  for (const [id, shift] of shifts) {
-    const own = notes.get(id) ?? [];
-    notes.set(
+  const ids = model.memberNodes.map(({ id }) => id);
+  const messages = new Map(
+    ids.map((id) => [id, [...(model.nodes.get(id)?.letters.values() ?? [])]]),
+  );
+  const offsets = estimateClockOffsets(
+    leadership.node,
+    ids,
+    messages,
+    from - MAX_GAP_MS,
+    to + MAX_GAP_MS,
+  );
+  for (const [id, offset] of offsets) {
+    const own = messages.get(id) ?? [];
+    messages.set(
       id,
-      own.map(([at, ...rest]): TracedMessage => [at + shift, ...rest]),
+      own.map(([at, ...rest]): TracedMessage => [at + offset, ...rest]),
     );
   }
-  const flights = flightsIn(ids, notes).filter(({ sentAt, at }) => {
-    const moment = sentAt ?? at ?? 0;
+  const arrows = matchAllMessages(ids, messages).filter(({ sentAt, receivedAt }) => {
+    const moment = sentAt ?? receivedAt ?? 0;
     return moment >= from && moment <= to;
   });
-  return { from, to, leadership, former, flights };
+  return { from, to, leadership, former: previous, flights: arrows };
 }
 
-type Notes = ReadonlyMap<number, readonly TracedMessage[]>;
+type MessagesByNode = ReadonlyMap<number, readonly TracedMessage[]>;
 
 /** Every message once: the n-th that one has sent of a kind is the n-th that the other has got of it. */
-function flightsIn(ids: readonly number[], notes: Notes): readonly Flight[] {
+function matchAllMessages(
+  ids: readonly number[],
+  messages: MessagesByNode,
+): readonly MessageArrow[] {
   return ids.flatMap((from) =>
-    ids.filter((to) => to !== from).flatMap((to) => flightsBetween(from, to, notes)),
+    ids.filter((to) => to !== from).flatMap((to) => matchMessages(from, to, messages)),
   );
 }
 
-function flightsBetween(from: number, to: number, notes: Notes): readonly Flight[] {
-  const left = (notes.get(from) ?? []).filter(([, way, peer]) => {
-    return way === 'to' && (peer === to || peer === 0);
+function matchMessages(
+  from: number,
+  to: number,
+  messages: MessagesByNode,
+): readonly MessageArrow[] {
+  const outgoing = (messages.get(from) ?? []).filter(([, direction, peer]) => {
+    return direction === 'to' && (peer === to || peer === 0);
   });
-  const came = (notes.get(to) ?? []).filter(([, way, peer]) => way === 'from' && peer === from);
-  const waiting = new Map<string, number[]>();
-  for (const letter of came) {
-    const name = nameOf(letter);
-    waiting.set(name, [...(waiting.get(name) ?? []), letter[0]]);
+  const incoming = (messages.get(to) ?? []).filter(
+    ([, direction, peer]) => direction === 'from' && peer === from,
+  );
+  const unmatched = new Map<string, number[]>();
+  for (const message of incoming) {
+    const key = matchKey(message);
+    unmatched.set(key, [...(unmatched.get(key) ?? []), message[0]]);
   }
-  const sent = left.flatMap((letter): Flight[] => {
-    const [sentAt, , , kind, term, detail] = letter;
-    const at = waiting.get(nameOf(letter))?.shift() ?? null;
+  const sent = outgoing.flatMap((message): MessageArrow[] => {
+    const [sentAt, , , kind, term, detail] = message;
+    const receivedAt = unmatched.get(matchKey(message))?.shift() ?? null;
     // a beat that its receiver has not kept was not lost for that
-    const isKept = kind !== 'Heartbeat' || at !== null || came.some((one) => isLater(one, letter));
-    return isKept ? [{ from, to, kind, term, detail, sentAt, at }] : [];
+    const isShown =
+      kind !== 'Heartbeat' ||
+      receivedAt !== null ||
+      incoming.some((other) => isLaterHeartbeat(other, message));
+    return isShown ? [{ from, to, kind, term, detail, sentAt, receivedAt }] : [];
   });
   // who sent the others has ended since, and what it knew with it
-  const others = came.filter((letter) => waiting.get(nameOf(letter))?.includes(letter[0]));
+  const receivedOnly = incoming.filter((message) =>
+    unmatched.get(matchKey(message))?.includes(message[0]),
+  );
   return [
     ...sent,
-    ...others.map(([at, , , kind, term, detail]): Flight => {
-      return { from, to, kind, term, detail, sentAt: null, at };
+    ...receivedOnly.map(([receivedAt, , , kind, term, detail]): MessageArrow => {
+      return { from, to, kind, term, detail, sentAt: null, receivedAt };
     }),
   ];
 }
 
-function isLater(
+function isLaterHeartbeat(
   [, , , kind, term, round]: TracedMessage,
-  [, , , , ofTerm, ofRound]: TracedMessage,
+  [, , , , otherTerm, otherRound]: TracedMessage,
 ): boolean {
-  return kind === 'Heartbeat' && term === ofTerm && round > ofRound;
+  return kind === 'Heartbeat' && term === otherTerm && round > otherRound;
 }
 
-function nameOf([, , , kind, term, detail]: TracedMessage): string {
+function matchKey([, , , kind, term, detail]: TracedMessage): string {
   return `${kind} ${term} ${detail}`;
 }
 
 /** Mail goes both ways, and none comes before it left: halfway between the two is as good as it gets. */
-function shiftsTo(
+function estimateClockOffsets(
   reference: number,
   ids: readonly number[],
-  notes: Notes,
+  messages: MessagesByNode,
   from: number,
   to: number,
 ): ReadonlyMap<number, number> {
-  const quickest = (sender: number, receiver: number): number => {
-    const known = flightsBetween(sender, receiver, notes).flatMap(({ sentAt, at }) => {
-      return sentAt !== null && at !== null && sentAt > from && at < to ? [at - sentAt] : [];
+  const minDelay = (sender: number, receiver: number): number => {
+    const delays = matchMessages(sender, receiver, messages).flatMap(({ sentAt, receivedAt }) => {
+      return sentAt !== null && receivedAt !== null && sentAt > from && receivedAt < to
+        ? [receivedAt - sentAt]
+        : [];
     });
-    return Math.min(...known);
+    return Math.min(...delays);
   };
   return new Map(
     ids.map((id) => {
-      const [there, back] = [quickest(reference, id), quickest(id, reference)];
-      const shift = (back - there) / 2;
-      return [id, id !== reference && Number.isFinite(shift) ? shift : 0];
+      const [outbound, inbound] = [minDelay(reference, id), minDelay(id, reference)];
+      const offset = (inbound - outbound) / 2;
+      return [id, id !== reference && Number.isFinite(offset) ? offset : 0];
     }),
   );
 }

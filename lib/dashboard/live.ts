@@ -1,30 +1,31 @@
 import type { DashboardMessage, KeyListing, KeyQuery } from '../protocol/dashboard-events.ts';
-import type { Model } from './model.ts';
+import type { DashboardModel } from './model.ts';
 
 /** The node says something every second at least, so a connection that is silent for so long is none, in ms. */
-const SILENT_MS = 4000;
-const AGAIN_MS = 700;
+const IDLE_TIMEOUT_MS = 4000;
+const RECONNECT_DELAY_MS = 700;
 /** A page that nobody sees lets go of its connection after so long, in ms: a browser has few for one address. */
-const HIDDEN_MS = 60_000;
-const SESSION = 'raftmq session';
+const HIDDEN_TIMEOUT_MS = 60_000;
+const SESSION_STORAGE_KEY = 'raftmq session';
 
 /**
  * Read with `fetch`: an EventSource cannot show a session, and one in a cookie would go to everything on
  * the same machine.
  */
-export class Live {
-  readonly #model: Model;
-  readonly #changed: (message: DashboardMessage | null) => void;
+export class LiveConnection {
+  readonly #model: DashboardModel;
+  readonly #onChange: (message: DashboardMessage | null) => void;
   #connection: AbortController | null = null;
-  #silence: ReturnType<typeof setTimeout> | undefined;
-  #hidden: ReturnType<typeof setTimeout> | undefined;
+  #idleTimer: ReturnType<typeof setTimeout> | undefined;
+  #hiddenTimer: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(model: Model, changed: (message: DashboardMessage | null) => void) {
+  constructor(model: DashboardModel, onChange: (message: DashboardMessage | null) => void) {
     this.#model = model;
-    this.#changed = changed;
+    this.#onChange = onChange;
     document.addEventListener('visibilitychange', () => {
-      clearTimeout(this.#hidden);
-      if (document.hidden) this.#hidden = setTimeout(() => this.#connection?.abort(), HIDDEN_MS);
+      clearTimeout(this.#hiddenTimer);
+      if (document.hidden)
+        this.#hiddenTimer = setTimeout(() => this.#connection?.abort(), HIDDEN_TIMEOUT_MS);
       else if (this.#connection === null) void this.#run();
     });
   }
@@ -32,30 +33,30 @@ export class Live {
   async open(): Promise<void> {
     // somebody who has the page open already may come by a link to it
     window.addEventListener('hashchange', async () => {
-      await this.#enter();
+      await this.#redeemTicket();
       this.#connection?.abort();
     });
-    await this.#enter();
+    await this.#redeemTicket();
     await this.#run();
   }
 
   /** Takes the ticket out of the address, if there is one, and has a session for it. */
-  async #enter(): Promise<void> {
+  async #redeemTicket(): Promise<void> {
     const ticket = location.hash.slice(1);
     if (!ticket.includes('.')) return;
     history.replaceState(null, '', location.pathname + location.search);
-    const answer = await fetch('session', { method: 'POST', headers: bearer(ticket) });
-    const { session, error } = (await answer.json()) as { session?: string; error?: string };
-    if (session) localStorage.setItem(SESSION, session);
-    else this.#note({ refusal: { why: error ?? '', isLocked: true } });
+    const response = await fetch('session', { method: 'POST', headers: bearerHeader(ticket) });
+    const { session, error } = (await response.json()) as { session?: string; error?: string };
+    if (session) localStorage.setItem(SESSION_STORAGE_KEY, session);
+    else this.#updateModel({ error: { message: error ?? '', needsLogin: true } });
   }
 
   /** Null if the node does not say: the page is shown no keys, or the connection broke. */
-  async look({ prefix, key }: KeyQuery): Promise<KeyListing | null> {
-    const asked = new URLSearchParams({ prefix, ...(key !== null && { key }) });
+  async queryKeys({ prefix, key }: KeyQuery): Promise<KeyListing | null> {
+    const params = new URLSearchParams({ prefix, ...(key !== null && { key }) });
     try {
-      const answer = await fetch(`look?${asked}`, { method: 'POST', headers: session() });
-      return answer.ok ? ((await answer.json()) as KeyListing) : null;
+      const response = await fetch(`look?${params}`, { method: 'POST', headers: sessionHeader() });
+      return response.ok ? ((await response.json()) as KeyListing) : null;
     } catch {
       return null;
     }
@@ -65,61 +66,61 @@ export class Live {
     while (!document.hidden || this.#connection === null) {
       this.#connection = new AbortController();
       try {
-        await this.#listen(this.#connection.signal);
+        await this.#readStream(this.#connection.signal);
       } catch {
         // whatever it was, the next attempt will tell
       }
-      clearTimeout(this.#silence);
-      this.#note({ isConnected: false });
+      clearTimeout(this.#idleTimer);
+      this.#updateModel({ isConnected: false });
       if (document.hidden) break;
-      await new Promise((resolve) => setTimeout(resolve, AGAIN_MS));
+      await new Promise((resolve) => setTimeout(resolve, RECONNECT_DELAY_MS));
     }
     this.#connection = null;
   }
 
-  async #listen(signal: AbortSignal): Promise<void> {
-    this.#expect();
-    const answer = await fetch('live', { headers: session(), signal });
-    if (!answer.ok) {
-      const { error } = (await answer.json()) as { error: string };
-      return this.#note({ refusal: { why: error, isLocked: answer.status === 401 } });
+  async #readStream(signal: AbortSignal): Promise<void> {
+    this.#resetIdleTimer();
+    const response = await fetch('live', { headers: sessionHeader(), signal });
+    if (!response.ok) {
+      const { error } = (await response.json()) as { error: string };
+      return this.#updateModel({ error: { message: error, needsLogin: response.status === 401 } });
     }
-    this.#note({ isConnected: true });
-    let rest = '';
-    const reader = (answer.body as ReadableStream<Uint8Array<ArrayBuffer>>)
+    this.#updateModel({ isConnected: true });
+    let partialLine = '';
+    const reader = (response.body as ReadableStream<Uint8Array<ArrayBuffer>>)
       .pipeThrough(new TextDecoderStream())
       .getReader();
     for (;;) {
       const { value, done } = await reader.read();
       if (done) return;
-      this.#expect();
-      const lines = (rest + value).split('\n');
-      rest = lines.pop() ?? '';
+      this.#resetIdleTimer();
+      const lines = (partialLine + value).split('\n');
+      partialLine = lines.pop() ?? '';
       for (const line of lines) {
         if (!line.startsWith('data: ')) continue;
         const message = JSON.parse(line.slice(6)) as DashboardMessage;
-        this.#model.take(message, performance.now());
-        this.#changed(message);
+        this.#model.handleMessage(message, performance.now());
+        this.#onChange(message);
       }
     }
   }
 
-  #note(state: Partial<Pick<Model, 'isConnected' | 'refusal'>>): void {
+  #updateModel(state: Partial<Pick<DashboardModel, 'isConnected' | 'error'>>): void {
     Object.assign(this.#model, state);
-    this.#changed(null);
+    this.#onChange(null);
   }
 
-  #expect(): void {
-    clearTimeout(this.#silence);
-    this.#silence = setTimeout(() => this.#connection?.abort(), SILENT_MS);
+  #resetIdleTimer(): void {
+    clearTimeout(this.#idleTimer);
+    this.#idleTimer = setTimeout(() => this.#connection?.abort(), IDLE_TIMEOUT_MS);
   }
 }
 
-function session(): Record<string, string> {
-  const known = localStorage.getItem(SESSION);
-  return known === null ? {} : bearer(known);
+function sessionHeader(): Record<string, string> {
+  const token = localStorage.getItem(SESSION_STORAGE_KEY);
+  return token === null ? {} : bearerHeader(token);
 }
 
-function bearer(pass: string): Record<string, string> {
-  return { authorization: `Bearer ${pass}` };
+function bearerHeader(token: string): Record<string, string> {
+  return { authorization: `Bearer ${token}` };
 }

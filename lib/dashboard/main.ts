@@ -1,194 +1,212 @@
 import { render } from 'lit-html';
 import type { DashboardHello } from '../protocol/dashboard-events.ts';
-import { sceneOf } from './election-diagram.ts';
-import { drawScene } from './election-diagram-view.ts';
-import { begun, duration } from './format.ts';
-import { drawFigures, drawNotice, tellCluster, tellMore, withCode } from './headline.ts';
-import { drawKeys } from './keys-view.ts';
-import { Live } from './live.ts';
-import { Model } from './model.ts';
-import { drawLegend, drawNodes } from './nodes-view.ts';
-import { type Past, pastOf } from './timeline.ts';
-import { drawItems, drawRibbon, drawSpans, extentOf, SPANS } from './timeline-view.ts';
+import { buildElectionDiagram } from './election-diagram.ts';
+import { renderElectionDiagram } from './election-diagram-view.ts';
+import { capitalize, formatDuration } from './format.ts';
+import {
+  formatHeadline,
+  renderInlineCode,
+  renderNotice,
+  renderStats,
+  renderSummary,
+} from './headline.ts';
+import { renderKeys } from './keys-view.ts';
+import { LiveConnection } from './live.ts';
+import { DashboardModel } from './model.ts';
+import { renderLegend, renderNodes } from './nodes-view.ts';
+import { buildTimeline, type Timeline } from './timeline.ts';
+import {
+  chooseTimeRange,
+  renderEventList,
+  renderSpanButtons,
+  renderTimeline,
+  SPANS,
+} from './timeline-view.ts';
 
 /** Pictures are drawn so often at most, and at least, in ms. */
-const SOON_MS = 250;
-const CALM_MS = 1000;
+const RENDER_DELAY_MS = 250;
+const REFRESH_MS = 1000;
 
-const chosen = {
+const selection = {
   span: SPANS[0]?.[1] as number,
   /** The term whose election is shown; null for the newest. */
   term: null as number | null,
   key: null as string | null,
 };
 
-const model = new Model();
-let past: Past = { leaderships: [], absences: [], items: [] };
+const model = new DashboardModel();
+let timeline: Timeline = { leaderships: [], absences: [], items: [] };
 /** How much had happened that is drawn, and in which second that was. */
-let happened = -1;
-let drawnIn = -1;
-let isDue = false;
-let drawnTerm = 0;
+let renderedEventsVersion = -1;
+let renderedSecond = -1;
+let isRenderScheduled = false;
+let renderedTerm = 0;
 /** The version of the node that this page came from. */
-let known: string | null = null;
+let loadedVersion: string | null = null;
 
-const live = new Live(model, (message) => {
-  if (message && 'hello' in message) greet(message.hello);
-  if (message && 'report' in message) lookAgain();
-  soon();
+const live = new LiveConnection(model, (message) => {
+  if (message && 'hello' in message) onHello(message.hello);
+  if (message && 'report' in message) refreshKeys();
+  scheduleRender();
 });
 
-function greet({ version }: DashboardHello): void {
+function onHello({ version }: DashboardHello): void {
   // the node runs another program since this page was loaded
-  if (known !== null && known !== version) location.reload();
-  known = version;
-  void look();
+  if (loadedVersion !== null && loadedVersion !== version) location.reload();
+  loadedVersion = version;
+  void queryKeys();
 }
 
 function element(id: string): HTMLElement {
   return document.getElementById(id) as HTMLElement;
 }
 
-function draw(id: string, what: unknown): void {
-  render(what, element(id));
+function renderInto(id: string, content: unknown): void {
+  render(content, element(id));
 }
 
-function soon(): void {
-  if (isDue) return;
-  isDue = true;
+function scheduleRender(): void {
+  if (isRenderScheduled) return;
+  isRenderScheduled = true;
   setTimeout(() => {
-    isDue = false;
-    drawAll();
-  }, SOON_MS);
+    isRenderScheduled = false;
+    renderAll();
+  }, RENDER_DELAY_MS);
 }
 
 /** @param isAsked somebody has chosen what to see: while much happens, once a second is enough to read it. */
-function drawAll(isAsked = false): void {
+function renderAll(isUserAction = false): void {
   // once the node is gone its last words stand still
   if (model.isConnected) model.now = performance.now();
-  drawCluster();
-  drawStore();
-  const second = Math.floor(model.now / CALM_MS);
-  if (second === drawnIn && !isAsked) return;
-  drawnIn = second;
-  const isNews = happened !== model.happened;
-  happened = model.happened;
-  if (isNews) past = pastOf(model);
-  draw('figures', drawFigures(model));
-  drawTime();
-  if (isNews || isAsked) drawElection();
+  renderCluster();
+  renderKeyBrowser();
+  const second = Math.floor(model.now / REFRESH_MS);
+  if (second === renderedSecond && !isUserAction) return;
+  renderedSecond = second;
+  const hasNewEvents = renderedEventsVersion !== model.eventsVersion;
+  renderedEventsVersion = model.eventsVersion;
+  if (hasNewEvents) timeline = buildTimeline(model);
+  renderInto('figures', renderStats(model));
+  renderTimelineSection();
+  if (hasNewEvents || isUserAction) renderElection();
 }
 
-function drawCluster(): void {
-  const headline = tellCluster(model);
+function renderCluster(): void {
+  const headline = formatHeadline(model);
   document.title = `${headline} · ${model.hello?.cluster ?? 'raftmq'}`;
-  draw('headline', headline);
-  draw('about', tellMore(model, past));
-  draw('notice', drawNotice(model));
-  element('cluster').hidden = model.everybody.length === 0;
-  draw('nodes', drawNodes(model));
-  draw('legend', drawLegend(model));
+  renderInto('headline', headline);
+  renderInto('about', renderSummary(model, timeline));
+  renderInto('notice', renderNotice(model));
+  element('cluster').hidden = model.memberNodes.length === 0;
+  renderInto('nodes', renderNodes(model));
+  renderInto('legend', renderLegend(model));
   document.body.classList.toggle('stale', !model.isConnected);
 }
 
 /** The time line stays at its end unless somebody has scrolled back; the list follows what is seen of it. */
-function drawTime(): void {
-  const ribbon = element('ribbon');
+function renderTimelineSection(): void {
+  const container = element('ribbon');
   // clocks differ: what has happened is not in the future
-  const today = Math.max(Date.now(), past.items[0]?.at ?? 0);
-  const isAtEnd = ribbon.scrollLeft + ribbon.clientWidth >= ribbon.scrollWidth - 2;
-  const extent = extentOf(past, chosen.span, today);
-  const ids = model.everybody.map(({ id }) => id);
-  draw('spans', drawSpans(chosen.span));
-  draw('ribbon', drawRibbon(past, ids, extent, shownElection()?.term ?? null));
-  if (isAtEnd) ribbon.scrollLeft = ribbon.scrollWidth;
-  const seen = (ribbon.scrollLeft + ribbon.clientWidth) / ribbon.scrollWidth;
-  const until = isAtEnd ? today : extent.from + seen * (extent.to - extent.from);
-  draw('items', drawItems(past.items, until, today));
+  const now = Math.max(Date.now(), timeline.items[0]?.at ?? 0);
+  const isAtEnd = container.scrollLeft + container.clientWidth >= container.scrollWidth - 2;
+  const extent = chooseTimeRange(timeline, selection.span, now);
+  const ids = model.memberNodes.map(({ id }) => id);
+  renderInto('spans', renderSpanButtons(selection.span));
+  renderInto('ribbon', renderTimeline(timeline, ids, extent, selectedElection()?.term ?? null));
+  if (isAtEnd) container.scrollLeft = container.scrollWidth;
+  const visibleFraction = (container.scrollLeft + container.clientWidth) / container.scrollWidth;
+  const until = isAtEnd ? now : extent.from + visibleFraction * (extent.to - extent.from);
+  renderInto('items', renderEventList(timeline.items, until, now));
 }
 
-function shownElection() {
-  const { leaderships } = past;
-  return leaderships.find(({ term }) => term === chosen.term) ?? leaderships.at(-1) ?? null;
+function selectedElection() {
+  const { leaderships } = timeline;
+  return leaderships.find(({ term }) => term === selection.term) ?? leaderships.at(-1) ?? null;
 }
 
-function drawElection(): void {
-  const leadership = shownElection();
+function renderElection(): void {
+  const leadership = selectedElection();
   element('election').hidden = leadership === null;
   if (leadership === null) return;
-  const former = past.leaderships[past.leaderships.indexOf(leadership) - 1] ?? null;
-  const isLast = leadership === past.leaderships.at(-1);
+  const previous = timeline.leaderships[timeline.leaderships.indexOf(leadership) - 1] ?? null;
+  const isLast = leadership === timeline.leaderships.at(-1);
   const { term, node, gapMs } = leadership;
-  const what = isLast ? 'The last change of leader' : `How node ${node} came to lead term ${term}`;
-  const gap = gapMs === null ? '' : `${duration(gapMs)} without a leader. `;
-  const why = former?.end ? `Node ${former.node} led before: ${former.end}.` : '';
-  draw('change', `${what}, message by message`);
-  draw('marks', begun(`${gap}${why}`));
-  const ids = model.everybody.map(({ id }) => id);
-  draw('scene', drawScene(sceneOf(model, leadership, former), ids));
+  const title = isLast ? 'The last change of leader' : `How node ${node} came to lead term ${term}`;
+  const gap = gapMs === null ? '' : `${formatDuration(gapMs)} without a leader. `;
+  const reason = previous?.endReason
+    ? `Node ${previous.node} led before: ${previous.endReason}.`
+    : '';
+  renderInto('change', `${title}, message by message`);
+  renderInto('marks', capitalize(`${gap}${reason}`));
+  const ids = model.memberNodes.map(({ id }) => id);
+  renderInto(
+    'scene',
+    renderElectionDiagram(buildElectionDiagram(model, leadership, previous), ids),
+  );
   // where there is no room for all of it, how it ended comes first
-  if (drawnTerm !== term) element('scene').scrollLeft = element('scene').scrollWidth;
-  drawnTerm = term;
+  if (renderedTerm !== term) element('scene').scrollLeft = element('scene').scrollWidth;
+  renderedTerm = term;
 }
 
-function drawStore(): void {
+function renderKeyBrowser(): void {
   element('store').hidden = model.hello === null;
   element('prefix').hidden = model.hello?.seesKeys === false;
   if (model.hello?.seesKeys === false) {
-    const way =
+    const hint =
       'Keys are shown on the machine of the node, and to whoever comes by a link of `raftmq page`.';
-    return draw('keys', withCode(way));
+    return renderInto('keys', renderInlineCode(hint));
   }
-  draw('keys', drawKeys(model));
+  renderInto('keys', renderKeys(model));
 }
 
 /** The newest question about keys: while it is open, and up to which entry the answer is true. */
-const question = { number: 0, isOpen: false, applied: -1 };
+const keyQuery = { number: 0, isPending: false, applied: -1 };
 
-async function look(): Promise<void> {
+async function queryKeys(): Promise<void> {
   if (!model.hello?.seesKeys) return;
-  question.number += 1;
-  const { number } = question;
-  Object.assign(question, { isOpen: true, applied: model.own?.report?.applied });
+  keyQuery.number += 1;
+  const { number } = keyQuery;
+  Object.assign(keyQuery, { isPending: true, applied: model.localNode?.report?.applied });
   const { value: prefix } = element('prefix') as HTMLInputElement;
-  const seen = await live.look({ prefix, key: chosen.key });
-  if (number !== question.number) return;
-  question.isOpen = false;
-  if (seen === null || 'problem' in seen) question.applied = -1;
-  if (seen !== null) model.see(seen);
-  soon();
+  const result = await live.queryKeys({ prefix, key: selection.key });
+  if (number !== keyQuery.number) return;
+  keyQuery.isPending = false;
+  if (result === null || 'problem' in result) keyQuery.applied = -1;
+  if (result !== null) model.updateKeys(result);
+  scheduleRender();
 }
 
-function lookAgain(): void {
-  if (!question.isOpen && question.applied !== model.own?.report?.applied) void look();
+function refreshKeys(): void {
+  if (!keyQuery.isPending && keyQuery.applied !== model.localNode?.report?.applied)
+    void queryKeys();
 }
 
-const DEEDS: Readonly<Record<string, (data: DOMStringMap) => void>> = {
+const ACTIONS: Readonly<Record<string, (data: DOMStringMap) => void>> = {
   span: ({ ms }) => {
-    chosen.span = Number(ms);
+    selection.span = Number(ms);
     element('ribbon').scrollLeft = element('ribbon').scrollWidth;
   },
   election: ({ term }) => {
-    chosen.term = Number(term);
+    selection.term = Number(term);
     element('election').scrollIntoView({ block: 'nearest', behavior: 'smooth' });
   },
   key: ({ key }) => {
-    chosen.key = key ?? null;
-    void look();
+    selection.key = key ?? null;
+    void queryKeys();
   },
   close: () => {
-    chosen.key = null;
-    void look();
+    selection.key = null;
+    void queryKeys();
   },
 };
 
 document.addEventListener('click', ({ target }) => {
   const pressed = (target as Element).closest<HTMLElement>('[data-do]');
   if (!pressed) return;
-  DEEDS[pressed.dataset['do'] ?? '']?.(pressed.dataset);
-  drawAll(true);
+  ACTIONS[pressed.dataset['do'] ?? '']?.(pressed.dataset);
+  renderAll(true);
 });
-element('prefix').addEventListener('input', () => void look());
-element('ribbon').addEventListener('scroll', drawTime);
-setInterval(soon, CALM_MS);
+element('prefix').addEventListener('input', () => void queryKeys());
+element('ribbon').addEventListener('scroll', renderTimelineSection);
+setInterval(scheduleRender, REFRESH_MS);
 await live.open();

@@ -4,7 +4,7 @@ import type { Configuration } from '../raft/types.ts';
 import { StorageError } from '../util/errors.ts';
 import type { Table } from './engine/store.ts';
 import { readU48, U48_BYTES, u48 } from './engine/u48.ts';
-import type { Expiring } from './expiry.ts';
+import type { KvDatabase } from './expiry.ts';
 
 /**
  * The cluster version as the state machine sees it. It comes from applied configuration entries and
@@ -20,16 +20,16 @@ import type { Expiring } from './expiry.ts';
 const KEY = Buffer.from('version');
 
 /** Records the version of a configuration entry that is being applied. */
-export function followVersion(database: Expiring, configuration: Configuration): void {
+export function applyClusterVersion(database: KvDatabase, configuration: Configuration): void {
   if (isFeatureEnabled(configuration, 'canonicalEquality'))
     database.appliedVersion = enabledVersion(configuration);
 }
 
 /** Returns the rules by which the next entry compares values. */
-export function equalityOf({ appliedVersion: version, clusterHistory }: Expiring): Equality {
+export function equalityRules({ appliedVersion: version, clusterId }: KvDatabase): Equality {
   if (version !== null && isFeatureEnabled({ version }, 'canonicalEquality')) return 'canonical';
   // The rules of version 3 start at the entry that assigns the cluster ID.
-  return clusterHistory === 0 ? 'basic' : 'timestamps';
+  return clusterId === 0 ? 'basic' : 'timestamps';
 }
 
 export function writeAppliedVersion(meta: Table, version: number | null): void {

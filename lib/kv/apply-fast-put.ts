@@ -3,32 +3,32 @@ import type { Reply } from '../protocol/client/request.ts';
 import { type Entry, RECORD_HEADER_BYTES } from '../raft/log/entry.ts';
 import type { Index } from '../raft/types.ts';
 import type { Applied, Change } from '../storage/state-machine.ts';
-import { hashOf, Span } from './engine/byte-slice.ts';
-import { type Expiring, prolong } from './expiry.ts';
+import { ByteSlice, hashKey } from './engine/byte-slice.ts';
+import { type KvDatabase, renewSession } from './expiry.ts';
 
 const PUT = new FastRequest();
-const KEY = new Span();
-const VALUE = new Span();
+const KEY = new ByteSlice();
+const VALUE = new ByteSlice();
 
 /** So many entries are read before the first of them is applied. */
-export const AHEAD = 128;
-const PUTS = Array.from({ length: AHEAD }, () => new FastRequest());
-const HASHES = new Int32Array(AHEAD);
+export const READ_AHEAD_ENTRIES = 128;
+const PUTS = Array.from({ length: READ_AHEAD_ENTRIES }, () => new FastRequest());
+const HASHES = new Int32Array(READ_AHEAD_ENTRIES);
 
 /**
  * Reads what plain puts there are among the next entries, from `first` on, and tells the table of their keys: rows that
  * lie anywhere in memory come sooner if they are asked for together.
  */
-export function readAhead({ state }: Expiring, entries: readonly Entry[], first: number): void {
+export function readAhead({ state }: KvDatabase, entries: readonly Entry[], first: number): void {
   let count = 0;
-  for (let i = first; i < entries.length && i < first + AHEAD; i += 1) {
+  for (let i = first; i < entries.length && i < first + READ_AHEAD_ENTRIES; i += 1) {
     const { kind, run, start, end } = entries[i] as Entry;
     const put = PUTS[i - first] as FastRequest;
-    const isPlain = kind === 'command' && readFastPut(run, start + RECORD_HEADER_BYTES, end, put);
-    if (!isPlain) put.keyEnd = 0;
-    else HASHES[count++] = hashOf(run, put.keyStart, put.keyEnd);
+    const isFastPut = kind === 'command' && readFastPut(run, start + RECORD_HEADER_BYTES, end, put);
+    if (!isFastPut) put.keyEnd = 0;
+    else HASHES[count++] = hashKey(run, put.keyStart, put.keyEnd);
   }
-  state.values.expect(HASHES.subarray(0, count));
+  state.values.prefetch(HASHES.subarray(0, count));
 }
 
 /**
@@ -38,22 +38,22 @@ export function readAhead({ state }: Expiring, entries: readonly Entry[], first:
  * @param place among those that `readAhead` has read.
  * @returns false, with nothing done, if it holds anything else, or its session has to be asked first.
  */
-export function applyPlainPut(
-  { state, sessions, now }: Expiring,
+export function applyFastPut(
+  { state, sessions, now }: KvDatabase,
   { run, index }: Entry,
-  place: number,
+  slot: number,
 ): boolean {
-  const put = PUTS[place] as FastRequest;
+  const put = PUTS[slot] as FastRequest;
   if (put.keyEnd === 0) return false;
   const session = put.session === 0 ? null : sessions.find(put.session);
   if (put.session !== 0 && (session === null || put.seq <= session.replies.newest)) return false;
   KEY.set(run, put.keyStart, put.keyEnd);
   VALUE.set(run, put.valueStart, put.valueEnd);
-  const rev = state.putSpan(KEY, VALUE);
+  const rev = state.putSlice(KEY, VALUE);
   if (session) {
-    prolong(session, now);
-    session.replies.forget(put.acked);
-    session.replies.addWritten(put.seq, rev, index);
+    renewSession(session, now);
+    session.replies.evictThrough(put.acked);
+    session.replies.addPutReply(put.seq, rev, index);
   }
   return true;
 }

@@ -2,7 +2,7 @@ import type { Index, NodeId } from '../raft/types.ts';
 import type { DigestComparison, DigestTracker, StateDigest } from '../storage/state-machine.ts';
 import { checksum } from '../util/checksum.ts';
 import { u48s } from './engine/u48.ts';
-import type { KeyValueState } from './state.ts';
+import type { KvState } from './state.ts';
 
 /** Where the taking of digests stands, which is part of the database: so it is the same everywhere. */
 export type DigestState = {
@@ -16,15 +16,15 @@ export type DigestState = {
 export const NO_DIGESTS: DigestState = { sum: 0, last: null, cursor: Buffer.alloc(0) };
 
 /** A digest is taken after every entry whose index is a multiple of this. */
-const EVERY = 4096;
+const DIGEST_INTERVAL = 4096;
 /** So many keys are read again for each of them, and about so many bytes at most. */
-const PART_ROWS = 64;
-const PART_BYTES = 64 * 1024;
+const SCAN_ROWS = 64;
+const SCAN_BYTES = 64 * 1024;
 /** Digests that are remembered: another node may be behind. */
-const KEPT = 16;
+const RETAINED_DIGESTS = 16;
 
 /** Numbers of which a digest is made besides the changes. */
-export type Facts = readonly number[];
+export type DigestCounters = readonly number[];
 
 /**
  * Digests of the database, so that nodes can find out whether they still have the same. Each is a
@@ -37,15 +37,15 @@ export type Facts = readonly number[];
  * find each other different.
  */
 export class Digests implements DigestTracker {
-  readonly #state: KeyValueState;
-  readonly #every: number;
+  readonly #state: KvState;
+  readonly #interval: number;
   readonly #recent: StateDigest[] = [];
   readonly #differing = new Set<NodeId>();
   #cursor: Buffer;
 
-  constructor(state: KeyValueState, { last, cursor }: DigestState, every = EVERY) {
+  constructor(state: KvState, { last, cursor }: DigestState, interval = DIGEST_INTERVAL) {
     this.#state = state;
-    this.#every = every;
+    this.#interval = interval;
     this.#cursor = cursor;
     if (last) this.#recent.push(last);
   }
@@ -77,33 +77,33 @@ export class Digests implements DigestTracker {
   }
 
   isDue(index: Index): boolean {
-    return index % this.#every === 0;
+    return index % this.#interval === 0;
   }
 
   /** From this entry on all nodes begin anew. */
-  begin(): void {
-    this.#state.history.sumFrom(0);
+  reset(): void {
+    this.#state.changeLog.resetSum(0);
     this.#cursor = NO_DIGESTS.cursor;
     this.#recent.length = 0;
     this.#differing.clear();
   }
 
   /** Takes that after the entry at `index`, within the transaction that applies it. */
-  take(index: Index, facts: Facts): void {
-    const sum = this.#addPart(checksum(u48s([index, ...facts]), this.#state.history.sum));
-    this.#state.history.sumFrom(sum);
+  record(index: Index, counters: DigestCounters): void {
+    const sum = this.#scanNextKeys(checksum(u48s([index, ...counters]), this.#state.changeLog.sum));
+    this.#state.changeLog.resetSum(sum);
     this.#recent.push({ index, sum });
-    if (this.#recent.length > KEPT) this.#recent.shift();
+    if (this.#recent.length > RETAINED_DIGESTS) this.#recent.shift();
   }
 
   /** What has to be kept in the transaction that changed it. */
-  toKeep(): DigestState {
+  persistentState(): DigestState {
     const last = this.#recent.at(-1) ?? null;
-    return { sum: this.#state.history.sum, last, cursor: this.#cursor };
+    return { sum: this.#state.changeLog.sum, last, cursor: this.#cursor };
   }
 
-  #addPart(before: number): number {
-    let sum = before;
+  #scanNextKeys(seed: number): number {
+    let sum = seed;
     let bytes = 0;
     let rows = 0;
     for (const { key, value } of this.#state.values.after(this.#cursor)) {
@@ -111,7 +111,7 @@ export class Digests implements DigestTracker {
       bytes += value.length;
       rows += 1;
       this.#cursor = key;
-      if (rows === PART_ROWS || bytes >= PART_BYTES) return sum;
+      if (rows === SCAN_ROWS || bytes >= SCAN_BYTES) return sum;
     }
     this.#cursor = NO_DIGESTS.cursor;
     return sum;

@@ -2,20 +2,20 @@ import { type ErrorReply, errorReply } from '../protocol/client/request.ts';
 import { CLOCK_STEP_MS } from '../raft/log-clock.ts';
 import type { LogTime } from '../storage/state-machine.ts';
 import type { Digests } from './digests.ts';
-import type { KeyValueState } from './state.ts';
-import type { Deadlines } from './tables/expiry-index.ts';
+import type { KvState } from './state.ts';
+import type { ExpiryIndex } from './tables/expiry-index.ts';
 import { LEASE_KEYS_MAX } from './tables/leases.ts';
-import type { Session, Sessions } from './tables/sessions.ts';
+import type { KvSession, SessionTable } from './tables/sessions.ts';
 
 /** What lives by log time, that itself, and what it holds. */
-export type Expiring = LogTime & {
-  readonly deadlines: Deadlines;
-  readonly sessions: Sessions;
-  readonly state: KeyValueState;
+export type KvDatabase = LogTime & {
+  readonly deadlines: ExpiryIndex;
+  readonly sessions: SessionTable;
+  readonly state: KvState;
   now: number;
   entries: number;
   /** Which history of the cluster this is; 0 before it has one. */
-  clusterHistory: number;
+  clusterId: number;
   /** The cluster version at the last applied entry, or null below version 4 (applied-version.ts). */
   appliedVersion: number | null;
   readonly digests: Digests;
@@ -25,13 +25,13 @@ export type Expiring = LogTime & {
  * When what begins or is prolonged now will end. Log time may be behind by almost CLOCK_STEP_MS, and
  * nothing may live shorter than its ttl.
  */
-export function endOf(now: number, ttlMs: number): number {
+export function expiryTime(now: number, ttlMs: number): number {
   return now + ttlMs + CLOCK_STEP_MS;
 }
 
 /** A session lives for its ttl after it was heard of last. */
-export function prolong(session: Session, now: number): void {
-  session.endsAt = endOf(now, session.ttlMs);
+export function renewSession(session: KvSession, now: number): void {
+  session.expiresAt = expiryTime(now, session.ttlMs);
 }
 
 export function sessionExpired(session: number): ErrorReply {
@@ -40,40 +40,40 @@ export function sessionExpired(session: number): ErrorReply {
 }
 
 /** Sessions, leases and keys of leases that one clock entry may end; one always may. */
-const ENDED_MAX = LEASE_KEYS_MAX;
+const MAX_EXPIRED_PER_ENTRY = LEASE_KEYS_MAX;
 
 /**
  * Log time moves on, and what is due ends. Very much at once would block the loop of every node: the
  * rest is left to the next clock entry, which the leader then writes at once.
  */
-export function passTime(expiring: Expiring, ms: number): void {
-  expiring.now += ms;
-  expiring.entries += 1;
-  const { now, deadlines, sessions, state } = expiring;
-  let left = ENDED_MAX;
-  for (const { kind, id } of deadlines.due(now, ENDED_MAX)) {
-    if (left <= 0) return;
-    left -= 1;
-    if (kind === 'session') endSession(sessions, id, now);
-    else left -= endLease(state, id, now);
+export function advanceLogTime(database: KvDatabase, ms: number): void {
+  database.now += ms;
+  database.entries += 1;
+  const { now, deadlines, sessions, state } = database;
+  let budget = MAX_EXPIRED_PER_ENTRY;
+  for (const { kind, id } of deadlines.due(now, MAX_EXPIRED_PER_ENTRY)) {
+    if (budget <= 0) return;
+    budget -= 1;
+    if (kind === 'session') expireSession(sessions, id, now);
+    else budget -= expireLease(state, id, now);
   }
 }
 
-function endSession(sessions: Sessions, id: number, now: number): void {
+function expireSession(sessions: SessionTable, id: number, now: number): void {
   const session = sessions.find(id);
   if (!session) return;
-  if (session.endsAt > now) sessions.putOff(session);
+  if (session.expiresAt > now) sessions.reschedule(session);
   else sessions.remove(session);
 }
 
 /** @returns how many keys went. */
-function endLease(state: KeyValueState, id: number, now: number): number {
+function expireLease(state: KvState, id: number, now: number): number {
   const lease = state.leases.find(id);
   if (!lease) return 0;
-  if (lease.endsAt > now) {
-    state.leases.putOff(lease);
+  if (lease.expiresAt > now) {
+    state.leases.reschedule(lease);
     return 0;
   }
-  state.end(lease);
+  state.revokeLease(lease);
   return lease.keys;
 }

@@ -4,25 +4,25 @@ import { join } from 'node:path';
 import type { Index } from '../raft/types.ts';
 import { readOnlyDisk, removeFile, withStorageError } from '../storage/fs/node-disk.ts';
 import { StorageError } from '../util/errors.ts';
-import { FILE_NAME, LmdbImage } from './lmdb/database-file.ts';
-import { type PageCache, readPageCache } from './lmdb/page-cache.ts';
-import { FORMAT, isOlder, readStamp, STAMP_NAME } from './lmdb/shutdown-marker.ts';
-import { ReplaceableMachine } from './snapshot-support.ts';
-import type { KeyValueMachine, MachineLimits } from './state-machine.ts';
+import { FILE_NAME, LmdbDatabaseFile } from './lmdb/database-file.ts';
+import { type PageCacheId, readPageCacheId } from './lmdb/page-cache.ts';
+import { FORMAT, isOlderFormat, MARKER_NAME, readMarker } from './lmdb/shutdown-marker.ts';
+import { SnapshottableKvStateMachine } from './snapshot-support.ts';
+import type { KvLimits, KvStateMachine } from './state-machine.ts';
 
 /** Where the database is kept, and what it is measured against. */
 export type DatabaseOptions = {
   /** Made if it is missing. Held by this process alone; files in it with our names are ours. */
   readonly directory: string;
   /** Last entry of the log. */
-  readonly logLast: Index;
-  readonly limits: MachineLimits;
+  readonly lastLogIndex: Index;
+  readonly limits: KvLimits;
   /** Where its files are written to; asked of the system if left out. */
-  readonly cache?: PageCache;
+  readonly cache?: PageCacheId;
 };
 
 export type OpenedDatabase = {
-  readonly machine: ReplaceableMachine;
+  readonly machine: SnapshottableKvStateMachine;
   /** Sentences for the operator: what was thrown away, and why. */
   readonly notes: readonly string[];
 };
@@ -47,20 +47,20 @@ export async function openDatabase(options: DatabaseOptions): Promise<OpenedData
   const { directory, limits } = options;
   const notes: string[] = [];
   await withStorageError('make', directory, mkdir(directory, { recursive: true }));
-  const cache = options.cache ?? readPageCache(directory);
-  const doubt = await doubtIn(directory, cache);
-  if (doubt !== null) await discard(directory, doubt, notes);
-  const image = new LmdbImage(directory, cache, limits);
-  let opened: KeyValueMachine;
+  const cache = options.cache ?? readPageCacheId(directory);
+  const reason = await findRebuildReason(directory, cache);
+  if (reason !== null) await discard(directory, reason, notes);
+  const file = new LmdbDatabaseFile(directory, cache, limits);
+  let opened: KvStateMachine;
   try {
-    opened = await image.open();
-  } catch (fault) {
-    if (!isLost(fault)) throw fault;
-    await discard(directory, fault.message, notes);
-    opened = await image.open();
+    opened = await file.open();
+  } catch (error) {
+    if (!isUnreadable(error)) throw error;
+    await discard(directory, error.message, notes);
+    opened = await file.open();
   }
-  const machine = new ReplaceableMachine(opened, image);
-  await refuseIfAhead(machine, options);
+  const machine = new SnapshottableKvStateMachine(opened, file);
+  await throwIfAheadOfLog(machine, options);
   return { machine, notes };
 }
 
@@ -69,28 +69,31 @@ export async function openDatabase(options: DatabaseOptions): Promise<OpenedData
  *
  * @throws {StorageError} TOO_NEW, IO.
  */
-export async function doubtIn(directory: string, cache: PageCache): Promise<string | null> {
-  const stamp = await readStamp(readOnlyDisk(directory)).catch(doubtOver);
+export async function findRebuildReason(
+  directory: string,
+  cache: PageCacheId,
+): Promise<string | null> {
+  const marker = await readMarker(readOnlyDisk(directory)).catch(unreadableMarkerReason);
   const exists = existsSync(join(directory, FILE_NAME));
-  if (stamp === null) return exists ? 'nothing says how it was left' : null;
-  if (typeof stamp === 'string') return stamp;
-  if (stamp.format > FORMAT) {
+  if (marker === null) return exists ? 'nothing says how it was left' : null;
+  if (typeof marker === 'string') return marker;
+  if (marker.format > FORMAT) {
     throw new StorageError(
       'TOO_NEW',
-      `the database ${directory} has format ${stamp.format}, and this version knows ${FORMAT}: run the version that wrote it, or remove the directory to rebuild it from the log`,
+      `the database ${directory} has format ${marker.format}, and this version knows ${FORMAT}: run the version that wrote it, or remove the directory to rebuild it from the log`,
     );
   }
-  if (stamp.format !== FORMAT && !isOlder(stamp.format))
-    return `it has format ${stamp.format}, and this version writes ${FORMAT}`;
+  if (marker.format !== FORMAT && !isOlderFormat(marker.format))
+    return `it has format ${marker.format}, and this version writes ${FORMAT}`;
   if (!exists) return `${FILE_NAME} is missing`;
-  if (stamp.state === 'opening') return 'the process died while it opened it';
-  if (stamp.state === 'closed') return null;
+  if (marker.state === 'opening') return 'the process died while it opened it';
+  if (marker.state === 'closed') return null;
   if (cache.boot === null || cache.mount === null)
     return 'it was not closed cleanly, and nothing here tells whether machine and volume stayed up since';
-  if (stamp.boot !== cache.boot) return 'the machine was restarted before it was closed';
-  if (stamp.mount === null)
+  if (marker.boot !== cache.boot) return 'the machine was restarted before it was closed';
+  if (marker.mount === null)
     return 'it was not closed cleanly, and a version wrote it that did not note the mount of its volume';
-  if (stamp.mount !== cache.mount) return 'its volume was mounted anew before it was closed';
+  if (marker.mount !== cache.mount) return 'its volume was mounted anew before it was closed';
   return null;
 }
 
@@ -98,41 +101,48 @@ export async function doubtIn(directory: string, cache: PageCache): Promise<stri
  * Whether a database cannot be read, now and later, so that a start rebuilds it; not if it was for want of
  * room, rights or open files. LMDB calls a file that was cut an invalid argument.
  */
-export function isLost(fault: unknown): fault is StorageError {
-  if (!(fault instanceof StorageError)) return false;
-  return fault.code === 'CORRUPT' || ['EIO', 'EINVAL'].includes(systemCode(fault) ?? '');
+export function isUnreadable(error: unknown): error is StorageError {
+  if (!(error instanceof StorageError)) return false;
+  return error.code === 'CORRUPT' || ['EIO', 'EINVAL'].includes(systemCode(error) ?? '');
 }
 
 /** Why a stamp that cannot be read vouches for nothing; what may pass is thrown. */
-function doubtOver(fault: unknown): string {
-  const isDirectory = fault instanceof StorageError && systemCode(fault) === 'EISDIR';
-  if (isDirectory || isLost(fault)) return fault.message;
-  throw fault;
+function unreadableMarkerReason(error: unknown): string {
+  const isDirectory = error instanceof StorageError && systemCode(error) === 'EISDIR';
+  if (isDirectory || isUnreadable(error)) return error.message;
+  throw error;
 }
 
 function systemCode({ cause }: StorageError): string | undefined {
   return (cause as NodeJS.ErrnoException | undefined)?.code;
 }
 
-async function discard(directory: string, why: string, notes: string[]): Promise<void> {
-  for (const name of [FILE_NAME, STAMP_NAME]) {
+async function discard(directory: string, reason: string, notes: string[]): Promise<void> {
+  for (const name of [FILE_NAME, MARKER_NAME]) {
     await removeFile(join(directory, name));
   }
-  notes.push(`discarded the database ${directory}, to be rebuilt from the log: ${why}`);
+  notes.push(`discarded the database ${directory}, to be rebuilt from the log: ${reason}`);
 }
 
-async function refuseIfAhead(machine: ReplaceableMachine, options: DatabaseOptions): Promise<void> {
-  const fault = aheadFault(options.directory, machine.applied, options.logLast);
-  if (fault === null) return;
-  await machine.close();
-  throw fault;
+async function throwIfAheadOfLog(
+  stateMachine: SnapshottableKvStateMachine,
+  options: DatabaseOptions,
+): Promise<void> {
+  const error = checkAheadOfLog(options.directory, stateMachine.applied, options.lastLogIndex);
+  if (error === null) return;
+  await stateMachine.close();
+  throw error;
 }
 
 /** Why an image that has applied so much does not go with the log, or null. */
-export function aheadFault(directory: string, applied: Index, logLast: Index): StorageError | null {
-  if (applied <= logLast) return null;
+export function checkAheadOfLog(
+  directory: string,
+  applied: Index,
+  lastLogIndex: Index,
+): StorageError | null {
+  if (applied <= lastLogIndex) return null;
   return new StorageError(
     'CORRUPT',
-    `the database ${directory} has applied entry ${applied}, but the log ends at ${logLast}: the log has lost entries that were acknowledged. Bring the whole data directory back as it was, or remove this node and add it again under a new id`,
+    `the database ${directory} has applied entry ${applied}, but the log ends at ${lastLogIndex}: the log has lost entries that were acknowledged. Bring the whole data directory back as it was, or remove this node and add it again under a new id`,
   );
 }

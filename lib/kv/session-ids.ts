@@ -1,10 +1,10 @@
 import type { Configuration, Index } from '../raft/types.ts';
-import type { Expiring } from './expiry.ts';
+import type { KvDatabase } from './expiry.ts';
 
 /** Numbers given in a cluster with a history begin here; those of one without are indexes, and below. */
-const FIRST = 2 ** 47;
+const FIRST_ID = 2 ** 47;
 /** So that the largest number is below 2^48 - 1. */
-const NUMBERS = 2 ** 47 - 1;
+const ID_COUNT = 2 ** 47 - 1;
 
 /**
  * The number of the session or lease that the entry at `index` opens. It is never given twice: within a
@@ -14,17 +14,17 @@ const NUMBERS = 2 ** 47 - 1;
  *
  * @param history of the cluster, or 0.
  */
-export function numberAt(history: number, index: Index): number {
-  return history === 0 ? index : FIRST + ((history + index) % NUMBERS);
+export function idForEntry(clusterId: number, index: Index): number {
+  return clusterId === 0 ? index : FIRST_ID + ((clusterId + index) % ID_COUNT);
 }
 
 /**
  * A configuration tells which history this is. The sessions of the one before end with it: what they say
  * of writes is true of a log that went on elsewhere. Leases live on, and the keys that they hold.
  */
-export function followHistory(expiring: Expiring, { history }: Configuration): void {
-  if (history === undefined || history === expiring.clusterHistory) return;
-  if (expiring.clusterHistory !== 0) expiring.sessions.clear();
-  expiring.clusterHistory = history;
-  expiring.digests.begin();
+export function applyClusterId(database: KvDatabase, { history }: Configuration): void {
+  if (history === undefined || history === database.clusterId) return;
+  if (database.clusterId !== 0) database.sessions.clear();
+  database.clusterId = history;
+  database.digests.reset();
 }

@@ -1,51 +1,51 @@
 import type { SnapshotPoint } from '../storage/state-machine.ts';
 import { InvariantViolation } from '../util/errors.ts';
-import { KeyValueMachine } from './state-machine.ts';
+import { KvStateMachine } from './state-machine.ts';
 
 /** Takes bytes, one after the other. */
 export type WriteBytes = (bytes: Uint8Array) => Promise<void>;
 
 /** What lies under the key-value database as a whole. */
-export interface Image {
+export interface DatabaseFile {
   /** See `StateMachine.copy`. */
   copy(write: WriteBytes): Promise<SnapshotPoint>;
   /** See `StateMachine.install`. @returns the database that lies there then. */
-  replace(content: AsyncIterable<Uint8Array>): Promise<KeyValueMachine>;
+  replace(content: AsyncIterable<Uint8Array>): Promise<KvStateMachine>;
 }
 
 /** The key-value database together with what it lies in, so that it has snapshots. */
-export class ReplaceableMachine extends KeyValueMachine {
-  readonly #image: Image;
-  #replacing: Promise<KeyValueMachine> | null = null;
+export class SnapshottableKvStateMachine extends KvStateMachine {
+  readonly #file: DatabaseFile;
+  #replacing: Promise<KvStateMachine> | null = null;
   #isClosing = false;
 
-  constructor({ open }: KeyValueMachine, image: Image) {
-    super(open);
-    this.#image = image;
+  constructor({ context }: KvStateMachine, file: DatabaseFile) {
+    super(context);
+    this.#file = file;
   }
 
   async copy(write: WriteBytes): Promise<SnapshotPoint> {
-    this.#mustBeOpen();
-    return this.#image.copy(async (bytes) => {
+    this.#assertOpen();
+    return this.#file.copy(async (bytes) => {
       await write(bytes);
-      this.#mustBeOpen();
+      this.#assertOpen();
     });
   }
 
   async install(content: AsyncIterable<Uint8Array>): Promise<void> {
-    this.#mustBeOpen();
-    this.#replacing = this.#image.replace(this.#untilClosed(content));
-    this.open = (await this.#replacing).open;
+    this.#assertOpen();
+    this.#replacing = this.#file.replace(this.#untilClosed(content));
+    this.context = (await this.#replacing).context;
   }
 
   async *#untilClosed(content: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     for await (const bytes of content) {
-      this.#mustBeOpen();
+      this.#assertOpen();
       yield bytes;
     }
   }
 
-  #mustBeOpen(): void {
+  #assertOpen(): void {
     if (this.#isClosing) throw new InvariantViolation('the database was closed meanwhile');
   }
 

@@ -29,20 +29,20 @@ import { checkStoredNumbers } from './check-numbers.ts';
 import { Digests } from './digests.ts';
 import type { Table, Tables } from './engine/store.ts';
 import { u48 } from './engine/u48.ts';
-import type { Expiring } from './expiry.ts';
-import { answerRead } from './reads.ts';
-import { KeyValueState } from './state.ts';
-import { History, type HistoryLimits } from './tables/change-log.ts';
-import { Deadlines } from './tables/expiry-index.ts';
-import { DRAFTS, KeyValues } from './tables/keys.ts';
-import { Leases } from './tables/leases.ts';
+import type { KvDatabase } from './expiry.ts';
+import { executeRead } from './reads.ts';
+import { KvState } from './state.ts';
+import { ChangeLog, type ChangeLogLimits } from './tables/change-log.ts';
+import { ExpiryIndex } from './tables/expiry-index.ts';
+import { KEY_DRAFT_MERGER, KeyTable } from './tables/keys.ts';
+import { LeaseTable } from './tables/leases.ts';
 import { readMeta, writeMeta } from './tables/meta.ts';
-import { Sessions } from './tables/sessions.ts';
+import { SessionTable } from './tables/sessions.ts';
 
-export type MachineLimits = {
+export type KvLimits = {
   /** Largest value of a key, in bytes; see `RequestLimits`. */
   readonly valueBytes: number;
-  readonly history: HistoryLimits;
+  readonly history: ChangeLogLimits;
   /** Sessions, and leases, beyond which no more are opened; checked when a request comes in. */
   readonly sessions: number;
   readonly leases: number;
@@ -59,22 +59,27 @@ export type MachineLimits = {
  * @param tables used by nobody else; closing the machine closes them.
  * @throws {StorageError} CORRUPT if the tables do not hold what a machine left there.
  */
-export function openMachine(tables: Tables, limits: MachineLimits): KeyValueMachine {
-  const keys = tables.open('keys', DRAFTS);
+export function openKvStateMachine(tables: Tables, limits: KvLimits): KvStateMachine {
+  const keys = tables.open('keys', KEY_DRAFT_MERGER);
   const meta = tables.open('meta');
-  const { applied, rev, historyBytes, logTime, clusterHistory, digests } = readMeta(meta, keys);
-  const deadlines = new Deadlines(tables.open('deadlines'));
-  const leases = new Leases(tables.open('leases'), tables.open('leased'), deadlines);
-  const sessions = new Sessions(tables.open('sessions'), deadlines);
-  const history = new History(tables.open('history'), limits.history, historyBytes, digests.sum);
-  const state = new KeyValueState(new KeyValues(keys), history, leases, rev);
-  const expiring: Expiring = {
+  const { applied, rev, changeLogBytes, logTime, clusterId, digests } = readMeta(meta, keys);
+  const deadlines = new ExpiryIndex(tables.open('deadlines'));
+  const leases = new LeaseTable(tables.open('leases'), tables.open('leased'), deadlines);
+  const sessions = new SessionTable(tables.open('sessions'), deadlines);
+  const changeLog = new ChangeLog(
+    tables.open('history'),
+    limits.history,
+    changeLogBytes,
+    digests.sum,
+  );
+  const state = new KvState(new KeyTable(keys), changeLog, leases, rev);
+  const database: KvDatabase = {
     deadlines,
     sessions,
     state,
     now: logTime,
     entries: 0,
-    clusterHistory,
+    clusterId,
     appliedVersion: readAppliedVersion(meta),
     digests: new Digests(state, digests, limits.digestEvery),
     get next() {
@@ -82,41 +87,41 @@ export function openMachine(tables: Tables, limits: MachineLimits): KeyValueMach
     },
     isTimed: ({ op, session }) => session !== null || findOperation(op)?.renewsTtl === true,
   };
-  return new KeyValueMachine({ tables, meta, limits, applied, expiring });
+  return new KvStateMachine({ tables, meta, limits, applied, database });
 }
 
 /** What a machine works with. */
-export type OpenTables = {
+export type KvContext = {
   readonly tables: Tables;
   readonly meta: Table;
-  readonly limits: MachineLimits;
+  readonly limits: KvLimits;
   applied: EntryId;
-  readonly expiring: Expiring;
+  readonly database: KvDatabase;
 };
 
 /** The key-value database; see `openMachine`. */
-export class KeyValueMachine implements StateMachine {
-  open: OpenTables;
+export class KvStateMachine implements StateMachine {
+  context: KvContext;
 
-  constructor(open: OpenTables) {
-    this.open = open;
+  constructor(context: KvContext) {
+    this.context = context;
   }
 
-  get #expiring(): Expiring {
-    return this.open.expiring;
+  get #database(): KvDatabase {
+    return this.context.database;
   }
 
-  get #state(): KeyValueState {
-    return this.open.expiring.state;
+  get #state(): KvState {
+    return this.context.database.state;
   }
 
   get applied(): Index {
-    return this.open.applied.index;
+    return this.context.applied.index;
   }
 
   /** Term of the entry at `applied`. */
   get appliedTerm(): Term {
-    return this.open.applied.term;
+    return this.context.applied.term;
   }
 
   get rev(): number {
@@ -124,15 +129,15 @@ export class KeyValueMachine implements StateMachine {
   }
 
   get logTime(): LogTime {
-    return this.#expiring;
+    return this.#database;
   }
 
   get digests(): DigestTracker {
-    return this.#expiring.digests;
+    return this.#database.digests;
   }
 
   get sizes(): StateMachineSizes {
-    return { sessions: this.#expiring.sessions.count, leases: this.#state.leases.count };
+    return { sessions: this.#database.sessions.count, leases: this.#state.leases.count };
   }
 
   get keys(): FastPath {
@@ -144,49 +149,49 @@ export class KeyValueMachine implements StateMachine {
   }
 
   check(request: Request, version?: number): ErrorReply | null {
-    const command = parseCommand(request, this.open.limits, version);
+    const command = parseCommand(request, this.context.limits, version);
     if ('ok' in command) return command;
-    return checkStoredNumbers(request, command) ?? this.#objection(command);
+    return checkStoredNumbers(request, command) ?? this.#checkCapacity(command);
   }
 
   apply(entries: readonly Entry[]): readonly Applied[] {
-    let last = this.open.applied;
+    let last = this.context.applied;
     for (const entry of entries) {
       if (entry.index !== last.index + 1) {
         assert(false, `entry ${entry.index} does not follow ${last.index}`);
       }
       last = entry;
     }
-    let done: readonly Applied[] = [];
-    this.open.tables.transaction(() => {
-      done = applyEntries(this.#expiring, entries);
-      this.open.applied = { index: last.index, term: last.term };
-      this.#expiring.sessions.flushMany();
-    }, this.#settle);
-    return done;
+    let results: readonly Applied[] = [];
+    this.context.tables.transaction(() => {
+      results = applyEntries(this.#database, entries);
+      this.context.applied = { index: last.index, term: last.term };
+      this.#database.sessions.flushIfLarge();
+    }, this.#flush);
+    return results;
   }
 
   /** Writes down what is in memory only. */
-  readonly #settle = (): undefined => {
-    const { state, sessions, now: logTime, clusterHistory, digests } = this.#expiring;
-    const { rev, history } = state;
-    history.flush(rev);
+  readonly #flush = (): undefined => {
+    const { state, sessions, now: logTime, clusterId, digests } = this.#database;
+    const { rev, changeLog } = state;
+    changeLog.flush(rev);
     sessions.flush();
-    const place = { logTime, clusterHistory, digests: digests.toKeep() };
-    writeMeta(this.open.meta, {
-      applied: this.open.applied,
+    const progress = { logTime, clusterId, digests: digests.persistentState() };
+    writeMeta(this.context.meta, {
+      applied: this.context.applied,
       rev,
-      historyBytes: history.bytes,
-      ...place,
+      changeLogBytes: changeLog.bytes,
+      ...progress,
     });
-    writeAppliedVersion(this.open.meta, this.#expiring.appliedVersion);
+    writeAppliedVersion(this.context.meta, this.#database.appliedVersion);
   };
 
   read(request: Request): Reply | ErrorReply {
     const command = parseCommand(request);
     if ('ok' in command) return command;
     if (isWrite(command)) return errorReply('BAD_REQUEST', `${command.op} is not a read`);
-    return answerRead(this.#state, command);
+    return executeRead(this.#state, command);
   }
 
   /**
@@ -194,8 +199,8 @@ export class KeyValueMachine implements StateMachine {
    * applied the same.
    */
   digest(): string {
-    this.open.tables.transaction(() => this.#expiring.sessions.flush());
-    const { state, sessions, deadlines, now } = this.#expiring;
+    this.context.tables.transaction(() => this.#database.sessions.flush());
+    const { state, sessions, deadlines, now } = this.#database;
     const hash = createHash('sha256').update(u48(this.rev)).update(u48(now));
     for (const part of [state.values, state.leases, sessions, deadlines]) {
       for (const { key, value: row } of part.rows()) {
@@ -206,13 +211,13 @@ export class KeyValueMachine implements StateMachine {
   }
 
   close(): Promise<void> {
-    return this.open.tables.close();
+    return this.context.tables.close();
   }
 
   /** As many are open as may be. Those that are under way already may still make it some more. */
-  #objection({ op }: Command): ErrorReply | null {
-    const { sessions, leases } = this.open.limits;
-    if (op === 'session.open' && this.#expiring.sessions.count >= sessions) {
+  #checkCapacity({ op }: Command): ErrorReply | null {
+    const { sessions, leases } = this.context.limits;
+    if (op === 'session.open' && this.#database.sessions.count >= sessions) {
       return errorReply('BUSY', `${sessions} sessions are open, which is client.sessions`);
     }
     if (op === 'lease.grant' && this.#state.leases.count >= leases) {

@@ -2,26 +2,26 @@ import type { FastGetResult } from '../protocol/client/fast-reply.ts';
 import type { Key, LeaseOption } from '../protocol/client/operations.ts';
 import type { Raw } from '../protocol/msgpack/raw.ts';
 import type { Change, FastPath } from '../storage/state-machine.ts';
-import { Span } from './engine/byte-slice.ts';
-import type { History } from './tables/change-log.ts';
-import type { KeyValue, KeyValues } from './tables/keys.ts';
-import type { Lease, Leases } from './tables/leases.ts';
+import { ByteSlice } from './engine/byte-slice.ts';
+import type { ChangeLog } from './tables/change-log.ts';
+import type { KeyTable, KeyValue } from './tables/keys.ts';
+import type { Lease, LeaseTable } from './tables/leases.ts';
 
 /**
  * Keys, history, leases and rev, moved on together: every write is one rev, one change and one piece
  * of history, and a key is held by the lease that was written last with it. Writes need the
  * transaction of the machine around them.
  */
-export class KeyValueState implements FastPath {
-  readonly values: KeyValues;
-  readonly history: History;
-  readonly leases: Leases;
+export class KvState implements FastPath {
+  readonly values: KeyTable;
+  readonly changeLog: ChangeLog;
+  readonly leases: LeaseTable;
   #rev: number;
   #changes: Change[] = [];
 
-  constructor(values: KeyValues, history: History, leases: Leases, rev: number) {
+  constructor(values: KeyTable, changeLog: ChangeLog, leases: LeaseTable, rev: number) {
     this.values = values;
-    this.history = history;
+    this.changeLog = changeLog;
     this.leases = leases;
     this.#rev = rev;
   }
@@ -41,18 +41,18 @@ export class KeyValueState implements FastPath {
 
   /** @param lease a number names one that is there. */
   put(key: Key, value: Raw, lease: LeaseOption): void {
-    this.putSpan(new Span(key.bytes), new Span(value.bytes), lease);
+    this.putSlice(new ByteSlice(key.bytes), new ByteSlice(value.bytes), lease);
     this.#changes.push({ rev: this.#rev, key: key.text, value: value.bytes });
   }
 
   /** The same without a word to `takeChanges`. @returns the rev. */
-  putSpan(key: Span, value: Span, lease: LeaseOption = null): number {
+  putSlice(key: ByteSlice, value: ByteSlice, lease: LeaseOption = null): number {
     this.#rev += 1;
-    const held = lease ?? 0;
-    const mayDraft = held === 0 && this.leases.count === 0;
-    const past = this.values.put(key, value, this.#rev, held, mayDraft);
-    if (held !== 'keep' && past !== held) this.#change(key.view, past, held);
-    this.history.add(this.#rev, key, value);
+    const newLease = lease ?? 0;
+    const mayDraft = newLease === 0 && this.leases.count === 0;
+    const oldLease = this.values.put(key, value, this.#rev, newLease, mayDraft);
+    if (newLease !== 'keep' && oldLease !== newLease) this.#moveLease(key.view, oldLease, newLease);
+    this.changeLog.add(this.#rev, key, value);
     return this.#rev;
   }
 
@@ -66,28 +66,28 @@ export class KeyValueState implements FastPath {
   }
 
   /** The lease ends, and its keys go with it, each as a change of its own. */
-  end(lease: Lease): void {
+  revokeLease(lease: Lease): void {
     for (const bytes of this.leases.remove(lease)) {
       this.#remove({ text: bytes.toString('utf8'), bytes });
     }
   }
 
   /** What changed since this was asked last. */
-  takeChanges(): readonly Change[] {
-    const taken = this.#changes;
+  drainChanges(): readonly Change[] {
+    const changes = this.#changes;
     this.#changes = [];
-    return taken;
+    return changes;
   }
 
-  #change(key: Uint8Array, past: number, lease: number): void {
-    if (past !== 0) this.leases.detach(past, key);
+  #moveLease(key: Uint8Array, oldLease: number, lease: number): void {
+    if (oldLease !== 0) this.leases.detach(oldLease, key);
     if (lease !== 0) this.leases.attach(lease, key);
   }
 
   #remove({ text, bytes }: Key): void {
     this.#rev += 1;
     this.values.remove(bytes);
-    this.history.add(this.#rev, new Span(bytes), null);
+    this.changeLog.add(this.#rev, new ByteSlice(bytes), null);
     this.#changes.push({ rev: this.#rev, key: text, value: null });
   }
 }

@@ -3,13 +3,13 @@ import type { Expectation, ParsedOperation, TxnStep } from '../protocol/client/o
 import { type ErrorReply, errorReply } from '../protocol/client/request.ts';
 import { sameValue } from '../protocol/msgpack/equal.ts';
 import { unreachable } from '../util/assert.ts';
-import { equalityOf } from './applied-version.ts';
-import { type Expiring, endOf, prolong, sessionExpired } from './expiry.ts';
-import { answerGet, answerRange, type Members, STEP_REPLY_BYTES } from './reads.ts';
-import type { KeyValueState } from './state.ts';
+import { equalityRules } from './applied-version.ts';
+import { expiryTime, type KvDatabase, renewSession, sessionExpired } from './expiry.ts';
+import { executeGet, executeRange, type ResultFields, STEP_REPLY_BYTES } from './reads.ts';
+import type { KvState } from './state.ts';
 import type { KeyValue } from './tables/keys.ts';
 import { LEASE_KEYS_MAX, type Lease } from './tables/leases.ts';
-import type { Session } from './tables/sessions.ts';
+import type { KvSession } from './tables/sessions.ts';
 
 /**
  * What each write does. It depends on nothing but the command and the database, so that every node does the same; a
@@ -19,15 +19,15 @@ import type { Session } from './tables/sessions.ts';
  * @returns what a client is told (docs/protocol.md), but for the index; or a refusal, and then nothing was done. What
  *   may be a step of a txn is never refused: that could be too late for the steps before it.
  */
-type Effects = {
+type WriteHandlers = {
   readonly [Name in WriteCommand['op']]: (
-    database: Expiring,
-    asked: ParsedOperation<Name>,
+    database: KvDatabase,
+    command: ParsedOperation<Name>,
     id: number,
-  ) => Members | (Name extends TxnStep['op'] ? never : ErrorReply);
+  ) => ResultFields | (Name extends TxnStep['op'] ? never : ErrorReply);
 };
 
-const EFFECTS: Effects = {
+const WRITE_HANDLERS: WriteHandlers = {
   put({ state }, { key, value, lease }) {
     state.put(key, value, lease);
     return { rev: state.rev };
@@ -39,42 +39,46 @@ const EFFECTS: Effects = {
   cas(database, { key, expect, value, lease }) {
     const { state } = database;
     const found = state.get(key);
-    const swapped = holds(database, found, expect);
+    const swapped = conditionHolds(database, found, expect);
     if (!swapped) return { swapped, current: found?.value, rev: state.rev };
     state.put(key, value, lease);
     return { swapped, rev: state.rev };
   },
   txn,
   'session.open'({ sessions, now }, { ttl }, id) {
-    sessions.open(id, ttl, endOf(now, ttl));
+    sessions.open(id, ttl, expiryTime(now, ttl));
     return { session: id, ttl };
   },
-  'session.keep': ofSession((session, { now }) => prolong(session, now)),
-  'session.close': ofSession((session, { sessions }) => sessions.remove(session)),
+  'session.keep': withSession((session, { now }) => renewSession(session, now)),
+  'session.close': withSession((session, { sessions }) => sessions.remove(session)),
   'lease.grant'({ state, now }, { ttl }, id) {
-    state.leases.grant(id, ttl, endOf(now, ttl));
+    state.leases.grant(id, ttl, expiryTime(now, ttl));
     return { lease: id, ttl };
   },
-  'lease.keep': ofLease((lease, { state, now }) => {
-    state.leases.prolong(lease, endOf(now, lease.ttlMs));
+  'lease.keep': withLease((lease, { state, now }) => {
+    state.leases.renew(lease, expiryTime(now, lease.ttlMs));
   }),
-  'lease.revoke': ofLease((lease, { state }) => state.end(lease)),
+  'lease.revoke': withLease((lease, { state }) => state.revokeLease(lease)),
 };
 
-export function doWrite(database: Expiring, asked: WriteCommand, id: number): Members | ErrorReply {
-  return leaseObjection(database.state, [asked]) ?? carryOut(database, asked, id);
+export function executeWrite(
+  database: KvDatabase,
+  command: WriteCommand,
+  id: number,
+): ResultFields | ErrorReply {
+  return checkLeases(database.state, [command]) ?? dispatchWrite(database, command, id);
 }
 
-function carryOut<Name extends WriteCommand['op']>(
-  database: Expiring,
-  asked: ParsedOperation<Name>,
+function dispatchWrite<Name extends WriteCommand['op']>(
+  database: KvDatabase,
+  command: ParsedOperation<Name>,
   id: number,
 ) {
-  return EFFECTS[asked.op](database, asked, id);
+  return WRITE_HANDLERS[command.op](database, command, id);
 }
 
-function ofSession(change: (session: Session, database: Expiring) => void) {
-  return (database: Expiring, { session: id }: { readonly session: number }) => {
+function withSession(change: (session: KvSession, database: KvDatabase) => void) {
+  return (database: KvDatabase, { session: id }: { readonly session: number }) => {
     const session = database.sessions.find(id);
     if (!session) return sessionExpired(id);
     change(session, database);
@@ -82,8 +86,8 @@ function ofSession(change: (session: Session, database: Expiring) => void) {
   };
 }
 
-function ofLease(change: (lease: Lease, database: Expiring) => void) {
-  return (database: Expiring, { lease: id }: { readonly lease: number }) => {
+function withLease(change: (lease: Lease, database: KvDatabase) => void) {
+  return (database: KvDatabase, { lease: id }: { readonly lease: number }) => {
     const { state } = database;
     const lease = state.leases.find(id);
     if (!lease) return leaseExpired(id);
@@ -93,34 +97,40 @@ function ofLease(change: (lease: Lease, database: Expiring) => void) {
 }
 
 /** All conditions are compared with the state before; the steps see those before them. */
-function txn(database: Expiring, asked: ParsedOperation<'txn'>): Members | ErrorReply {
+function txn(database: KvDatabase, command: ParsedOperation<'txn'>): ResultFields | ErrorReply {
   const { state } = database;
-  const conditions = asked.if ?? [];
-  const succeeded = conditions.every(({ key, expect }) => holds(database, state.get(key), expect));
-  const steps = (succeeded ? asked.then : asked.else) ?? [];
+  const conditions = command.if ?? [];
+  const succeeded = conditions.every(({ key, expect }) =>
+    conditionHolds(database, state.get(key), expect),
+  );
+  const steps = (succeeded ? command.then : command.else) ?? [];
   if (isReplyTooLarge(state, steps)) {
     const message = `the results of this txn could hold more than ${TXN_REPLY_BYTES} bytes: read less in one txn`;
     return errorReply('TOO_LARGE', message);
   }
-  const objection = leaseObjection(state, steps);
-  if (objection) return objection;
-  return { succeeded, results: steps.map((step) => doStep(database, step)), rev: state.rev };
+  const error = checkLeases(state, steps);
+  if (error) return error;
+  return { succeeded, results: steps.map((step) => executeStep(database, step)), rev: state.rev };
 }
 
-function doStep(database: Expiring, step: TxnStep): Members {
-  if (step.op === 'get') return answerGet(database.state, step);
-  if (step.op === 'range') return answerRange(database.state, step, STEP_REPLY_BYTES);
-  return carryOut(database, step, 0);
+function executeStep(database: KvDatabase, step: TxnStep): ResultFields {
+  if (step.op === 'get') return executeGet(database.state, step);
+  if (step.op === 'range') return executeRange(database.state, step, STEP_REPLY_BYTES);
+  return dispatchWrite(database, step, 0);
 }
 
-function holds(database: Expiring, found: KeyValue | null, expect: Expectation): boolean {
+function conditionHolds(
+  database: KvDatabase,
+  found: KeyValue | null,
+  expect: Expectation,
+): boolean {
   switch (expect.kind) {
     case 'absent':
       return found === null;
     case 'rev':
       return found?.rev === expect.rev;
     case 'value':
-      return found !== null && sameValue(found.value, expect.value, equalityOf(database));
+      return found !== null && sameValue(found.value, expect.value, equalityRules(database));
     default:
       return unreachable(expect);
   }
@@ -130,11 +140,11 @@ function holds(database: Expiring, found: KeyValue | null, expect: Expectation):
  * Why these writes cannot put keys under the leases that they name, or null. Looked at before
  * anything is done, so that a txn has all of its effect or none; the same on every node.
  */
-function leaseObjection(
-  state: KeyValueState,
+function checkLeases(
+  state: KvState,
   writes: readonly (WriteCommand | TxnStep)[],
 ): ErrorReply | null {
-  const more = new Map<number, Set<string>>();
+  const addedKeys = new Map<number, Set<string>>();
   for (const write of writes) {
     if (!('key' in write && 'lease' in write)) continue;
     const { key, lease } = write;
@@ -142,10 +152,10 @@ function leaseObjection(
     if (lease === null || lease === 'keep') continue;
     const found = state.leases.find(lease);
     if (found === null) return leaseExpired(lease);
-    const joining = more.get(lease) ?? new Set();
-    more.set(lease, joining);
-    if (state.values.leaseOf(key.bytes) !== lease) joining.add(key.text);
-    if (found.keys + joining.size > LEASE_KEYS_MAX) {
+    const added = addedKeys.get(lease) ?? new Set();
+    addedKeys.set(lease, added);
+    if (state.values.leaseOf(key.bytes) !== lease) added.add(key.text);
+    if (found.keys + added.size > LEASE_KEYS_MAX) {
       return errorReply('TOO_LARGE', `lease ${lease} would hold more than ${LEASE_KEYS_MAX} keys`);
     }
   }
@@ -169,9 +179,9 @@ const TXN_REPLY_BYTES = 1 << 20;
  *
  * It is a bound: what the txn itself writes counts for every step that could read it.
  */
-function isReplyTooLarge(state: KeyValueState, steps: readonly TxnStep[]): boolean {
-  const readings = steps.filter(({ op }) => op !== 'put' && op !== 'delete');
-  if (readings.length < 2) return false;
+function isReplyTooLarge(state: KvState, steps: readonly TxnStep[]): boolean {
+  const readSteps = steps.filter(({ op }) => op !== 'put' && op !== 'delete');
+  if (readSteps.length < 2) return false;
   const written = new Map<string, number>();
   let writtenBytes = 0;
   for (const step of steps) {
@@ -181,7 +191,7 @@ function isReplyTooLarge(state: KeyValueState, steps: readonly TxnStep[]): boole
     writtenBytes += bytes;
   }
   let bytes = 0;
-  for (const step of readings) {
+  for (const step of readSteps) {
     if ('key' in step) {
       const before = state.get(step.key)?.value.bytes.length ?? 0;
       bytes += Math.max(before, written.get(step.key.text) ?? 0);
@@ -191,8 +201,8 @@ function isReplyTooLarge(state: KeyValueState, steps: readonly TxnStep[]): boole
   return false;
 }
 
-function rangeBytes(state: KeyValueState, step: Extract<TxnStep, { op: 'range' }>): number {
-  const { entries } = answerRange(state, step, STEP_REPLY_BYTES);
+function rangeBytes(state: KvState, step: Extract<TxnStep, { op: 'range' }>): number {
+  const { entries } = executeRange(state, step, STEP_REPLY_BYTES);
   let bytes = 0;
   for (const { key, value } of entries) bytes += key.length + value.bytes.length;
   return bytes;

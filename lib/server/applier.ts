@@ -124,7 +124,7 @@ export class Applier {
     assert((batch[0] as Entry).index === next, 'entries are applied in order, each once');
     const begunAt = clock.now();
     const applied = machine.apply(batch);
-    counts?.applied(machine, clock.now() - begunAt);
+    counts?.recordApply(machine, clock.now() - begunAt);
     this.#out.next(applied);
     if (machine.applied < this.#upTo) clock.defer(this.#goOn);
     else this.#isBusy = false;

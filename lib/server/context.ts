@@ -7,10 +7,10 @@ import type { DigestTracker, StateMachine } from '../storage/state-machine.ts';
 import type { AuthMetrics } from '../transport/auth-metrics.ts';
 import type { RaftNetwork, ServiceNetwork } from '../transport/network.ts';
 import type { Logger } from '../util/logger.ts';
-import type { PageDoor } from './dashboard/auth.ts';
+import type { DashboardAuth } from './dashboard/auth.ts';
 import type { Reporter } from './dashboard/reporter.ts';
-import type { RaftCounts } from './metrics/raft.ts';
-import type { ServiceCounts } from './metrics/requests.ts';
+import type { RaftMetrics } from './metrics/raft.ts';
+import type { ServiceMetrics } from './metrics/requests.ts';
 import type { ShutdownSource } from './shutdown-signal.ts';
 import type { SnapshotTraffic } from './snapshots/transfers.ts';
 import type { TurnRecorder } from './turn-recorder.ts';
@@ -30,7 +30,7 @@ export type LoopWorld = CommonWorld & {
   /** Left out if the state machine cannot be copied: then the log is never compacted. */
   readonly snapshots?: SnapshotWorld;
   /** What the loop has done, for the metrics. Left out where nobody asks. */
-  readonly raftCounts?: RaftCounts | undefined;
+  readonly raftCounts?: RaftMetrics | undefined;
   /** Writes down every turn, if it is there. */
   readonly recorder?: TurnRecorder | null;
   /** Tells live pages how the node is, if it is there. */
@@ -74,14 +74,14 @@ type CommonWorld = {
   readonly identity: NodeIdentity;
   readonly limits: Limits;
   /** What was done for clients, for the metrics. Left out where nobody asks. */
-  readonly counts?: ServiceCounts | undefined;
+  readonly counts?: ServiceMetrics | undefined;
   /** Who was refused, for the metrics. Left out without keys. */
   readonly accessCounts?: AuthMetrics | undefined;
   readonly version: string;
   /** Of the monotonic clock. */
   readonly startedAt: Millis;
   /** Where its live page is, and who is let in; left out if it has none. */
-  readonly page?: PageDoor | undefined;
+  readonly page?: DashboardAuth | undefined;
   /** Signals a graceful shutdown: the node rejects new requests and exits after the pending ones. */
   readonly shutdown: ShutdownSource;
 };

@@ -1,5 +1,5 @@
 import { type Config, MESSAGE_BYTES_MAX, VALUE_BYTES_MAX } from '../../config/schema.ts';
-import type { MachineLimits } from '../kv/state-machine.ts';
+import type { KvLimits } from '../kv/state-machine.ts';
 import { REQUEST_OVERHEAD_BYTES } from '../protocol/client/request.ts';
 import type { NetworkLimits } from '../transport/sockets.ts';
 import type { Limits } from './context.ts';
@@ -32,7 +32,7 @@ function recordBytesOf(valueBytes: number): number {
 }
 
 /** What the key-value database holds at most. */
-export function machineLimitsOf({ client, db }: Config): MachineLimits {
+export function machineLimitsOf({ client, db }: Config): KvLimits {
   return {
     valueBytes: client.valueBytes,
     history: { revs: db.historyRevs, bytes: db.historyBytes },

@@ -17,8 +17,8 @@ export type OpenMachine = (path: string, logLast: number, logger: Logger) => Pro
 /** The key-value database, as the configuration wants it. */
 export function openKeyValues(config: Config): OpenMachine {
   const limits = machineLimitsOf(config);
-  return async (directory, logLast, logger) => {
-    const { machine, notes } = await openDatabase({ directory, logLast, limits });
+  return async (directory, lastLogIndex, logger) => {
+    const { machine, notes } = await openDatabase({ directory, lastLogIndex, limits });
     for (const note of notes) logger.warn('database.note', { note });
     return machine;
   };

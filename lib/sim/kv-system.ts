@@ -1,4 +1,4 @@
-import { ReplaceableMachine } from '../kv/snapshot-support.ts';
+import { SnapshottableKvStateMachine } from '../kv/snapshot-support.ts';
 import { openInMemory } from './env/tables-memory.ts';
 import { DatabaseModel } from './history/database-model.ts';
 import type { Answer, Ask, Condition, Expect } from './history/operation.ts';
@@ -24,7 +24,7 @@ export const keyValues: Subject<Ask> = {
     return violation ? `${violation.rule}: ${violation.sentence}` : null;
   },
   digest: (machine) => {
-    if (!(machine instanceof ReplaceableMachine)) return '';
+    if (!(machine instanceof SnapshottableKvStateMachine)) return '';
     // what nodes tell each other of their databases must be as equal as these are
     const { index, sum } = machine.digests.recent.at(-1) ?? { index: 0, sum: 0 };
     return `${machine.digest()} ${index} ${sum}`;

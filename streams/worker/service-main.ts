@@ -3,7 +3,7 @@ import { randomInt } from 'node:crypto';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { realClock } from '../../lib/server/clock.ts';
 import { limitsOf } from '../../lib/server/limits.ts';
-import { ServiceCounts } from '../../lib/server/metrics/requests.ts';
+import { ServiceMetrics } from '../../lib/server/metrics/requests.ts';
 import { importMachine, openKeyValues } from '../../lib/server/open-state-machine.ts';
 import { END, type ServiceOrder, type Serving } from '../../lib/server/worker/messages.ts';
 import { AuthMetrics } from '../../lib/transport/auth-metrics.ts';
@@ -40,8 +40,8 @@ async function serve(serving: Serving): Promise<void> {
   const limits = limitsOf(config);
   const self = { id: identity.node, ...listens };
   const access = shared ? { ...shared, counts: new AuthMetrics(shared.counts) } : undefined;
-  const counts = serving.counts ? new ServiceCounts(serving.counts) : undefined;
-  if (counts) opened.add({ close: counts.loops.service.watch() });
+  const counts = serving.counts ? new ServiceMetrics(serving.counts) : undefined;
+  if (counts) opened.add({ close: counts.loops.service.monitor() });
   opened.add({ close: restIfProcessEnds });
   network = opened.add(await openServiceNetwork({ self, limits, logger: service.logger, access }));
   const near = {

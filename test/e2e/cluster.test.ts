@@ -4,7 +4,7 @@ import { readdir } from 'node:fs/promises';
 import test from 'ava';
 import { dump } from '../../bench/write-tracker.ts';
 import type { Change } from '../../lib/client/client.ts';
-import { exposition } from '../../lib/server/http/routes.ts';
+import { formatMetrics } from '../../lib/server/http/routes.ts';
 import { AuthMetrics } from '../../lib/transport/auth-metrics.ts';
 import { wholeFile } from '../support/file-context.ts';
 import { command } from '../unit/cli/command.ts';
@@ -64,7 +64,7 @@ test.serial(
     );
     if (process.platform !== 'linux') return t.log('not run: some numbers are told on Linux only');
     // told by nodes that have keys
-    const all = [...told, await exposition(new AuthMetrics().metrics)].join('\n');
+    const all = [...told, await formatMetrics(new AuthMetrics().metrics)].join('\n');
     for (const file of [
       'monitoring/dashboard.json',
       'monitoring/alerts.yaml',

@@ -1,6 +1,6 @@
 import { encodeRequest } from '../../lib/protocol/client/request.ts';
 import { type Entry, makeEntry } from '../../lib/raft/log/entry.ts';
-import { type Asked, put, txn } from '../unit/kv/state-machine-fixture.ts';
+import { put, type TestRequest, txn } from '../unit/kv/state-machine-fixture.ts';
 
 /** The entry at `index` of an endless log that two processes can make without talking. */
 export function generatedEntry(index: number): Entry {
@@ -13,7 +13,7 @@ export function generatedEntries(first: number, last: number): readonly Entry[] 
   return Array.from({ length: last - first + 1 }, (_, i) => generatedEntry(first + i));
 }
 
-function generated(index: number): Asked {
+function generated(index: number): TestRequest {
   const key = `k${(index * 7919) % 500}`;
   if (index % 11 === 0) return { op: 'delete', key };
   if (index % 13 === 0) {

@@ -3,7 +3,7 @@ import { readString } from '../../lib/protocol/msgpack/scan.ts';
 import type { OpenMachine } from '../../lib/server/open-state-machine.ts';
 import type { StateMachine } from '../../lib/storage/state-machine.ts';
 import { StorageError } from '../../lib/util/errors.ts';
-import { memoryMachine } from '../unit/kv/state-machine-fixture.ts';
+import { createMemoryStateMachine } from '../unit/kv/state-machine-fixture.ts';
 
 /** A value that cannot be encoded. */
 const CIRCULAR: unknown[] = [];
@@ -21,7 +21,7 @@ function failIn(step: string, key: string | null): void {
 
 /** The built-in database, with a bug in each step of request handling. The key selects the bug. */
 export const openMachine: OpenMachine = async (): Promise<StateMachine> => {
-  const database = memoryMachine();
+  const database = createMemoryStateMachine();
   const overrides: Partial<StateMachine> = {
     check(request, version) {
       failIn('check', keyOf(request));

@@ -2,12 +2,12 @@
  * A part of other bytes. A view of them costs more than the few bytes that it shows, so on the way of a put one of
  * these is filled again for each.
  */
-export class Span {
+export class ByteSlice {
   bytes: Uint8Array;
   start: number;
   end: number;
 
-  constructor(bytes: Uint8Array = NOTHING) {
+  constructor(bytes: Uint8Array = EMPTY) {
     this.bytes = bytes;
     this.start = 0;
     this.end = bytes.length;
@@ -31,8 +31,8 @@ export class Span {
   }
 
   /** @returns where it ends in `into`. */
-  copy(into: Uint8Array, at: number): number {
-    return copyBytes(this.bytes, this.start, this.end, into, at);
+  copy(target: Uint8Array, offset: number): number {
+    return copyBytes(this.bytes, this.start, this.end, target, offset);
   }
 }
 
@@ -41,33 +41,32 @@ export function copyBytes(
   bytes: Uint8Array,
   start: number,
   end: number,
-  into: Uint8Array,
-  at: number,
+  target: Uint8Array,
+  offset: number,
 ): number {
   const length = end - start;
-  if (length > FEW_BYTES)
-    into.set(new Uint8Array(bytes.buffer, bytes.byteOffset + start, length), at);
-  else for (let i = start, to = at; i < end; i += 1, to += 1) into[to] = bytes[i] as number;
-  return at + length;
+  if (length > LOOP_COPY_MAX_BYTES)
+    target.set(new Uint8Array(bytes.buffer, bytes.byteOffset + start, length), offset);
+  else for (let i = start, to = offset; i < end; i += 1, to += 1) target[to] = bytes[i] as number;
+  return offset + length;
 }
 
 /** As memcmp does: below, at or above 0 if `one` is before, at or behind `other`. */
-export function compareSpans(one: Span, other: Span): number {
-  const common = Math.min(one.length, other.length);
+export function compareSlices(a: ByteSlice, b: ByteSlice): number {
+  const common = Math.min(a.length, b.length);
   for (let i = 0; i < common; i += 1) {
-    const difference =
-      (one.bytes[one.start + i] as number) - (other.bytes[other.start + i] as number);
+    const difference = (a.bytes[a.start + i] as number) - (b.bytes[b.start + i] as number);
     if (difference !== 0) return difference;
   }
-  return one.length - other.length;
+  return a.length - b.length;
 }
 
 /** So many are copied one by one before a view of them is made. */
-const FEW_BYTES = 32;
-const NOTHING = new Uint8Array(0);
+const LOOP_COPY_MAX_BYTES = 32;
+const EMPTY = new Uint8Array(0);
 
 /** FNV-1a, its upper half mixed into the lower, which is all that small tables look at. */
-export function hashOf(bytes: Uint8Array, start: number, end: number): number {
+export function hashKey(bytes: Uint8Array, start: number, end: number): number {
   let hash = 0x811c9dc5;
   for (let i = start; i < end; i += 1) hash = Math.imul(hash ^ (bytes[i] as number), 0x01000193);
   return hash ^ (hash >>> 15);

@@ -1,21 +1,21 @@
-import { compareSpans, Span } from './byte-slice.ts';
+import { ByteSlice, compareSlices } from './byte-slice.ts';
 
 /**
  * Rows in the order of their keys. Of each, six bytes of its key are known as one number: those behind the first
  * `skipped`, or none yet.
  */
-type Run = {
+type SortedRun = {
   readonly rows: Int32Array;
-  readonly leads: Float64Array;
+  readonly abbreviations: Float64Array;
   readonly skipped: Uint16Array;
 };
 
 /** So many new rows are sorted at a time: their numbers have to fit into what `#sort` sorts. */
-const SORTED_MAX = 2 ** 20;
+const MAX_SORT_ROWS = 2 ** 20;
 /** So few are compared two by two. */
-const FEW = 8;
+const SMALL_GROUP = 8;
 /** So many rows of the longer run are merged at a time. */
-const PIECE = 512;
+const MERGE_CHUNK = 512;
 const NONE = 2 ** 16 - 1;
 
 /**
@@ -25,64 +25,64 @@ const NONE = 2 ** 16 - 1;
  * To look at two keys for each comparison would take most of the time, since they lie anywhere in memory. Keys that
  * are close to each other begin alike, so a few bytes behind that are kept as a number, and mostly decide.
  */
-export class KeyOrder {
-  readonly #keyAt: (row: number, key: Span) => Span;
+export class SortedIndex {
+  readonly #keyAt: (row: number, key: ByteSlice) => ByteSlice;
   /** Each more than twice as long as the next. */
-  #runs: Run[] = [];
+  #runs: SortedRun[] = [];
   #count = 0;
-  readonly #one = new Span();
-  readonly #other = new Span();
+  readonly #keyA = new ByteSlice();
+  readonly #keyB = new ByteSlice();
 
   /** @param keyAt fills `key` with the key of a row, and returns it. */
-  constructor(keyAt: (row: number, key: Span) => Span) {
+  constructor(keyAt: (row: number, key: ByteSlice) => ByteSlice) {
     this.#keyAt = keyAt;
   }
 
   /** Finds the places of the rows up to `count`, those before are there. Many together cost less. */
   extend(count: number): void {
     while (this.#count < count) {
-      const end = Math.min(count, this.#count + SORTED_MAX);
+      const end = Math.min(count, this.#count + MAX_SORT_ROWS);
       let run = emptyRun(end - this.#count);
       for (let i = 0; i < run.rows.length; i += 1) run.rows[i] = this.#count + i;
       this.#sort(run.rows);
       while (this.#runs.length > 0 && this.#lastRun.rows.length < 2 * run.rows.length) {
-        run = this.#merged(this.#runs.pop() as Run, run);
+        run = this.#merge(this.#runs.pop() as SortedRun, run);
       }
       this.#runs.push(run);
       this.#count = end;
     }
   }
 
-  get all(): Int32Array {
+  get sortedRows(): Int32Array {
     while (this.#runs.length > 1) {
-      const last = this.#runs.pop() as Run;
-      this.#runs.push(this.#merged(this.#runs.pop() as Run, last));
+      const last = this.#runs.pop() as SortedRun;
+      this.#runs.push(this.#merge(this.#runs.pop() as SortedRun, last));
     }
     return this.#runs[0]?.rows ?? new Int32Array(0);
   }
 
   /** Those from `from` to before `to`, rising or falling; null is no bound. */
-  *between(from: Uint8Array | null, to: Uint8Array | null, falling: boolean): Iterable<number> {
-    const step = falling ? -1 : 1;
-    const parts = this.#runs.map(({ rows }) => {
-      const start = from ? this.#placeOf(from, rows) : 0;
-      const end = to ? this.#placeOf(to, rows) : rows.length;
-      return { rows, at: falling ? end - 1 : start, left: end - start };
+  *between(from: Uint8Array | null, to: Uint8Array | null, descending: boolean): Iterable<number> {
+    const step = descending ? -1 : 1;
+    const cursors = this.#runs.map(({ rows }) => {
+      const start = from ? this.#lowerBound(from, rows) : 0;
+      const end = to ? this.#lowerBound(to, rows) : rows.length;
+      return { rows, at: descending ? end - 1 : start, remaining: end - start };
     });
     for (;;) {
-      let next: (typeof parts)[number] | null = null;
+      let next: (typeof cursors)[number] | null = null;
       let row = 0;
-      for (const part of parts) {
-        if (part.left <= 0) continue;
-        const candidate = part.rows[part.at] as number;
+      for (const cursor of cursors) {
+        if (cursor.remaining <= 0) continue;
+        const candidate = cursor.rows[cursor.at] as number;
         if (next && step * this.#compare(candidate, row) > 0) continue;
-        next = part;
+        next = cursor;
         row = candidate;
       }
       if (!next) return;
       yield row;
       next.at += step;
-      next.left -= 1;
+      next.remaining -= 1;
     }
   }
 
@@ -91,134 +91,139 @@ export class KeyOrder {
     this.#count = 0;
   }
 
-  get #lastRun(): Run {
-    return this.#runs.at(-1) as Run;
+  get #lastRun(): SortedRun {
+    return this.#runs.at(-1) as SortedRun;
   }
 
   /** By four bytes first, since numbers are sorted without a call for each; then those that have these in common too. */
   #sort(rows: Int32Array): void {
-    const shared = this.#sharedBy(rows);
-    const marks = new Float64Array(rows.length);
-    for (let i = 0; i < marks.length; i += 1) {
-      marks[i] = Math.floor(this.#leadOf(rows[i] as number, shared) / 2 ** 16) * SORTED_MAX + i;
+    const shared = this.#commonPrefix(rows);
+    const sortKeys = new Float64Array(rows.length);
+    for (let i = 0; i < sortKeys.length; i += 1) {
+      sortKeys[i] =
+        Math.floor(this.#abbreviate(rows[i] as number, shared) / 2 ** 16) * MAX_SORT_ROWS + i;
     }
-    marks.sort();
-    const before = rows.slice();
+    sortKeys.sort();
+    const unsorted = rows.slice();
     for (let i = 0; i < rows.length; i += 1) {
-      rows[i] = before[(marks[i] as number) % SORTED_MAX] as number;
+      rows[i] = unsorted[(sortKeys[i] as number) % MAX_SORT_ROWS] as number;
     }
-    const startOf = (i: number): number => Math.floor((marks[i] as number) / SORTED_MAX);
+    const prefixAt = (i: number): number => Math.floor((sortKeys[i] as number) / MAX_SORT_ROWS);
     for (let i = 0, next = 1; i < rows.length; i = next, next += 1) {
-      while (next < rows.length && startOf(next) === startOf(i)) next += 1;
-      const alike = rows.subarray(i, next);
+      while (next < rows.length && prefixAt(next) === prefixAt(i)) next += 1;
+      const group = rows.subarray(i, next);
       // keys that differ by zeros at their end only are all alike
-      if (alike.length > FEW && alike.length < rows.length) this.#sort(alike);
-      else if (alike.length > 1) alike.sort((a, b) => this.#compare(a, b));
+      if (group.length > SMALL_GROUP && group.length < rows.length) this.#sort(group);
+      else if (group.length > 1) group.sort((a, b) => this.#compare(a, b));
     }
   }
 
-  #merged(one: Run, other: Run): Run {
-    const [length, otherLength] = [one.rows.length, other.rows.length];
-    const merged = emptyRun(length + otherLength);
-    const otherPiece = Math.ceil((PIECE * otherLength) / length);
+  #merge(a: SortedRun, b: SortedRun): SortedRun {
+    const [length, lengthB] = [a.rows.length, b.rows.length];
+    const merged = emptyRun(length + lengthB);
+    const chunkB = Math.ceil((MERGE_CHUNK * lengthB) / length);
     let [at, i, j] = [0, 0, 0];
-    while (i < length && j < otherLength) {
-      const end = Math.min(i + PIECE, length);
-      const otherEnd = Math.min(j + otherPiece, otherLength);
-      const skipped = this.#align(one, i, end, other, j, otherEnd);
+    while (i < length && j < lengthB) {
+      const end = Math.min(i + MERGE_CHUNK, length);
+      const endB = Math.min(j + chunkB, lengthB);
+      const skipped = this.#align(a, i, end, b, j, endB);
       const first = at;
-      for (; i < end && j < otherEnd; at += 1) {
-        const distance = (one.leads[i] as number) - (other.leads[j] as number);
-        const isOne =
-          (distance || this.#compare(one.rows[i] as number, other.rows[j] as number)) < 0;
-        const { rows, leads } = isOne ? one : other;
-        const from = isOne ? i++ : j++;
+      for (; i < end && j < endB; at += 1) {
+        const difference = (a.abbreviations[i] as number) - (b.abbreviations[j] as number);
+        const isFromA = (difference || this.#compare(a.rows[i] as number, b.rows[j] as number)) < 0;
+        const { rows, abbreviations } = isFromA ? a : b;
+        const from = isFromA ? i++ : j++;
         merged.rows[at] = rows[from] as number;
-        merged.leads[at] = leads[from] as number;
+        merged.abbreviations[at] = abbreviations[from] as number;
       }
       merged.skipped.fill(skipped, first, at);
     }
-    copyRun(one, i, merged, at);
-    copyRun(other, j, merged, at + length - i);
+    copyRun(a, i, merged, at);
+    copyRun(b, j, merged, at + length - i);
     return merged;
   }
 
   /** Sees to it that in these parts of two runs the same bytes are known of all keys. @returns how many are skipped. */
-  #align(one: Run, i: number, end: number, other: Run, j: number, otherEnd: number): number {
-    const ends = [one.rows[i], one.rows[end - 1], other.rows[j], other.rows[otherEnd - 1]];
-    const shared = this.#sharedBy(Int32Array.from(ends as number[]));
-    const before = one.skipped[i] as number;
+  #align(a: SortedRun, i: number, end: number, b: SortedRun, j: number, endB: number): number {
+    const ends = [a.rows[i], a.rows[end - 1], b.rows[j], b.rows[endB - 1]];
+    const shared = this.#commonPrefix(Int32Array.from(ends as number[]));
+    const before = a.skipped[i] as number;
     // as long as four of six bytes tell keys apart there is no need to read others
     const skipped = before <= shared && shared <= before + 2 ? before : shared;
-    this.#lead(one, i, end, skipped);
-    this.#lead(other, j, otherEnd, skipped);
+    this.#abbreviateRange(a, i, end, skipped);
+    this.#abbreviateRange(b, j, endB, skipped);
     return skipped;
   }
 
-  #lead({ rows, leads, skipped }: Run, from: number, to: number, wanted: number): void {
+  #abbreviateRange(
+    { rows, abbreviations, skipped }: SortedRun,
+    from: number,
+    to: number,
+    wanted: number,
+  ): void {
     for (let i = from; i < to; i += 1) {
       if (skipped[i] === wanted) continue;
       skipped[i] = wanted;
-      leads[i] = this.#leadOf(rows[i] as number, wanted);
+      abbreviations[i] = this.#abbreviate(rows[i] as number, wanted);
     }
   }
 
   /** How many bytes all their keys begin with alike. */
-  #sharedBy(rows: Int32Array): number {
-    const first = this.#keyAt(rows[0] as number, this.#one);
+  #commonPrefix(rows: Int32Array): number {
+    const first = this.#keyAt(rows[0] as number, this.#keyA);
     let common = first.length;
     for (let i = 1; i < rows.length; i += 1) {
-      common = alike(first, this.#keyAt(rows[i] as number, this.#other), common);
+      common = commonPrefixLength(first, this.#keyAt(rows[i] as number, this.#keyB), common);
     }
     return common;
   }
 
   /** Six bytes behind the first `skipped` as one number; what is behind the end of the key counts as zeros. */
-  #leadOf(row: number, skipped: number): number {
-    const { bytes, start, end } = this.#keyAt(row, this.#one);
+  #abbreviate(row: number, skipped: number): number {
+    const { bytes, start, end } = this.#keyAt(row, this.#keyA);
     const from = start + skipped;
-    let lead = 0;
+    let abbreviation = 0;
     for (let i = from; i < from + 6; i += 1)
-      lead = lead * 256 + (i < end ? (bytes[i] as number) : 0);
-    return lead;
+      abbreviation = abbreviation * 256 + (i < end ? (bytes[i] as number) : 0);
+    return abbreviation;
   }
 
   /** Where in a run the first row is that is not below `key`, or where it would be. */
-  #placeOf(key: Uint8Array, rows: Int32Array): number {
-    const wanted = new Span(key);
+  #lowerBound(key: Uint8Array, rows: Int32Array): number {
+    const wanted = new ByteSlice(key);
     let [low, high] = [0, rows.length];
     while (low < high) {
       const middle = (low + high) >>> 1;
-      const found = this.#keyAt(rows[middle] as number, this.#other);
-      if (compareSpans(wanted, found) > 0) low = middle + 1;
+      const found = this.#keyAt(rows[middle] as number, this.#keyB);
+      if (compareSlices(wanted, found) > 0) low = middle + 1;
       else high = middle;
     }
     return low;
   }
 
-  #compare(one: number, other: number): number {
-    return compareSpans(this.#keyAt(one, this.#one), this.#keyAt(other, this.#other));
+  #compare(a: number, b: number): number {
+    return compareSlices(this.#keyAt(a, this.#keyA), this.#keyAt(b, this.#keyB));
   }
 }
 
 /** How many of their first bytes are the same, `max` at most. */
-function alike(one: Span, other: Span, max: number): number {
+function commonPrefixLength(a: ByteSlice, b: ByteSlice, max: number): number {
   let i = 0;
-  const length = Math.min(max, other.length);
-  while (i < length && one.bytes[one.start + i] === other.bytes[other.start + i]) i += 1;
+  const length = Math.min(max, b.length);
+  while (i < length && a.bytes[a.start + i] === b.bytes[b.start + i]) i += 1;
   return i;
 }
 
-function emptyRun(length: number): Run {
+function emptyRun(length: number): SortedRun {
   return {
     rows: new Int32Array(length),
-    leads: new Float64Array(length),
+    abbreviations: new Float64Array(length),
     skipped: new Uint16Array(length).fill(NONE),
   };
 }
 
-function copyRun(run: Run, from: number, into: Run, at: number): void {
-  into.rows.set(run.rows.subarray(from), at);
-  into.leads.set(run.leads.subarray(from), at);
-  into.skipped.set(run.skipped.subarray(from), at);
+function copyRun(run: SortedRun, from: number, target: SortedRun, at: number): void {
+  target.rows.set(run.rows.subarray(from), at);
+  target.abbreviations.set(run.abbreviations.subarray(from), at);
+  target.skipped.set(run.skipped.subarray(from), at);
 }

@@ -1,4 +1,4 @@
-import type { Span } from './byte-slice.ts';
+import type { ByteSlice } from './byte-slice.ts';
 
 /**
  * Tables of bytes in byte order, in one store: what the state machine asks of a database. LMDB is
@@ -13,7 +13,7 @@ export interface Tables {
    *
    * @param drafts given if it has many rows, and those that are written together lie anywhere among them.
    */
-  open(name: string, drafts?: Drafts): Table;
+  open(name: string, drafts?: DraftMerger): Table;
 
   /**
    * Runs `work`; all that it wrote is there afterwards, or, if it threw, none of it. Reads inside
@@ -23,7 +23,7 @@ export interface Tables {
    * @param settle writes down what `work` left in the memory of its caller. Called within the transaction, or,
    *   by tables that keep writes back, only before they are handed on; then all of it is.
    */
-  transaction(work: () => undefined, settle?: () => undefined): void;
+  transaction(work: () => undefined, flush?: () => undefined): void;
 
   close(): Promise<void>;
 }
@@ -40,7 +40,7 @@ export interface Table {
    * Writes a value of `length` bytes, which `revision` makes out of the one before, each where it lies: so neither
    * is copied on the way. Inside a transaction only.
    */
-  revise(key: Span, length: number, revision: Revision): void;
+  revise(key: ByteSlice, length: number, update: RowUpdate): void;
 
   /** Keys with these hashes (`hashOf`) are revised next. Changes nothing but how long that takes. */
   expect?(hashes: Int32Array): void;
@@ -52,13 +52,13 @@ export interface Table {
    * The rows from `from` (inclusive) to `to` (exclusive), rising or falling.
    * Read as they are taken, so stop as early as you like, but do not write to the table meanwhile.
    */
-  rows(...bounds: Bounds): Iterable<Row>;
+  rows(...bounds: RangeBounds): Iterable<Row>;
 
   /** The same without reading the values. */
-  keys(...bounds: Bounds): Iterable<Buffer>;
+  keys(...bounds: RangeBounds): Iterable<Buffer>;
 }
 
-export interface Revision {
+export interface RowUpdate {
   /** Whether the new value may be a draft. */
   readonly mayDraft: boolean;
 
@@ -67,34 +67,38 @@ export interface Revision {
    *
    * @param before what holds that, from `beforeAt` on; null if there is none, undefined for a draft.
    */
-  revise(before: Buffer | null | undefined, beforeAt: number, into: Buffer, at: number): void;
+  revise(previous: Buffer | null | undefined, previousAt: number, target: Buffer, at: number): void;
 }
 
 /** Values that are written without a look at the one before, which may take longer than all the rest. */
-export interface Drafts {
+export interface DraftMerger {
   isDraft(value: Buffer, at: number): boolean;
 
   /** Puts in what follows from the value before, which may be this one already. */
-  finish(draft: Buffer, before: Buffer | null): void;
+  finish(draft: Buffer, previous: Buffer | null): void;
 }
 
 /** `Table.revise` of a table that has no place for a value before it is whole. */
-export function reviseApart(
+export function updateByCopy(
   table: Pick<Table, 'get' | 'put'>,
-  { view: key }: Span,
+  { view: key }: ByteSlice,
   length: number,
-  revision: Revision,
+  update: RowUpdate,
 ): void {
   const value = Buffer.allocUnsafe(length);
-  revision.revise(table.get(key), 0, value, 0);
+  update.revise(table.get(key), 0, value, 0);
   table.put(key, value);
 }
 
 /** Part of a table; null is no bound. */
-export type Bounds = readonly [from: Uint8Array | null, to: Uint8Array | null, order?: Order];
+export type RangeBounds = readonly [
+  from: Uint8Array | null,
+  to: Uint8Array | null,
+  order?: ScanOrder,
+];
 
 /** `rising` unless said otherwise. */
-export type Order = 'rising' | 'falling';
+export type ScanOrder = 'rising' | 'falling';
 
 /** Copies, so they may be kept. */
 export type Row = { readonly key: Buffer; readonly value: Buffer };

@@ -1,11 +1,11 @@
 import { assert } from '../../util/assert.ts';
 import { InvariantViolation } from '../../util/errors.ts';
-import { SpreadTable } from './journaled-table.ts';
-import { Blocks, Rows } from './memtable.ts';
-import { type Done, LayeredTable, type Stage } from './overlay-table.ts';
-import type { Drafts, Table, Tables } from './store.ts';
+import { JournaledTable } from './journaled-table.ts';
+import { Arena, Memtable } from './memtable.ts';
+import { type OnCommit, OverlayTable, type WriteBackState } from './overlay-table.ts';
+import type { DraftMerger, Table, Tables } from './store.ts';
 
-export type StageLimits = {
+export type WriteBackLimits = {
   /** How much is kept back at most: about so many rows, and about so many bytes. */
   readonly rows: number;
   readonly bytes: number;
@@ -17,13 +17,13 @@ export type StageLimits = {
  * The larger a generation is, the more of its rows share a page of the table. All that is written between two snapshots
  * of a large database fits into this, so that it is folded once, for the next of them.
  */
-const LIMITS: StageLimits = { rows: 1024, bytes: 1 << 20, generationBytes: 64 << 20 };
+const LIMITS: WriteBackLimits = { rows: 1024, bytes: 1 << 20, generationBytes: 64 << 20 };
 
 /**
  * For each row that is written so many are folded: then a generation leaves memory long before the next is full, and
  * that can be as large as two that take turns.
  */
-const FOLD_PACE = 8;
+const FLUSH_RATIO = 8;
 
 /**
  * Tables that take writes in memory, and hand many transactions on as one: what is written again and again
@@ -32,47 +32,52 @@ const FOLD_PACE = 8;
  *
  * A transaction that throws is not undone: from then on nothing is handed on, nor written.
  */
-export class StagedTables implements Tables {
-  readonly #below: Tables;
-  readonly #limits: StageLimits;
-  readonly #tables: StagedTable[] = [];
-  readonly #spread: SpreadTable[] = [];
-  readonly #stage: Stage = { isOpen: false, rows: 0, bytes: 0, memory: new Blocks() };
+export class WriteBackStore implements Tables {
+  readonly #backing: Tables;
+  readonly #limits: WriteBackLimits;
+  readonly #tables: BufferedTable[] = [];
+  readonly #journaled: JournaledTable[] = [];
+  readonly #shared: WriteBackState = {
+    inTransaction: false,
+    rows: 0,
+    bytes: 0,
+    arena: new Arena(),
+  };
   /** Rows that are to be folded for those written since some were. */
-  #due = 0;
-  #settle: (() => undefined) | null = null;
-  #isBroken = false;
+  #rowsDue = 0;
+  #flushCaller: (() => undefined) | null = null;
+  #hasFailed = false;
   /** What is written stays here for now. */
-  #isHeld = false;
+  #isWriteBackPaused = false;
   #isClosed = false;
 
-  constructor(below: Tables, limits = LIMITS) {
-    this.#below = below;
+  constructor(backing: Tables, limits = LIMITS) {
+    this.#backing = backing;
     this.#limits = limits;
   }
 
-  open(name: string, drafts?: Drafts): Table {
-    const below = this.#below.open(name);
+  open(name: string, drafts?: DraftMerger): Table {
+    const backing = this.#backing.open(name);
     if (!drafts) {
-      const table = new StagedTable(below, this.#stage);
+      const table = new BufferedTable(backing, this.#shared);
       this.#tables.push(table);
       return table;
     }
-    const journal = this.#below.open(`${name} journal`);
+    const journal = this.#backing.open(`${name} journal`);
     const { generationBytes } = this.#limits;
-    const table = new SpreadTable(below, journal, this.#stage, drafts, generationBytes);
-    this.#spread.push(table);
+    const table = new JournaledTable(backing, journal, this.#shared, drafts, generationBytes);
+    this.#journaled.push(table);
     return table;
   }
 
-  transaction(work: () => undefined, settle?: () => undefined): void {
-    const before = this.#stage.rows;
+  transaction(work: () => undefined, flush?: () => undefined): void {
+    const before = this.#shared.rows;
     this.#write(work);
-    this.#settle = settle ?? this.#settle;
-    if (this.#isHeld) return;
-    const { rows, bytes } = this.#stage;
-    this.#foldSome((rows - before) * FOLD_PACE);
-    if (rows >= this.#limits.rows || bytes >= this.#limits.bytes) this.#handOn();
+    this.#flushCaller = flush ?? this.#flushCaller;
+    if (this.#isWriteBackPaused) return;
+    const { rows, bytes } = this.#shared;
+    this.#flushSome((rows - before) * FLUSH_RATIO);
+    if (rows >= this.#limits.rows || bytes >= this.#limits.bytes) this.#writeBack();
   }
 
   /**
@@ -81,103 +86,103 @@ export class StagedTables implements Tables {
    *
    * @param pause waited for between two parts.
    */
-  async whole<T>(look: () => T, pause: () => Promise<void>): Promise<T> {
-    this.#handOn();
-    this.#isHeld = true;
+  async checkpoint<T>(onReady: () => T, pause: () => Promise<void>): Promise<T> {
+    this.#writeBack();
+    this.#isWriteBackPaused = true;
     try {
-      for (const table of this.#spread) {
-        table.begin();
-        while (table.isFolding) {
-          this.#fold(table, this.#partRows);
+      for (const table of this.#journaled) {
+        table.startFlush();
+        while (table.isFlushing) {
+          this.#flush(table, this.#flushBatchRows);
           await pause();
           if (this.#isClosed) throw new InvariantViolation('the database was closed meanwhile');
         }
       }
-      return look();
+      return onReady();
     } finally {
-      this.#isHeld = false;
+      this.#isWriteBackPaused = false;
     }
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
     try {
-      if (!this.#isBroken) this.#handOn();
+      if (!this.#hasFailed) this.#writeBack();
     } finally {
-      await this.#below.close();
+      await this.#backing.close();
     }
   }
 
-  #handOn(): void {
-    if (this.#settle) this.#write(this.#settle);
-    this.#settle = null;
-    if (this.#stage.rows === 0) return;
-    this.#change([...this.#tables, ...this.#spread].map((table) => () => table.write()));
-    this.#stage.rows = 0;
-    this.#stage.bytes = 0;
+  #writeBack(): void {
+    if (this.#flushCaller) this.#write(this.#flushCaller);
+    this.#flushCaller = null;
+    if (this.#shared.rows === 0) return;
+    this.#commit([...this.#tables, ...this.#journaled].map((table) => () => table.write()));
+    this.#shared.rows = 0;
+    this.#shared.bytes = 0;
   }
 
   /** A millisecond of LMDB where a database is large, so that the loop stays responsive. */
-  get #partRows(): number {
+  get #flushBatchRows(): number {
     return this.#limits.rows / 2;
   }
 
-  #foldSome(rows: number): void {
-    const table = this.#spread.find(({ isFolding }) => isFolding);
-    this.#due = table ? this.#due + rows : 0;
-    if (!table || this.#due < this.#partRows) return;
-    this.#fold(table, Math.min(this.#due, this.#limits.rows));
-    this.#due = 0;
+  #flushSome(rows: number): void {
+    const table = this.#journaled.find(({ isFlushing }) => isFlushing);
+    this.#rowsDue = table ? this.#rowsDue + rows : 0;
+    if (!table || this.#rowsDue < this.#flushBatchRows) return;
+    this.#flush(table, Math.min(this.#rowsDue, this.#limits.rows));
+    this.#rowsDue = 0;
   }
 
-  #fold(table: SpreadTable, rows: number): void {
-    this.#change([() => table.fold(rows)]);
+  #flush(table: JournaledTable, rows: number): void {
+    this.#commit([() => table.flush(rows)]);
   }
 
   /** A transaction below; when one has failed, what is here goes there no more. */
-  #change(works: readonly (() => Done)[]): void {
-    let done: readonly Done[] = [];
-    this.#isBroken = true;
-    this.#below.transaction(() => {
-      done = works.map((work) => work());
+  #commit(writes: readonly (() => OnCommit)[]): void {
+    let callbacks: readonly OnCommit[] = [];
+    this.#hasFailed = true;
+    this.#backing.transaction(() => {
+      callbacks = writes.map((work) => work());
     });
-    this.#isBroken = false;
-    for (const note of done) note();
+    this.#hasFailed = false;
+    for (const onCommit of callbacks) onCommit();
   }
 
   #write(work: () => undefined): void {
-    assert(!this.#stage.isOpen, 'transactions do not nest');
-    assert(!this.#isBroken, 'nothing is written after a transaction that failed');
-    this.#isBroken = true;
-    this.#stage.isOpen = true;
+    assert(!this.#shared.inTransaction, 'transactions do not nest');
+    assert(!this.#hasFailed, 'nothing is written after a transaction that failed');
+    this.#hasFailed = true;
+    this.#shared.inTransaction = true;
     try {
       work();
-      this.#isBroken = false;
+      this.#hasFailed = false;
     } finally {
-      this.#stage.isOpen = false;
+      this.#shared.inTransaction = false;
     }
   }
 }
 
 /** A table whose rows are in memory until the next transaction below. */
-class StagedTable extends LayeredTable {
-  protected readonly layers: readonly [Rows];
+class BufferedTable extends OverlayTable {
+  protected readonly layers: readonly [Memtable];
 
-  constructor(below: Table, stage: Stage) {
-    super(below, stage);
-    this.layers = [new Rows(stage.memory)];
+  constructor(backing: Table, shared: WriteBackState) {
+    super(backing, shared);
+    this.layers = [new Memtable(shared.arena)];
   }
 
   /** Within a transaction below. */
-  write(): Done {
-    const [rows] = this.layers;
-    for (const row of rows.inOrder) {
-      const value = rows.valueOf(row);
-      if (value) this.below.put(rows.keyOf(row), value);
-      else this.below.remove(rows.keyOf(row));
+  write(): OnCommit {
+    const [memtable] = this.layers;
+    for (const row of memtable.sortedRows) {
+      const value = memtable.valueOf(row);
+      if (value) this.backing.put(memtable.keyOf(row), value);
+      else this.backing.remove(memtable.keyOf(row));
     }
     return () => {
-      if (rows.size > 0) rows.clear();
+      if (memtable.size > 0) memtable.clear();
     };
   }
 }

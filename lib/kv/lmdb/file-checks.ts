@@ -7,7 +7,7 @@ import {
   statSync,
   truncateSync,
 } from 'node:fs';
-import { isKnown, pageCountOf } from './page-format.ts';
+import { isSupportedLayout, pageCountOf } from './page-format.ts';
 
 /**
  * Checks an LMDB file before LMDB maps it. LMDB trusts the page size and the page count in the header,
@@ -24,10 +24,10 @@ const PAGE_BYTES_AT = 48;
 const PAGE_BYTES = [4096, 8192, 16_384, 32_768, 65_536];
 const HEADER_BYTES = 168;
 /** The most that may be missing at the end of a file: far more than one transaction leaves unwritten. */
-const UNWRITTEN_BYTES_MAX = 2 ** 32;
+const MAX_UNWRITTEN_BYTES = 2 ** 32;
 
 /** @returns a sentence if the file is not LMDB's; null if it is, is empty, or does not exist. */
-export function faultOfHeader(path: string): string | null {
+export function findHeaderError(path: string): string | null {
   if (!existsSync(path)) return null;
   const fd = openSync(path, 'r');
   try {
@@ -42,11 +42,11 @@ export function faultOfHeader(path: string): string | null {
       first.readUInt32LE(MAGIC_AT) === MAGIC &&
       second.readUInt32LE(MAGIC_AT) === MAGIC &&
       second.readUInt32LE(VERSION_AT) === first.readUInt32LE(VERSION_AT);
-    if (!isPair || !isKnown(first) || second.readUInt32LE(PAGE_BYTES_AT) !== pageBytes) {
+    if (!isPair || !isSupportedLayout(first) || second.readUInt32LE(PAGE_BYTES_AT) !== pageBytes) {
       return 'its first two pages do not describe an LMDB file';
     }
     const pages = Math.max(pageCountOf(first), pageCountOf(second));
-    const isPlausible = pages * pageBytes <= stats.size + UNWRITTEN_BYTES_MAX;
+    const isPlausible = pages * pageBytes <= stats.size + MAX_UNWRITTEN_BYTES;
     return isPlausible ? null : `it has ${stats.size} bytes, but its header claims ${pages} pages`;
   } finally {
     closeSync(fd);
@@ -54,17 +54,17 @@ export function faultOfHeader(path: string): string | null {
 }
 
 /** What lies behind the end of the file reads as zeros. */
-function readHeader(fd: number, at: number): Buffer {
+function readHeader(fd: number, offset: number): Buffer {
   const header = Buffer.alloc(HEADER_BYTES);
-  readInto(fd, header, at);
+  readInto(fd, header, offset);
   return header;
 }
 
 /** Fills `into`, as far as the file goes: the system may hand out less at a time than it is asked for. */
-export function readInto(fd: number, into: Buffer, at: number): void {
+export function readInto(fd: number, target: Buffer, offset: number): void {
   let filled = 0;
-  while (filled < into.length) {
-    const bytes = readSync(fd, into, filled, into.length - filled, at + filled);
+  while (filled < target.length) {
+    const bytes = readSync(fd, target, filled, target.length - filled, offset + filled);
     if (bytes === 0) return;
     filled += bytes;
   }
@@ -74,7 +74,7 @@ export function readInto(fd: number, into: Buffer, at: number): void {
  * Lengthens the file to `bytes` with zeros if it is shorter, as it may be: LMDB need not write its
  * last pages while they are free. If more than that is missing, LMDB reports zeros as damage.
  */
-export function fillUp(path: string, bytes: number): void {
+export function extendFile(path: string, bytes: number): void {
   if (isShorter(path, bytes)) truncateSync(path, bytes);
 }
 

@@ -18,20 +18,20 @@ const KIND_AT = 18;
 const COUNT_AT = 20;
 const BRANCH = 1;
 const LEAF = 2;
-const LONG = 4;
+const OVERFLOW = 4;
 
 /** In which transaction a page was written. */
 const WRITTEN_AT = 8;
 
 const NODE_BYTES = 8;
-const IS_LONG = 1;
+const IS_OVERFLOW = 1;
 const IS_TREE = 2;
 /** A leaf refers to a long value by its first page, its transaction and its page count. */
-const LONG_REFERENCE_BYTES = 24;
+const OVERFLOW_REFERENCE_BYTES = 24;
 
 const TREE_BYTES = 48;
 const DEPTH_AT = 6;
-const LONG_PAGES_AT = 24;
+const OVERFLOW_PAGES_AT = 24;
 const ROOT_AT = 40;
 const NO_ROOT = 0xffff_ffff_ffff_ffffn;
 
@@ -46,7 +46,7 @@ const TRANSACTION_AT = 152;
  * The only transaction of a copy. With a later one lmdb 3.5.9 looks for pages that earlier ones gave back,
  * and ends the process if there never were any (`mdb_page_alloc`).
  */
-const FIRST = 1n;
+const FIRST_TRANSACTION = 1n;
 
 /** A page contains an offset or a count that points outside the page. */
 export class PageError extends Error {}
@@ -58,11 +58,11 @@ export type Tree = {
   /** Levels of pages, leaves included. */
   readonly depth: number;
   /** Whether its leaves name other pages: tables, or values that are too long for a leaf. */
-  readonly hasMore: boolean;
+  readonly hasLeafReferences: boolean;
 };
 
 /** Is told what a page refers to, and says which number shall stand there. */
-export type References = {
+export type ReferenceVisitor = {
   /** A page of the next level. */
   readonly page: (number: number) => number;
   /** The first of `count` pages of a long value. */
@@ -71,7 +71,7 @@ export type References = {
 };
 
 /** Whether the layout above is that of the file which begins with `head`. */
-export function isKnown(head: Buffer): boolean {
+export function isSupportedLayout(head: Buffer): boolean {
   return (head.readUInt32LE(VERSION_AT) & 0xffff) === VERSION;
 }
 
@@ -91,12 +91,12 @@ export function pageCountOf(meta: Buffer): number {
 }
 
 /** The tree whose leaves name all tables. */
-export function treeOfTables(meta: Buffer): Tree {
-  return { ...treeAt(meta, TABLES_AT), hasMore: true };
+export function mainTree(meta: Buffer): Tree {
+  return { ...readTree(meta, TABLES_AT), hasLeafReferences: true };
 }
 
 /** The first two pages of a file that has `pages` pages and no free ones, and its tables below `root`. */
-export function metasFor(meta: Buffer, root: number | null, pages: number): Buffer {
+export function buildMetaPages(meta: Buffer, root: number | null, pages: number): Buffer {
   const head = Buffer.alloc(2 * meta.length);
   const [empty, full] = [head.subarray(0, meta.length), head.subarray(meta.length)];
   for (const page of [empty, full]) {
@@ -112,21 +112,21 @@ export function metasFor(meta: Buffer, root: number | null, pages: number): Buff
   meta.copy(full, TABLES_AT, TABLES_AT, TABLES_AT + TREE_BYTES);
   full.writeBigUInt64LE(BigInt(root), TABLES_AT + ROOT_AT);
   full.writeBigUInt64LE(BigInt(pages - 1), LAST_PAGE_AT);
-  full.writeBigUInt64LE(FIRST, TRANSACTION_AT);
+  full.writeBigUInt64LE(FIRST_TRANSACTION, TRANSACTION_AT);
   return head;
 }
 
 /** Gives a page its new number. @returns false if it had another than `number`. */
 export function renumber(page: Buffer, number: number, to: number): boolean {
-  const isIt = page.readUIntLE(0, 6) === number;
+  const matches = page.readUIntLE(0, 6) === number;
   page.writeUIntLE(to, 0, 6);
-  page.writeBigUInt64LE(FIRST, WRITTEN_AT);
-  return isIt;
+  page.writeBigUInt64LE(FIRST_TRANSACTION, WRITTEN_AT);
+  return matches;
 }
 
 /** Pages of the value that begins with this page, this one included; 1 if it is none. */
-export function lengthOf(page: Buffer): number {
-  return page.readUInt16LE(KIND_AT) & LONG ? page.readUInt32LE(COUNT_AT) : 1;
+export function pageSpan(page: Buffer): number {
+  return page.readUInt16LE(KIND_AT) & OVERFLOW ? page.readUInt32LE(COUNT_AT) : 1;
 }
 
 /**
@@ -134,7 +134,7 @@ export function lengthOf(page: Buffer): number {
  *
  * @throws {PageError} if the page is malformed.
  */
-export function refer(page: Buffer, references: References): void {
+export function rewriteReferences(page: Buffer, visitor: ReferenceVisitor): void {
   const kind = page.readUInt16LE(KIND_AT);
   if (!(kind & (BRANCH | LEAF))) return;
   const count = page.readUInt16LE(COUNT_AT) >> 1;
@@ -142,23 +142,23 @@ export function refer(page: Buffer, references: References): void {
   for (let i = 0; i < count; i += 1) {
     const node = HEADER_BYTES + page.readUInt16LE(HEADER_BYTES + 2 * i);
     checkInside(page, node + NODE_BYTES);
-    if (kind & BRANCH) page.writeUIntLE(references.page(page.readUIntLE(node, 6)), node, 6);
-    else if (page[node + 4] !== 0) referLeaf(page, node, references);
+    if (kind & BRANCH) page.writeUIntLE(visitor.page(page.readUIntLE(node, 6)), node, 6);
+    else if (page[node + 4] !== 0) rewriteLeafReference(page, node, visitor);
   }
 }
 
-function referLeaf(page: Buffer, node: number, references: References): void {
+function rewriteLeafReference(page: Buffer, node: number, visitor: ReferenceVisitor): void {
   const kind = page.readUInt16LE(node + 4);
   const value = node + NODE_BYTES + page.readUInt16LE(node + 6);
-  if (kind === IS_LONG) {
-    checkInside(page, value + LONG_REFERENCE_BYTES);
+  if (kind === IS_OVERFLOW) {
+    checkInside(page, value + OVERFLOW_REFERENCE_BYTES);
     const [number, count] = [page.readUIntLE(value, 6), page.readUIntLE(value + 16, 6)];
-    page.writeUIntLE(references.value(number, count), value, 6);
-    page.writeBigUInt64LE(FIRST, value + WRITTEN_AT);
+    page.writeUIntLE(visitor.value(number, count), value, 6);
+    page.writeBigUInt64LE(FIRST_TRANSACTION, value + WRITTEN_AT);
   } else if (kind === IS_TREE) {
     checkInside(page, value + TREE_BYTES);
-    const tree = treeAt(page, value);
-    if (tree.root !== null) page.writeUIntLE(references.tree(tree), value + ROOT_AT, 6);
+    const tree = readTree(page, value);
+    if (tree.root !== null) page.writeUIntLE(visitor.tree(tree), value + ROOT_AT, 6);
   }
 }
 
@@ -167,11 +167,11 @@ function checkInside(page: Buffer, end: number): void {
     throw new PageError(`a node ends at offset ${end} of a ${page.length}-byte page`);
 }
 
-function treeAt(page: Buffer, at: number): Tree {
+function readTree(page: Buffer, at: number): Tree {
   const root = page.readBigUInt64LE(at + ROOT_AT);
   return {
     root: root === NO_ROOT ? null : Number(root),
     depth: page.readUInt16LE(at + DEPTH_AT),
-    hasMore: page.readUIntLE(at + LONG_PAGES_AT, 6) > 0,
+    hasLeafReferences: page.readUIntLE(at + OVERFLOW_PAGES_AT, 6) > 0,
   };
 }

@@ -2,7 +2,7 @@ import type { Disk } from '../../storage/fs/disk.ts';
 import { readFile, replaceFile } from '../../storage/fs/files.ts';
 
 /** What is known about an image of the database without opening it. */
-export type ImageStamp = {
+export type ShutdownMarker = {
   /** Layout of the tables. */
   readonly format: number;
   /** The boot in which it was written last; null if boots have no names here. */
@@ -18,16 +18,16 @@ export type ImageStamp = {
 
 const STATES = ['opening', 'open', 'closed'] as const;
 
-export const STAMP_NAME = 'stamp.json';
-export const TEMPORARY_NAME = `${STAMP_NAME}.new`;
+export const MARKER_NAME = 'stamp.json';
+export const TEMPORARY_NAME = `${MARKER_NAME}.new`;
 
 /**
  * @returns null if there is none, and a sentence if it is damaged.
  * @throws {StorageError} IO.
  */
-export async function readStamp(disk: Disk): Promise<ImageStamp | string | null> {
-  const bytes = await readFile(disk, STAMP_NAME);
-  return bytes && (parseStamp(String(bytes)) ?? `${STAMP_NAME} is damaged`);
+export async function readMarker(disk: Disk): Promise<ShutdownMarker | string | null> {
+  const bytes = await readFile(disk, MARKER_NAME);
+  return bytes && (parseMarker(String(bytes)) ?? `${MARKER_NAME} is damaged`);
 }
 
 /**
@@ -38,32 +38,32 @@ export async function readStamp(disk: Disk): Promise<ImageStamp | string | null>
 const OLDER_FORMATS: readonly unknown[] = [2, 3];
 export const FORMAT = 4;
 
-function parseStamp(text: string): ImageStamp | null {
-  let stamp: unknown;
+function parseMarker(text: string): ShutdownMarker | null {
+  let marker: unknown;
   try {
-    stamp = JSON.parse(text);
+    marker = JSON.parse(text);
   } catch {
     // Not JSON is as good as JSON that is no stamp.
     return null;
   }
-  if (typeof stamp !== 'object' || stamp === null) return null;
-  const { boot, mount } = stamp as Record<string, unknown>;
-  let told = stamp as Record<string, unknown>;
-  while (isOlder(told['format']) && typeof told['now'] === 'object' && told['now']) {
-    told = told['now'] as Record<string, unknown>;
+  if (typeof marker !== 'object' || marker === null) return null;
+  const { boot, mount } = marker as Record<string, unknown>;
+  let current = marker as Record<string, unknown>;
+  while (isOlderFormat(current['format']) && typeof current['now'] === 'object' && current['now']) {
+    current = current['now'] as Record<string, unknown>;
   }
-  const { format } = told;
-  const state = STATES.find((known) => known === told['state']);
+  const { format } = current;
+  const state = STATES.find((known) => known === current['state']);
   if (!Number.isSafeInteger(format) || !state) return null;
-  return { format: format as number, boot: textOrNull(boot), mount: textOrNull(mount), state };
+  return { format: format as number, boot: stringOrNull(boot), mount: stringOrNull(mount), state };
 }
 
 /** Whether a database of that format is read as well. */
-export function isOlder(format: unknown): boolean {
+export function isOlderFormat(format: unknown): boolean {
   return OLDER_FORMATS.includes(format);
 }
 
-function textOrNull(value: unknown): string | null {
+function stringOrNull(value: unknown): string | null {
   return typeof value === 'string' ? value : null;
 }
 
@@ -72,9 +72,12 @@ function textOrNull(value: unknown): string | null {
  * have been the death of a process: so it makes another from the log, and a node can go back to that program. What
  * counts for later ones stands under `now`.
  */
-export async function writeStamp(disk: Disk, { boot, mount, ...stamp }: ImageStamp): Promise<void> {
-  const told = OLDER_FORMATS.reduceRight<object>((now, format) => {
+export async function writeMarker(
+  disk: Disk,
+  { boot, mount, ...marker }: ShutdownMarker,
+): Promise<void> {
+  const nested = OLDER_FORMATS.reduceRight<object>((now, format) => {
     return { format, state: 'opening', now };
-  }, stamp);
-  await replaceFile(disk, STAMP_NAME, TEMPORARY_NAME, JSON.stringify({ boot, mount, ...told }));
+  }, marker);
+  await replaceFile(disk, MARKER_NAME, TEMPORARY_NAME, JSON.stringify({ boot, mount, ...nested }));
 }

@@ -5,19 +5,19 @@ import { type Database, open, type RangeOptions, type RootDatabase } from 'lmdb'
 import { storageError } from '../../storage/fs/node-disk.ts';
 import { assert } from '../../util/assert.ts';
 import { StorageError } from '../../util/errors.ts';
-import type { Span } from '../engine/byte-slice.ts';
+import type { ByteSlice } from '../engine/byte-slice.ts';
 import {
-  type Bounds,
-  type Revision,
+  type RangeBounds,
   type Row,
-  reviseApart,
+  type RowUpdate,
   type Table,
   type Tables,
+  updateByCopy,
 } from '../engine/store.ts';
 import { copyFile } from './compacting-copy.ts';
-import { faultOfHeader, fillUp, isShorter } from './file-checks.ts';
+import { extendFile, findHeaderError, isShorter } from './file-checks.ts';
 
-type Store = Database<Buffer, Buffer>;
+type LmdbDatabase = Database<Buffer, Buffer>;
 
 /** Bytes in, bytes out: no encoder of LMDB's stands between. */
 const BYTES = { encoding: 'binary', keyEncoding: 'binary' } as const;
@@ -31,11 +31,11 @@ const BYTES = { encoding: 'binary', keyEncoding: 'binary' } as const;
  * Pages are written with pwrite and not through a writable map: that would halve the price of a
  * put, but a full disk would then end the process with SIGBUS instead of an error.
  */
-export class LmdbTables implements Tables {
+export class LmdbStore implements Tables {
   readonly #env: RootDatabase<Buffer, Buffer>;
   readonly #path: string;
-  readonly #explain: Explain;
-  readonly #damaged: (what: string) => StorageError;
+  readonly #translateError: TranslateError;
+  readonly #corruptionError: (reason: string) => StorageError;
   #writing = false;
   #copying: Promise<void> = Promise.resolve();
 
@@ -45,22 +45,23 @@ export class LmdbTables implements Tables {
    * @param readOnly the file must be there, and stays as it is; the lock file is used all the same.
    * @throws {StorageError} if the file cannot be opened as an LMDB file.
    */
-  constructor(path: string, onDamage: () => void, readOnly = false) {
-    const explain = (fault: unknown): unknown => explainFault(fault, path, onDamage);
+  constructor(path: string, onCorruption: () => void, readOnly = false) {
+    const translateError = (error: unknown): unknown =>
+      translateLmdbError(error, path, onCorruption);
     this.#path = path;
-    this.#explain = explain;
-    this.#damaged = (what) => damaged(path, what, onDamage);
+    this.#translateError = translateError;
+    this.#corruptionError = (reason) => corruptionError(path, reason, onCorruption);
     try {
-      const fault = faultOfHeader(path);
-      if (fault !== null) throw damaged(path, fault, onDamage);
+      const error = findHeaderError(path);
+      if (error !== null) throw corruptionError(path, error, onCorruption);
       this.#env = open({ path, noSubdir: true, noSync: true, readOnly, ...BYTES });
       const { root, lastPageNumber } = this.#env.getStats() as Stats;
       const bytes = (lastPageNumber + 1) * root.pageSize;
-      if (!readOnly) fillUp(path, bytes);
+      if (!readOnly) extendFile(path, bytes);
       else if (isShorter(path, bytes))
-        throw damaged(path, 'pages are missing at its end', onDamage);
-    } catch (fault) {
-      throw explain(fault);
+        throw corruptionError(path, 'pages are missing at its end', onCorruption);
+    } catch (error) {
+      throw translateError(error);
     }
   }
 
@@ -69,33 +70,33 @@ export class LmdbTables implements Tables {
     try {
       const store = this.#env.openDB<Buffer, Buffer>({ name, ...BYTES });
       // A read-only environment cannot create a table, and returns undefined for a missing one.
-      if (!store) throw this.#damaged(`table ${name} is missing`);
-      return new LmdbTable(store, () => this.#writing, this.#explain);
-    } catch (fault) {
-      throw this.#explain(fault);
+      if (!store) throw this.#corruptionError(`table ${name} is missing`);
+      return new LmdbTable(store, () => this.#writing, this.#translateError);
+    } catch (error) {
+      throw this.#translateError(error);
     }
   }
 
   /** @param work done once more in rare cases, when nothing is left of the first time. */
-  transaction(work: () => undefined, settle?: () => undefined): void {
+  transaction(work: () => undefined, flush?: () => undefined): void {
     assert(!this.#writing, 'transactions do not nest');
     this.#writing = true;
     let isWritten = false;
     const write = (): undefined => {
       work();
-      settle?.();
+      flush?.();
       isWritten = true;
       // Nothing is returned: LMDB would take a promise as a reason to commit later.
     };
     try {
       try {
         this.#env.transactionSync(write);
-      } catch (fault) {
-        if (!isWritten || !isFalseAlarm(fault)) throw fault;
+      } catch (error) {
+        if (!isWritten || !isSpuriousBadTxn(error)) throw error;
         this.#env.transactionSync(write);
       }
-    } catch (fault) {
-      throw this.#explain(fault);
+    } catch (error) {
+      throw this.#translateError(error);
     } finally {
       this.#writing = false;
     }
@@ -117,11 +118,11 @@ export class LmdbTables implements Tables {
       path: this.#path,
       pageBytes: root.pageSize,
       pages: lastPageNumber + 1,
-      damaged: this.#damaged,
+      damaged: this.#corruptionError,
     };
     const copying = copyFile(source, write)
-      .catch((fault: unknown) => {
-        throw this.#explain(fault);
+      .catch((error: unknown) => {
+        throw this.#translateError(error);
       })
       .finally(() => reader.done());
     this.#copying = copying;
@@ -138,18 +139,18 @@ export class LmdbTables implements Tables {
 }
 
 class LmdbTable implements Table {
-  readonly #store: Store;
+  readonly #store: LmdbDatabase;
   readonly #writing: () => boolean;
-  readonly #explain: Explain;
+  readonly #translateError: TranslateError;
 
-  constructor(store: Store, writing: () => boolean, explain: Explain) {
+  constructor(store: LmdbDatabase, writing: () => boolean, translateError: TranslateError) {
     this.#store = store;
     this.#writing = writing;
-    this.#explain = explain;
+    this.#translateError = translateError;
   }
 
   get(key: Uint8Array): Buffer | null {
-    const found = this.#ask(() => this.#store.getBinaryFast(key as Buffer));
+    const found = this.#call(() => this.#store.getBinaryFast(key as Buffer));
     // What LMDB hands out is its own scratch under a false length, or a piece of the map.
     return found ? Buffer.from(found.buffer, found.byteOffset, found.length) : null;
   }
@@ -157,69 +158,69 @@ class LmdbTable implements Table {
   put(key: Uint8Array, value: Uint8Array): void {
     // Outside of a transaction LMDB would write later, in a thread of its own.
     assert(this.#writing(), 'a put needs a transaction');
-    this.#ask(() => this.#store.putSync(key as Buffer, value as Buffer));
+    this.#call(() => this.#store.putSync(key as Buffer, value as Buffer));
   }
 
-  revise(key: Span, length: number, revision: Revision): void {
-    reviseApart(this, key, length, revision);
+  revise(key: ByteSlice, length: number, revision: RowUpdate): void {
+    updateByCopy(this, key, length, revision);
   }
 
   remove(key: Uint8Array): void {
     assert(this.#writing(), 'a remove needs a transaction');
-    this.#ask(() => this.#store.removeSync(key as Buffer));
+    this.#call(() => this.#store.removeSync(key as Buffer));
   }
 
-  rows(...bounds: Bounds): Iterable<Row> {
+  rows(...bounds: RangeBounds): Iterable<Row> {
     return this.#range(bounds, (options) => this.#store.getRange(options));
   }
 
-  keys(...bounds: Bounds): Iterable<Buffer> {
+  keys(...bounds: RangeBounds): Iterable<Buffer> {
     return this.#range(bounds, (options) => this.#store.getKeys(options));
   }
 
-  #ask<T>(work: () => T): T {
+  #call<T>(work: () => T): T {
     try {
       return work();
-    } catch (fault) {
-      throw this.#explain(fault);
+    } catch (error) {
+      throw this.#translateError(error);
     }
   }
 
-  *#range<T>(bounds: Bounds, find: (options: RangeOptions) => Iterable<T>): Iterable<T> {
+  *#range<T>(bounds: RangeBounds, find: (options: RangeOptions) => Iterable<T>): Iterable<T> {
     if (bounds[1]?.length === 0) return;
     try {
-      yield* find(optionsOf(bounds));
-    } catch (fault) {
-      throw this.#explain(fault);
+      yield* find(toRangeOptions(bounds));
+    } catch (error) {
+      throw this.#translateError(error);
     }
   }
 }
 
 /** LMDB starts a falling range at its upper end; and to LMDB no bytes are no bound. */
-function optionsOf([from, to, order]: Bounds): RangeOptions {
-  const low = from ?? NOTHING;
-  const high = to ?? NOTHING;
+function toRangeOptions([from, to, order]: RangeBounds): RangeOptions {
+  const low = from ?? EMPTY;
+  const high = to ?? EMPTY;
   return order === 'falling'
     ? { reverse: true, start: high, end: low, exclusiveStart: true, inclusiveEnd: true }
     : { start: low, end: high };
 }
 
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 
 type Stats = { readonly root: { readonly pageSize: number }; readonly lastPageNumber: number };
 
-type Explain = (fault: unknown) => unknown;
+type TranslateError = (error: unknown) => unknown;
 
 /** What LMDB and the operating system mean; other errors, ours among them, pass as they are. */
-function explainFault(fault: unknown, path: string, onDamage: () => void): unknown {
-  if (fault instanceof StorageError || !(fault instanceof Error) || !('code' in fault))
-    return fault;
-  if (typeof fault.code === 'string') return storageError('use', path, fault);
-  if (isDamage(fault.code as number)) return damaged(path, fault.message, onDamage);
-  const [name] = Object.entries(constants.errno).find(([, errno]) => errno === fault.code) ?? [];
+function translateLmdbError(error: unknown, path: string, onCorruption: () => void): unknown {
+  if (error instanceof StorageError || !(error instanceof Error) || !('code' in error))
+    return error;
+  if (typeof error.code === 'string') return storageError('use', path, error);
+  if (isCorruption(error.code as number)) return corruptionError(path, error.message, onCorruption);
+  const [name] = Object.entries(constants.errno).find(([, errno]) => errno === error.code) ?? [];
   // To LMDB a write that the disk has room for in part only is an error of input and output.
   const code = name === 'EIO' && isFull(path) ? 'ENOSPC' : name;
-  return storageError('use', path, Object.assign(new Error(fault.message), { code }));
+  return storageError('use', path, Object.assign(new Error(error.message), { code }));
 }
 
 function isFull(path: string): boolean {
@@ -234,11 +235,11 @@ function isFull(path: string): boolean {
 
 const NEARLY_FULL_BYTES = 1 << 20;
 
-function damaged(path: string, what: string, onDamage: () => void): StorageError {
-  onDamage();
+function corruptionError(path: string, reason: string, onCorruption: () => void): StorageError {
+  onCorruption();
   return new StorageError(
     'CORRUPT',
-    `the database ${path} is damaged: ${what}; start the node again, which will rebuild it from the log`,
+    `the database ${path} is damaged: ${reason}; start the node again, which will rebuild it from the log`,
   );
 }
 
@@ -247,9 +248,9 @@ function damaged(path: string, what: string, onDamage: () => void): StorageError
  * whether there is one (`mdb_freelist_save` in its mdb.c). With none, the size is what happens to be
  * in memory; if that is zero, it gives the transaction up as invalid, although nothing is wrong.
  */
-function isFalseAlarm(fault: unknown): boolean {
-  if (!(fault instanceof Error) || !('code' in fault)) return false;
-  return fault.code === BAD_TXN && fault.message.includes('reserved freelist had a data entry');
+function isSpuriousBadTxn(error: unknown): boolean {
+  if (!(error instanceof Error) || !('code' in error)) return false;
+  return error.code === BAD_TXN && error.message.includes('reserved freelist had a data entry');
 }
 
 const BAD_TXN = -30_782;
@@ -258,14 +259,14 @@ const BAD_TXN = -30_782;
  * Whatever LMDB itself finds wrong with what it reads: in a file that is whole it misses no key, and
  * no size is invalid. The others are for want of something, or of locks and threads.
  */
-function isDamage(code: number): boolean {
-  return code >= OWN_CODES.first && code <= OWN_CODES.last && !WANT.has(code);
+function isCorruption(code: number): boolean {
+  return code >= LMDB_CODES.first && code <= LMDB_CODES.last && !RESOURCE_CODES.has(code);
 }
 
 /** From MDB_KEYEXIST to MDB_EMPTY_TXN of lmdb.h. */
-const OWN_CODES = { first: -30_799, last: -30_774 };
+const LMDB_CODES = { first: -30_799, last: -30_774 };
 
 /** MDB_MAP_FULL, DBS_FULL, READERS_FULL, TLS_FULL, TXN_FULL, MAP_RESIZED, BAD_RSLOT, LOCK_FAILURE. */
-const WANT: ReadonlySet<number> = new Set([
+const RESOURCE_CODES: ReadonlySet<number> = new Set([
   -30_792, -30_791, -30_790, -30_789, -30_788, -30_785, -30_783, -30_775,
 ]);

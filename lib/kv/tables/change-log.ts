@@ -1,10 +1,10 @@
 import { checksum } from '../../util/checksum.ts';
-import type { Span } from '../engine/byte-slice.ts';
+import type { ByteSlice } from '../engine/byte-slice.ts';
 import type { Table } from '../engine/store.ts';
 import { readU48, u48 } from '../engine/u48.ts';
 
 /** How much of the past is kept. Beyond either limit the oldest goes, some each transaction. */
-export type HistoryLimits = {
+export type ChangeLogLimits = {
   /** Revs that can be asked for. */
   readonly revs: number;
   /** Bytes of keys and values, all in all. */
@@ -12,7 +12,7 @@ export type HistoryLimits = {
 };
 
 /** A change as it is kept; views of one block. */
-export type PastChange = {
+export type RetainedChange = {
   readonly rev: number;
   readonly key: Buffer;
   /** Raw msgpack, or null if the key was deleted. */
@@ -27,21 +27,21 @@ export type PastChange = {
  *
  * One block for many changes instead of one row for each makes the past nearly free to keep.
  */
-export class History {
+export class ChangeLog {
   readonly #table: Table;
-  readonly #limits: HistoryLimits;
+  readonly #limits: ChangeLogLimits;
   #bytes: number;
   /** First revs of those that are written, the oldest first. */
   #blocks: number[];
   #block = Buffer.allocUnsafeSlow(2 * BLOCK_BYTES);
   #blockSize = 0;
-  #blockFirst = 0;
+  #blockFirstRev = 0;
   #sum: number;
   /** How much of the block is in `#sum`. */
-  #summed = 0;
+  #checksummedBytes = 0;
 
   /** @param bytes what `bytes` was when the table was last written; so with `sum`. */
-  constructor(table: Table, limits: HistoryLimits, bytes: number, sum = 0) {
+  constructor(table: Table, limits: ChangeLogLimits, bytes: number, sum = 0) {
     this.#table = table;
     this.#limits = limits;
     this.#bytes = bytes;
@@ -56,21 +56,21 @@ export class History {
 
   /** Checksum of all changes since `sumFrom`, however they were cut into blocks. */
   get sum(): number {
-    this.#addUp();
+    this.#updateSum();
     return this.#sum;
   }
 
   /** `sum` goes on from here on, from this. */
-  sumFrom(sum: number): void {
-    this.#summed = this.#blockSize;
+  resetSum(sum: number): void {
+    this.#checksummedBytes = this.#blockSize;
     this.#sum = sum;
   }
 
   /** Takes down the next change. It is in memory until `flush` is called, or a block is full. */
-  add(rev: number, key: Span, value: Span | null): void {
+  add(rev: number, key: ByteSlice, value: ByteSlice | null): void {
     const needed = HEADER_BYTES + key.length + (value?.length ?? 0);
     if (this.#blockSize > 0 && this.#blockSize + needed > BLOCK_BYTES) this.#writeBlock();
-    if (this.#blockSize === 0) this.#blockFirst = rev;
+    if (this.#blockSize === 0) this.#blockFirstRev = rev;
     if (needed > this.#block.length) this.#block = Buffer.allocUnsafeSlow(2 * needed);
     const at = this.#blockSize;
     this.#block.writeUInt16BE(key.length, at);
@@ -86,7 +86,7 @@ export class History {
     const horizon = this.#horizon(rev);
     let dropped = 0;
     // a block reaches to where the next one starts
-    for (const next of this.#blocks.slice(1, TRIM_BLOCKS_MAX + 1)) {
+    for (const next of this.#blocks.slice(1, MAX_TRIMMED_BLOCKS + 1)) {
       if (next > horizon && this.#bytes <= this.#limits.bytes) break;
       const block = u48(this.#blocks[dropped] as number);
       this.#bytes -= this.#table.get(block)?.length ?? 0;
@@ -98,47 +98,47 @@ export class History {
 
   /** The first rev that can still be given, when the store is at `rev`. */
   oldest(rev: number): number {
-    const unwritten = this.#blockSize > 0 ? this.#blockFirst : rev + 1;
+    const unwritten = this.#blockSize > 0 ? this.#blockFirstRev : rev + 1;
     return Math.max(this.#horizon(rev), this.#blocks[0] ?? unwritten);
   }
 
   /** The changes from the rev `first` on, which must be one of those kept, of keys with `prefix`. */
-  *from(first: number, prefix: Uint8Array): Iterable<PastChange> {
+  *changesFrom(first: number, prefix: Uint8Array): Iterable<RetainedChange> {
     const start = this.#blocks.findLast((block) => block <= first) ?? 0;
     for (const { key, value } of this.#table.rows(u48(start), null)) {
-      yield* changesIn(value, firstRev(key), first, prefix);
+      yield* decodeBlock(value, firstRev(key), first, prefix);
     }
     const rest = Buffer.from(this.#block.subarray(0, this.#blockSize));
-    yield* changesIn(rest, this.#blockFirst, first, prefix);
+    yield* decodeBlock(rest, this.#blockFirstRev, first, prefix);
   }
 
   #horizon(rev: number): number {
     return Math.max(rev - this.#limits.revs, 0) + 1;
   }
 
-  #addUp(): void {
-    if (this.#summed === this.#blockSize) return;
-    this.#sum = checksum(this.#block.subarray(this.#summed, this.#blockSize), this.#sum);
-    this.#summed = this.#blockSize;
+  #updateSum(): void {
+    if (this.#checksummedBytes === this.#blockSize) return;
+    this.#sum = checksum(this.#block.subarray(this.#checksummedBytes, this.#blockSize), this.#sum);
+    this.#checksummedBytes = this.#blockSize;
   }
 
   #writeBlock(): void {
-    this.#addUp();
-    this.#summed = 0;
-    this.#table.put(u48(this.#blockFirst), this.#block.subarray(0, this.#blockSize));
+    this.#updateSum();
+    this.#checksummedBytes = 0;
+    this.#table.put(u48(this.#blockFirstRev), this.#block.subarray(0, this.#blockSize));
     this.#bytes += this.#blockSize;
-    this.#blocks.push(this.#blockFirst);
+    this.#blocks.push(this.#blockFirstRev);
     this.#blockSize = 0;
   }
 }
 
 /** Those of a block, which begins with the rev `rev`, from `first` on. */
-function* changesIn(
+function* decodeBlock(
   block: Buffer,
   blockFirst: number,
   first: number,
   prefix: Uint8Array,
-): Iterable<PastChange> {
+): Iterable<RetainedChange> {
   let rev = blockFirst;
   for (let at = 0; at < block.length; rev++) {
     const keyAt = at + HEADER_BYTES;
@@ -166,4 +166,4 @@ const BLOCK_BYTES = 64 * 1024;
 const HEADER_BYTES = 6;
 const DELETED = 0xffff_ffff;
 /** Most blocks dropped in one transaction, so that none is long; far more than one transaction adds. */
-const TRIM_BLOCKS_MAX = 256;
+const MAX_TRIMMED_BLOCKS = 256;

@@ -18,7 +18,7 @@ const PRESENT = Buffer.from([1]);
  * Nobody moves a row when a life is prolonged, which happens at every write of a session: whoever
  * looks finds that the end is later by now, and puts the row there.
  */
-export class Deadlines {
+export class ExpiryIndex {
   readonly #table: Table;
   /** The earliest; undefined while that must be looked up. */
   #next: number | null | undefined = undefined;
@@ -37,12 +37,12 @@ export class Deadlines {
   }
 
   add(deadline: Deadline): void {
-    this.#table.put(keyOf(deadline), PRESENT);
+    this.#table.put(encodeDeadline(deadline), PRESENT);
     this.#next = undefined;
   }
 
   remove(deadline: Deadline): void {
-    this.#table.remove(keyOf(deadline));
+    this.#table.remove(encodeDeadline(deadline));
     this.#next = undefined;
   }
 
@@ -55,16 +55,16 @@ export class Deadlines {
     const due: Deadline[] = [];
     const next = this.next;
     if (next === null || next > now) return due;
-    const after = keyOf({ kind: 'session', id: 0, at: now + 1 });
+    const after = encodeDeadline({ kind: 'session', id: 0, at: now + 1 });
     for (const key of this.#table.keys(null, after)) {
-      due.push(deadlineIn(key));
+      due.push(decodeDeadline(key));
       if (due.length === max) break;
     }
     return due;
   }
 }
 
-function keyOf({ kind, id, at }: Deadline): Buffer {
+function encodeDeadline({ kind, id, at }: Deadline): Buffer {
   const key = Buffer.allocUnsafe(KEY_BYTES);
   writeU48(key, at, 0);
   key.writeUInt8(KINDS.indexOf(kind), U48_BYTES);
@@ -72,7 +72,7 @@ function keyOf({ kind, id, at }: Deadline): Buffer {
   return key;
 }
 
-function deadlineIn(key: Buffer): Deadline {
+function decodeDeadline(key: Buffer): Deadline {
   const kind = KINDS[key.readUInt8(U48_BYTES)] ?? 'session';
   return { at: readU48(key, 0), kind, id: readU48(key, U48_BYTES + 1) };
 }

@@ -1,7 +1,7 @@
 import type { FastGetResult } from '../../protocol/client/fast-reply.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
-import { Span } from '../engine/byte-slice.ts';
-import type { Drafts, Revision, Row, Table } from '../engine/store.ts';
+import { ByteSlice } from '../engine/byte-slice.ts';
+import type { DraftMerger, Row, RowUpdate, Table } from '../engine/store.ts';
 import { readU48, U48_BYTES, writeU48 } from '../engine/u48.ts';
 
 /** A key as it is now. */
@@ -20,9 +20,9 @@ export type KeyValue = {
  *     offset  0  u48 rev    6  u48 created    12  u48 version    18  u48 lease, or 0
  *            24  the client's value, raw
  */
-export class KeyValues {
+export class KeyTable {
   readonly #table: Table;
-  readonly #next = new NextRow();
+  readonly #update = new KeyRowUpdate();
 
   constructor(table: Table) {
     this.#table = table;
@@ -58,17 +58,23 @@ export class KeyValues {
    * @param mayDraft no key has a lease, and this one gets none.
    * @returns the lease that the key had before, or 0.
    */
-  put(key: Span, value: Span, rev: number, lease: number | 'keep', mayDraft = false): number {
-    this.#next.mayDraft = mayDraft;
-    this.#next.value = value;
-    this.#next.rev = rev;
-    this.#next.lease = lease;
-    this.#table.revise(key, VALUE_AT + value.length, this.#next);
-    return this.#next.past;
+  put(
+    key: ByteSlice,
+    value: ByteSlice,
+    rev: number,
+    lease: number | 'keep',
+    mayDraft = false,
+  ): number {
+    this.#update.mayDraft = mayDraft;
+    this.#update.value = value;
+    this.#update.rev = rev;
+    this.#update.lease = lease;
+    this.#table.revise(key, VALUE_AT + value.length, this.#update);
+    return this.#update.previousLease;
   }
 
   /** See `Table`. */
-  expect(hashes: Int32Array): void {
+  prefetch(hashes: Int32Array): void {
     this.#table.expect?.(hashes);
   }
 
@@ -91,12 +97,12 @@ export class KeyValues {
 
   /** Those behind `key`, which need not be there any more; without bytes it is before them all. */
   after(key: Buffer): Iterable<Row> {
-    return this.#table.rows(key.length === 0 ? null : Buffer.concat([key, NEXT]), null);
+    return this.#table.rows(key.length === 0 ? null : Buffer.concat([key, ZERO_BYTE]), null);
   }
 }
 
 /** Behind a key it makes the first place after that. */
-const NEXT = Buffer.alloc(1);
+const ZERO_BYTE = Buffer.alloc(1);
 
 const CREATED_AT = U48_BYTES;
 const VERSION_AT = 2 * U48_BYTES;
@@ -106,40 +112,45 @@ const VALUE_AT = 4 * U48_BYTES;
 /** Stands where a draft would name the lease, which it does not have. Its version and what made it count from it on. */
 const DRAFT = 2 ** 48 - 1;
 
-export const DRAFTS: Drafts = {
+export const KEY_DRAFT_MERGER: DraftMerger = {
   isDraft: (row, at) => row[at + LEASE_AT] === 0xff && readU48(row, at + LEASE_AT) === DRAFT,
 
   finish(draft, before) {
     writeU48(draft, 0, LEASE_AT);
     if (!before) return;
     const isSame = readU48(before, 0) === readU48(draft, 0);
-    const more = isSame ? 0 : readU48(draft, VERSION_AT);
+    const draftWrites = isSame ? 0 : readU48(draft, VERSION_AT);
     writeU48(draft, readU48(before, CREATED_AT), CREATED_AT);
-    writeU48(draft, readU48(before, VERSION_AT) + more, VERSION_AT);
+    writeU48(draft, readU48(before, VERSION_AT) + draftWrites, VERSION_AT);
   },
 };
 
 /** A row as it is written, out of the one before. */
-class NextRow implements Revision {
-  value = new Span();
+class KeyRowUpdate implements RowUpdate {
+  value = new ByteSlice();
   rev = 0;
   lease: number | 'keep' = 0;
   mayDraft = false;
   /** The lease that there was. */
-  past = 0;
+  previousLease = 0;
 
-  revise(before: Buffer | null | undefined, beforeAt: number, into: Buffer, at: number): void {
-    const created = before ? readU48(before, beforeAt + CREATED_AT) : this.rev;
-    const version = before ? readU48(before, beforeAt + VERSION_AT) + 1 : 1;
-    const past = before ? readU48(before, beforeAt + LEASE_AT) : 0;
-    const isDraft = before === undefined || past === DRAFT;
-    const lease = this.lease === 'keep' ? past : this.lease;
-    this.past = isDraft ? 0 : past;
-    writeU48(into, this.rev, at);
-    writeU48(into, created, at + CREATED_AT);
-    writeU48(into, version, at + VERSION_AT);
-    writeU48(into, isDraft ? DRAFT : lease, at + LEASE_AT);
-    this.value.copy(into, at + VALUE_AT);
+  revise(
+    previous: Buffer | null | undefined,
+    previousAt: number,
+    target: Buffer,
+    at: number,
+  ): void {
+    const created = previous ? readU48(previous, previousAt + CREATED_AT) : this.rev;
+    const version = previous ? readU48(previous, previousAt + VERSION_AT) + 1 : 1;
+    const previousLease = previous ? readU48(previous, previousAt + LEASE_AT) : 0;
+    const isDraft = previous === undefined || previousLease === DRAFT;
+    const lease = this.lease === 'keep' ? previousLease : this.lease;
+    this.previousLease = isDraft ? 0 : previousLease;
+    writeU48(target, this.rev, at);
+    writeU48(target, created, at + CREATED_AT);
+    writeU48(target, version, at + VERSION_AT);
+    writeU48(target, isDraft ? DRAFT : lease, at + LEASE_AT);
+    this.value.copy(target, at + VALUE_AT);
   }
 }
 

@@ -1,6 +1,6 @@
 import type { Row, Table } from '../engine/store.ts';
 import { readU48, U48_BYTES, u48, u48s } from '../engine/u48.ts';
-import type { Deadlines } from './expiry-index.ts';
+import type { ExpiryIndex } from './expiry-index.ts';
 
 /** Most keys of one lease: all of them go in one entry of the log. */
 export const LEASE_KEYS_MAX = 1024;
@@ -9,9 +9,9 @@ export type Lease = {
   readonly id: number;
   readonly ttlMs: number;
   /** When it ends, in ms of log time. */
-  readonly endsAt: number;
+  readonly expiresAt: number;
   /** Where its row in `Deadlines` is: at the end it had when it was looked at last. */
-  readonly lookAt: number;
+  readonly checkAt: number;
   /** How many keys it holds. */
   readonly keys: number;
 };
@@ -25,13 +25,13 @@ export type Lease = {
  * Its keys are rows without content in the table `leased`: u48 lease, then the key. Which lease a
  * key has stands in the row of the key (see `KeyValues`).
  */
-export class Leases {
+export class LeaseTable {
   readonly #table: Table;
   readonly #leased: Table;
-  readonly #deadlines: Deadlines;
+  readonly #deadlines: ExpiryIndex;
   #count = 0;
 
-  constructor(table: Table, leased: Table, deadlines: Deadlines) {
+  constructor(table: Table, leased: Table, deadlines: ExpiryIndex) {
     this.#table = table;
     this.#leased = leased;
     this.#deadlines = deadlines;
@@ -45,31 +45,31 @@ export class Leases {
   find(id: number): Lease | null {
     const row = this.#table.get(u48(id));
     if (row === null) return null;
-    const at = (place: number): number => readU48(row, place * U48_BYTES);
-    return { id, ttlMs: at(0), endsAt: at(1), lookAt: at(2), keys: at(3) };
+    const at = (i: number): number => readU48(row, i * U48_BYTES);
+    return { id, ttlMs: at(0), expiresAt: at(1), checkAt: at(2), keys: at(3) };
   }
 
-  grant(id: number, ttlMs: number, endsAt: number): void {
-    this.#write({ id, ttlMs, endsAt, lookAt: endsAt, keys: 0 });
-    this.#deadlines.add({ kind: 'lease', id, at: endsAt });
+  grant(id: number, ttlMs: number, expiresAt: number): void {
+    this.#write({ id, ttlMs, expiresAt, checkAt: expiresAt, keys: 0 });
+    this.#deadlines.add({ kind: 'lease', id, at: expiresAt });
     this.#count += 1;
   }
 
-  prolong(lease: Lease, endsAt: number): void {
-    this.#write({ ...lease, endsAt });
+  renew(lease: Lease, expiresAt: number): void {
+    this.#write({ ...lease, expiresAt });
   }
 
   /** Puts off looking at it until the end that it has by now. */
-  putOff(lease: Lease): void {
-    const { id, lookAt, endsAt } = lease;
-    this.#deadlines.remove({ kind: 'lease', id, at: lookAt });
-    this.#deadlines.add({ kind: 'lease', id, at: endsAt });
-    this.#write({ ...lease, lookAt: endsAt });
+  reschedule(lease: Lease): void {
+    const { id, checkAt, expiresAt } = lease;
+    this.#deadlines.remove({ kind: 'lease', id, at: checkAt });
+    this.#deadlines.add({ kind: 'lease', id, at: expiresAt });
+    this.#write({ ...lease, checkAt: expiresAt });
   }
 
   /** Forgets the lease and which keys it held. @returns these keys, in byte order. */
-  remove({ id, lookAt }: Lease): readonly Buffer[] {
-    this.#deadlines.remove({ kind: 'lease', id, at: lookAt });
+  remove({ id, checkAt }: Lease): readonly Buffer[] {
+    this.#deadlines.remove({ kind: 'lease', id, at: checkAt });
     this.#table.remove(u48(id));
     this.#count -= 1;
     const rows = [...this.#leased.keys(u48(id), u48(id + 1))];
@@ -88,9 +88,9 @@ export class Leases {
     this.#addKeys(id, -1);
   }
 
-  #addKeys(id: number, more: number): void {
+  #addKeys(id: number, delta: number): void {
     const lease = this.find(id);
-    if (lease) this.#write({ ...lease, keys: lease.keys + more });
+    if (lease) this.#write({ ...lease, keys: lease.keys + delta });
   }
 
   /** All that is known of leases, as it is kept. */
@@ -99,8 +99,8 @@ export class Leases {
     yield* this.#leased.rows(null, null);
   }
 
-  #write({ id, ttlMs, endsAt, lookAt, keys }: Lease): void {
-    this.#table.put(u48(id), u48s([ttlMs, endsAt, lookAt, keys]));
+  #write({ id, ttlMs, expiresAt, checkAt, keys }: Lease): void {
+    this.#table.put(u48(id), u48s([ttlMs, expiresAt, checkAt, keys]));
   }
 }
 

@@ -8,11 +8,11 @@ import { readU48, U48_BYTES, u48s } from '../engine/u48.ts';
 export type Meta = {
   readonly applied: EntryId;
   readonly rev: number;
-  readonly historyBytes: number;
+  readonly changeLogBytes: number;
   /** In ms. */
   readonly logTime: number;
   /** Which history of the cluster this is (lib/raft/membership/cluster-id.ts); 0 if it has none. */
-  readonly clusterHistory: number;
+  readonly clusterId: number;
   /** Nothing in a cluster without a history. */
   readonly digests: DigestState;
 };
@@ -34,12 +34,12 @@ const CURSOR_AT = DIGESTS_AT + 3 * U48_BYTES;
  *            48  u48 that digest               54  the key up to which digests have read
  */
 export function writeMeta(table: Table, meta: Meta): void {
-  const { applied, rev, historyBytes, logTime, clusterHistory, digests } = meta;
+  const { applied, rev, changeLogBytes, logTime, clusterId, digests } = meta;
   const { sum, last, cursor } = digests;
-  const counts = [applied.index, applied.term, rev, historyBytes, logTime];
-  if (clusterHistory > 0) counts.push(clusterHistory, sum, last?.index ?? 0, last?.sum ?? 0);
-  const row = u48s(counts, clusterHistory > 0 ? cursor.length : 0);
-  if (clusterHistory > 0) row.set(cursor, CURSOR_AT);
+  const values = [applied.index, applied.term, rev, changeLogBytes, logTime];
+  if (clusterId > 0) values.push(clusterId, sum, last?.index ?? 0, last?.sum ?? 0);
+  const row = u48s(values, clusterId > 0 ? cursor.length : 0);
+  if (clusterId > 0) row.set(cursor, CURSOR_AT);
   table.put(KEY, row);
 }
 
@@ -49,33 +49,33 @@ export function readMeta(meta: Table, keys: Table): Meta {
   if (row === null) {
     for (const _ of keys.keys(null, null))
       throw corrupt('has keys, but no record of what was applied');
-    return { applied: ORIGIN, rev: 0, historyBytes: 0, logTime: 0, ...WITHOUT_HISTORY };
+    return { applied: ORIGIN, rev: 0, changeLogBytes: 0, logTime: 0, ...NO_CLUSTER_FIELDS };
   }
   if (row.length !== META_BYTES && row.length < CURSOR_AT)
     throw corrupt(`has ${row.length} bytes where ${META_BYTES} say what was applied`);
   return {
     applied: { index: readU48(row, 0), term: readU48(row, U48_BYTES) },
     rev: readU48(row, 2 * U48_BYTES),
-    historyBytes: readU48(row, 3 * U48_BYTES),
+    changeLogBytes: readU48(row, 3 * U48_BYTES),
     logTime: readU48(row, 4 * U48_BYTES),
-    ...(row.length === META_BYTES ? WITHOUT_HISTORY : historyIn(row)),
+    ...(row.length === META_BYTES ? NO_CLUSTER_FIELDS : readClusterFields(row)),
   };
 }
 
-type OfHistory = Pick<Meta, 'clusterHistory' | 'digests'>;
+type ClusterFields = Pick<Meta, 'clusterId' | 'digests'>;
 
-const WITHOUT_HISTORY: OfHistory = { clusterHistory: 0, digests: NO_DIGESTS };
+const NO_CLUSTER_FIELDS: ClusterFields = { clusterId: 0, digests: NO_DIGESTS };
 
-function historyIn(row: Buffer): OfHistory {
+function readClusterFields(row: Buffer): ClusterFields {
   const [sum, index, lastSum] = [0, 1, 2].map((i) => readU48(row, DIGESTS_AT + i * U48_BYTES));
   const last = index ? { index, sum: lastSum ?? 0 } : null;
   const digests = { sum: sum ?? 0, last, cursor: Buffer.from(row.subarray(CURSOR_AT)) };
-  return { clusterHistory: readU48(row, META_BYTES), digests };
+  return { clusterId: readU48(row, META_BYTES), digests };
 }
 
-function corrupt(what: string): StorageError {
+function corrupt(reason: string): StorageError {
   return new StorageError(
     'CORRUPT',
-    `the database ${what}; remove its directory to rebuild it from the log`,
+    `the database ${reason}; remove its directory to rebuild it from the log`,
   );
 }

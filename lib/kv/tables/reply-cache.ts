@@ -18,7 +18,7 @@ const SPARE_BYTES = 1024;
  * They usually come in this order and leave in it, so adding one and dropping one is only moving an
  * end. What was at `floor` or below is forgotten.
  */
-export class ReplyWindow {
+export class ReplyCache {
   #bytes: Buffer;
   #start: number;
   #end: number;
@@ -52,76 +52,76 @@ export class ReplyWindow {
   /** The reply to the write `seq`, a view; null if there is none. */
   find(seq: number): Buffer | null {
     if (seq > this.#newest) return null;
-    const at = this.#place(seq);
+    const at = this.#offsetOf(seq);
     return at < this.#end && readU48(this.#bytes, at) === seq ? this.#replyAt(at) : null;
   }
 
   /** Keeps the reply to a write that has none yet and is above the floor. */
   add(seq: number, reply: Uint8Array): void {
     const bytes = ITEM_HEADER_BYTES + reply.length;
-    this.#makeRoom(bytes);
-    const at = seq > this.#newest ? this.#end : this.#place(seq);
+    this.#ensureCapacity(bytes);
+    const at = seq > this.#newest ? this.#end : this.#offsetOf(seq);
     if (at < this.#end) this.#bytes.copyWithin(at + bytes, at, this.#end);
     this.#bytes.set(reply, at + ITEM_HEADER_BYTES);
-    this.#added(seq, at, reply.length);
+    this.#finishAdd(seq, at, reply.length);
   }
 
   /** The same for that of a plain put with the newest seq, which is written where it is kept. */
-  addWritten(seq: number, rev: number, index: Index): void {
-    this.#makeRoom(ITEM_HEADER_BYTES + REPLY_BYTES_MAX);
+  addPutReply(seq: number, rev: number, index: Index): void {
+    this.#ensureCapacity(ITEM_HEADER_BYTES + REPLY_BYTES_MAX);
     const replyAt = this.#end + ITEM_HEADER_BYTES;
     const end = writeCachedPutReply(this.#bytes, replyAt, rev, index);
-    this.#added(seq, this.#end, end - replyAt);
+    this.#finishAdd(seq, this.#end, end - replyAt);
   }
 
   /** A reply of so many bytes lies behind the place for its header, at `at`. */
-  #added(seq: number, at: number, bytes: number): void {
+  #finishAdd(seq: number, at: number, bytes: number): void {
     writeU48(this.#bytes, seq, at);
     this.#bytes.writeUInt32BE(bytes, at + U48_BYTES);
     this.#end += ITEM_HEADER_BYTES + bytes;
     this.#newest = Math.max(this.#newest, seq);
-    this.forget(this.#newest - REPLIES_MAX);
-    while (this.#isOver()) this.forget(readU48(this.#bytes, this.#start));
+    this.evictThrough(this.#newest - REPLIES_MAX);
+    while (this.#isOverLimit()) this.evictThrough(readU48(this.#bytes, this.#start));
   }
 
   /** Forgets the replies up to `seq`. */
-  forget(seq: number): void {
+  evictThrough(seq: number): void {
     if (seq <= this.#floor) return;
     this.#floor = seq;
     while (this.#start < this.#end && readU48(this.#bytes, this.#start) <= seq) {
-      this.#start = this.#after(this.#start);
+      this.#start = this.#nextOffset(this.#start);
     }
   }
 
   /** One reply is always kept, whatever its size. */
-  #isOver(): boolean {
+  #isOverLimit(): boolean {
     if (this.#end - this.#start <= REPLIES_BYTES_MAX) return false;
-    return this.#after(this.#start) < this.#end;
+    return this.#nextOffset(this.#start) < this.#end;
   }
 
   /** Where `seq` is, or where it would be. */
-  #place(seq: number): number {
+  #offsetOf(seq: number): number {
     let at = this.#start;
-    while (at < this.#end && readU48(this.#bytes, at) < seq) at = this.#after(at);
+    while (at < this.#end && readU48(this.#bytes, at) < seq) at = this.#nextOffset(at);
     return at;
   }
 
-  #after(at: number): number {
+  #nextOffset(at: number): number {
     return at + ITEM_HEADER_BYTES + this.#bytes.readUInt32BE(at + U48_BYTES);
   }
 
   #replyAt(at: number): Buffer {
-    return this.#bytes.subarray(at + ITEM_HEADER_BYTES, this.#after(at));
+    return this.#bytes.subarray(at + ITEM_HEADER_BYTES, this.#nextOffset(at));
   }
 
   /** Moves what is kept to the front when the end is reached: to larger memory only if it takes more than half. */
-  #makeRoom(bytes: number): void {
+  #ensureCapacity(bytes: number): void {
     if (this.#end + bytes <= this.#bytes.length) return;
-    const kept = this.items;
-    const needed = (kept.length + bytes) * 2;
+    const live = this.items;
+    const needed = (live.length + bytes) * 2;
     if (needed > this.#bytes.length) this.#bytes = Buffer.allocUnsafe(needed);
-    this.#bytes.set(kept, 0);
+    this.#bytes.set(live, 0);
     this.#start = 0;
-    this.#end = kept.length;
+    this.#end = live.length;
   }
 }

@@ -5,20 +5,20 @@ import { scanMap } from '../../protocol/msgpack/scan.ts';
 import { MESSAGE_DEPTH_MAX } from '../../protocol/msgpack/walk.ts';
 import type { Row, Table } from '../engine/store.ts';
 import { readU48, U48_BYTES, u48, u48s } from '../engine/u48.ts';
-import type { Deadlines } from './expiry-index.ts';
-import { ReplyWindow } from './reply-cache.ts';
+import type { ExpiryIndex } from './expiry-index.ts';
+import { ReplyCache } from './reply-cache.ts';
 
 /** A session that was read. */
-export type Session = {
+export type KvSession = {
   readonly id: number;
   readonly ttlMs: number;
   /** When it ends, in ms of log time. */
-  endsAt: number;
+  expiresAt: number;
   /** Where its row in `Deadlines` is: at the end it had when it was looked at last. */
-  lookAt: number;
-  readonly replies: ReplyWindow;
+  checkAt: number;
+  readonly replies: ReplyCache;
   /** Whether it may differ from its row. */
-  isTouched: boolean;
+  isDirty: boolean;
 };
 
 /**
@@ -30,14 +30,14 @@ export type Session = {
  *
  * The row of a session is read and written once for many of its writes.
  */
-export class Sessions {
+export class SessionTable {
   readonly #table: Table;
-  readonly #deadlines: Deadlines;
+  readonly #deadlines: ExpiryIndex;
   /** Those that were used last. */
-  readonly #known = new Map<number, Session>();
+  readonly #cache = new Map<number, KvSession>();
   #count = 0;
 
-  constructor(table: Table, deadlines: Deadlines) {
+  constructor(table: Table, deadlines: ExpiryIndex) {
     this.#table = table;
     this.#deadlines = deadlines;
     for (const _ of table.keys(null, null)) this.#count += 1;
@@ -47,38 +47,38 @@ export class Sessions {
     return this.#count;
   }
 
-  open(id: number, ttlMs: number, endsAt: number): void {
-    const replies = new ReplyWindow(0, 0, NOTHING);
-    this.#known.set(id, { id, ttlMs, endsAt, lookAt: endsAt, replies, isTouched: true });
-    this.#deadlines.add({ kind: 'session', id, at: endsAt });
+  open(id: number, ttlMs: number, expiresAt: number): void {
+    const replies = new ReplyCache(0, 0, EMPTY);
+    this.#cache.set(id, { id, ttlMs, expiresAt, checkAt: expiresAt, replies, isDirty: true });
+    this.#deadlines.add({ kind: 'session', id, at: expiresAt });
     this.#count += 1;
   }
 
   /** What is changed in it is kept by `flush`, in the same transaction. */
-  find(id: number): Session | null {
-    let session = this.#known.get(id);
+  find(id: number): KvSession | null {
+    let session = this.#cache.get(id);
     if (session === undefined) {
       // A larger ID would be truncated to the key of another session.
       if (id > STORED_NUMBER_MAX) return null;
       const row = this.#table.get(u48(id));
       if (row === null) return null;
       session = readRow(id, row);
-      this.#known.set(id, session);
+      this.#cache.set(id, session);
     }
-    session.isTouched = true;
+    session.isDirty = true;
     return session;
   }
 
   /** Puts off looking at it until the end that it has by now. */
-  putOff(session: Session): void {
-    this.#deadlines.remove({ kind: 'session', id: session.id, at: session.lookAt });
-    session.lookAt = session.endsAt;
-    this.#deadlines.add({ kind: 'session', id: session.id, at: session.lookAt });
+  reschedule(session: KvSession): void {
+    this.#deadlines.remove({ kind: 'session', id: session.id, at: session.checkAt });
+    session.checkAt = session.expiresAt;
+    this.#deadlines.add({ kind: 'session', id: session.id, at: session.checkAt });
   }
 
-  remove({ id, lookAt }: Session): void {
-    this.#deadlines.remove({ kind: 'session', id, at: lookAt });
-    this.#known.delete(id);
+  remove({ id, checkAt }: KvSession): void {
+    this.#deadlines.remove({ kind: 'session', id, at: checkAt });
+    this.#cache.delete(id);
     this.#table.remove(u48(id));
     this.#count -= 1;
   }
@@ -94,17 +94,17 @@ export class Sessions {
   }
 
   /** The same if there are so many that they take much memory. */
-  flushMany(): void {
-    if (this.#known.size > KNOWN_MAX) this.flush();
+  flushIfLarge(): void {
+    if (this.#cache.size > MAX_CACHED_SESSIONS) this.flush();
   }
 
   /** Writes what was changed since the last time. */
   flush(): undefined {
-    for (const session of this.#known.values()) {
-      if (session.isTouched) this.#table.put(u48(session.id), rowOf(session));
-      session.isTouched = false;
+    for (const session of this.#cache.values()) {
+      if (session.isDirty) this.#table.put(u48(session.id), encodeRow(session));
+      session.isDirty = false;
     }
-    if (this.#known.size > KNOWN_MAX) this.#known.clear();
+    if (this.#cache.size > MAX_CACHED_SESSIONS) this.#cache.clear();
   }
 
   rows(): Iterable<Row> {
@@ -116,37 +116,37 @@ export class Sessions {
  * The first reply to the write `seq` of a session, or null. It makes the same frame as it did then: what it says is
  * embedded as it was written.
  */
-export function firstReply({ replies }: Session, seq: number): Reply | ErrorReply | null {
+export function findCachedReply({ replies }: KvSession, seq: number): Reply | ErrorReply | null {
   const found = replies.find(seq);
   if (found === null) return null;
-  const kept = Buffer.from(found);
+  const bytes = Buffer.from(found);
   // The reply to a txn nests values more deeply than a request may.
-  const [reply, written] = [unpackMap(kept), scanMap(kept, MESSAGE_DEPTH_MAX)];
-  if (typeof reply === 'string' || typeof written === 'string') {
+  const [reply, rawFields] = [unpackMap(bytes), scanMap(bytes, MESSAGE_DEPTH_MAX)];
+  if (typeof reply === 'string' || typeof rawFields === 'string') {
     throw new TypeError(`a kept reply cannot be read: ${reply}`);
   }
   if (reply['ok'] !== true) return reply as ErrorReply;
-  return { ...Object.fromEntries(written), ok: true };
+  return { ...Object.fromEntries(rawFields), ok: true };
 }
 
-export function keepReply({ replies }: Session, seq: number, reply: Reply | ErrorReply): void {
+export function cacheReply({ replies }: KvSession, seq: number, reply: Reply | ErrorReply): void {
   replies.add(seq, packPortable(reply));
 }
 
-const NOTHING = Buffer.alloc(0);
+const EMPTY = Buffer.alloc(0);
 /** Sessions that stay in memory from one transaction to the next. */
-const KNOWN_MAX = 64;
+const MAX_CACHED_SESSIONS = 64;
 const ITEMS_AT = 5 * U48_BYTES;
 
-function rowOf({ ttlMs, endsAt, lookAt, replies }: Session): Buffer {
+function encodeRow({ ttlMs, expiresAt, checkAt, replies }: KvSession): Buffer {
   const { items } = replies;
-  const row = u48s([ttlMs, endsAt, lookAt, replies.floor, replies.newest], items.length);
+  const row = u48s([ttlMs, expiresAt, checkAt, replies.floor, replies.newest], items.length);
   row.set(items, ITEMS_AT);
   return row;
 }
 
-function readRow(id: number, row: Buffer): Session {
-  const at = (place: number): number => readU48(row, place * U48_BYTES);
-  const replies = new ReplyWindow(at(3), at(4), row.subarray(ITEMS_AT));
-  return { id, ttlMs: at(0), endsAt: at(1), lookAt: at(2), replies, isTouched: false };
+function readRow(id: number, row: Buffer): KvSession {
+  const at = (i: number): number => readU48(row, i * U48_BYTES);
+  const replies = new ReplyCache(at(3), at(4), row.subarray(ITEMS_AT));
+  return { id, ttlMs: at(0), expiresAt: at(1), checkAt: at(2), replies, isDirty: false };
 }

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { type Answer, type Routes, sendJson } from '../http/server.ts';
-import type { LivePage } from './server.ts';
+import { type HttpHandler, type Routes, sendJson } from '../http/server.ts';
+import type { DashboardServer } from './server.ts';
 
 /** The folder of the dashboard's sources, relative to the package root. */
 const SOURCE_FOLDER = 'lib/dashboard/';
@@ -12,7 +12,7 @@ const LIT_URL = '/lib/lit-html/';
 /** Matches a static import or re-export of a path. */
 const IMPORT = /\b(?:from|import)\s*['"]([./][^'"]+\.js)['"]/g;
 
-const TYPES: Readonly<Record<string, string>> = {
+const CONTENT_TYPES: Readonly<Record<string, string>> = {
   html: 'text/html; charset=utf-8',
   css: 'text/css; charset=utf-8',
   js: 'text/javascript; charset=utf-8',
@@ -31,12 +31,12 @@ const HEADERS = {
   'cache-control': 'no-cache',
 };
 
-type Asset = { readonly type: string; readonly tag: string; readonly body: Buffer };
+type Asset = { readonly type: string; readonly etag: string; readonly body: Buffer };
 
 /** The assets by URL path, loaded on the first request. */
 let assets: ReadonlyMap<string, Asset> | null = null;
 
-const answer: Answer = (request, response) => {
+const serveAsset: HttpHandler = (request, response) => {
   try {
     assets ??= loadAssets();
   } catch (error) {
@@ -47,33 +47,33 @@ const answer: Answer = (request, response) => {
   }
   const file = assets.get((request.url ?? '').split('?')[0] as string);
   if (!file) return void response.writeHead(404, HEADERS).end('There is no such file.\n');
-  const headers = { ...HEADERS, 'content-type': file.type, etag: file.tag };
-  if (request.headers['if-none-match'] === file.tag) {
+  const headers = { ...HEADERS, 'content-type': file.type, etag: file.etag };
+  if (request.headers['if-none-match'] === file.etag) {
     return void response.writeHead(304, headers).end();
   }
   response.writeHead(200, { ...headers, 'content-length': file.body.length }).end(file.body);
 };
 
 /** The page as it is before the node has begun its loop: there is nothing to see yet. */
-export const PAGE_FILES: Routes = {
-  '/': answer,
-  '/lib/': answer,
+export const DASHBOARD_ROUTES: Routes = {
+  '/': serveAsset,
+  '/lib/': serveAsset,
   '/live': (_, response) => sendJson(response, 503, { error: 'this node is starting' }),
 };
 
 /** The live part of the page. It is loaded with the first browser that asks for it: most nodes are never looked at. */
-export function livePage(...given: ConstructorParameters<typeof LivePage>) {
-  let page: Promise<LivePage> | null = null;
-  const answer: Answer = (request, response) => {
-    page ??= import('./server.ts').then(({ LivePage }) => new LivePage(...given));
-    page
-      .then((opened) => opened.answer(request, response))
+export function createLazyDashboard(...args: ConstructorParameters<typeof DashboardServer>) {
+  let server: Promise<DashboardServer> | null = null;
+  const handler: HttpHandler = (request, response) => {
+    server ??= import('./server.ts').then(({ DashboardServer }) => new DashboardServer(...args));
+    server
+      .then((loaded) => loaded.handle(request, response))
       // such as a package that was replaced while the node runs
       .catch((reason: unknown) => sendJson(response, 503, { error: `no page: ${reason}` }));
   };
   return {
-    routes: { '/live': answer, 'POST /session': answer, 'POST /look': answer } satisfies Routes,
-    close: async () => (await page?.catch(() => null))?.close(),
+    routes: { '/live': handler, 'POST /session': handler, 'POST /look': handler } satisfies Routes,
+    close: async () => (await server?.catch(() => null))?.close(),
   };
 }
 
@@ -116,6 +116,6 @@ function loadAsset(url: URL): Asset {
       return `'${LIT_URL}${slash ? '' : 'lit-html.js'}`;
     }),
   );
-  const type = TYPES[url.pathname.split('.').at(-1) ?? ''] ?? 'application/octet-stream';
-  return { type, tag: `"${createHash('sha256').update(body).digest('base64url')}"`, body };
+  const type = CONTENT_TYPES[url.pathname.split('.').at(-1) ?? ''] ?? 'application/octet-stream';
+  return { type, etag: `"${createHash('sha256').update(body).digest('base64url')}"`, body };
 }

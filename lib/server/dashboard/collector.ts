@@ -6,25 +6,25 @@ import { type DecodedEvent, decodeEvent } from '../../protocol/events.ts';
 import type { Member, NodeId } from '../../raft/types.ts';
 
 /** Where a node publishes, and the topic on which it tells us its past. */
-type Source = { readonly endpoint: string; readonly events: EventSource; past: string };
+type Source = { readonly endpoint: string; readonly events: EventSource; backlogTopic: string };
 
 /** PUB drops, and connections break: so often all that has happened is asked for again, in ms. */
-const AGAIN_MS = 60_000;
+const RESYNC_MS = 60_000;
 
 /** Listens to what all members tell pages. */
-export class Gathering {
+export class ReportCollector {
   readonly #access: Access;
-  readonly #hear: (event: DecodedEvent) => void;
+  readonly #onEvent: (event: DecodedEvent) => void;
   readonly #sources = new Map<NodeId, Source>();
-  #askedAt = performance.now();
+  #requestedAt = performance.now();
 
-  constructor(access: Access, hear: (event: DecodedEvent) => void) {
+  constructor(access: Access, onEvent: (event: DecodedEvent) => void) {
     this.#access = access;
-    this.#hear = hear;
+    this.#onEvent = onEvent;
   }
 
   /** To be called now and then. */
-  follow(members: readonly Pick<Member, 'id' | 'events'>[]): void {
+  setMembers(members: readonly Pick<Member, 'id' | 'events'>[]): void {
     const wanted = new Map(members.map(({ id, events }) => [id, events]));
     for (const [id, { endpoint, events }] of this.#sources) {
       if (wanted.get(id) === endpoint) continue;
@@ -34,36 +34,36 @@ export class Gathering {
     for (const [id, endpoint] of wanted) {
       if (this.#sources.has(id)) continue;
       try {
-        this.#listen(id, endpoint);
+        this.#subscribe(id, endpoint);
       } catch {
         // there is no socket left for it: it is tried again with the next look
       }
     }
-    if (performance.now() - this.#askedAt > AGAIN_MS) this.askForPast();
+    if (performance.now() - this.#requestedAt > RESYNC_MS) this.requestBacklogs();
   }
 
   /** Who is subscribed to with a topic of our own tells its past on it: that needs no request. */
-  askForPast(): void {
-    this.#askedAt = performance.now();
+  requestBacklogs(): void {
+    this.#requestedAt = performance.now();
     for (const source of this.#sources.values()) {
-      source.events.unsubscribe([source.past]);
-      source.past = newTopic();
-      source.events.subscribe([source.past]);
+      source.events.unsubscribe([source.backlogTopic]);
+      source.backlogTopic = newTopic();
+      source.events.subscribe([source.backlogTopic]);
     }
   }
 
-  #listen(id: NodeId, endpoint: string): void {
-    const past = newTopic();
+  #subscribe(id: NodeId, endpoint: string): void {
+    const backlogTopic = newTopic();
     const events = new EventSource({
       endpoint,
-      topics: ['page.report', 'page.news', past],
+      topics: ['page.report', 'page.news', backlogTopic],
       access: this.#access,
       heard: ([topic, body]) => {
         const decoded = topic && body ? decodeEvent(topic, body) : 'nothing';
-        if (typeof decoded !== 'string' && decoded.event.node === id) this.#hear(decoded);
+        if (typeof decoded !== 'string' && decoded.event.node === id) this.#onEvent(decoded);
       },
     });
-    this.#sources.set(id, { endpoint, events, past });
+    this.#sources.set(id, { endpoint, events, backlogTopic });
   }
 }
 

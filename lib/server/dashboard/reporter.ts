@@ -16,102 +16,103 @@ import type { LogStore } from '../../storage/log-store.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
 import type { LinkEvent, RaftNetwork } from '../../transport/network.ts';
 import { Durations } from '../../util/metrics.ts';
-import type { RaftCounts } from '../metrics/raft.ts';
-import type { ServiceCounts } from '../metrics/requests.ts';
-import type { PageDoor } from './auth.ts';
-import type { Chronicle } from './recent-events.ts';
+import type { RaftMetrics } from '../metrics/raft.ts';
+import type { ServiceMetrics } from '../metrics/requests.ts';
+import type { DashboardAuth } from './auth.ts';
+import type { RecentEvents } from './recent-events.ts';
 
 /** How often a node reports while something changes, and while nothing does. */
-const REPORT_MS = 250;
-const CALM_MS = 1000;
+const REPORT_INTERVAL_MS = 250;
+const IDLE_REPORT_INTERVAL_MS = 1000;
 
 /** The part of the node context that reports are built from. */
 type ReporterContext = {
   readonly clock: { readonly now: () => Millis };
   readonly network: Pick<RaftNetwork, 'listSubscriptions'>;
   readonly log: Pick<LogStore, 'bytesAfter'>;
-  readonly machine: Pick<StateMachine, 'applied'>;
+  readonly stateMachine: Pick<StateMachine, 'applied'>;
   readonly version: string;
-  readonly page?: PageDoor | undefined;
-  readonly counts?: ServiceCounts | undefined;
-  readonly raftCounts?: RaftCounts | undefined;
+  readonly page?: DashboardAuth | undefined;
+  readonly counts?: ServiceMetrics | undefined;
+  readonly raftCounts?: RaftMetrics | undefined;
 };
 
 type Publisher = { publish<T extends Topic>(topic: T, fields: EventFields[T]): void };
 
 /** While no page is open anywhere it does nothing but remember. */
 export class Reporter {
-  readonly chronicle: Chronicle;
-  readonly #run = Date.now();
+  readonly recentEvents: RecentEvents;
+  readonly #startedAt = Date.now();
   readonly #links = new Set<NodeId>();
   #topics: readonly string[] = [];
-  #lookedAt: Millis = Number.NEGATIVE_INFINITY;
-  #toldAt: Millis = Number.NEGATIVE_INFINITY;
-  #view: RaftStatus | null = null;
-  #reported: RaftStatus | null = null;
+  #checkedAt: Millis = Number.NEGATIVE_INFINITY;
+  #reportedAt: Millis = Number.NEGATIVE_INFINITY;
+  #status: RaftStatus | null = null;
+  #reportedStatus: RaftStatus | null = null;
   #applied = 0;
 
-  constructor(chronicle: Chronicle) {
-    this.chronicle = chronicle;
+  constructor(recentEvents: RecentEvents) {
+    this.recentEvents = recentEvents;
   }
 
   get members(): readonly Member[] {
-    return this.#view?.configuration.members ?? [];
+    return this.#status?.configuration.members ?? [];
   }
 
   onLink({ peer, up }: LinkEvent): void {
     if (up) this.#links.add(peer);
     else this.#links.delete(peer);
-    this.#toldAt = Number.NEGATIVE_INFINITY;
-    this.#lookedAt = Number.NEGATIVE_INFINITY;
+    this.#reportedAt = Number.NEGATIVE_INFINITY;
+    this.#checkedAt = Number.NEGATIVE_INFINITY;
   }
 
   /** A node takes a turn at every heartbeat at least, so that reports need no timer of their own. */
-  onDecided(outcome: Output, world: ReporterContext, feed: Publisher): void {
-    const { status, state } = outcome;
-    this.chronicle.onDecided(outcome);
-    const now = world.clock.now();
-    const past = this.#view;
-    this.#view = status;
-    const isNews = status.role !== past?.role || status.leader !== past.leader;
-    if (!isNews && now - this.#lookedAt < REPORT_MS) return;
-    this.#lookedAt = now;
-    const topics = world.network.listSubscriptions(DASHBOARD_TOPIC_PREFIX);
-    this.#greet(topics, feed);
-    const news = this.chronicle.takeNews();
+  onDecided(output: Output, context: ReporterContext, publisher: Publisher): void {
+    const { status, state } = output;
+    this.recentEvents.onDecided(output);
+    const now = context.clock.now();
+    const previous = this.#status;
+    this.#status = status;
+    const leadershipChanged = status.role !== previous?.role || status.leader !== previous.leader;
+    if (!leadershipChanged && now - this.#checkedAt < REPORT_INTERVAL_MS) return;
+    this.#checkedAt = now;
+    const topics = context.network.listSubscriptions(DASHBOARD_TOPIC_PREFIX);
+    this.#publishBacklogs(topics, publisher);
+    const events = this.recentEvents.drainUnpublished();
     if (topics.length === 0) return;
-    if (news.happenings.length + news.letters.length > 0) feed.publish('page.news', news);
-    const { applied } = world.machine;
-    const isCalm = status === this.#reported && applied === this.#applied;
-    if (isCalm && now - this.#toldAt < CALM_MS) return;
-    this.#reported = status;
+    if (events.happenings.length + events.letters.length > 0)
+      publisher.publish('page.news', events);
+    const { applied } = context.stateMachine;
+    const isUnchanged = status === this.#reportedStatus && applied === this.#applied;
+    if (isUnchanged && now - this.#reportedAt < IDLE_REPORT_INTERVAL_MS) return;
+    this.#reportedStatus = status;
     this.#applied = applied;
-    this.#toldAt = now;
-    feed.publish('page.report', this.#report(status, state, world));
+    this.#reportedAt = now;
+    publisher.publish('page.report', this.#buildReport(status, state, context));
   }
 
   /** Whoever has come with a topic of its own gets to know what it has missed. */
-  #greet(topics: readonly string[], feed: Publisher): void {
-    const before = this.#topics;
-    if (topics === before) return;
+  #publishBacklogs(topics: readonly string[], publisher: Publisher): void {
+    const previous = this.#topics;
+    if (topics === previous) return;
     this.#topics = topics;
     for (const topic of topics) {
-      if (!topic.startsWith(BACKLOG_TOPIC_PREFIX) || before.includes(topic)) continue;
-      feed.publish(topic as BacklogTopic, this.chronicle.past);
-      this.#toldAt = Number.NEGATIVE_INFINITY;
+      if (!topic.startsWith(BACKLOG_TOPIC_PREFIX) || previous.includes(topic)) continue;
+      publisher.publish(topic as BacklogTopic, this.recentEvents.backlog);
+      this.#reportedAt = Number.NEGATIVE_INFINITY;
     }
   }
 
-  #report(view: RaftStatus, state: RaftState, world: ReporterContext): NodeReport {
-    const { machine, log, version } = world;
-    const { role, term, leader, first, commit, last, configuration } = view;
+  #buildReport(status: RaftStatus, state: RaftState, context: ReporterContext): NodeReport {
+    const { stateMachine, log, version } = context;
+    const { role, term, leader, first, commit, last, configuration } = status;
     const { voters, outgoing, learners } = configuration;
-    const members = { index: view.configurationIndex, voters, outgoing, learners };
-    const { applied } = machine;
+    const members = { index: status.configurationIndex, voters, outgoing, learners };
+    const { applied } = stateMachine;
     return {
-      run: this.#run,
+      run: this.#startedAt,
       version,
-      http: world.page?.http ?? null,
+      http: context.page?.http ?? null,
       role,
       term,
       leader,
@@ -121,23 +122,23 @@ export class Reporter {
       last,
       members,
       links: [...this.#links],
-      others: this.#others(state),
+      others: this.#followers(state),
       logBytes: log.bytesAfter(first - 1),
-      work: workOf(world),
+      work: readHistograms(context),
     };
   }
 
-  #others({ role, log }: RaftState): readonly FollowerReport[] {
+  #followers({ role, log }: RaftState): readonly FollowerReport[] {
     if (role.name !== 'leader') return [];
     return [...role.progress].map(([id, progress]) => {
-      const held = trustedMatch(progress);
-      const lacks = held === 0 ? null : log.last.index - held;
-      return [id, lacks, this.chronicle.delays.get(id) ?? null];
+      const matchIndex = trustedMatch(progress);
+      const lag = matchIndex === 0 ? null : log.last.index - matchIndex;
+      return [id, lag, this.recentEvents.delays.get(id) ?? null];
     });
   }
 }
 
-function workOf({ counts, raftCounts }: ReporterContext): LatencyHistograms | null {
+function readHistograms({ counts, raftCounts }: ReporterContext): LatencyHistograms | null {
   if (!counts || !raftCounts) return null;
   const { bounds, counts: syncs } = Durations.read([raftCounts.syncs]);
   const [writes, reads] = [counts.requests.read('write'), counts.requests.read('read')];

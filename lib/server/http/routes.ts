@@ -5,24 +5,24 @@ import { Durations, type Labelled, METRICS, type Numbers } from '../../util/metr
 import { type Routes, send, sendJson } from './server.ts';
 
 /** One thing that has to be well. */
-export type Check = {
+export type HealthCheck = {
   /** A word. */
   readonly name: string;
   /** Why it is not, in a sentence without its full stop; null if it is. */
-  readonly problem: string | null;
+  readonly failure: string | null;
 };
 
 /** What tools are shown. Asked anew for every request, so it must cost little. */
-export type ToolSources = {
+export type AdminSources = {
   /** The members of the `status` reply. */
   status(): Record<string, unknown>;
   /** True while the node knows a leader and takes requests. */
   healthy(): boolean;
   metrics(): Promise<Numbers>;
   /** Whether the process does its work at all: nobody asks this of one that does not answer. */
-  live(): readonly Check[];
+  live(): readonly HealthCheck[];
   /** Whether requests can be served now. */
-  ready(): readonly Check[];
+  ready(): readonly HealthCheck[];
 };
 
 /**
@@ -30,7 +30,7 @@ export type ToolSources = {
  * and load balancers take them: 200 or 503, and in words why not. `?verbose` lists what is well, too; `?exclude=NAME`
  * leaves a check out.
  */
-export function toolRoutes(sources: ToolSources): Routes {
+export function adminRoutes(sources: AdminSources): Routes {
   return {
     '/health': (_, response) => {
       const { node, role, term, leader } = sources.status();
@@ -41,32 +41,32 @@ export function toolRoutes(sources: ToolSources): Routes {
     '/metrics': (_, response) => {
       sources
         .metrics()
-        .then(exposition)
+        .then(formatMetrics)
         .then(
           (text) => send(response, 200, METRICS_TYPE, text),
-          (reason: unknown) => sendJson(response, 500, { error: String(reason) }),
+          (error: unknown) => sendJson(response, 500, { error: String(error) }),
         );
     },
-    '/livez': ({ url }, response) => tell(response, 'livez', url, sources.live()),
-    '/readyz': ({ url }, response) => tell(response, 'readyz', url, sources.ready()),
+    '/livez': ({ url }, response) => sendChecks(response, 'livez', url, sources.live()),
+    '/readyz': ({ url }, response) => sendChecks(response, 'readyz', url, sources.ready()),
   };
 }
 
-function tell(
+function sendChecks(
   response: ServerResponse,
   name: string,
   url: string | undefined,
-  all: readonly Check[],
+  allChecks: readonly HealthCheck[],
 ): void {
-  const asked = new URLSearchParams(url?.split('?')[1]);
-  const checks = all.filter((check) => !asked.getAll('exclude').includes(check.name));
-  const isWell = checks.every(({ problem }) => problem === null);
+  const params = new URLSearchParams(url?.split('?')[1]);
+  const checks = allChecks.filter((check) => !params.getAll('exclude').includes(check.name));
+  const passed = checks.every(({ failure }) => failure === null);
   const lines = checks.map((check) =>
-    check.problem === null ? `[+]${check.name} ok` : `[-]${check.name} failed: ${check.problem}`,
+    check.failure === null ? `[+]${check.name} ok` : `[-]${check.name} failed: ${check.failure}`,
   );
-  lines.push(`${name} check ${isWell ? 'passed' : 'failed'}`, '');
-  const text = isWell && !asked.has('verbose') ? 'ok' : lines.join('\n');
-  send(response, isWell ? 200 : 503, 'text/plain; charset=utf-8', text);
+  lines.push(`${name} check ${passed ? 'passed' : 'failed'}`, '');
+  const text = passed && !params.has('verbose') ? 'ok' : lines.join('\n');
+  send(response, passed ? 200 : 503, 'text/plain; charset=utf-8', text);
 }
 
 /** This part of the package alone: as a whole it holds up every start for a tenth of a second. */
@@ -77,15 +77,15 @@ const Registry: typeof PrometheusRegistry = createRequire(import.meta.url)(
 const METRICS_TYPE = Registry.PROMETHEUS_CONTENT_TYPE;
 
 /** In the text format of Prometheus. */
-export function exposition(numbers: Numbers): Promise<string> {
+export function formatMetrics(metrics: Numbers): Promise<string> {
   const registry = new Registry();
-  for (const [name, told] of Object.entries(numbers)) {
-    const all: readonly Labelled[] = Array.isArray(told) ? told : [[{}, told]];
-    const values = all.flatMap(([labels, value]) =>
+  for (const [name, samples] of Object.entries(metrics)) {
+    const series: readonly Labelled[] = Array.isArray(samples) ? samples : [[{}, samples]];
+    const values = series.flatMap(([labels, value]) =>
       value instanceof Durations ? value.samples(name, labels) : [{ labels, value }],
     );
-    const steps = /_(?:duration|delay)_seconds$/.test(name) ? 'histogram' : 'gauge';
-    const type = name.endsWith('_total') ? 'counter' : steps;
+    const otherType = /_(?:duration|delay)_seconds$/.test(name) ? 'histogram' : 'gauge';
+    const type = name.endsWith('_total') ? 'counter' : otherType;
     const metric = { name, type, help: METRICS[name as keyof Numbers], values };
     const collected = { ...metric, get: async () => metric };
     registry.registerMetric(collected as unknown as Parameters<typeof registry.registerMetric>[0]);

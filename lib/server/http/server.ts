@@ -6,19 +6,19 @@ import { ListenError } from '../../transport/listen.ts';
 import type { Logger } from '../../util/logger.ts';
 
 /** Answers one request, at once or later. */
-export type Answer = (request: IncomingMessage, response: ServerResponse) => void;
+export type HttpHandler = (request: IncomingMessage, response: ServerResponse) => void;
 
 /**
  * What is answered where: by path for `GET` and `HEAD`, and after the method for others (`POST /session`). A path
  * that ends in `/` stands for all below it, but the root for itself alone.
  * Parts of a node that have something to show give tables of their own.
  */
-export type Routes = Readonly<Record<string, Answer>>;
+export type Routes = Readonly<Record<string, HttpHandler>>;
 
 /** A scraper and a load balancer need a handful; more are turned away by closing them. */
-const CONNECTIONS_MAX = 64;
+const MAX_CONNECTIONS = 64;
 /** A client that has not sent its request by then is closed, and so is one that does not read the answer. */
-const REQUEST_MS_MAX = 5_000;
+const REQUEST_TIMEOUT_MS = 5_000;
 
 /**
  * Opens the HTTP endpoint of a node. What is in the way and may pass is waited for (own-ports.ts).
@@ -31,19 +31,19 @@ export function openHttp(
   address: string,
   routes: Routes,
   logger: Logger,
-  requestMs = REQUEST_MS_MAX,
+  timeoutMs = REQUEST_TIMEOUT_MS,
 ) {
-  return bindWithRetry(() => listen(address, routes, requestMs), logger);
+  return bindWithRetry(() => listen(address, routes, timeoutMs), logger);
 }
 
-async function listen(address: string, routes: Routes, requestMs: number) {
+async function listen(address: string, routes: Routes, timeoutMs: number) {
   // how long a request takes is only looked at now and then, every 30 s unless that is said
-  const times = { requestTimeout: requestMs, connectionsCheckingInterval: requestMs / 5 };
-  const server = createServer(times, (request, response) => {
-    answer(request, response, routes);
+  const timeouts = { requestTimeout: timeoutMs, connectionsCheckingInterval: timeoutMs / 5 };
+  const server = createServer(timeouts, (request, response) => {
+    dispatch(request, response, routes);
   });
-  server.timeout = requestMs;
-  server.maxConnections = CONNECTIONS_MAX;
+  server.timeout = timeoutMs;
+  server.maxConnections = MAX_CONNECTIONS;
   const { hostname, port } = new URL(address);
   server.listen(Number(port || 80), hostname.replace(/^\[(.*)\]$/, '$1'));
   try {
@@ -55,16 +55,16 @@ async function listen(address: string, routes: Routes, requestMs: number) {
   return { address: `http://${hostname}:${bound.port}`, close: () => close(server) };
 }
 
-function answer(request: IncomingMessage, response: ServerResponse, routes: Routes): void {
+function dispatch(request: IncomingMessage, response: ServerResponse, routes: Routes): void {
   const { method = '', url = '' } = request;
   const path = url.split('?')[0] as string;
-  const shows = method === 'GET' || method === 'HEAD';
-  const wanted = shows ? path : `${method} ${path}`;
+  const isGet = method === 'GET' || method === 'HEAD';
+  const routeKey = isGet ? path : `${method} ${path}`;
   const paths = Object.keys(routes).filter((route) => route.startsWith('/'));
-  const folder = paths.find((route) => /^.+\/$/.test(route) && wanted.startsWith(route));
-  const route = Object.hasOwn(routes, wanted) ? wanted : folder;
+  const prefixRoute = paths.find((route) => /^.+\/$/.test(route) && routeKey.startsWith(route));
+  const route = Object.hasOwn(routes, routeKey) ? routeKey : prefixRoute;
   if (route !== undefined) return routes[route]?.(request, response);
-  if (shows || !paths.includes(path)) {
+  if (isGet || !paths.includes(path)) {
     return sendJson(response, 404, { error: `there are ${paths.join(', ')}` });
   }
   response.setHeader('allow', 'GET, HEAD');

@@ -3,30 +3,30 @@ import { NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { Numbers } from '../../util/metrics.ts';
 import type { LoopWorld } from '../context.ts';
 import type { statusOf } from '../requests/local-queries.ts';
-import { raftNumbers } from './raft.ts';
-import type { ServiceCounts } from './requests.ts';
+import { collectRaftMetrics } from './raft.ts';
+import type { ServiceMetrics } from './requests.ts';
 
 /** Nothing until the node has begun. */
-export type Status = Partial<ReturnType<typeof statusOf>>;
+export type PartialStatus = Partial<ReturnType<typeof statusOf>>;
 
 /** What a node that runs tells in numbers. */
-export function numbersOf(world: LoopWorld, status: Status): Numbers {
-  const { accessCounts, counts, raftCounts, clock, identity, version } = world;
+export function collectMetrics(context: LoopWorld, status: PartialStatus): Numbers {
+  const { accessCounts, counts, raftCounts, clock, identity, version } = context;
   const { cluster, node } = identity;
-  const sending = [...(world.snapshots?.traffic.outgoing.values() ?? [])];
+  const sending = [...(context.snapshots?.traffic.outgoing.values() ?? [])];
   return {
-    ...statusNumbers(status),
+    ...statusMetrics(status),
     raftmq_snapshot_attempts: Math.max(0, ...sending.map(({ attempt }) => attempt)),
     raftmq_node_info: [[{ cluster, node, version, nodejs: process.version }, 1]],
     raftmq_cluster_version_spoken: identity.version ?? NEWEST_VERSION,
-    raftmq_watched_prefixes: watchedPrefixes(world.network),
-    ...(raftCounts && raftNumbers(raftCounts, clock.now())),
-    ...(counts && serviceNumbers(world, counts)),
+    raftmq_watched_prefixes: countWatchedPrefixes(context.network),
+    ...(raftCounts && collectRaftMetrics(raftCounts, clock.now())),
+    ...(counts && collectServiceMetrics(context, counts)),
     ...accessCounts?.metrics,
   };
 }
 
-function statusNumbers(status: Status): Numbers {
+function statusMetrics(status: PartialStatus): Numbers {
   return {
     raftmq_term: status.term ?? 0,
     raftmq_commit_index: status.commit ?? 0,
@@ -45,31 +45,33 @@ function statusNumbers(status: Status): Numbers {
   };
 }
 
-function watchedPrefixes(network: LoopWorld['network']): number {
-  const each = network
+function countWatchedPrefixes(network: LoopWorld['network']): number {
+  const prefixes = network
     .listSubscriptions(KEY_TOPIC_PREFIX)
     .map((topic) => topic.slice(KEY_TOPIC_PREFIX.length));
-  return new Set([...each, ...network.listSubscriptions(BATCH_TOPIC_PREFIX).map(parseBatchTopic)])
-    .size;
+  return new Set([
+    ...prefixes,
+    ...network.listSubscriptions(BATCH_TOPIC_PREFIX).map(parseBatchTopic),
+  ]).size;
 }
 
 /** What clients ask, and how busy that keeps the threads. */
-function serviceNumbers({ limits }: LoopWorld, counts: ServiceCounts): Numbers {
-  const threads = Object.entries(counts.loops).filter(([, loop]) => loop.isWatched);
+function collectServiceMetrics({ limits }: LoopWorld, metrics: ServiceMetrics): Numbers {
+  const threads = Object.entries(metrics.loops).filter(([, loop]) => loop.isMonitored);
   return {
-    ...counts.requests.numbers,
-    raftmq_pending_requests: counts.held('pendingRequests'),
+    ...metrics.requests.metrics,
+    raftmq_pending_requests: metrics.gauge('pendingRequests'),
     raftmq_pending_requests_limit: limits.pendingRequests,
-    raftmq_pending_request_bytes: counts.held('pendingBytes'),
-    raftmq_sessions: counts.held('sessions'),
-    raftmq_leases: counts.held('leases'),
-    raftmq_apply_duration_seconds: counts.applies,
+    raftmq_pending_request_bytes: metrics.gauge('pendingBytes'),
+    raftmq_sessions: metrics.gauge('sessions'),
+    raftmq_leases: metrics.gauge('leases'),
+    raftmq_apply_duration_seconds: metrics.applies,
     raftmq_event_loop_delay_seconds: threads.map(([thread, { delays }]) => [{ thread }, delays]),
     raftmq_event_loop_active_seconds_total: threads.map(([thread, { activeSeconds }]) => {
       return [{ thread }, activeSeconds];
     }),
     nodejs_gc_duration_seconds: threads.flatMap(([thread, { collections }]) =>
-      [...collections].map(([kind, durations]) => [{ thread, kind }, durations] as const),
+      [...collections].map(([kind, histogram]) => [{ thread, kind }, histogram] as const),
     ),
   };
 }

@@ -2,78 +2,82 @@ import { GCProfiler, type GCProfilerResult } from 'node:v8';
 import { Durations } from '../../util/metrics.ts';
 
 /** How often the event loop is looked at, in ms: seldom, so that a node with nothing to do sleeps. */
-const LOOK_MS = 200;
+const SAMPLE_INTERVAL_MS = 200;
 
 /** After so many looks garbage collections are counted: until then V8 keeps 3 KB of each. */
-const LOOKS = 5;
+const SAMPLES_PER_GC_PROFILE = 5;
 
 /** Kinds of collections, and what V8 calls them. */
-const COLLECTIONS = {
+const GC_TYPES = {
   minor: ['Scavenge', 'MinorMarkCompact', 'MinorMarkSweep'],
   major: ['MarkSweepCompact'],
   incremental: ['IncrementalMarking'],
   weakcb: ['ProcessWeakCallbacks'],
 } as const;
-type Collection = keyof typeof COLLECTIONS;
-const KINDS = Object.keys(COLLECTIONS) as readonly Collection[];
+type GcKind = keyof typeof GC_TYPES;
+const KINDS = Object.keys(GC_TYPES) as readonly GcKind[];
 
 /** How busy one thread is: its event loop, and its garbage. */
-export class LoopCounts {
-  static readonly PLACES = (1 + KINDS.length) * Durations.PLACES + 2;
+export class EventLoopMetrics {
+  static readonly SLOTS = (1 + KINDS.length) * Durations.PLACES + 2;
   /** By how much timers were late. */
   readonly delays: Durations;
-  readonly collections: ReadonlyMap<Collection, Durations>;
+  readonly collections: ReadonlyMap<GcKind, Durations>;
   readonly #activeSeconds: Float64Array;
-  readonly #lookedAt: Float64Array;
+  readonly #sampledAt: Float64Array;
 
-  constructor(take: (places: number) => Float64Array) {
-    this.delays = new Durations(take(Durations.PLACES));
-    this.collections = new Map(KINDS.map((kind) => [kind, new Durations(take(Durations.PLACES))]));
-    this.#activeSeconds = take(1);
-    this.#lookedAt = take(1);
+  constructor(allocate: (slots: number) => Float64Array) {
+    this.delays = new Durations(allocate(Durations.PLACES));
+    this.collections = new Map(
+      KINDS.map((kind) => [kind, new Durations(allocate(Durations.PLACES))]),
+    );
+    this.#activeSeconds = allocate(1);
+    this.#sampledAt = allocate(1);
   }
 
   /** Looks at the thread that calls this. @param also done each time. @returns what ends that. */
-  watch(also?: (now: number) => void): () => void {
+  monitor(onSample?: (now: number) => void): () => void {
     // an observer of performance entries takes a fifth of a millisecond for each collection, and this next to nothing
     let profiler = new GCProfiler();
     profiler.start();
-    let looks = 0;
-    let due = performance.now() + LOOK_MS;
+    let samples = 0;
+    let due = performance.now() + SAMPLE_INTERVAL_MS;
     const timer = setInterval(() => {
       const now = performance.now();
       this.delays.add(Math.max(0, now - due));
       this.#activeSeconds[0] = performance.eventLoopUtilization().active / 1000;
-      this.#lookedAt[0] = secondsOfProcess();
-      due = now + LOOK_MS;
-      also?.(now);
-      looks += 1;
-      if (looks % LOOKS !== 0) return;
-      this.#collected(profiler.stop());
+      this.#sampledAt[0] = monotonicSeconds();
+      due = now + SAMPLE_INTERVAL_MS;
+      onSample?.(now);
+      samples += 1;
+      if (samples % SAMPLES_PER_GC_PROFILE !== 0) return;
+      this.#recordCollections(profiler.stop());
       profiler = new GCProfiler();
       profiler.start();
-    }, LOOK_MS).unref();
+    }, SAMPLE_INTERVAL_MS).unref();
     return () => {
       clearInterval(timer);
       profiler.stop();
     };
   }
 
-  #collected({ statistics }: GCProfilerResult): void {
+  #recordCollections({ statistics }: GCProfilerResult): void {
     for (const { gcType, cost } of statistics) {
-      const kind = KINDS.find((one) => (COLLECTIONS[one] as readonly string[]).includes(gcType));
+      const kind = KINDS.find((candidate) =>
+        (GC_TYPES[candidate] as readonly string[]).includes(gcType),
+      );
       this.collections.get(kind ?? 'minor')?.add(cost / 1000);
     }
   }
 
   /** False of a thread that there is not. */
-  get isWatched(): boolean {
+  get isMonitored(): boolean {
     return this.delays.count > 0;
   }
 
   /** For how long the thread has not come round to its timers. */
-  get stillSeconds(): number {
-    return this.isWatched ? secondsOfProcess() - (this.#lookedAt[0] as number) : 0;
+  get stalledSeconds(): number {
+    return this.isMonitored ? monotonicSeconds() - (this.#sampledAt[0] as number) : 0;
   }
 
   get activeSeconds(): number {
@@ -82,7 +86,7 @@ export class LoopCounts {
 }
 
 /** The same in all threads, whose `performance` begins at other moments. */
-function secondsOfProcess(): number {
+function monotonicSeconds(): number {
   const [seconds, nanoseconds] = process.hrtime();
   return seconds + nanoseconds / 1e9;
 }

@@ -13,7 +13,7 @@ import type { Places } from '../context.ts';
  * prom-client collects by itself take a timer that rings a hundred times a second, and two observers
  * for each node that cannot be ended.
  */
-export function processNumbers(): Numbers {
+export function collectProcessMetrics(): Numbers {
   const { user, system } = process.cpuUsage();
   const { rss, heapTotal, heapUsed, external } = process.memoryUsage();
   const open = countFiles();
@@ -30,50 +30,52 @@ export function processNumbers(): Numbers {
   };
 }
 
-export async function connectionNumbers(listens: Places): Promise<Numbers> {
+export async function collectConnectionMetrics(endpoints: Places): Promise<Numbers> {
   const names = ['client', 'events', 'peer'] as const;
   const ports = names.map((name) => {
-    const parsed = parseEndpoint(listens[name]);
+    const parsed = parseEndpoint(endpoints[name]);
     return typeof parsed === 'string' ? 0 : parsed.port;
   });
   const counts = await countConnections(ports);
   if (counts.length === 0) return {};
-  const counted = names.map((name, i) => [name, counts[i] ?? 0] as const);
-  return { raftmq_connections: by('port', counted) };
+  const byPort = names.map((name, i) => [name, counts[i] ?? 0] as const);
+  return { raftmq_connections: by('port', byPort) };
 }
 
 /** How long whoever asks waits for a disk that may have stalled; then what was seen last is shown. */
-const WAIT_MS = 200;
+const DISK_TIMEOUT_MS = 200;
 
 /** @returns what looks at the disk of a node each time that it is called. */
-export function diskUse(directory: DataDirectory): () => Promise<Numbers> {
+export function createDiskMetricsReader(directory: DataDirectory): () => Promise<Numbers> {
   const { path, walPath: log, dbPath: database, snapshotsPath: snapshots } = directory;
   const parts = Object.entries({ log, database, snapshots, recordings: directory.flightPath });
-  let seen: Numbers = {};
-  let looking: Promise<void> | null = null;
-  const look = async (): Promise<void> => {
-    const sizes = parts.map(async ([part, place]) => [part, await bytesIn(place)] as const);
+  let latest: Numbers = {};
+  let pending: Promise<void> | null = null;
+  const measure = async (): Promise<void> => {
+    const sizes = parts.map(
+      async ([part, partPath]) => [part, await directoryBytes(partPath)] as const,
+    );
     const { bavail, blocks, bsize } = await statfs(path);
-    seen = {
+    latest = {
       raftmq_disk_used_bytes: by('part', await Promise.all(sizes)),
       raftmq_disk_free_bytes: bavail * bsize,
       raftmq_disk_size_bytes: blocks * bsize,
     };
   };
   return async () => {
-    looking ??= look()
+    pending ??= measure()
       // a directory that cannot be read is no reason to show no numbers at all
       .catch(() => {})
       .finally(() => {
-        looking = null;
+        pending = null;
       });
-    await Promise.race([looking, setTimeout(WAIT_MS, null, { ref: false })]);
-    return seen;
+    await Promise.race([pending, setTimeout(DISK_TIMEOUT_MS, null, { ref: false })]);
+    return latest;
   };
 }
 
 /** What the files of a directory take on the disk; one that is not there takes nothing. */
-async function bytesIn(path: string): Promise<number> {
+async function directoryBytes(path: string): Promise<number> {
   const names = await readdir(path).catch(() => []);
   // files come and go while this looks
   const files = await Promise.all(names.map((name) => stat(join(path, name)).catch(() => null)));

@@ -10,10 +10,10 @@ import { majority } from '../../util/majority.ts';
 import { by, Durations, type Numbers } from '../../util/metrics.ts';
 import type { SnapshotNews } from '../snapshots/events.ts';
 
-type Event = SnapshotNews['kind'];
+type SnapshotEventKind = SnapshotNews['kind'];
 
 /** What the loop of a node has done since it started, counted once a turn or less. */
-export class RaftCounts {
+export class RaftMetrics {
   /** Leaders that this node has learned of, itself too. */
   leaderChanges = 0;
   elections = 0;
@@ -21,7 +21,7 @@ export class RaftCounts {
   readonly syncs = new Durations();
   /** Of a leader: how long it took from an entry in its log to one that is committed. */
   readonly commits = new Durations();
-  readonly snapshots: Record<Event, number> = {
+  readonly snapshots: Record<SnapshotEventKind, number> = {
     taken: 0,
     failed: 0,
     received: 0,
@@ -38,100 +38,105 @@ export class RaftCounts {
   /** All that was known to be committed then is in the database; -Infinity before it has what the log held at the start. */
   freshAt: Millis = Number.NEGATIVE_INFINITY;
   /** What the database is to have next to be called fresh, and as of when. */
-  #goal: Index | null = null;
-  #goalAt: Millis = Number.NEGATIVE_INFINITY;
-  #view: RaftStatus | null = null;
+  #targetIndex: Index | null = null;
+  #targetSetAt: Millis = Number.NEGATIVE_INFINITY;
+  #status: RaftStatus | null = null;
   #leader: NodeId | null = null;
   /** Ends of runs that are not committed yet, oldest first. */
-  readonly #runs: { readonly last: Index; readonly at: Millis }[] = [];
+  readonly #uncommitted: { readonly last: Index; readonly at: Millis }[] = [];
 
-  turned({ state, status }: Pick<Output, 'state' | 'status'>): void {
+  onTurn({ state, status }: Pick<Output, 'state' | 'status'>): void {
     this.state = state;
-    const past = this.#view;
-    if (status === past) return;
-    this.#view = status;
+    const previous = this.#status;
+    if (status === previous) return;
+    this.#status = status;
     if (status.leader !== null) this.leaderlessSince = null;
     else this.leaderlessSince ??= state.now;
     if (status.leader !== null && status.leader !== this.#leader) {
       this.leaderChanges += 1;
       this.#leader = status.leader;
     }
-    if (status.role === 'candidate' && status.term !== past?.term) this.elections += 1;
-    if (status.role === 'leader') this.#timeCommits(status, past, state.now);
-    else this.#runs.length = 0;
+    if (status.role === 'candidate' && status.term !== previous?.term) this.elections += 1;
+    if (status.role === 'leader') this.#timeCommits(status, previous, state.now);
+    else this.#uncommitted.length = 0;
   }
 
-  link({ peer, up }: LinkEvent): void {
+  onLink({ peer, up }: LinkEvent): void {
     const breaks = this.links.get(peer)?.breaks ?? 0;
     this.links.set(peer, { up, breaks: up ? breaks : breaks + 1 });
   }
 
   /** To be called now and then. @param applied the last entry that is in the database. */
-  look(now: Millis, applied: Index): void {
+  updateFreshness(now: Millis, applied: Index): void {
     if (this.state === null) return;
     const { log, commit, leaderCommit } = this.state;
-    this.#goal ??= log.last.index;
+    this.#targetIndex ??= log.last.index;
     // what the log held at the start may have been replaced by less
     const isFirst = this.freshAt === Number.NEGATIVE_INFINITY;
-    if (applied < (isFirst ? Math.min(this.#goal, log.last.index) : this.#goal)) return;
-    this.freshAt = isFirst ? now : this.#goalAt;
-    this.#goal = Math.max(commit, leaderCommit.index);
-    this.#goalAt = now;
+    if (applied < (isFirst ? Math.min(this.#targetIndex, log.last.index) : this.#targetIndex))
+      return;
+    this.freshAt = isFirst ? now : this.#targetSetAt;
+    this.#targetIndex = Math.max(commit, leaderCommit.index);
+    this.#targetSetAt = now;
   }
 
-  #timeCommits({ last, commit }: RaftStatus, past: RaftStatus | null, now: Millis): void {
-    let from = past?.commit ?? commit;
-    if (last > (past?.last ?? last)) this.#runs.push({ last, at: now });
-    for (let run = this.#runs[0]; run && run.last <= commit; run = this.#runs[0]) {
-      this.commits.add(now - run.at, Math.max(0, run.last - from));
-      from = run.last;
-      this.#runs.shift();
+  #timeCommits({ last, commit }: RaftStatus, previous: RaftStatus | null, now: Millis): void {
+    let from = previous?.commit ?? commit;
+    if (last > (previous?.last ?? last)) this.#uncommitted.push({ last, at: now });
+    for (
+      let batch = this.#uncommitted[0];
+      batch && batch.last <= commit;
+      batch = this.#uncommitted[0]
+    ) {
+      this.commits.add(now - batch.at, Math.max(0, batch.last - from));
+      from = batch.last;
+      this.#uncommitted.shift();
     }
   }
 }
 
-export function raftNumbers(counts: RaftCounts, now: Millis): Numbers {
-  const { links, state } = counts;
+export function collectRaftMetrics(metrics: RaftMetrics, now: Millis): Numbers {
+  const { links, state } = metrics;
   // a node that was removed is none that anybody misses
   const peers = state ? peersOf(state.configuration, state.id) : [];
   return {
-    raftmq_leader_changes_total: counts.leaderChanges,
-    raftmq_elections_total: counts.elections,
-    raftmq_log_sync_duration_seconds: counts.syncs,
-    raftmq_commit_duration_seconds: counts.commits,
-    raftmq_snapshots_total: by('event', Object.entries(counts.snapshots)),
+    raftmq_leader_changes_total: metrics.leaderChanges,
+    raftmq_elections_total: metrics.elections,
+    raftmq_log_sync_duration_seconds: metrics.syncs,
+    raftmq_commit_duration_seconds: metrics.commits,
+    raftmq_snapshots_total: by('event', Object.entries(metrics.snapshots)),
     raftmq_link_up: peers.map((peer) => [{ peer }, links.get(peer)?.up ? 1 : 0]),
     raftmq_link_breaks_total: peers.map((peer) => [{ peer }, links.get(peer)?.breaks ?? 0]),
-    ...(state && stateNumbers(state, now)),
+    ...(state && stateMetrics(state, now)),
   };
 }
 
-function stateNumbers(state: RaftState, now: Millis): Numbers {
+function stateMetrics(state: RaftState, now: Millis): Numbers {
   const { configuration, role, log, settings } = state;
   const followers = role.name === 'leader' ? [...role.progress] : [];
-  const silences = new Map(
+  const sinceContact = new Map(
     followers.map(([id, { lastContactAt }]) => [id, (now - lastContactAt) / 1000]),
   );
-  const isReached = (id: NodeId): boolean =>
-    (silences.get(id) ?? 0) * 1000 < settings.electionMsMax;
+  const isReachable = (id: NodeId): boolean =>
+    (sinceContact.get(id) ?? 0) * 1000 < settings.electionMsMax;
   return {
     raftmq_cluster_version: enabledVersion(configuration),
     raftmq_voters: configuration.voters.length,
     raftmq_follower_lag_entries: followers.map(([follower, progress]) => {
       return [{ follower }, log.last.index - trustedMatch(progress)];
     }),
-    raftmq_follower_silence_seconds: by('follower', silences),
-    raftmq_failures_tolerated: role.name === 'leader' ? spareVoters(state, isReached) : [],
+    raftmq_follower_silence_seconds: by('follower', sinceContact),
+    raftmq_failures_tolerated: role.name === 'leader' ? failuresTolerated(state, isReachable) : [],
   };
 }
 
 /** Voters beyond a majority, among those that are reached. */
-function spareVoters(
+function failuresTolerated(
   { configuration: { voters, outgoing } }: RaftState,
-  isReached: (id: NodeId) => boolean,
+  isReachable: (id: NodeId) => boolean,
 ): number {
   const spare = [voters, outgoing]
-    .filter((all) => all.length > 0)
-    .map((all) => all.filter(isReached).length - majority(all.length));
+    .filter((ids) => ids.length > 0)
+    .map((ids) => ids.filter(isReachable).length - majority(ids.length));
   return Math.max(0, Math.min(...spare));
 }

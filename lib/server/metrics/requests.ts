@@ -2,37 +2,37 @@ import { findOperation, OPERATIONS } from '../../protocol/client/operations.ts';
 import { ERROR_CODES, type ErrorReply, type Reply } from '../../protocol/client/request.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
 import { Durations, type DurationsRead, type Numbers } from '../../util/metrics.ts';
-import { LoopCounts } from './event-loop.ts';
+import { EventLoopMetrics } from './event-loop.ts';
 
 /** Those of a user's state machine are told as one: they may have any name. */
 const OPS = [...Object.keys(OPERATIONS), 'other'];
-const OP_PLACES: ReadonlyMap<string, number> = new Map(OPS.map((op, place) => [op, place]));
+const OP_INDEXES: ReadonlyMap<string, number> = new Map(OPS.map((op, opIndex) => [op, opIndex]));
 const RESULTS = ['ok', 'rejected', 'unknown'] as const;
-const REFUSALS = Object.keys(ERROR_CODES);
+const CODE_LABELS = Object.keys(ERROR_CODES);
 
 /** What came of the requests of this node's clients, since it started. */
-class RequestCounts {
-  static readonly PLACES = OPS.length * (RESULTS.length + Durations.PLACES) + REFUSALS.length + 1;
+class RequestMetrics {
+  static readonly SLOTS = OPS.length * (RESULTS.length + Durations.PLACES) + CODE_LABELS.length + 1;
   readonly #results: Float64Array;
-  readonly #refusals: Float64Array;
+  readonly #errors: Float64Array;
   readonly #exceptions: Float64Array;
   readonly #durations: readonly Durations[];
 
-  constructor(take: (places: number) => Float64Array) {
-    this.#results = take(OPS.length * RESULTS.length);
-    this.#refusals = take(REFUSALS.length);
-    this.#exceptions = take(1);
-    this.#durations = OPS.map(() => new Durations(take(Durations.PLACES)));
+  constructor(allocate: (slots: number) => Float64Array) {
+    this.#results = allocate(OPS.length * RESULTS.length);
+    this.#errors = allocate(CODE_LABELS.length);
+    this.#exceptions = allocate(1);
+    this.#durations = OPS.map(() => new Durations(allocate(Durations.PLACES)));
   }
 
   /** @param ms since the request arrived at this node. @param times how many of a run ended so. */
-  answered(op: string, reply: Reply | ErrorReply, ms: number, times = 1): void {
-    const place = OP_PLACES.get(op) ?? OPS.length - 1;
+  recordReply(op: string, reply: Reply | ErrorReply, ms: number, count = 1): void {
+    const opIndex = OP_INDEXES.get(op) ?? OPS.length - 1;
     const result = reply.ok ? 'ok' : reply.outcome;
-    (this.#results[place * RESULTS.length + RESULTS.indexOf(result)] as number) += times;
-    if (!reply.ok) (this.#refusals[REFUSALS.indexOf(reply.code)] as number) += times;
+    (this.#results[opIndex * RESULTS.length + RESULTS.indexOf(result)] as number) += count;
+    if (!reply.ok) (this.#errors[CODE_LABELS.indexOf(reply.code)] as number) += count;
     // what is refused is refused at once, and would make a slow node look fast
-    if (result !== 'rejected') this.#durations[place]?.add(ms, times);
+    if (result !== 'rejected') this.#durations[opIndex]?.add(ms, count);
   }
 
   /** Counts an exception that failed a request on this node, including a forwarded request. */
@@ -47,69 +47,69 @@ class RequestCounts {
     );
   }
 
-  get numbers(): Numbers {
+  get metrics(): Numbers {
     return {
-      raftmq_requests_total: OPS.flatMap((op, place) =>
+      raftmq_requests_total: OPS.flatMap((op, opIndex) =>
         RESULTS.map((result, i) => {
-          return [{ op, result }, this.#results[place * RESULTS.length + i] as number] as const;
+          return [{ op, result }, this.#results[opIndex * RESULTS.length + i] as number] as const;
         }),
       ),
-      raftmq_requests_refused_total: REFUSALS.map((code, i) => {
-        return [{ code }, this.#refusals[i] as number];
+      raftmq_requests_refused_total: CODE_LABELS.map((code, i) => {
+        return [{ code }, this.#errors[i] as number];
       }),
       raftmq_request_exceptions_total: this.#exceptions[0] as number,
-      raftmq_request_duration_seconds: OPS.flatMap((op, place) => {
-        const durations = this.#durations[place];
+      raftmq_request_duration_seconds: OPS.flatMap((op, opIndex) => {
+        const durations = this.#durations[opIndex];
         return durations?.count ? [[{ op }, durations] as const] : [];
       }),
     };
   }
 }
 
-const HELD = ['pendingRequests', 'pendingBytes', 'sessions', 'leases'] as const;
-type Held = (typeof HELD)[number];
-const PLACES = RequestCounts.PLACES + 2 * LoopCounts.PLACES + Durations.PLACES + HELD.length;
+const GAUGES = ['pendingRequests', 'pendingBytes', 'sessions', 'leases'] as const;
+type Gauge = (typeof GAUGES)[number];
+const SLOTS = RequestMetrics.SLOTS + 2 * EventLoopMetrics.SLOTS + Durations.PLACES + GAUGES.length;
 
 /**
  * What was done for clients since the start of the node. The threads of a node count in the same memory, each number in
  * one of them; whoever is asked for the numbers reads them there, however busy the other thread is.
  */
-export class ServiceCounts {
+export class ServiceMetrics {
   readonly memory: SharedArrayBuffer;
-  readonly requests: RequestCounts;
+  readonly requests: RequestMetrics;
   /** By the thread: `raft` is the one that has the loop of the node, and `service` that of clients. */
-  readonly loops: { readonly raft: LoopCounts; readonly service: LoopCounts };
+  readonly loops: { readonly raft: EventLoopMetrics; readonly service: EventLoopMetrics };
   /** Transactions of the database, each of a batch of entries. */
   readonly applies: Durations;
-  readonly #held: Float64Array;
+  readonly #gauges: Float64Array;
 
   /** @param memory of the counts that another thread has made. */
-  constructor(memory = new SharedArrayBuffer(PLACES * Float64Array.BYTES_PER_ELEMENT)) {
+  constructor(memory = new SharedArrayBuffer(SLOTS * Float64Array.BYTES_PER_ELEMENT)) {
     this.memory = memory;
     let at = 0;
-    const take = (places: number): Float64Array => {
-      const numbers = new Float64Array(memory, at, places);
-      at += numbers.byteLength;
-      return numbers;
+    const allocate = (slots: number): Float64Array => {
+      const view = new Float64Array(memory, at, slots);
+      at += view.byteLength;
+      return view;
     };
-    this.requests = new RequestCounts(take);
-    this.loops = { raft: new LoopCounts(take), service: new LoopCounts(take) };
-    this.applies = new Durations(take(Durations.PLACES));
-    this.#held = take(HELD.length);
+    this.requests = new RequestMetrics(allocate);
+    this.loops = { raft: new EventLoopMetrics(allocate), service: new EventLoopMetrics(allocate) };
+    this.applies = new Durations(allocate(Durations.PLACES));
+    this.#gauges = allocate(GAUGES.length);
   }
 
-  held(what: Held): number {
-    return this.#held[HELD.indexOf(what)] as number;
+  gauge(name: Gauge): number {
+    return this.#gauges[GAUGES.indexOf(name)] as number;
   }
 
-  hold(what: Held, count: number): void {
-    this.#held[HELD.indexOf(what)] = count;
+  setGauge(name: Gauge, count: number): void {
+    this.#gauges[GAUGES.indexOf(name)] = count;
   }
 
-  applied({ sizes }: Pick<StateMachine, 'sizes'>, ms: number): void {
+  recordApply({ sizes }: Pick<StateMachine, 'sizes'>, ms: number): void {
     this.applies.add(ms);
     if (!sizes) return;
-    this.hold('sessions', sizes.sessions);
-    this.hold('leases', sizes.leases);
+    this.setGauge('sessions', sizes.sessions);
+    this.setGauge('leases', sizes.leases);
   }
 }

@@ -118,7 +118,7 @@ export class Admission {
   /** Encodes the reply before counting it, so that a reply that cannot be encoded is not counted. */
   #reply(asker: Asker, id: RequestId | null, op: string, reply: Reply | ErrorReply): void {
     this.#world.replies.reply(asker, id, reply);
-    if (asker.kind === 'client') this.#world.counts?.requests.answered(op, reply, 0);
+    if (asker.kind === 'client') this.#world.counts?.requests.recordReply(op, reply, 0);
   }
 
   /** What is to be done with a request, or what it is told at once. */

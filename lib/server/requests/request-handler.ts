@@ -166,8 +166,8 @@ export class Desk {
   onTime(): void {
     const now = this.#world.clock.now();
     this.#administration.onTime(now);
-    this.#world.counts?.hold('pendingRequests', this.#world.pending.size);
-    this.#world.counts?.hold('pendingBytes', this.#world.pending.bytes);
+    this.#world.counts?.setGauge('pendingRequests', this.#world.pending.size);
+    this.#world.counts?.setGauge('pendingBytes', this.#world.pending.bytes);
     const leader = this.#status?.leader ?? null;
     for (const pending of this.#world.pending.filter(({ deadline }) => deadline <= now)) {
       this.#world.answers.give(pending, overdue(pending, leader));

@@ -136,6 +136,6 @@ export class Answers {
   #count({ asker, asked, since }: Pending, reply: Reply | ErrorReply, times: number): void {
     if (asker.kind !== 'client' || times === 0) return;
     const { counts, clock } = this.#world;
-    counts?.requests.answered(asked.op, reply, clock.now() - since, times);
+    counts?.requests.recordReply(asked.op, reply, clock.now() - since, times);
   }
 }

@@ -23,7 +23,7 @@ import type { PeerEndpoints } from '../../transport/network.ts';
 import { assert } from '../../util/assert.ts';
 import type { LogFields, LogLevel } from '../../util/logger.ts';
 import type { Places } from '../context.ts';
-import type { PageDoor } from '../dashboard/auth.ts';
+import type { DashboardAuth } from '../dashboard/auth.ts';
 import { type Decided, withoutEntries } from '../output-summary.ts';
 import type { SnapshotTraffic } from '../snapshots/transfers.ts';
 import type { Packed } from './channel.ts';
@@ -102,7 +102,7 @@ export type Serving = {
   readonly counts: SharedArrayBuffer | null;
   /** Null without keys. Both threads count in the same memory. */
   readonly access: (Omit<AuthOptions, 'counts'> & { readonly counts: SharedArrayBuffer }) | null;
-  readonly page: PageDoor | undefined;
+  readonly page: DashboardAuth | undefined;
 };
 
 /** How far the state machine is, and which nodes have another database. */

@@ -1,16 +1,16 @@
-import type { Span } from '../../kv/engine/byte-slice.ts';
+import type { ByteSlice } from '../../kv/engine/byte-slice.ts';
 import {
   KEY_BYTES_MAX,
-  type Order,
-  type Revision,
   type Row,
-  reviseApart,
+  type RowUpdate,
+  type ScanOrder,
   type Table,
   type Tables,
+  updateByCopy,
 } from '../../kv/engine/store.ts';
-import { StagedTables, type StageLimits } from '../../kv/engine/write-back-store.ts';
-import { type Image, ReplaceableMachine } from '../../kv/snapshot-support.ts';
-import { type MachineLimits, openMachine } from '../../kv/state-machine.ts';
+import { type WriteBackLimits, WriteBackStore } from '../../kv/engine/write-back-store.ts';
+import { type DatabaseFile, SnapshottableKvStateMachine } from '../../kv/snapshot-support.ts';
+import { type KvLimits, openKvStateMachine } from '../../kv/state-machine.ts';
 import { unpack } from '../../protocol/msgpack/decode.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
 import type { SnapshotPoint } from '../../storage/state-machine.ts';
@@ -94,15 +94,15 @@ class MemoryTable implements Table {
     this.#write(nameOf(key), Buffer.from(value));
   }
 
-  revise(key: Span, length: number, revision: Revision): void {
-    reviseApart(this, key, length, revision);
+  revise(key: ByteSlice, length: number, revision: RowUpdate): void {
+    updateByCopy(this, key, length, revision);
   }
 
   remove(key: Uint8Array): void {
     this.#write(nameOf(key), undefined);
   }
 
-  *rows(from: Uint8Array | null, to: Uint8Array | null, order?: Order): Iterable<Row> {
+  *rows(from: Uint8Array | null, to: Uint8Array | null, order?: ScanOrder): Iterable<Row> {
     for (const name of this.#between(from, to, order)) {
       const value = this.#values.get(name);
       assert(value !== undefined, 'a table is not written to while it is read');
@@ -110,7 +110,7 @@ class MemoryTable implements Table {
     }
   }
 
-  *keys(from: Uint8Array | null, to: Uint8Array | null, order?: Order): Iterable<Buffer> {
+  *keys(from: Uint8Array | null, to: Uint8Array | null, order?: ScanOrder): Iterable<Buffer> {
     for (const name of this.#between(from, to, order)) yield Buffer.from(name, 'latin1');
   }
 
@@ -132,7 +132,7 @@ class MemoryTable implements Table {
     this.set(name, value);
   }
 
-  #between(from: Uint8Array | null, to: Uint8Array | null, order?: Order): readonly string[] {
+  #between(from: Uint8Array | null, to: Uint8Array | null, order?: ScanOrder): readonly string[] {
     this.#names ??= [...this.#values.keys()].sort();
     const low = from === null ? '' : latin1(from);
     const high = to === null ? null : latin1(to);
@@ -151,18 +151,18 @@ function latin1(key: Uint8Array): string {
 }
 
 /** Small, so that what is in memory and what is below it take turns in short runs as well. */
-const STAGED: StageLimits = { rows: 32, bytes: 64 * 1024, generationBytes: 4096 };
+const STAGED: WriteBackLimits = { rows: 32, bytes: 64 * 1024, generationBytes: 4096 };
 
 const NO_PAUSE = async (): Promise<void> => {};
 
 /** The key-value database in memory. `tables` lack what was written last, until it is closed. */
-export function openInMemory(tables: MemoryTables, limits: MachineLimits): ReplaceableMachine {
-  let staged = new StagedTables(tables, STAGED);
-  let machine = openMachine(staged, limits);
-  const image: Image = {
+export function openInMemory(tables: MemoryTables, limits: KvLimits): SnapshottableKvStateMachine {
+  let staged = new WriteBackStore(tables, STAGED);
+  let machine = openKvStateMachine(staged, limits);
+  const image: DatabaseFile = {
     copy: async (write): Promise<SnapshotPoint> => {
       const { applied: index, appliedTerm: term, rev } = machine;
-      await write(await staged.whole(() => tables.image(), NO_PAUSE));
+      await write(await staged.checkpoint(() => tables.image(), NO_PAUSE));
       return { applied: { index, term }, rev };
     },
     replace: async (content) => {
@@ -171,10 +171,10 @@ export function openInMemory(tables: MemoryTables, limits: MachineLimits): Repla
       if (!tables.restore(Buffer.concat(parts))) {
         throw new StorageError('CORRUPT', 'a snapshot holds no tables');
       }
-      staged = new StagedTables(tables, STAGED);
-      machine = openMachine(staged, limits);
+      staged = new WriteBackStore(tables, STAGED);
+      machine = openKvStateMachine(staged, limits);
       return machine;
     },
   };
-  return new ReplaceableMachine(machine, image);
+  return new SnapshottableKvStateMachine(machine, image);
 }

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { numberAt } from '../../kv/session-ids.ts';
+import { idForEntry } from '../../kv/session-ids.ts';
 import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
 import type { Ask, Condition, Freshness, Members, Replay } from './operation.ts';
 
@@ -88,7 +88,7 @@ export class DatabaseModel implements Replay<Ask> {
   }
 
   #open({ op, ttl = 0 }: Ask, index: number): Members {
-    const id = numberAt(this.#history, index);
+    const id = idForEntry(this.#history, index);
     const endsAt = this.#endOf(ttl);
     const one = { ttl, endsAt, lookAt: endsAt };
     if (op === 'lease.grant') {

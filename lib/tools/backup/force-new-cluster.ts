@@ -1,8 +1,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { openDatabase } from '../../kv/open.ts';
-import type { ReplaceableMachine } from '../../kv/snapshot-support.ts';
-import type { MachineLimits } from '../../kv/state-machine.ts';
+import type { SnapshottableKvStateMachine } from '../../kv/snapshot-support.ts';
+import type { KvLimits } from '../../kv/state-machine.ts';
 import { enabledVersion, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { ORIGIN } from '../../raft/types.ts';
 import { nodePaths } from '../../storage/data-dir/data-directory.ts';
@@ -53,7 +53,7 @@ export async function forceNewCluster(
   source: RecoverySource,
   data: string,
   newCluster: NewCluster,
-  limits: MachineLimits,
+  limits: KvLimits,
 ): Promise<SnapshotMetadata> {
   const { root, node, version } = source;
   checkNotRunning(root);
@@ -63,7 +63,11 @@ export async function forceNewCluster(
   return await inEmptyDirectory(target, async () => {
     const directory = mkdtempSync(join(resolve(data), '.recovering-'));
     try {
-      const { machine } = await openDatabase({ directory, logLast: source.last.index, limits });
+      const { machine } = await openDatabase({
+        directory,
+        lastLogIndex: source.last.index,
+        limits,
+      });
       try {
         await rebuild(machine, source);
         return await createNodeDirectory(target, node, newCluster, async (write) => {
@@ -80,7 +84,7 @@ export async function forceNewCluster(
 }
 
 async function rebuild(
-  stateMachine: ReplaceableMachine,
+  stateMachine: SnapshottableKvStateMachine,
   { root, snapshot, last }: RecoverySource,
 ): Promise<void> {
   if (snapshot !== null) await stateMachine.install(snapshot.content());

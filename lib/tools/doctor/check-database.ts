@@ -2,9 +2,9 @@ import { existsSync, mkdtempSync, rmSync, statSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
-import { readPageCache } from '../../kv/lmdb/page-cache.ts';
-import { LmdbTables } from '../../kv/lmdb/store.ts';
-import { aheadFault, doubtIn, isLost } from '../../kv/open.ts';
+import { readPageCacheId } from '../../kv/lmdb/page-cache.ts';
+import { LmdbStore } from '../../kv/lmdb/store.ts';
+import { checkAheadOfLog, findRebuildReason, isUnreadable } from '../../kv/open.ts';
 import { readMeta } from '../../kv/tables/meta.ts';
 import type { Index } from '../../raft/types.ts';
 import { isDirectory } from '../../storage/fs/files.ts';
@@ -26,19 +26,19 @@ export async function* checkDatabase(
     }
     return 0;
   }
-  const rebuildCause = await doubtIn(directory, readPageCache(directory));
+  const rebuildCause = await findRebuildReason(directory, readPageCacheId(directory));
   if (rebuildCause !== null) {
     yield note(describeRebuild(directory, rebuildCause));
     return 0;
   }
   try {
     const applied = await readAppliedIndex(directory);
-    const error = logLast === null ? null : aheadFault(directory, applied, logLast);
+    const error = logLast === null ? null : checkAheadOfLog(directory, applied, logLast);
     if (error !== null) yield fatal(error);
     else yield ok(`${directory}/${FILE_NAME}: applied up to entry ${applied}`);
     return applied;
   } catch (thrown) {
-    if (isLost(thrown)) {
+    if (isUnreadable(thrown)) {
       yield note(describeRebuild(directory, thrown.message));
       return 0;
     }
@@ -70,7 +70,7 @@ async function readAppliedIndex(directory: string): Promise<Index> {
   try {
     const link = join(scratch, FILE_NAME);
     symlinkSync(file, link);
-    const tables = new LmdbTables(link, () => {}, true);
+    const tables = new LmdbStore(link, () => {}, true);
     try {
       return readMeta(tables.open('meta'), tables.open('keys')).applied.index;
     } finally {

@@ -2,7 +2,7 @@ import { readdirSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { segmentId as flightId } from '../../diagnostics/recorder/segment.ts';
 import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
-import { STAMP_NAME, TEMPORARY_NAME } from '../../kv/lmdb/shutdown-marker.ts';
+import { MARKER_NAME, TEMPORARY_NAME } from '../../kv/lmdb/shutdown-marker.ts';
 import {
   IDENTITY_FILE as IDENTITY,
   IDENTITY_TEMP_FILE as NEW_IDENTITY,
@@ -16,7 +16,7 @@ export const SUBDIRECTORIES = ['', 'wal', 'snapshots', 'db', 'flight'] as const;
 const NODE_MARKERS = [IDENTITY, LOCK_FILE, 'wal'];
 const KNOWN_FILES: Readonly<Record<string, readonly string[]>> = {
   '': [IDENTITY, NEW_IDENTITY, LOCK_FILE, 'wal', 'snapshots', 'db', 'flight'],
-  db: [FILE_NAME, `${FILE_NAME}-lock`, STAMP_NAME, TEMPORARY_NAME],
+  db: [FILE_NAME, `${FILE_NAME}-lock`, MARKER_NAME, TEMPORARY_NAME],
 };
 
 /** The directories of nodes that are meant by `path`: itself, or those below it, by their numbers. */

@@ -10,7 +10,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { ReplaceableMachine } from '../../../lib/kv/snapshot-support.ts';
+import { SnapshottableKvStateMachine } from '../../../lib/kv/snapshot-support.ts';
 import { encodeRequest } from '../../../lib/protocol/client/request.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
@@ -23,7 +23,7 @@ import { fingerprint } from '../../support/fingerprint.ts';
 import { generatedEntries } from '../../support/generated-log.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { type FakeNode, fakeCluster } from '../client/fake-node.ts';
-import { memoryMachine } from '../kv/state-machine-fixture.ts';
+import { createMemoryStateMachine } from '../kv/state-machine-fixture.ts';
 import { hard, write } from '../storage/wal-fixture.ts';
 import { recoverDirectory } from '../tools/node-directory.ts';
 import { command } from './command.ts';
@@ -98,7 +98,7 @@ async function started(data: string, node: number, voters: readonly number[]) {
   const { log, stateMachine, snapshot } = await recoverDirectory(directory, owner);
   opened.add(log.store);
   opened.add(stateMachine);
-  const digest = stateMachine instanceof ReplaceableMachine ? stateMachine.digest() : '';
+  const digest = stateMachine instanceof SnapshottableKvStateMachine ? stateMachine.digest() : '';
   await opened.close();
   const { configuration, configurationIndex } = snapshot ?? {};
   const { voters: found, version } = configuration ?? {};
@@ -107,7 +107,7 @@ async function started(data: string, node: number, voters: readonly number[]) {
 
 /** It has the keys as of entry `last`, and has switched on all that its program speaks. */
 function begun(last: number, voters: readonly number[]) {
-  const machine = memoryMachine();
+  const machine = createMemoryStateMachine();
   machine.apply(agreed(1, last));
   return { version: NEWEST_VERSION, last, named: last, digest: machine.digest(), voters };
 }

@@ -1,7 +1,7 @@
 import test from 'ava';
-import { sceneOf } from '../../../lib/dashboard/election-diagram.ts';
-import { Model } from '../../../lib/dashboard/model.ts';
-import { pastOf } from '../../../lib/dashboard/timeline.ts';
+import { buildElectionDiagram } from '../../../lib/dashboard/election-diagram.ts';
+import { DashboardModel } from '../../../lib/dashboard/model.ts';
+import { buildTimeline } from '../../../lib/dashboard/timeline.ts';
 import type {
   LogEvent,
   NodeReport,
@@ -34,20 +34,20 @@ const TOLD: Readonly<Record<number, { happenings: LogEvent[]; letters: TracedMes
   },
 };
 
-function model(): Model {
-  const known = new Model();
+function model(): DashboardModel {
+  const known = new DashboardModel();
   const members = { index: 1, voters: [1, 2, 3], outgoing: [], learners: [] };
   for (const [id, news] of Object.entries(TOLD)) {
-    known.take({ node: Number(id), news }, 0);
-    known.take({ node: Number(id), report: { members } as unknown as NodeReport }, 0);
+    known.handleMessage({ node: Number(id), news }, 0);
+    known.handleMessage({ node: Number(id), report: { members } as unknown as NodeReport }, 0);
   }
   return known;
 }
 
 test('what several nodes have told is one story: who led, until when, and why no longer', (t) => {
-  const { leaderships, absences, items } = pastOf(model());
+  const { leaderships, absences, items } = buildTimeline(model());
   t.like(leaderships[0], { node: 1, term: 3, from: 1000, until: 9000 });
-  t.regex(leaderships[0]?.end ?? '', /its process or its machine ended/);
+  t.regex(leaderships[0]?.endReason ?? '', /its process or its machine ended/);
   t.like(leaderships[1], { node: 2, term: 4, from: 9400, until: null, gapMs: 400 });
   t.deepEqual(absences, [{ node: 1, from: 9010, until: null }]);
   t.deepEqual(
@@ -63,12 +63,18 @@ test('what several nodes have told is one story: who led, until when, and why no
 
 test('messages of an election are put together by one clock, and those that never came are told', (t) => {
   const known = model();
-  const { leaderships } = pastOf(known);
+  const { leaderships } = buildTimeline(known);
   const [former = null, leadership] = leaderships;
   t.truthy(leadership);
   if (!leadership) return;
-  const { flights } = sceneOf(known, leadership, former);
-  const told = flights.map(({ from, to, kind, sentAt, at }) => [from, to, kind, sentAt, at]);
+  const { flights } = buildElectionDiagram(known, leadership, former);
+  const told = flights.map(({ from, to, kind, sentAt, receivedAt }) => [
+    from,
+    to,
+    kind,
+    sentAt,
+    receivedAt,
+  ]);
   t.deepEqual(told, [
     [1, 2, 'Heartbeat', null, 9000],
     [2, 1, 'RequestVote', 9360, null],

@@ -1,8 +1,8 @@
 import { Readable } from 'node:stream';
 import test, { type ExecutionContext } from 'ava';
 import { openDatabase } from '../../../lib/kv/open.ts';
-import type { ReplaceableMachine } from '../../../lib/kv/snapshot-support.ts';
-import { openMachine } from '../../../lib/kv/state-machine.ts';
+import type { SnapshottableKvStateMachine } from '../../../lib/kv/snapshot-support.ts';
+import { openKvStateMachine } from '../../../lib/kv/state-machine.ts';
 import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
 import { encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
@@ -10,11 +10,11 @@ import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
 import { expandApplied, type StateMachine } from '../../../lib/storage/state-machine.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import {
+  createMemoryStateMachine,
+  decodeAsClient,
   entriesAfter,
   LIMITS,
-  memoryMachine,
   put,
-  received,
   txn,
 } from './state-machine-fixture.ts';
 
@@ -40,18 +40,18 @@ const RESULTS = [false, false, true, true];
 /** Applies entries in one batch and returns the results of their comparisons. */
 function compare(machine: StateMachine, entries: readonly Entry[]): readonly unknown[] {
   return expandApplied(machine.apply(entries))
-    .map(({ reply }) => received(reply))
+    .map(({ reply }) => decodeAsClient(reply))
     .flatMap((reply) => reply['swapped'] ?? reply['succeeded'] ?? []);
 }
 
-async function open(directory: string): Promise<ReplaceableMachine> {
-  return (await openDatabase({ directory, logLast: LOG.length, limits: LIMITS })).machine;
+async function open(directory: string): Promise<SnapshottableKvStateMachine> {
+  return (await openDatabase({ directory, lastLogIndex: LOG.length, limits: LIMITS })).machine;
 }
 
 /** Replaces the state of `target` with a snapshot taken after the first `count` entries. */
 async function installAt(
   t: ExecutionContext,
-  target: ReplaceableMachine,
+  target: SnapshottableKvStateMachine,
   count: number,
 ): Promise<void> {
   const source = await open(temporaryDirectory(t));
@@ -63,7 +63,7 @@ async function installAt(
 }
 
 test('comparisons change at the entry that enables version 4, within one batch', (t) => {
-  t.deepEqual(compare(memoryMachine(), LOG), RESULTS);
+  t.deepEqual(compare(createMemoryStateMachine(), LOG), RESULTS);
 });
 
 test('comparisons give the same results after a restart at any log position', async (t) => {
@@ -87,7 +87,7 @@ test('an installed snapshot determines the rules, whatever the node had applied'
 });
 
 test('a restored version 3 database changes rules at the first entry of version 4', (t) => {
-  const machine = memoryMachine();
+  const machine = createMemoryStateMachine();
   machine.apply(VERSION_3);
   const before = entriesAfter(4, COMPARISONS);
   const after = [configurationEntry(7, 4, 8), ...entriesAfter(7, COMPARISONS)];
@@ -96,8 +96,8 @@ test('a restored version 3 database changes rules at the first entry of version 
 
 test('the database stores no version row before version 4', (t) => {
   const tables = new MemoryTables();
-  const machine = openMachine(tables, LIMITS);
-  const rows = (): string[] => [...machine.open.meta.keys(null, null)].map(String);
+  const machine = openKvStateMachine(tables, LIMITS);
+  const rows = (): string[] => [...machine.context.meta.keys(null, null)].map(String);
   machine.apply(VERSION_3);
   t.deepEqual(rows(), ['state']);
   machine.apply(LOG.slice(VERSION_3.length));

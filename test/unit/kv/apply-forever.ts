@@ -9,7 +9,7 @@ const ENOUGH = 4000;
 const [directory = ''] = process.argv.slice(2);
 const { machine } = await openDatabase({
   directory,
-  logLast: Number.MAX_SAFE_INTEGER,
+  lastLogIndex: Number.MAX_SAFE_INTEGER,
   limits: LIMITS,
 });
 const enough = machine.applied + ENOUGH;

@@ -7,12 +7,12 @@ import { setImmediate } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
-import { Span } from '../../../lib/kv/engine/byte-slice.ts';
+import { ByteSlice } from '../../../lib/kv/engine/byte-slice.ts';
 import type { Table } from '../../../lib/kv/engine/store.ts';
-import { StagedTables } from '../../../lib/kv/engine/write-back-store.ts';
-import { LmdbTables } from '../../../lib/kv/lmdb/store.ts';
+import { WriteBackStore } from '../../../lib/kv/engine/write-back-store.ts';
+import { LmdbStore } from '../../../lib/kv/lmdb/store.ts';
 import { openDatabase } from '../../../lib/kv/open.ts';
-import { DRAFTS, KeyValues } from '../../../lib/kv/tables/keys.ts';
+import { KEY_DRAFT_MERGER, KeyTable } from '../../../lib/kv/tables/keys.ts';
 import { readOnlyDisk } from '../../../lib/storage/fs/node-disk.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
 import { generatedEntries } from '../../support/generated-log.ts';
@@ -53,7 +53,7 @@ function failCommits(
 
 test.serial('a transaction that LMDB gives up by a false alarm is done once more', async (t) => {
   let damages = 0;
-  const tables = new LmdbTables(join(temporaryDirectory(t), 'db'), () => damages++);
+  const tables = new LmdbStore(join(temporaryDirectory(t), 'db'), () => damages++);
   const [one, two] = [tables.open('one'), tables.open('two')];
   const reused = Buffer.from('1');
   const large = Buffer.alloc(600_000, 'x');
@@ -101,7 +101,7 @@ test.serial(
   async (t) => {
     for (const [count, says, code, isDamage] of REFUSALS) {
       let damages = 0;
-      const tables = new LmdbTables(join(temporaryDirectory(t), 'db'), () => damages++);
+      const tables = new LmdbStore(join(temporaryDirectory(t), 'db'), () => damages++);
       failCommits(t, count, says, code);
       const fault = t.throws(() => putOne(tables), { instanceOf: StorageError });
       t.deepEqual([fault?.code, damages], isDamage ? ['CORRUPT', 1] : ['IO', 0], says);
@@ -111,7 +111,7 @@ test.serial(
   },
 );
 
-function putOne(tables: LmdbTables): void {
+function putOne(tables: LmdbStore): void {
   const table = tables.open('t');
   tables.transaction(() => {
     table.put(Buffer.from('a'), Buffer.from('1'));
@@ -119,7 +119,7 @@ function putOne(tables: LmdbTables): void {
 }
 
 test.serial('what the work itself throws is not taken for an alarm', async (t) => {
-  const tables = new LmdbTables(join(temporaryDirectory(t), 'db'), () => t.fail());
+  const tables = new LmdbStore(join(temporaryDirectory(t), 'db'), () => t.fail());
   const table = tables.open('t');
   const fault = Object.assign(new Error('no space left'), { cause: FALSE_ALARM });
   t.is(
@@ -156,7 +156,7 @@ test.serial(
   'a read that returns less than it was asked for leaves no hole in a copy',
   async (t) => {
     const path = join(temporaryDirectory(t), 'db');
-    const tables = new LmdbTables(path, () => t.fail());
+    const tables = new LmdbStore(path, () => t.fail());
     const table = tables.open('t');
     tables.transaction(() => {
       for (let key = 0; key < 500; key += 1)
@@ -182,7 +182,12 @@ test.serial(
 test.serial('a database that could not be synced when it was closed is not trusted', async (t) => {
   const directory = temporaryDirectory(t);
   const open = () =>
-    openDatabase({ directory, logLast: 100, limits: LIMITS, cache: { boot: 'one', mount: 'one' } });
+    openDatabase({
+      directory,
+      lastLogIndex: 100,
+      limits: LIMITS,
+      cache: { boot: 'one', mount: 'one' },
+    });
   const { machine } = await open();
   machine.apply(generatedEntries(1, 100));
   const { fdatasync } = fs;
@@ -202,14 +207,14 @@ test.serial('a database that could not be synced when it was closed is not trust
 const PAGE_BYTES = 4096;
 const NAMES = ['short', 'long', 'empty'];
 
-function open(t: ExecutionContext, content?: Uint8Array): LmdbTables {
+function open(t: ExecutionContext, content?: Uint8Array): LmdbStore {
   const path = join(temporaryDirectory(t), 'db');
   if (content) writeFileSync(path, content);
-  return new LmdbTables(path, () => t.fail('no damage was expected'));
+  return new LmdbStore(path, () => t.fail('no damage was expected'));
 }
 
 /** @param meanwhile called whenever a piece was taken. */
-async function copyOf(tables: LmdbTables, meanwhile = (): void => {}): Promise<Buffer> {
+async function copyOf(tables: LmdbStore, meanwhile = (): void => {}): Promise<Buffer> {
   const pieces: Buffer[] = [];
   await tables.copy(async (bytes) => {
     pieces.push(Buffer.from(bytes));
@@ -218,7 +223,7 @@ async function copyOf(tables: LmdbTables, meanwhile = (): void => {}): Promise<B
   return Buffer.concat(pieces);
 }
 
-function rowsOf(tables: LmdbTables): string {
+function rowsOf(tables: LmdbStore): string {
   const rows = NAMES.map((name) =>
     [...tables.open(name).rows(null, null)].map(({ key, value }) => [key, value]),
   );
@@ -228,7 +233,7 @@ function rowsOf(tables: LmdbTables): string {
 }
 
 function write(
-  tables: LmdbTables,
+  tables: LmdbStore,
   table: Table,
   from: number,
   to: number,
@@ -295,19 +300,19 @@ test('what was removed takes no room in a copy', async (t) => {
 for (const behind of [0, 1, 3000]) {
   test(`keys that count up fill their pages, with ${behind} others behind them`, async (t) => {
     const file = open(t);
-    const tables = new StagedTables(file);
-    const table = tables.open('short', DRAFTS);
-    const values = new KeyValues(table);
-    const value = new Span(Buffer.alloc(100, 'v'));
+    const tables = new WriteBackStore(file);
+    const table = tables.open('short', KEY_DRAFT_MERGER);
+    const values = new KeyTable(table);
+    const value = new ByteSlice(Buffer.alloc(100, 'v'));
     let rev = 0;
     const put = async (prefix: string, from: number, to: number): Promise<void> => {
       tables.transaction(() => {
         for (let i = from; i < to; i += 1) {
-          const key = new Span(Buffer.from(`${prefix}/${String(i).padStart(6, '0')}`));
+          const key = new ByteSlice(Buffer.from(`${prefix}/${String(i).padStart(6, '0')}`));
           values.put(key, value, ++rev, 0, true);
         }
       });
-      await tables.whole(() => {}, setImmediate);
+      await tables.checkpoint(() => {}, setImmediate);
     };
     await put('z', 0, behind);
     const before = [...table.rows(null, null)];

@@ -6,8 +6,8 @@ import { expandApplied } from '../../../lib/storage/state-machine.ts';
 import { nested } from '../../verification/fuzz/targets/network/generate-request.ts';
 import {
   apply,
+  createMemoryStateMachine,
   grantLease,
-  memoryMachine,
   openSession,
   put,
   request,
@@ -17,7 +17,7 @@ import {
 const TOO_WIDE = 2 ** 48;
 
 test('a retried txn gets its first reply when that holds a value of the maximum depth', (t) => {
-  const machine = memoryMachine();
+  const machine = createMemoryStateMachine();
   const session = openSession(machine);
   apply(machine, put('deep', nested(512)));
   const write = { ...txn([], [{ op: 'range', prefix: 'deep' }]), session, seq: 1 };
@@ -27,7 +27,7 @@ test('a retried txn gets its first reply when that holds a value of the maximum 
 });
 
 test('a write is rejected before it is proposed if a number in it exceeds 48 bits', (t) => {
-  const machine = memoryMachine();
+  const machine = createMemoryStateMachine();
   const [session, lease] = [openSession(machine), grantLease(machine)];
   const leased = { ...put('a', 1), lease: TOO_WIDE + lease };
   const cases = [
@@ -48,7 +48,7 @@ test('a write is rejected before it is proposed if a number in it exceeds 48 bit
 });
 
 test('entries with a seq beyond 48 bits are applied and leave their session usable', (t) => {
-  const machine = memoryMachine();
+  const machine = createMemoryStateMachine();
   const session = openSession(machine);
   apply(machine, put('large', 'x'.repeat(200_000)));
   // Two such replies overflow the reply window, which then has to evict one.
@@ -59,7 +59,7 @@ test('entries with a seq beyond 48 bits are applied and leave their session usab
 });
 
 test('an entry with a session ID beyond 48 bits does not close another session', (t) => {
-  const machine = memoryMachine();
+  const machine = createMemoryStateMachine();
   const session = openSession(machine);
   const replies = apply(
     machine,
@@ -74,7 +74,9 @@ test('a truncated put in the log is rejected, whether or not another entry follo
   for (let length = 0; length < whole.length; length += 1) {
     const cut = { payload: whole.subarray(0, length) };
     const entries = makeEntries(1, 1, 'command', [cut, { payload: whole }, cut]);
-    const replies = expandApplied(memoryMachine().apply(entries)).map(({ reply }) => reply);
+    const replies = expandApplied(createMemoryStateMachine().apply(entries)).map(
+      ({ reply }) => reply,
+    );
     t.like(replies, [{ code: 'BAD_REQUEST' }, { rev: 1 }, { code: 'BAD_REQUEST' }]);
   }
 });

@@ -13,23 +13,23 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
-import { type PageCache, readPageCache } from '../../../lib/kv/lmdb/page-cache.ts';
+import { type PageCacheId, readPageCacheId } from '../../../lib/kv/lmdb/page-cache.ts';
 import { type OpenedDatabase, openDatabase } from '../../../lib/kv/open.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
 import { generatedEntries } from '../../support/generated-log.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
-import { LIMITS, memoryMachine, read } from './state-machine-fixture.ts';
+import { createMemoryStateMachine, LIMITS, read } from './state-machine-fixture.ts';
 
 const LAST = 1500;
 
 /** What the log makes of an empty database. */
-const expected = memoryMachine();
+const expected = createMemoryStateMachine();
 expected.apply(generatedEntries(1, LAST));
 
-const HERE: PageCache = { boot: 'this boot', mount: 'this mount' };
+const HERE: PageCacheId = { boot: 'this boot', mount: 'this mount' };
 
 function reopen(directory: string, cache = HERE): Promise<OpenedDatabase> {
-  return openDatabase({ directory, logLast: LAST, limits: LIMITS, cache });
+  return openDatabase({ directory, lastLogIndex: LAST, limits: LIMITS, cache });
 }
 
 /** Made once: a database that has applied the log, as of a kill, and after a close in order. */
@@ -56,7 +56,7 @@ async function left(t: ExecutionContext, how: 'closed' | 'killed'): Promise<stri
 }
 
 const trusts = test.macro({
-  async exec(t, how: 'closed' | 'killed', change: Partial<PageCache>, isTrusted: boolean) {
+  async exec(t, how: 'closed' | 'killed', change: Partial<PageCacheId>, isTrusted: boolean) {
     const directory = await left(t, how);
     const { machine, notes } = await reopen(directory, { ...HERE, ...change });
     if (isTrusted && how === 'closed') t.is(machine.applied, LAST);
@@ -84,9 +84,9 @@ for (const change of [
 }
 
 test('what names the page cache stays the same while a volume is mounted', (t) => {
-  const names = readPageCache(temporaryDirectory(t));
+  const names = readPageCacheId(temporaryDirectory(t));
   t.truthy(names.boot);
-  t.deepEqual(readPageCache(temporaryDirectory(t)), names);
+  t.deepEqual(readPageCacheId(temporaryDirectory(t)), names);
 });
 
 for (const format of [3, 4]) {
@@ -139,9 +139,12 @@ test('whoever died while it opened the database may have died of it', async (t) 
       throw new Error('died');
     },
   };
-  await t.throwsAsync(openDatabase({ directory, logLast: LAST, limits: deadly, cache: HERE }), {
-    message: 'died',
-  });
+  await t.throwsAsync(
+    openDatabase({ directory, lastLogIndex: LAST, limits: deadly, cache: HERE }),
+    {
+      message: 'died',
+    },
+  );
   const { machine, notes } = await reopen(directory);
   t.is(machine.applied, 0);
   t.regex(notes[0] ?? '', /died while it opened it/);
@@ -237,7 +240,7 @@ const ROUNDS = 2;
 
 test('after kill -9 in the middle of applying, what is there is what was applied', async (t) => {
   const directory = temporaryDirectory(t);
-  const reference = memoryMachine();
+  const reference = createMemoryStateMachine();
   for (let round = 0; round < ROUNDS; round++) {
     const child = spawn(process.execPath, [PROGRAM, directory], {
       stdio: ['ignore', 'pipe', 'inherit'],
@@ -251,7 +254,7 @@ test('after kill -9 in the middle of applying, what is there is what was applied
 
     const { machine, notes } = await openDatabase({
       directory,
-      logLast: Number.MAX_SAFE_INTEGER,
+      lastLogIndex: Number.MAX_SAFE_INTEGER,
       limits: LIMITS,
     });
     t.deepEqual(notes, [], 'killed in this boot, so it can be trusted');

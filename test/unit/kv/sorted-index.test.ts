@@ -1,5 +1,5 @@
 import test from 'ava';
-import { KeyOrder } from '../../../lib/kv/engine/sorted-index.ts';
+import { SortedIndex } from '../../../lib/kv/engine/sorted-index.ts';
 import { seededRandom } from '../storage/wal-fixture.ts';
 
 const COUNT = 6000;
@@ -25,7 +25,7 @@ for (const [kind, keyOf] of Object.entries(KINDS)) {
         at: isShuffled ? random() : i,
       }));
       const keys = places.sort((a, b) => a.at - b.at).map(({ i }) => Buffer.from(keyOf(i)));
-      const order = new KeyOrder((row, key) => key.set(keys[row] as Buffer));
+      const order = new SortedIndex((row, key) => key.set(keys[row] as Buffer));
       const sorted = (count: number): number[] =>
         [...keys.slice(0, count).keys()].sort((a, b) => Buffer.compare(at(a), at(b)));
       const at = (row: number): Buffer => keys[row] as Buffer;
@@ -39,7 +39,7 @@ for (const [kind, keyOf] of Object.entries(KINDS)) {
         t.deepEqual([...order.between(...bounds, false)], expected.slice(from, to));
         t.deepEqual([...order.between(...bounds, true)], expected.slice(from, to).reverse());
       }
-      t.deepEqual([...order.all], sorted(COUNT));
+      t.deepEqual([...order.sortedRows], sorted(COUNT));
     });
   }
 }

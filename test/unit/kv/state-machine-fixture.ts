@@ -1,7 +1,7 @@
 import {
-  type KeyValueMachine,
-  type MachineLimits,
-  openMachine,
+  type KvLimits,
+  type KvStateMachine,
+  openKvStateMachine,
 } from '../../../lib/kv/state-machine.ts';
 import {
   decodeRequest,
@@ -19,83 +19,93 @@ import {
   type StateMachine,
 } from '../../../lib/storage/state-machine.ts';
 
-export const LIMITS: MachineLimits = {
+export const LIMITS: KvLimits = {
   valueBytes: 1 << 20,
   history: { revs: 1000, bytes: 1 << 20 },
   sessions: 100,
   leases: 100,
 };
 
-export function memoryMachine(limits = LIMITS): KeyValueMachine {
-  return openMachine(new MemoryTables(), limits);
+export function createMemoryStateMachine(limits = LIMITS): KvStateMachine {
+  return openKvStateMachine(new MemoryTables(), limits);
 }
 
 /** A request as a client writes it. */
-export type Asked = { readonly op: string; readonly [argument: string]: unknown };
+export type TestRequest = { readonly op: string; readonly [argument: string]: unknown };
 
-export function request({ op, ...args }: Asked): Request {
+export function request({ op, ...args }: TestRequest): Request {
   const decoded = decodeRequest(encodeRequest(1, op, args));
   if ('refusal' in decoded) throw new Error(decoded.refusal.message);
   return decoded;
 }
 
 /** The entries that follow what the machine has applied. */
-export function entriesAfter(applied: number, asked: readonly Asked[]): readonly Entry[] {
-  return asked.map(({ op, ...args }, i) =>
+export function entriesAfter(applied: number, requests: readonly TestRequest[]): readonly Entry[] {
+  return requests.map(({ op, ...args }, i) =>
     makeEntry(applied + 1 + i, 1, 'command', encodeRequest(1, op, args)),
   );
 }
 
 /** Applies `asked` in one batch. */
-export function apply(machine: StateMachine, ...asked: readonly Asked[]): readonly unknown[] {
-  const applied = machine.apply(entriesAfter(machine.applied, asked));
-  return expandApplied(applied).map(({ reply }) => received(reply));
+export function apply(
+  machine: StateMachine,
+  ...requests: readonly TestRequest[]
+): readonly unknown[] {
+  const applied = machine.apply(entriesAfter(machine.applied, requests));
+  return expandApplied(applied).map(({ reply }) => decodeAsClient(reply));
 }
 
 /** Opens a session as the entry after those that were applied. @returns its number. */
 export function openSession(machine: StateMachine, ttl?: number): number {
-  return numberOf(machine, 'session', 'open', ttl);
+  return createResource(machine, 'session', 'open', ttl);
 }
 
 /** The same with a lease. */
 export function grantLease(machine: StateMachine, ttl = 500): number {
-  return numberOf(machine, 'lease', 'grant', ttl);
+  return createResource(machine, 'lease', 'grant', ttl);
 }
 
-function numberOf(machine: StateMachine, what: string, verb: string, ttl?: number): number {
-  const asked = { op: `${what}.${verb}`, ...(ttl !== undefined && { ttl }) };
-  const [reply] = apply(machine, asked) as readonly Record<string, number>[];
-  return reply?.[what] ?? 0;
+function createResource(
+  machine: StateMachine,
+  resource: string,
+  verb: string,
+  ttl?: number,
+): number {
+  const fields = { op: `${resource}.${verb}`, ...(ttl !== undefined && { ttl }) };
+  const [reply] = apply(machine, fields) as readonly Record<string, number>[];
+  return reply?.[resource] ?? 0;
 }
 
-export function read(machine: StateMachine, asked: Asked): Record<string, unknown> {
-  return received(machine.read(request(asked)));
+export function read(machine: StateMachine, fields: TestRequest): Record<string, unknown> {
+  return decodeAsClient(machine.read(request(fields)));
 }
 
 /** Log time moves on by `ms`. @returns what that changed. */
-export function pass(machine: StateMachine, ms: number): readonly Change[] {
+export function advanceTime(machine: StateMachine, ms: number): readonly Change[] {
   const entry = makeEntry(machine.applied + 1, 1, 'clock', encodeClock(ms));
   return machine.apply([entry]).flatMap(({ changes }) => changes);
 }
 
 /** A reply as a client gets it. */
-export function received(reply: ReturnType<StateMachine['read']> | null): Record<string, unknown> {
+export function decodeAsClient(
+  reply: ReturnType<StateMachine['read']> | null,
+): Record<string, unknown> {
   if (reply === null) return {};
   const map = unpackMap(encodeReply(1, reply));
   if (typeof map === 'string') throw new Error(map);
-  const { id, ...members } = map;
-  return members;
+  const { id, ...fields } = map;
+  return fields;
 }
 
-export function put(key: string, value: unknown): Asked {
+export function put(key: string, value: unknown): TestRequest {
   return { op: 'put', key, value };
 }
 
 export function txn(
   conditions: readonly object[],
-  thenSteps: readonly Asked[],
-  elseSteps: readonly Asked[] = [],
-): Asked {
+  thenSteps: readonly TestRequest[],
+  elseSteps: readonly TestRequest[] = [],
+): TestRequest {
   // biome-ignore lint/suspicious/noThenProperty: that is its name in the protocol
   return { op: 'txn', if: conditions, then: thenSteps, else: elseSteps };
 }

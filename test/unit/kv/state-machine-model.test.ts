@@ -3,9 +3,9 @@ import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
 import fc from 'fast-check';
 import type { Table, Tables } from '../../../lib/kv/engine/store.ts';
-import { LmdbTables } from '../../../lib/kv/lmdb/store.ts';
-import type { Members } from '../../../lib/kv/reads.ts';
-import { type KeyValueMachine, openMachine } from '../../../lib/kv/state-machine.ts';
+import { LmdbStore } from '../../../lib/kv/lmdb/store.ts';
+import type { ResultFields } from '../../../lib/kv/reads.ts';
+import { type KvStateMachine, openKvStateMachine } from '../../../lib/kv/state-machine.ts';
 import { encodeReply } from '../../../lib/protocol/client/request.ts';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
@@ -17,15 +17,15 @@ import { type Applied, expandApplied } from '../../../lib/storage/state-machine.
 import { generatedEntries } from '../../support/generated-log.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import {
-  type Asked,
+  advanceTime,
   apply,
+  createMemoryStateMachine,
   entriesAfter,
   LIMITS,
-  memoryMachine,
-  pass,
   put,
   read,
   request,
+  type TestRequest,
   txn,
 } from './state-machine-fixture.ts';
 
@@ -37,26 +37,26 @@ const expect = fc.oneof(
   fc.record({ rev: fc.integer({ min: 1, max: 20 }) }),
   fc.constant({ absent: true }),
 );
-const write: fc.Arbitrary<Asked> = fc.oneof(
+const write: fc.Arbitrary<TestRequest> = fc.oneof(
   { weight: 3, arbitrary: fc.tuple(key, value).map(([k, v]) => put(k, v)) },
   { weight: 1, arbitrary: key.map((k) => ({ op: 'delete', key: k })) },
   fc.record({ op: fc.constant('cas'), key, expect, value }),
 );
 const limit = fc.option(fc.integer({ min: 1, max: 5 }), { nil: undefined });
-const range: fc.Arbitrary<Asked> = fc.record({
+const range: fc.Arbitrary<TestRequest> = fc.record({
   op: fc.constant('range'),
   from: bound,
   to: bound,
   prefix: bound,
   limit,
 });
-const get: fc.Arbitrary<Asked> = fc.record({ op: fc.constant('get'), key });
+const get: fc.Arbitrary<TestRequest> = fc.record({ op: fc.constant('get'), key });
 const steps = fc.array(fc.oneof(write, get, range), { maxLength: 4 });
 const conditions = fc.array(fc.record({ key, expect }), { maxLength: 2 });
 const anyTxn = fc.tuple(conditions, steps, steps).map((parts) => txn(...parts));
 const writes = fc.array(fc.oneof({ weight: 3, arbitrary: write }, anyTxn), { maxLength: 12 });
 const since = fc.integer({ min: 0, max: 40 });
-const changes: fc.Arbitrary<Asked> = fc.record({
+const changes: fc.Arbitrary<TestRequest> = fc.record({
   op: fc.constant('changes'),
   since,
   prefix: bound,
@@ -67,7 +67,7 @@ test('replies and reads are those of one map and one list', (t) => {
   const rounds = fc.array(fc.record({ writes, reads }), { maxLength: 4 });
   fc.assert(
     fc.property(rounds, (played) => {
-      const machine = memoryMachine();
+      const machine = createMemoryStateMachine();
       const model = new DatabaseModel();
       for (const round of played) {
         const index = machine.applied + 1;
@@ -112,13 +112,13 @@ test('C01 C02 C03 C05: sessions, leases and time are as the simplest program has
     const model = new DatabaseModel();
     const [sessions, leases]: [number[], number[]] = [[], []];
     for (let round = 0; round < 25; round += 1) {
-      const machine = openMachine(tables, LIMITS);
+      const machine = openKvStateMachine(tables, LIMITS);
       const asked = Array.from({ length: chance.whole(1, 5) }, () =>
         drawAsk(chance, sessions, leases),
       );
       const index = machine.applied + 1;
       for (const [i, found] of apply(machine, ...asked).entries()) {
-        const { ok, code, ...reply } = found as Members;
+        const { ok, code, ...reply } = found as ResultFields;
         const expected = model.apply(asked[i] as Ask, index + i);
         if (ok) same(reply, expected);
         else same(code, expected['code']);
@@ -127,7 +127,7 @@ test('C01 C02 C03 C05: sessions, leases and time are as the simplest program has
         if (asked[i]?.op === 'lease.grant') leases.push(index + i);
       }
       const ms = chance.whole(0, 300);
-      pass(machine, ms);
+      advanceTime(machine, ms);
       model.pass(ms);
       for (const look of [{ op: 'range' }, { op: 'changes', since: 0 }] as const)
         same(read(machine, look), { ok: true, ...model.read(look as Ask) });
@@ -143,8 +143,8 @@ test('LMDB and memory, one batch and many, and a restart between: the same bytes
     fc.asyncProperty(fc.array(writes, { maxLength: 4 }), reads, async (batches, asked) => {
       const path = join(directory, `${run++}`);
       const all = batches.flat();
-      const whole = memoryMachine();
-      const lmdb = (): KeyValueMachine => openMachine(new LmdbTables(path, fail), LIMITS);
+      const whole = createMemoryStateMachine();
+      const lmdb = (): KvStateMachine => openKvStateMachine(new LmdbStore(path, fail), LIMITS);
       let batched = lmdb();
       const [one, many] = [replies(whole, all), [] as string[]];
       for (const batch of batches) {
@@ -172,7 +172,7 @@ test('no bytes in the log make applying fail, and two nodes make the same of the
   const bytes = fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 8 });
   fc.assert(
     fc.property(bytes, writes, (junk, good) => {
-      const [one, two] = [memoryMachine(), memoryMachine()];
+      const [one, two] = [createMemoryStateMachine(), createMemoryStateMachine()];
       const entries = [
         ...entriesAfter(0, good),
         ...junk.map((payload, i) => makeEntry(good.length + 1 + i, 1, 'command', payload)),
@@ -188,7 +188,7 @@ test('no bytes in the log make applying fail, and two nodes make the same of the
   t.pass();
 });
 
-function replies(machine: KeyValueMachine, asked: readonly Asked[]): string[] {
+function replies(machine: KvStateMachine, asked: readonly TestRequest[]): string[] {
   return expandApplied(machine.apply(entriesAfter(machine.applied, asked))).map(shown);
 }
 
@@ -234,10 +234,10 @@ const VALUES: readonly string[] = [
 
 for (const [side, make] of [
   ['memory', () => new MemoryTables()],
-  ['LMDB', (directory: string) => new LmdbTables(join(directory, 'db'), () => {})],
+  ['LMDB', (directory: string) => new LmdbStore(join(directory, 'db'), () => {})],
 ] as [string, (directory: string) => Tables][]) {
   test(`${side}: values of every type come back byte for byte`, async (t) => {
-    const machine = openMachine(make(temporaryDirectory(t)), LIMITS);
+    const machine = openKvStateMachine(make(temporaryDirectory(t)), LIMITS);
     const raws = VALUES.map((hex) => [hex.slice(0, 50), Buffer.from(hex, 'hex')] as const);
     const entries = entriesAfter(
       0,
@@ -248,11 +248,11 @@ for (const [side, make] of [
       machine.applied,
       raws.map(([name]) => ({ op: 'cas', key: name, expect: { absent: true }, value: 0 })),
     );
-    const failed = machine.apply(cas).map(({ reply }) => reply as Members | null);
+    const failed = machine.apply(cas).map(({ reply }) => reply as ResultFields | null);
     const ranged = membersOf(machine.read(request({ op: 'range' })), 'entries');
     const changed = membersOf(machine.read(request({ op: 'changes', since: 0 })), 'changes');
     raws.forEach(([name, bytes], i) => {
-      const read = machine.read(request({ op: 'get', key: name })) as Members;
+      const read = machine.read(request({ op: 'get', key: name })) as ResultFields;
       for (const [how, found] of [
         ['read', read['value']],
         ['told by cas', failed[i]?.['current']],
@@ -267,23 +267,23 @@ for (const [side, make] of [
   });
 }
 
-function membersOf(reply: object, name: string): readonly Members[] {
-  return (reply as Record<string, readonly Members[]>)[name] ?? [];
+function membersOf(reply: object, name: string): readonly ResultFields[] {
+  return (reply as Record<string, readonly ResultFields[]>)[name] ?? [];
 }
 
 test('wherever a crash falls, data, rev, history and applied index are of one moment', (t) => {
   let crashes = 0;
   for (let steps = 0; ; steps++) {
     const tables = new MemoryTables();
-    openMachine(tables, LIMITS).apply(generatedEntries(1, 40));
-    const doomed = openMachine(new CrashingTables(tables, steps), LIMITS);
+    openKvStateMachine(tables, LIMITS).apply(generatedEntries(1, 40));
+    const doomed = openKvStateMachine(new CrashingTables(tables, steps), LIMITS);
     const completed = isCompleted(() => {
       doomed.apply(generatedEntries(41, 60));
       doomed.apply(generatedEntries(61, 61));
     });
 
-    const survivor = openMachine(tables, LIMITS);
-    const reference = memoryMachine();
+    const survivor = openKvStateMachine(tables, LIMITS);
+    const reference = createMemoryStateMachine();
     for (const entry of generatedEntries(1, survivor.applied)) reference.apply([entry]);
     t.is(survivor.rev, reference.rev);
     t.is(survivor.digest(), reference.digest());

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { numberAt } from '../../../lib/kv/session-ids.ts';
-import { type KeyValueMachine, openMachine } from '../../../lib/kv/state-machine.ts';
+import { idForEntry } from '../../../lib/kv/session-ids.ts';
+import { type KvStateMachine, openKvStateMachine } from '../../../lib/kv/state-machine.ts';
 import { OPERATIONS } from '../../../lib/protocol/client/operations.ts';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
@@ -10,21 +10,21 @@ import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
 import type { StateMachine } from '../../../lib/storage/state-machine.ts';
 import { InvariantViolation, StorageError } from '../../../lib/util/errors.ts';
 import {
-  type Asked,
   apply,
+  createMemoryStateMachine,
   entriesAfter,
   grantLease,
   LIMITS,
-  memoryMachine,
   openSession,
   put,
   read,
   request,
+  type TestRequest,
   txn,
 } from './state-machine-fixture.ts';
 
 /** What each operation of the database does, asked one after the other: a row shows it, and may need those before it. */
-const DOES: readonly (readonly [asked: Asked, reply: object])[] = [
+const DOES: readonly (readonly [asked: TestRequest, reply: object])[] = [
   [put('a', 1), { rev: 1, index: 1 }],
   [
     { op: 'get', key: 'a' },
@@ -78,7 +78,7 @@ const DOES: readonly (readonly [asked: Asked, reply: object])[] = [
 ];
 
 test('every operation of the database does what its row here shows', (t) => {
-  const machine = memoryMachine();
+  const machine = createMemoryStateMachine();
   for (const [asked, reply] of DOES) {
     const told =
       machine.route(asked.op) === 'read' ? read(machine, asked) : apply(machine, asked)[0];
@@ -90,7 +90,7 @@ test('every operation of the database does what its row here shows', (t) => {
 });
 
 test('a command in the log that cannot be done is refused without effect, and the rest goes on', (t) => {
-  const machine = memoryMachine();
+  const machine = createMemoryStateMachine();
   const junk = makeEntry(1, 1, 'command', Buffer.from([0xc1, 0xff, 0x00]));
   const others = entriesAfter(1, [
     { op: 'fly' },
@@ -109,7 +109,7 @@ test('a command in the log that cannot be done is refused without effect, and th
 });
 
 test('what can be refused is refused before it is proposed or read', (t) => {
-  const machine = memoryMachine();
+  const machine = createMemoryStateMachine();
   t.is(machine.check(request(put('a', 1))), null);
   t.is(machine.check(request({ op: 'get', key: 'a', read: 'stale', atLeast: 9 })), null);
   t.is(machine.check(request({ op: 'get', key: 'a', read: 'lease' })), null);
@@ -121,7 +121,7 @@ test('what can be refused is refused before it is proposed or read', (t) => {
 });
 
 test('entries that do not follow what was applied are a bug, and change nothing', (t) => {
-  const machine = memoryMachine();
+  const machine = createMemoryStateMachine();
   const entries = entriesAfter(0, [put('a', 1), put('a', 2), put('a', 3)]);
   t.throws(() => machine.apply(entries.slice(1)), { instanceOf: InvariantViolation });
   machine.apply(entries.slice(0, 2));
@@ -133,7 +133,7 @@ test('entries that do not follow what was applied are a bug, and change nothing'
 
 test('a digest tells apart what differs in a key, a value or a rev, and nothing else', (t) => {
   const after = (...asked: Parameters<typeof apply>[1][]): string => {
-    const machine = memoryMachine();
+    const machine = createMemoryStateMachine();
     apply(machine, ...asked);
     return machine.digest();
   };
@@ -157,16 +157,18 @@ test('tables that no machine left so are refused', (t) => {
     meta.put(Buffer.from('state'), Buffer.alloc(3));
   });
   for (const tables of [keysOnly, short]) {
-    const refused = t.throws(() => openMachine(tables, LIMITS), { instanceOf: StorageError });
+    const refused = t.throws(() => openKvStateMachine(tables, LIMITS), {
+      instanceOf: StorageError,
+    });
     t.is(refused?.code, 'CORRUPT');
   }
 });
 
 const LARGE = Buffer.alloc(700_000);
-const get = (key: string): Asked => ({ op: 'get', key });
+const get = (key: string): TestRequest => ({ op: 'get', key });
 
 test('a txn whose results would be too large is refused, and none of it is done', (t) => {
-  const machine = memoryMachine();
+  const machine = createMemoryStateMachine();
   apply(machine, put('large', LARGE));
   const refused = { ok: false, code: 'TOO_LARGE', outcome: 'rejected' };
   for (const steps of [
@@ -184,7 +186,7 @@ test('a txn whose results would be too large is refused, and none of it is done'
 });
 
 test('a range has a thousand entries and a mebibyte at most, and says that there are more', (t) => {
-  const machine = memoryMachine();
+  const machine = createMemoryStateMachine();
   const keys = Array.from({ length: 1500 }, (_, i) => `k${String(i).padStart(5, '0')}`);
   apply(machine, ...keys.map((key) => put(key, 1)));
   const range = (asked: object) => {
@@ -213,7 +215,7 @@ function counting(from: number, to: number): readonly number[] {
 
 test('exactly the promised revs can be asked for, however they were batched, from any point', (t) => {
   for (const batch of [1, 7, 64, 500]) {
-    const machine = memoryMachine({ ...LIMITS, history: { revs: 100, bytes: 1 << 24 } });
+    const machine = createMemoryStateMachine({ ...LIMITS, history: { revs: 100, bytes: 1 << 24 } });
     while (machine.rev < 1000) apply(machine, ...counting(1, batch).map((i) => put('k', i)));
     const { rev } = machine;
     t.deepEqual(revsSince(machine, rev - 101), { oldest: rev - 100 });
@@ -224,7 +226,7 @@ test('exactly the promised revs can be asked for, however they were batched, fro
 });
 
 test('history has a limit in bytes too, and so has a reply', (t) => {
-  const machine = memoryMachine({ ...LIMITS, history: { revs: 1000, bytes: 2 << 20 } });
+  const machine = createMemoryStateMachine({ ...LIMITS, history: { revs: 1000, bytes: 2 << 20 } });
   for (let i = 1; i <= 50; i++) apply(machine, put('k', Buffer.alloc(400_000, i)));
   const { oldest } = revsSince(machine, 0) as { oldest: number };
   t.true(oldest >= 44 && oldest < 47, `${oldest}`);
@@ -235,7 +237,7 @@ test('history has a limit in bytes too, and so has a reply', (t) => {
 test('history goes on over a restart, with other limits too', (t) => {
   const tables = new MemoryTables();
   const open = (revs: number) =>
-    openMachine(tables, { ...LIMITS, history: { revs, bytes: 1 << 24 } });
+    openKvStateMachine(tables, { ...LIMITS, history: { revs, bytes: 1 << 24 } });
   const before = open(1000);
   for (let i = 1; i <= 300; i++) apply(before, put('k', i));
   const few = open(10);
@@ -256,15 +258,15 @@ function begin(machine: StateMachine, history: number): void {
 }
 
 test('numbers of sessions and leases are never given twice, in whatever history', (t) => {
-  const machine = memoryMachine();
+  const machine = createMemoryStateMachine();
   t.is(openSession(machine), 1);
   begin(machine, 1000);
   const [session, lease] = [openSession(machine), grantLease(machine)];
-  t.deepEqual([session, lease], [numberAt(1000, 3), numberAt(1000, 4)]);
+  t.deepEqual([session, lease], [idForEntry(1000, 3), idForEntry(1000, 4)]);
   t.like(apply(machine, { ...put('a', 1), session, seq: 1, lease })[0], { ok: true });
 
   const given = [0, 1000, 1_000_000, 2 ** 48 - 1].flatMap((history) =>
-    [1, 2, 3, 2 ** 40].map((index) => numberAt(history, index)),
+    [1, 2, 3, 2 ** 40].map((index) => idForEntry(history, index)),
   );
   t.is(new Set(given).size, given.length);
   t.true(given.every((number) => number > 0 && number < 2 ** 48 - 1));
@@ -272,7 +274,7 @@ test('numbers of sessions and leases are never given twice, in whatever history'
 
 test('a first history leaves sessions as they are, another one ends them and keeps leases', (t) => {
   const tables = new MemoryTables();
-  const machine = openMachine(tables, LIMITS);
+  const machine = openKvStateMachine(tables, LIMITS);
   const session = openSession(machine);
   const lease = grantLease(machine);
   apply(machine, { ...put('a', 1), session, seq: 1, lease });
@@ -281,20 +283,20 @@ test('a first history leaves sessions as they are, another one ends them and kee
   const young = openSession(machine);
 
   begin(machine, 78);
-  const again = openMachine(tables, LIMITS);
+  const again = openKvStateMachine(tables, LIMITS);
   for (const one of [session, young]) {
     const write = { ...put('b', 2), session: one, seq: 3 };
     t.like(apply(again, write)[0], { code: 'SESSION_EXPIRED', outcome: 'rejected' });
   }
   t.like(apply(again, { op: 'lease.keep', lease })[0], { ok: true });
   t.like(read(again, { op: 'get', key: 'a' }), { found: true });
-  t.is(openSession(again), numberAt(78, again.applied));
+  t.is(openSession(again), idForEntry(78, again.applied));
   t.is(again.logTime.next, 600, 'nothing waits for the end of what has ended');
 });
 
 test('a time is the same however it was encoded, once all programs of the cluster say so', (t) => {
   const tables = new MemoryTables();
-  const machine = openMachine(tables, LIMITS);
+  const machine = openKvStateMachine(tables, LIMITS);
   // 1970-01-01T00:00:05Z in 32 and in 64 bits
   const [short, long] = ['d6ff00000005', 'd7ff0000000000000005'].map(
     (hex) => new Raw(Buffer.from(hex, 'hex')),
@@ -305,16 +307,16 @@ test('a time is the same however it was encoded, once all programs of the cluste
   t.like(apply(machine, swap, step), [{ swapped: false }, { succeeded: false }]);
   begin(machine, 77);
   t.like(apply(machine, swap, step), [{ swapped: true }, { succeeded: true }]);
-  t.like(apply(openMachine(tables, LIMITS), swap), [{ swapped: true }]);
+  t.like(apply(openKvStateMachine(tables, LIMITS), swap), [{ swapped: true }]);
 });
 
 const EVERY_FOUR = { ...LIMITS, digestEvery: 4 };
 
-function writes(count: number, from = 0): readonly Asked[] {
+function writes(count: number, from = 0): readonly TestRequest[] {
   return Array.from({ length: count }, (_, i) => put(`k${(from + i) % 100}`, from + i));
 }
 
-function applyAll(machine: KeyValueMachine, asked: readonly Asked[], batch: number): void {
+function applyAll(machine: KvStateMachine, asked: readonly TestRequest[], batch: number): void {
   for (let i = 0; i < asked.length; i += batch) {
     machine.apply(entriesAfter(machine.applied, asked.slice(i, i + batch)));
   }
@@ -323,11 +325,11 @@ function applyAll(machine: KeyValueMachine, asked: readonly Asked[], batch: numb
 test('digests are the same however entries are batched, and wherever the database is opened again', (t) => {
   const all = [1, 3, 7, 64].map((batch) => {
     const tables = new MemoryTables();
-    const machine = openMachine(tables, EVERY_FOUR);
+    const machine = openKvStateMachine(tables, EVERY_FOUR);
     applyAll(machine, writes(10), batch);
     begin(machine, 77);
     applyAll(machine, writes(150), batch);
-    const again = openMachine(tables, EVERY_FOUR);
+    const again = openKvStateMachine(tables, EVERY_FOUR);
     t.deepEqual(again.digests.recent, machine.digests.recent.slice(-1));
     applyAll(again, writes(50, 150), batch);
     return again.digests.recent;
@@ -338,7 +340,7 @@ test('digests are the same however entries are batched, and wherever the databas
 });
 
 test('a database that did one thing differently has other digests from then on', (t) => {
-  const [one, other] = [memoryMachine(EVERY_FOUR), memoryMachine(EVERY_FOUR)];
+  const [one, other] = [createMemoryStateMachine(EVERY_FOUR), createMemoryStateMachine(EVERY_FOUR)];
   for (const machine of [one, other]) begin(machine, 77);
   applyAll(one, [...writes(10), put('x', 1), ...writes(40)], 8);
   applyAll(other, [...writes(10), put('x', 2), ...writes(40)], 8);
@@ -353,7 +355,10 @@ test('a database that did one thing differently has other digests from then on',
 
 test('what a disk has lost shows in the digests when its turn comes', (t) => {
   const tables = new MemoryTables();
-  const [whole, holed] = [memoryMachine(EVERY_FOUR), openMachine(tables, EVERY_FOUR)];
+  const [whole, holed] = [
+    createMemoryStateMachine(EVERY_FOUR),
+    openKvStateMachine(tables, EVERY_FOUR),
+  ];
   for (const machine of [whole, holed]) {
     begin(machine, 77);
     applyAll(machine, writes(100), 10);

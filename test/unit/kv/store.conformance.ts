@@ -1,24 +1,31 @@
 import type { ExecutionContext, TestFn } from 'ava';
 import {
   KEY_BYTES_MAX,
-  type Order,
+  type ScanOrder,
   type Table,
   type Tables,
 } from '../../../lib/kv/engine/store.ts';
 import { InvariantViolation } from '../../../lib/util/errors.ts';
 
 /** What every side of the table port must do, whatever it is made of. */
-export function conforms(test: TestFn, side: string, make: (t: ExecutionContext) => Tables): void {
-  const rule = (title: string, holds: (t: ExecutionContext, tables: Tables) => unknown): void => {
-    test(`${side}: ${title}`, async (t) => {
+export function testConformance(
+  test: TestFn,
+  storeName: string,
+  make: (t: ExecutionContext) => Tables,
+): void {
+  const conformanceTest = (
+    title: string,
+    body: (t: ExecutionContext, tables: Tables) => unknown,
+  ): void => {
+    test(`${storeName}: ${title}`, async (t) => {
       const tables = make(t);
-      await holds(t, tables);
+      await body(t, tables);
       await tables.close();
     });
   };
 
-  rule('a range may be left early, and the table written to after that', (t, tables) => {
-    const table = filled(tables, ['a', 'b', 'c']);
+  conformanceTest('a range may be left early, and the table written to after that', (t, tables) => {
+    const table = createFilledTable(tables, ['a', 'b', 'c']);
     tables.transaction(() => {
       for (const { key } of table.rows(null, null)) if (String(key) === 'b') break;
       table.put(Buffer.from('d'), Buffer.from('4'));
@@ -27,11 +34,11 @@ export function conforms(test: TestFn, side: string, make: (t: ExecutionContext)
     tables.transaction(() => {
       table.remove(Buffer.from('a'));
     });
-    t.deepEqual(texts(table), ['b', 'c', 'd']);
+    t.deepEqual(keysAsText(table), ['b', 'c', 'd']);
   });
 
-  rule('rows are copies that later writes and reads leave alone', (t, tables) => {
-    const table = filled(tables, ['a', 'b']);
+  conformanceTest('rows are copies that later writes and reads leave alone', (t, tables) => {
+    const table = createFilledTable(tables, ['a', 'b']);
     const rows = [...table.rows(null, null)];
     tables.transaction(() => {
       table.put(Buffer.from('a'), Buffer.from('other'));
@@ -43,7 +50,7 @@ export function conforms(test: TestFn, side: string, make: (t: ExecutionContext)
     );
   });
 
-  rule(
+  conformanceTest(
     'a transaction that throws leaves nothing behind, and the reason passes as it is',
     (t, tables) => {
       const [one, two] = [tables.open('one'), tables.open('two')];
@@ -67,16 +74,16 @@ export function conforms(test: TestFn, side: string, make: (t: ExecutionContext)
         [...one.rows(null, null)].map((row) => `${row.key}=${row.value}`),
         ['kept=1', 'removed=1'],
       );
-      t.deepEqual(texts(two), []);
+      t.deepEqual(keysAsText(two), []);
       tables.transaction(() => {
         two.put(Buffer.from('after'), Buffer.from('1'));
       });
-      t.deepEqual(texts(two), ['after']);
+      t.deepEqual(keysAsText(two), ['after']);
     },
   );
 
-  rule('what a transaction wrote is read inside it and right after it', (t, tables) => {
-    const table = filled(tables, ['a']);
+  conformanceTest('what a transaction wrote is read inside it and right after it', (t, tables) => {
+    const table = createFilledTable(tables, ['a']);
     for (let i = 0; i < 10; i++) {
       const value = `value ${i}`;
       // A read just before keeps a read transaction of LMDB open over the write.
@@ -93,7 +100,7 @@ export function conforms(test: TestFn, side: string, make: (t: ExecutionContext)
     }
   });
 
-  rule('a put copies its key and its value', (t, tables) => {
+  conformanceTest('a put copies its key and its value', (t, tables) => {
     const table = tables.open('copies');
     const scratch = Buffer.from('kv');
     tables.transaction(() => {
@@ -104,8 +111,8 @@ export function conforms(test: TestFn, side: string, make: (t: ExecutionContext)
     t.is(table.get(Buffer.from('x')), null);
   });
 
-  rule('writing needs a transaction, and transactions do not nest', (t, tables) => {
-    const table = filled(tables, ['a']);
+  conformanceTest('writing needs a transaction, and transactions do not nest', (t, tables) => {
+    const table = createFilledTable(tables, ['a']);
     t.throws(() => table.put(Buffer.from('b'), Buffer.from('b')), {
       instanceOf: InvariantViolation,
     });
@@ -113,10 +120,10 @@ export function conforms(test: TestFn, side: string, make: (t: ExecutionContext)
     tables.transaction(() => {
       t.throws(() => tables.transaction(() => {}), { instanceOf: InvariantViolation });
     });
-    t.deepEqual(texts(table), ['a']);
+    t.deepEqual(keysAsText(table), ['a']);
   });
 
-  rule('keys may be as long as promised, and never empty', (t, tables) => {
+  conformanceTest('keys may be as long as promised, and never empty', (t, tables) => {
     const table = tables.open('long');
     const key = Buffer.alloc(KEY_BYTES_MAX, 0xff);
     tables.transaction(() => {
@@ -128,7 +135,7 @@ export function conforms(test: TestFn, side: string, make: (t: ExecutionContext)
     t.deepEqual([...table.keys(null, null)], [key]);
   });
 
-  rule('values of every size come back', (t, tables) => {
+  conformanceTest('values of every size come back', (t, tables) => {
     const table = tables.open('sizes');
     for (const size of [0, 1, 4095, 4096, 40_000, 1 << 20, (17 << 20) + 1]) {
       const value = Buffer.alloc(size, size % 251);
@@ -143,7 +150,7 @@ export function conforms(test: TestFn, side: string, make: (t: ExecutionContext)
 }
 
 /** A table with these keys, each with its own bytes as its value. */
-function filled(tables: Tables, keys: readonly string[]): Table {
+function createFilledTable(tables: Tables, keys: readonly string[]): Table {
   const table = tables.open('filled');
   tables.transaction(() => {
     for (const key of keys) table.put(Buffer.from(key), Buffer.from(key));
@@ -151,11 +158,11 @@ function filled(tables: Tables, keys: readonly string[]): Table {
   return table;
 }
 
-function texts(
+function keysAsText(
   table: Table,
   from: string | null = null,
   to: string | null = null,
-  order?: Order,
+  order?: ScanOrder,
 ): string[] {
   return [...table.rows(bytes(from), bytes(to), order)].map(({ key }) => String(key));
 }

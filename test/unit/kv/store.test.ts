@@ -2,24 +2,24 @@ import { join } from 'node:path';
 import { inspect, isDeepStrictEqual } from 'node:util';
 import test from 'ava';
 import fc from 'fast-check';
-import { Span } from '../../../lib/kv/engine/byte-slice.ts';
+import { ByteSlice } from '../../../lib/kv/engine/byte-slice.ts';
 import type { Table, Tables } from '../../../lib/kv/engine/store.ts';
-import { StagedTables } from '../../../lib/kv/engine/write-back-store.ts';
-import { LmdbTables } from '../../../lib/kv/lmdb/store.ts';
-import { DRAFTS, KeyValues } from '../../../lib/kv/tables/keys.ts';
+import { WriteBackStore } from '../../../lib/kv/engine/write-back-store.ts';
+import { LmdbStore } from '../../../lib/kv/lmdb/store.ts';
+import { KEY_DRAFT_MERGER, KeyTable } from '../../../lib/kv/tables/keys.ts';
 import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
-import { conforms } from './store.conformance.ts';
+import { testConformance } from './store.conformance.ts';
 
 const undamaged = (): void => {
   throw new Error('no damage was expected');
 };
 
-conforms(test, 'memory', () => new MemoryTables());
-conforms(test, 'LMDB', (t) => new LmdbTables(join(temporaryDirectory(t), 'db'), undamaged));
+testConformance(test, 'memory', () => new MemoryTables());
+testConformance(test, 'LMDB', (t) => new LmdbStore(join(temporaryDirectory(t), 'db'), undamaged));
 
 test('LMDB and its twin in memory hold the same rows after the same writes', async (t) => {
-  const lmdb = new LmdbTables(join(temporaryDirectory(t), 'db'), undamaged);
+  const lmdb = new LmdbStore(join(temporaryDirectory(t), 'db'), undamaged);
   const memory = new MemoryTables();
   const sides = [lmdb.open('t'), memory.open('t')] as const;
   const key = fc.uint8Array({ minLength: 1, maxLength: 3 });
@@ -72,8 +72,8 @@ test('tables that keep writes back show the same, and so does the store below on
       const limits = { rows: 8, bytes: 1000, generationBytes };
       const [plain, below] = [new MemoryTables(), new MemoryTables()];
       const expected = plain.open('t');
-      const drafts = isSpread ? DRAFTS : undefined;
-      let staged = new StagedTables(below, limits);
+      const drafts = isSpread ? KEY_DRAFT_MERGER : undefined;
+      let staged = new WriteBackStore(below, limits);
       let table = staged.open('t', drafts);
       let rev = 0;
       /** What each transaction left, since the tables were opened. */
@@ -110,7 +110,7 @@ test('tables that keep writes back show the same, and so does the store below on
             value: writes[i + 1]?.value ?? null,
           }));
           const copied = new MemoryTables();
-          await staged.whole(
+          await staged.checkpoint(
             () => copied.restore(below.image()),
             async () => write(meanwhile.splice(0, 3)),
           );
@@ -119,9 +119,9 @@ test('tables that keep writes back show the same, and so does the store below on
         }
         if (next === 'open' || next === 'die') {
           if (next === 'open') await staged.close();
-          const reader = new StagedTables(below, limits);
+          const reader = new WriteBackStore(below, limits);
           const found = [...reader.open('t', drafts).rows(null, null)];
-          staged = new StagedTables(below, limits);
+          staged = new WriteBackStore(below, limits);
           table = staged.open('t', drafts);
           // what the store did not get yet is in the log
           const kept =
@@ -144,7 +144,7 @@ test('tables that keep writes back show the same, and so does the store below on
 function putValue(table: Table, key: Uint8Array, value: Uint8Array, rev: number): number {
   const isLeased = rev > 15;
   const lease = isLeased ? rev % 3 : 0;
-  return new KeyValues(table).put(new Span(key), new Span(value), rev, lease, !isLeased);
+  return new KeyTable(table).put(new ByteSlice(key), new ByteSlice(value), rev, lease, !isLeased);
 }
 
 const FAILURE = new Error('this transaction fails');

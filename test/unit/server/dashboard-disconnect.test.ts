@@ -3,7 +3,7 @@ import { createServer, get, type IncomingMessage, type ServerResponse } from 'no
 import type { AddressInfo } from 'node:net';
 import test from 'ava';
 import type { LoopWorld } from '../../../lib/server/context.ts';
-import { LivePage } from '../../../lib/server/dashboard/server.ts';
+import { DashboardServer } from '../../../lib/server/dashboard/server.ts';
 import { startLocalNode } from '../../verification/fuzz/targets/network/local-node.ts';
 
 /** More than the number of pages that a node shows at a time. */
@@ -13,11 +13,11 @@ test('a browser that disconnects before its request is handled does not keep a s
   const node = await startLocalNode('async');
   const context = {
     identity: { node: 1, cluster: node.config.cluster },
-    listens: node.config.nodes[0],
+    endpoints: node.config.nodes[0],
     page: { http: node.http, secret: Buffer.alloc(32) },
     reporter: { members: [] },
   };
-  const page = new LivePage(context as unknown as LoopWorld, node.config, null);
+  const page = new DashboardServer(context as unknown as LoopWorld, node.config, null);
   const server = createServer().listen(0, '127.0.0.1');
   t.teardown(async () => {
     await page.close();
@@ -34,9 +34,9 @@ test('a browser that disconnects before its request is handled does not keep a s
     ];
     browser.destroy();
     await once(response, 'close');
-    await page.answer(request, response);
+    await page.handle(request, response);
   }
-  server.on('request', (request, response) => page.answer(request, response));
+  server.on('request', (request, response) => page.handle(request, response));
   const response = await fetch(url);
   await response.body?.cancel();
   t.is(response.status, 200);

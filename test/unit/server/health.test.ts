@@ -2,7 +2,7 @@ import test from 'ava';
 import type { RaftState } from '../../../lib/raft/state/state.ts';
 import type { Clock } from '../../../lib/server/context.ts';
 import { NodeHealth } from '../../../lib/server/metrics/health.ts';
-import { RaftCounts } from '../../../lib/server/metrics/raft.ts';
+import { RaftMetrics } from '../../../lib/server/metrics/raft.ts';
 import { ShutdownSignal } from '../../../lib/server/shutdown-signal.ts';
 import { quietOutcome } from '../../support/idle-output.ts';
 
@@ -11,25 +11,32 @@ const MEMBERS = [{ id: 1, peer: '', client: '', events: '', incarnation: null }]
 /** A node of three at the time 10 s, which has followed server 2 for long. */
 function patient() {
   const clock = { now: () => 10_000 } as Clock;
-  const raftCounts = new RaftCounts();
+  const raftCounts = new RaftMetrics();
   const shutdown = new ShutdownSignal();
-  const machine = { applied: 0, rev: 0 };
+  const stateMachine = { applied: 0, rev: 0 };
   const health = new NodeHealth(clock);
   const { state, status } = quietOutcome({ leader: 2 });
   const configuration = { ...state.configuration, members: MEMBERS };
   const turn = (change: Partial<RaftState>, leader: number | null = 2): void => {
     const changed = { ...state, configuration, ...change, view: { ...status, leader } };
-    raftCounts.turned({ state: changed, status: changed.view });
-    raftCounts.look(changed.now, machine.applied);
+    raftCounts.onTurn({ state: changed, status: changed.view });
+    raftCounts.updateFreshness(changed.now, stateMachine.applied);
   };
-  const service = { stillSeconds: 0 };
+  const service = { stalledSeconds: 0 };
   const counts = { loops: { service } };
   const begin = () =>
-    health.begin({ clock, counts, raftCounts, shutdown, machine, identity: { node: 1 } } as never);
+    health.attach({
+      clock,
+      counts,
+      raftCounts,
+      shutdown,
+      stateMachine,
+      identity: { node: 1 },
+    } as never);
   const problems = () =>
     health
       .ready()
-      .flatMap(({ name, problem }) => (problem === null ? [] : [`${name}: ${problem}`]));
+      .flatMap(({ name, failure }) => (failure === null ? [] : [`${name}: ${failure}`]));
   return { service, raftCounts, shutdown, turn, begin, problems };
 }
 
@@ -42,12 +49,12 @@ test('a node is ready when it can serve, and says what keeps it from that', (t) 
   t.regex(problems().join(), /^start: /);
   turn({ now: 9900 });
   t.deepEqual(problems(), []);
-  raftCounts.link({ peer: 2, up: false });
+  raftCounts.onLink({ peer: 2, up: false });
   t.deepEqual(problems(), ['leader: server 2 leads, and there is no connection to it']);
-  raftCounts.link({ peer: 2, up: true });
-  service.stillSeconds = 5;
+  raftCounts.onLink({ peer: 2, up: true });
+  service.stalledSeconds = 5;
   t.deepEqual(problems(), ['thread: the thread that serves clients has stood still for 5.0 s']);
-  service.stillSeconds = 0;
+  service.stalledSeconds = 0;
   turn({ now: 9000 }, null);
   t.regex(problems().join(), /^leader: it has known of no leader for 1\.0 s/);
   turn({ now: 9950, configuration: quietOutcome().state.configuration });

@@ -4,10 +4,10 @@ import { gunzipSync } from 'node:zlib';
 import test from 'ava';
 import { RecordingError, readSegment } from '../../../lib/diagnostics/recorder/read-recording.ts';
 import { encodeBlock, MAGIC_BYTES, readBlock } from '../../../lib/diagnostics/recorder/segment.ts';
-import { Blocks, Rows } from '../../../lib/kv/engine/memtable.ts';
+import { Arena, Memtable } from '../../../lib/kv/engine/memtable.ts';
 import { u48 } from '../../../lib/kv/engine/u48.ts';
 import { copyFile } from '../../../lib/kv/lmdb/compacting-copy.ts';
-import { LmdbTables } from '../../../lib/kv/lmdb/store.ts';
+import { LmdbStore } from '../../../lib/kv/lmdb/store.ts';
 import { unpackMap } from '../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
@@ -142,7 +142,7 @@ test('readSegment does not retain the entries that a short run expands to', (t) 
 test('the database journal rejects malformed and missing runs', (t) => {
   const row = Buffer.from('0001000000016162', 'hex');
   const run = (key: Buffer, value = row) => [key, value] as const;
-  const rows = new Rows(new Blocks());
+  const rows = new Memtable(new Arena());
   readJournal([run(u48(1)), run(u48(2))], rows);
   t.is(rows.size, 1);
   const journals = [
@@ -183,13 +183,13 @@ test('LmdbTables rejects a header that claims far more pages than the file has',
   const file = await createLmdbFile(path);
   for (const meta of [0, file.readUInt32LE(48)]) file.writeUIntLE(2 ** 40, meta + 144, 6);
   writeFileSync(path, file);
-  t.throws(() => new LmdbTables(path, () => {}), { ...CORRUPT, message: /header claims/ });
+  t.throws(() => new LmdbStore(path, () => {}), { ...CORRUPT, message: /header claims/ });
 });
 
 test('read-only LmdbTables report a missing table as damage', async (t) => {
   const path = join(temporaryDirectory(t), 'data.mdb');
   await createLmdbFile(path);
-  const tables = new LmdbTables(path, () => {}, true);
+  const tables = new LmdbStore(path, () => {}, true);
   t.throws(() => tables.open('meta'), { ...CORRUPT, message: /table meta is missing/ });
   await tables.close();
 });

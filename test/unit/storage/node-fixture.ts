@@ -1,4 +1,4 @@
-import type { ReplaceableMachine } from '../../../lib/kv/snapshot-support.ts';
+import type { SnapshottableKvStateMachine } from '../../../lib/kv/snapshot-support.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import { MemoryTables, openInMemory } from '../../../lib/sim/env/tables-memory.ts';
 import type { RecoveredLog } from '../../../lib/storage/log-store.ts';
@@ -6,7 +6,7 @@ import { type RecoveredNode, recoverNode } from '../../../lib/storage/recover-no
 import type { SnapshotDownload } from '../../../lib/storage/snapshot/content.ts';
 import { createLog } from '../../../lib/storage/wal/segment-writer.ts';
 import { generatedEntries, generatedEntry } from '../../support/generated-log.ts';
-import { LIMITS, memoryMachine } from '../kv/state-machine-fixture.ts';
+import { createMemoryStateMachine, LIMITS } from '../kv/state-machine-fixture.ts';
 import { initialConfiguration } from './snapshot-fixture.ts';
 import { hard, hasLog, ManualTimer, OWNER, readRange, write } from './wal-fixture.ts';
 
@@ -29,10 +29,10 @@ export function restarted({ wal, snapshots, tables }: NodeDisks): NodeDisks {
 /** A server that holds the generated log, whose entries have term 1. */
 export class NodeProcess {
   readonly recovered: RecoveredNode;
-  readonly stateMachine: ReplaceableMachine;
+  readonly stateMachine: SnapshottableKvStateMachine;
   #last: number;
 
-  constructor(recovered: RecoveredNode, stateMachine: ReplaceableMachine) {
+  constructor(recovered: RecoveredNode, stateMachine: SnapshottableKvStateMachine) {
     this.recovered = recovered;
     this.stateMachine = stateMachine;
     this.#last = recovered.log.last.index;
@@ -126,7 +126,7 @@ export class NodeProcess {
       }
     }
     await this.applyAll();
-    const expected = memoryMachine();
+    const expected = createMemoryStateMachine();
     if (last > 0) expected.apply(generatedEntries(1, last));
     return this.stateMachine.digest() === expected.digest() ? null : 'the state machine is another';
   }

@@ -2,7 +2,7 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { openDatabase } from '../../../lib/kv/open.ts';
-import type { ReplaceableMachine } from '../../../lib/kv/snapshot-support.ts';
+import type { SnapshottableKvStateMachine } from '../../../lib/kv/snapshot-support.ts';
 import type { Snapshot } from '../../../lib/raft/log/snapshot.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { ConfigurationAt } from '../../../lib/raft/types.ts';
@@ -27,7 +27,7 @@ export const initialConfiguration = (): ConfigurationAt => ({ index: 0, configur
 export type SnapshotNode = {
   readonly disk: Disk;
   readonly snapshots: DiskSnapshots;
-  readonly stateMachine: ReplaceableMachine;
+  readonly stateMachine: SnapshottableKvStateMachine;
 };
 
 export type StorageKind = 'on disk' | 'in memory';
@@ -44,7 +44,7 @@ export async function createNode(t: ExecutionContext, kind: StorageKind): Promis
   const cache = { boot: 'one', mount: 'one' };
   const { machine: stateMachine } = await openDatabase({
     directory,
-    logLast: 1e9,
+    lastLogIndex: 1e9,
     limits: LIMITS,
     cache,
   });
@@ -53,7 +53,7 @@ export async function createNode(t: ExecutionContext, kind: StorageKind): Promis
 
 export async function openNode(
   disk: Disk,
-  stateMachine: ReplaceableMachine,
+  stateMachine: SnapshottableKvStateMachine,
 ): Promise<SnapshotNode> {
   const { snapshots } = await openSnapshots(disk, CLUSTER);
   snapshots.attach(stateMachine);
@@ -61,7 +61,7 @@ export async function openNode(
 }
 
 /** Applies the entries up to `index` of a log that all servers have. */
-export function applyUpTo(stateMachine: ReplaceableMachine, index: number): void {
+export function applyUpTo(stateMachine: SnapshottableKvStateMachine, index: number): void {
   for (let next = stateMachine.applied + 1; next <= index; next += 50) {
     stateMachine.apply(generatedEntries(next, Math.min(index, next + 49)));
   }

@@ -21,7 +21,7 @@ import { SILENT } from '../../../lib/util/logger.ts';
 import { type NodeListener, startNode } from '../../../streams/node-handle.ts';
 import { FakeNetwork } from '../../support/fake-network.ts';
 import { manualClock } from '../../support/manual-clock.ts';
-import { LIMITS, memoryMachine } from '../kv/state-machine-fixture.ts';
+import { createMemoryStateMachine, LIMITS } from '../kv/state-machine-fixture.ts';
 import { SETTINGS } from '../raft/builders.ts';
 
 /**
@@ -99,7 +99,7 @@ export function nodeWorld({ isThreaded, pendingRequests = 100, configuration }: 
   const network = new FakeNetwork();
   const clock = manualClock(1000);
   const log = new FakeLog(story);
-  const machine = memoryMachine({ ...LIMITS, digestEvery: 4 });
+  const machine = createMemoryStateMachine({ ...LIMITS, digestEvery: 4 });
   const shutdown = new ShutdownSignal();
   const world = {
     clock,

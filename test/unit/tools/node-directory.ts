@@ -24,7 +24,7 @@ import { Closers } from '../../../lib/util/cleanup-stack.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
 import { fingerprint } from '../../support/fingerprint.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
-import { LIMITS, memoryMachine, read } from '../kv/state-machine-fixture.ts';
+import { createMemoryStateMachine, LIMITS, read } from '../kv/state-machine-fixture.ts';
 import type { LogFiles } from '../storage/wal-corruption.ts';
 import { OPTIONS } from '../storage/wal-corruption.ts';
 import { hard, ManualTimer, openLog, readRange, write } from '../storage/wal-fixture.ts';
@@ -70,7 +70,7 @@ async function makeTemplates(): Promise<void> {
   const { store } = await openLog(realDisk(directory.walPath), { ...OPTIONS, owner });
   const { machine } = await openDatabase({
     directory: directory.dbPath,
-    logLast: LAST,
+    lastLogIndex: LAST,
     limits: LIMITS,
   });
   for (let index = 1; index <= LAST; index += 1) {
@@ -144,8 +144,8 @@ export function recoverDirectory(
   const files = {
     wal: realDisk(walPath),
     snapshots: realDisk(snapshotsPath),
-    openStateMachine: async (logLast: number) =>
-      (await openDatabase({ directory: dbPath, logLast, limits: LIMITS })).machine,
+    openStateMachine: async (lastLogIndex: number) =>
+      (await openDatabase({ directory: dbPath, lastLogIndex, limits: LIMITS })).machine,
   };
   return recoverNode(files, { ...OPTIONS, owner, tailBytes: 1 << 20, timer: new ManualTimer() });
 }
@@ -183,7 +183,7 @@ async function assertContents(
   if (machine.applied < last) {
     machine.apply(await readRange(log.store, machine.applied + 1, last));
   }
-  const expected = memoryMachine();
+  const expected = createMemoryStateMachine();
   expected.apply(Array.from({ length: last }, (_, i) => entryAt(i + 1)));
   const all = { op: 'changes', since: 0 };
   deepEqual(read(machine, all), read(expected, all));

@@ -3,7 +3,7 @@ import { connect } from 'node:net';
 import { setTimeout } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { Subscriber, XSubscriber } from 'zeromq';
-import { type ToolSources, toolRoutes } from '../../../lib/server/http/routes.ts';
+import { type AdminSources, adminRoutes } from '../../../lib/server/http/routes.ts';
 import { openHttp } from '../../../lib/server/http/server.ts';
 import { TransportError } from '../../../lib/util/errors.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
@@ -124,18 +124,18 @@ function subscribed(
 
 const LEADING = { node: 1, cluster: 'local', role: 'leader', term: 3, leader: 1, commit: 9 };
 
-const SOURCES: ToolSources = {
+const SOURCES: AdminSources = {
   status: () => LEADING,
   healthy: () => true,
   metrics: async () => ({}),
-  live: () => [{ name: 'loop', problem: null }],
+  live: () => [{ name: 'loop', failure: null }],
   ready: () => [],
 };
 
-async function endpoint(t: ExecutionContext, sources: Partial<ToolSources> = {}): Promise<string> {
+async function endpoint(t: ExecutionContext, sources: Partial<AdminSources> = {}): Promise<string> {
   const opened = await openHttp(
     'http://127.0.0.1:0',
-    toolRoutes({ ...SOURCES, ...sources }),
+    adminRoutes({ ...SOURCES, ...sources }),
     SILENT,
   );
   t.teardown(opened.close);
@@ -163,8 +163,8 @@ test('/status shows what the request `status` answers', async (t) => {
 
 test('/readyz says whether all checks pass, and why not', async (t) => {
   const ready = [
-    { name: 'disk', problem: null },
-    { name: 'leader', problem: 'there is none' },
+    { name: 'disk', failure: null },
+    { name: 'leader', failure: 'there is none' },
   ];
   const address = await endpoint(t, { ready: () => ready });
   const told = async (path: string) => {
@@ -189,7 +189,7 @@ test('other paths and methods are told what there is', async (t) => {
 
 test('a port in use is a TransportError that names the address and the setting', async (t) => {
   const address = await endpoint(t);
-  const error = await t.throwsAsync(openHttp(address, toolRoutes(SOURCES), SILENT), {
+  const error = await t.throwsAsync(openHttp(address, adminRoutes(SOURCES), SILENT), {
     instanceOf: TransportError,
   });
   t.regex(
@@ -199,7 +199,12 @@ test('a port in use is a TransportError that names the address and the setting',
 });
 
 test('a client that never ends its request is closed, whatever it has sent', async (t) => {
-  const { address, close } = await openHttp('http://127.0.0.1:0', toolRoutes(SOURCES), SILENT, 200);
+  const { address, close } = await openHttp(
+    'http://127.0.0.1:0',
+    adminRoutes(SOURCES),
+    SILENT,
+    200,
+  );
   t.teardown(close);
   const begun = [
     '',
@@ -216,7 +221,7 @@ test('a client that never ends its request is closed, whatever it has sent', asy
 });
 
 test('closing does not wait for clients that keep their connection or say nonsense', async (t) => {
-  const opened = await openHttp('http://127.0.0.1:0', toolRoutes(SOURCES), SILENT);
+  const opened = await openHttp('http://127.0.0.1:0', adminRoutes(SOURCES), SILENT);
   const idle = connect(Number(new URL(opened.address).port), '127.0.0.1');
   idle.on('error', () => {}); // it is closed in mid-sentence, which is the point
   const spoke = new Promise((resolve) => idle.once('connect', resolve));

@@ -231,10 +231,10 @@ export const DATABASE = {
     },
   }),
   'wall-clock-in-the-database': replace(() => import('../../../../lib/kv/expiry.ts'), {
-    passTime: (real, expiring, ms) => real(expiring, ms + (Date.now() % 7)),
+    advanceLogTime: (real, expiring, ms) => real(expiring, ms + (Date.now() % 7)),
   }),
   'writes-do-not-prolong-their-session': replace(() => import('../../../../lib/kv/expiry.ts'), {
-    prolong: () => {},
+    renewSession: () => {},
   }),
   'time-that-others-wrote-down-counted-again': replace(
     () => import('../../../../lib/raft/log-clock.ts'),
@@ -243,8 +243,8 @@ export const DATABASE = {
   'replies-of-a-session-lost-with-the-batch': replace(
     () => import('../../../../lib/kv/tables/reply-cache.ts'),
     {
-      ReplyWindow: (ReplyWindow) =>
-        class extends ReplyWindow {
+      ReplyCache: (ReplyCache) =>
+        class extends ReplyCache {
           constructor(floor: number, newest: number) {
             super(floor, newest, Buffer.alloc(0));
           }
@@ -254,8 +254,8 @@ export const DATABASE = {
   'forgotten-writes-are-done-again': replace(
     () => import('../../../../lib/kv/tables/reply-cache.ts'),
     {
-      ReplyWindow: (ReplyWindow) =>
-        class extends ReplyWindow {
+      ReplyCache: (ReplyCache) =>
+        class extends ReplyCache {
           override get floor(): number {
             return 0;
           }
@@ -265,8 +265,8 @@ export const DATABASE = {
   'key-goes-with-a-lease-that-it-had-before': replace(
     () => import('../../../../lib/kv/tables/leases.ts'),
     {
-      Leases: (Leases) =>
-        class extends Leases {
+      LeaseTable: (LeaseTable) =>
+        class extends LeaseTable {
           override detach(): void {}
         },
     },

@@ -1,5 +1,5 @@
 import { deepStrictEqual, ok } from 'node:assert/strict';
-import { openMachine } from '../../../../../lib/kv/state-machine.ts';
+import { openKvStateMachine } from '../../../../../lib/kv/state-machine.ts';
 import {
   parseCommand,
   parseMembershipChanges,
@@ -123,14 +123,14 @@ function applyBatches(batches: readonly (readonly Uint8Array[])[]): object {
   const tables = new MemoryTables();
   const applied: Applied[] = [];
   for (const batch of batches) {
-    const machine = openMachine(tables, LIMITS);
+    const machine = openKvStateMachine(tables, LIMITS);
     const payloads = batch.map((payload) => ({ payload }));
     applied.push(...machine.apply(makeEntries(machine.applied + 1, 1, 'command', payloads)));
   }
   const results = expandApplied(applied).map(({ index, reply, changes }) => {
     return { index, reply: reply && encodeReply(1, reply), changes };
   });
-  return { results, digest: openMachine(tables, LIMITS).digest() };
+  return { results, digest: openKvStateMachine(tables, LIMITS).digest() };
 }
 
 const SETUP = [

@@ -3,12 +3,12 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Journal } from '../../../../../lib/kv/engine/journal.ts';
-import { Blocks, Rows } from '../../../../../lib/kv/engine/memtable.ts';
+import { Arena, Memtable } from '../../../../../lib/kv/engine/memtable.ts';
 import { u48 } from '../../../../../lib/kv/engine/u48.ts';
 import { copyFile } from '../../../../../lib/kv/lmdb/compacting-copy.ts';
-import { faultOfHeader } from '../../../../../lib/kv/lmdb/file-checks.ts';
-import { readStamp, STAMP_NAME } from '../../../../../lib/kv/lmdb/shutdown-marker.ts';
-import { LmdbTables } from '../../../../../lib/kv/lmdb/store.ts';
+import { findHeaderError } from '../../../../../lib/kv/lmdb/file-checks.ts';
+import { MARKER_NAME, readMarker } from '../../../../../lib/kv/lmdb/shutdown-marker.ts';
+import { LmdbStore } from '../../../../../lib/kv/lmdb/store.ts';
 import { MemoryDisk } from '../../../../../lib/sim/env/disk-memory.ts';
 import { MemoryTables } from '../../../../../lib/sim/env/tables-memory.ts';
 import type { Chance } from '../../../../../lib/sim/prng.ts';
@@ -25,20 +25,20 @@ const stamp: FuzzTarget = {
     samples: [jsonBytes(STAMP)],
     generate: (random) => jsonBytes(mutateValue(STAMP, random)),
     async check(input) {
-      const read = await readStamp(MemoryDisk.holding([[STAMP_NAME, input]]));
-      ok(typeof read === 'string' ? read.includes(STAMP_NAME) : Number.isInteger(read?.format));
+      const read = await readMarker(MemoryDisk.holding([[MARKER_NAME, input]]));
+      ok(typeof read === 'string' ? read.includes(MARKER_NAME) : Number.isInteger(read?.format));
     },
   }),
 };
 
 /** Reads a journal that consists of the given runs, by their keys, into `rows`. */
-export function readJournal(runs: readonly (readonly [Buffer, Buffer])[], rows: Rows): void {
+export function readJournal(runs: readonly (readonly [Buffer, Buffer])[], rows: Memtable): void {
   const tables = new MemoryTables();
   const table = tables.open('journal');
   tables.transaction(() => {
     for (const [key, run] of runs) table.put(key, run);
   });
-  new Journal(table, new Blocks()).read(rows);
+  new Journal(table, new Arena()).replay(rows);
 }
 
 /** A row with a value, a removed row, and a row whose value is in the table. */
@@ -47,7 +47,7 @@ const RUN = Buffer.from('000100000002617879' + '0001ffffffff62' + '0001fffffffe6
 const journal: FuzzTarget = {
   name: 'database-journal',
   start() {
-    const rows = new Rows(new Blocks());
+    const rows = new Memtable(new Arena());
     return {
       samples: [RUN],
       check: (input) =>
@@ -62,7 +62,7 @@ const journal: FuzzTarget = {
 
 /** Writes an LMDB file with branch pages, leaf pages and long values, and returns its bytes. */
 export async function createLmdbFile(path: string): Promise<Buffer> {
-  const tables = new LmdbTables(path, () => {});
+  const tables = new LmdbStore(path, () => {});
   const table = tables.open('keys');
   tables.transaction(() => {
     for (let i = 0; i < 40; i += 1) table.put(u48(i), Buffer.alloc(i % 20 === 0 ? 9000 : 300, i));
@@ -99,7 +99,7 @@ const pages: FuzzTarget = {
       generate: (random) => withDamagedPage(file, pageBytes, random),
       async check(input) {
         writeFileSync(path, input);
-        faultOfHeader(path);
+        findHeaderError(path);
         let copied = 0;
         const count = async ({ length }: Uint8Array): Promise<void> => {
           copied += length;

@@ -9,10 +9,10 @@ const { RAFTMQ_ENDPOINTS = 'tcp://127.0.0.1:7201,tcp://127.0.0.1:7202' } = proce
 const client = connect({ endpoints: RAFTMQ_ENDPOINTS.split(',') });
 const election = client.election<string>('reports');
 
-const office = await election.campaign(`process ${process.pid}`, { ttlMs: 5000 });
+const leadership = await election.campaign(`process ${process.pid}`, { ttlMs: 5000 });
 console.log('leads:', (await election.leader())?.value);
 const work = setInterval(() => console.log('works'), 100);
-office.signal.addEventListener('abort', () => clearInterval(work));
+leadership.signal.addEventListener('abort', () => clearInterval(work));
 
 setTimeout(async () => {
   await election.resign();

@@ -25,12 +25,12 @@ async function freePorts(count: number): Promise<readonly number[]> {
 async function main(): Promise<void> {
   const data = await mkdtemp(join(tmpdir(), 'raftmq-counter-'));
   const ports = await freePorts(9);
-  const at = (place: number): string => `tcp://127.0.0.1:${ports[place]}`;
+  const endpoint = (index: number): string => `tcp://127.0.0.1:${ports[index]}`;
   const nodes = [0, 1, 2].map((i) => ({
     id: i + 1,
-    peer: at(3 * i),
-    client: at(3 * i + 1),
-    events: at(3 * i + 2),
+    peer: endpoint(3 * i),
+    client: endpoint(3 * i + 1),
+    events: endpoint(3 * i + 2),
   }));
   const config = configured({ cluster: 'counter', data, nodes });
 

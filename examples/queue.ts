@@ -10,32 +10,32 @@ const client = connect({ endpoints: RAFTMQ_ENDPOINTS.split(',') });
 const JOBS = 5;
 
 /** The oldest job that nobody else has taken, or null. What was taken is free again when the lease ends. */
-async function take(lease: number): Promise<string | null> {
+async function claimJob(lease: number): Promise<string | null> {
   const { entries } = await client.prefix('queue/jobs/');
   for (const { key } of entries) {
-    const taken = key.replace('jobs', 'taken');
-    const { swapped } = await client.cas(taken, { absent: true }, null, { lease });
+    const claimKey = key.replace('jobs', 'taken');
+    const { swapped } = await client.cas(claimKey, { absent: true }, null, { lease });
     // it may have been done since the jobs were listed
     if (swapped && (await client.get(key)).found) return key;
-    if (swapped) await client.delete(taken);
+    if (swapped) await client.delete(claimKey);
   }
   return null;
 }
 
 async function work(name: string): Promise<void> {
   const lease = await client.lease(5000);
-  const news = client.watch({ prefix: 'queue/' });
-  await news.ready;
+  const watch = client.watch({ prefix: 'queue/' });
+  await watch.ready;
   for (;;) {
-    const job = await take(lease.id);
+    const job = await claimJob(lease.id);
     if (job !== null) {
       console.log(`${name} does ${job}`);
       await client.delete(job);
       await client.delete(job.replace('jobs', 'taken'));
     } else if ((await client.prefix('queue/jobs/')).entries.length === 0) break;
-    else await news.next();
+    else await watch.next();
   }
-  news.close();
+  watch.close();
   await lease.close();
 }
 

@@ -7,12 +7,12 @@ import { fileURLToPath } from 'node:url';
 import { checkLinearizable, type Model, type Subject, simulate } from 'raftmq/sim';
 import { Counter } from './counter.ts';
 
-type Ask = { readonly op: 'add'; readonly by: number } | { readonly op: 'sum' };
+type CounterRequest = { readonly op: 'add'; readonly by: number } | { readonly op: 'sum' };
 
-const MODEL: Model<number, Ask, { readonly [member: string]: unknown }> = {
+const MODEL: Model<number, CounterRequest, { readonly [field: string]: unknown }> = {
   init: 0,
-  step: (before, ask, reply) => {
-    const sum = ask.op === 'add' ? before + ask.by : before;
+  step: (before, request, reply) => {
+    const sum = request.op === 'add' ? before + request.by : before;
     return reply === null || reply['sum'] === sum ? sum : null;
   },
   kind: ({ op }) => (op === 'sum' ? 'read' : 'write'),
@@ -23,12 +23,11 @@ const MODEL: Model<number, Ask, { readonly [member: string]: unknown }> = {
 };
 
 /** @param open makes the machine of a server; another one for the tests of raftmq. */
-export function counting(open = () => new Counter()): Subject<Ask> {
+export function createCounterSystem(open = () => new Counter()): Subject<CounterRequest> {
   return {
     openMachine: open,
     asking: () => ({
-      draw: (chance) =>
-        chance.happens(0.5) ? { op: 'sum' } : { op: 'add', by: chance.whole(1, 9) },
+      draw: (prng) => (prng.happens(0.5) ? { op: 'sum' } : { op: 'add', by: prng.whole(1, 9) }),
       learn: () => {},
       isLocal: () => false,
     }),
@@ -41,7 +40,7 @@ export function counting(open = () => new Counter()): Subject<Ask> {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const { failed, summary } = await simulate(counting(), { seeds: 5 });
+  const { failed, summary } = await simulate(createCounterSystem(), { seeds: 5 });
   console.log(
     failed?.whole.violation?.message ?? `${summary['operations']} requests, no broken rule`,
   );

@@ -1,4 +1,4 @@
-import type { Access } from '../client/auth.ts';
+import type { ClientAuth } from '../client/auth.ts';
 import { EventSource } from '../client/event-source.ts';
 import { type DecodedEvent, decodeEvent } from '../protocol/events.ts';
 import { toText } from '../protocol/msgpack/to-text.ts';
@@ -14,11 +14,11 @@ const NOTHING = Buffer.alloc(0);
 export function hearEvents(
   endpoints: readonly string[],
   topics: readonly string[],
-  access: Access,
+  auth: ClientAuth,
   take: (decoded: DecodedEvent) => void,
 ): Promise<number> {
   const last = new Map<number, number>();
-  const heard = ([topic, body]: readonly Buffer[]): void => {
+  const onMessage = ([topic, body]: readonly Buffer[]): void => {
     const decoded = decodeEvent(topic ?? NOTHING, body ?? NOTHING);
     if (typeof decoded === 'string') return warn(`what came is no event: ${decoded}`);
     // whoever asked for a few topics does not get, and does not miss, the others
@@ -30,14 +30,14 @@ export function hearEvents(
     const refusals = new Map<string, string>();
     const wanted = topics.length === 0 ? [''] : topics; // the prefix of every topic
     const sources = endpoints.map((endpoint) => {
-      const up = (): void => {
+      const onUp = (): void => {
         isUp = true;
       };
-      const barred = (cause: string): void => {
+      const onAuthRejected = (cause: string): void => {
         refusals.set(endpoint, cause);
         if (refusals.size === endpoints.length) judge();
       };
-      return new EventSource({ endpoint, topics: wanted, access, heard, up, barred });
+      return new EventSource({ endpoint, topics: wanted, auth, onMessage, onUp, onAuthRejected });
     });
     const stop = (code: number): void => {
       clearTimeout(waiting);

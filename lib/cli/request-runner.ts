@@ -1,5 +1,5 @@
 import { type Arguments, type Client, RaftmqError, type Result } from '../client/client.ts';
-import type { Failure } from '../client/error.ts';
+import type { ClientErrorReply } from '../client/error.ts';
 import { findOperation, isReadOnly } from '../protocol/client/operations.ts';
 import { toText } from '../protocol/msgpack/to-text.ts';
 import { spelled } from '../util/characters.ts';
@@ -9,7 +9,7 @@ import { type CommandLine, parseLine, WATCH } from './request-parser.ts';
 import type { Paint } from './terminal.ts';
 
 export type Asked = { readonly op: string; readonly args: Arguments };
-export type Answered = Asked & { readonly reply: Result | Failure };
+export type Answered = Asked & { readonly reply: Result | ClientErrorReply };
 
 export async function answerTo({ op, args }: Asked, client: Client): Promise<Answered> {
   try {
@@ -24,7 +24,7 @@ export async function answerTo({ op, args }: Asked, client: Client): Promise<Ans
 const BEHIND = /\s(?:--[a-z]|#\s)/;
 
 export function showAnswer({ op, args, reply }: Answered, paint: Paint): Shown {
-  if (reply['ok'] === false) return showFailure(reply as Failure, paint);
+  if (reply['ok'] === false) return showFailure(reply as ClientErrorReply, paint);
   const { head, items } = showReply(op, reply, paint);
   const { key, value } = args;
   const isStored = op === 'put' || ('swapped' in reply && reply['swapped'] === true);

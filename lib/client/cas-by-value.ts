@@ -4,8 +4,8 @@ import type * as Op from './operations.ts';
 
 /** The two requests that `casByValue` makes, bound to one key and to the caller's options. */
 export type CasRequests<Value> = {
-  cas(expect: Op.Expect, value: unknown): Promise<Op.Swapped<Value>>;
-  get(): Promise<Op.Found<unknown> | Op.Absent>;
+  cas(expect: Op.Expect, value: unknown): Promise<Op.CasResult<Value>>;
+  get(): Promise<Op.GetResult<unknown> | Op.MissingKeyResult>;
 };
 
 /**
@@ -18,7 +18,7 @@ export async function casByValue<Value>(
   requests: CasRequests<Value>,
   expect: { readonly value: unknown },
   value: unknown,
-): Promise<Op.Swapped<Value>> {
+): Promise<Op.CasResult<Value>> {
   // Both are encoded once, because the caller may change them while a request is in flight.
   const expected = tryPack(expect.value);
   const next = tryPack(value);

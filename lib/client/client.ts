@@ -3,23 +3,29 @@ import { ConfigError } from '../util/errors.ts';
 import { type CasRequests, casByValue, expectsContainer } from './cas-by-value.ts';
 import { RaftmqError } from './error.ts';
 import type * as Op from './operations.ts';
-import { type ClientOptions, checked, type WatchOptions } from './options.ts';
+import { type ClientOptions, resolveClientOptions, type WatchOptions } from './options.ts';
 import { Election } from './recipes/election.ts';
-import { KeptLease } from './recipes/keep-alive-lease.ts';
+import { KeepAliveLease } from './recipes/keep-alive-lease.ts';
 import type { Lock } from './recipes/lock.ts';
-import { KeptMap, type Mirror } from './recipes/mirror.ts';
-import { Line, type WaitOptions } from './recipes/wait-queue.ts';
-import { type Arguments, NONE, type RequestOptions, type Result, refused } from './request.ts';
-import { Transport } from './transport.ts';
+import { type Mirror, MirrorMap } from './recipes/mirror.ts';
+import { type WaitOptions, WaitQueue } from './recipes/wait-queue.ts';
+import {
+  type Arguments,
+  clientError,
+  NO_OPTIONS,
+  type RequestOptions,
+  type Result,
+} from './request.ts';
+import { ClientTransport } from './transport.ts';
 import type { AnyItem, Ready, Reread, WatchItem } from './watch/items.ts';
 import type { Watch, WatchObserver } from './watch/watch.ts';
 
 export type * from './operations.ts';
-export type { Elected, Election } from './recipes/election.ts';
+export type { Election, ElectionLeader as Elected } from './recipes/election.ts';
 export type {
   Arguments,
   ClientOptions,
-  KeptLease,
+  KeepAliveLease as KeptLease,
   Lock,
   Mirror,
   Ready,
@@ -55,11 +61,11 @@ export function connect(options: ClientOptions): Client {
  * keeps its process alive until it is closed.
  */
 export class Client {
-  readonly #transport: Transport;
+  readonly #transport: ClientTransport;
   #closed: Promise<void> | null = null;
 
   constructor(options: ClientOptions) {
-    this.#transport = new Transport(checked(options));
+    this.#transport = new ClientTransport(resolveClientOptions(options));
   }
 
   /**
@@ -72,23 +78,24 @@ export class Client {
   put(
     key: string,
     value: unknown,
-    options: Op.PutOptions & Op.Ending & RequestOptions = NONE,
-  ): Promise<Op.Written> {
-    if (options.ttlMs === undefined) return this.#ask<Op.Written>('put', { key, value }, options);
-    return this.#putFor(key, value, options.ttlMs, { ...options, ttlMs: undefined });
+    options: Op.PutOptions & Op.TtlOptions & RequestOptions = NO_OPTIONS,
+  ): Promise<Op.PutResult> {
+    if (options.ttlMs === undefined)
+      return this.#call<Op.PutResult>('put', { key, value }, options);
+    return this.#putWithTtl(key, value, options.ttlMs, { ...options, ttlMs: undefined });
   }
 
-  async #putFor(
+  async #putWithTtl(
     key: string,
     value: unknown,
     ttlMs: number,
-    options: Op.PutOptions & Op.Ending & RequestOptions,
-  ): Promise<Op.Written> {
+    options: Op.PutOptions & Op.TtlOptions & RequestOptions,
+  ): Promise<Op.PutResult> {
     if (options.lease !== undefined) {
-      throw refused('put', 'BAD_REQUEST', 'a key ends with its lease or after ttlMs, not both');
+      throw clientError('put', 'BAD_REQUEST', 'a key ends with its lease or after ttlMs, not both');
     }
     const { lease } = await this.grantLease(ttlMs, options);
-    return await this.#ask<Op.Written>('put', { key, value, lease }, options);
+    return await this.#call<Op.PutResult>('put', { key, value, lease }, options);
   }
 
   /**
@@ -96,8 +103,8 @@ export class Client {
    * @example
    * const { found, value = 'blue', rev } = await client.get('settings/colour');
    */
-  get<Value = unknown>(key: string, options: Op.ReadOptions & RequestOptions = NONE) {
-    return this.#ask<Op.Found<Value> | Op.Absent>('get', { key }, options);
+  get<Value = unknown>(key: string, options: Op.ReadOptions & RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.GetResult<Value> | Op.MissingKeyResult>('get', { key }, options);
   }
 
   /**
@@ -105,8 +112,8 @@ export class Client {
    * @example
    * const { deleted } = await client.delete('orders/7');
    */
-  delete(key: string, options: RequestOptions = NONE) {
-    return this.#ask<Op.Deleted>('delete', { key }, options);
+  delete(key: string, options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.DeleteResult>('delete', { key }, options);
   }
 
   /**
@@ -120,10 +127,10 @@ export class Client {
     key: string,
     expect: Op.Expect,
     value: unknown,
-    options: Op.CasOptions & RequestOptions = NONE,
+    options: Op.CasOptions & RequestOptions = NO_OPTIONS,
   ) {
     const requests: CasRequests<Value> = {
-      cas: (expect, value) => this.#ask('cas', { key, expect, value }, options),
+      cas: (expect, value) => this.#call('cas', { key, expect, value }, options),
       get: () => this.get(key, { timeoutMs: options.timeoutMs, signal: options.signal }),
     };
     return expectsContainer(expect)
@@ -141,15 +148,15 @@ export class Client {
   async update<Value>(
     key: string,
     change: (value: Value | undefined) => Value | undefined | Promise<Value | undefined>,
-    options: Op.CasOptions & RequestOptions = NONE,
+    options: Op.CasOptions & RequestOptions = NO_OPTIONS,
   ): Promise<Value | undefined> {
-    const { lease, ...reading } = options;
+    const { lease, ...readOptions } = options;
     for (;;) {
-      const now = await this.get<Value>(key, reading);
-      const next = await change(now.value);
-      if (next === undefined) return now.value;
-      const expect: Op.Expect = now.found ? { rev: now.rev } : { absent: true };
-      const { swapped } = await this.cas(key, expect, next, { ...reading, lease });
+      const current = await this.get<Value>(key, readOptions);
+      const next = await change(current.value);
+      if (next === undefined) return current.value;
+      const expect: Op.Expect = current.found ? { rev: current.rev } : { absent: true };
+      const { swapped } = await this.cas(key, expect, next, { ...readOptions, lease });
       if (swapped) return next;
     }
   }
@@ -159,9 +166,13 @@ export class Client {
    * @example
    * const { entries, more } = await client.range('orders/100', 'orders/200', { limit: 10 });
    */
-  range(from: string | null, to: string | null, options: Op.RangeOptions & RequestOptions = NONE) {
-    const ends = { from: from ?? undefined, to: to ?? undefined };
-    return this.#ask<Op.Entries>('range', ends, options);
+  range(
+    from: string | null,
+    to: string | null,
+    options: Op.RangeOptions & RequestOptions = NO_OPTIONS,
+  ) {
+    const bounds = { from: from ?? undefined, to: to ?? undefined };
+    return this.#call<Op.RangeResult>('range', bounds, options);
   }
 
   /**
@@ -170,8 +181,8 @@ export class Client {
    * @example
    * for (const { key, value } of (await client.prefix('orders/')).entries) console.log(key, value);
    */
-  prefix(prefix: string, options: Op.PrefixOptions & RequestOptions = NONE) {
-    return this.#ask<Op.Entries>('range', { prefix }, options);
+  prefix(prefix: string, options: Op.PrefixOptions & RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.RangeResult>('range', { prefix }, options);
   }
 
   /**
@@ -182,8 +193,8 @@ export class Client {
    *   then: [{ op: 'delete', key: 'stock/tea' }, { op: 'put', key: 'orders/8', value: 'tea' }],
    * });
    */
-  txn(txn: Op.Txn, options: RequestOptions = NONE) {
-    return this.#ask<Op.TxnResult>('txn', txn, options);
+  txn(txn: Op.Txn, options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.TxnResult>('txn', txn, options);
   }
 
   /**
@@ -193,8 +204,8 @@ export class Client {
    * const { lease } = await client.grantLease(30_000);
    * await client.put('online/7', true, { lease });
    */
-  grantLease(ttlMs: number, options: RequestOptions = NONE) {
-    return this.#ask<Op.Leased>('lease.grant', { ttl: ttlMs }, options);
+  grantLease(ttlMs: number, options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.LeaseResult>('lease.grant', { ttl: ttlMs }, options);
   }
 
   /**
@@ -203,8 +214,8 @@ export class Client {
    * const { lease } = await client.grantLease(30_000);
    * await client.keepLease(lease);
    */
-  keepLease(lease: number, options: RequestOptions = NONE) {
-    return this.#ask<Op.Leased>('lease.keep', { lease }, options);
+  renewLease(lease: number, options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.LeaseResult>('lease.keep', { lease }, options);
   }
 
   /**
@@ -213,8 +224,8 @@ export class Client {
    * const { lease } = await client.grantLease(30_000);
    * await client.revokeLease(lease);
    */
-  revokeLease(lease: number, options: RequestOptions = NONE) {
-    return this.#ask<Op.Revoked>('lease.revoke', { lease }, options);
+  revokeLease(lease: number, options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.RevokeResult>('lease.revoke', { lease }, options);
   }
 
   /**
@@ -224,8 +235,8 @@ export class Client {
    * await client.put('workers/7', 'here', { lease: lease.id });
    * await lease.close(); // and the key goes with it
    */
-  lease(ttlMs: number, options: RequestOptions = NONE): Promise<KeptLease> {
-    return KeptLease.open(this, ttlMs, options);
+  lease(ttlMs: number, options: RequestOptions = NO_OPTIONS): Promise<KeepAliveLease> {
+    return KeepAliveLease.open(this, ttlMs, options);
   }
 
   /**
@@ -239,7 +250,7 @@ export class Client {
    * }
    */
   async lock(name: string, options: WaitOptions = {}): Promise<Lock> {
-    return await new Line(this, 'locks', name).enter(null, options);
+    return await new WaitQueue(this, 'locks', name).acquire(null, options);
   }
 
   /**
@@ -266,7 +277,7 @@ export class Client {
     prefix: string,
     options: Pick<RequestOptions, 'signal'> = {},
   ): Promise<Mirror<Value>> {
-    return KeptMap.open<Value>(this, prefix, options);
+    return MirrorMap.open<Value>(this, prefix, options);
   }
 
   /**
@@ -274,8 +285,11 @@ export class Client {
    * @example
    * const { changes, at } = await client.changes(0, { prefix: 'orders/' });
    */
-  changes<Value = unknown>(since: number, options: Op.ChangesOptions & RequestOptions = NONE) {
-    return this.#ask<Op.Changes<Value>>('changes', { since }, options);
+  changes<Value = unknown>(
+    since: number,
+    options: Op.ChangesOptions & RequestOptions = NO_OPTIONS,
+  ) {
+    return this.#call<Op.ChangesResult<Value>>('changes', { since }, options);
   }
 
   /**
@@ -307,8 +321,8 @@ export class Client {
    * @example
    * const { node, role, leader, rev } = await client.status();
    */
-  status(options: RequestOptions = NONE) {
-    return this.#ask<Op.Status>('status', {}, options);
+  status(options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.Status>('status', {}, options);
   }
 
   /**
@@ -318,8 +332,8 @@ export class Client {
    *   console.log(id, role, endpoint);
    * }
    */
-  members(options: RequestOptions = NONE) {
-    return this.#ask<Op.Members>('members', {}, options);
+  members(options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.MembersResult>('members', {}, options);
   }
 
   /**
@@ -328,8 +342,8 @@ export class Client {
    * @example
    * const { index, bytes } = await client.snapshot({ timeoutMs: 60_000 });
    */
-  snapshot(options: RequestOptions = NONE) {
-    return this.#ask<Op.SnapshotTaken>('snapshot', {}, options);
+  snapshot(options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.SnapshotResult>('snapshot', {}, options);
   }
 
   /**
@@ -341,9 +355,9 @@ export class Client {
    */
   addMember(
     node: Op.NodeToAdd,
-    options: { readonly learner?: boolean | undefined } & RequestOptions = NONE,
+    options: { readonly learner?: boolean | undefined } & RequestOptions = NO_OPTIONS,
   ) {
-    return this.#ask<Op.Members>('member.add', { node }, options);
+    return this.#call<Op.MembersResult>('member.add', { node }, options);
   }
 
   /**
@@ -351,8 +365,8 @@ export class Client {
    * @example
    * await client.promoteMember(4);
    */
-  promoteMember(id: number, options: RequestOptions = NONE) {
-    return this.#ask<Op.Members>('member.promote', { node: id }, options);
+  promoteMember(id: number, options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.MembersResult>('member.promote', { node: id }, options);
   }
 
   /**
@@ -360,8 +374,8 @@ export class Client {
    * @example
    * await client.demoteMember(4);
    */
-  demoteMember(id: number, options: RequestOptions = NONE) {
-    return this.#ask<Op.Members>('member.demote', { node: id }, options);
+  demoteMember(id: number, options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.MembersResult>('member.demote', { node: id }, options);
   }
 
   /**
@@ -369,8 +383,8 @@ export class Client {
    * @example
    * await client.removeMember(4);
    */
-  removeMember(id: number, options: RequestOptions = NONE) {
-    return this.#ask<Op.Members>('member.remove', { node: id }, options);
+  removeMember(id: number, options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.MembersResult>('member.remove', { node: id }, options);
   }
 
   /**
@@ -379,8 +393,8 @@ export class Client {
    * const at = (port) => `tcp://10.0.0.4:${port}`;
    * await client.updateMember({ id: 4, peer: at(7104), client: at(7204), events: at(7304) });
    */
-  updateMember(node: Op.NodeToAdd, options: RequestOptions = NONE) {
-    return this.#ask<Op.Members>('member.update', { node }, options);
+  updateMember(node: Op.NodeToAdd, options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.MembersResult>('member.update', { node }, options);
   }
 
   /**
@@ -388,8 +402,8 @@ export class Client {
    * @example
    * await client.changeMembers([{ op: 'promote', id: 4 }, { op: 'remove', id: 3 }]);
    */
-  changeMembers(changes: readonly Op.MemberChange[], options: RequestOptions = NONE) {
-    return this.#ask<Op.Members>('member.change', { changes }, options);
+  changeMembers(changes: readonly Op.MemberChange[], options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.MembersResult>('member.change', { changes }, options);
   }
 
   /**
@@ -398,8 +412,8 @@ export class Client {
    * @example
    * const { leader } = await client.transfer();
    */
-  transfer(to?: number, options: RequestOptions = NONE) {
-    return this.#ask<Op.Transferred>('transfer', { to }, options);
+  transfer(to?: number, options: RequestOptions = NO_OPTIONS) {
+    return this.#call<Op.TransferResult>('transfer', { to }, options);
   }
 
   /**
@@ -411,7 +425,7 @@ export class Client {
   request(
     op: Op.AnyOperation,
     args: Arguments = {},
-    options: RequestOptions = NONE,
+    options: RequestOptions = NO_OPTIONS,
   ): Promise<Result> {
     return this.#transport.submit(op, args, options);
   }
@@ -424,7 +438,7 @@ export class Client {
    * await client.close({ waitMs: 1000 });
    */
   async close({ waitMs = 0 }: { readonly waitMs?: number | undefined } = {}): Promise<void> {
-    if (waitMs > 0) await this.#transport.settle(waitMs);
+    if (waitMs > 0) await this.#transport.drain(waitMs);
     this.#closed ??= this.#transport.close();
     await this.#closed;
   }
@@ -433,7 +447,7 @@ export class Client {
     await this.close();
   }
 
-  #ask<T>(op: string, args: Arguments, options: object & RequestOptions): Promise<T> {
-    return this.#transport.ask(op, args, options) as Promise<T>;
+  #call<T>(op: string, args: Arguments, options: object & RequestOptions): Promise<T> {
+    return this.#transport.call(op, args, options) as Promise<T>;
   }
 }

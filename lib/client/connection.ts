@@ -4,39 +4,39 @@ import { isReadOnly } from '../protocol/client/operations.ts';
 import { type DecodedReply, decodeReplies } from '../protocol/client/request.ts';
 import { decodeRepliesWithRawValues } from '../protocol/client/stored-value.ts';
 import type { Dial } from '../transport/dial.ts';
-import type { Approach } from './auth.ts';
+import type { ClientDialStrategy } from './auth.ts';
 import { dial } from './dial.ts';
-import { attempt } from './warning.ts';
+import { runOrWarn } from './warning.ts';
 
 /** The identity of a cluster. `history` is the cluster ID, which is null until one is committed. */
-export type Cluster = { readonly name: string | null; readonly history: number | null };
+export type ClusterIdentity = { readonly name: string | null; readonly clusterId: number | null };
 
 /** The fields of a pending request that a connection reads and updates. */
 type OutgoingRequest = {
-  readonly asked: { readonly op: string };
+  readonly spec: { readonly op: string };
   readonly frame: Uint8Array;
   readonly isSettled: boolean;
   sentOn: Connection | null;
-  sentInLife: number;
+  sentInEpoch: number;
   attempts: number;
 };
 
 /** Adds the IDs of the nodes that confirm a quorum read to the frame of that read. */
-type ReadQuorum = { nameIn(frame: Uint8Array): Uint8Array };
+type ReadQuorum = { addQuorumTo(frame: Uint8Array): Uint8Array };
 
 /** What a connection tells, until it is closed. */
-export type ConnectionEvents = {
+export type ConnectionListener = {
   /** Whether `reply` receives the values of keys undecoded. */
   readonly rawValues: boolean;
-  readonly up: (connection: Connection) => void;
-  readonly down: (connection: Connection) => void;
+  readonly onUp: (connection: Connection) => void;
+  readonly onDown: (connection: Connection) => void;
   /** What was sent in `life` and is not answered by now never will be. */
-  readonly lost: (connection: Connection, life: number) => void;
+  readonly onLost: (connection: Connection, epoch: number) => void;
   /** A message came, whatever it says; `reply` follows for each in it. */
-  readonly heard: (connection: Connection) => void;
-  readonly reply: (connection: Connection, decoded: DecodedReply | string) => void;
+  readonly onMessage: (connection: Connection) => void;
+  readonly onReply: (connection: Connection, decoded: DecodedReply | string) => void;
   /** The node does not let this client in (`refusal`). */
-  readonly barred: () => void;
+  readonly onAuthRejected: () => void;
 };
 
 /**
@@ -47,17 +47,17 @@ export const BATCH_MAX = 256;
 const BATCH_BYTES_MAX = 1024 * 1024;
 
 /** Bytes that a node is sent ahead of its answers. What waits here can still go to another one. */
-const WINDOW_BYTES = 4 * 1024 * 1024;
+const INFLIGHT_BYTES_MAX = 4 * 1024 * 1024;
 
 /** ZeroMQ connects again no sooner than this after a connection was lost, in ms. */
 export const RECONNECT_MS = 50;
 
 /** A node that takes nothing over a connection is dialled again after so long. */
-const RENEW_MS = 1000;
+const REDIAL_MS = 1000;
 /** Replies that arrived before a connection broke may still wait to be read for so long. */
 const DRAIN_MS = 20;
 
-const OPTIONS = {
+const SOCKET_OPTIONS = {
   sendTimeout: 0,
   immediate: true, // nothing is queued for a node that is not there
   sendHighWaterMark: 64,
@@ -73,131 +73,131 @@ const OPTIONS = {
  */
 export class Connection {
   /** The client was told to ask it. */
-  readonly isGiven: boolean;
+  readonly isSeed: boolean;
   id: number | null = null;
-  cluster: Cluster | null = null;
+  cluster: ClusterIdentity | null = null;
   /** Whether it is of our cluster, as it has said since the connection was made. */
-  verdict: 'ours' | 'other' | 'unsure' | null = null;
+  clusterMatch: 'same' | 'different' | 'unknown' | null = null;
   /** Connected, but it has not said a word for too long. */
-  isSilent = false;
-  heardAtMs = 0;
+  isUnresponsive = false;
+  lastContactAtMs = 0;
   /** In which life of the connection it is being asked for its status. */
-  askedInLife: number | null = null;
+  polledInEpoch: number | null = null;
   /** How often in a row it could not say who it is. */
-  timesUnsure = 0;
+  statusRetries = 0;
   /** In ms, monotonic, once it has said so. */
   startedAtMs: number | null = null;
   /** It said that it cannot help now: asked before this moment only if all did. */
-  restsUntilMs = 0;
+  cooldownUntilMs = 0;
   /** As the newest list of members has it. */
   isVoter = false;
   /** It is no member any more: nothing is asked of it. */
-  isGone = false;
-  life = 0;
+  isRemoved = false;
+  epoch = 0;
   /** Whether the node takes several requests in a frame, as it has said in this life. */
-  isPacking = false;
+  supportsMultiRequest = false;
   /** How the `quorum` of a read names the node, as it has said in this life; null if it cannot be in one. */
   quorumId: number | null = null;
   /** How long it took to answer for one the last time. */
-  tripMs = 0;
+  roundTripMs = 0;
   /** Of requests that were sent in this life and are not answered. */
-  unansweredBytes = 0;
-  readonly #approach: Approach;
+  inflightBytes = 0;
+  readonly #strategy: ClientDialStrategy;
   readonly #dial: Dial<Dealer>;
-  readonly #events: ConnectionEvents;
+  readonly #listener: ConnectionListener;
 
-  constructor(approach: Approach, isGiven: boolean, events: ConnectionEvents) {
-    this.isGiven = isGiven;
-    this.#approach = approach;
-    this.#events = events;
-    this.#dial = dial(approach, Dealer, OPTIONS, {
+  constructor(strategy: ClientDialStrategy, isSeed: boolean, listener: ConnectionListener) {
+    this.isSeed = isSeed;
+    this.#strategy = strategy;
+    this.#listener = listener;
+    this.#dial = dial(strategy, Dealer, SOCKET_OPTIONS, {
       onMessage: (frames) => this.#onMessage(frames),
       onStateChange: (up) => (up ? this.#onUp() : this.#onDown()),
-      onConnectFailure: () => this.refusal !== null && events.barred(),
+      onConnectFailure: () => this.authError !== null && listener.onAuthRejected(),
     });
   }
 
   get endpoint(): string {
-    return this.#approach.endpoint;
+    return this.#strategy.endpoint;
   }
 
   get up(): boolean {
     return this.#dial.up;
   }
 
-  get trouble(): string | null {
+  get socketError(): string | null {
     return this.#dial.openError;
   }
 
   /** In words, why the node does not let this client in; null if it does, or nobody knows. */
-  get refusal(): string | null {
-    return this.#approach.refusal;
+  get authError(): string | null {
+    return this.#strategy.authError;
   }
 
   /** Removes the next message's worth from what waits: nothing while the node has enough to answer. */
-  take<Request extends OutgoingRequest>(waiting: Request[]): Request[] {
+  dequeueBatch<Request extends OutgoingRequest>(queue: Request[]): Request[] {
     const batch: Request[] = [];
     let bytes = 0;
-    let limited = 0;
-    let taken = 0;
-    for (const item of waiting) {
-      if (!item.isSettled) {
-        const { length } = item.frame;
-        const ahead = this.unansweredBytes + bytes;
-        if (ahead > 0 && ahead + length > WINDOW_BYTES) break;
-        if (limited === BATCH_MAX || (bytes > 0 && bytes + length > BATCH_BYTES_MAX)) break;
+    let countedRequests = 0;
+    let dequeued = 0;
+    for (const request of queue) {
+      if (!request.isSettled) {
+        const { length } = request.frame;
+        const inflight = this.inflightBytes + bytes;
+        if (inflight > 0 && inflight + length > INFLIGHT_BYTES_MAX) break;
+        if (countedRequests === BATCH_MAX || (bytes > 0 && bytes + length > BATCH_BYTES_MAX)) break;
         // packed writes stay together as far as the disks
-        if (!this.isPacking || isReadOnly(item.asked.op)) limited += 1;
-        batch.push(item);
+        if (!this.supportsMultiRequest || isReadOnly(request.spec.op)) countedRequests += 1;
+        batch.push(request);
         bytes += length;
       }
-      taken += 1;
+      dequeued += 1;
     }
-    waiting.splice(0, taken);
+    queue.splice(0, dequeued);
     return batch;
   }
 
   /** @returns false if ZeroMQ did not take it: a message is taken whole or not at all. */
   async send(
     batch: readonly OutgoingRequest[],
-    others: ReadQuorum | null = null,
+    quorum: ReadQuorum | null = null,
   ): Promise<boolean> {
-    for (const item of batch) {
-      item.sentOn = this;
-      item.sentInLife = this.life;
-      item.attempts += 1;
-      this.unansweredBytes += item.frame.length;
+    for (const request of batch) {
+      request.sentOn = this;
+      request.sentInEpoch = this.epoch;
+      request.attempts += 1;
+      this.inflightBytes += request.frame.length;
     }
-    const frames = batch.map(({ frame }) => others?.nameIn(frame) ?? frame);
+    const frames = batch.map(({ frame }) => quorum?.addQuorumTo(frame) ?? frame);
     try {
       const socket = this.#dial.socket as Dealer; // there is one while the connection is up
-      await socket.send(this.isPacking ? packFrames(frames) : frames);
+      await socket.send(this.supportsMultiRequest ? packFrames(frames) : frames);
       return true;
     } catch {
       // EAGAIN: the pipe is full or just went away
-      for (const item of batch) {
-        this.release(item);
-        item.attempts -= 1;
+      for (const request of batch) {
+        this.release(request);
+        request.attempts -= 1;
       }
       return false;
     }
   }
 
   /** An item was answered, or will be sent again: it is not waited for here any more. */
-  release(item: OutgoingRequest): void {
-    item.sentOn = null;
-    if (item.sentInLife === this.life) this.unansweredBytes -= item.frame.length;
+  release(request: OutgoingRequest): void {
+    request.sentOn = null;
+    if (request.sentInEpoch === this.epoch) this.inflightBytes -= request.frame.length;
   }
 
   /** Hangs up and dials anew: the node takes nothing over this connection. */
-  renew(): void {
-    this.#dial.redial(RENEW_MS);
+  redial(): void {
+    this.#dial.redial(REDIAL_MS);
   }
 
   /** Closes the socket for good. What was sent is lost at once. */
-  async leave(): Promise<void> {
+  async remove(): Promise<void> {
     const closed = this.close();
-    this.#events.lost(this, this.life);
+    this.#listener.onLost(this, this.epoch);
     await closed;
   }
 
@@ -206,28 +206,28 @@ export class Connection {
   }
 
   #onMessage(frames: readonly Buffer[]): void {
-    this.#events.heard(this);
-    const decode = this.#events.rawValues ? decodeRepliesWithRawValues : decodeReplies;
+    this.#listener.onMessage(this);
+    const decode = this.#listener.rawValues ? decodeRepliesWithRawValues : decodeReplies;
     for (const frame of frames) {
-      for (const decoded of decode(frame)) this.#events.reply(this, decoded);
+      for (const decoded of decode(frame)) this.#listener.onReply(this, decoded);
     }
   }
 
   #onUp(): void {
-    this.life += 1;
-    this.isPacking = false;
+    this.epoch += 1;
+    this.supportsMultiRequest = false;
     this.quorumId = null;
-    this.unansweredBytes = 0;
+    this.inflightBytes = 0;
     // whoever is there now has to say who it is, before it is asked anything
-    this.verdict = null;
-    this.timesUnsure = 0;
-    this.isSilent = false;
-    this.#events.up(this);
+    this.clusterMatch = null;
+    this.statusRetries = 0;
+    this.isUnresponsive = false;
+    this.#listener.onUp(this);
   }
 
   #onDown(): void {
-    const { life } = this;
-    this.#events.down(this);
-    setTimeout(() => attempt(() => this.#events.lost(this, life)), DRAIN_MS).unref();
+    const { epoch } = this;
+    this.#listener.onDown(this);
+    setTimeout(() => runOrWarn(() => this.#listener.onLost(this, epoch)), DRAIN_MS).unref();
   }
 }

@@ -2,7 +2,7 @@ import { Context, type Dealer, type Socket, type SocketOptions, type Subscriber 
 import { Dial, type DialOptions, HANDSHAKE_TIMEOUT_MS } from '../transport/dial.ts';
 import { createSocket } from '../transport/sockets.ts';
 import { Hosts } from '../util/hosts.ts';
-import type { Approach } from './auth.ts';
+import type { ClientDialStrategy } from './auth.ts';
 import { warn } from './warning.ts';
 
 /** That of all clients of this thread: the one that zeromq.js brings ends at 1023 sockets. */
@@ -14,7 +14,7 @@ const HOSTS = new Hosts(3);
  * The kernel finds nodes that vanish without a word. With heartbeats of ZeroMQ, libzmq 4.3.5 aborts
  * a node that does not read from a client which dies.
  */
-const CONNECTING = {
+const SOCKET_OPTIONS = {
   linger: 0,
   connectTimeout: 2000,
   handshakeInterval: HANDSHAKE_TIMEOUT_MS,
@@ -25,14 +25,14 @@ const CONNECTING = {
   tcpMaxRetransmitTimeout: 5000,
 } as const;
 
-type Events<S> = Pick<DialOptions<S>, 'onStateChange' | 'onMessage' | 'onConnectFailure'>;
+type DialCallbacks<S> = Pick<DialOptions<S>, 'onStateChange' | 'onMessage' | 'onConnectFailure'>;
 
 /** A connection of a client to a node. @param prepare a socket that is new. */
 export function dial<S extends Dealer | Subscriber>(
-  strategy: Approach,
+  strategy: ClientDialStrategy,
   Type: new (options: SocketOptions<Socket>) => S,
   options: Partial<S>,
-  events: Events<S>,
+  callbacks: DialCallbacks<S>,
   prepare = (_: S): void => {},
 ): Dial<S> {
   const { endpoint } = strategy;
@@ -41,14 +41,14 @@ export function dial<S extends Dealer | Subscriber>(
   // without it a name could stand for an address where nobody binds
   const ipv6 = endpoint.includes('[');
   return new Dial<S>({
-    ...events,
+    ...callbacks,
     endpoint,
     strategy,
     hosts: HOSTS,
     onError: warn,
     createSocket: () => {
-      const all = { ...CONNECTING, ...strategy.credentials, ...options, ipv6 };
-      const socket = createSocket<S>(Type, shared, all);
+      const socketOptions = { ...SOCKET_OPTIONS, ...strategy.credentials, ...options, ipv6 };
+      const socket = createSocket<S>(Type, shared, socketOptions);
       prepare(socket);
       return socket;
     },

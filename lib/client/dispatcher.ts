@@ -9,57 +9,57 @@ import {
   TIMEOUT_MS_DEFAULT,
 } from '../protocol/client/request.ts';
 import { type Connection, RECONNECT_MS } from './connection.ts';
-import { type Failure, failure, RaftmqError } from './error.ts';
-import type { Nodes } from './nodes.ts';
-import type { Settings } from './options.ts';
+import { type ClientErrorReply, clientErrorReply, RaftmqError } from './error.ts';
+import type { NodePool } from './nodes.ts';
+import type { ClientSettings } from './options.ts';
 import {
-  type Asked,
-  failureOf,
+  createDeadlineError,
   isInDoubt,
-  isRepeatable,
-  neverAnswered,
-  Pending,
+  isSafeToResend,
+  PendingRequest,
+  type RequestSpec,
+  withFinalOutcome,
 } from './pending-request.ts';
-import { Unanswered } from './pending-table.ts';
+import { PendingRequests } from './pending-table.ts';
 import { QuorumReads } from './quorum-read.ts';
 import {
   type Arguments,
+  clientError,
   isTimeout,
-  NONE,
+  NO_OPTIONS,
   type RequestOptions,
   type Result,
-  refused,
   TIMEOUT_RANGE,
 } from './request.ts';
-import { backoffMs, isAskedAgain, isBound } from './retry.ts';
-import { Session } from './session.ts';
+import { backoffMs, needsClusterId, shouldRetry } from './retry.ts';
+import { ClientSession } from './session.ts';
 import { warn } from './warning.ts';
 
-export type Surroundings = {
-  readonly refused: (connection: Connection, refusal: ErrorReply) => void;
-  readonly stir: () => void;
+export type DispatcherContext = {
+  readonly onErrorReply: (connection: Connection, errorReply: ErrorReply) => void;
+  readonly wake: () => void;
   /** What is known to be wrong with the cluster, or null. */
-  readonly outage: () => Failure | null;
+  readonly outage: () => ClientErrorReply | null;
 };
 
 /** A node answers within the time it was given; its answer may take so much longer to get here. */
 const GRACE_MS = 250;
 /** What is asked of one node only is not asked of whoever is there later. */
-const GONE = failure('UNREACHABLE', 'the connection to the node was lost');
-const GIVEN_UP = 'its signal was aborted';
+const NODE_DISCONNECTED = clientErrorReply('UNREACHABLE', 'the connection to the node was lost');
+const ABORTED_MESSAGE = 'its signal was aborted';
 /** Redirections that are followed at once; nodes that keep naming each other are asked slowly. */
 const REDIRECTS_MAX = 2;
 /** Trips round a slow event loop after which requests leave without news of the connection. */
-const TRIPS_MAX = 3;
+const YIELDS_MAX = 3;
 /**
  * So many leave at once, and nodes work on them while others are still being made. With fewer in a message they have
  * more to do for each than that gains.
  */
-const PART = 512;
+const EAGER_FLUSH_SIZE = 512;
 /** Reads that leave together for which the client asks a quorum. With more the leader has less to do if it does. */
-const LONE_MAX = 4;
+const QUORUM_READ_BATCH_MAX = 4;
 /** When to try again what ZeroMQ did not take. */
-const FULL_MS = 5;
+const SEND_RETRY_MS = 5;
 
 /**
  * The requests that are not answered yet, each until its reply, its deadline or the end of the
@@ -72,34 +72,36 @@ const FULL_MS = 5;
  * Writes are numbered in a session, so that they are safe to repeat; without a place in it they wait.
  * What waits leaves with the next trip round the event loop, to the node that is best then.
  */
-export class Requests {
-  readonly #settings: Settings;
-  readonly #nodes: Nodes;
-  readonly #surroundings: Surroundings;
-  readonly #pending = new Unanswered((pending) => this.#onDeadline(pending));
-  readonly #plain = new FastRequestEncoder();
+export class Dispatcher {
+  readonly #settings: ClientSettings;
+  readonly #nodes: NodePool;
+  readonly #context: DispatcherContext;
+  readonly #pending = new PendingRequests((pending) => this.#onDeadline(pending));
+  readonly #fastPath = new FastRequestEncoder();
   readonly #quorumReads: QuorumReads;
-  #waiting: Pending[] = [];
-  #isLeaving = false;
+  #queue: PendingRequest[] = [];
+  #isFlushScheduled = false;
   #isSending = false;
-  #leftAtMs = Number.NEGATIVE_INFINITY;
-  readonly #session: Session;
+  #flushedAtMs = Number.NEGATIVE_INFINITY;
+  readonly #session: ClientSession;
   /** How many of them callers have asked for, and the bytes of these: what is limited. */
-  #unanswered = 0;
-  #bytes = 0;
+  #pendingCount = 0;
+  #pendingBytes = 0;
   #isClosed = false;
   /** Why the latest unreadable reply could not be read: the likely cause of a timeout. */
-  #unreadable = '';
+  #decodeErrorHint = '';
 
-  constructor(settings: Settings, nodes: Nodes, surroundings: Surroundings) {
+  constructor(settings: ClientSettings, nodes: NodePool, context: DispatcherContext) {
     this.#settings = settings;
     this.#nodes = nodes;
-    this.#surroundings = surroundings;
-    this.#quorumReads = new QuorumReads(nodes, (one) => this.submit('status', {}, NONE, one));
-    this.#session = new Session(settings.session, {
-      ask: (op, args, options) => this.submit(op, args, options),
-      depart: (pending) => this.#depart(pending),
-      history: () => nodes.cluster.history,
+    this.#context = context;
+    this.#quorumReads = new QuorumReads(nodes, (node) =>
+      this.submit('status', {}, NO_OPTIONS, node),
+    );
+    this.#session = new ClientSession(settings.session, {
+      submit: (op, args, options) => this.submit(op, args, options),
+      enqueue: (pending) => this.#enqueue(pending),
+      clusterId: () => nodes.cluster.clusterId,
     });
   }
 
@@ -108,331 +110,355 @@ export class Requests {
     op: string,
     args: Arguments,
     options: RequestOptions,
-    only: Connection | null = null,
+    target: Connection | null = null,
   ): Promise<Result> {
     return new Promise((resolve) => {
       const { signal } = options;
-      const wantedMs = options.timeoutMs ?? args['timeout'] ?? this.#settings.timeoutMs;
-      const timeoutMs = wantedMs ?? TIMEOUT_MS_DEFAULT;
-      if (this.#isClosed) throw refused(op, 'CLOSED', 'the client is closed');
-      if (signal?.aborted) throw refused(op, 'ABORTED', GIVEN_UP);
+      const explicitTimeoutMs = options.timeoutMs ?? args['timeout'] ?? this.#settings.timeoutMs;
+      const timeoutMs = explicitTimeoutMs ?? TIMEOUT_MS_DEFAULT;
+      if (this.#isClosed) throw clientError(op, 'CLOSED', 'the client is closed');
+      if (signal?.aborted) throw clientError(op, 'ABORTED', ABORTED_MESSAGE);
       if (!isTimeout(timeoutMs))
-        throw refused(op, 'BAD_REQUEST', `timeout must be ${TIMEOUT_RANGE}`);
-      const isOwn = only !== null || op.startsWith('session.');
-      if (!isOwn) this.#enter(op);
-      const isPatient = isOwn || wantedMs !== null;
-      const isNumbered = only === null && this.#session.covers(op, args);
-      const place = isNumbered ? this.#session.take() : null;
-      const mustWait = isNumbered && place === null;
+        throw clientError(op, 'BAD_REQUEST', `timeout must be ${TIMEOUT_RANGE}`);
+      const isInternal = target !== null || op.startsWith('session.');
+      if (!isInternal) this.#admit(op);
+      const hasExplicitTimeout = isInternal || explicitTimeoutMs !== null;
+      const usesSession = target === null && this.#session.covers(op, args);
+      const sessionFields = usesSession ? this.#session.allocateSeq() : null;
+      const mustWait = usesSession && sessionFields === null;
       const id = this.#pending.nextId();
-      const isFresh = only === null && isFreshRead(op, args);
-      const asked = { op, isOwn, only, timeoutMs, isPatient, isFresh, resolve };
-      const where = place ?? (mustWait ? NO_ROUTING : this.#historyOf(op, args));
-      const pending = new Pending(id, asked, this.#encode(id, asked, args, where), place);
+      const isLinearizableRead = target === null && isLinearizableKeyRead(op, args);
+      const asked = {
+        op,
+        isInternal,
+        target,
+        timeoutMs,
+        hasExplicitTimeout,
+        isLinearizableRead,
+        resolve,
+      };
+      const extraFields =
+        sessionFields ?? (mustWait ? NO_ROUTING : this.#clusterIdFields(op, args));
+      const pending = new PendingRequest(
+        id,
+        asked,
+        this.#encode(id, asked, args, extraFields),
+        sessionFields,
+      );
       this.#pending.add(pending, timeoutMs);
-      this.#count(pending, 1);
-      if (signal) this.#giveUpWith(signal, pending);
+      this.#updateCounts(pending, 1);
+      if (signal) this.#abortOnSignal(signal, pending);
       if (mustWait) this.#session.wait(pending);
-      else this.#depart(pending);
+      else this.#enqueue(pending);
     });
   }
 
-  #enter(op: string): void {
+  #admit(op: string): void {
     const { pendingMax } = this.#settings;
-    if (this.#unanswered >= pendingMax) {
+    if (this.#pendingCount >= pendingMax) {
       const message = `${pendingMax} requests are unanswered, which is pendingMax: await some first`;
-      throw refused(op, 'TOO_MANY_PENDING', message);
+      throw clientError(op, 'TOO_MANY_PENDING', message);
     }
-    this.#surroundings.stir();
+    this.#context.wake();
   }
 
   /** The history that a request is meant for, if another would take it otherwise. */
-  #historyOf(op: string, args: Arguments): RequestRouting {
-    const history = isBound(op, args) && !('history' in args) ? this.#nodes.cluster.history : null;
-    return history === null ? NO_ROUTING : { history };
+  #clusterIdFields(op: string, args: Arguments): RequestRouting {
+    const clusterId =
+      needsClusterId(op, args) && !('history' in args) ? this.#nodes.cluster.clusterId : null;
+    return clusterId === null ? NO_ROUTING : { history: clusterId };
   }
 
   #encode(
     id: number,
-    { op, isOwn, timeoutMs }: Asked,
+    { op, isInternal, timeoutMs }: RequestSpec,
     args: Arguments,
-    place: RequestRouting,
+    sessionFields: RequestRouting,
   ): Uint8Array {
     try {
-      const saidMs = timeoutMs === TIMEOUT_MS_DEFAULT ? undefined : timeoutMs;
-      const all = args['id'] === undefined ? args : named(args);
-      const plain = saidMs === undefined ? this.#plain.encode(id, op, args, place) : null;
-      const frame = plain ?? encodeRequest(id, op, all, saidMs, place);
-      if (!isOwn) this.#refuseIfLarge(op, frame.length);
+      const wireTimeoutMs = timeoutMs === TIMEOUT_MS_DEFAULT ? undefined : timeoutMs;
+      const wireArgs = args['id'] === undefined ? args : renameIdToNode(args);
+      const fastPathFrame =
+        wireTimeoutMs === undefined ? this.#fastPath.encode(id, op, args, sessionFields) : null;
+      const frame = fastPathFrame ?? encodeRequest(id, op, wireArgs, wireTimeoutMs, sessionFields);
+      if (!isInternal) this.#checkSize(op, frame.length);
       return frame;
     } catch (reason) {
-      this.#session.settle(place, false);
+      this.#session.settle(sessionFields, false);
       if (reason instanceof RaftmqError) throw reason;
       const message = `the arguments cannot be written as msgpack: ${(reason as Error).message}`;
-      throw refused(op, 'BAD_REQUEST', message);
+      throw clientError(op, 'BAD_REQUEST', message);
     }
   }
 
-  #refuseIfLarge(op: string, bytes: number): void {
+  #checkSize(op: string, bytes: number): void {
     const { pendingBytesMax, requestBytesMax } = this.#settings;
     if (bytes > requestBytesMax) {
       const message = `a request of ${bytes} bytes is over requestBytesMax, ${requestBytesMax}`;
-      throw refused(op, 'TOO_LARGE', message);
+      throw clientError(op, 'TOO_LARGE', message);
     }
-    if (this.#bytes + bytes > pendingBytesMax && this.#unanswered > 0) {
+    if (this.#pendingBytes + bytes > pendingBytesMax && this.#pendingCount > 0) {
       const message = `unanswered requests would hold more than pendingBytesMax, ${pendingBytesMax} bytes: await some first`;
-      throw refused(op, 'TOO_MANY_PENDING', message);
+      throw clientError(op, 'TOO_MANY_PENDING', message);
     }
   }
 
-  #giveUpWith(signal: AbortSignal, pending: Pending): void {
-    const giveUp = (): void => this.#endUnanswered(pending, 'ABORTED', GIVEN_UP);
-    signal.addEventListener('abort', giveUp, { once: true });
-    pending.forgotten = () => signal.removeEventListener('abort', giveUp);
+  #abortOnSignal(signal: AbortSignal, pending: PendingRequest): void {
+    const abort = (): void => this.#cancel(pending, 'ABORTED', ABORTED_MESSAGE);
+    signal.addEventListener('abort', abort, { once: true });
+    pending.cleanup = () => signal.removeEventListener('abort', abort);
   }
 
   get isBusy(): boolean {
-    return this.#unanswered > 0;
+    return this.#pendingCount > 0;
   }
 
   /** The nodes that have been sent what is not answered yet. */
-  holders(): Connection[] {
+  connectionsInUse(): Connection[] {
     return this.#pending.all.flatMap(({ sentOn }) => (sentOn?.up ? sentOn : []));
   }
 
   /** What waits may go, or will never go: a node takes requests again, or more is known of them. */
-  resume(): void {
-    if (this.#isLeaving || this.#waiting.length === 0) return;
-    this.#isLeaving = true;
-    setImmediate(() => this.#leave().catch(warn));
+  scheduleFlush(): void {
+    if (this.#isFlushScheduled || this.#queue.length === 0) return;
+    this.#isFlushScheduled = true;
+    setImmediate(() => this.#flush().catch(warn));
   }
 
   onReply(connection: Connection, decoded: DecodedReply | string): void {
     if (typeof decoded === 'string') {
-      this.#unreadable = `; a reply from ${connection.endpoint} could not be read: ${decoded}`;
+      this.#decodeErrorHint = `; a reply from ${connection.endpoint} could not be read: ${decoded}`;
       return;
     }
     const { id, reply } = decoded;
     if (id === null && !reply.ok) {
-      this.#unreadable = `; ${connection.endpoint} says: ${reply.message}`;
+      this.#decodeErrorHint = `; ${connection.endpoint} says: ${reply.message}`;
     }
     const pending = id === null ? null : this.#pending.find(id);
     // none: the second reply to a read that was also asked elsewhere, or one that came too late
     if (pending === null) return;
     if (reply.ok) {
-      if (pending.others !== null && 'term' in reply) this.#confirm(pending, reply).catch(warn);
-      else this.#settle(pending, reply);
-    } else if (pending.sentOn === connection) this.#onRefusal(connection, pending, reply);
+      if (pending.quorum !== null && 'term' in reply)
+        this.#confirmQuorumRead(pending, reply).catch(warn);
+      else this.#resolve(pending, reply);
+    } else if (pending.sentOn === connection) this.#onErrorReply(connection, pending, reply);
   }
 
-  #settle(pending: Pending, result: Result): void {
-    this.#forget(pending, true);
-    pending.asked.resolve(result);
+  #resolve(pending: PendingRequest, result: Result): void {
+    this.#remove(pending, true);
+    pending.spec.resolve(result);
   }
 
   /** Whoever led in that term has answered, but another one may have been elected before. */
-  async #confirm(pending: Pending, { term, ...result }: Result): Promise<void> {
-    const isSo = await pending.others?.agreeOn(term);
+  async #confirmQuorumRead(pending: PendingRequest, { term, ...result }: Result): Promise<void> {
+    const isConfirmed = await pending.quorum?.confirmsTerm(term);
     if (pending.isSettled) return;
-    if (isSo) this.#settle(pending, result);
-    else if (pending.attempts === 1) this.#again(pending);
+    if (isConfirmed) this.#resolve(pending, result);
+    else if (pending.attempts === 1) this.#resend(pending);
   }
 
   /** What was sent in that life of the connection will not be answered any more. */
-  onLost(connection: Connection, life: number): void {
+  onLost(connection: Connection, epoch: number): void {
     for (const pending of this.#pending.all) {
-      if (pending.sentOn !== connection || pending.sentInLife !== life) continue;
-      if (isRepeatable(pending)) this.#again(pending);
+      if (pending.sentOn !== connection || pending.sentInEpoch !== epoch) continue;
+      if (isSafeToResend(pending)) this.#resend(pending);
       else {
         const message = `the connection to ${connection.endpoint} was lost before the reply came`;
-        this.#fail(pending, failure('CONNECTION_LOST', message, 'unknown'));
+        this.#fail(pending, clientErrorReply('CONNECTION_LOST', message, 'unknown'));
       }
     }
   }
 
   /** A node stays silent: what it was not sent, and what may be repeated, is asked of another one. */
-  onSilent(connection: Connection): void {
+  onUnresponsive(connection: Connection): void {
     for (const pending of this.#pending.all) {
-      if (pending.sentOn === connection && isRepeatable(pending)) this.#again(pending);
+      if (pending.sentOn === connection && isSafeToResend(pending)) this.#resend(pending);
     }
-    this.resume();
+    this.scheduleFlush();
   }
 
   /** There is no majority, and will be none soon: whoever has named no deadline is told at once. */
-  onOutage(failure: Failure): void {
+  onOutage(errorReply: ClientErrorReply): void {
     for (const pending of this.#pending.all) {
       const isUnknown = pending.sentOn !== null || isInDoubt(pending);
-      if (!pending.asked.isPatient && !isUnknown) this.#fail(pending, failure);
+      if (!pending.spec.hasExplicitTimeout && !isUnknown) this.#fail(pending, errorReply);
     }
   }
 
   /** Rejects everything that is pending, and whatever is submitted later; then ends the session. */
   close(): Promise<void> {
     const message = 'the client was closed before the reply came';
-    for (const pending of this.#pending.all) this.#endUnanswered(pending, 'CLOSED', message);
-    const ended = this.#session.close(this.#nodes.choose() !== null);
+    for (const pending of this.#pending.all) this.#cancel(pending, 'CLOSED', message);
+    const sessionClosed = this.#session.close(this.#nodes.choose() !== null);
     this.#isClosed = true;
-    return ended.finally(() => this.#pending.close());
+    return sessionClosed.finally(() => this.#pending.close());
   }
 
-  #depart(pending: Pending): void {
-    const { only } = pending.asked;
-    if (only !== null) this.#askOnly(pending, only).catch(warn);
+  #enqueue(pending: PendingRequest): void {
+    const { target } = pending.spec;
+    if (target !== null) this.#sendToTarget(pending, target).catch(warn);
     else {
-      this.#waiting.push(pending);
-      const isPart = this.#waiting.length % PART === 0;
+      this.#queue.push(pending);
+      const isBatchFull = this.#queue.length % EAGER_FLUSH_SIZE === 0;
       // the next ones must not overtake some that ZeroMQ does not take
-      if (isPart && !this.#isSending && this.#isFresh) this.#sendSome().catch(warn);
-      this.resume();
+      if (isBatchFull && !this.#isSending && this.#hasFlushedRecently)
+        this.#sendBatch().catch(warn);
+      this.scheduleFlush();
     }
   }
 
   /** At once: it goes before all that waits. */
-  async #askOnly(pending: Pending, connection: Connection): Promise<void> {
-    const { life } = connection;
-    while (connection.up && connection.life === life && !pending.isSettled) {
+  async #sendToTarget(pending: PendingRequest, connection: Connection): Promise<void> {
+    const { epoch } = connection;
+    while (connection.up && connection.epoch === epoch && !pending.isSettled) {
       if (await connection.send([pending])) return;
-      await pause(FULL_MS);
+      await pause(SEND_RETRY_MS);
     }
-    if (!pending.isSettled) this.#fail(pending, GONE);
+    if (!pending.isSettled) this.#fail(pending, NODE_DISCONNECTED);
   }
 
-  async #leave(): Promise<void> {
+  async #flush(): Promise<void> {
     // after a pause of the program, the news that a connection is lost waits to be read: it comes first
-    for (let trips = 0; trips < TRIPS_MAX && !this.#isFresh; trips += 1) {
-      this.#leftAtMs = performance.now();
-      await pauseOneTrip();
+    for (let yields = 0; yields < YIELDS_MAX && !this.#hasFlushedRecently; yields += 1) {
+      this.#flushedAtMs = performance.now();
+      await yieldToEventLoop();
     }
-    this.#leftAtMs = performance.now();
-    let isTaken = true;
-    while (isTaken && this.#waiting.length > 0) isTaken = await this.#sendSome();
-    this.#isLeaving = false;
+    this.#flushedAtMs = performance.now();
+    let isSent = true;
+    while (isSent && this.#queue.length > 0) isSent = await this.#sendBatch();
+    this.#isFlushScheduled = false;
   }
 
-  get #isFresh(): boolean {
-    return performance.now() - this.#leftAtMs < RECONNECT_MS / 2;
+  get #hasFlushedRecently(): boolean {
+    return performance.now() - this.#flushedAtMs < RECONNECT_MS / 2;
   }
 
   /** A message's worth of what waits. @returns false if nobody takes it now. */
-  async #sendSome(): Promise<boolean> {
+  async #sendBatch(): Promise<boolean> {
     const connection = this.#nodes.choose();
-    if (connection === null) this.#onNobody();
-    const batch = connection?.take(this.#waiting) ?? [];
+    if (connection === null) this.#onNoNodeAvailable();
+    const batch = connection?.dequeueBatch(this.#queue) ?? [];
     if (connection === null || batch.length === 0) return false;
     this.#isSending = true;
-    const others = isLoneRead(batch) ? this.#quorumReads.with(connection) : null;
-    const taken = connection.send(batch, others);
-    if (others !== null) for (const pending of batch) pending.others = others;
-    others?.ask();
-    const isTaken = await taken;
+    const others = isQuorumReadBatch(batch) ? this.#quorumReads.selectQuorum(connection) : null;
+    const sent = connection.send(batch, others);
+    if (others !== null) for (const pending of batch) pending.quorum = others;
+    others?.start();
+    const isSent = await sent;
     this.#isSending = false;
-    if (isTaken) return true;
-    this.#waiting.unshift(...batch);
-    setTimeout(() => this.resume(), FULL_MS);
+    if (isSent) return true;
+    this.#queue.unshift(...batch);
+    setTimeout(() => this.scheduleFlush(), SEND_RETRY_MS);
     return false;
   }
 
   /** What waits goes on waiting for a node, unless there will be none. */
-  #onNobody(): void {
-    const { lost } = this.#nodes;
-    const waiting = this.#waiting.filter(({ isSettled }) => !isSettled);
-    this.#waiting = lost === null ? waiting : [];
-    if (lost !== null) for (const pending of waiting) this.#fail(pending, lost);
+  #onNoNodeAvailable(): void {
+    const { fatalError } = this.#nodes;
+    const queued = this.#queue.filter(({ isSettled }) => !isSettled);
+    this.#queue = fatalError === null ? queued : [];
+    if (fatalError !== null) for (const pending of queued) this.#fail(pending, fatalError);
   }
 
   /** Once more, and elsewhere if possible. A late reply to the earlier attempt counts. */
-  #again(pending: Pending): void {
+  #resend(pending: PendingRequest): void {
     pending.sentOn?.release(pending);
-    pending.isUncertain = true;
-    this.#depart(pending);
+    pending.mayHaveExecuted = true;
+    this.#enqueue(pending);
   }
 
-  #onRefusal(connection: Connection, pending: Pending, refusal: ErrorReply): void {
-    this.#surroundings.refused(connection, refusal);
-    if (refusal.code === 'SESSION_EXPIRED' && this.#session.renumber(pending)) return;
-    const { op, only } = pending.asked;
-    if (only !== null || !isAskedAgain(refusal, op, isRepeatable(pending))) {
-      return this.#fail(pending, refusal);
+  #onErrorReply(connection: Connection, pending: PendingRequest, errorReply: ErrorReply): void {
+    this.#context.onErrorReply(connection, errorReply);
+    if (errorReply.code === 'SESSION_EXPIRED' && this.#session.renumber(pending)) return;
+    const { op, target } = pending.spec;
+    if (target !== null || !shouldRetry(errorReply, op, isSafeToResend(pending))) {
+      return this.#fail(pending, errorReply);
     }
-    if (refusal.outcome === 'unknown') pending.isUncertain = true;
-    pending.refusal = refusal;
+    if (errorReply.outcome === 'unknown') pending.mayHaveExecuted = true;
+    pending.lastError = errorReply;
     pending.sentOn?.release(pending);
-    if (pending.isOverdue) return this.#fail(pending, this.#neverAnswered(pending));
-    if (refusal.leader && pending.attempts <= REDIRECTS_MAX) return this.#depart(pending);
-    const again = (): void => {
-      if (!pending.isSettled) this.#depart(pending);
+    if (pending.isOverdue) return this.#fail(pending, this.#deadlineError(pending));
+    if (errorReply.leader && pending.attempts <= REDIRECTS_MAX) return this.#enqueue(pending);
+    const retry = (): void => {
+      if (!pending.isSettled) this.#enqueue(pending);
     };
-    setTimeout(again, backoffMs(pending.attempts, Math.random())).unref();
+    setTimeout(retry, backoffMs(pending.attempts, Math.random())).unref();
   }
 
-  #onDeadline(pending: Pending): void {
-    if (pending.sentOn === null) this.#fail(pending, this.#neverAnswered(pending));
+  #onDeadline(pending: PendingRequest): void {
+    if (pending.sentOn === null) this.#fail(pending, this.#deadlineError(pending));
     else if (pending.isOverdue) {
-      const message = `no reply within ${pending.asked.timeoutMs} ms${this.#unreadable}`;
-      this.#fail(pending, failure('TIMEOUT', message, 'unknown'));
+      const message = `no reply within ${pending.spec.timeoutMs} ms${this.#decodeErrorHint}`;
+      this.#fail(pending, clientErrorReply('TIMEOUT', message, 'unknown'));
     } else {
       // the node's own verdict may be on its way, and it knows more than the clock does
       pending.isOverdue = true;
-      this.#pending.limit(pending, GRACE_MS);
+      this.#pending.setDeadline(pending, GRACE_MS);
     }
   }
 
-  #neverAnswered(pending: Pending): Failure {
-    const nobody = `${this.#nodes.describe()} within ${pending.asked.timeoutMs} ms`;
-    return neverAnswered(pending, nobody, this.#surroundings.outage(), this.#unreadable);
+  #deadlineError(pending: PendingRequest): ClientErrorReply {
+    const unreachableMessage = `${this.#nodes.describeUnreachable()} within ${pending.spec.timeoutMs} ms`;
+    return createDeadlineError(
+      pending,
+      unreachableMessage,
+      this.#context.outage(),
+      this.#decodeErrorHint,
+    );
   }
 
-  #endUnanswered(pending: Pending, code: 'ABORTED' | 'CLOSED', message: string): void {
+  #cancel(pending: PendingRequest, code: 'ABORTED' | 'CLOSED', message: string): void {
     const outcome = pending.sentOn === null ? 'rejected' : 'unknown';
-    this.#fail(pending, failure(code, message, outcome));
+    this.#fail(pending, clientErrorReply(code, message, outcome));
   }
 
-  #fail(pending: Pending, failure: Failure): void {
-    this.#forget(pending, false);
-    const { op, resolve } = pending.asked;
-    resolve(raised(new RaftmqError(op, failureOf(pending, failure))));
+  #fail(pending: PendingRequest, errorReply: ClientErrorReply): void {
+    this.#remove(pending, false);
+    const { op, resolve } = pending.spec;
+    resolve(rejectWithAsyncStack(new RaftmqError(op, withFinalOutcome(pending, errorReply))));
   }
 
-  #count({ asked, bytes }: Pending, one: 1 | -1): void {
-    if (asked.isOwn) return;
-    this.#unanswered += one;
-    this.#bytes += one * bytes;
+  #updateCounts({ spec, bytes }: PendingRequest, delta: 1 | -1): void {
+    if (spec.isInternal) return;
+    this.#pendingCount += delta;
+    this.#pendingBytes += delta * bytes;
   }
 
-  #forget(pending: Pending, isDone: boolean): void {
+  #remove(pending: PendingRequest, succeeded: boolean): void {
     pending.isSettled = true;
     pending.sentOn?.release(pending);
     this.#pending.remove(pending);
-    this.#count(pending, -1);
-    this.#session.forget(pending, isDone);
-    pending.forgotten?.();
-    this.resume();
+    this.#updateCounts(pending, -1);
+    this.#session.remove(pending, succeeded);
+    pending.cleanup?.();
+    this.scheduleFlush();
   }
 }
 
 /** Whether it reads what is so now, and says nothing else of how fresh that must be. */
-function isFreshRead(op: string, { read }: Arguments): boolean {
+function isLinearizableKeyRead(op: string, { read }: Arguments): boolean {
   return (op === 'get' || op === 'range') && (read === undefined || read === 'linearizable');
 }
 
-function isLoneRead(batch: readonly Pending[]): boolean {
-  const isFirst = ({ asked, attempts }: Pending): boolean => asked.isFresh && attempts === 0;
-  return batch.length <= LONE_MAX && batch.every(isFirst);
+function isQuorumReadBatch(batch: readonly PendingRequest[]): boolean {
+  const isEligible = ({ spec, attempts }: PendingRequest): boolean =>
+    spec.isLinearizableRead && attempts === 0;
+  return batch.length <= QUORUM_READ_BATCH_MAX && batch.every(isEligible);
 }
 
 /** Rejects with an error that was made where a reply was read. Two steps later V8 knows who waits for it. */
-async function raised(error: RaftmqError): Promise<never> {
+async function rejectWithAsyncStack(error: RaftmqError): Promise<never> {
   await null;
   await null;
   Error.captureStackTrace(error);
   throw error;
 }
 
-function pauseOneTrip(): Promise<void> {
+function yieldToEventLoop(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
 /** On the wire `id` names the request, so a member is named by `node`. */
-function named({ id, ...others }: Arguments): Arguments {
-  return { node: id, ...others };
+function renameIdToNode({ id, ...rest }: Arguments): Arguments {
+  return { node: id, ...rest };
 }

@@ -9,7 +9,7 @@ import type { ErrorCode, ErrorReply, RequestOutcome } from '../protocol/client/r
  * - `CLOSED`: the client was closed; `unknown` if the request had been sent.
  * - `ABORTED`: its `signal` was aborted; the same.
  */
-export type LocalCode =
+export type ClientErrorCode =
   | 'UNREACHABLE'
   | 'CONNECTION_LOST'
   | 'TOO_MANY_PENDING'
@@ -17,14 +17,16 @@ export type LocalCode =
   | 'ABORTED';
 
 /** A reply that is not ok as it came, or one that the client made up for its own codes. */
-export type Failure = Omit<ErrorReply, 'code'> & { readonly code: ErrorCode | LocalCode };
+export type ClientErrorReply = Omit<ErrorReply, 'code'> & {
+  readonly code: ErrorCode | ClientErrorCode;
+};
 
 /** One that the client makes up. */
-export function failure(
-  code: Failure['code'],
+export function clientErrorReply(
+  code: ClientErrorReply['code'],
   message: string,
   outcome: RequestOutcome = 'rejected',
-): Failure {
+): ClientErrorReply {
   return { ok: false, code, outcome, message };
 }
 
@@ -35,17 +37,17 @@ export function failure(
  */
 export class RaftmqError extends Error {
   override readonly name = 'RaftmqError';
-  readonly code: ErrorCode | LocalCode;
+  readonly code: ErrorCode | ClientErrorCode;
   readonly outcome: RequestOutcome;
   readonly leader: ErrorReply['leader'];
   readonly op: string;
-  readonly reply: Failure;
+  readonly reply: ClientErrorReply;
 
-  constructor(op: string, reply: Failure) {
+  constructor(op: string, reply: ClientErrorReply) {
     const { message, code, outcome } = reply;
     // what a node says of arguments begins with the operation already
-    const place = message.startsWith(`${op}: `) ? '' : `${op}: `;
-    super(`${place}${message} (${code}, ${outcome})`);
+    const prefix = message.startsWith(`${op}: `) ? '' : `${op}: `;
+    super(`${prefix}${message} (${code}, ${outcome})`);
     this.op = op;
     this.reply = reply;
     this.code = code;

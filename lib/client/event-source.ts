@@ -1,20 +1,20 @@
 import { Subscriber } from 'zeromq';
 import type { Dial } from '../transport/dial.ts';
-import type { Access } from './auth.ts';
+import type { ClientAuth } from './auth.ts';
 import { dial } from './dial.ts';
 
 export type EventSourceOptions = {
   readonly endpoint: string;
   readonly topics: readonly string[];
-  readonly access: Access;
+  readonly auth: ClientAuth;
   /** Most messages that wait to be read here; the node drops what is too much. */
-  readonly waitingMax?: number;
-  readonly heard: (frames: readonly Buffer[]) => void;
-  readonly up?: () => void;
+  readonly receiveQueueMax?: number;
+  readonly onMessage: (frames: readonly Buffer[]) => void;
+  readonly onUp?: () => void;
   /** The connection was lost, or could not be made. It is tried again. */
-  readonly missed?: () => void;
+  readonly onDisconnected?: () => void;
   /** The node does not let us listen, and says or shows why. */
-  readonly barred?: (cause: string) => void;
+  readonly onAuthRejected?: (cause: string) => void;
 };
 
 /** What one node publishes, for as long as somebody wants to hear it, whatever becomes of the connection. */
@@ -22,26 +22,32 @@ export class EventSource {
   readonly #topics: Set<string>;
   readonly #dial: Dial<Subscriber>;
 
-  constructor({ endpoint, topics, access, waitingMax = 10_000, ...events }: EventSourceOptions) {
-    const { heard: onMessage, up, missed, barred } = events;
-    const approach = access.to(endpoint);
+  constructor({
+    endpoint,
+    topics,
+    auth,
+    receiveQueueMax = 10_000,
+    ...callbacks
+  }: EventSourceOptions) {
+    const { onMessage, onUp, onDisconnected, onAuthRejected } = callbacks;
+    const strategy = auth.strategyFor(endpoint);
     this.#topics = new Set(topics);
     this.#dial = dial(
-      approach,
+      strategy,
       Subscriber,
       {
         reconnectInterval: 50,
         reconnectMaxInterval: 1000,
-        receiveHighWaterMark: waitingMax,
+        receiveHighWaterMark: receiveQueueMax,
         tcpKeepaliveIdle: 5,
         tcpKeepaliveInterval: 2,
       },
       {
         onMessage,
-        onStateChange: (isUp) => (isUp ? up?.() : missed?.()),
+        onStateChange: (isUp) => (isUp ? onUp?.() : onDisconnected?.()),
         onConnectFailure: () => {
-          missed?.();
-          if (approach.refusal !== null) barred?.(approach.refusal);
+          onDisconnected?.();
+          if (strategy.authError !== null) onAuthRejected?.(strategy.authError);
         },
       },
       // before the first event, or it would be missed

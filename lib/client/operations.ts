@@ -13,20 +13,20 @@ export type PutOptions = {
   readonly lease?: number | 'keep' | undefined;
 };
 
-export type Ending = {
+export type TtlOptions = {
   /** The key ends so long after it was written, in ms, unless it is written again before. */
   readonly ttlMs?: number | undefined;
 };
 
 export type CasOptions = PutOptions;
 
-export type Leased = {
+export type LeaseResult = {
   readonly lease: number;
   readonly ttl: number;
   readonly index: number;
 };
 
-export type Revoked = Written & Leased;
+export type RevokeResult = PutResult & LeaseResult;
 
 export type RangeOptions = ReadOptions & {
   /** Most entries; the node has a limit of its own, and `more` says whether some are left. */
@@ -39,25 +39,25 @@ export type PrefixOptions = RangeOptions & {
   readonly to?: string | undefined;
 };
 
-export type Written = {
+export type PutResult = {
   readonly rev: number;
   readonly index: number;
 };
 
-export type Deleted = Written & { readonly deleted: boolean };
+export type DeleteResult = PutResult & { readonly deleted: boolean };
 
 export type Expect =
   | { readonly value: unknown }
   | { readonly rev: number }
   | { readonly absent: true };
 
-export type Swapped<Value = unknown> = Written & {
+export type CasResult<Value = unknown> = PutResult & {
   readonly swapped: boolean;
   /** What the key was instead, if it was there. */
   readonly current?: Value;
 };
 
-type Stored<Value> = {
+type StoredFields<Value> = {
   readonly value: Value;
   /** Rev of the last write to the key. */
   readonly rev: number;
@@ -65,19 +65,22 @@ type Stored<Value> = {
   readonly version: number;
 };
 
-export type KeyValue<Value = unknown> = Stored<Value> & { readonly key: string };
+export type KeyValue<Value = unknown> = StoredFields<Value> & { readonly key: string };
 
 /** `at` is the rev of the state that the read saw. */
-export type Found<Value = unknown> = Stored<Value> & { readonly found: true; readonly at: number };
+export type GetResult<Value = unknown> = StoredFields<Value> & {
+  readonly found: true;
+  readonly at: number;
+};
 
 /** What a key has that is there it has not, so that one can ask for both at once. */
-export type Absent = { readonly [Name in keyof Stored<never>]?: undefined } & {
+export type MissingKeyResult = { readonly [Name in keyof StoredFields<never>]?: undefined } & {
   readonly found: false;
   readonly at: number;
 };
 
 /** A page of keys. For the type of the values write `as Entries<Order>`. */
-export type Entries<Value = unknown> = {
+export type RangeResult<Value = unknown> = {
   readonly entries: readonly KeyValue<Value>[];
   /** True if a limit left some out: ask again from the last key on. */
   readonly more: boolean;
@@ -109,9 +112,9 @@ export type Txn = {
   readonly else?: readonly TxnOp[] | undefined;
 };
 
-export type TxnResult = Written & {
+export type TxnResult = PutResult & {
   readonly succeeded: boolean;
-  readonly results: readonly { readonly [member: string]: unknown }[];
+  readonly results: readonly { readonly [field: string]: unknown }[];
 };
 
 export type Change<Value = unknown> = { readonly rev: number; readonly key: string } & (
@@ -121,7 +124,7 @@ export type Change<Value = unknown> = { readonly rev: number; readonly key: stri
 
 export type ChangesOptions = RangeOptions & { readonly prefix?: string | undefined };
 
-export type Changes<Value = unknown> = {
+export type ChangesResult<Value = unknown> = {
   readonly changes: readonly Change<Value>[];
   readonly at: number;
   readonly more: boolean;
@@ -177,11 +180,11 @@ export type Member = Required<Omit<NodeToAdd, 'version'>> & {
 };
 
 /** The last index in the node's newest snapshot, and the size of that. */
-export type SnapshotTaken = { readonly index: number; readonly bytes: number };
+export type SnapshotResult = { readonly index: number; readonly bytes: number };
 
-export type Transferred = { readonly leader: number; readonly term: number };
+export type TransferResult = { readonly leader: number; readonly term: number };
 
-export type Members = {
+export type MembersResult = {
   readonly members: readonly Member[];
   /** A change of voters is under way: both the old and the new ones decide. */
   readonly joint: boolean;
@@ -190,11 +193,11 @@ export type Members = {
   /** Whether the node that was asked knows that to be committed. */
   readonly committed: boolean;
   /** Learners that do not hold the log yet, if the leader was asked. */
-  readonly catchingUp: readonly CatchingUp[];
+  readonly catchingUp: readonly LearnerProgress[];
 };
 
 /** A learner on its way: it holds the log up to `match`, and this round of it ends at `target`. */
-export type CatchingUp = {
+export type LearnerProgress = {
   readonly id: number;
   readonly match: number;
   readonly target: number;

@@ -4,7 +4,7 @@ import { isUint } from '../protocol/codec.ts';
 import { endpointProblem } from '../util/endpoint.ts';
 import { ConfigError } from '../util/errors.ts';
 import { suggestion } from '../util/suggest.ts';
-import { isTimeout, refused, TIMEOUT_RANGE } from './request.ts';
+import { clientError, isTimeout, TIMEOUT_RANGE } from './request.ts';
 
 export type ClientOptions = {
   /** Client endpoints of some nodes, or better of all: `tcp://HOST:PORT`. */
@@ -60,79 +60,87 @@ export type WatchOptions = {
   readonly signal?: AbortSignal | undefined;
 };
 
-type Rule = {
+type OptionRule = {
   /** What it is if it is left out. */
-  readonly otherwise: unknown;
-  readonly isSound: (value: unknown) => boolean;
-  readonly must: string;
+  readonly defaultValue: unknown;
+  readonly isValid: (value: unknown) => boolean;
+  readonly requirement: string;
 };
-type Rules = Readonly<Record<string, Rule>>;
-type SettingsOf<All extends Rules> = { readonly [Name in keyof All]: All[Name]['otherwise'] };
+type OptionRules = Readonly<Record<string, OptionRule>>;
+type ResolvedOptions<Table extends OptionRules> = {
+  readonly [Name in keyof Table]: Table[Name]['defaultValue'];
+};
 
-const isFlag = (value: unknown): boolean => typeof value === 'boolean';
-const isText = (value: unknown): boolean => typeof value === 'string' && value !== '';
-const isCount = (value: unknown): boolean => isUint(value) && value >= 1;
+const isBoolean = (value: unknown): boolean => typeof value === 'boolean';
+const isNonEmptyString = (value: unknown): boolean => typeof value === 'string' && value !== '';
+const isPositiveInteger = (value: unknown): boolean => isUint(value) && value >= 1;
 const isKey = (value: unknown): boolean =>
   typeof value === 'string' && value.isWellFormed() && Buffer.byteLength(value) <= KEY_BYTES_MAX;
 
-const flag = (otherwise: boolean) => ({ otherwise, isSound: isFlag, must: 'be true or false' });
-const count = (otherwise: number) => {
-  return { otherwise, isSound: isCount, must: 'be an integer, at least 1' };
+const booleanOption = (defaultValue: boolean) => ({
+  defaultValue,
+  isValid: isBoolean,
+  requirement: 'be true or false',
+});
+const integerOption = (defaultValue: number) => {
+  return { defaultValue, isValid: isPositiveInteger, requirement: 'be an integer, at least 1' };
 };
 /** One that may be left out for good. */
-const optional = <Value>(isSound: Rule['isSound'], must: string) => {
-  return { otherwise: null as Value | null, isSound, must };
+const optional = <Value>(isValid: OptionRule['isValid'], requirement: string) => {
+  return { defaultValue: null as Value | null, isValid, requirement };
 };
 
-const RULES = {
+const CLIENT_RULES = {
   cluster: optional<string>(
-    isText,
+    isNonEmptyString,
     'be the name of one; leave it out to take the first that answers',
   ),
-  history: optional<number>(isCount, 'be the number that `status` tells'),
-  keys: optional<string>(isText, 'be the path of a file, NAME.key_secret'),
-  plain: flag(false),
+  history: optional<number>(isPositiveInteger, 'be the number that `status` tells'),
+  keys: optional<string>(isNonEmptyString, 'be the path of a file, NAME.key_secret'),
+  plain: booleanOption(false),
   timeoutMs: optional<number>(isTimeout, `be ${TIMEOUT_RANGE}`),
-  silenceMs: { otherwise: 1000, isSound: isTimeout, must: `be ${TIMEOUT_RANGE}` },
-  pendingMax: count(16_384),
-  pendingBytesMax: count(64 * 1024 * 1024),
-  requestBytesMax: count(16 * 1024 * 1024),
-  awaitStart: flag(true),
-  follow: flag(true),
-  session: flag(true),
-  rawValues: flag(false),
-} satisfies Record<Exclude<keyof ClientOptions, 'endpoints'>, Rule>;
+  silenceMs: { defaultValue: 1000, isValid: isTimeout, requirement: `be ${TIMEOUT_RANGE}` },
+  pendingMax: integerOption(16_384),
+  pendingBytesMax: integerOption(64 * 1024 * 1024),
+  requestBytesMax: integerOption(16 * 1024 * 1024),
+  awaitStart: booleanOption(true),
+  follow: booleanOption(true),
+  session: booleanOption(true),
+  rawValues: booleanOption(false),
+} satisfies Record<Exclude<keyof ClientOptions, 'endpoints'>, OptionRule>;
 
-const KEY = `be a string of at most ${KEY_BYTES_MAX} bytes of UTF-8`;
+const KEY_REQUIREMENT = `be a string of at most ${KEY_BYTES_MAX} bytes of UTF-8`;
 const WATCH_RULES = {
-  prefix: optional<string>(isKey, KEY),
-  key: optional<string>((key) => key !== '' && isKey(key), `${KEY}, and not empty`),
+  prefix: optional<string>(isKey, KEY_REQUIREMENT),
+  key: optional<string>((key) => key !== '' && isKey(key), `${KEY_REQUIREMENT}, and not empty`),
   since: optional<number>(isUint, 'be a rev: 0 is before the first change'),
-  initial: flag(false),
+  initial: booleanOption(false),
   onCompacted: {
-    otherwise: 'fail' as WatchOptions['onCompacted'],
-    isSound: (value) => value === 'fail' || value === 'reread',
-    must: 'be fail or reread',
+    defaultValue: 'fail' as WatchOptions['onCompacted'],
+    isValid: (value) => value === 'fail' || value === 'reread',
+    requirement: 'be fail or reread',
   },
-  bufferBytes: count(4 << 20),
+  bufferBytes: integerOption(4 << 20),
   signal: optional<AbortSignal>((value) => value instanceof AbortSignal, 'be an AbortSignal'),
-} satisfies Record<keyof WatchOptions, Rule>;
+} satisfies Record<keyof WatchOptions, OptionRule>;
 
-export type Settings = SettingsOf<typeof RULES> & { readonly endpoints: readonly string[] };
-export type WatchSettings = SettingsOf<typeof WATCH_RULES>;
+export type ClientSettings = ResolvedOptions<typeof CLIENT_RULES> & {
+  readonly endpoints: readonly string[];
+};
+export type WatchSettings = ResolvedOptions<typeof WATCH_RULES>;
 
 /** @throws {ConfigError} naming every one that cannot be used. */
-export function checked(options: ClientOptions): Settings {
+export function resolveClientOptions(options: ClientOptions): ClientSettings {
   if (typeof options !== 'object' || options === null) {
     throw new ConfigError(["options are needed, such as { endpoints: ['tcp://10.0.0.1:7201'] }"]);
   }
-  const settings = settled(options, RULES, ['endpoints']);
+  const settings = resolveOptions(options, CLIENT_RULES, ['endpoints']);
   return { ...settings, endpoints: checkEndpoints(options.endpoints) };
 }
 
 /** @throws {ConfigError} with all that is wrong. */
-export function checkedWatch(options: WatchOptions): WatchSettings {
-  const settings = settled(options, WATCH_RULES);
+export function resolveWatchOptions(options: WatchOptions): WatchSettings {
+  const settings = resolveOptions(options, WATCH_RULES);
   const { prefix, key, since, initial } = settings;
   if (initial && since !== null) throw new ConfigError(['initial: not together with since']);
   if (prefix !== null && key !== null) throw new ConfigError(['key: not together with prefix']);
@@ -140,21 +148,21 @@ export function checkedWatch(options: WatchOptions): WatchSettings {
 }
 
 /** What was given, and for what was left out what it is then. */
-function settled<All extends Rules>(
+function resolveOptions<Table extends OptionRules>(
   options: object,
-  rules: All,
-  others: readonly string[] = [],
-): SettingsOf<All> {
-  const given = options as Readonly<Record<string, unknown>>;
-  const problems = strayIn(options, [...others, ...Object.keys(rules)]);
-  const settings = Object.entries(rules).map(([name, { otherwise, isSound, must }]) => {
-    const value = given[name] ?? otherwise;
-    if (value !== otherwise && !isSound(value)) {
-      problems.push(`${name} must ${must}, found ${String(value)}`);
+  rules: Table,
+  extraNames: readonly string[] = [],
+): ResolvedOptions<Table> {
+  const values = options as Readonly<Record<string, unknown>>;
+  const errors = findUnknownOptions(options, [...extraNames, ...Object.keys(rules)]);
+  const settings = Object.entries(rules).map(([name, { defaultValue, isValid, requirement }]) => {
+    const value = values[name] ?? defaultValue;
+    if (value !== defaultValue && !isValid(value)) {
+      errors.push(`${name} must ${requirement}, found ${String(value)}`);
     }
     return [name, value];
   });
-  if (problems.length > 0) throw new ConfigError(problems);
+  if (errors.length > 0) throw new ConfigError(errors);
   return Object.fromEntries(settings);
 }
 
@@ -164,37 +172,37 @@ export function checkEndpoints(endpoints: readonly string[]): readonly string[] 
   if (!Array.isArray(endpoints)) {
     throw new ConfigError(['endpoints: a list is needed, such as ["tcp://10.0.0.1:7201"]']);
   }
-  const problems = endpoints.flatMap((endpoint) => endpointProblem(endpoint) ?? []);
-  if (endpoints.length === 0) problems.push('none given, name at least one node to connect to');
-  if (problems.length > 0) throw new ConfigError(problems.map((what) => `endpoints: ${what}`));
+  const errors = endpoints.flatMap((endpoint) => endpointProblem(endpoint) ?? []);
+  if (endpoints.length === 0) errors.push('none given, name at least one node to connect to');
+  if (errors.length > 0) throw new ConfigError(errors.map((error) => `endpoints: ${error}`));
   return [...new Set(endpoints)];
 }
 
 /** A sentence for each option that there is not: no compiler has told a program in plain JavaScript. */
-function strayIn(options: object, names: readonly string[]): string[] {
+function findUnknownOptions(options: object, names: readonly string[]): string[] {
   return Object.entries(options)
     .filter(([name, value]) => value !== undefined && !names.includes(name))
     .map(([name]) => {
-      const begun = names.find((known) => known.startsWith(name));
-      const hint = begun ? `did you mean ${begun}?` : suggestion(name, names);
+      const completion = names.find((known) => known.startsWith(name));
+      const hint = completion ? `did you mean ${completion}?` : suggestion(name, names);
       return `${name} is no option; ${hint}`;
     });
 }
 
 /** Of every request; the others are for programs that keep sessions of their own. */
-const COMMON = ['timeoutMs', 'signal', 'timeout', 'session', 'seq', 'history'];
+const COMMON_OPTIONS = ['timeoutMs', 'signal', 'timeout', 'session', 'seq', 'history'];
 
 /** @throws {RaftmqError} BAD_REQUEST for an option that the operation does not have: it would do nothing, silently. */
-export function refuseStray(op: string, options: object): void {
+export function checkRequestOptions(op: string, options: object): void {
   if (Object.keys(options).length === 0) return;
   const { args = {} } = findOperation(op) ?? {};
-  const own = Object.keys(args).filter((name) => args[name]?.optional === true);
-  const ending = op === 'put' ? ['ttlMs'] : [];
-  refuseOthers(op, options, [...own, ...ending, ...COMMON]);
+  const operationOptions = Object.keys(args).filter((name) => args[name]?.optional === true);
+  const ttlOptions = op === 'put' ? ['ttlMs'] : [];
+  checkOptionNames(op, options, [...operationOptions, ...ttlOptions, ...COMMON_OPTIONS]);
 }
 
 /** @throws {RaftmqError} BAD_REQUEST for an option that is none of `names`. */
-export function refuseOthers(op: string, options: object, names: readonly string[]): void {
-  const [problem] = strayIn(options, names);
-  if (problem !== undefined) throw refused(op, 'BAD_REQUEST', problem);
+export function checkOptionNames(op: string, options: object, names: readonly string[]): void {
+  const [error] = findUnknownOptions(options, names);
+  if (error !== undefined) throw clientError(op, 'BAD_REQUEST', error);
 }

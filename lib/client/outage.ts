@@ -1,46 +1,58 @@
 import { majority } from '../util/majority.ts';
-import { type Failure, failure } from './error.ts';
-import { isThere, type Nodes, together } from './nodes.ts';
-import { type Absence, absenceAt } from './probe.ts';
+import { type ClientErrorReply, clientErrorReply } from './error.ts';
+import { groupEndpoints, isAvailable, type NodePool } from './nodes.ts';
+import { diagnoseEndpoint, type UnreachableReason } from './probe.ts';
 
 /** A node that was started a moment ago may not be the last one. */
-const YOUNG_MS = 10_000;
+const STARTUP_GRACE_MS = 10_000;
 
 /** Why a cluster does not answer, and whether that stays so unless somebody starts nodes. */
-export type Outage = { readonly failure: Failure; readonly isCertain: boolean };
+export type Outage = { readonly errorReply: ClientErrorReply; readonly isCertain: boolean };
 
-type Missing = Absence & { readonly id: number | null; readonly endpoint: string };
+type MissingNode = UnreachableReason & { readonly id: number | null; readonly endpoint: string };
 
 /** @returns null if there is a majority. @param awaitsStart whether one of which no node is there may be about to start. */
-export async function outageOf(nodes: Nodes, awaitsStart: boolean): Promise<Outage | null> {
+export async function detectOutage(
+  nodes: NodePool,
+  waitForCluster: boolean,
+): Promise<Outage | null> {
   const voters = nodes.voters();
   const needed = majority(voters.length);
-  const away = voters.filter((one) => !isThere(one));
-  if (voters.length - away.length >= needed) return null;
+  const unavailable = voters.filter((node) => !isAvailable(node));
+  if (voters.length - unavailable.length >= needed) return null;
   const missing = await Promise.all(
-    away.map(async ({ id, endpoint }) => ({ id, endpoint, ...(await absenceAt(endpoint)) })),
+    unavailable.map(async ({ id, endpoint }) => ({
+      id,
+      endpoint,
+      ...(await diagnoseEndpoint(endpoint)),
+    })),
   );
-  const failure = failureOf(missing, voters.length, needed);
-  const gone = missing.filter((one) => one.isCertain).length;
-  if (voters.length - gone >= needed) return { failure, isCertain: false };
-  if (away.length === voters.length) return { failure, isCertain: !awaitsStart };
-  const there = voters.filter((voter) => !away.includes(voter));
-  const youngest = Math.max(...there.map((one) => one.startedAtMs ?? Infinity));
-  return { failure, isCertain: performance.now() - youngest > YOUNG_MS };
+  const errorReply = createOutageError(missing, voters.length, needed);
+  const downCount = missing.filter((node) => node.isCertain).length;
+  if (voters.length - downCount >= needed) return { errorReply, isCertain: false };
+  if (unavailable.length === voters.length) return { errorReply, isCertain: !waitForCluster };
+  const available = voters.filter((voter) => !unavailable.includes(voter));
+  const lastStartedAtMs = Math.max(...available.map((node) => node.startedAtMs ?? Infinity));
+  return { errorReply, isCertain: performance.now() - lastStartedAtMs > STARTUP_GRACE_MS };
 }
 
-function failureOf(missing: readonly Missing[], all: number, majority: number): Failure {
-  const why = together(missing.map(({ reason, endpoint }) => [reason, endpoint]))
+function createOutageError(
+  missing: readonly MissingNode[],
+  voterCount: number,
+  majority: number,
+): ClientErrorReply {
+  const reasons = groupEndpoints(missing.map(({ reason, endpoint }) => [reason, endpoint]))
     .map(([reason, endpoints]) => reason.replace('{at}', endpoints))
     .join('; ');
-  const there = all - missing.length;
-  if (there === 0) return failure('UNREACHABLE', `no node could be reached: ${why}`);
-  const count = `${there} of ${all} nodes ${there === 1 ? 'answers' : 'answer'}`;
-  const message = `${count}, and it takes ${majority}: start ${whom(missing, majority - there)} (${why})`;
-  return failure('NO_LEADER', message);
+  const available = voterCount - missing.length;
+  if (available === 0)
+    return clientErrorReply('UNREACHABLE', `no node could be reached: ${reasons}`);
+  const count = `${available} of ${voterCount} nodes ${available === 1 ? 'answers' : 'answer'}`;
+  const message = `${count}, and it takes ${majority}: start ${formatNodesToStart(missing, majority - available)} (${reasons})`;
+  return clientErrorReply('NO_LEADER', message);
 }
 
-function whom(missing: readonly Missing[], needed: number): string {
+function formatNodesToStart(missing: readonly MissingNode[], needed: number): string {
   const ids = missing.map(({ id, endpoint }) => id ?? endpoint);
   if (missing.length === needed) return `node ${ids.join(' and ')}`;
   return needed === 1 ? `node ${ids.join(' or ')}` : `${needed} of the nodes ${ids.join(', ')}`;

@@ -1,94 +1,106 @@
 import { isIdempotentOperation, isReadOnly } from '../protocol/client/operations.ts';
 import type { RequestRouting } from '../protocol/client/request.ts';
 import type { Connection } from './connection.ts';
-import { type Failure, failure } from './error.ts';
-import type { Others } from './quorum-read.ts';
+import { type ClientErrorReply, clientErrorReply } from './error.ts';
+import type { QuorumCheck } from './quorum-read.ts';
 import type { Result } from './request.ts';
 
-export type Asked = {
+export type RequestSpec = {
   readonly op: string;
   /** The client asks it on its own account, of one node or for its session: limits are for callers. */
-  readonly isOwn: boolean;
+  readonly isInternal: boolean;
   /** Asked of this node only, and once; it goes before all that waits there. */
-  readonly only: Connection | null;
+  readonly target: Connection | null;
   readonly timeoutMs: number;
   /** Somebody has said how long: it is waited for that long, whatever is known of the cluster. */
-  readonly isPatient: boolean;
+  readonly hasExplicitTimeout: boolean;
   /** It reads what is so now, and not changes: by itself that takes one trip (quorum.ts). */
-  readonly isFresh: boolean;
+  readonly isLinearizableRead: boolean;
   readonly resolve: (result: Result | Promise<never>) => void;
 };
 
-export class Pending {
+export class PendingRequest {
   readonly id: number;
-  readonly asked: Asked;
+  readonly spec: RequestSpec;
   readonly bytes: number;
   frame: Uint8Array;
   /** Where a write stands in the session of the client, if it does. */
-  place: RequestRouting | null;
+  sessionFields: RequestRouting | null;
   isSettled = false;
   /** Where it was handed to the network; null while that is certain not to have happened. */
   sentOn: Connection | null = null;
-  sentInLife = 0;
+  sentInEpoch = 0;
   attempts = 0;
   /** An earlier attempt may have had its effect, or may yet. */
-  isUncertain = false;
-  endsAtMs = 0;
+  mayHaveExecuted = false;
+  deadlineMs = 0;
   /** It is up, and only the grace for a reply that is on its way is left. */
   isOverdue = false;
-  refusal: Failure | null = null;
+  lastError: ClientErrorReply | null = null;
   /** Whom the client asked besides, the first time. */
-  others: Others | null = null;
-  forgotten: (() => void) | null = null;
+  quorum: QuorumCheck | null = null;
+  cleanup: (() => void) | null = null;
 
-  constructor(id: number, asked: Asked, frame: Uint8Array, place: RequestRouting | null) {
+  constructor(
+    id: number,
+    spec: RequestSpec,
+    frame: Uint8Array,
+    sessionFields: RequestRouting | null,
+  ) {
     this.id = id;
-    this.asked = asked;
+    this.spec = spec;
     this.bytes = frame.length;
     this.frame = frame;
-    this.place = place;
+    this.sessionFields = sessionFields;
   }
 }
 
 /** Whether it may be sent again although an attempt may have had its effect. */
-export function isRepeatable({ asked: { op, isOwn, only }, place }: Pending): boolean {
-  return (isIdempotentOperation(op) || place !== null || isOwn) && only === null;
+export function isSafeToResend({
+  spec: { op, isInternal, target },
+  sessionFields,
+}: PendingRequest): boolean {
+  return (isIdempotentOperation(op) || sessionFields !== null || isInternal) && target === null;
 }
 
 /** Whether it may have had an effect, as far as earlier attempts go. */
-export function isInDoubt({ asked, isUncertain }: Pending): boolean {
-  return isUncertain && !isReadOnly(asked.op);
+export function isInDoubt({ spec, mayHaveExecuted }: PendingRequest): boolean {
+  return mayHaveExecuted && !isReadOnly(spec.op);
 }
 
 /** As the caller is told: a refusal speaks of the last copy only, or answers the write itself. */
-export function failureOf(pending: Pending, failure: Failure): Failure {
-  const isCertain = !isInDoubt(pending) || failure.code === 'LEASE_EXPIRED';
-  return isCertain ? failure : { ...failure, outcome: 'unknown' };
+export function withFinalOutcome(
+  pending: PendingRequest,
+  errorReply: ClientErrorReply,
+): ClientErrorReply {
+  const isCertain = !isInDoubt(pending) || errorReply.code === 'LEASE_EXPIRED';
+  return isCertain ? errorReply : { ...errorReply, outcome: 'unknown' };
 }
 
 /** Why a request fails of which no copy is under way in the end. `nobody` is for one never sent. */
-export function neverAnswered(
-  pending: Pending,
-  nobody: string,
-  outage: Failure | null,
-  suspicion: string,
-): Failure {
-  const { attempts, asked } = pending;
-  const { timeoutMs } = asked;
+export function createDeadlineError(
+  pending: PendingRequest,
+  unreachableMessage: string,
+  outage: ClientErrorReply | null,
+  hint: string,
+): ClientErrorReply {
+  const { attempts, spec } = pending;
+  const { timeoutMs } = spec;
   // a node that has another reason has been there
-  const isOut = pending.refusal === null || pending.refusal.code === 'NO_LEADER';
-  const refusal = (isOut ? outage : null) ?? pending.refusal;
+  const isOutageLikely = pending.lastError === null || pending.lastError.code === 'NO_LEADER';
+  const lastError = (isOutageLikely ? outage : null) ?? pending.lastError;
   if (isInDoubt(pending)) {
-    const last = refusal === null ? suspicion : `; at last: ${refusal.message}`;
-    const message = `not known within ${timeoutMs} ms (asked ${attempts} times)${last}`;
-    return failure('TIMEOUT', message, 'unknown');
+    const detail = lastError === null ? hint : `; at last: ${lastError.message}`;
+    const message = `not known within ${timeoutMs} ms (asked ${attempts} times)${detail}`;
+    return clientErrorReply('TIMEOUT', message, 'unknown');
   }
-  if (refusal === null) return failure('UNREACHABLE', `${nobody}; is the cluster running?`);
-  if (refusal === outage) return outage;
+  if (lastError === null)
+    return clientErrorReply('UNREACHABLE', `${unreachableMessage}; is the cluster running?`);
+  if (lastError === outage) return outage;
   if (attempts > 0) {
-    const message = `${refusal.message} (asked ${attempts} times in ${timeoutMs} ms)`;
-    return { ...refusal, message };
+    const message = `${lastError.message} (asked ${attempts} times in ${timeoutMs} ms)`;
+    return { ...lastError, message };
   }
-  const code = refusal.outcome === 'rejected' ? refusal.code : 'UNREACHABLE';
-  return failure(code, `no session could be opened for it: ${refusal.message}`);
+  const code = lastError.outcome === 'rejected' ? lastError.code : 'UNREACHABLE';
+  return clientErrorReply(code, `no session could be opened for it: ${lastError.message}`);
 }

@@ -1,87 +1,87 @@
-import type { Pending } from './pending-request.ts';
-import { attempt } from './warning.ts';
+import type { PendingRequest } from './pending-request.ts';
+import { runOrWarn } from './warning.ts';
 
 const ID_MAX = 0xffff_ffff;
-const PLACES_MIN = 64;
+const SLOTS_MIN = 64;
 /** Whose time is up is looked at so often, in ms. */
-const LOOK_MS = 25;
+const CHECK_INTERVAL_MS = 25;
 
 /**
  * The requests that are not answered yet: ids go round an array, and one timer tells of all whose
  * time is up. A Map, and a timer for each, took longer than all else that is done for a request.
  */
-export class Unanswered {
-  #places: (Pending | null)[] = new Array(PLACES_MIN).fill(null);
+export class PendingRequests {
+  #slots: (PendingRequest | null)[] = new Array(SLOTS_MIN).fill(null);
   #size = 0;
-  #id: number;
-  readonly #onLate: (pending: Pending) => void;
+  #lastId: number;
+  readonly #onDeadline: (pending: PendingRequest) => void;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(onLate: (pending: Pending) => void, id = 0) {
-    this.#onLate = onLate;
-    this.#id = id;
+  constructor(onDeadline: (pending: PendingRequest) => void, id = 0) {
+    this.#onDeadline = onDeadline;
+    this.#lastId = id;
   }
 
   /** One that no request here has. Of 32 bits: short on the wire, and a node has forgotten it long before it returns. */
   nextId(): number {
-    if (this.#size * 2 >= this.#places.length) this.#grow();
-    do this.#id = this.#id === ID_MAX ? 1 : this.#id + 1;
-    while (this.#places[this.#placeOf(this.#id)] !== null);
-    return this.#id;
+    if (this.#size * 2 >= this.#slots.length) this.#grow();
+    do this.#lastId = this.#lastId === ID_MAX ? 1 : this.#lastId + 1;
+    while (this.#slots[this.#slotIndex(this.#lastId)] !== null);
+    return this.#lastId;
   }
 
   /** @param pending with the id that `nextId` gave last; its time is up after `ms`. */
-  add(pending: Pending, ms: number): void {
-    this.#places[this.#placeOf(pending.id)] = pending;
+  add(pending: PendingRequest, ms: number): void {
+    this.#slots[this.#slotIndex(pending.id)] = pending;
     this.#size += 1;
-    this.limit(pending, ms);
+    this.setDeadline(pending, ms);
   }
 
-  find(id: number): Pending | null {
-    const pending = this.#places[this.#placeOf(id)];
+  find(id: number): PendingRequest | null {
+    const pending = this.#slots[this.#slotIndex(id)];
     return pending?.id === id ? pending : null;
   }
 
-  remove(pending: Pending): void {
+  remove(pending: PendingRequest): void {
     if (this.find(pending.id) !== pending) return;
-    this.#places[this.#placeOf(pending.id)] = null;
+    this.#slots[this.#slotIndex(pending.id)] = null;
     this.#size -= 1;
   }
 
-  get all(): Pending[] {
-    const age = ({ id }: Pending): number => (this.#id - id) >>> 0;
-    return this.#places.filter((one) => one !== null).sort((a, b) => age(b) - age(a));
+  get all(): PendingRequest[] {
+    const age = ({ id }: PendingRequest): number => (this.#lastId - id) >>> 0;
+    return this.#slots.filter((pending) => pending !== null).sort((a, b) => age(b) - age(a));
   }
 
   /** Its time is up after `ms`, or a moment later. */
-  limit(pending: Pending, ms: number): void {
-    pending.endsAtMs = Math.ceil(performance.now() + ms); // a whole number needs no object of its own
-    this.#timer ??= setInterval(() => this.#look(), LOOK_MS);
+  setDeadline(pending: PendingRequest, ms: number): void {
+    pending.deadlineMs = Math.ceil(performance.now() + ms); // a whole number needs no object of its own
+    this.#timer ??= setInterval(() => this.#checkDeadlines(), CHECK_INTERVAL_MS);
   }
 
   close(): void {
     clearInterval(this.#timer);
   }
 
-  #look(): void {
+  #checkDeadlines(): void {
     const now = performance.now();
-    for (const pending of this.#places) {
-      if (pending === null || pending.endsAtMs > now) continue;
-      pending.endsAtMs = Number.POSITIVE_INFINITY; // unless it gets some more
-      attempt(() => this.#onLate(pending));
+    for (const pending of this.#slots) {
+      if (pending === null || pending.deadlineMs > now) continue;
+      pending.deadlineMs = Number.POSITIVE_INFINITY; // unless it gets some more
+      runOrWarn(() => this.#onDeadline(pending));
     }
     if (this.#size > 0) return;
     clearInterval(this.#timer);
     this.#timer = undefined;
   }
 
-  #placeOf(id: number): number {
-    return id & (this.#places.length - 1);
+  #slotIndex(id: number): number {
+    return id & (this.#slots.length - 1);
   }
 
   #grow(): void {
     const { all } = this;
-    this.#places = new Array(this.#places.length * 2).fill(null);
-    for (const pending of all) this.#places[this.#placeOf(pending.id)] = pending;
+    this.#slots = new Array(this.#slots.length * 2).fill(null);
+    for (const pending of all) this.#slots[this.#slotIndex(pending.id)] = pending;
   }
 }

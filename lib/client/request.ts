@@ -1,10 +1,10 @@
 import { TIMEOUT_MS_MAX } from '../protocol/client/request.ts';
-import { type Failure, failure, RaftmqError } from './error.ts';
+import { type ClientErrorReply, clientErrorReply, RaftmqError } from './error.ts';
 
 /** Arguments of an operation by name, as docs/protocol.md lists them. */
 export type Arguments = { readonly [name: string]: unknown };
 /** The members of a successful reply besides `id` and `ok`. */
-export type Result = { readonly [member: string]: unknown };
+export type Result = { readonly [field: string]: unknown };
 
 export type RequestOptions = {
   /** Overrides the client's own deadline, in ms. */
@@ -14,7 +14,7 @@ export type RequestOptions = {
 };
 
 /** Of most requests: nothing is to be looked at then. */
-export const NONE: RequestOptions = {};
+export const NO_OPTIONS: RequestOptions = {};
 
 /** What a deadline must be. */
 export const TIMEOUT_RANGE = `an integer from 1 to ${TIMEOUT_MS_MAX} ms`;
@@ -26,6 +26,10 @@ export function isTimeout(timeoutMs: unknown): timeoutMs is number {
 }
 
 /** A request that the client itself refuses, before anything is sent. */
-export function refused(op: string, code: Failure['code'], message: string): RaftmqError {
-  return new RaftmqError(op, failure(code, message));
+export function clientError(
+  op: string,
+  code: ClientErrorReply['code'],
+  message: string,
+): RaftmqError {
+  return new RaftmqError(op, clientErrorReply(code, message));
 }

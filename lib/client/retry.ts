@@ -2,7 +2,7 @@ import { findOperation, isReadOnly } from '../protocol/client/operations.ts';
 import type { ErrorCode, ErrorReply } from '../protocol/client/request.ts';
 
 /** What a node says that cannot help for now. */
-export const RESTING: ReadonlySet<string> = new Set<ErrorCode>([
+export const UNAVAILABLE_CODES: ReadonlySet<string> = new Set<ErrorCode>([
   'NOT_LEADER',
   'NO_LEADER',
   'NOT_READY',
@@ -10,8 +10,8 @@ export const RESTING: ReadonlySet<string> = new Set<ErrorCode>([
   'OTHER_HISTORY',
 ]);
 /** Refusals that pass: another node, or the same one a little later, may do what was asked. */
-const PASSING: ReadonlySet<string> = new Set([
-  ...RESTING,
+const TRANSIENT_CODES: ReadonlySet<string> = new Set([
+  ...UNAVAILABLE_CODES,
   'BUSY',
   'TRANSFERRING',
   'TIMEOUT',
@@ -24,14 +24,16 @@ const FINAL_FOR_TRANSFERS: ReadonlySet<string> = new Set<ErrorCode>(['NOT_READY'
  * Whether a request that was refused is sent once more: if that may help, and the refused one provably had no
  * effect, or it `isSafe` to have it twice.
  */
-export function isAskedAgain(refusal: ErrorReply, op: string, isSafe: boolean): boolean {
-  const { code, outcome, limit } = refusal;
+export function shouldRetry(errorReply: ErrorReply, op: string, isIdempotent: boolean): boolean {
+  const { code, outcome, limit } = errorReply;
   if (op === 'transfer' && FINAL_FOR_TRANSFERS.has(code)) return false;
-  return (outcome === 'rejected' || isSafe) && limit === undefined && PASSING.has(code);
+  return (
+    (outcome === 'rejected' || isIdempotent) && limit === undefined && TRANSIENT_CODES.has(code)
+  );
 }
 
 /** Whether a request would mean something else in another history of the cluster. */
-export function isBound(op: string, args: Readonly<Record<string, unknown>>): boolean {
+export function needsClusterId(op: string, args: Readonly<Record<string, unknown>>): boolean {
   if (findOperation(op) === undefined) return false;
   if (isReadOnly(op)) return op === 'changes' || args['atLeast'] !== undefined;
   return args['session'] === undefined;
@@ -42,7 +44,7 @@ const BACKOFF_MS_MIN = 20;
 const BACKOFF_MS_MAX = 400;
 
 /** Before attempt number `attempt` + 1: doubling, half of it left to chance. */
-export function backoffMs(attempt: number, chance: number): number {
+export function backoffMs(attempt: number, random: number): number {
   const ms = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** Math.min(attempt - 1, 10));
-  return ms * (0.5 + 0.5 * chance);
+  return ms * (0.5 + 0.5 * random);
 }

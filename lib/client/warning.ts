@@ -1,5 +1,5 @@
 /** Carries out a task that nobody waits for: the program is told of a fault, and goes on. */
-export function attempt(task: () => void): void {
+export function runOrWarn(task: () => void): void {
   try {
     task();
   } catch (reason) {

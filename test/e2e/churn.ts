@@ -109,7 +109,7 @@ class Kills {
   /** With the same command line every time. */
   async #again(id: number): Promise<void> {
     this.#cluster.join(id, this.#members.find((member) => member !== id) ?? id);
-    const client = this.#cluster.alone(id);
+    const client = this.#cluster.singleNodeClient(id);
     await client.status({ timeoutMs: BACK_MS }).catch(() => {
       // it was killed again, or removed meanwhile: what came of it is seen in the end
     });
@@ -191,7 +191,7 @@ class Churn {
     this.members.splice(this.members.indexOf(id), 1);
     await untilChanged(() => this.client.removeMember(id));
     await untilVoters(this.client, this.members);
-    await this.cluster.ended(id);
+    await this.cluster.waitForExit(id);
   }
 }
 
@@ -225,7 +225,7 @@ async function main(): Promise<number> {
     isOver = true;
     await killing;
     await churn.load.close();
-    const faults = await cluster.faults(churn.load, churn.members);
+    const faults = await cluster.verifyWrites(churn.load, churn.members);
     say('with kill -9', { seconds, kills: churn.kills.count, late: churn.kills.late });
     say('changes without a kill', churn.planned.fields);
     say('changes with a kill', churn.disturbed.fields);

@@ -8,7 +8,7 @@ import { formatMetrics } from '../../lib/server/http/routes.ts';
 import { AuthMetrics } from '../../lib/transport/auth-metrics.ts';
 import { wholeFile } from '../support/file-context.ts';
 import { command } from '../unit/cli/command.ts';
-import { testCluster, untilDone } from './cluster.ts';
+import { retryUntilDone, testCluster } from './cluster.ts';
 
 /** Only a hang exceeds it. */
 const EVENT_MS = 30_000;
@@ -34,7 +34,7 @@ const started = testCluster(wholeFile(), {
 test.serial(
   'L01 L11: any node takes writes, and reads what was acknowledged, in every way',
   async (t) => {
-    const cluster = (await started).revive();
+    const cluster = (await started).ensureRunning();
     await cluster.leader();
     const clients = cluster.ids.map((id) => cluster.client([id]));
     for (const [i, writer] of clients.entries()) {
@@ -57,7 +57,7 @@ test.serial(
 test.serial(
   'the dashboard and the alerts ask for what the nodes tell, and Prometheus takes all of it',
   async (t) => {
-    const cluster = (await started).revive();
+    const cluster = (await started).ensureRunning();
     await cluster.leader();
     const told = await Promise.all(
       cluster.ids.map(async (id) => (await fetch(`${cluster.address(id).http}/metrics`)).text()),
@@ -85,12 +85,12 @@ test.serial(
 test.serial(
   'T01 T07 O07: under load the office changes hands, and no write is lost or left unknown',
   async (t) => {
-    const cluster = (await started).revive();
+    const cluster = (await started).ensureRunning();
     const client = cluster.client();
     const load = cluster.load(32);
     const { leader } = await client.status();
     const id = ((leader ?? 0) % 3) + 1;
-    t.like(await untilDone(() => client.transfer(id)), { leader: id });
+    t.like(await retryUntilDone(() => client.transfer(id)), { leader: id });
     await load.waitForAcks(100);
     // a leader that is told to stop hands over, and answers what it holds
     t.is(await cluster.signal(id, 'SIGTERM'), 0);
@@ -98,14 +98,14 @@ test.serial(
     await load.close();
     cluster.boot(id);
     t.deepEqual([[...load.unknown], [...load.rejected]], [[], []]);
-    t.deepEqual(await cluster.faults(load), []);
+    t.deepEqual(await cluster.verifyWrites(load), []);
   },
 );
 
 test.serial(
   'kill -9 of any node under load: nothing acknowledged is lost, and a watch sees each change once, in order',
   async (t) => {
-    const cluster = (await started).revive();
+    const cluster = (await started).ensureRunning();
     let { leader, term } = await cluster.leader();
     const { rev: since } = await cluster.client().put('begin', 0);
     const all: Change[] = [];
@@ -129,7 +129,7 @@ test.serial(
       await cluster.caughtUp(victim, load.rev);
     }
     await load.close();
-    const { rev } = await untilDone(() => cluster.client().put('load/0000', 'end'));
+    const { rev } = await retryUntilDone(() => cluster.client().put('load/0000', 'end'));
     await Promise.all(reading);
 
     t.deepEqual(
@@ -142,13 +142,13 @@ test.serial(
     );
     const seen = new Map(all.map((change) => [change.key, `${change.rev} ${change.value}`]));
     t.deepEqual(load.verifyContents(seen), []);
-    t.deepEqual(await cluster.faults(load), []);
+    t.deepEqual(await cluster.verifyWrites(load), []);
     t.log(`${load.acknowledged.size} acknowledged, ${load.unknown.size} unknown`);
   },
 );
 
 test.serial('what was acknowledged survives kill -9 of every node at once', async (t) => {
-  const cluster = (await started).revive();
+  const cluster = (await started).ensureRunning();
   const { term } = await cluster.leader();
   const keys = Array.from({ length: 300 }, (_, i) => `key/${String(i).padStart(3, '0')}`);
   const client = cluster.client();
@@ -166,7 +166,7 @@ test.serial('what was acknowledged survives kill -9 of every node at once', asyn
 test.serial(
   'S02 S07: a node that was away until the logs of the others had moved on catches up by a snapshot',
   async (t) => {
-    const cluster = (await started).revive();
+    const cluster = (await started).ensureRunning();
     const { leader } = await cluster.leader();
     const missed = (leader % 3) + 1;
     await cluster.kill(missed);
@@ -180,7 +180,7 @@ test.serial(
     cluster.boot(missed);
     const { index } = await installed;
     await load.close();
-    t.deepEqual(await cluster.faults(load), []);
+    t.deepEqual(await cluster.verifyWrites(load), []);
 
     const client = cluster.client([missed]);
     const taken = await client.snapshot();
@@ -206,7 +206,7 @@ test.serial(
 test.serial(
   'L09: a leader that was paused comes back as a follower, and answers nothing old',
   async (t) => {
-    const cluster = (await started).revive();
+    const cluster = (await started).ensureRunning();
     const { leader, term } = await cluster.leader();
     const others = cluster.client(cluster.ids.filter((id) => id !== leader));
     const watch = cluster.client().watch({ key: 'x' });
@@ -215,7 +215,7 @@ test.serial(
     await cluster.signal(leader, 'SIGSTOP');
     const { leader: next } = await cluster.leader(term);
     t.not(next, leader);
-    await untilDone(() => others.put('x', 'new'));
+    await retryUntilDone(() => others.put('x', 'new'));
     // whichever node it was that was watched
     for (const value of ['old', 'new']) t.like(await watch.next(), { value: { value } });
 
@@ -234,8 +234,8 @@ test.serial(
 test.serial(
   'a second process on the same data directory refuses, and the first goes on',
   async (t) => {
-    const cluster = (await started).revive();
-    const { code, output } = await cluster.runTwice(1);
+    const cluster = (await started).ensureRunning();
+    const { code, output } = await cluster.runSecondProcess(1);
     t.is(code, 1);
     t.regex(output, /another process/);
     await cluster.client([1]).put('still', 'here');
@@ -243,14 +243,14 @@ test.serial(
 );
 
 test.serial('a node that was killed left a recording that replays bit for bit', async (t) => {
-  const cluster = (await started).revive();
+  const cluster = (await started).ensureRunning();
   const client = cluster.client();
   const load = cluster.load(4);
   for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
     await cluster.signal(1, signal);
     cluster.boot(1, '--record.bytes', `${1 << 20}`);
     await cluster.caughtUp(1, load.rev);
-    await untilDone(() => client.transfer(1));
+    await retryUntilDone(() => client.transfer(1));
     await load.waitForAcks(20);
   }
   await load.close();

@@ -8,7 +8,7 @@ import { WriteTracker } from '../../bench/write-tracker.ts';
 import type { Config } from '../../config/schema.ts';
 import { freePorts } from '../../lib/cli/bench/ports.ts';
 import { type Client, type ClientOptions, connect, RaftmqError } from '../../lib/client/client.ts';
-import { Events } from './events.ts';
+import { EventWaiter } from './events.ts';
 
 const MAIN = fileURLToPath(new URL('../../lib/cli/main.js', import.meta.url));
 /** Bounds that only a hang exceeds. */
@@ -28,9 +28,9 @@ export type ClusterOptions = {
   /** Settings besides the nodes, as in a config file. */
   readonly settings?: Readonly<Record<string, unknown>>;
   /** Nothing is started yet: the data is to come from somewhere else. */
-  readonly waits?: boolean;
+  readonly deferStart?: boolean;
   /** The program that nodes run from the start: this one if left out. Path of its main.js. */
-  readonly program?: string;
+  readonly binary?: string;
 };
 
 /**
@@ -40,18 +40,18 @@ export type ClusterOptions = {
 export class TestCluster {
   readonly directory: string;
   readonly addresses: readonly Address[];
-  readonly events: Events;
+  readonly events: EventWaiter;
   readonly #children = new Map<number, ChildProcess>();
   readonly #clients: Client[] = [];
   readonly #logs = new Map<number, string[]>();
   /** The program of a node, and of all that have none of their own. */
-  readonly #programs = new Map<number, string>();
-  #program = MAIN;
+  readonly #binaries = new Map<number, string>();
+  #binary = MAIN;
 
   private constructor(directory: string, addresses: readonly Address[]) {
     this.directory = directory;
     this.addresses = addresses;
-    this.events = new Events(addresses.map(({ events }) => events));
+    this.events = new EventWaiter(addresses.map(({ events }) => events));
   }
 
   /** Starts all nodes; does not wait for a leader. */
@@ -59,8 +59,8 @@ export class TestCluster {
     nodes,
     reserve = 0,
     settings = {},
-    waits = false,
-    program = MAIN,
+    deferStart = false,
+    binary = MAIN,
   }: ClusterOptions): Promise<TestCluster> {
     const directory = await mkdtemp(join(tmpdir(), 'raftmq-e2e-'));
     const ports = await freePorts((nodes + reserve) * 4);
@@ -81,8 +81,8 @@ export class TestCluster {
     };
     await writeFile(join(directory, 'config.json'), JSON.stringify(config));
     const cluster = new TestCluster(directory, addresses);
-    cluster.#program = program;
-    if (!waits) for (const { id } of addresses.slice(0, nodes)) cluster.boot(id);
+    cluster.#binary = binary;
+    if (!deferStart) for (const { id } of addresses.slice(0, nodes)) cluster.boot(id);
     return cluster;
   }
 
@@ -95,8 +95,8 @@ export class TestCluster {
   }
 
   /** From its next start on, node `id` runs another program: this one if none is named. */
-  runs(id: number, program = MAIN): void {
-    this.#programs.set(id, program);
+  setBinary(id: number, binary = MAIN): void {
+    this.#binaries.set(id, binary);
   }
 
   /** Starts node `id`, which is not running. */
@@ -107,7 +107,7 @@ export class TestCluster {
   }
 
   /** Has these nodes run, whatever the test before has left. */
-  revive(ids: readonly number[] = this.ids): this {
+  ensureRunning(ids: readonly number[] = this.ids): this {
     for (const id of ids) {
       const child = this.#children.get(id);
       if (child?.exitCode === null && child.signalCode === null) child.kill('SIGCONT');
@@ -118,17 +118,17 @@ export class TestCluster {
 
   /** Starts node `id` as one that is to be added, by way of the node `through`. */
   join(id: number, through: number, ...options: readonly string[]): void {
-    this.boot(id, '--join', this.address(through).client, ...this.placesOf(id), ...options);
+    this.boot(id, '--join', this.address(through).client, ...this.endpointFlags(id), ...options);
   }
 
   /** Where node `id` listens, as options. */
-  placesOf(id: number): readonly string[] {
+  endpointFlags(id: number): readonly string[] {
     const { peer, client, events } = this.address(id);
     return ['--peer', peer, '--client', client, '--events', events];
   }
 
   address(id: number): Address {
-    const address = this.addresses.find((one) => one.id === id);
+    const address = this.addresses.find((candidate) => candidate.id === id);
     if (!address) throw new Error(`there is no node ${id}`);
     return address;
   }
@@ -142,14 +142,14 @@ export class TestCluster {
   }
 
   /** Waits until the process of node `id` has ended by itself. @returns its exit code. */
-  async ended(id: number): Promise<number | null> {
+  async waitForExit(id: number): Promise<number | null> {
     const child = this.#children.get(id);
     if (!child) throw new Error(`node ${id} was never started`);
     return await exit(child);
   }
 
   /** Starts node `id` once more beside itself, and waits until that process has ended. */
-  async runTwice(
+  async runSecondProcess(
     id: number,
     ...options: readonly string[]
   ): Promise<{ readonly code: number | null; readonly output: string }> {
@@ -160,9 +160,9 @@ export class TestCluster {
 
   #spawn(id: number, log: string[], options: readonly string[] = []): ChildProcess {
     const config = options.includes('--config') ? [] : ['--config', this.configFile];
-    const program = this.#programs.get(id) ?? this.#program;
+    const binary = this.#binaries.get(id) ?? this.#binary;
     const runtime = ['--runtime', String(RUNTIMES[id % 2])];
-    const args = [program, 'node', '--id', String(id), ...runtime, ...config, ...options];
+    const args = [binary, 'node', '--id', String(id), ...runtime, ...config, ...options];
     // Over the channel a node notices when this process ends, however it ends, and stops as well.
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] });
     for (const stream of [child.stdout, child.stderr]) {
@@ -177,13 +177,13 @@ export class TestCluster {
   }
 
   /** Waits until node `id` has written a line to its log that is like that. */
-  async said(id: number, line: RegExp, boundMs = START_MS): Promise<void> {
+  async waitForLog(id: number, line: RegExp, timeoutMs = START_MS): Promise<void> {
     const output = this.#children.get(id)?.stdout;
-    const signal = AbortSignal.timeout(boundMs);
+    const signal = AbortSignal.timeout(timeoutMs);
     while (!line.test(this.log(id))) {
       if (!output) throw new Error(`node ${id} was never started`);
       await once(output, 'data', { signal }).catch(() => {
-        throw new Error(`node ${id} has not said ${line} in ${boundMs} ms:\n${this.log(id)}`);
+        throw new Error(`node ${id} has not said ${line} in ${timeoutMs} ms:\n${this.log(id)}`);
       });
     }
   }
@@ -208,13 +208,13 @@ export class TestCluster {
   }
 
   /** A client of one node, which asks no other. */
-  alone(id: number): Client {
+  singleNodeClient(id: number): Client {
     return this.connect({ endpoints: [this.address(id).client], follow: false });
   }
 
   /** Writers that keep so many writes outstanding, through a client of all nodes or the given one. */
-  load(outstanding: number, client = this.client(), restMs?: number): WriteTracker {
-    return new WriteTracker(client, () => this.allLogs()).startClosedLoop(outstanding, restMs);
+  load(outstanding: number, client = this.client(), pauseMs?: number): WriteTracker {
+    return new WriteTracker(client, () => this.allLogs()).startClosedLoop(outstanding, pauseMs);
   }
 
   connect(options: ClientOptions): Client {
@@ -225,9 +225,9 @@ export class TestCluster {
 
   /** Waits until some node leads in a term after `term`. */
   async leader(term = 0): Promise<{ readonly leader: number; readonly term: number }> {
-    const isBeat = (topic: string, event: Record<string, unknown>): boolean =>
+    const isHeartbeat = (topic: string, event: Record<string, unknown>): boolean =>
       topic === 'raft.heartbeat' && (event['term'] as number) > term;
-    const event = await this.events.next(isBeat, START_MS).catch((reason: unknown) => {
+    const event = await this.events.next(isHeartbeat, START_MS).catch((reason: unknown) => {
       throw new Error(`no leader after term ${term}: ${reason}\n${this.allLogs()}`);
     });
     return { leader: event['leader'] as number, term: event['term'] as number };
@@ -241,8 +241,11 @@ export class TestCluster {
   }
 
   /** What is wrong with what these nodes hold of a load that has ended. */
-  async faults(load: WriteTracker, ids: readonly number[] = this.ids): Promise<readonly string[]> {
-    const { rev } = await untilDone(() => this.client(ids).put('last', 'write'));
+  async verifyWrites(
+    load: WriteTracker,
+    ids: readonly number[] = this.ids,
+  ): Promise<readonly string[]> {
+    const { rev } = await retryUntilDone(() => this.client(ids).put('last', 'write'));
     return load.verifyNodes(new Map(ids.map((id) => [id, this.client([id])])), rev);
   }
 
@@ -277,13 +280,13 @@ export async function testCluster(
  * Does `write`, which may be done more than once, until it is acknowledged. For writes around a
  * change of leaders, whose outcome may be unknown.
  */
-export async function untilDone<T>(write: () => Promise<T>): Promise<T> {
-  const boundMs = performance.now() + START_MS;
+export async function retryUntilDone<T>(write: () => Promise<T>): Promise<T> {
+  const timeoutMs = performance.now() + START_MS;
   for (;;) {
     try {
       return await write();
     } catch (reason) {
-      if (!(reason instanceof RaftmqError) || performance.now() > boundMs) throw reason;
+      if (!(reason instanceof RaftmqError) || performance.now() > timeoutMs) throw reason;
     }
   }
 }

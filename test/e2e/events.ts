@@ -8,7 +8,7 @@ type Waiter = {
 };
 
 /** Everything that the nodes of a cluster publish, and somebody to wait for it. */
-export class Events {
+export class EventWaiter {
   readonly #socket = new Subscriber({ linger: 0, receiveHighWaterMark: 0 });
   readonly #waiters = new Set<Waiter>();
 
@@ -34,14 +34,14 @@ export class Events {
   }
 
   /** The next event for which `test` holds; rejects after `boundMs`, which only a hang exceeds. */
-  next(test: Waiter['test'], boundMs: number): Promise<Event> {
+  next(test: Waiter['test'], timeoutMs: number): Promise<Event> {
     return new Promise((resolve, reject) => {
       const waiter = { test, found: resolve };
       this.#waiters.add(waiter);
       const timer = setTimeout(() => {
         this.#waiters.delete(waiter);
-        reject(new Error(`no such event within ${boundMs} ms`));
-      }, boundMs);
+        reject(new Error(`no such event within ${timeoutMs} ms`));
+      }, timeoutMs);
       timer.unref();
     });
   }

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { dump } from '../../bench/write-tracker.ts';
 import { wholeFile } from '../support/file-context.ts';
-import { testCluster, untilDone } from './cluster.ts';
+import { retryUntilDone, testCluster } from './cluster.ts';
 import { untilChanged, untilPinned, untilVoters } from './members.ts';
 
 /**
@@ -27,7 +27,7 @@ test.serial(
       cluster.join(id, 1);
       await untilVoters(client, [1, 2, 3, 4].slice(0, id));
     }
-    await cluster.said(4, /asks the cluster to add it.*has caught up, and votes/s);
+    await cluster.waitForLog(4, /asks the cluster to add it.*has caught up, and votes/s);
     await cluster.caughtUp(4, load.rev);
     const left = [1, 2, 3, 4];
     for (const id of [1, 4]) {
@@ -35,15 +35,15 @@ test.serial(
       await untilChanged(() => client.removeMember(id));
       left.splice(left.indexOf(id), 1);
       await untilVoters(client, left);
-      t.is(await cluster.ended(id), 0);
+      t.is(await cluster.waitForExit(id), 0);
       t.regex(cluster.log(id), /was removed from the cluster/);
     }
     await load.waitForAcks(50);
     await load.close();
-    t.deepEqual(await cluster.faults(load, left), []);
+    t.deepEqual(await cluster.verifyWrites(load, left), []);
 
     cluster.boot(1);
-    t.is(await cluster.ended(1), 1, 'it does not come back by itself');
+    t.is(await cluster.waitForExit(1), 1, 'it does not come back by itself');
     t.regex(cluster.log(1), /was removed from its cluster .*start it with --join/);
     cluster.join(1, 2);
     await untilVoters(client, [1, 2, 3]);
@@ -58,7 +58,7 @@ test.serial(
     cluster.join(3, 2);
     cluster.boot(1);
     // whom it asked to be added is still down, and it needs nobody to start
-    const { rev } = await untilDone(() => cluster.client([1, 3]).put('after', 1));
+    const { rev } = await retryUntilDone(() => cluster.client([1, 3]).put('after', 1));
     const reader = await cluster.caughtUp(3, rev);
     t.true((await dump(reader, 'load/')).size > 0, 'it has what it had');
     cluster.boot(2);
@@ -77,18 +77,22 @@ test.serial(
       await rm(cluster.dataOf(id), { recursive: true });
       if (id === 3) {
         cluster.boot(3, '--nodes', JSON.stringify(cluster.addresses.slice(0, 3)));
-        t.is(await cluster.ended(3), 1);
+        t.is(await cluster.waitForExit(3), 1);
         t.regex(cluster.log(3), /incarnation mismatch: node \d knows member 3 with a different/);
         t.regex(cluster.log(3), /remove 3/);
         cluster.join(3, 1);
-        t.is(await cluster.ended(3), 1, 'not even with --join, while the member of old is there');
+        t.is(
+          await cluster.waitForExit(3),
+          1,
+          'not even with --join, while the member of old is there',
+        );
         t.regex(cluster.log(3), /node 3 is a member of the cluster already/);
       }
       await untilChanged(() => client.removeMember(id));
       cluster.join(id, 1);
       await untilVoters(client, [1, 2, 3]);
       await untilPinned(client, id);
-      await untilDone(() => client.transfer(3));
+      await retryUntilDone(() => client.transfer(3));
     }
     const { rev } = await client.put('last', 'write');
     t.is((await dump(await cluster.caughtUp(2, rev), '3/')).size, 40);
@@ -102,7 +106,12 @@ test.serial('a node of another cluster is refused by name, and the others go on'
   const nodes = cluster.addresses;
   await writeFile(foreign, JSON.stringify({ ...config, nodes, cluster: 'other' }));
   const asks = ['--config', foreign, '--join', nodes[0]?.client ?? ''];
-  const joining = await cluster.runTwice(4, ...asks, '--data', join(cluster.directory, 'other'));
+  const joining = await cluster.runSecondProcess(
+    4,
+    ...asks,
+    '--data',
+    join(cluster.directory, 'other'),
+  );
   t.not(joining.code, 0);
   t.regex(joining.output, /is called \\?"e2e\\?", and this node is configured for \\?"other/);
   await cluster.client().put('a', 1);
@@ -117,7 +126,7 @@ test.serial('a node that moves is found, and written down where it is', async (t
     (topic, event) => topic === 'raft.members' && JSON.stringify(event).includes(peer),
     20_000,
   );
-  cluster.boot(3, ...cluster.placesOf(4));
+  cluster.boot(3, ...cluster.endpointFlags(4));
   await moved;
   const { rev } = await client.put('a', 1);
   const there = cluster.connect({ endpoints: [asked] });

@@ -6,7 +6,7 @@ import { addClient, createClusterKeys } from '../../lib/auth/edit-keys.ts';
 import { realNodes } from '../support/in-process-cluster.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 import { started } from '../unit/cli/process.ts';
-import { type FakeNode, fakeCluster, refusal } from '../unit/client/fake-node.ts';
+import { type FakeNode, fakeCluster, fakeErrorReply } from '../unit/client/fake-node.ts';
 
 /** The interpreter that Debian's packages are for; others may not have them. */
 const PYTHON = '/usr/bin/python3';
@@ -37,7 +37,7 @@ const python = test.macro({
 test('follows a refusal that names the leader', python, async (t) => {
   const { nodes, run } = await start(t, 2);
   const [one, two] = nodes as [FakeNode, FakeNode];
-  one.behaviour = () => refusal('NOT_LEADER', 'no', { id: 2, client: two.endpoint });
+  one.behaviour = () => fakeErrorReply('NOT_LEADER', 'no', { id: 2, client: two.endpoint });
   t.is((await run(1, 'put', 'a', '1')).code, 0);
   t.is(two.requests.length, 1);
 });
@@ -48,7 +48,7 @@ test('asks again what was refused, and names what nobody knows', python, async (
   let asked = 0;
   one.behaviour = ({ op }) => {
     if (op === 'status') return undefined;
-    return asked++ < 2 ? refusal('NO_LEADER') : refusal('LEADERSHIP_LOST', 'gone');
+    return asked++ < 2 ? fakeErrorReply('NO_LEADER') : fakeErrorReply('LEADERSHIP_LOST', 'gone');
   };
   const { code, stderr } = await run(1, 'put', 'a', '1');
   t.regex(stderr, /nobody knows whether it happened.*\nLEADERSHIP_LOST \(unknown\): gone/);
@@ -69,7 +69,7 @@ test('asks nothing of a node that has another history since', python, async (t) 
   const { nodes, run } = await start(t, 2);
   const [one, two] = nodes as [FakeNode, FakeNode];
   one.store.history = 5;
-  one.behaviour = ({ op }) => (op === 'put' ? refusal('OTHER_HISTORY') : undefined);
+  one.behaviour = ({ op }) => (op === 'put' ? fakeErrorReply('OTHER_HISTORY') : undefined);
   t.is((await run(2, 'put', 'a', '1')).code, 0);
   t.is(two.requests.at(-1)?.['history'], 5);
 });

@@ -90,7 +90,11 @@ test.serial(
     await load.waitForAcks(100);
     await load.close();
 
-    const fresh = await testCluster(t, { nodes: 1, settings: { cluster: 'e2e-2' }, waits: true });
+    const fresh = await testCluster(t, {
+      nodes: 1,
+      settings: { cluster: 'e2e-2' },
+      deferStart: true,
+    });
     const restore = await command('restore', '--in', out, '--config', fresh.configFile).ended();
     t.deepEqual([restore.code, restore.stderr, restore.lines.length], [0, '', 1]);
     fresh.boot(1);
@@ -112,7 +116,7 @@ test.serial(
     const expired = await t.throwsAsync(again.request('put', once), { instanceOf: RaftmqError });
     t.is(expired?.code, 'SESSION_EXPIRED', 'sessions are of one history');
     t.not((await again.status()).history, (await client.status()).history);
-    t.like(await again.keepLease(lease), { lease });
+    t.like(await again.renewLease(lease), { lease });
     await again.revokeLease(lease);
     t.like(await again.get('held'), { found: false });
     t.like(await client.get('held'), { found: true }, 'the old cluster has its own');
@@ -153,7 +157,7 @@ test.serial(
 
     const { term } = await client.status();
     cluster.boot(1);
-    await cluster.said(1, /"event":"peer.foreign".*"id":3.*"cluster":"e2e-3"/, MEET_MS);
+    await cluster.waitForLog(1, /"event":"peer.foreign".*"id":3.*"cluster":"e2e-3"/, MEET_MS);
     t.regex(
       cluster.log(SURVIVOR),
       /"event":"node.refused".*"id":1,"reason":"foreign","cluster":"e2e"/,

@@ -6,10 +6,10 @@ import { until } from './members.ts';
 /** Writes that must be acknowledged before and after a node is restarted. */
 const WRITES = 50;
 /** And while it is away. */
-const WRITES_AWAY = 100;
+const WRITES_WHILE_DOWN = 100;
 
 /** Steps of a rolling upgrade, for stories with real processes. */
-export class Rolling {
+export class RollingUpgrade {
   readonly cluster: TestCluster;
   readonly load: WriteTracker;
   /** How nodes are stopped: in order, unless that is said to be otherwise. */
@@ -30,36 +30,40 @@ export class Rolling {
     await this.load.waitForAcks(WRITES);
     this.load.sampleGapMs();
     await this.cluster.signal(id, this.signal);
-    const awayMs = this.load.sampleGapMs();
-    await this.load.waitForAcks(WRITES_AWAY);
+    const stopGapMs = this.load.sampleGapMs();
+    await this.load.waitForAcks(WRITES_WHILE_DOWN);
     change();
     this.cluster.boot(id, ...options);
-    await this.back(id);
+    await this.waitForCatchUp(id);
     await this.load.waitForAcks(WRITES);
-    return Math.max(awayMs, this.load.sampleGapMs());
+    return Math.max(stopGapMs, this.load.sampleGapMs());
   }
 
   /** Waits until a node serves what is acknowledged by now. */
-  async back(id: number): Promise<void> {
+  async waitForCatchUp(id: number): Promise<void> {
     const { rev } = this.load;
     await this.#until(id, `had rev ${rev}`, (status) => status.rev >= rev);
   }
 
   /** Waits until a node knows that the cluster has switched on a version. */
-  async switched(id: number, version: number): Promise<void> {
+  async waitForVersion(id: number, version: number): Promise<void> {
     await this.#until(id, `knew version ${version}`, ({ clusterVersion = 1 }) => {
       return clusterVersion >= version;
     });
   }
 
-  async #until(id: number, what: string, isSo: (status: Status) => boolean): Promise<void> {
-    const client = this.cluster.alone(id);
-    await until(what, () => client.status({ timeoutMs: 2000 }), isSo);
+  async #until(
+    id: number,
+    description: string,
+    predicate: (status: Status) => boolean,
+  ): Promise<void> {
+    const client = this.cluster.singleNodeClient(id);
+    await until(description, () => client.status({ timeoutMs: 2000 }), predicate);
     await client.close();
   }
 
   /** Who is restarted when: the others in their order, and the leader before or after them. */
-  async order(leaderFirst: boolean): Promise<readonly number[]> {
+  async restartOrder(leaderFirst: boolean): Promise<readonly number[]> {
     const { leader } = await this.cluster.leader();
     const others = this.cluster.ids.filter((id) => id !== leader);
     return leaderFirst ? [leader, ...others] : [...others, leader];

@@ -2,9 +2,9 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { NEWEST_VERSION, OLDEST_VERSION } from '../../lib/raft/membership/cluster-version.ts';
-import { TestCluster, untilDone } from './cluster.ts';
+import { retryUntilDone, TestCluster } from './cluster.ts';
 import { orNull } from './members.ts';
-import { Rolling } from './rolling.ts';
+import { RollingUpgrade } from './rolling.ts';
 
 /**
  * A rolling upgrade from another build of raftmq, with real processes under load: three nodes run the
@@ -35,15 +35,18 @@ async function main(): Promise<number> {
   }
   // small enough for a node that was away to need a snapshot, which one program makes for the other
   const snapshot = { everyEntries: 200, keepEntries: 0 };
-  const cluster = await TestCluster.start({ nodes: 3, program: older, settings: { snapshot } });
+  const cluster = await TestCluster.start({ nodes: 3, binary: older, settings: { snapshot } });
   try {
     const client = cluster.client();
     await cluster.leader();
-    const rolling = new Rolling(cluster, cluster.load(Number(values.outstanding), client, 5));
+    const rolling = new RollingUpgrade(
+      cluster,
+      cluster.load(Number(values.outstanding), client, 5),
+    );
     await upgrade(rolling, older, values.leader === 'first');
     const isRefused = await goBack(rolling, older);
     await rolling.load.close();
-    const faults = await cluster.faults(rolling.load);
+    const faults = await cluster.verifyWrites(rolling.load);
     for (const fault of faults.slice(0, 20)) process.stdout.write(`LOST ${fault}\n`);
     const { acknowledged, unknown, rejected } = rolling.load;
     say('writes', {
@@ -62,14 +65,18 @@ async function main(): Promise<number> {
 }
 
 /** One node after the other, with one that goes back and forth once on the way. */
-async function upgrade(rolling: Rolling, older: string, leaderFirst: boolean): Promise<void> {
+async function upgrade(
+  rolling: RollingUpgrade,
+  older: string,
+  leaderFirst: boolean,
+): Promise<void> {
   const { cluster } = rolling;
-  const order = await rolling.order(leaderFirst);
+  const order = await rolling.restartOrder(leaderFirst);
   const [first = 1] = order;
   let lastAt = 0;
   const restart = async (what: string, id: number, program?: string): Promise<void> => {
     const gap = await rolling.restart(id, () => {
-      cluster.runs(id, program);
+      cluster.setBinary(id, program);
       lastAt = performance.now();
     });
     say(what, { node: id, gap_ms: Math.round(gap), versions: await versionsOf(cluster) });
@@ -79,12 +86,12 @@ async function upgrade(rolling: Rolling, older: string, leaderFirst: boolean): P
     if (id !== first) continue;
     await restart('back to the older', id, older);
     await restart('newer again', id);
-    await untilDone(() => cluster.client().transfer(id));
+    await retryUntilDone(() => cluster.client().transfer(id));
     const last = order.at(-1) ?? id;
     await restart('older, with a newer leader', last, older);
     say('snapshots', { installed: cluster.ids.map((one) => installedBy(cluster, one)) });
   }
-  for (const id of cluster.ids) await rolling.switched(id, NEWEST_VERSION);
+  for (const id of cluster.ids) await rolling.waitForVersion(id, NEWEST_VERSION);
   say('switched over', {
     after_start_of_the_last_ms: Math.round(performance.now() - lastAt),
     versions: await versionsOf(cluster),
@@ -92,21 +99,21 @@ async function upgrade(rolling: Rolling, older: string, leaderFirst: boolean): P
 }
 
 /** The older program, and this one held back, do not start any more; nothing of the data changes. */
-async function goBack(rolling: Rolling, older: string): Promise<boolean> {
+async function goBack(rolling: RollingUpgrade, older: string): Promise<boolean> {
   const { cluster, load } = rolling;
   const [id = 1] = cluster.ids;
   await cluster.signal(id, 'SIGTERM');
   const identity = (): string => readFileSync(join(cluster.dataOf(id), 'identity.json'), 'utf8');
   const before = identity();
-  cluster.runs(id, older);
-  const refused = await cluster.runTwice(id);
+  cluster.setBinary(id, older);
+  const refused = await cluster.runSecondProcess(id);
   say('the older program', { code: refused.code, says: lastLine(refused.output) });
-  cluster.runs(id);
-  const held = await cluster.runTwice(id, '--clusterVersion', `${OLDEST_VERSION}`);
+  cluster.setBinary(id);
+  const held = await cluster.runSecondProcess(id, '--clusterVersion', `${OLDEST_VERSION}`);
   say('this one held back', { code: held.code, says: lastLine(held.output) });
   const isSame = identity() === before;
   cluster.boot(id);
-  await rolling.back(id);
+  await rolling.waitForCatchUp(id);
   await load.waitForAcks(100);
   return isSame && refused.code !== 0 && held.code !== 0;
 }
@@ -122,7 +129,7 @@ function lastLine(output: string): string {
 
 async function versionsOf(cluster: TestCluster): Promise<readonly (number | null)[]> {
   const all = await Promise.all(
-    cluster.ids.map((id) => orNull(cluster.alone(id).status({ timeoutMs: 2000 }))),
+    cluster.ids.map((id) => orNull(cluster.singleNodeClient(id).status({ timeoutMs: 2000 }))),
   );
   return all.map((status) => (status ? (status.clusterVersion ?? OLDEST_VERSION) : null));
 }

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { Raw } from '../../lib/protocol/msgpack/raw.ts';
 import { started } from '../unit/cli/process.ts';
-import { testCluster, untilDone } from './cluster.ts';
+import { retryUntilDone, testCluster } from './cluster.ts';
 
 function runExample(t: ExecutionContext, name: string, ...argv: readonly string[]) {
   const path = fileURLToPath(new URL(`../../examples/${name}.js`, import.meta.url));
@@ -33,7 +33,7 @@ test('the dealer and subscriber examples work against a node and report when it 
     runExample(t, 'subscriber', events, 'kv.ext'),
   ];
   // A subscription takes effect some time after the connection, so write until both see an event.
-  const write = () => untilDone(() => client.put('extension', new Raw(Buffer.of(0xd4, 5, 1))));
+  const write = () => retryUntilDone(() => client.put('extension', new Raw(Buffer.of(0xd4, 5, 1))));
   let isSubscribed = false;
   const subscribed = Promise.all(
     [all, filtered].map(({ said }) => said('kv.extension cannot be decoded')),

@@ -1,5 +1,5 @@
 import { Dealer } from 'zeromq';
-import { Access } from '../../client/auth.ts';
+import { ClientAuth } from '../../client/auth.ts';
 import { BATCH_MAX } from '../../client/connection.ts';
 import { packFrames } from '../../protocol/client/multi-request.ts';
 import {
@@ -36,7 +36,10 @@ export async function openProtocolTarget(
   socket.sendHighWaterMark = 0; // The closed loop already limits the requests in flight.
   socket.receiveHighWaterMark = 0;
   if (workload.keyFile)
-    Object.assign(socket, new Access({ file: workload.keyFile }).to(endpoint).credentials);
+    Object.assign(
+      socket,
+      new ClientAuth({ file: workload.keyFile }).strategyFor(endpoint).credentials,
+    );
   await connect(socket, endpoint);
   void receive(socket, onComplete);
   const value = new Raw(pack(createValue(workload)));

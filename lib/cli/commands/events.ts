@@ -1,4 +1,4 @@
-import { Access } from '../../client/auth.ts';
+import { ClientAuth } from '../../client/auth.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
 import type { Arguments } from '../arguments.ts';
 import { accessOf, endpointsOf } from '../connection-options.ts';
@@ -22,7 +22,7 @@ export async function run(given: Arguments): Promise<number> {
   const paint = paintFor(process.stdout);
   const news = topics.length === 0 && !isJson ? new News() : null;
   if (news !== null && process.stderr.isTTY) warn(HINT);
-  const access = new Access({ file: keys, plain });
+  const access = new ClientAuth({ file: keys, plain });
   return await hearEvents(endpointsOf(given, 'events'), topics, access, (decoded) => {
     if (news?.isNew(decoded) === false) return;
     const { topic, event } = decoded;

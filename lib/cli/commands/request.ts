@@ -1,6 +1,6 @@
 import { buffer } from 'node:stream/consumers';
 import { type Client, connect, RaftmqError, type Result } from '../../client/client.ts';
-import type { Changes, Entries, Member, Status } from '../../client/operations.ts';
+import type { ChangesResult, Member, RangeResult, Status } from '../../client/operations.ts';
 import { findOperation } from '../../protocol/client/operations.ts';
 import { StoredValue } from '../../protocol/client/stored-value.ts';
 import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
@@ -139,7 +139,7 @@ function shownValue(value: unknown): string {
 async function* pagesOf(client: Client, { op, args }: Asked, first: Result) {
   for (let page = first; ; ) {
     yield page;
-    const { more, entries, changes } = page as Partial<Entries & Changes>;
+    const { more, entries, changes } = page as Partial<RangeResult & ChangesResult>;
     if (more !== true) return;
     const rest = entries ? { from: `${entries.at(-1)?.key}\0` } : { since: changes?.at(-1)?.rev };
     page = await client.request(op, { ...args, ...rest });

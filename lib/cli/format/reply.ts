@@ -1,5 +1,5 @@
 import type { Change, WatchItem } from '../../client/client.ts';
-import type { Failure } from '../../client/error.ts';
+import type { ClientErrorReply } from '../../client/error.ts';
 import type * as Op from '../../client/operations.ts';
 import { findOperation, type OperationName } from '../../protocol/client/operations.ts';
 import { toText } from '../../protocol/msgpack/to-text.ts';
@@ -24,7 +24,7 @@ export function showReply(op: string, reply: Reply, paint: Paint): Shown {
   return (show ?? showAll)(reply, paint);
 }
 
-export function showFailure({ code, outcome, message }: Failure, paint: Paint): Shown {
+export function showFailure({ code, outcome, message }: ClientErrorReply, paint: Paint): Shown {
   const label = `error ${code} (${outcome})`;
   return {
     head: `${paint(outcome === 'unknown' ? 'yellow' : 'red', label)} ${printable(message)}`,
@@ -37,7 +37,7 @@ const SHOWS: Readonly<Partial<Record<OperationName, Show>>> = {
   delete: ({ deleted, rev }, paint) =>
     line(deleted === true ? `deleted  ${paint('dim', `rev ${rev}`)}` : 'absent'),
   get: (reply, paint) => {
-    const { found, value, rev, version } = reply as Partial<Op.Found>;
+    const { found, value, rev, version } = reply as Partial<Op.GetResult>;
     if (found !== true) return line('absent');
     return line(`${toText(value)}  ${paint('dim', `rev ${rev}, version ${version}`)}`);
   },
@@ -48,7 +48,7 @@ const SHOWS: Readonly<Partial<Record<OperationName, Show>>> = {
     return line(`not swapped, it is ${current}`);
   },
   range: (reply, paint) => {
-    const { entries, more } = reply as Partial<Op.Entries>;
+    const { entries, more } = reply as Partial<Op.RangeResult>;
     const items = listOf(entries).map((entry) => {
       const { key, value, rev } = entry as Op.KeyValue;
       return `${shownKey(key)} = ${toText(value)}  ${paint('dim', `rev ${rev}`)}`;
@@ -56,7 +56,7 @@ const SHOWS: Readonly<Partial<Record<OperationName, Show>>> = {
     return list(items, 'key', more);
   },
   changes: (reply, paint) => {
-    const { changes, more } = reply as Partial<Op.Changes>;
+    const { changes, more } = reply as Partial<Op.ChangesResult>;
     const items = listOf(changes).map((change) => showChange(change as Op.Change, paint));
     return list(items, 'change', more);
   },
@@ -82,10 +82,10 @@ const SHOWS: Readonly<Partial<Record<OperationName, Show>>> = {
 };
 
 function showMembership(reply: Reply, paint: Paint): Shown {
-  const { members, joint, catchingUp } = reply as Partial<Op.Members>;
+  const { members, joint, catchingUp } = reply as Partial<Op.MembersResult>;
   const items = listOf(members).map((member) => {
     const { id, role, client, version = OLDEST_VERSION } = member as Op.Member;
-    const behind = listOf(catchingUp).find((one) => (one as Op.CatchingUp).id === id);
+    const behind = listOf(catchingUp).find((one) => (one as Op.LearnerProgress).id === id);
     const rest = printable(`${client}, speaks version ${version}`);
     return `${id} ${role}${behind ? ', catches up' : ''}  ${paint('dim', rest)}`;
   });

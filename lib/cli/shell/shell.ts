@@ -5,7 +5,7 @@ import {
   type Arguments,
   type Client,
   connect,
-  type Members,
+  type MembersResult,
   RaftmqError,
   type WatchOptions,
 } from '../../client/client.ts';
@@ -177,7 +177,7 @@ async function stateOf(client: Pick<Client, 'members'>, id: number): Promise<Sta
   }
 }
 
-function tell({ members, catchingUp, joint }: Members, id: number): State {
+function tell({ members, catchingUp, joint }: MembersResult, id: number): State {
   const member = members.find((one) => one.id === id);
   if (!member) return [`node ${id} is no member any more`, true];
   if (member.role === 'voter') {

@@ -1,9 +1,9 @@
 import type { KeyValue } from '../operations.ts';
 import type { Lock } from './lock.ts';
 import type { RecipeClient } from './recipe-client.ts';
-import { Line, type WaitOptions } from './wait-queue.ts';
+import { type WaitOptions, WaitQueue } from './wait-queue.ts';
 
-export type Elected<Value = unknown> = {
+export type ElectionLeader<Value = unknown> = {
   readonly value: Value;
   /** Grows with every leader. */
   readonly fence: number;
@@ -12,31 +12,31 @@ export type Elected<Value = unknown> = {
 /** One leader at a time among programs that do the same work; the next one follows at once. */
 export class Election<Value = unknown> {
   readonly #client: RecipeClient;
-  readonly #line: Line;
-  #office: Lock | null = null;
+  readonly #queue: WaitQueue;
+  #leadership: Lock | null = null;
 
   constructor(client: RecipeClient, name: string) {
     this.#client = client;
-    this.#line = new Line(client, 'elections', name);
+    this.#queue = new WaitQueue(client, 'elections', name);
   }
 
   /**
    * Resolves when this program leads; `signal` of the result aborts once somebody else may lead.
    */
   async campaign(value: Value, options: WaitOptions = {}): Promise<Lock> {
-    this.#office = await this.#line.enter(value, options);
-    return this.#office;
+    this.#leadership = await this.#queue.acquire(value, options);
+    return this.#leadership;
   }
 
   /** Lets the next one lead. Nothing happens if this program does not. */
   async resign(): Promise<void> {
-    await this.#office?.release();
-    this.#office = null;
+    await this.#leadership?.release();
+    this.#leadership = null;
   }
 
   /** Who leads now, or null if nobody does. */
-  async leader(): Promise<Elected<Value> | null> {
-    const first = await this.#line.first();
+  async leader(): Promise<ElectionLeader<Value> | null> {
+    const first = await this.#queue.first();
     return first && { value: first.value as Value, fence: first.created };
   }
 
@@ -50,18 +50,18 @@ export class Election<Value = unknown> {
    */
   async *observe(
     options: { readonly signal?: AbortSignal | undefined } = {},
-  ): AsyncGenerator<Elected<Value> | null, void, undefined> {
-    const { prefix } = this.#line;
-    const revs = new Map<string, KeyValue | Pick<KeyValue, 'rev' | 'value'>>();
-    let told: number | null | undefined;
+  ): AsyncGenerator<ElectionLeader<Value> | null, void, undefined> {
+    const { prefix } = this.#queue;
+    const candidates = new Map<string, KeyValue | Pick<KeyValue, 'rev' | 'value'>>();
+    let lastYieldedRev: number | null | undefined;
     let isReady = false;
     for await (const item of this.#client.watch({ prefix, initial: true, ...options })) {
       if ('ready' in item) isReady = true;
-      else if (item.deleted) revs.delete(item.key);
-      else revs.set(item.key, item);
-      const first = [...revs.values()].sort((a, b) => a.rev - b.rev)[0] ?? null;
-      if (!isReady || told === (first?.rev ?? null)) continue;
-      told = first?.rev ?? null;
+      else if (item.deleted) candidates.delete(item.key);
+      else candidates.set(item.key, item);
+      const first = [...candidates.values()].sort((a, b) => a.rev - b.rev)[0] ?? null;
+      if (!isReady || lastYieldedRev === (first?.rev ?? null)) continue;
+      lastYieldedRev = first?.rev ?? null;
       yield first && { value: first.value as Value, fence: first.rev };
     }
   }

@@ -1,28 +1,28 @@
 import { RaftmqError } from '../error.ts';
-import type { Leased, Revoked } from '../operations.ts';
-import { type RequestOptions, refused } from '../request.ts';
+import type { LeaseResult, RevokeResult } from '../operations.ts';
+import { clientError, type RequestOptions } from '../request.ts';
 
 /** Of a lease the cluster may measure a little less time than this process: quartz differs by far less. */
-const DRIFT = 0.01;
+const CLOCK_DRIFT = 0.01;
 /** It is kept so many times within its time to live; no timer is as long as the longest of these. */
-const KEPT_TIMES = 3;
-const KEPT_MS_MAX = 600_000;
+const RENEWALS_PER_TTL = 3;
+const RENEW_INTERVAL_MS_MAX = 600_000;
 
 /** The methods of `Client` that a keep-alive lease uses. */
 export interface LeaseClient {
-  grantLease(ttlMs: number, options?: RequestOptions): Promise<Leased>;
-  keepLease(lease: number, options?: RequestOptions): Promise<Leased>;
-  revokeLease(lease: number, options?: RequestOptions): Promise<Revoked>;
+  grantLease(ttlMs: number, options?: RequestOptions): Promise<LeaseResult>;
+  renewLease(lease: number, options?: RequestOptions): Promise<LeaseResult>;
+  revokeLease(lease: number, options?: RequestOptions): Promise<RevokeResult>;
 }
 
-export type Timing = {
+export type LeaseClock = {
   readonly now: () => number;
   readonly wall: () => number;
   /** Runs `task` once after `ms`; the returned function calls it off. */
   readonly after: (ms: number, task: () => void) => () => void;
 };
 
-const TIMING: Timing = {
+const SYSTEM_CLOCK: LeaseClock = {
   now: () => performance.now(),
   wall: () => Date.now(),
   // the client keeps the process alive, not the timers of its leases
@@ -33,52 +33,52 @@ const TIMING: Timing = {
 };
 
 /** A lease that keeps itself, until it is closed or the cluster cannot be asked in time. */
-export class KeptLease {
+export class KeepAliveLease {
   readonly id: number;
   readonly #client: LeaseClient;
   readonly #ttlMs: number;
-  readonly #timing: Timing;
+  readonly #clock: LeaseClock;
   readonly #lost = new AbortController();
   /** Since the last request was sent that has given it its whole time. */
-  #keptMs: () => number;
+  #msSinceRenewal: () => number;
   /** Calls off what is to be done next. */
-  #stop = (): void => {};
+  #cancelTimers = (): void => {};
   #closed: Promise<void> | null = null;
 
   static async open(
     client: LeaseClient,
     ttlMs: number,
     options: RequestOptions,
-    timing = TIMING,
-  ): Promise<KeptLease> {
-    let asked = stopwatch(timing);
+    clock = SYSTEM_CLOCK,
+  ): Promise<KeepAliveLease> {
+    let elapsedMs = startStopwatch(clock);
     const { lease } = await client.grantLease(ttlMs, options);
     // a client that has just been made has to find the cluster first
-    if (asked() > ttlMs / KEPT_TIMES) {
-      asked = stopwatch(timing);
-      await client.keepLease(lease, options);
+    if (elapsedMs() > ttlMs / RENEWALS_PER_TTL) {
+      elapsedMs = startStopwatch(clock);
+      await client.renewLease(lease, options);
     }
-    return new KeptLease(client, lease, ttlMs, asked, timing);
+    return new KeepAliveLease(client, lease, ttlMs, elapsedMs, clock);
   }
 
   private constructor(
     client: LeaseClient,
     id: number,
     ttlMs: number,
-    asked: () => number,
-    timing: Timing,
+    elapsedMs: () => number,
+    clock: LeaseClock,
   ) {
     this.#client = client;
     this.id = id;
     this.#ttlMs = ttlMs;
-    this.#keptMs = asked;
-    this.#timing = timing;
+    this.#msSinceRenewal = elapsedMs;
+    this.#clock = clock;
     this.#schedule();
   }
 
   /** Aborts once the lease may have ended; looked at, also right after a pause of the process. */
   get signal(): AbortSignal {
-    this.#look();
+    this.#checkExpiry();
     return this.#lost.signal;
   }
 
@@ -89,7 +89,7 @@ export class KeptLease {
   }
 
   async #close(): Promise<void> {
-    this.#end(refused('lease', 'CLOSED', 'the lease was closed'));
+    this.#abort(clientError('lease', 'CLOSED', 'the lease was closed'));
     try {
       await this.#client.revokeLease(this.id, { timeoutMs: this.#timeoutMs });
     } catch (reason) {
@@ -103,52 +103,52 @@ export class KeptLease {
   }
 
   get #timeoutMs(): number {
-    return Math.max(1, Math.min(KEPT_MS_MAX, this.#ttlMs));
+    return Math.max(1, Math.min(RENEW_INTERVAL_MS_MAX, this.#ttlMs));
   }
 
-  get #leftMs(): number {
-    return this.#ttlMs * (1 - DRIFT) - this.#keptMs();
+  get #remainingMs(): number {
+    return this.#ttlMs * (1 - CLOCK_DRIFT) - this.#msSinceRenewal();
   }
 
-  #look(): void {
-    if (this.#leftMs > 0 || this.#lost.signal.aborted) return;
+  #checkExpiry(): void {
+    if (this.#remainingMs > 0 || this.#lost.signal.aborted) return;
     const message = `nobody could keep it for ${this.#ttlMs} ms, so it may have ended`;
-    this.#end(refused('lease', 'LEASE_EXPIRED', message));
+    this.#abort(clientError('lease', 'LEASE_EXPIRED', message));
   }
 
-  #end(reason: RaftmqError): void {
-    this.#stop();
+  #abort(reason: RaftmqError): void {
+    this.#cancelTimers();
     this.#lost.abort(reason);
   }
 
   #schedule(): void {
-    this.#stop();
-    const everyMs = Math.min(KEPT_MS_MAX, this.#ttlMs / KEPT_TIMES);
-    const leftMs = Math.max(0, Math.min(2 ** 31 - 2, this.#leftMs));
-    const stopKeeping = this.#timing.after(everyMs, () => void this.#keep());
-    const stopLooking = this.#timing.after(leftMs + 1, () => this.#look());
-    this.#stop = () => {
-      stopKeeping();
-      stopLooking();
+    this.#cancelTimers();
+    const intervalMs = Math.min(RENEW_INTERVAL_MS_MAX, this.#ttlMs / RENEWALS_PER_TTL);
+    const remainingMs = Math.max(0, Math.min(2 ** 31 - 2, this.#remainingMs));
+    const cancelRenewal = this.#clock.after(intervalMs, () => void this.#renew());
+    const cancelExpiryCheck = this.#clock.after(remainingMs + 1, () => this.#checkExpiry());
+    this.#cancelTimers = () => {
+      cancelRenewal();
+      cancelExpiryCheck();
     };
   }
 
-  async #keep(): Promise<void> {
-    const asked = stopwatch(this.#timing);
+  async #renew(): Promise<void> {
+    const elapsedMs = startStopwatch(this.#clock);
     try {
-      await this.#client.keepLease(this.id, { timeoutMs: this.#timeoutMs });
-      this.#keptMs = asked;
+      await this.#client.renewLease(this.id, { timeoutMs: this.#timeoutMs });
+      this.#msSinceRenewal = elapsedMs;
     } catch (reason) {
       if (!(reason instanceof RaftmqError)) throw reason;
-      if (reason.code === 'LEASE_EXPIRED' || reason.code === 'CLOSED') this.#end(reason);
+      if (reason.code === 'LEASE_EXPIRED' || reason.code === 'CLOSED') this.#abort(reason);
     }
-    this.#look();
+    this.#checkExpiry();
     if (!this.#lost.signal.aborted) this.#schedule();
   }
 }
 
 /** How much time has passed, by the clock that has gone further: one may stand still, or be set. */
-function stopwatch({ now, wall }: Timing): () => number {
-  const [steady, set] = [now(), wall()];
-  return () => Math.max(now() - steady, wall() - set);
+function startStopwatch({ now, wall }: LeaseClock): () => number {
+  const [monotonicStart, wallStart] = [now(), wall()];
+  return () => Math.max(now() - monotonicStart, wall() - wallStart);
 }

@@ -1,4 +1,4 @@
-import type { KeptLease } from './keep-alive-lease.ts';
+import type { KeepAliveLease } from './keep-alive-lease.ts';
 
 /** Something that one program at a time has. */
 export class Lock {
@@ -6,9 +6,9 @@ export class Lock {
   readonly key: string;
   /** Grows with every holder: a store that refuses smaller ones is safe from one that was paused. */
   readonly fence: number;
-  readonly #lease: KeptLease;
+  readonly #lease: KeepAliveLease;
 
-  constructor(key: string, fence: number, lease: KeptLease) {
+  constructor(key: string, fence: number, lease: KeepAliveLease) {
     this.key = key;
     this.fence = fence;
     this.#lease = lease;

@@ -1,6 +1,6 @@
 import type { RaftmqError } from '../error.ts';
-import { refuseOthers } from '../options.ts';
-import { refused } from '../request.ts';
+import { checkOptionNames } from '../options.ts';
+import { clientError } from '../request.ts';
 import type { AnyItem } from '../watch/items.ts';
 import type { Watch } from '../watch/watch.ts';
 import type { RecipeClient } from './recipe-client.ts';
@@ -10,15 +10,15 @@ import type { RecipeClient } from './recipe-client.ts';
  * one `txn` has written may be seen in parts for a moment.
  */
 export type Mirror<Value = unknown> = ReadonlyMap<string, Value> &
-  Omit<KeptMap<Value>, keyof Map<string, Value>>;
+  Omit<MirrorMap<Value>, keyof Map<string, Value>>;
 
-export class KeptMap<Value> extends Map<string, Value> {
+export class MirrorMap<Value> extends Map<string, Value> {
   readonly #watch: Watch<AnyItem<Value>>;
-  readonly #ended = new AbortController();
+  readonly #closed = new AbortController();
   /** Keys that are read anew, because changes were missed. */
-  #anew: Map<string, Value> | null = null;
+  #rereadKeys: Map<string, Value> | null = null;
   #rev = 0;
-  #waiting: (() => void)[] = [];
+  #waiters: (() => void)[] = [];
 
   /** Resolves when all keys are there. */
   static async open<Value>(
@@ -26,18 +26,18 @@ export class KeptMap<Value> extends Map<string, Value> {
     prefix: string,
     options: { readonly signal?: AbortSignal | undefined },
   ): Promise<Mirror<Value>> {
-    refuseOthers('mirror', options, ['signal']);
+    checkOptionNames('mirror', options, ['signal']);
     const { signal } = options;
     signal?.throwIfAborted();
     const watch = client.watch<Value>({ prefix, initial: true, onCompacted: 'reread', signal });
-    const map = new KeptMap<Value>(watch);
+    const map = new MirrorMap<Value>(watch);
     for (let isReady = false; !isReady; ) {
       const { done, value } = await watch.next();
-      if (done) throw signal?.reason ?? closed();
-      map.#take(value);
+      if (done) throw signal?.reason ?? closedError();
+      map.#apply(value);
       isReady = 'ready' in value;
     }
-    void map.#follow();
+    void map.#applyChanges();
     return map;
   }
 
@@ -48,7 +48,7 @@ export class KeptMap<Value> extends Map<string, Value> {
 
   /** Aborts once the keys are no longer kept as they are; its reason says why. */
   get signal(): AbortSignal {
-    return this.#ended.signal;
+    return this.#closed.signal;
   }
 
   /** Of the newest change that is in it. */
@@ -69,12 +69,12 @@ export class KeptMap<Value> extends Map<string, Value> {
    * @throws {RaftmqError} what has ended it.
    */
   async *updates(): AsyncGenerator<number, void, undefined> {
-    let told = -1;
+    let lastYieldedRev = -1;
     for (;;) {
-      if (this.#rev !== told) {
-        told = this.#rev;
-        yield told;
-      } else if (!this.signal.aborted) await new Promise<void>((done) => this.#waiting.push(done));
+      if (this.#rev !== lastYieldedRev) {
+        lastYieldedRev = this.#rev;
+        yield lastYieldedRev;
+      } else if (!this.signal.aborted) await new Promise<void>((done) => this.#waiters.push(done));
       else if ((this.signal.reason as RaftmqError).code === 'CLOSED') return;
       else throw this.signal.reason;
     }
@@ -83,53 +83,53 @@ export class KeptMap<Value> extends Map<string, Value> {
   /** Ends it. More than once is fine. */
   close(): void {
     this.#watch.close();
-    this.#end(closed());
+    this.#abort(closedError());
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.close();
   }
 
-  async #follow(): Promise<void> {
+  async #applyChanges(): Promise<void> {
     try {
       for await (const item of this.#watch) {
-        this.#take(item);
-        if (this.#anew === null) this.#wake();
+        this.#apply(item);
+        if (this.#rereadKeys === null) this.#wake();
       }
-      this.#end(closed());
+      this.#abort(closedError());
     } catch (reason) {
-      this.#end(reason);
+      this.#abort(reason);
     }
   }
 
-  #take(item: AnyItem<Value>): void {
-    const keys = this.#anew ?? this;
+  #apply(item: AnyItem<Value>): void {
+    const keys = this.#rereadKeys ?? this;
     if ('reread' in item) {
       if (item.reread === 'begin') {
-        this.#anew = new Map();
+        this.#rereadKeys = new Map();
         return;
       }
       this.clear();
       for (const [key, value] of keys) this.set(key, value);
-      this.#anew = null;
+      this.#rereadKeys = null;
     } else if (!('ready' in item)) {
       if (item.deleted) keys.delete(item.key);
       else keys.set(item.key, item.value);
-      if (this.#anew !== null) return;
+      if (this.#rereadKeys !== null) return;
     }
     this.#rev = item.rev;
   }
 
-  #end(reason: unknown): void {
-    this.#ended.abort(reason);
+  #abort(reason: unknown): void {
+    this.#closed.abort(reason);
     this.#wake();
   }
 
   #wake(): void {
-    for (const done of this.#waiting.splice(0)) done();
+    for (const done of this.#waiters.splice(0)) done();
   }
 }
 
-function closed(): RaftmqError {
-  return refused('mirror', 'CLOSED', 'it was closed');
+function closedError(): RaftmqError {
+  return clientError('mirror', 'CLOSED', 'it was closed');
 }

@@ -1,14 +1,14 @@
-import type { Change, Entries, PrefixOptions, PutOptions, Written } from '../operations.ts';
+import type { Change, PrefixOptions, PutOptions, PutResult, RangeResult } from '../operations.ts';
 import type { WatchOptions } from '../options.ts';
 import type { AnyItem, Ready } from '../watch/items.ts';
 import type { Watch } from '../watch/watch.ts';
-import type { KeptLease } from './keep-alive-lease.ts';
+import type { KeepAliveLease } from './keep-alive-lease.ts';
 
 /** The methods of `Client` that locks, elections and mirrors are built on. */
 export interface RecipeClient {
-  lease(ttlMs: number): Promise<KeptLease>;
-  put(key: string, value: unknown, options?: PutOptions): Promise<Written>;
-  prefix(prefix: string, options?: PrefixOptions): Promise<Entries>;
+  lease(ttlMs: number): Promise<KeepAliveLease>;
+  put(key: string, value: unknown, options?: PutOptions): Promise<PutResult>;
+  prefix(prefix: string, options?: PrefixOptions): Promise<RangeResult>;
   watch<Value = unknown>(
     options: WatchOptions & { readonly initial: true; readonly onCompacted: 'reread' },
   ): Watch<AnyItem<Value>>;

@@ -1,7 +1,7 @@
 import { RaftmqError } from '../error.ts';
-import type { Entries, KeyValue } from '../operations.ts';
-import { refuseOthers } from '../options.ts';
-import { refused } from '../request.ts';
+import type { KeyValue, RangeResult } from '../operations.ts';
+import { checkOptionNames } from '../options.ts';
+import { clientError } from '../request.ts';
 import { Lock } from './lock.ts';
 import type { RecipeClient } from './recipe-client.ts';
 
@@ -12,13 +12,13 @@ export type WaitOptions = {
   readonly signal?: AbortSignal | undefined;
 };
 
-const TTL_MS = 10_000;
+const DEFAULT_TTL_MS = 10_000;
 
 /**
  * Those who wait for the same thing. Each has a key, and the one created first is first. Everybody
  * watches only the one before, so that a change wakes one program and not all.
  */
-export class Line {
+export class WaitQueue {
   readonly prefix: string;
   readonly #client: RecipeClient;
   readonly #kind: string;
@@ -26,23 +26,23 @@ export class Line {
   /** @throws {RaftmqError} if `name` cannot be part of a key. */
   constructor(client: RecipeClient, kind: string, name: string) {
     if (typeof name !== 'string' || name === '' || !name.isWellFormed()) {
-      throw refused(kind, 'BAD_REQUEST', 'a name must be a string of one character or more');
+      throw clientError(kind, 'BAD_REQUEST', 'a name must be a string of one character or more');
     }
     this.#client = client;
     this.#kind = kind;
     this.prefix = `${kind}/${encodeURIComponent(name)}/`;
   }
 
-  async enter(value: unknown, options: WaitOptions): Promise<Lock> {
-    refuseOthers(this.#kind, options, ['ttlMs', 'signal']);
-    const { ttlMs = TTL_MS, signal } = options;
+  async acquire(value: unknown, options: WaitOptions): Promise<Lock> {
+    checkOptionNames(this.#kind, options, ['ttlMs', 'signal']);
+    const { ttlMs = DEFAULT_TTL_MS, signal } = options;
     signal?.throwIfAborted();
     const lease = await this.#client.lease(ttlMs);
-    const until = signal ? AbortSignal.any([lease.signal, signal]) : lease.signal;
+    const cancelled = signal ? AbortSignal.any([lease.signal, signal]) : lease.signal;
     const key = `${this.prefix}${lease.id}`;
     try {
       const { rev: fence } = await this.#client.put(key, value, { lease: lease.id });
-      await this.#untilFirst(key, fence, until);
+      await this.#waitUntilFirst(key, fence, cancelled);
       return new Lock(key, fence, lease);
     } catch (reason) {
       await lease.close();
@@ -51,23 +51,23 @@ export class Line {
   }
 
   async first(): Promise<KeyValue | null> {
-    return (await this.#all())[0] ?? null;
+    return (await this.#listWaiters())[0] ?? null;
   }
 
-  async #untilFirst(key: string, fence: number, until: AbortSignal): Promise<void> {
+  async #waitUntilFirst(key: string, fence: number, cancelled: AbortSignal): Promise<void> {
     for (;;) {
-      until.throwIfAborted();
-      const all = await this.#all();
-      if (!all.some((one) => one.key === key)) {
-        throw refused('lease', 'LEASE_EXPIRED', `the key ${key} has ended`);
+      cancelled.throwIfAborted();
+      const waiters = await this.#listWaiters();
+      if (!waiters.some((waiter) => waiter.key === key)) {
+        throw clientError('lease', 'LEASE_EXPIRED', `the key ${key} has ended`);
       }
-      const before = all.filter(({ created }) => created < fence).at(-1);
-      if (before === undefined) return until.throwIfAborted();
-      await this.#untilGone(before, until);
+      const predecessor = waiters.filter(({ created }) => created < fence).at(-1);
+      if (predecessor === undefined) return cancelled.throwIfAborted();
+      await this.#waitForDeletion(predecessor, cancelled);
     }
   }
 
-  async #untilGone({ key, rev }: KeyValue, signal: AbortSignal): Promise<void> {
+  async #waitForDeletion({ key, rev }: KeyValue, signal: AbortSignal): Promise<void> {
     try {
       for await (const change of this.#client.watch({ key, since: rev, signal })) {
         if (change.deleted) return;
@@ -78,14 +78,14 @@ export class Line {
     }
   }
 
-  async #all(): Promise<readonly KeyValue[]> {
-    const all: KeyValue[] = [];
-    let page: Entries;
+  async #listWaiters(): Promise<readonly KeyValue[]> {
+    const waiters: KeyValue[] = [];
+    let page: RangeResult;
     do {
-      const last = all.at(-1);
+      const last = waiters.at(-1);
       page = await this.#client.prefix(this.prefix, last ? { from: `${last.key}\0` } : {});
-      all.push(...page.entries);
+      waiters.push(...page.entries);
     } while (page.more);
-    return all.sort((a, b) => a.created - b.created);
+    return waiters.sort((a, b) => a.created - b.created);
   }
 }

@@ -1,8 +1,8 @@
 import type { Change } from '../operations.ts';
-import type { Claim } from './revision-range.ts';
+import type { RevisionRange } from './revision-range.ts';
 
-const NONE: readonly Change[] = [];
-const CLAIM_BYTES = 100;
+const NO_CHANGES: readonly Change[] = [];
+const RANGE_OVERHEAD_BYTES = 100;
 
 /**
  * Every change under a prefix once, in order and none left out, from claims in any order, doubled
@@ -11,64 +11,64 @@ const CLAIM_BYTES = 100;
  * one that begins later shows a gap, and is kept aside until somebody has asked for what lies
  * between.
  */
-export class Sequence {
-  #known: number;
-  #heard: number;
+export class ChangeSequencer {
+  #deliveredRev: number;
+  #latestRev: number;
   /** Claims from beyond a gap, in the order in which they came: mostly that of their revs. */
-  #aside: Claim[] = [];
-  #asideBytes = 0;
-  readonly #asideBytesMax: number;
+  #buffered: RevisionRange[] = [];
+  #bufferedBytes = 0;
+  readonly #bufferBytesMax: number;
 
   /** Of what is more than `asideBytesMax` beyond a gap nothing is kept. */
-  constructor(since: number, asideBytesMax: number) {
-    this.#known = since;
-    this.#heard = since;
-    this.#asideBytesMax = asideBytesMax;
+  constructor(since: number, bufferBytesMax: number) {
+    this.#deliveredRev = since;
+    this.#latestRev = since;
+    this.#bufferBytesMax = bufferBytesMax;
   }
 
-  get known(): number {
-    return this.#known;
+  get deliveredRev(): number {
+    return this.#deliveredRev;
   }
 
   /** The newest rev of which anything was heard: something is missing while it is above `known`. */
-  get heard(): number {
-    return Math.max(this.#heard, this.#known);
+  get latestRev(): number {
+    return Math.max(this.#latestRev, this.#deliveredRev);
   }
 
   /** The store has this rev: what lies between it and `known` will have to come from somewhere. */
-  hear(rev: number): void {
-    this.#heard = Math.max(this.#heard, rev);
+  observeRev(rev: number): void {
+    this.#latestRev = Math.max(this.#latestRev, rev);
   }
 
-  take(claim: Claim): readonly Change[] {
-    const { after, upTo, changes } = claim;
-    const known = this.#known;
-    this.hear(upTo);
-    if (upTo <= known) return NONE;
-    if (after > known) {
-      this.#asideBytes += claim.bytes + CLAIM_BYTES;
-      if (this.#asideBytes > this.#asideBytesMax) this.#takeAside();
-      else this.#aside.push(claim);
-      return NONE;
+  accept(range: RevisionRange): readonly Change[] {
+    const { after, upTo, changes } = range;
+    const deliveredRev = this.#deliveredRev;
+    this.observeRev(upTo);
+    if (upTo <= deliveredRev) return NO_CHANGES;
+    if (after > deliveredRev) {
+      this.#bufferedBytes += range.bytes + RANGE_OVERHEAD_BYTES;
+      if (this.#bufferedBytes > this.#bufferBytesMax) this.#drainBuffer();
+      else this.#buffered.push(range);
+      return NO_CHANGES;
     }
-    this.#known = upTo;
-    const isNew = (changes[0]?.rev ?? upTo) > known;
-    const next = isNew ? changes : changes.filter(({ rev }) => rev > known);
-    if (this.#aside.length === 0) return next;
+    this.#deliveredRev = upTo;
+    const isNew = (changes[0]?.rev ?? upTo) > deliveredRev;
+    const next = isNew ? changes : changes.filter(({ rev }) => rev > deliveredRev);
+    if (this.#buffered.length === 0) return next;
     // a gap may be closed now, and what was heard beyond it be next
-    return [...next, ...this.#takeAside().flatMap((one) => this.take(one))];
+    return [...next, ...this.#drainBuffer().flatMap((buffered) => this.accept(buffered))];
   }
 
   /** Forgets all that was heard of and is not known. Nothing is lost: the next claim shows the gap. */
-  forget(): void {
-    this.#takeAside();
-    this.#heard = this.#known;
+  discardBuffered(): void {
+    this.#drainBuffer();
+    this.#latestRev = this.#deliveredRev;
   }
 
-  #takeAside(): readonly Claim[] {
-    const aside = this.#aside;
-    this.#aside = [];
-    this.#asideBytes = 0;
-    return aside;
+  #drainBuffer(): readonly RevisionRange[] {
+    const buffered = this.#buffered;
+    this.#buffered = [];
+    this.#bufferedBytes = 0;
+    return buffered;
   }
 }

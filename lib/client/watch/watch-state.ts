@@ -1,18 +1,18 @@
-import { type Failure, failure } from '../error.ts';
-import type { Change, Changes, Entries } from '../operations.ts';
+import { type ClientErrorReply, clientErrorReply } from '../error.ts';
+import type { Change, ChangesResult, RangeResult } from '../operations.ts';
 import type { WatchSettings } from '../options.ts';
 import type { Arguments } from '../request.ts';
 import type { AnyItem } from './items.ts';
-import type { Claim } from './revision-range.ts';
-import { Sequence } from './sequence.ts';
+import type { RevisionRange } from './revision-range.ts';
+import { ChangeSequencer } from './sequence.ts';
 
 /** What to ask the cluster. */
-export type Ask = {
+export type WatchQuery = {
   /**
    * `End`: which rev is the last one now? Everything acknowledged before is at or before it. `Changes`: what came
    * after the rev `since`? `Keys`: which keys are there?
    */
-  readonly kind: 'End' | 'Changes' | 'Keys';
+  readonly kind: 'CurrentRev' | 'Changes' | 'Keys';
   readonly op: 'changes' | 'range';
   readonly args: Arguments & { readonly since?: number; readonly from?: string | undefined };
   /** Any node that has this rev may answer; null for the newest state of all. */
@@ -20,10 +20,15 @@ export type Ask = {
 };
 
 /** The reply to it, or why there is none; null if nobody knows. */
-export type Answer = Pick<Changes, 'at'> | Changes | Entries | Failure | null;
+export type WatchQueryReply =
+  | Pick<ChangesResult, 'at'>
+  | ChangesResult
+  | RangeResult
+  | ClientErrorReply
+  | null;
 
 /** Refusals that asking again will not change. Whatever else goes wrong passes, or so we hope. */
-const FINAL: ReadonlySet<string> = new Set([
+const FATAL_CODES: ReadonlySet<string> = new Set([
   'BAD_REQUEST',
   'UNKNOWN_OP',
   'UNAUTHORIZED',
@@ -36,20 +41,20 @@ const FINAL: ReadonlySet<string> = new Set([
 export type WatchStateOptions = Omit<WatchSettings, 'prefix' | 'signal'> & {
   /** Of the keys that are watched; a single key is a prefix of itself, and of others. */
   readonly prefix: string;
-  readonly hand: (item: AnyItem, bytes: number) => void;
+  readonly deliver: (item: AnyItem, bytes: number) => void;
   /** It is over: what comes next can not be told any more, or the cluster refuses to. */
-  readonly failed: (failure: Failure) => void;
+  readonly onFailure: (errorReply: ClientErrorReply) => void;
 };
 
-export const SILENCE_MS = 1000;
+export const IDLE_POLL_MS = 1000;
 /** Events of what the cluster has for certain may be so late; then ask. */
-const LATE_MS = 500;
-const PAUSE_MS = 200;
+const EVENT_GRACE_MS = 500;
+const RETRY_DELAY_MS = 200;
 /** Changes or keys in one reply; the node has a limit in bytes besides. */
 const PAGE_MAX = 10_000;
 
 /** A reading of all keys that is under way; `oldest` is null for the one with which a watch begins. */
-type Reading = {
+type KeyScan = {
   rev: number | null;
   from?: string;
   readonly oldest: number | null;
@@ -71,201 +76,217 @@ type Reading = {
  */
 export class WatchState {
   readonly #options: WatchStateOptions;
-  #sequence: Sequence | null;
-  #reading: Reading | null = null;
+  #sequencer: ChangeSequencer | null;
+  #scan: KeyScan | null = null;
   /** With the changes up to this rev all keys are there with which the watch begins. */
   #readyAt: number | null = null;
-  #isAsking = false;
-  #isOver = false;
-  #waitingBytes = 0;
+  #isQueryInFlight = false;
+  #hasFailed = false;
+  #bufferedBytes = 0;
   #isFull = false;
-  #heardAtMs = Number.NEGATIVE_INFINITY;
+  #lastContactAtMs = Number.NEGATIVE_INFINITY;
   #pausedUntilMs = Number.NEGATIVE_INFINITY;
   /** No node could be found that has what was heard. */
-  #isDoubted = false;
+  #needsLinearizableRead = false;
   /** The cluster had this rev then, and we did not. */
   #late: { readonly rev: number; readonly atMs: number } | null = null;
 
   constructor(options: WatchStateOptions) {
     this.#options = options;
-    this.#sequence = options.since === null ? null : this.#begin(options.since);
-    if (options.initial) this.#reading = { rev: null, oldest: null, at: 0 };
+    this.#sequencer = options.since === null ? null : this.#createSequencer(options.since);
+    if (options.initial) this.#scan = { rev: null, oldest: null, at: 0 };
   }
 
-  get known(): number | null {
-    return this.#sequence?.known ?? null;
+  get deliveredRev(): number | null {
+    return this.#sequencer?.deliveredRev ?? null;
   }
 
-  #begin(since: number): Sequence {
-    return new Sequence(since, this.#options.bufferBytes);
+  #createSequencer(since: number): ChangeSequencer {
+    return new ChangeSequencer(since, this.#options.bufferBytes);
   }
 
-  heard(claim: Claim, nowMs: number): void {
-    this.#heardAtMs = nowMs;
-    if (!this.#sequence || this.#isOver) return;
-    if (this.#isFull || this.#reading) this.#sequence.hear(claim.upTo);
-    else this.#take(claim);
+  onRange(range: RevisionRange, nowMs: number): void {
+    this.#lastContactAtMs = nowMs;
+    if (!this.#sequencer || this.#hasFailed) return;
+    if (this.#isFull || this.#scan) this.#sequencer.observeRev(range.upTo);
+    else this.#accept(range);
   }
 
   /** The cluster has this rev, as a node has said in passing. Its event may be on the way. */
-  told(rev: number, nowMs: number): void {
-    const known = this.known;
-    if (known !== null && rev > known) this.#late ??= { rev, atMs: nowMs };
+  observeClusterRev(rev: number, nowMs: number): void {
+    const deliveredRev = this.deliveredRev;
+    if (deliveredRev !== null && rev > deliveredRev) this.#late ??= { rev, atMs: nowMs };
   }
 
   /** `bytes` of what was handed over were taken. */
-  taken(bytes: number): void {
-    this.#waitingBytes -= bytes;
-    if (this.#waitingBytes <= this.#options.bufferBytes / 2) this.#isFull = false;
+  onConsumed(bytes: number): void {
+    this.#bufferedBytes -= bytes;
+    if (this.#bufferedBytes <= this.#options.bufferBytes / 2) this.#isFull = false;
   }
 
   /** What to ask now, if anything. Whoever gets an ask has to bring its answer. */
-  next(nowMs: number): Ask | null {
-    if (this.#isOver || this.#isAsking || this.#isFull || nowMs < this.#pausedUntilMs) return null;
-    const ask = this.#wanted(nowMs);
-    this.#isAsking = ask !== null;
-    return ask;
+  nextQuery(nowMs: number): WatchQuery | null {
+    if (this.#hasFailed || this.#isQueryInFlight || this.#isFull || nowMs < this.#pausedUntilMs)
+      return null;
+    const query = this.#chooseQuery(nowMs);
+    this.#isQueryInFlight = query !== null;
+    return query;
   }
 
-  #wanted(nowMs: number): Ask | null {
-    if (this.#reading) return this.#ask('Keys', { from: this.#reading.from }, this.#reading.rev);
-    if (!this.#sequence) return this.#ask('End', { since: Number.MAX_SAFE_INTEGER }, null);
-    const { known: since, heard } = this.#sequence;
+  #chooseQuery(nowMs: number): WatchQuery | null {
+    if (this.#scan) return this.#createQuery('Keys', { from: this.#scan.from }, this.#scan.rev);
+    if (!this.#sequencer)
+      return this.#createQuery('CurrentRev', { since: Number.MAX_SAFE_INTEGER }, null);
+    const { deliveredRev: since, latestRev: onRange } = this.#sequencer;
     if (this.#late && this.#late.rev <= since) this.#late = null;
-    if (this.#late && nowMs - this.#late.atMs >= LATE_MS) this.#sequence.hear(this.#late.rev);
-    if (heard > since) return this.#ask('Changes', { since }, this.#isDoubted ? null : heard);
-    if (nowMs - this.#heardAtMs < SILENCE_MS) return null;
-    this.#heardAtMs = nowMs;
-    return this.#ask('Changes', { since }, null);
+    if (this.#late && nowMs - this.#late.atMs >= EVENT_GRACE_MS)
+      this.#sequencer.observeRev(this.#late.rev);
+    if (onRange > since)
+      return this.#createQuery('Changes', { since }, this.#needsLinearizableRead ? null : onRange);
+    if (nowMs - this.#lastContactAtMs < IDLE_POLL_MS) return null;
+    this.#lastContactAtMs = nowMs;
+    return this.#createQuery('Changes', { since }, null);
   }
 
   /** Committed is committed on every node, so any that has the rev `atLeast` can tell what came up to it. */
-  #ask(kind: Ask['kind'], more: Ask['args'], atLeast: number | null): Ask {
+  #createQuery(
+    kind: WatchQuery['kind'],
+    extraArgs: WatchQuery['args'],
+    atLeast: number | null,
+  ): WatchQuery {
     const read = atLeast === null ? { read: 'linearizable' } : { read: 'stale', atLeast };
-    const args = { ...more, prefix: this.#options.prefix, limit: PAGE_MAX, ...read };
+    const args = { ...extraArgs, prefix: this.#options.prefix, limit: PAGE_MAX, ...read };
     return { kind, op: kind === 'Keys' ? 'range' : 'changes', args, atLeast };
   }
 
-  answered(ask: Ask, answer: Answer, nowMs: number): void {
-    if (answer !== null && 'at' in answer) this.#onReply(ask, answer, nowMs);
-    else if (answer?.oldest !== undefined) this.#onCompacted(answer.oldest);
-    else if (answer !== null && FINAL.has(answer.code)) this.#fail(answer);
+  onQueryReply(query: WatchQuery, reply: WatchQueryReply, nowMs: number): void {
+    if (reply !== null && 'at' in reply) this.#onSuccess(query, reply, nowMs);
+    else if (reply?.oldest !== undefined) this.#onCompacted(reply.oldest);
+    else if (reply !== null && FATAL_CODES.has(reply.code)) this.#fail(reply);
     else {
-      this.#pausedUntilMs = nowMs + PAUSE_MS;
-      this.#isDoubted = true;
+      this.#pausedUntilMs = nowMs + RETRY_DELAY_MS;
+      this.#needsLinearizableRead = true;
     }
     // Not before: a reader who takes what is handed over may look whether there is more to ask.
-    this.#isAsking = false;
+    this.#isQueryInFlight = false;
   }
 
-  #onReply({ kind, args, atLeast }: Ask, reply: object & { at: number }, nowMs: number): void {
+  #onSuccess(
+    { kind, args, atLeast }: WatchQuery,
+    reply: object & { at: number },
+    nowMs: number,
+  ): void {
     const { since = 0 } = args;
-    if (kind === 'Keys') this.#onKeys(this.#reading as Reading, reply as Entries);
-    else if (kind === 'End') {
-      this.#sequence = this.#begin(reply.at);
-      this.#heardAtMs = nowMs;
+    if (kind === 'Keys') this.#onKeys(this.#scan as KeyScan, reply as RangeResult);
+    else if (kind === 'CurrentRev') {
+      this.#sequencer = this.#createSequencer(reply.at);
+      this.#lastContactAtMs = nowMs;
     }
     // whoever is asked for the newest state has all that anybody ever saw of this history
-    else if (atLeast === null && reply.at < since) this.#onAstray(since, reply.at);
-    else this.#onChanges(since, reply as Changes);
+    else if (atLeast === null && reply.at < since) this.#onFutureRev(since, reply.at);
+    else this.#onChanges(since, reply as ChangesResult);
   }
 
-  #onChanges(since: number, { changes, at, more }: Changes): void {
+  #onChanges(since: number, { changes, at, more }: ChangesResult): void {
     const last = changes.at(-1);
     // a node that is behind has nothing to say of what comes after its own rev
     const upTo = more ? (last?.rev ?? since) : at;
-    this.#take({ after: since, upTo, changes, bytes: 0 });
+    this.#accept({ after: since, upTo, changes, bytes: 0 });
     // all there is, as a majority says: whatever was heard beyond it will be heard of again
-    if (this.#isDoubted && !more) this.#sequence?.forget();
-    this.#isDoubted = false;
+    if (this.#needsLinearizableRead && !more) this.#sequencer?.discardBuffered();
+    this.#needsLinearizableRead = false;
   }
 
   #onCompacted(oldest: number): void {
     // the event feed brought what is missing, while it was asked for in vain
-    if (!this.#reading && (this.known ?? 0) >= oldest) return;
+    if (!this.#scan && (this.deliveredRev ?? 0) >= oldest) return;
     const message = `changes of ${JSON.stringify(this.#options.prefix)} that are next are no longer kept: read the keys as they are, and watch from their rev`;
-    this.#reread(oldest, { ...failure('COMPACTED', message), oldest });
+    this.#reread(oldest, { ...clientErrorReply('COMPACTED', message), oldest });
   }
 
   /** What is known is of another history: this one has only got to `at`. */
-  #onAstray(known: number, at: number): void {
-    const message = `it was to go on after rev ${known}, and the cluster has only got to ${at}: it was founded anew or restored since. Read the keys as they are, and watch from their rev`;
-    if (this.#options.onCompacted === 'reread') this.#sequence = null;
-    this.#reread(at, failure('OTHER_HISTORY', message));
+  #onFutureRev(deliveredRev: number, at: number): void {
+    const message = `it was to go on after rev ${deliveredRev}, and the cluster has only got to ${at}: it was founded anew or restored since. Read the keys as they are, and watch from their rev`;
+    if (this.#options.onCompacted === 'reread') this.#sequencer = null;
+    this.#reread(at, clientErrorReply('OTHER_HISTORY', message));
   }
 
-  #reread(oldest: number, failure: Failure): void {
-    if (this.#options.onCompacted === 'fail') return this.#fail(failure);
-    this.#reading = { rev: null, oldest, at: 0 };
+  #reread(oldest: number, errorReply: ClientErrorReply): void {
+    if (this.#options.onCompacted === 'fail') return this.#fail(errorReply);
+    this.#scan = { rev: null, oldest, at: 0 };
   }
 
-  #fail(failure: Failure): void {
-    this.#isOver = true;
-    this.#options.failed(failure);
+  #fail(errorReply: ClientErrorReply): void {
+    this.#hasFailed = true;
+    this.#options.onFailure(errorReply);
   }
 
-  #onKeys(reading: Reading, { entries, more, at }: Entries): void {
-    const { oldest } = reading;
-    if (reading.rev === null) {
-      reading.rev = at;
-      if (oldest !== null) this.#hand({ reread: 'begin', rev: at, oldest }, 0);
+  #onKeys(scan: KeyScan, { entries, more, at }: RangeResult): void {
+    const { oldest } = scan;
+    if (scan.rev === null) {
+      scan.rev = at;
+      if (oldest !== null) this.#deliver({ reread: 'begin', rev: at, oldest }, 0);
     }
-    const { rev } = reading;
-    reading.at = Math.max(reading.at, at);
+    const { rev } = scan;
+    scan.at = Math.max(scan.at, at);
     // what was written after the first page was read comes again, as a change
     for (const entry of entries) {
       const { key, value } = entry;
-      if (entry.rev <= rev) this.#handChange({ rev: entry.rev, key, value });
+      if (entry.rev <= rev) this.#deliverChange({ rev: entry.rev, key, value });
     }
     const last = entries.at(-1);
     if (more && last) {
-      reading.from = `${last.key}\0`;
+      scan.from = `${last.key}\0`;
       return;
     }
-    this.#reading = null;
-    const heard = this.#sequence?.heard ?? rev;
-    this.#sequence = this.#begin(rev);
-    this.#sequence.hear(Math.max(heard, reading.at));
-    if (oldest === null) this.#readyAt = reading.at;
-    else this.#hand({ reread: 'end', rev, oldest }, 0);
-    this.#tellReady();
+    this.#scan = null;
+    const onRange = this.#sequencer?.latestRev ?? rev;
+    this.#sequencer = this.#createSequencer(rev);
+    this.#sequencer.observeRev(Math.max(onRange, scan.at));
+    if (oldest === null) this.#readyAt = scan.at;
+    else this.#deliver({ reread: 'end', rev, oldest }, 0);
+    this.#deliverReadyIfDue();
   }
 
-  #tellReady(): void {
-    const { known } = this;
-    if (this.#readyAt === null || known === null || known < this.#readyAt) return;
+  #deliverReadyIfDue(): void {
+    const { deliveredRev } = this;
+    if (this.#readyAt === null || deliveredRev === null || deliveredRev < this.#readyAt) return;
     this.#readyAt = null;
-    this.#hand({ ready: true, rev: known }, 0);
+    this.#deliver({ ready: true, rev: deliveredRev }, 0);
   }
 
-  #take(claim: Claim): void {
-    for (const change of this.#sequence?.take(claim) ?? []) this.#handChange(change);
-    this.#tellReady();
+  #accept(range: RevisionRange): void {
+    for (const change of this.#sequencer?.accept(range) ?? []) this.#deliverChange(change);
+    this.#deliverReadyIfDue();
   }
 
-  #handChange(change: Change): void {
+  #deliverChange(change: Change): void {
     const { key } = this.#options;
-    if (key === null || change.key === key) this.#hand(change, sizeOfChange(change));
+    if (key === null || change.key === key) this.#deliver(change, estimateChangeBytes(change));
   }
 
-  #hand(item: AnyItem, bytes: number): void {
-    this.#waitingBytes += bytes;
-    if (this.#waitingBytes >= this.#options.bufferBytes) this.#isFull = true;
-    this.#options.hand(item, bytes);
+  #deliver(item: AnyItem, bytes: number): void {
+    this.#bufferedBytes += bytes;
+    if (this.#bufferedBytes >= this.#options.bufferBytes) this.#isFull = true;
+    this.#options.deliver(item, bytes);
   }
 }
 
 const OBJECT_BYTES = 64;
 
-function sizeOfChange(change: { readonly key: string; readonly value?: unknown }): number {
-  return OBJECT_BYTES + change.key.length + sizeOf(change.value);
+function estimateChangeBytes(change: { readonly key: string; readonly value?: unknown }): number {
+  return OBJECT_BYTES + change.key.length + estimateBytes(change.value);
 }
 
-function sizeOf(value: unknown): number {
+function estimateBytes(value: unknown): number {
   if (typeof value === 'string') return value.length;
   if (typeof value !== 'object' || value === null) return 8;
   if (value instanceof Uint8Array) return OBJECT_BYTES + value.length;
-  if (Array.isArray(value)) return value.reduce((sum, item) => sum + sizeOf(item), OBJECT_BYTES);
-  const members = value instanceof Map ? [...value] : Object.entries(value);
-  return members.reduce((sum, [name, item]) => sum + sizeOf(name) + sizeOf(item), OBJECT_BYTES);
+  if (Array.isArray(value))
+    return value.reduce((sum, item) => sum + estimateBytes(item), OBJECT_BYTES);
+  const fields = value instanceof Map ? [...value] : Object.entries(value);
+  return fields.reduce(
+    (sum, [name, item]) => sum + estimateBytes(name) + estimateBytes(item),
+    OBJECT_BYTES,
+  );
 }

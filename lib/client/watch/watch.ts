@@ -1,7 +1,7 @@
 import { RaftmqError } from '../error.ts';
 import type { Change } from '../operations.ts';
 import type { WatchSettings } from '../options.ts';
-import { refused } from '../request.ts';
+import { clientError } from '../request.ts';
 import type { AnyItem } from './items.ts';
 import { WatchState } from './watch-state.ts';
 
@@ -41,46 +41,46 @@ export interface Watch<T extends AnyItem = Change> {
 const DONE = { done: true, value: undefined } as const;
 
 /** A watch with what its client has to know: what waits to be taken, and where it would have to go on later. */
-export class OpenWatch implements Watch<AnyItem> {
+export class ActiveWatch implements Watch<AnyItem> {
   readonly prefix: string;
   readonly state: WatchState;
   readonly ready: Promise<number>;
   readonly #since: number | null;
-  readonly #taken: () => void;
-  #begun: (rev: number) => void = () => {};
-  #neverBegun: (reason: RaftmqError) => void = () => {};
+  readonly #onConsumed: () => void;
+  #resolveReady: (rev: number) => void = () => {};
+  #rejectReady: (reason: RaftmqError) => void = () => {};
   #items: [AnyItem, number][] = [];
   /** How many of them were taken. */
-  #takenCount = 0;
-  #waiting: (() => void)[] = [];
+  #consumedCount = 0;
+  #waiters: (() => void)[] = [];
   #end: { readonly reason: unknown } | 'done' | null = null;
   /** Up to here all was taken, while the keys are not being read. */
   #rev: number | null;
-  #isReading: boolean;
+  #isScanning: boolean;
   #isClosed = false;
   /** Called once it has ended. */
-  ended = (): void => {};
+  onEnded = (): void => {};
 
   /** @param taken called when something was: there may be room for more. */
-  constructor(settings: WatchSettings, taken: () => void) {
+  constructor(settings: WatchSettings, onConsumed: () => void) {
     this.prefix = settings.key ?? settings.prefix ?? '';
     this.#since = settings.since;
-    this.#taken = taken;
+    this.#onConsumed = onConsumed;
     this.#rev = settings.since;
-    this.#isReading = settings.initial;
+    this.#isScanning = settings.initial;
     this.state = new WatchState({
       ...settings,
       prefix: this.prefix,
-      hand: (item, bytes) => {
+      deliver: (item, bytes) => {
         if (this.hasEnded) return;
         this.#items.push([item, bytes]);
         this.#wake();
       },
-      failed: (failure) => this.fail(new RaftmqError('watch', failure)),
+      onFailure: (failure) => this.fail(new RaftmqError('watch', failure)),
     });
     this.ready = new Promise((resolve, reject) => {
-      this.#begun = resolve;
-      this.#neverBegun = reject;
+      this.#resolveReady = resolve;
+      this.#rejectReady = reject;
     });
     this.ready.catch(() => {}); // whoever reads the watch is told as well
     // for RxJS: before it tries an async iterator, which cannot be unsubscribed from while it waits
@@ -96,18 +96,19 @@ export class OpenWatch implements Watch<AnyItem> {
   }
 
   get rev(): number | null {
-    const isUpToDate = this.isIdle && !this.#isReading && !this.#isClosed;
-    return isUpToDate ? (this.state.known ?? this.#rev) : this.#rev;
+    const isUpToDate = this.isIdle && !this.#isScanning && !this.#isClosed;
+    return isUpToDate ? (this.state.deliveredRev ?? this.#rev) : this.#rev;
   }
 
   /** It is known now where it begins, if that was not known before. */
-  begin(): void {
-    if (this.state.known !== null) this.#begun(this.#since ?? this.state.known);
+  resolveReadyIfKnown(): void {
+    if (this.state.deliveredRev !== null)
+      this.#resolveReady(this.#since ?? this.state.deliveredRev);
   }
 
   async next(): Promise<IteratorResult<AnyItem, undefined>> {
-    while (this.isIdle && !this.hasEnded) await this.#more();
-    return this.#take();
+    while (this.isIdle && !this.hasEnded) await this.#waitForItem();
+    return this.#dequeue();
   }
 
   close(): void {
@@ -115,8 +116,11 @@ export class OpenWatch implements Watch<AnyItem> {
     this.#isClosed = true;
     const end = this.isIdle ? this.#end : null;
     this.#items = [];
-    this.#takenCount = 0;
-    this.#finish(end ?? 'done', refused('watch', 'CLOSED', 'the watch was closed before it began'));
+    this.#consumedCount = 0;
+    this.#finish(
+      end ?? 'done',
+      clientError('watch', 'CLOSED', 'the watch was closed before it began'),
+    );
   }
 
   /** Ends with an error, once all that waits was taken. */
@@ -138,27 +142,27 @@ export class OpenWatch implements Watch<AnyItem> {
   }
 
   subscribe(observer: WatchObserver<AnyItem> | ((item: AnyItem) => void)) {
-    const told = typeof observer === 'function' ? { next: observer } : observer;
+    const target = typeof observer === 'function' ? { next: observer } : observer;
     let isOpen = true;
-    const pass = async (): Promise<void> => {
+    const forward = async (): Promise<void> => {
       try {
         for (;;) {
-          while (this.isIdle && !this.hasEnded) await this.#more();
+          while (this.isIdle && !this.hasEnded) await this.#waitForItem();
           // at once: what comes when nobody listens any more is not taken, and `rev` stays before it
-          const { done, value } = this.#take();
+          const { done, value } = this.#dequeue();
           if (done) return;
-          told.next?.(value);
+          target.next?.(value);
         }
       } finally {
         this.close();
       }
     };
-    pass().then(
-      () => isOpen && told.complete?.(),
+    forward().then(
+      () => isOpen && target.complete?.(),
       (reason: unknown) => {
         if (!isOpen) return;
-        if (!told.error) throw reason; // nobody else would ever hear of it
-        told.error(reason);
+        if (!target.error) throw reason; // nobody else would ever hear of it
+        target.error(reason);
       },
     );
     return {
@@ -171,40 +175,40 @@ export class OpenWatch implements Watch<AnyItem> {
 
   #finish(end: 'done' | { readonly reason: unknown }, reason: RaftmqError): void {
     this.#end = end;
-    this.#neverBegun(reason);
+    this.#rejectReady(reason);
     this.#wake();
-    this.ended();
+    this.onEnded();
   }
 
-  #more(): Promise<void> {
-    return new Promise((wake) => this.#waiting.push(wake));
+  #waitForItem(): Promise<void> {
+    return new Promise((wake) => this.#waiters.push(wake));
   }
 
   #wake(): void {
-    for (const wake of this.#waiting.splice(0)) wake();
+    for (const wake of this.#waiters.splice(0)) wake();
   }
 
   /** What is next, or the end, whose reason is told once. */
-  #take(): IteratorResult<AnyItem, undefined> {
-    const next = this.#items[this.#takenCount];
+  #dequeue(): IteratorResult<AnyItem, undefined> {
+    const next = this.#items[this.#consumedCount];
     if (next === undefined) {
       const end = this.#end;
       this.#end = 'done';
       if (end === null || end === 'done') return DONE;
       throw end.reason;
     }
-    this.#takenCount += 1;
-    if (this.#takenCount * 2 >= this.#items.length) {
-      this.#items.splice(0, this.#takenCount);
-      this.#takenCount = 0;
+    this.#consumedCount += 1;
+    if (this.#consumedCount * 2 >= this.#items.length) {
+      this.#items.splice(0, this.#consumedCount);
+      this.#consumedCount = 0;
     }
     const [value, bytes] = next;
-    if ('reread' in value) this.#isReading = value.reread === 'begin';
-    if ('ready' in value) this.#isReading = false;
+    if ('reread' in value) this.#isScanning = value.reread === 'begin';
+    if ('ready' in value) this.#isScanning = false;
     // half of what there was is nothing to go on from
-    if (!this.#isReading) this.#rev = value.rev;
-    this.state.taken(bytes);
-    this.#taken();
+    if (!this.#isScanning) this.#rev = value.rev;
+    this.state.onConsumed(bytes);
+    this.#onConsumed();
     return { done: false, value };
   }
 }

@@ -1,136 +1,141 @@
-import type { Access } from '../auth.ts';
+import type { ClientAuth } from '../auth.ts';
 import { RaftmqError } from '../error.ts';
-import type { Change, Members } from '../operations.ts';
-import { checkedWatch, type WatchOptions } from '../options.ts';
-import { type Arguments, type Result, refused } from '../request.ts';
-import { attempt, warn } from '../warning.ts';
+import type { Change, MembersResult } from '../operations.ts';
+import { resolveWatchOptions, type WatchOptions } from '../options.ts';
+import { type Arguments, clientError, type Result } from '../request.ts';
+import { runOrWarn, warn } from '../warning.ts';
 import type { AnyItem } from './items.ts';
-import type { PrefixClaim } from './revision-range.ts';
-import { Feed, type Publisher } from './subscriber.ts';
-import { OpenWatch, type Watch } from './watch.ts';
-import type { Answer, Ask } from './watch-state.ts';
+import type { PrefixRange } from './revision-range.ts';
+import { EventSubscriber, type PublisherAddress } from './subscriber.ts';
+import { ActiveWatch, type Watch } from './watch.ts';
+import type { WatchQuery, WatchQueryReply } from './watch-state.ts';
 
-export type AskCluster = (op: string, args: Arguments) => Promise<Result>;
+export type SubmitRequest = (op: string, args: Arguments) => Promise<Result>;
 
 /** How often each watch looks whether it has to ask, besides when it hears something. */
-const LOOK_MS = 100;
+const TICK_MS = 100;
 
 /** All watches of a client: they share the feed of one node, and ask over the client's connections. */
-export class Watches {
-  readonly #ask: AskCluster;
-  readonly #feed: Feed;
+export class WatchManager {
+  readonly #submit: SubmitRequest;
+  readonly #subscriber: EventSubscriber;
   /** Those that have not ended, by their prefixes. */
-  readonly #open = new Map<string, Set<OpenWatch>>();
+  readonly #byPrefix = new Map<string, Set<ActiveWatch>>();
   #timer: NodeJS.Timeout | null = null;
   #isClosed = false;
 
-  constructor(ask: AskCluster, history: () => number | null, access: Access, rawValues = false) {
-    this.#ask = ask;
-    this.#feed = new Feed({
-      access,
-      history,
+  constructor(
+    submit: SubmitRequest,
+    clusterId: () => number | null,
+    auth: ClientAuth,
+    rawValues = false,
+  ) {
+    this.#submit = submit;
+    this.#subscriber = new EventSubscriber({
+      auth,
+      clusterId,
       rawValues,
-      publishers: () => this.#publishers(),
-      heard: (claimed) => this.#heard(claimed),
+      publishers: () => this.#fetchPublishers(),
+      onRange: (prefixRange) => this.#onRange(prefixRange),
     });
   }
 
   /** @throws {ConfigError} if an option cannot be used; says which. */
   open<T extends AnyItem = Change>(options: WatchOptions): Watch<T> {
-    const settings = checkedWatch(options);
+    const settings = resolveWatchOptions(options);
     const { signal } = settings;
-    const one: OpenWatch = new OpenWatch(settings, () => this.#pump(one));
-    const close = (): void => one.close();
-    if (this.#isClosed) one.fail(refused('watch', 'CLOSED', 'the client is closed'));
+    const watch: ActiveWatch = new ActiveWatch(settings, () => this.#pump(watch));
+    const close = (): void => watch.close();
+    if (this.#isClosed) watch.fail(clientError('watch', 'CLOSED', 'the client is closed'));
     else if (signal?.aborted) close();
     else {
       signal?.addEventListener('abort', close);
-      one.ended = () => {
+      watch.onEnded = () => {
         signal?.removeEventListener('abort', close);
-        this.#remove(one);
+        this.#remove(watch);
       };
-      this.#add(one);
+      this.#add(watch);
     }
-    return one as Watch<AnyItem> as Watch<T>;
+    return watch as Watch<AnyItem> as Watch<T>;
   }
 
   get isAnyOpen(): boolean {
-    return this.#open.size > 0;
+    return this.#byPrefix.size > 0;
   }
 
   /** A node has said in passing that the cluster has this rev. */
-  told(rev: number): void {
+  observeClusterRev(rev: number): void {
     const now = performance.now();
-    this.#feed.told(rev, now);
-    for (const { state } of this.#all()) state.told(rev, now);
+    this.#subscriber.observeClusterRev(rev, now);
+    for (const { state } of this.#all()) state.observeClusterRev(rev, now);
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    for (const one of this.#all()) one.close();
-    await this.#feed.close();
+    for (const watch of this.#all()) watch.close();
+    await this.#subscriber.close();
   }
 
-  #add(one: OpenWatch): void {
-    const { prefix } = one;
-    const some = this.#open.get(prefix) ?? new Set();
-    this.#open.set(prefix, some.add(one));
-    this.#feed.want(prefix);
-    one.begin();
-    this.#timer ??= setInterval(() => attempt(() => this.#look()), LOOK_MS);
-    this.#look();
+  #add(watch: ActiveWatch): void {
+    const { prefix } = watch;
+    const watches = this.#byPrefix.get(prefix) ?? new Set();
+    this.#byPrefix.set(prefix, watches.add(watch));
+    this.#subscriber.subscribe(prefix);
+    watch.resolveReadyIfKnown();
+    this.#timer ??= setInterval(() => runOrWarn(() => this.#tick()), TICK_MS);
+    this.#tick();
   }
 
-  #remove(one: OpenWatch): void {
-    const { prefix } = one;
-    const some = this.#open.get(prefix);
-    if (!some?.delete(one) || some.size > 0) return;
-    this.#open.delete(prefix);
-    this.#feed.unwant(prefix);
-    if (this.#open.size > 0 || this.#timer === null) return;
+  #remove(watch: ActiveWatch): void {
+    const { prefix } = watch;
+    const watches = this.#byPrefix.get(prefix);
+    if (!watches?.delete(watch) || watches.size > 0) return;
+    this.#byPrefix.delete(prefix);
+    this.#subscriber.unsubscribe(prefix);
+    if (this.#byPrefix.size > 0 || this.#timer === null) return;
     clearInterval(this.#timer);
     this.#timer = null;
   }
 
-  #all(): readonly OpenWatch[] {
-    return [...this.#open.values()].flatMap((some) => [...some]);
+  #all(): readonly ActiveWatch[] {
+    return [...this.#byPrefix.values()].flatMap((watches) => [...watches]);
   }
 
-  #look(): void {
-    this.#feed.look(performance.now());
-    for (const one of this.#all()) this.#pump(one);
+  #tick(): void {
+    this.#subscriber.checkPublisher(performance.now());
+    for (const watch of this.#all()) this.#pump(watch);
   }
 
-  #heard({ prefix, claim }: PrefixClaim): void {
+  #onRange({ prefix, range }: PrefixRange): void {
     const now = performance.now();
-    for (const one of this.#open.get(prefix) ?? []) {
-      one.state.heard(claim, now);
-      this.#pump(one);
+    for (const watch of this.#byPrefix.get(prefix) ?? []) {
+      watch.state.onRange(range, now);
+      this.#pump(watch);
     }
   }
 
-  #pump(one: OpenWatch): void {
-    const ask = one.hasEnded ? null : one.state.next(performance.now());
-    if (ask !== null) this.#carryOut(one, ask).catch(warn);
+  #pump(watch: ActiveWatch): void {
+    const query = watch.hasEnded ? null : watch.state.nextQuery(performance.now());
+    if (query !== null) this.#runQuery(watch, query).catch(warn);
   }
 
-  async #carryOut(one: OpenWatch, ask: Ask): Promise<void> {
-    const answer = (await this.#answerTo(ask.op, ask.args)) as Answer;
-    one.state.answered(ask, answer, performance.now());
-    one.begin();
-    this.#pump(one);
+  async #runQuery(watch: ActiveWatch, query: WatchQuery): Promise<void> {
+    const reply = (await this.#request(query.op, query.args)) as WatchQueryReply;
+    watch.state.onQueryReply(query, reply, performance.now());
+    watch.resolveReadyIfKnown();
+    this.#pump(watch);
   }
 
-  async #publishers(): Promise<readonly Publisher[]> {
-    const answer = await this.#answerTo('members', {});
+  async #fetchPublishers(): Promise<readonly PublisherAddress[]> {
+    const reply = await this.#request('members', {});
     // if nobody can be asked now, there will be another look
-    return 'members' in answer ? (answer as Members).members : [];
+    return 'members' in reply ? (reply as MembersResult).members : [];
   }
 
   /** The reply, or the refusal. */
-  async #answerTo(op: string, args: Arguments): Promise<object> {
+  async #request(op: string, args: Arguments): Promise<object> {
     try {
-      return await this.#ask(op, args);
+      return await this.#submit(op, args);
     } catch (reason) {
       if (reason instanceof RaftmqError) return reason.reply;
       throw reason;

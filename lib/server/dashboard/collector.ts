@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import type { Access } from '../../client/auth.ts';
+import type { ClientAuth } from '../../client/auth.ts';
 import { EventSource } from '../../client/event-source.ts';
 import { BACKLOG_TOPIC_PREFIX } from '../../protocol/dashboard-events.ts';
 import { type DecodedEvent, decodeEvent } from '../../protocol/events.ts';
@@ -13,12 +13,12 @@ const RESYNC_MS = 60_000;
 
 /** Listens to what all members tell pages. */
 export class ReportCollector {
-  readonly #access: Access;
+  readonly #access: ClientAuth;
   readonly #onEvent: (event: DecodedEvent) => void;
   readonly #sources = new Map<NodeId, Source>();
   #requestedAt = performance.now();
 
-  constructor(access: Access, onEvent: (event: DecodedEvent) => void) {
+  constructor(access: ClientAuth, onEvent: (event: DecodedEvent) => void) {
     this.#access = access;
     this.#onEvent = onEvent;
   }
@@ -57,8 +57,8 @@ export class ReportCollector {
     const events = new EventSource({
       endpoint,
       topics: ['page.report', 'page.news', backlogTopic],
-      access: this.#access,
-      heard: ([topic, body]) => {
+      auth: this.#access,
+      onMessage: ([topic, body]) => {
         const decoded = topic && body ? decodeEvent(topic, body) : 'nothing';
         if (typeof decoded !== 'string' && decoded.event.node === id) this.#onEvent(decoded);
       },

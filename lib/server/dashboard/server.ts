@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
 import { createTicketRedeemer } from '../../auth/dashboard-token.ts';
-import { Access } from '../../client/auth.ts';
+import { ClientAuth } from '../../client/auth.ts';
 import type { ClientOptions } from '../../client/client.ts';
 import type {
   DashboardMessage,
@@ -137,7 +137,7 @@ export class DashboardServer {
   #start(): void {
     if (this.#active) return this.#active.collector.requestBacklogs();
     const { keys = null, plain } = this.#clientOptions;
-    const collector = new ReportCollector(new Access({ file: keys, plain }), (event) =>
+    const collector = new ReportCollector(new ClientAuth({ file: keys, plain }), (event) =>
       this.#broadcast(event),
     );
     const timer = setInterval(() => this.#onTimer(), CHECK_INTERVAL_MS).unref();

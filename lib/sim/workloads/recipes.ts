@@ -1,9 +1,9 @@
 import { type Change, type Client, type Lock, RaftmqError } from '../../client/client.ts';
 import { Election } from '../../client/recipes/election.ts';
-import { KeptLease } from '../../client/recipes/keep-alive-lease.ts';
-import { Line } from '../../client/recipes/wait-queue.ts';
+import { KeepAliveLease } from '../../client/recipes/keep-alive-lease.ts';
+import { WaitQueue } from '../../client/recipes/wait-queue.ts';
 import type { RequestOptions } from '../../client/request.ts';
-import { backoffMs, isAskedAgain } from '../../client/retry.ts';
+import { backoffMs, shouldRetry } from '../../client/retry.ts';
 import { isReadOnly } from '../../protocol/client/operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import type { Millis } from '../../raft/types.ts';
@@ -143,7 +143,8 @@ class Program {
 
   #enter(): Promise<Lock> {
     const { kind, ttlMs } = this.#all;
-    if (kind === 'lock') return new Line(this.#client, 'locks', 'work').enter(null, { ttlMs });
+    if (kind === 'lock')
+      return new WaitQueue(this.#client, 'locks', 'work').acquire(null, { ttlMs });
     return new Election(this.#client, 'work').campaign('me', { ttlMs });
   }
 
@@ -155,9 +156,10 @@ class Program {
     const ask = this.#ask.bind(this);
     const client = {
       lease: (ttl: number, options: RequestOptions = {}) =>
-        KeptLease.open(client as unknown as Client, ttl, options, this.host.clock),
+        KeepAliveLease.open(client as unknown as Client, ttl, options, this.host.clock),
       grantLease: (ttl: number, options?: RequestOptions) => ask('lease.grant', { ttl }, options),
-      keepLease: (lease: number, options?: RequestOptions) => ask('lease.keep', { lease }, options),
+      renewLease: (lease: number, options?: RequestOptions) =>
+        ask('lease.keep', { lease }, options),
       revokeLease: (lease: number, options?: RequestOptions) =>
         ask('lease.revoke', { lease }, options),
       put: (key: string, value: unknown, { lease }: { lease: number }) =>
@@ -186,7 +188,7 @@ class Program {
       const refusal = (await this.#hear({ op, ...args }, endMs - now())) ?? LOST;
       if (refusal.ok) return refusal;
       const waitMs = backoffMs(attempt, this.#chance.between(0, 1));
-      const isOver = !isAskedAgain(refusal, op, isReadOnly(op));
+      const isOver = !shouldRetry(refusal, op, isReadOnly(op));
       if (isOver || now() + waitMs >= endMs) throw new RaftmqError(op, refusal);
       await this.#pause(waitMs);
     }

@@ -1,6 +1,11 @@
 import type { WatchItem } from '../../client/client.ts';
-import { prefixClaims } from '../../client/watch/revision-range.ts';
-import { type Answer, type Ask, SILENCE_MS, WatchState } from '../../client/watch/watch-state.ts';
+import { extractPrefixRanges } from '../../client/watch/revision-range.ts';
+import {
+  IDLE_POLL_MS,
+  type WatchQuery,
+  type WatchQueryReply,
+  WatchState,
+} from '../../client/watch/watch-state.ts';
 import { batchTopic, decodeEvent, keyTopic, progressTopic } from '../../protocol/events.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { Changes, WatchJudge } from '../checkers/changes.ts';
@@ -92,8 +97,8 @@ class SimWatch {
       initial: false,
       onCompacted: 'reread',
       bufferBytes: this.#chance.pick([1, 500, 1 << 20]),
-      hand: (item, bytes) => this.#waiting.push({ item: item as WatchItem, bytes }),
-      failed: (failure) =>
+      deliver: (item, bytes) => this.#waiting.push({ item: item as WatchItem, bytes }),
+      onFailure: (failure) =>
         sim.fail(new Error(`a watch is refused for good: ${JSON.stringify(failure)}`)),
     });
   }
@@ -110,7 +115,7 @@ class SimWatch {
   /** Looks now and then whether it has to ask, and whether it hears anything. */
   #look(): void {
     const { agenda } = this.#sim;
-    const isSilent = agenda.now - this.#heardAtMs > SILENCE_MS;
+    const isSilent = agenda.now - this.#heardAtMs > IDLE_POLL_MS;
     if (this.#listensTo !== null && (isSilent || this.#chance.happens(0.02)))
       this.#listensTo = this.#anyServer();
     this.#pump();
@@ -122,7 +127,7 @@ class SimWatch {
     this.#sim.look(() => {
       for (const { item, bytes } of this.#waiting.splice(0, this.#chance.whole(0, 8))) {
         this.judge.hands(item);
-        this.#state.taken(bytes);
+        this.#state.onConsumed(bytes);
       }
     });
     this.#pump();
@@ -135,15 +140,15 @@ class SimWatch {
     if (typeof decoded === 'string') return;
     const { now } = this.#sim.agenda;
     this.#heardAtMs = now;
-    for (const { prefix, claim } of prefixClaims(decoded, body.length)) {
-      if (prefix === this.#prefix) this.#state.heard(claim, now);
+    for (const { prefix, range } of extractPrefixRanges(decoded, body.length)) {
+      if (prefix === this.#prefix) this.#state.onRange(range, now);
     }
     this.#pump();
   }
 
   #pump(): void {
     const { agenda, clients, judge, plan } = this.#sim;
-    const ask = this.#state.next(agenda.now);
+    const ask = this.#state.nextQuery(agenda.now);
     if (ask === null) return;
     if (ask.kind === 'Changes' && ask.atLeast !== null) judge.places.watchGap += 1;
     if (ask.kind === 'Keys' && ask.args.from === undefined) judge.places.watchReread += 1;
@@ -154,10 +159,10 @@ class SimWatch {
     clients.askOnce(this.#anyServer(), asked, timeoutMs, (heard) => this.#answered(ask, heard));
   }
 
-  #answered(ask: Ask, heard: Heard): void {
-    this.#state.answered(ask, heard as Answer, this.#sim.agenda.now);
-    const { known } = this.#state;
-    if (known !== null && ask.kind === 'End') this.judge.began(known);
+  #answered(ask: WatchQuery, heard: Heard): void {
+    this.#state.onQueryReply(ask, heard as WatchQueryReply, this.#sim.agenda.now);
+    const { deliveredRev } = this.#state;
+    if (deliveredRev !== null && ask.kind === 'CurrentRev') this.judge.began(deliveredRev);
     this.#pump();
   }
 }

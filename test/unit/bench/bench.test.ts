@@ -16,7 +16,7 @@ import { preloadOperations } from '../../../lib/cli/bench/workload.ts';
 import { runBenchmark } from '../../../lib/cli/commands/bench.ts';
 import { BENCH } from '../../../lib/cli/options.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
-import { FakeNode, FakeStore, refusal } from '../client/fake-node.ts';
+import { FakeNode, FakeStore, fakeErrorReply } from '../client/fake-node.ts';
 
 const parse = (argv: readonly string[]): BenchOptions =>
   parseBenchOptions(readArguments(argv, BENCH));
@@ -132,7 +132,7 @@ const WORKLOAD = { op: 'put', keys: 200, size: 100 } as const;
 test('the closed loop batches requests and counts failures by error code', async (t) => {
   const node = await fakeCluster();
   t.teardown(() => node.close());
-  node.behaviour = ({ id }) => (Number(id) % 40 === 7 ? refusal('BUSY') : undefined);
+  node.behaviour = ({ id }) => (Number(id) % 40 === 7 ? fakeErrorReply('BUSY') : undefined);
   const nextOperation = preloadOperations(WORKLOAD);
   const loop = new ClosedLoop(40, nextOperation);
   const target = await openProtocolTarget(node.endpoint, WORKLOAD, loop.onComplete);

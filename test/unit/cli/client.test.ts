@@ -6,7 +6,7 @@ import { InOrder } from '../../../lib/cli/request-runner.ts';
 import { complete, HISTORY_MAX, openHistory } from '../../../lib/cli/shell/lines.ts';
 import { connect } from '../../../lib/client/client.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
-import { type FakeNode, fakeCluster, nobody, refusal } from '../client/fake-node.ts';
+import { type FakeNode, fakeCluster, fakeErrorReply, unusedEndpoint } from '../client/fake-node.ts';
 import { command } from './command.ts';
 import { raftmq } from './process.ts';
 
@@ -74,7 +74,7 @@ test('a line that does not parse fails in its place, and the others are carried 
 test('a refusal is printed as it came, and makes the exit code 1', async (t) => {
   const { node, client } = await start(t);
   node.behaviour = ({ op }) =>
-    op === 'changes' ? { ...refusal('COMPACTED', 'gone'), oldest: 5 } : undefined;
+    op === 'changes' ? { ...fakeErrorReply('COMPACTED', 'gone'), oldest: 5 } : undefined;
   const { code, lines } = await client('--json').ended('changes 1\nsnapshot\n');
   t.like(parsed(lines)[0], { ok: false, code: 'COMPACTED', outcome: 'rejected', oldest: 5 });
   t.like(parsed(lines)[1], { ok: false, code: 'UNKNOWN_OP' });
@@ -85,7 +85,7 @@ test('commands are pipelined, replies keep their order, and one key is written i
   const { node, client } = await start(t);
   let delayed = 0;
   node.behaviour = ({ op, key }) =>
-    op === 'put' && key === 'k3' && delayed++ < 3 ? refusal('BUSY') : undefined;
+    op === 'put' && key === 'k3' && delayed++ < 3 ? fakeErrorReply('BUSY') : undefined;
   const puts = Array.from({ length: 1000 }, (_, i) => `put k${i % 100} ${i}\n`);
   const gets = Array.from({ length: 100 }, (_, i) => `get k${i}\n`);
   const { code, lines } = await client('--json').ended([...puts, ...gets].join(''));
@@ -117,7 +117,14 @@ test('replies come while standard input is still open, and a reader that had eno
 });
 
 test('a cluster that is not there fails every command by its deadline', async (t) => {
-  const client = command('client', '--endpoints', await nobody(), '--json', '--timeout', '200');
+  const client = command(
+    'client',
+    '--endpoints',
+    await unusedEndpoint(),
+    '--json',
+    '--timeout',
+    '200',
+  );
   const { code, lines } = await client.ended('put a 1\nget a\n');
   t.like(parsed(lines)[0], { code: 'UNREACHABLE', outcome: 'rejected' });
   t.deepEqual([lines.length, code], [2, 1]);
@@ -125,7 +132,8 @@ test('a cluster that is not there fails every command by its deadline', async (t
 
 test('shell: each line is answered in turn, faults do not end it, and it ends with exit code 0', async (t) => {
   const { node, shell } = await start(t);
-  node.behaviour = ({ op }) => (op === 'snapshot' ? refusal('UNKNOWN_OP', 'not yet') : undefined);
+  node.behaviour = ({ op }) =>
+    op === 'snapshot' ? fakeErrorReply('UNKNOWN_OP', 'not yet') : undefined;
   const typed = ['put a 1', 'get a', 'put', 'snapshot', '', 'prefix a', 'exit', 'put b 1'];
   const { code, lines } = await shell(`${typed.join('\n')}\n`);
   t.deepEqual(lines, [
@@ -165,7 +173,7 @@ test('shell: help lists every command, and explains one', async (t) => {
 test('shell: names of commands complete, and keys from the cluster if there is one', async (t) => {
   const { node } = await start(t);
   const client = connect({ endpoints: [node.endpoint] });
-  const lost = connect({ endpoints: [await nobody()] });
+  const lost = connect({ endpoints: [await unusedEndpoint()] });
   t.teardown(() => Promise.all([client.close(), lost.close()]));
   await Promise.all(['orders/1', 'orders/2', 'or der', 'x'].map((key) => client.put(key, 1)));
 

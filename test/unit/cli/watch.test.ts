@@ -3,7 +3,7 @@ import { Packr } from 'msgpackr';
 import { XPublisher } from 'zeromq';
 import { wholeFile } from '../../support/file-context.ts';
 import { realNodes } from '../../support/in-process-cluster.ts';
-import { nobody } from '../client/fake-node.ts';
+import { unusedEndpoint } from '../client/fake-node.ts';
 import { command } from './command.ts';
 import { raftmq } from './process.ts';
 
@@ -85,7 +85,7 @@ test('events: those that were missed are reported, a node that starts anew is no
 
 for (const name of ['events', 'watch']) {
   test(`${name}: that nobody is there is said after a while, and then it goes on trying`, async (t) => {
-    const endpoint = await nobody();
+    const endpoint = await unusedEndpoint();
     // a process of its own: it waits by the clock
     const script = raftmq(t, name, '--endpoints', endpoint);
     await script.complained(`no node could be reached yet at ${endpoint}; still trying`);

@@ -10,8 +10,8 @@ import { addClient, createClusterKeys } from '../../../lib/auth/edit-keys.ts';
 import { readKeyring } from '../../../lib/auth/keyring.ts';
 import { type ClientOptions, connect } from '../../../lib/client/client.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
-import { failure } from './client-fixture.ts';
-import { FakeNode, FakeStore, refusal } from './fake-node.ts';
+import { expectError } from './client-fixture.ts';
+import { FakeNode, FakeStore, fakeErrorReply } from './fake-node.ts';
 
 /** Two clusters, their clients, and who knows whom: `eve` has a key that no node knows. */
 const root = mkdtempSync(join(tmpdir(), 'raftmq-access-'));
@@ -75,8 +75,8 @@ const refuses = test.macro({
     const nodes = await open(t, kinds);
     const client = ask(t, nodes, { timeoutMs: DEADLINE_MS, session: true, ...options });
     const beganMs = performance.now();
-    const error = await failure(t, client.get('a'));
-    const written = await failure(t, client.put('a', 1));
+    const error = await expectError(t, client.get('a'));
+    const written = await expectError(t, client.put('a', 1));
     t.is(written?.message.slice('put'.length), error?.message.slice('get'.length));
     t.is(error?.code, 'UNAUTHORIZED');
     t.is(error?.outcome, 'rejected');
@@ -94,7 +94,7 @@ test('a refusal counts, although another node is down', async (t) => {
   const [node, gone] = (await open(t, ['keyed', 'keyed'])) as [FakeNode, FakeNode];
   gone.close();
   const client = ask(t, [node, gone], { timeoutMs: DEADLINE_MS });
-  t.is((await failure(t, client.get('a')))?.code, 'UNAUTHORIZED');
+  t.is((await expectError(t, client.get('a')))?.code, 'UNAUTHORIZED');
 });
 
 const serves = test.macro({
@@ -121,7 +121,7 @@ test('a node that moves to keys is found again, and a new key of the cluster as 
   t.is((await client.get('a')).value, 1);
   node.close();
   await node.open(keyed(theirs));
-  t.is((await failure(t, client.get('a')))?.code, 'UNAUTHORIZED');
+  t.is((await expectError(t, client.get('a')))?.code, 'UNAUTHORIZED');
   const next = join(root, 'next.key');
   copyFileSync(join(theirs, 'cluster.key'), `${next}.new`);
   renameSync(`${next}.new`, next);
@@ -144,7 +144,7 @@ test('a connection for which the node knows no key is left for another one', asy
       const replies = frames.map((frame) => {
         const request = packr.unpack(frame);
         const isKnown = name !== routes[0];
-        const reply = isKnown ? store.carryOut(request, 1) : refusal('UNAUTHORIZED');
+        const reply = isKnown ? store.execute(request, 1) : fakeErrorReply('UNAUTHORIZED');
         return packr.pack({ id: request.id, ...reply });
       });
       await router.send([route, ...replies]);
@@ -165,7 +165,7 @@ test('behind a proxy whose nodes are down a client waits, as for any node', asyn
   const endpoints = [`tcp://127.0.0.1:${port}`];
   for (const keys of [file('alice'), undefined]) {
     const client = connect({ endpoints, keys, timeoutMs: 500 });
-    t.is((await failure(t, client.get('a')))?.code, 'UNREACHABLE');
+    t.is((await expectError(t, client.get('a')))?.code, 'UNREACHABLE');
     await client.close();
   }
 });

@@ -118,7 +118,7 @@ test('closing rejects what is unanswered: unknown if it was sent, else rejected'
   node.behaviour = ({ op }) => (op === 'put' ? 'silent' : undefined);
 
   const sent = t.throwsAsync(client.put('a', 1), { instanceOf: RaftmqError });
-  await node.asked('put');
+  await node.nextRequest('put');
   const unsent = t.throwsAsync(client.put('b', 1), { instanceOf: RaftmqError });
   await client.close();
   await client.close();
@@ -230,7 +230,7 @@ test('a request whose signal is aborted is given up, and says whether it was sen
   const gone = new AbortController();
   const { signal } = gone;
   node.behaviour = ({ op }) => (op === 'put' ? 'silent' : undefined);
-  const asked = node.asked('put');
+  const asked = node.nextRequest('put');
   const sent = t.throwsAsync(client.put('a', 1, { signal }), { instanceOf: RaftmqError });
   await asked;
   const waiting = t.throwsAsync(client.put('a', 2, { signal }), { instanceOf: RaftmqError });
@@ -245,7 +245,7 @@ test('requests made together share a frame where the node has said that it reads
   const messages = [false, true].map(async (packs) => {
     const { nodes, client } = await start(t, 1);
     const [node] = nodes as [FakeNode];
-    node.store.packs = packs;
+    node.store.supportsMultiRequest = packs;
     const written = [1, 2, 3].map((value) => client.put('a', value));
     t.deepEqual((await Promise.all(written)).map(({ rev }) => rev).sort(), [1, 2, 3]);
     return node.messages;

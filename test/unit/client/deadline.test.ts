@@ -3,8 +3,8 @@ import { type AddressInfo, createServer, type Server } from 'node:net';
 import test from 'ava';
 import { Publisher } from 'zeromq';
 import { type ClientOptions, connect } from '../../../lib/client/client.ts';
-import { failure, start } from './client-fixture.ts';
-import { FakeNode, FakeStore, nobody, refusal } from './fake-node.ts';
+import { expectError, start } from './client-fixture.ts';
+import { FakeNode, FakeStore, fakeErrorReply, unusedEndpoint } from './fake-node.ts';
 
 /** Held here: a socket that is collected does not listen. */
 const events = new Publisher({ linger: 0 });
@@ -15,7 +15,7 @@ async function port(server: Server): Promise<string> {
 }
 
 test('without a majority, who has named no deadline is told soon how many answer, and which to start', async (t) => {
-  const missing = [await nobody(), await nobody()];
+  const missing = [await unusedEndpoint(), await unusedEndpoint()];
   /** Somebody who asks the only node that is left. */
   const ask = async (uptime: number, options: Partial<ClientOptions>): Promise<string> => {
     const node = await new FakeNode(1, new FakeStore()).open();
@@ -24,8 +24,8 @@ test('without a majority, who has named no deadline is told soon how many answer
     });
     node.behaviour = (request) => {
       if (request.op === 'members') return { ok: true, members, index: 1 };
-      if (request.op !== 'status') return refusal('NO_LEADER');
-      return { ...node.store.carryOut(request, 1), uptime, membersIndex: 1 };
+      if (request.op !== 'status') return fakeErrorReply('NO_LEADER');
+      return { ...node.store.execute(request, 1), uptime, membersIndex: 1 };
     };
     const client = connect({ endpoints: [node.endpoint], session: false, ...options });
     t.teardown(async () => {
@@ -53,14 +53,14 @@ const absent = test.macro({
     const endpoint = await listen();
     const client = connect({ endpoints: [endpoint], awaitStart: false });
     t.teardown(() => client.close());
-    const error = await failure(t, client.get('a'));
+    const error = await expectError(t, client.get('a'));
     t.like(error, { code: 'UNREACHABLE', outcome: 'rejected' });
     t.regex(error?.message.replace(endpoint, 'HERE') ?? '', why);
   },
   title: (name) => `a wrong port is told apart: ${name}`,
 });
 
-test('closed', absent, nobody, /nothing listens at HERE/);
+test('closed', absent, unusedEndpoint, /nothing listens at HERE/);
 test(
   'of something else',
   absent,
@@ -85,7 +85,7 @@ test('a write that nobody answers is unknown after its own deadline, not after t
   node.behaviour = ({ op }) => (op === 'put' ? 'silent' : undefined);
   const began = performance.now();
 
-  const error = await failure(t, client.put('a', 1, { timeoutMs: 300 }));
+  const error = await expectError(t, client.put('a', 1, { timeoutMs: 300 }));
 
   t.like(error, { code: 'TIMEOUT', outcome: 'unknown' });
   t.true(performance.now() - began < 5000);
@@ -100,11 +100,14 @@ test("the node's own verdict counts if it comes just after the deadline", async 
   node.behaviour = (request) => {
     if (request.op !== 'put') return undefined;
     asked = request;
-    setTimeout(() => node.say({ id: request.id, ...refusal('NO_LEADER', 'too late') }), 110);
+    setTimeout(
+      () => node.send({ id: request.id, ...fakeErrorReply('NO_LEADER', 'too late') }),
+      110,
+    );
     return 'silent';
   };
 
-  const error = await failure(t, client.put('a', 1, { timeoutMs: 300 }));
+  const error = await expectError(t, client.put('a', 1, { timeoutMs: 300 }));
 
   t.truthy(asked);
   t.like(error, { code: 'NO_LEADER', outcome: 'rejected' });
@@ -117,11 +120,11 @@ const malformed = test.macro({
     await client.get('a');
     node.behaviour = ({ op }) => {
       if (op !== 'put') return undefined;
-      node.sayRaw(frame);
+      node.sendRaw(frame);
       return 'silent';
     };
 
-    const error = await failure(t, client.put('a', 1, { timeoutMs: 2000 }));
+    const error = await expectError(t, client.put('a', 1, { timeoutMs: 2000 }));
 
     t.like(error, { code: 'TIMEOUT', outcome: 'unknown' });
     t.regex(error?.message ?? '', hint);
@@ -141,7 +144,7 @@ test('a reply to nobody is ignored', async (t) => {
   const [node] = nodes as [FakeNode];
   await client.get('a'); // connected before the clock runs
   node.behaviour = ({ op }) => {
-    if (op === 'put') node.say({ id: 4_000_000_000, ok: true, rev: 1 });
+    if (op === 'put') node.send({ id: 4_000_000_000, ok: true, rev: 1 });
     return undefined;
   };
 

@@ -1,14 +1,14 @@
 import test from 'ava';
 import { Publisher } from 'zeromq';
 import { connect } from '../../../lib/client/client.ts';
-import { failure, settle, start } from './client-fixture.ts';
-import { FakeNode, FakeStore, refusal } from './fake-node.ts';
+import { expectError, start, waitForLeaderDiscovery } from './client-fixture.ts';
+import { FakeNode, FakeStore, fakeErrorReply } from './fake-node.ts';
 
 test('requests go to the leader once its status is known', async (t) => {
   const cluster = await start(t, 3);
   const [one, , three] = cluster.nodes as [FakeNode, FakeNode, FakeNode];
   one.store.leader = 3;
-  await settle(cluster, three);
+  await waitForLeaderDiscovery(cluster, three);
 
   await Promise.all([cluster.client.put('a', 1), cluster.client.get('a')]);
 
@@ -25,11 +25,11 @@ test('of two nodes that disagree on the leader, the one of the later term is bel
     request.op === 'status' ? { ok: true, cluster: 'fake', node: leader, term, leader } : undefined;
   one.behaviour = status(4, 1);
   two.behaviour = status(5, 2);
-  await settle(cluster, two);
+  await waitForLeaderDiscovery(cluster, two);
 
   one.close();
   await one.open();
-  await one.asked('status'); // because its connection is another one
+  await one.nextRequest('status'); // because its connection is another one
   await cluster.client.put('a', 1);
   await cluster.client.put('b', 1);
 
@@ -40,7 +40,8 @@ test('a NOT_LEADER that names the leader is followed at once, even to a node nev
   const { nodes, client } = await start(t, 2, { known: 1 });
   const [one, two] = nodes as [FakeNode, FakeNode];
   const leader = { id: 2, client: two.endpoint };
-  one.behaviour = ({ op }) => (op === 'status' ? undefined : refusal('NOT_LEADER', 'no', leader));
+  one.behaviour = ({ op }) =>
+    op === 'status' ? undefined : fakeErrorReply('NOT_LEADER', 'no', leader);
 
   await client.put('a', 1);
   await client.put('b', 1);
@@ -53,9 +54,10 @@ test('a client told not to follow stays with the nodes it was given', async (t) 
   await client.get('a'); // connected before the clock runs
   const [one, two] = nodes as [FakeNode, FakeNode];
   const leader = { id: 2, client: two.endpoint };
-  one.behaviour = ({ op }) => (op === 'put' ? refusal('NOT_LEADER', 'no', leader) : undefined);
+  one.behaviour = ({ op }) =>
+    op === 'put' ? fakeErrorReply('NOT_LEADER', 'no', leader) : undefined;
 
-  const error = await failure(t, client.put('a', 1, { timeoutMs: 300 }));
+  const error = await expectError(t, client.put('a', 1, { timeoutMs: 300 }));
 
   t.like(error, { code: 'NOT_LEADER', outcome: 'rejected', leader });
   t.is(two.requests.length, 0);
@@ -66,11 +68,13 @@ test('two nodes that each name the other are not asked in a frenzy', async (t) =
   await client.get('a'); // connected before the clock runs
   const [one, two] = nodes as [FakeNode, FakeNode];
   const naming = (id: number, client: string) => (request: { op: string }) =>
-    request.op === 'put' ? refusal('NOT_LEADER', 'ask the other', { id, client }) : undefined;
+    request.op === 'put'
+      ? fakeErrorReply('NOT_LEADER', 'ask the other', { id, client })
+      : undefined;
   one.behaviour = naming(2, two.endpoint);
   two.behaviour = naming(1, one.endpoint);
 
-  const error = await failure(t, client.put('a', 1, { timeoutMs: 500 }));
+  const error = await expectError(t, client.put('a', 1, { timeoutMs: 500 }));
 
   t.is(error?.code, 'NOT_LEADER');
   t.true(one.requests.length + two.requests.length < 12);
@@ -82,7 +86,7 @@ test('a leader named at an address that is none is not followed', async (t) => {
   const leader = { id: 2, client: 'nonsense' };
   let refused = 0;
   node.behaviour = ({ op }) =>
-    op === 'put' && refused++ < 1 ? refusal('NOT_LEADER', 'no', leader) : undefined;
+    op === 'put' && refused++ < 1 ? fakeErrorReply('NOT_LEADER', 'no', leader) : undefined;
 
   t.like(await client.put('a', 1), { rev: 1 });
 });
@@ -90,10 +94,10 @@ test('a leader named at an address that is none is not followed', async (t) => {
 test('a write whose connection is lost is unknown, and is not sent again', async (t) => {
   const cluster = await start(t, 3);
   const [one] = cluster.nodes as [FakeNode];
-  await settle(cluster);
+  await waitForLeaderDiscovery(cluster);
   one.behaviour = ({ op }) => (op === 'put' ? 'die' : undefined);
 
-  const error = await failure(t, cluster.client.put('a', 1));
+  const error = await expectError(t, cluster.client.put('a', 1));
 
   t.like(error, { code: 'CONNECTION_LOST', outcome: 'unknown' });
   t.is(cluster.nodes.flatMap(({ requests }) => requests).length, 1);
@@ -102,7 +106,7 @@ test('a write whose connection is lost is unknown, and is not sent again', async
 test('a read whose connection is lost is asked of another node', async (t) => {
   const cluster = await start(t, 3);
   const [one] = cluster.nodes as [FakeNode];
-  await settle(cluster);
+  await waitForLeaderDiscovery(cluster);
   one.behaviour = ({ op }) => (op === 'get' ? 'die' : undefined);
 
   t.like(await cluster.client.get('a'), { found: false });
@@ -123,10 +127,10 @@ test('a node that comes back is used again', async (t) => {
 test('a node that falls silent is left for one that answers; what only reads moves over', async (t) => {
   const cluster = await start(t, 2, { silenceMs: 100, timeoutMs: 3000 });
   const [one, two] = cluster.nodes as [FakeNode, FakeNode];
-  await settle(cluster);
+  await waitForLeaderDiscovery(cluster);
   one.behaviour = () => 'silent';
 
-  const write = failure(t, cluster.client.put('a', 1, { timeoutMs: 900 }));
+  const write = expectError(t, cluster.client.put('a', 1, { timeoutMs: 900 }));
   const read = await cluster.client.get('a');
   const later = await cluster.client.put('b', 1);
 
@@ -141,7 +145,7 @@ test('a node that speaks again after a silence is asked again', async (t) => {
   const [node] = nodes as [FakeNode];
   await client.put('a', 1);
   node.behaviour = () => 'silent';
-  await failure(t, client.put('b', 1, { timeoutMs: 200 }));
+  await expectError(t, client.put('b', 1, { timeoutMs: 200 }));
 
   const put = client.put('c', 1);
   node.behaviour = () => undefined;
@@ -177,7 +181,7 @@ test('a node that falls silent is noticed also by a client that may ask no more'
   const key = 'a'.repeat(900);
   const limits = { pendingMax: 1, pendingBytesMax: 930 };
   const cluster = await start(t, 2, { silenceMs: 50, timeoutMs: 2000, ...limits });
-  await settle(cluster);
+  await waitForLeaderDiscovery(cluster);
   const [one] = cluster.nodes as [FakeNode];
   one.behaviour = () => 'silent';
   t.like(await cluster.client.get(key), { found: false });
@@ -185,7 +189,7 @@ test('a node that falls silent is noticed also by a client that may ask no more'
 
 test('a node that is busy with large requests is not sent them again, nor all at once', async (t) => {
   const cluster = await start(t, 2, { silenceMs: 100, session: true });
-  await settle(cluster);
+  await waitForLeaderDiscovery(cluster);
   const [one, two] = cluster.nodes as [FakeNode, FakeNode];
   const held: number[] = [];
   const lookedAfter = new Promise<void>((resolve) => {
@@ -205,7 +209,7 @@ test('a node that is busy with large requests is not sent them again, nor all at
   t.is(held.length, 4);
   t.is(two.requests.length, 0);
   one.behaviour = () => undefined;
-  for (const id of held) one.say({ id, ok: true, rev: 1, index: 1 });
+  for (const id of held) one.send({ id, ok: true, rev: 1, index: 1 });
 
   await Promise.all(puts);
   t.is(one.requests.length, 8);

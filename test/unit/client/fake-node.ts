@@ -10,7 +10,7 @@ const packr = new Packr({ useRecords: false, int64AsType: 'number' });
 export type FakeRequest = { readonly id: number; readonly op: string } & {
   readonly [argument: string]: unknown;
 };
-export type FakeReply = { readonly [member: string]: unknown };
+export type FakeReply = { readonly [field: string]: unknown };
 
 /**
  * What a node does with a request: a reply, `undefined` to leave it to the store, `'silent'` to
@@ -29,7 +29,7 @@ export class FakeStore {
   term = 1;
   rev = 0;
   /** Whether its nodes say that they take several requests in a frame. */
-  packs = false;
+  supportsMultiRequest = false;
   /** Of sessions, in ms. */
   ttl = 60_000;
 
@@ -37,28 +37,29 @@ export class FakeStore {
   readonly #replies = new Map<string, FakeReply>();
   readonly sessions = new Set<number>();
   /** Numbers of sessions are never given twice. */
-  readonly #given = new Set<number>();
+  readonly #usedSessionIds = new Set<number>();
 
-  carryOut(request: FakeRequest, node: number): FakeReply {
+  execute(request: FakeRequest, node: number): FakeReply {
     const { session, seq, history } = request;
     if (history !== undefined && history !== this.history) {
-      return refusal('OTHER_HISTORY', `not history ${history}`);
+      return fakeErrorReply('OTHER_HISTORY', `not history ${history}`);
     }
-    if (typeof session !== 'number') return this.#carryOut(request, node);
-    if (!this.sessions.has(session)) return refusal('SESSION_EXPIRED', 'there is no such session');
-    if (seq === undefined) return this.#ofSession(request.op, session);
-    const place = `${session}/${seq}`;
-    const reply = this.#replies.get(place) ?? this.#carryOut(request, node);
-    this.#replies.set(place, reply);
+    if (typeof session !== 'number') return this.#execute(request, node);
+    if (!this.sessions.has(session))
+      return fakeErrorReply('SESSION_EXPIRED', 'there is no such session');
+    if (seq === undefined) return this.#executeSessionOp(request.op, session);
+    const replyKey = `${session}/${seq}`;
+    const reply = this.#replies.get(replyKey) ?? this.#execute(request, node);
+    this.#replies.set(replyKey, reply);
     return reply;
   }
 
-  #ofSession(op: string, session: number): FakeReply {
+  #executeSessionOp(op: string, session: number): FakeReply {
     if (op === 'session.close') this.sessions.delete(session);
     return { ok: true, session, ttl: this.ttl };
   }
 
-  #carryOut(request: FakeRequest, node: number): FakeReply {
+  #execute(request: FakeRequest, node: number): FakeReply {
     const { op } = request;
     const key = String(request['key']);
     const cell = this.cells.get(key);
@@ -81,8 +82,8 @@ export class FakeStore {
         return { ok: true, ...this.#status(node) };
       case 'session.open': {
         let session = 1000 * this.term;
-        while (this.#given.has(session)) session += 1;
-        this.#given.add(session);
+        while (this.#usedSessionIds.has(session)) session += 1;
+        this.#usedSessionIds.add(session);
         this.sessions.add(session);
         return { ok: true, session, ttl: this.ttl };
       }
@@ -91,7 +92,7 @@ export class FakeStore {
       case 'members':
         return { ok: true, members: [], joint: false, index: 1 };
       default:
-        return refusal('UNKNOWN_OP', `no operation is called ${op}`);
+        return fakeErrorReply('UNKNOWN_OP', `no operation is called ${op}`);
     }
   }
 
@@ -131,7 +132,7 @@ export class FakeStore {
     const { cluster, history, term, leader } = this;
     const role = leader === node ? 'leader' : 'follower';
     const known = history === undefined ? {} : { history };
-    const packed = this.packs ? { packed: true } : {};
+    const packed = this.supportsMultiRequest ? { packed: true } : {};
     return { node, cluster, ...known, role, term, leader, version: '0', ...packed };
   }
 }
@@ -177,16 +178,16 @@ export class FakeNode {
   }
 
   /** Sends a reply, asked or not, to whoever asked last. */
-  say(reply: FakeReply): void {
-    this.sayRaw(packr.pack(reply));
+  send(reply: FakeReply): void {
+    this.sendRaw(packr.pack(reply));
   }
 
-  sayRaw(frame: Buffer): void {
+  sendRaw(frame: Buffer): void {
     if (this.#route !== null) void this.#socket?.send([this.#route, frame]);
   }
 
   /** The next request for `op` that comes. */
-  async asked(op: string): Promise<FakeRequest> {
+  async nextRequest(op: string): Promise<FakeRequest> {
     const [request] = await once(this.#events, op);
     return request;
   }
@@ -195,31 +196,31 @@ export class FakeNode {
     for await (const [route, ...frames] of socket) {
       if (route === undefined) continue;
       this.#route = route;
-      const requests = readAll(frames);
+      const requests = decodeRequests(frames);
       // a node of another test looks for a peer that once had this port
       if (requests === null) continue;
-      if (!requests.some(isOwn)) this.messages.push(frames.length);
+      if (!requests.some(isInternal)) this.messages.push(frames.length);
       const replies: Buffer[] = [];
       for (const request of requests) {
-        if (!isOwn(request)) this.requests.push(request);
-        const does = this.behaviour(request) ?? this.store.carryOut(request, this.id);
-        if (does === 'die') this.close();
-        else if (does !== 'silent') replies.push(packr.pack({ id: request.id, ...does }));
+        if (!isInternal(request)) this.requests.push(request);
+        const action = this.behaviour(request) ?? this.store.execute(request, this.id);
+        if (action === 'die') this.close();
+        else if (action !== 'silent') replies.push(packr.pack({ id: request.id, ...action }));
       }
-      const answer = this.store.packs ? [Buffer.concat(replies)] : replies;
-      if (replies.length > 0 && !socket.closed) await socket.send([route, ...answer]);
+      const replyFrames = this.store.supportsMultiRequest ? [Buffer.concat(replies)] : replies;
+      if (replies.length > 0 && !socket.closed) await socket.send([route, ...replyFrames]);
       for (const request of requests) this.#events.emit(request.op, request);
     }
   }
 }
 
 /** What clients ask on their own. */
-function isOwn({ op }: FakeRequest): boolean {
+function isInternal({ op }: FakeRequest): boolean {
   return op === 'status' || op.startsWith('session.');
 }
 
 /** An endpoint where nobody listens, at least not yet. */
-export async function nobody(): Promise<string> {
+export async function unusedEndpoint(): Promise<string> {
   const server = createServer();
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const address = server.address();
@@ -241,7 +242,7 @@ async function bind(socket: Router, endpoint: string): Promise<void> {
 }
 
 /** The requests, or null if this is not what clients send. */
-function readAll(frames: readonly Buffer[]): FakeRequest[] | null {
+function decodeRequests(frames: readonly Buffer[]): FakeRequest[] | null {
   try {
     const requests = frames.flatMap((frame) => packr.unpackMultiple(frame) as FakeRequest[]);
     return requests.every(({ op }) => typeof op === 'string') ? requests : null;
@@ -250,7 +251,11 @@ function readAll(frames: readonly Buffer[]): FakeRequest[] | null {
   }
 }
 
-export function refusal(code: string, message = `told to say ${code}`, leader?: object): FakeReply {
+export function fakeErrorReply(
+  code: string,
+  message = `told to say ${code}`,
+  leader?: object,
+): FakeReply {
   const outcome = code === 'TIMEOUT' || code === 'LEADERSHIP_LOST' ? 'unknown' : 'rejected';
   return { ok: false, code, message, outcome, ...(leader === undefined ? {} : { leader }) };
 }

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { connect } from '../../../lib/client/client.ts';
-import { failure, settle, start } from './client-fixture.ts';
+import { expectError, start, waitForLeaderDiscovery } from './client-fixture.ts';
 import { FakeNode, type FakeRequest, FakeStore } from './fake-node.ts';
 
 /** Nodes of another cluster, or history, that listen where these did. */
@@ -28,11 +28,11 @@ const address = test.macro({
     const [one, two] = nodes as [FakeNode, FakeNode];
     one.store.history = 5;
     one.store.leader = 2;
-    await settle({ nodes, client }, two);
+    await waitForLeaderDiscovery({ nodes, client }, two);
 
     const [stranger] = (await replace([one], cluster)) as [FakeNode];
     t.teardown(() => stranger.close());
-    await stranger.asked('status');
+    await stranger.nextRequest('status');
     await Promise.all(Array.from({ length: 20 }, (_, i) => client.put(`k${i}`, i)));
     two.close();
     const { found } = await client.get('k1');
@@ -58,8 +58,8 @@ test('when all nodes are of another history, requests and watches fail at once a
   t.teardown(() => others.map((node) => node.close()));
 
   const expected = { code: 'OTHER_HISTORY', outcome: 'rejected' };
-  t.like(await failure(t, watch.next()), expected);
-  const error = await failure(t, client.put('b', 1));
+  t.like(await expectError(t, watch.next()), expected);
+  const error = await expectError(t, client.put('b', 1));
   t.like(error, expected);
   t.regex(error?.message ?? '', /belongs to .*history 5, and at .*history 6.*connect anew/);
   t.deepEqual(
@@ -77,7 +77,7 @@ test('a client may be told of which history it has something', async (t) => {
   node.store.history = 6;
   const client = connect({ endpoints: [node.endpoint], history: 5 });
   t.teardown(() => client.close());
-  t.is((await failure(t, client.get('a')))?.code, 'OTHER_HISTORY');
+  t.is((await expectError(t, client.get('a')))?.code, 'OTHER_HISTORY');
 });
 
 test('a node that has yet to learn its history is asked once it has', async (t) => {
@@ -89,8 +89,8 @@ test('a node that has yet to learn its history is asked once it has', async (t) 
   const [late] = (await replace([node], {})) as [FakeNode];
   t.teardown(() => late.close());
   const put = client.put('a', 1);
-  await late.asked('status');
-  await late.asked('status');
+  await late.nextRequest('status');
+  await late.nextRequest('status');
   t.deepEqual(late.requests, []);
   late.store.history = 5;
 
@@ -107,7 +107,7 @@ test('a cluster that gets its history while a client is there is known by it fro
   const [other] = await replace([node], { history: 6 });
   t.teardown(() => other?.close());
 
-  t.is((await failure(t, client.get('a')))?.code, 'OTHER_HISTORY');
+  t.is((await expectError(t, client.get('a')))?.code, 'OTHER_HISTORY');
 });
 
 test('requests name the history if they would mean something else in another one', async (t) => {
@@ -164,7 +164,7 @@ test('a write that names a history itself is refused in another one, also if it 
   node.store.history = 5;
   await client.get('a'); // the connection may take longer than the write is given
   const write = { key: 'a', value: 1, history: 4 };
-  const error = await failure(t, client.request('put', write, { timeoutMs: 500 }));
+  const error = await expectError(t, client.request('put', write, { timeoutMs: 500 }));
   t.like(error, { code: 'OTHER_HISTORY', outcome: 'rejected' });
   t.is(node.store.cells.size, 0);
 });

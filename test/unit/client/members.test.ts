@@ -22,7 +22,7 @@ test('a client survives the end of all nodes that it was started with', async (t
   const { nodes, client } = await start(t, 3, { known: 2, silenceMs: 50 });
   const [one, two, three] = nodes as [FakeNode, FakeNode, FakeNode];
   for (const node of nodes) node.behaviour = knows(node, nodes, node === one ? 6 : 5);
-  await one.asked('members');
+  await one.nextRequest('members');
   await client.put('a', 1);
   one.close();
   two.close();
@@ -34,7 +34,7 @@ test('a client of one node stays with it as long as it is there, and finds other
   const { nodes, client } = await start(t, 2, { known: 1, silenceMs: 50 });
   const [one, two] = nodes as [FakeNode, FakeNode];
   for (const node of nodes) node.behaviour = knows(node, nodes, 5);
-  await two.asked('status');
+  await two.nextRequest('status');
   for (let i = 0; i < 10; i += 1) await client.get('a');
   t.deepEqual(
     two.requests.filter(({ op }) => op === 'get'),
@@ -50,7 +50,7 @@ test('what is no member any more is asked nothing', async (t) => {
   const [one, two] = nodes as [FakeNode, FakeNode];
   one.behaviour = knows(one, [one], 7);
   two.behaviour = knows(two, nodes, 5);
-  await one.asked('members');
+  await one.nextRequest('members');
   // what one says after its members is heard after them
   await askedUntil(one, () => client.get('a'));
   const before = two.requests.length;
@@ -83,12 +83,12 @@ test('a client follows the nodes that it was given when they move', async (t) =>
   const [one, two] = nodes as [FakeNode, FakeNode];
   one.behaviour = knows(one, nodes, 5);
   two.behaviour = knows(two, nodes, 4);
-  await Promise.all([one.asked('members'), two.asked('status')]);
+  await Promise.all([one.nextRequest('members'), two.nextRequest('status')]);
   const moved = await new FakeNode(1, one.store).open();
   t.teardown(() => moved.close());
   for (const node of [two, moved]) node.behaviour = knows(node, [moved, two], 6);
   one.close();
-  await moved.asked('status');
+  await moved.nextRequest('status');
   two.close();
   t.like(await client.get('a'), { found: false });
 });

@@ -18,7 +18,7 @@ async function pass(node: FakeNode): Promise<void> {
   await setTimeout(60);
   node.close();
   const other = await open(6, node.endpoint);
-  await other.asked('status'); // so it is connected to
+  await other.nextRequest('status'); // so it is connected to
   process.once('message', () => process.send?.(other.requests.map(({ op }) => op)));
   process.send?.('passed');
 }

@@ -1,7 +1,7 @@
 import test, { type ExecutionContext } from 'ava';
 import type { Client } from '../../../lib/client/client.ts';
 import { start } from './client-fixture.ts';
-import { type FakeNode, type FakeReply, type FakeRequest, refusal } from './fake-node.ts';
+import { type FakeNode, type FakeReply, type FakeRequest, fakeErrorReply } from './fake-node.ts';
 
 type Cluster = {
   readonly client: Client;
@@ -76,7 +76,7 @@ test(isAskedAnew, 'another node does not answer soon', (made) => {
 });
 test(isAskedAnew, 'another node refuses to tell', ({ followers }) => {
   for (const node of followers)
-    node.behaviour = ({ op }) => (op === 'status' ? refusal('BUSY') : undefined);
+    node.behaviour = ({ op }) => (op === 'status' ? fakeErrorReply('BUSY') : undefined);
 });
 
 test('after another node was late the leader sees to it at once', async (t) => {
@@ -99,7 +99,7 @@ test('many reads at once leave it to the leader, and so do those that say how fr
 
 test('nodes that are in no quorum, such as older ones, are not named', async (t) => {
   const { client, leader, reads } = await cluster(t, [10, 0, 0]);
-  await leader.asked('members');
+  await leader.nextRequest('members');
   for (let i = 0; i < 20; i += 1) await client.get('a');
   t.deepEqual(reads(), Array(20).fill(undefined));
 });
@@ -108,7 +108,7 @@ test('a client that is closed while it hears from a quorum fails the read', asyn
   const made = await settled(await cluster(t));
   made.isSilent = true;
   const read = made.client.get('a');
-  await made.leader.asked('get');
+  await made.leader.nextRequest('get');
   await made.client.close();
   await t.throwsAsync(read, { message: /closed/ });
 });

@@ -3,7 +3,7 @@ import { defer, finalize, from, lastValueFrom, map, take, toArray } from 'rxjs';
 import type { Change, Client, Watch, WatchItem } from '../../../lib/client/client.ts';
 import { wholeFile } from '../../support/file-context.ts';
 import { realNodes } from '../../support/in-process-cluster.ts';
-import { failure } from './client-fixture.ts';
+import { expectError } from './client-fixture.ts';
 
 /** For all tests; each has keys of its own. */
 const three = realNodes(wholeFile(), 3);
@@ -133,14 +133,14 @@ test.serial(
     await client.put('here/a', 1, { lease });
     await client.put('here/b', 2);
     const keptFromMs = performance.now();
-    await client.keepLease(lease);
+    await client.renewLease(lease);
     const [a, b, gone] = await next(watch, 3);
     t.true(performance.now() - keptFromMs >= TTL_MS);
     t.like(a, { key: 'here/a', value: 1 });
     t.like(b, { key: 'here/b', value: 2 });
     t.like(gone, { key: 'here/a', deleted: true });
-    for (const ask of [() => client.keepLease(lease), () => client.put('here/a', 1, { lease })]) {
-      t.like(await failure(t, ask()), { code: 'LEASE_EXPIRED', outcome: 'rejected' });
+    for (const ask of [() => client.renewLease(lease), () => client.put('here/a', 1, { lease })]) {
+      t.like(await expectError(t, ask()), { code: 'LEASE_EXPIRED', outcome: 'rejected' });
     }
   },
 );

@@ -139,7 +139,7 @@ test.serial(
 
 test('a watch that begins with the keys is ready once it has what was written while they were read', (t) => {
   const items: AnyItem[] = [];
-  const hand = (item: AnyItem): void => void items.push(item);
+  const deliver = (item: AnyItem): void => void items.push(item);
   const options = {
     prefix: '',
     key: null,
@@ -148,7 +148,7 @@ test('a watch that begins with the keys is ready once it has what was written wh
     onCompacted: 'fail' as const,
     bufferBytes: 1e6,
   };
-  const state = new WatchState({ ...options, hand, failed: () => t.fail() });
+  const state = new WatchState({ ...options, deliver, onFailure: () => t.fail() });
   const replies = [
     { entries: [{ key: 'a', value: 1, rev: 1, created: 1, version: 0 }], more: true, at: 2 },
     // `b` was there at 2, and has been written anew since
@@ -156,8 +156,8 @@ test('a watch that begins with the keys is ready once it has what was written wh
     { changes: [{ rev: 3, key: 'b', value: 2 }], more: false, at: 3 },
   ];
   for (const reply of replies) {
-    const ask = state.next(0);
-    if (ask !== null) state.answered(ask, reply, 0);
+    const ask = state.nextQuery(0);
+    if (ask !== null) state.onQueryReply(ask, reply, 0);
   }
   t.deepEqual(items, [
     { rev: 1, key: 'a', value: 1 },

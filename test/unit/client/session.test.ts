@@ -1,15 +1,20 @@
 import test from 'ava';
-import { type Cluster, failure, settle, start } from './client-fixture.ts';
-import { type FakeNode, type FakeReply, refusal } from './fake-node.ts';
+import {
+  type ClientFixture,
+  expectError,
+  start,
+  waitForLeaderDiscovery,
+} from './client-fixture.ts';
+import { type FakeNode, type FakeReply, fakeErrorReply } from './fake-node.ts';
 
 /** A client with sessions, which knows that the first of three nodes leads. */
 async function begin(
   t: Parameters<typeof start>[0],
   count = 3,
   silenceMs = 5000,
-): Promise<Cluster> {
+): Promise<ClientFixture> {
   const cluster = await start(t, count, { session: true, silenceMs });
-  await settle(cluster);
+  await waitForLeaderDiscovery(cluster);
   return cluster;
 }
 
@@ -39,7 +44,7 @@ test('a write that was carried out before its connection broke is asked again, a
   const [one] = nodes as [FakeNode];
   one.behaviour = (request) => {
     if (request.op !== 'put') return undefined;
-    one.store.carryOut(request, 1);
+    one.store.execute(request, 1);
     return 'die';
   };
 
@@ -56,8 +61,8 @@ for (const code of ['LEADERSHIP_LOST', 'TIMEOUT']) {
     for (const node of nodes) {
       node.behaviour = (request) => {
         if (request.op !== 'put' || refused++ > 2) return undefined;
-        node.store.carryOut(request, node.id);
-        return refusal(code);
+        node.store.execute(request, node.id);
+        return fakeErrorReply(code);
       };
     }
 
@@ -84,11 +89,11 @@ test('a write of unknown outcome is unknown at its deadline, whatever its last c
   for (const node of nodes) {
     node.behaviour = ({ op }) => {
       if (op !== 'put') return undefined;
-      return refusal(asked++ === 0 ? 'LEADERSHIP_LOST' : 'NO_LEADER', 'electing');
+      return fakeErrorReply(asked++ === 0 ? 'LEADERSHIP_LOST' : 'NO_LEADER', 'electing');
     };
   }
 
-  const error = await failure(t, client.put('a', 1, { timeoutMs: 1500 }));
+  const error = await expectError(t, client.put('a', 1, { timeoutMs: 1500 }));
 
   t.like(error, { code: 'TIMEOUT', outcome: 'unknown' });
   t.regex(error?.message ?? '', /at last: electing/);
@@ -100,11 +105,11 @@ test('a write of unknown outcome that is refused for good is still unknown', asy
   for (const node of nodes) {
     node.behaviour = ({ op }) => {
       if (op !== 'put') return undefined;
-      return refusal(asked++ === 0 ? 'LEADERSHIP_LOST' : 'TOO_LARGE');
+      return fakeErrorReply(asked++ === 0 ? 'LEADERSHIP_LOST' : 'TOO_LARGE');
     };
   }
 
-  t.like(await failure(t, client.put('a', 1)), { code: 'TOO_LARGE', outcome: 'unknown' });
+  t.like(await expectError(t, client.put('a', 1)), { code: 'TOO_LARGE', outcome: 'unknown' });
 });
 
 test('in a session that was forgotten, what certainly had no effect goes into another', async (t) => {
@@ -126,12 +131,12 @@ test('in a session that was forgotten, what may have had its effect is unknown',
   let asked = 0;
   one.behaviour = (request) => {
     if (request.op !== 'put' || asked++ > 0) return undefined;
-    one.store.carryOut(request, 1);
+    one.store.execute(request, 1);
     one.store.sessions.clear();
-    return refusal('LEADERSHIP_LOST');
+    return fakeErrorReply('LEADERSHIP_LOST');
   };
 
-  const error = await failure(t, client.put('b', 1));
+  const error = await expectError(t, client.put('b', 1));
 
   t.like(error, { code: 'SESSION_EXPIRED', outcome: 'unknown' });
   t.is(one.store.rev, 2);
@@ -143,14 +148,14 @@ test('a session is kept while a write waits, given up when there is none, and op
   one.store.ttl = 30;
   one.behaviour = ({ op }) => (op === 'put' ? 'silent' : undefined);
   const put = client.put('a', 1);
-  const { id } = await one.asked('put');
+  const { id } = await one.nextRequest('put');
 
-  t.like(await one.asked('session.keep'), { session: 1000 });
+  t.like(await one.nextRequest('session.keep'), { session: 1000 });
   one.behaviour = () => undefined;
-  one.say({ id, ok: true, rev: 1, index: 1 });
+  one.send({ id, ok: true, rev: 1, index: 1 });
   await put;
-  t.like(await one.asked('session.close'), { session: 1000 });
-  const opened = one.asked('session.open');
+  t.like(await one.nextRequest('session.close'), { session: 1000 });
+  const opened = one.nextRequest('session.open');
   await client.put('b', 1);
   await opened;
   t.is(one.store.rev, 1);
@@ -167,7 +172,7 @@ test('a session is closed with its client', async (t) => {
 test('with a cluster that knows no sessions, writes go without', async (t) => {
   const { nodes, client } = await begin(t, 1);
   const [one] = nodes as [FakeNode];
-  one.behaviour = ({ op }) => (op === 'session.open' ? refusal('UNKNOWN_OP') : undefined);
+  one.behaviour = ({ op }) => (op === 'session.open' ? fakeErrorReply('UNKNOWN_OP') : undefined);
 
   await client.put('a', 1);
 
@@ -177,10 +182,10 @@ test('with a cluster that knows no sessions, writes go without', async (t) => {
 test('a write that gets no session in time is rejected, and says why', async (t) => {
   const { nodes, client } = await begin(t, 1);
   const [one] = nodes as [FakeNode];
-  const full: FakeReply = refusal('BUSY', 'enough sessions are open');
+  const full: FakeReply = fakeErrorReply('BUSY', 'enough sessions are open');
   one.behaviour = ({ op }) => (op === 'session.open' ? full : undefined);
 
-  const error = await failure(t, client.put('a', 1, { timeoutMs: 300 }));
+  const error = await expectError(t, client.put('a', 1, { timeoutMs: 300 }));
 
   t.like(error, { outcome: 'rejected' });
   t.is(one.requests.length, 0);
@@ -202,7 +207,7 @@ test('no write is sent that is 1024 ahead of an unanswered one', async (t) => {
   await Promise.all(quick.slice(0, 1023));
   t.is(Math.max(...one.requests.map(({ seq }) => Number(seq))), 1025);
   one.behaviour = () => undefined;
-  one.say({ id: held[0], ok: true, rev: 1, index: 1 });
+  one.send({ id: held[0], ok: true, rev: 1, index: 1 });
 
   await Promise.all([slow, ...quick]);
   t.is(one.store.rev, 1101);

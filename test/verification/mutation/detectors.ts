@@ -11,8 +11,8 @@ import { cpuUsedMs } from '../../../lib/sim/shrink.ts';
 import { Simulation } from '../../../lib/sim/simulation.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
 import { InvariantViolation } from '../../../lib/util/errors.ts';
-import { story } from '../../unit/client/watch/scenario.ts';
-import { Player, type Step } from '../../unit/client/watch/scenario-runner.ts';
+import { watchScenario } from '../../unit/client/watch/scenario.ts';
+import { ScenarioRunner, type ScenarioStep } from '../../unit/client/watch/scenario-runner.ts';
 import type { Finding, Hunt } from './finding.ts';
 
 /** The first seed and every so manieth after it are played twice, to see that they play alike. */
@@ -81,7 +81,7 @@ const STORIES = 100;
 export const huntWatches: Hunt = async ({ firstSeed, seconds }) => {
   const endMs = cpuUsedMs() + seconds * 1000;
   for (let seed = firstSeed; cpuUsedMs() < endMs; seed += 1) {
-    for (const told of fc.sample(story, { seed, numRuns: STORIES })) {
+    for (const told of fc.sample(watchScenario, { seed, numRuns: STORIES })) {
       const finding = follow(told);
       if (finding !== null) return { ...finding, seed };
     }
@@ -89,19 +89,19 @@ export const huntWatches: Hunt = async ({ firstSeed, seconds }) => {
   return null;
 };
 
-type Told = typeof story extends fc.Arbitrary<infer T> ? T : never;
+type Told = typeof watchScenario extends fc.Arbitrary<infer T> ? T : never;
 
 function follow({ steps, prefix, bufferBytes }: Told): Finding | null {
   const changes = new Changes();
   const judge = new WatchJudge(changes, prefix, `the watch of ${JSON.stringify(prefix)}`, 0);
-  const player = new Player(prefix, 0, bufferBytes, true);
+  const player = new ScenarioRunner(prefix, 0, bufferBytes, true);
   const look = (): void => {
-    for (const change of player.cluster.history.slice(changes.rev)) changes.add(change);
-    for (const item of player.taken.splice(0)) judge.hands(item);
+    for (const change of player.cluster.changeLog.slice(changes.rev)) changes.add(change);
+    for (const item of player.consumed.splice(0)) judge.hands(item);
   };
   try {
     for (const step of steps) {
-      player.play(step as Step);
+      player.run(step as ScenarioStep);
       look();
     }
     player.settle();

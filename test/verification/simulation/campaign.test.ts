@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
 import { Counter } from '../../../examples/counter.ts';
-import { counting } from '../../../examples/simulate.ts';
+import { createCounterSystem } from '../../../examples/simulate.ts';
 import { readArguments } from '../../../lib/cli/arguments.ts';
 import { readSimulateOptions } from '../../../lib/cli/commands/simulate.ts';
 import { SIMULATE } from '../../../lib/cli/options.ts';
@@ -61,7 +61,7 @@ test.serial(
   'a state machine of your own, and clients of it, are simulated as they are',
   async (t) => {
     const options = { firstSeed: 1, seeds: 3, changes: SHORT };
-    const { failed, summary } = await simulate(counting(), options);
+    const { failed, summary } = await simulate(createCounterSystem(), options);
     t.is(failed, null);
     t.true(Number(summary['operations']) > 100, `${summary['operations']} operations`);
   },
@@ -78,7 +78,7 @@ test.serial(
       return entry.index === 20 ? 'it lived too short' : null;
     };
     const { violation } = await playPlan(drawPlan(1, { size: 3, keep: [] }), {
-      ...counting(),
+      ...createCounterSystem(),
       watchLives,
     });
     t.is(violation?.message, 'it lived too short');
@@ -106,7 +106,7 @@ test.serial(
   async (t) => {
     const seed = 13;
     const changes = { ...SHORT, without: ['kill', 'drop'], keep: [0, 1, 2, 3, 4, 5] } as const;
-    const subject = counting(() => new Forgetful());
+    const subject = createCounterSystem(() => new Forgetful());
     const { failed } = await simulate(subject, { firstSeed: seed, seeds: 1, changes });
     if (!failed) return t.fail();
     const { whole, small } = failed;
@@ -129,7 +129,7 @@ test.serial(
 );
 
 test.serial('nobody may blame a disk that is well', async (t) => {
-  const subject = counting();
+  const subject = createCounterSystem();
   const { violation } = await playPlan(drawPlan(1, { size: 3, keep: [] }), {
     ...subject,
     openMachine: (tables, plan) =>

@@ -1,8 +1,8 @@
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
 import type { Change, WatchItem } from '../../../../lib/client/client.ts';
-import { story } from './scenario.ts';
-import { Player, type Step } from './scenario-runner.ts';
+import { watchScenario } from './scenario.ts';
+import { ScenarioRunner, type ScenarioStep } from './scenario-runner.ts';
 
 /** What a reader has who began with nothing and did what the items say. */
 function mirrorOf(items: readonly WatchItem[]): Map<string, number> {
@@ -35,12 +35,12 @@ function inOrder(t: ExecutionContext, items: readonly WatchItem[]): void {
 test('whatever is dropped, doubled, late or out of order: every change once, in order', (t) => {
   let gaps = 0;
   fc.assert(
-    fc.property(story, fc.nat(3), ({ steps, prefix, bufferBytes }, since) => {
-      const player = new Player(prefix, since, bufferBytes, false);
-      for (const it of steps) if (it.do !== 'compact') player.play(it as Step);
+    fc.property(watchScenario, fc.nat(3), ({ steps, prefix, bufferBytes }, since) => {
+      const player = new ScenarioRunner(prefix, since, bufferBytes, false);
+      for (const it of steps) if (it.do !== 'compact') player.run(it as ScenarioStep);
       gaps += steps.some((it) => it.do === 'drop') ? 1 : 0;
       player.settle();
-      t.deepEqual(player.taken, [...player.cluster.changes(prefix, since)]);
+      t.deepEqual(player.consumed, [...player.cluster.changes(prefix, since)]);
     }),
     { numRuns: 2000 },
   );
@@ -49,13 +49,13 @@ test('whatever is dropped, doubled, late or out of order: every change once, in 
 
 test('from now on means from a rev between the call and its answer', (t) => {
   fc.assert(
-    fc.property(story, ({ steps, prefix, bufferBytes }) => {
-      const player = new Player(prefix, null, bufferBytes, false);
+    fc.property(watchScenario, ({ steps, prefix, bufferBytes }) => {
+      const player = new ScenarioRunner(prefix, null, bufferBytes, false);
       player.cluster.write('a');
-      player.play({ do: 'answer', node: 0, limit: 1 });
-      for (const it of steps) if (it.do !== 'compact') player.play(it as Step);
+      player.run({ do: 'answer', node: 0, limit: 1 });
+      for (const it of steps) if (it.do !== 'compact') player.run(it as ScenarioStep);
       player.settle();
-      t.deepEqual(player.taken, [...player.cluster.changes(prefix, 1)]);
+      t.deepEqual(player.consumed, [...player.cluster.changes(prefix, 1)]);
     }),
     { numRuns: 500 },
   );
@@ -64,16 +64,16 @@ test('from now on means from a rev between the call and its answer', (t) => {
 test('what was compacted ends a watch, after what came before it; nothing is skipped', (t) => {
   let lost = 0;
   fc.assert(
-    fc.property(story, ({ steps, prefix, bufferBytes }) => {
-      const player = new Player(prefix, 0, bufferBytes, false);
-      for (const it of steps) player.play(it as Step);
+    fc.property(watchScenario, ({ steps, prefix, bufferBytes }) => {
+      const player = new ScenarioRunner(prefix, 0, bufferBytes, false);
+      for (const it of steps) player.run(it as ScenarioStep);
       player.settle();
       const all = player.cluster.changes(prefix, 0);
-      t.deepEqual(player.taken, all.slice(0, player.taken.length));
-      if (player.lostAt === null) t.is(player.taken.length, all.length);
+      t.deepEqual(player.consumed, all.slice(0, player.consumed.length));
+      if (player.lostAt === null) t.is(player.consumed.length, all.length);
       else {
         lost += 1;
-        t.true((player.state.known ?? 0) < player.lostAt);
+        t.true((player.state.deliveredRev ?? 0) < player.lostAt);
       }
     }),
     { numRuns: 1000 },
@@ -84,14 +84,14 @@ test('what was compacted ends a watch, after what came before it; nothing is ski
 test('or the keys are read anew, and whoever does what is told has what the cluster has', (t) => {
   let rereads = 0;
   fc.assert(
-    fc.property(story, ({ steps, prefix, bufferBytes }) => {
-      const player = new Player(prefix, 0, bufferBytes, true);
-      for (const it of steps) player.play(it as Step);
+    fc.property(watchScenario, ({ steps, prefix, bufferBytes }) => {
+      const player = new ScenarioRunner(prefix, 0, bufferBytes, true);
+      for (const it of steps) player.run(it as ScenarioStep);
       player.settle();
-      inOrder(t, player.taken);
-      rereads += player.taken.some((item) => 'reread' in item) ? 1 : 0;
+      inOrder(t, player.consumed);
+      rereads += player.consumed.some((item) => 'reread' in item) ? 1 : 0;
       t.deepEqual(
-        [...mirrorOf(player.taken)].sort(),
+        [...mirrorOf(player.consumed)].sort(),
         [...mirrorOf(player.cluster.changes(prefix, 0) as Change[])].sort(),
       );
     }),
@@ -103,25 +103,25 @@ test('or the keys are read anew, and whoever does what is told has what the clus
 test('while nobody takes anything, no more waits than the buffer and what one reply holds', (t) => {
   const bufferBytes = 1000;
   const pageBytes = 10 * 80;
-  const player = new Player('', 0, bufferBytes, false);
+  const player = new ScenarioRunner('', 0, bufferBytes, false);
   for (let i = 0; i < 2000; i += 1) {
-    player.play({ do: 'write', key: 'a' });
-    player.play({ do: 'apply', node: 0, count: 1 });
-    if (i % 7 === 0) player.play({ do: 'drop', count: 1 });
-    player.play({ do: 'hear', count: 1 });
-    player.play({ do: 'answer', node: 0, limit: 10 });
+    player.run({ do: 'write', key: 'a' });
+    player.run({ do: 'apply', node: 0, count: 1 });
+    if (i % 7 === 0) player.run({ do: 'drop', count: 1 });
+    player.run({ do: 'hear', count: 1 });
+    player.run({ do: 'answer', node: 0, limit: 10 });
   }
-  t.true(player.mostBytes <= bufferBytes + pageBytes, `${player.mostBytes}`);
+  t.true(player.peakBytes <= bufferBytes + pageBytes, `${player.peakBytes}`);
   player.settle();
-  t.deepEqual(player.taken, [...player.cluster.changes('', 0)]);
+  t.deepEqual(player.consumed, [...player.cluster.changes('', 0)]);
 });
 
 test('marks move a watch on though none of its keys changes, so that it is not compacted', (t) => {
-  const player = new Player('c', 0, 1000, false);
-  player.play({ do: 'answer', node: 0, limit: 1 });
-  for (let i = 0; i < 10; i += 1) player.play({ do: 'write', key: 'a' });
-  player.play({ do: 'apply', node: 0, count: 10 });
-  player.play({ do: 'mark', node: 0 });
-  player.play({ do: 'hear', count: 99 });
-  t.is(player.state.known, 10);
+  const player = new ScenarioRunner('c', 0, 1000, false);
+  player.run({ do: 'answer', node: 0, limit: 1 });
+  for (let i = 0; i < 10; i += 1) player.run({ do: 'write', key: 'a' });
+  player.run({ do: 'apply', node: 0, count: 10 });
+  player.run({ do: 'mark', node: 0 });
+  player.run({ do: 'hear', count: 99 });
+  t.is(player.state.deliveredRev, 10);
 });

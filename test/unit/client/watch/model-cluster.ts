@@ -1,6 +1,6 @@
-import type { Change, Entries } from '../../../../lib/client/client.ts';
-import { prefixClaims } from '../../../../lib/client/watch/revision-range.ts';
-import type { Answer, Ask } from '../../../../lib/client/watch/watch-state.ts';
+import type { Change, RangeResult } from '../../../../lib/client/client.ts';
+import { extractPrefixRanges } from '../../../../lib/client/watch/revision-range.ts';
+import type { WatchQuery, WatchQueryReply } from '../../../../lib/client/watch/watch-state.ts';
 import { batchTopic, progressTopic } from '../../../../lib/protocol/events.ts';
 import { Marks } from '../../../../lib/server/events/watch-progress.ts';
 
@@ -15,15 +15,15 @@ export type Event = {
 /** A node: how far it is, and what it publishes. */
 class ModelNode {
   rev = 0;
-  readonly #history: readonly Change[];
+  readonly #changeLog: readonly Change[];
   readonly #isBatching: boolean;
   #marks = new Marks<Change>(0);
   #marked: readonly string[] = [];
   #batched: readonly string[] = [];
 
   /** @param isBatching false for one of an older version. */
-  constructor(history: readonly Change[], isBatching: boolean) {
-    this.#history = history;
+  constructor(changeLog: readonly Change[], isBatching: boolean) {
+    this.#changeLog = changeLog;
     this.#isBatching = isBatching;
   }
 
@@ -35,20 +35,20 @@ class ModelNode {
   /** Applies up to `count` changes. @returns what it publishes of them. */
   apply(count: number): readonly Event[] {
     this.#marks.watch(this.#marked, this.#batched);
-    const each = this.#history.slice(this.rev, this.rev + count).map((change) => {
+    const each = this.#changeLog.slice(this.rev, this.rev + count).map((change) => {
       this.rev = change.rev;
       const after = this.#marks.note(change);
-      return told(`kv.${change.key}`, after.length === 0 ? change : { ...change, after });
+      return createEvent(`kv.${change.key}`, after.length === 0 ? change : { ...change, after });
     });
     const batches = this.#marks.takeBatches().map(({ prefix, after, changes }) => {
-      return told(batchTopic(prefix), { after, rev: changes.at(-1)?.rev, changes });
+      return createEvent(batchTopic(prefix), { after, rev: changes.at(-1)?.rev, changes });
     });
     return this.#isBatching ? batches : each;
   }
 
   /** Installs a snapshot of the newest state: its changes are published by nobody. */
   install(): void {
-    this.rev = this.#history.length;
+    this.rev = this.#changeLog.length;
   }
 
   /** A new process, which has what the old one had. */
@@ -59,23 +59,25 @@ class ModelNode {
   marks(): readonly Event[] {
     this.#marks.watch(this.#marked, this.#batched);
     this.#marks.skipTo(this.rev);
-    return this.#marks.due().map(({ prefix, ...fields }) => told(progressTopic(prefix), fields));
+    return this.#marks
+      .due()
+      .map(({ prefix, ...fields }) => createEvent(progressTopic(prefix), fields));
   }
 }
 
-function told(topic: string, fields: object): Event {
+function createEvent(topic: string, fields: object): Event {
   return { topic, event: { node: 1, at: 0, seq: 1, ...fields } };
 }
 
 /** A history that grows and is forgotten from behind, and nodes that have some of it. */
 export class ModelCluster {
-  readonly history: Change[] = [];
+  readonly changeLog: Change[] = [];
   readonly nodes: readonly ModelNode[];
   /** The smallest `since` that is answered. */
   oldest = 0;
 
   constructor(count: number) {
-    this.nodes = Array.from({ length: count }, (_, i) => new ModelNode(this.history, i !== 1));
+    this.nodes = Array.from({ length: count }, (_, i) => new ModelNode(this.changeLog, i !== 1));
   }
 
   node(id: number): ModelNode {
@@ -83,19 +85,19 @@ export class ModelCluster {
   }
 
   write(key: string, isDeletion = false): void {
-    const rev = this.history.length + 1;
-    this.history.push(isDeletion ? { rev, key, deleted: true } : { rev, key, value: rev });
+    const rev = this.changeLog.length + 1;
+    this.changeLog.push(isDeletion ? { rev, key, deleted: true } : { rev, key, value: rev });
   }
 
   changes(prefix: string, since: number): readonly Change[] {
-    return this.history.slice(since).filter(({ key }) => key.startsWith(prefix));
+    return this.changeLog.slice(since).filter(({ key }) => key.startsWith(prefix));
   }
 
   /** What node `id` says to `ask`, in pages of `limit`; it fails where it would have to wait. */
-  answer(id: number, ask: Ask, prefix: string, limit: number): Answer {
-    const { kind, args, atLeast } = ask;
+  reply(id: number, query: WatchQuery, prefix: string, limit: number): WatchQueryReply {
+    const { kind, args, atLeast } = query;
     // a linearizable read is one of the newest state
-    const at = atLeast === null ? this.history.length : this.node(id).rev;
+    const at = atLeast === null ? this.changeLog.length : this.node(id).rev;
     if (at < (atLeast ?? 0)) return null;
     if (kind === 'Keys') return this.#keys(args.from ?? '', prefix, at, limit);
     const { since = 0 } = args;
@@ -107,7 +109,7 @@ export class ModelCluster {
     return { changes: all.slice(0, limit), at, more: all.length > limit };
   }
 
-  #keys(from: string, prefix: string, at: number, limit: number): Entries {
+  #keys(from: string, prefix: string, at: number, limit: number): RangeResult {
     const last = new Map<string, Change>();
     for (const change of this.changes(prefix, 0))
       if (change.rev <= at) last.set(change.key, change);
@@ -121,8 +123,8 @@ export class ModelCluster {
 }
 
 /** What an event claims about `prefix`, if anything. */
-export function claimsIn({ topic, event }: Event, prefix: string) {
-  return prefixClaims({ topic, event }, 10)
-    .filter((hearing) => hearing.prefix === prefix)
-    .map(({ claim }) => claim);
+export function extractRanges({ topic, event }: Event, prefix: string) {
+  return extractPrefixRanges({ topic, event }, 10)
+    .filter((prefixRange) => prefixRange.prefix === prefix)
+    .map(({ range }) => range);
 }

@@ -1,9 +1,13 @@
 import type { WatchItem } from '../../../../lib/client/client.ts';
-import { type Ask, SILENCE_MS, WatchState } from '../../../../lib/client/watch/watch-state.ts';
-import { claimsIn, type Event, ModelCluster } from './model-cluster.ts';
+import {
+  IDLE_POLL_MS,
+  type WatchQuery,
+  WatchState,
+} from '../../../../lib/client/watch/watch-state.ts';
+import { type Event, extractRanges, ModelCluster } from './model-cluster.ts';
 
 /** One thing that happens; what is not given is 0, or the first. */
-export type Step = { readonly do: string } & Partial<{
+export type ScenarioStep = { readonly do: string } & Partial<{
   key: string;
   node: number;
   count: number;
@@ -15,18 +19,18 @@ export type Step = { readonly do: string } & Partial<{
 type Item = { readonly item: WatchItem; readonly bytes: number };
 
 /** A watch without sockets, and a network that loses, doubles and delays what is published. */
-export class Player {
+export class ScenarioRunner {
   readonly cluster = new ModelCluster(3);
-  readonly taken: WatchItem[] = [];
+  readonly consumed: WatchItem[] = [];
   readonly state: WatchState;
   lostAt: number | null = null;
   waitingBytes = 0;
-  mostBytes = 0;
+  peakBytes = 0;
   readonly #prefix: string;
   readonly #waiting: Item[] = [];
   readonly #wire: Event[] = [];
   #listensTo = 0;
-  #ask: Ask | null = null;
+  #query: WatchQuery | null = null;
   #now = 0;
 
   constructor(prefix: string, since: number | null, bufferBytes: number, rereads: boolean) {
@@ -41,24 +45,24 @@ export class Player {
       initial: false,
       onCompacted: rereads ? 'reread' : 'fail',
       bufferBytes,
-      hand: (item, bytes) => {
+      deliver: (item, bytes) => {
         this.#waiting.push({ item: item as WatchItem, bytes });
         this.waitingBytes += bytes;
-        this.mostBytes = Math.max(this.mostBytes, this.waitingBytes);
+        this.peakBytes = Math.max(this.peakBytes, this.waitingBytes);
       },
-      failed: ({ oldest }) => {
+      onFailure: ({ oldest }) => {
         this.lostAt = oldest ?? 0;
       },
     });
-    this.#look();
+    this.#pollQuery();
   }
 
-  play(step: Step): void {
+  run(step: ScenarioStep): void {
     const { count = 0, node: id = 0 } = step;
     const node = this.cluster.node(id);
     switch (step.do) {
       case 'write':
-        return this.cluster.write(step.key ?? '', this.cluster.history.length % 5 === 4);
+        return this.cluster.write(step.key ?? '', this.cluster.changeLog.length % 5 === 4);
       case 'apply':
         return this.#publish(id, node.apply(count));
       case 'mark':
@@ -82,23 +86,23 @@ export class Player {
       case 'compact':
         this.cluster.oldest = Math.max(
           this.cluster.oldest,
-          this.cluster.history.length - (step.keep ?? 0),
+          this.cluster.changeLog.length - (step.keep ?? 0),
         );
         return;
       case 'status':
-        this.state.told(node.rev, this.#now);
-        return this.#look();
+        this.state.observeClusterRev(node.rev, this.#now);
+        return this.#pollQuery();
       case 'wait':
         this.#now += step.ms ?? 0;
-        return this.#look();
+        return this.#pollQuery();
       case 'hear':
-        return this.#hear(count);
+        return this.#receive(count);
       case 'fail':
-        return this.#answer(null, 0);
+        return this.#reply(null, 0);
       case 'answer':
-        return this.#answer(id, step.limit ?? 1);
+        return this.#reply(id, step.limit ?? 1);
       default:
-        return this.#take(count);
+        return this.#consume(count);
     }
   }
 
@@ -106,43 +110,43 @@ export class Player {
     if (id % 3 === this.#listensTo) this.#wire.push(...events);
   }
 
-  #hear(count: number): void {
+  #receive(count: number): void {
     for (const event of this.#wire.splice(0, count)) {
-      for (const claim of claimsIn(event, this.#prefix)) this.state.heard(claim, this.#now);
+      for (const range of extractRanges(event, this.#prefix)) this.state.onRange(range, this.#now);
     }
-    this.#look();
+    this.#pollQuery();
   }
 
-  #answer(id: number | null, limit: number): void {
-    const ask = this.#ask;
-    if (!ask) return;
-    this.#ask = null;
-    const answer = id === null ? null : this.cluster.answer(id, ask, this.#prefix, limit);
-    this.state.answered(ask, answer, this.#now);
-    this.#look();
+  #reply(id: number | null, limit: number): void {
+    const query = this.#query;
+    if (!query) return;
+    this.#query = null;
+    const reply = id === null ? null : this.cluster.reply(id, query, this.#prefix, limit);
+    this.state.onQueryReply(query, reply, this.#now);
+    this.#pollQuery();
   }
 
-  #take(count: number): void {
+  #consume(count: number): void {
     for (const { item, bytes } of this.#waiting.splice(0, count)) {
-      this.taken.push(item);
+      this.consumed.push(item);
       this.waitingBytes -= bytes;
-      this.state.taken(bytes);
+      this.state.onConsumed(bytes);
     }
-    this.#look();
+    this.#pollQuery();
   }
 
-  #look(): void {
-    this.#ask ??= this.state.next(this.#now);
+  #pollQuery(): void {
+    this.#query ??= this.state.nextQuery(this.#now);
   }
 
   /** Everything works for a while, except that the feed stays silent. */
   settle(): void {
     for (const node of this.cluster.nodes) node.install();
     for (let i = 0; i < 400; i += 1) {
-      this.#now += SILENCE_MS / 2;
-      this.#look();
-      this.#answer(0, 10);
-      this.#take(100);
+      this.#now += IDLE_POLL_MS / 2;
+      this.#pollQuery();
+      this.#reply(0, 10);
+      this.#consume(100);
     }
   }
 }

@@ -31,7 +31,7 @@ const step = fc.oneof(
 );
 
 /** What happens to a watch of keys that begin with `prefix`. */
-export const story = fc.record({
+export const watchScenario = fc.record({
   steps: fc.array(step, { maxLength: 120, size: 'max' }),
   prefix: fc.constantFrom(...PREFIXES),
   bufferBytes: fc.constantFrom(1, 200, 100_000),

@@ -2,11 +2,11 @@ import { setTimeout } from 'node:timers/promises';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import { Publisher } from 'zeromq';
-import { Access } from '../../../../lib/client/auth.ts';
-import type { PrefixClaim } from '../../../../lib/client/watch/revision-range.ts';
-import { Feed } from '../../../../lib/client/watch/subscriber.ts';
+import { ClientAuth } from '../../../../lib/client/auth.ts';
+import type { PrefixRange } from '../../../../lib/client/watch/revision-range.ts';
+import { EventSubscriber } from '../../../../lib/client/watch/subscriber.ts';
 import { encodeEvent } from '../../../../lib/protocol/events.ts';
-import { nobody } from '../fake-node.ts';
+import { unusedEndpoint } from '../fake-node.ts';
 
 /** A node that only publishes: a mark of each topic every few ms, at the rev that it is told. */
 class FakePublisher {
@@ -46,32 +46,32 @@ async function start(t: ExecutionContext, count: number, others: readonly object
     await socket.bind('tcp://127.0.0.1:*');
     nodes.push(new FakePublisher(id, socket));
   }
-  const heard: PrefixClaim[] = [];
+  const heard: PrefixRange[] = [];
   let woken: () => void = () => {};
-  const feed = new Feed({
-    access: new Access(),
-    history: () => null,
+  const feed = new EventSubscriber({
+    auth: new ClientAuth(),
+    clusterId: () => null,
     publishers: async () => [
       ...(others as { id: number; events: string }[]),
       ...nodes.map(({ id, endpoint }) => ({ id, events: endpoint })),
     ],
-    heard: (hearing) => {
+    onRange: (hearing) => {
       heard.push(hearing);
       woken();
     },
   });
-  const timer = setInterval(() => feed.look(performance.now()), 20);
+  const timer = setInterval(() => feed.checkPublisher(performance.now()), 20);
   t.teardown(async () => {
     clearInterval(timer);
     await feed.close();
     for (const node of nodes) node.close();
   });
   /** The next thing that is heard. */
-  const next = async (): Promise<PrefixClaim> => {
+  const next = async (): Promise<PrefixRange> => {
     await new Promise<void>((resolve) => {
       woken = resolve;
     });
-    return heard.at(-1) as PrefixClaim;
+    return heard.at(-1) as PrefixRange;
   };
   /** Until it listens to somebody else. @returns whom. */
   const left = async (before: number | undefined): Promise<number | undefined> => {
@@ -84,17 +84,17 @@ async function start(t: ExecutionContext, count: number, others: readonly object
 
 test('only what is said about the prefix that is wanted is heard', async (t) => {
   const { feed, heard, next } = await start(t, 1);
-  feed.want('a');
+  feed.subscribe('a');
   for (let i = 0; i < 10; i += 1) await next();
   t.deepEqual([...new Set(heard.map(({ prefix }) => prefix))], ['a']);
-  feed.want('ab');
+  feed.subscribe('ab');
   while (!heard.some(({ prefix }) => prefix === 'ab')) await next();
   t.pass();
 });
 
 test('a node whose connection stands, but that says nothing, is left for another', async (t) => {
   const { nodes, feed, next, left } = await start(t, 2);
-  feed.want('a');
+  feed.subscribe('a');
   await next();
   const first = feed.publisher?.id;
   const silent = nodes.find(({ id }) => id === first);
@@ -104,14 +104,14 @@ test('a node whose connection stands, but that says nothing, is left for another
 
 test('a node that does not get to where others are is left; one that is only late is not', async (t) => {
   const { nodes, feed, next, left } = await start(t, 2);
-  feed.want('a');
+  feed.subscribe('a');
   await next();
   const first = feed.publisher?.id;
   for (const node of nodes) if (node.id !== first) node.rev = 10;
-  feed.told(10, performance.now());
+  feed.observeClusterRev(10, performance.now());
   t.not(await left(first), first);
   const second = feed.publisher?.id;
-  feed.told(10, performance.now() - 10_000);
+  feed.observeClusterRev(10, performance.now() - 10_000);
   for (let i = 0; i < 20; i += 1) await next();
   t.is(feed.publisher?.id, second);
 });
@@ -119,19 +119,19 @@ test('a node that does not get to where others are is left; one that is only lat
 test('addresses where nobody can be reached are passed over', async (t) => {
   const others = [
     { id: 8, events: 'nonsense' },
-    { id: 9, events: await nobody() },
+    { id: 9, events: await unusedEndpoint() },
   ];
   const { feed, next } = await start(t, 1, others);
-  feed.want('a');
+  feed.subscribe('a');
   await next();
   t.is(feed.publisher?.id, 1);
 });
 
 test('when nothing is wanted any more nobody is listened to', async (t) => {
   const { feed, heard, next } = await start(t, 1);
-  feed.want('a');
+  feed.subscribe('a');
   await next();
-  feed.unwant('a');
+  feed.unsubscribe('a');
   t.is(feed.publisher, null);
   heard.length = 0;
   await setTimeout(50); // that nothing comes cannot be awaited

@@ -1,22 +1,22 @@
 import test from 'ava';
-import { Access } from '../../../../lib/client/auth.ts';
+import { ClientAuth } from '../../../../lib/client/auth.ts';
 import type { Watch, WatchItem, WatchOptions } from '../../../../lib/client/client.ts';
-import { checkedWatch } from '../../../../lib/client/options.ts';
-import { prefixClaims } from '../../../../lib/client/watch/revision-range.ts';
-import { Watches } from '../../../../lib/client/watch/watches.ts';
+import { resolveWatchOptions } from '../../../../lib/client/options.ts';
+import { extractPrefixRanges } from '../../../../lib/client/watch/revision-range.ts';
+import { WatchManager } from '../../../../lib/client/watch/watches.ts';
 import { ConfigError } from '../../../../lib/util/errors.ts';
 
 /** A watch of a cluster in which three changes have happened, and nothing more will. */
 function watched(options: WatchOptions = { since: 0 }): Watch<WatchItem> {
   const changes = [1, 2, 3].map((rev) => ({ rev, key: 'a', value: rev }));
-  const watches = new Watches(
+  const watches = new WatchManager(
     async (op, args) => {
       if (op === 'members') return { members: [] };
       if (op === 'range') return { entries: [{ key: 'a', value: 3, rev: 3 }], at: 3, more: false };
       return { changes: args['since'] === 0 ? changes : [], at: 3, more: false };
     },
     () => null,
-    new Access(),
+    new ClientAuth(),
   );
   return watches.open(options);
 }
@@ -64,7 +64,7 @@ test('or it begins with the keys as they are, and says so', async (t) => {
 
 const refuses = test.macro({
   exec(t, options: object, problem: RegExp) {
-    t.throws(() => checkedWatch(options as WatchOptions), {
+    t.throws(() => resolveWatchOptions(options as WatchOptions), {
       instanceOf: ConfigError,
       message: problem,
     });
@@ -83,7 +83,7 @@ test(refuses, { onCompacted: 'ignore' }, /fail or reread/);
 test(refuses, { bufferBytes: 0 }, /bufferBytes must be/);
 
 test('left out means: all keys, from now on', (t) => {
-  t.like(checkedWatch({}), { prefix: null, key: null, since: null, onCompacted: 'fail' });
+  t.like(resolveWatchOptions({}), { prefix: null, key: null, since: null, onCompacted: 'fail' });
 });
 
 test('what a node cannot truly say of its changes is not believed', (t) => {
@@ -100,6 +100,9 @@ test('what a node cannot truly say of its changes is not believed', (t) => {
     ['raft.commit', { rev: 4, key: 'a', after: [[1, 2]] }],
   ];
   for (const [topic, fields] of events) {
-    t.deepEqual(prefixClaims({ topic, event: { node: 1, at: 0, seq: 1, ...fields } }, 1), []);
+    t.deepEqual(
+      extractPrefixRanges({ topic, event: { node: 1, at: 0, seq: 1, ...fields } }, 1),
+      [],
+    );
   }
 });

@@ -1,6 +1,6 @@
 import { concatMap, map, NEVER, of } from 'rxjs';
 import type { WaitOptions } from '../../../../lib/client/client.ts';
-import type { Claim } from '../../../../lib/client/watch/revision-range.ts';
+import type { RevisionRange } from '../../../../lib/client/watch/revision-range.ts';
 import { errorReply } from '../../../../lib/protocol/client/request.ts';
 import type { Envelope } from '../../../../lib/raft/message.ts';
 import type { Pending } from '../../../../lib/server/requests/pending.ts';
@@ -328,10 +328,12 @@ export const TURNS = {
   'every-holder-has-the-same-fence': replace(
     () => import('../../../../lib/client/recipes/wait-queue.ts'),
     {
-      Line: (Line) =>
-        class extends Line {
-          override async enter(value: unknown, options: WaitOptions) {
-            return Object.defineProperty(await super.enter(value, options), 'fence', { value: 1 });
+      WaitQueue: (WaitQueue) =>
+        class extends WaitQueue {
+          override async acquire(value: unknown, options: WaitOptions) {
+            return Object.defineProperty(await super.acquire(value, options), 'fence', {
+              value: 1,
+            });
           }
         },
     },
@@ -339,11 +341,11 @@ export const TURNS = {
   'dead-holders-waited-for-a-hundred-times-as-long': replace(
     () => import('../../../../lib/client/recipes/keep-alive-lease.ts'),
     {
-      KeptLease: (KeptLease) =>
-        Object.create(KeptLease, {
+      KeepAliveLease: (KeepAliveLease) =>
+        Object.create(KeepAliveLease, {
           open: {
             value: (client: never, ttlMs: number, ...given: [never, never]) =>
-              KeptLease.open(client, 100 * ttlMs, ...given),
+              KeepAliveLease.open(client, 100 * ttlMs, ...given),
           },
         }),
     },
@@ -353,19 +355,19 @@ export const TURNS = {
 /** Every committed change once and in order, for those who watch a part of the keys. */
 export const WATCH = {
   'a-gap-is-no-gap': replace(() => import('../../../../lib/client/watch/sequence.ts'), {
-    Sequence: (Sequence) =>
-      class extends Sequence {
-        override take(claim: Claim) {
-          return super.take({ ...claim, after: Math.min(claim.after, this.known) });
+    ChangeSequencer: (ChangeSequencer) =>
+      class extends ChangeSequencer {
+        override accept(range: RevisionRange) {
+          return super.accept({ ...range, after: Math.min(range.after, this.deliveredRev) });
         }
       },
   }),
   'a-change-vouches-for-all-before-it': replace(
     () => import('../../../../lib/client/watch/revision-range.ts'),
     {
-      prefixClaims: (real, event, bytes) =>
-        real(event, bytes).map(({ prefix, claim }) => {
-          return { prefix, claim: claim.changes.length > 0 ? patch(claim, { after: 0 }) : claim };
+      extractPrefixRanges: (real, event, bytes) =>
+        real(event, bytes).map(({ prefix, range }) => {
+          return { prefix, range: range.changes.length > 0 ? patch(range, { after: 0 }) : range };
         }),
     },
   ),

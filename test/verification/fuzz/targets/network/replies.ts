@@ -1,5 +1,5 @@
 import { deepStrictEqual } from 'node:assert/strict';
-import { prefixClaims } from '../../../../../lib/client/watch/revision-range.ts';
+import { extractPrefixRanges } from '../../../../../lib/client/watch/revision-range.ts';
 import {
   decodeReplies,
   decodeReply,
@@ -103,7 +103,7 @@ export const events: FuzzTarget = {
     check(input, random) {
       for (const topic of [...TOPICS, mutate(random.pick(TOPICS), random)]) {
         const event = decodeEvent(topic, input);
-        if (typeof event !== 'string') prefixClaims(event, input.length);
+        if (typeof event !== 'string') extractPrefixRanges(event, input.length);
       }
     },
   }),

@@ -8,7 +8,7 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect } from 'raftmq';
-import { configured, runNode, SILENT } from 'raftmq/node';
+import { createConfig, runNode, SILENT } from 'raftmq/node';
 import { Counter } from './counter.ts';
 
 /** Ports that are free now; held open until all are found, so that each is another one. */
@@ -32,7 +32,7 @@ async function main(): Promise<void> {
     client: endpoint(3 * i + 1),
     events: endpoint(3 * i + 2),
   }));
-  const config = configured({ cluster: 'counter', data, nodes });
+  const config = createConfig({ cluster: 'counter', data, nodes });
 
   const running = await Promise.all(
     nodes.map(({ id }) => runNode(config, id, SILENT, async () => new Counter())),

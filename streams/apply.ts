@@ -1,8 +1,8 @@
 import type { Observable } from 'rxjs';
-import { Applier, type ApplyWorld, type Install } from '../lib/server/applier.ts';
-import type { Decided } from '../lib/server/output-summary.ts';
+import { Applier, type ApplyContext, type SnapshotInstaller } from '../lib/server/applier.ts';
+import type { OutputSummary } from '../lib/server/output-summary.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
-import { effect, station } from './operators/effect.ts';
+import { effect, stage } from './operators/effect.ts';
 
 /**
  * Applies what has become safe to apply, in order, each entry once, a batch at a time.
@@ -12,13 +12,13 @@ import { effect, station } from './operators/effect.ts';
  *
  * @param install left out if no snapshot ever comes.
  */
-export function applyReleased(
-  world: ApplyWorld,
-  decided$: Observable<Decided>,
-  install?: Install,
+export function applyCommitted(
+  context: ApplyContext,
+  output$: Observable<OutputSummary>,
+  install?: SnapshotInstaller,
 ): Observable<readonly Applied[]> {
-  return station((out) => {
-    const applier = new Applier(world, out, install);
-    return decided$.pipe(effect((decided) => applier.take(decided)));
+  return stage((out) => {
+    const applier = new Applier(context, out, install);
+    return output$.pipe(effect((output) => applier.onOutput(output)));
   });
 }

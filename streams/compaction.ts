@@ -18,26 +18,26 @@ import type { Applied } from '../lib/storage/state-machine.ts';
  * be applied is read from the log. One call at a time, the newest is enough.
  */
 export function compactLog(
-  { log, machine, store }: Pick<SnapshotContext, 'log' | 'machine' | 'store'>,
-  decided$: Observable<Output>,
+  { log, stateMachine, store }: Pick<SnapshotContext, 'log' | 'stateMachine' | 'store'>,
+  output$: Observable<Output>,
   applied$: Observable<readonly Applied[]>,
 ): Observable<never> {
-  let upTo = 0;
-  let done = 0;
-  const isDue = (): boolean => upTo > done && machine.applied >= upTo;
+  let targetIndex = 0;
+  let compactedIndex = 0;
+  const isDue = (): boolean => targetIndex > compactedIndex && stateMachine.applied >= targetIndex;
   const compact = async (): Promise<void> => {
-    const index = upTo;
+    const index = targetIndex;
     // it may begin earlier: what is given back are whole files
     const base = await log.compact(index);
     await store.setLogBase(base.index);
-    done = index;
+    compactedIndex = index;
   };
-  const noted$ = decided$.pipe(
-    tap(({ compact: given }) => {
-      if (given) upTo = given.index;
+  const target$ = output$.pipe(
+    tap(({ compact: target }) => {
+      if (target) targetIndex = target.index;
     }),
   );
-  return merge(noted$, applied$).pipe(
+  return merge(target$, applied$).pipe(
     filter(isDue),
     exhaustMap(() => from(compact()).pipe(expand(() => (isDue() ? compact() : EMPTY)))),
     ignoreElements(),

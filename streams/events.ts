@@ -1,25 +1,25 @@
 import { merge, type Observable } from 'rxjs';
 import type { Output } from '../lib/raft/output.ts';
-import type { Feed } from '../lib/server/events/publisher.ts';
-import type { SnapshotNews } from '../lib/server/snapshots/events.ts';
+import type { EventPublisher } from '../lib/server/events/publisher.ts';
+import type { SnapshotEvent } from '../lib/server/snapshots/events.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
 import type { LinkEvent } from '../lib/transport/network.ts';
 import { effect } from './operators/effect.ts';
 
 /** Connects the event publisher to the streams that it reports on. */
 export function publishEvents(
-  feed: Feed,
-  decided$: Observable<Output>,
+  publisher: EventPublisher,
+  output$: Observable<Output>,
   applied$: Observable<readonly Applied[]>,
   link$: Observable<LinkEvent>,
-  news$: Observable<SnapshotNews>,
+  snapshotEvent$: Observable<SnapshotEvent>,
   shutdown$: Observable<void>,
 ): Observable<never> {
   return merge(
-    decided$.pipe(effect((outcome) => feed.onDecided(outcome))),
-    applied$.pipe(effect((batch) => feed.onApplied(batch))),
-    link$.pipe(effect((link) => feed.onLink(link))),
-    news$.pipe(effect((news) => feed.onSnapshot(news))),
-    shutdown$.pipe(effect(() => feed.onLeaving())),
+    output$.pipe(effect((output) => publisher.onOutput(output))),
+    applied$.pipe(effect((batch) => publisher.onApplied(batch))),
+    link$.pipe(effect((link) => publisher.onLink(link))),
+    snapshotEvent$.pipe(effect((event) => publisher.onSnapshot(event))),
+    shutdown$.pipe(effect(() => publisher.onShutdown())),
   );
 }

@@ -2,12 +2,12 @@ import { finalize, merge, type Observable } from 'rxjs';
 import type { PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
 import type { Output } from '../lib/raft/output.ts';
-import type { LoopWorld } from '../lib/server/context.ts';
-import type { Peers } from '../lib/server/peers/address-book.ts';
+import type { RaftContext } from '../lib/server/context.ts';
+import type { AddressBook } from '../lib/server/peers/address-book.ts';
 import { Handshake } from '../lib/server/peers/handshake.ts';
 import { Timer } from '../lib/server/timer.ts';
 import type { LinkEvent } from '../lib/transport/network.ts';
-import { effect, station } from './operators/effect.ts';
+import { effect, stage } from './operators/effect.ts';
 
 /** The handshake is sent whenever a link comes up, and repeated at this interval. */
 const HANDSHAKE_INTERVAL_MS = 2000;
@@ -16,24 +16,24 @@ const HANDSHAKE_INTERVAL_MS = 2000;
  * Runs the peer handshake. Emits the inputs with which the leader updates member records, and
  * fails with an `IdentityError` if this node must exit.
  */
-export function introduceNodes(
-  world: LoopWorld,
-  peers: Peers,
-  mail$: Observable<PeerMessage>,
+export function runHandshake(
+  context: RaftContext,
+  addressBook: AddressBook,
+  peerMessage$: Observable<PeerMessage>,
   link$: Observable<LinkEvent>,
-  decided$: Observable<Output>,
+  output$: Observable<Output>,
 ): Observable<Input> {
-  return station((out) => {
-    const handshake = new Handshake(world, peers, (input) => out.next(input));
+  return stage((out) => {
+    const handshake = new Handshake(context, addressBook, (input) => out.next(input));
     const tick = (): void => {
       handshake.onInterval();
       timer.start(HANDSHAKE_INTERVAL_MS);
     };
-    const timer = new Timer(world.clock, tick);
+    const timer = new Timer(context.clock, tick);
     tick();
     return merge(
-      decided$.pipe(effect((output) => handshake.onOutput(output))),
-      mail$.pipe(effect((message) => handshake.onMessage(message))),
+      output$.pipe(effect((output) => handshake.onOutput(output))),
+      peerMessage$.pipe(effect((message) => handshake.onMessage(message))),
       link$.pipe(effect((link) => handshake.onLink(link))),
     ).pipe(finalize(() => timer.stop()));
   });

@@ -2,57 +2,68 @@ import { filter, map, type Observable } from 'rxjs';
 import { decodeHeartbeat } from '../lib/protocol/events.ts';
 import { decodePeerMessage, type PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
-import type { LoopWorld } from '../lib/server/context.ts';
-import { isAside, type Peers } from '../lib/server/peers/address-book.ts';
+import type { RaftContext } from '../lib/server/context.ts';
+import { type AddressBook, isAuxiliaryLink } from '../lib/server/peers/address-book.ts';
 import type { LinkEvent } from '../lib/transport/network.ts';
 import { rateLimited } from '../lib/util/logger.ts';
-import { bytesIn, readAll } from './operators/from-socket.ts';
+import { fromSocket, totalBytes } from './operators/from-socket.ts';
 
 /**
  * Mail from peers, decoded and checked. What does not belong here (another cluster, another
  * receiver, bytes that are no mail) is told to the operator and has no other effect.
  */
-export function mailFromPeers(world: LoopWorld, peers: Peers): Observable<PeerMessage> {
-  const { network, clock, identity, limits, reporter } = world;
-  const refuse = refusals(world, 'mail.refused');
-  const mailIn = (frames: readonly Buffer[]): PeerMessage | null => {
-    const mail = decodePeerMessage(frames, identity, limits);
-    if (typeof mail === 'string') return refuse(mail);
+export function receivePeerMessages(
+  context: RaftContext,
+  addressBook: AddressBook,
+): Observable<PeerMessage> {
+  const { network, clock, identity, limits, reporter } = context;
+  const drop = createDropLogger(context, 'mail.refused');
+  const decode = (frames: readonly Buffer[]): PeerMessage | null => {
+    const message = decodePeerMessage(frames, identity, limits);
+    if (typeof message === 'string') return drop(message);
     // Whoever introduces itself, or refuses us, need not be one that we know.
-    if (OF_ANYBODY.has(mail.kind)) return mail;
-    const objection = peers.objection(mail.from, mail.incarnation);
-    if (objection !== null) return refuse(objection);
-    if (mail.kind === 'Received')
-      reporter?.recentEvents.onMessage(mail.from, mail.message, clock.now());
-    return mail;
+    if (HANDSHAKE_KINDS.has(message.kind)) return message;
+    const reason = addressBook.checkSender(message.from, message.incarnation);
+    if (reason !== null) return drop(reason);
+    if (message.kind === 'Received')
+      reporter?.recentEvents.onMessage(message.from, message.message, clock.now());
+    return message;
   };
-  return readAll(network.fromPeers, clock, mailIn, bytesIn);
+  return fromSocket(network.fromPeers, clock, decode, totalBytes);
 }
 
-const OF_ANYBODY: ReadonlySet<string> = new Set(['Speaks', 'Belongs', 'Introduction', 'Refused']);
+const HANDSHAKE_KINDS: ReadonlySet<string> = new Set([
+  'Speaks',
+  'Belongs',
+  'Introduction',
+  'Refused',
+]);
 
 /** Beats that peers publish for everybody. */
-export function beatsFromPeers(world: LoopWorld, peers: Peers): Observable<Input<'Received'>> {
-  const { network, clock, identity, reporter } = world;
-  const refuse = refusals(world, 'beat.refused');
-  return readAll(network.heartbeats, clock, ([topic, body]): Input<'Received'> | null => {
-    if (!topic || !body) return refuse('a beat has two frames');
-    const beat = decodeHeartbeat(topic, body, identity);
-    if (typeof beat === 'string') return refuse(beat);
-    const objection = peers.objection(beat.from, beat.incarnation);
-    if (objection !== null) return refuse(objection);
-    const { from, heartbeat: message } = beat;
+export function receiveHeartbeats(
+  context: RaftContext,
+  addressBook: AddressBook,
+): Observable<Input<'Received'>> {
+  const { network, clock, identity, reporter } = context;
+  const drop = createDropLogger(context, 'beat.refused');
+  return fromSocket(network.heartbeats, clock, ([topic, body]): Input<'Received'> | null => {
+    if (!topic || !body) return drop('a beat has two frames');
+    const decoded = decodeHeartbeat(topic, body, identity);
+    if (typeof decoded === 'string') return drop(decoded);
+    const reason = addressBook.checkSender(decoded.from, decoded.incarnation);
+    if (reason !== null) return drop(reason);
+    const { from, heartbeat: message } = decoded;
     reporter?.recentEvents.onMessage(from, message, clock.now());
     return { kind: 'Received', from, message };
   });
 }
 
-export function linksToPeers(link$: Observable<LinkEvent>): Observable<LinkEvent> {
-  return link$.pipe(filter(({ peer }) => !isAside(peer)));
+export function primaryLinks(link$: Observable<LinkEvent>): Observable<LinkEvent> {
+  return link$.pipe(filter(({ peer }) => !isAuxiliaryLink(peer)));
 }
 
 /** A link that is down may have taken mail with it. */
-export function lostLinks(link$: Observable<LinkEvent>): Observable<Input> {
+export function reportUnreachable(link$: Observable<LinkEvent>): Observable<Input> {
   return link$.pipe(
     filter(({ up }) => !up),
     map(({ peer }) => ({ kind: 'Unreachable', peer })),
@@ -60,12 +71,12 @@ export function lostLinks(link$: Observable<LinkEvent>): Observable<Input> {
 }
 
 /** The part of the mail that is for the core. */
-export function received(mail$: Observable<PeerMessage>): Observable<Input> {
-  return mail$.pipe(filter((mail) => mail.kind === 'Received'));
+export function raftMessages(peerMessage$: Observable<PeerMessage>): Observable<Input> {
+  return peerMessage$.pipe(filter((message) => message.kind === 'Received'));
 }
 
-function refusals(world: LoopWorld, event: string): (reason: string) => null {
-  const logger = rateLimited(world.logger, { by: ['reason'] });
+function createDropLogger(context: RaftContext, event: string): (reason: string) => null {
+  const logger = rateLimited(context.logger, { by: ['reason'] });
   return (reason) => {
     logger.warn(event, { reason });
     return null;

@@ -17,7 +17,7 @@ export { type Entry, payloadOf } from '../lib/raft/log/entry.ts';
 export type { Applied, Change, StateMachine } from '../lib/storage/state-machine.ts';
 export { ConfigError, StorageError, TransportError } from '../lib/util/errors.ts';
 export { type Logger, SILENT } from '../lib/util/logger.ts';
-export { type OpenMachine, type RunningNode, runNode } from './run-node.ts';
+export { type OpenStateMachine as OpenMachine, type RunningNode, runNode } from './run-node.ts';
 
 /**
  * The configuration of a program that runs nodes itself (`raftmq/node`): its own settings, by path or by
@@ -28,6 +28,6 @@ export { type OpenMachine, type RunningNode, runNode } from './run-node.ts';
  *
  * @throws {ConfigError} with all that is wrong.
  */
-export function configured(settings: Readonly<Record<string, unknown>>): Config {
+export function createConfig(settings: Readonly<Record<string, unknown>>): Config {
   return loadConfig({ settings });
 }

@@ -5,32 +5,36 @@ import { type Client, RaftmqError } from '../lib/client/client.ts';
 import { OLDEST_VERSION } from '../lib/raft/membership/cluster-version.ts';
 import { isVoter } from '../lib/raft/membership/quorum.ts';
 import type { NodeId } from '../lib/raft/types.ts';
-import type { Places } from '../lib/server/context.ts';
-import { isThere } from '../lib/server/peers/address-book.ts';
+import type { Endpoints } from '../lib/server/context.ts';
+import { isSameEndpoints } from '../lib/server/peers/address-book.ts';
 import { describeUnsupportedVersion } from '../lib/server/peers/exit-messages.ts';
-import { FOUNDER, type Standing, unknownNode } from '../lib/server/peers/join-options.ts';
+import {
+  INITIAL_MEMBER,
+  type JoinOptions,
+  unknownNodeError,
+} from '../lib/server/peers/join-options.ts';
 import { readIdentity } from '../lib/storage/data-dir/data-directory.ts';
 import { ConfigError, IdentityError } from '../lib/util/errors.ts';
 import { type Logger, rateLimited } from '../lib/util/logger.ts';
 import { type RunningNode, runNode } from './run-node.ts';
 
 /** How long to wait before a cluster is asked again that could not be reached, or did not agree. */
-const AGAIN_MS = 500;
+const RETRY_DELAY_MS = 500;
 /** How often it is told that nothing has come of it yet, or how far behind the node is. */
-const TELL_MS = 5_000;
-const PATIENTLY = { timeoutMs: 3_000 };
+const LOG_INTERVAL_MS = 5_000;
+const REQUEST_OPTIONS = { timeoutMs: 3_000 };
 /** A node that its cluster began with starts without it after so long. */
-const PATIENCE_MS = 5_000;
+const INITIAL_MEMBER_WAIT_MS = 5_000;
 
 /** A node that is to be added to a cluster that is there. */
-export type Joining = {
+export type JoinContext = {
   readonly config: Config;
   readonly id: NodeId;
   readonly client: Client;
   /** Where the client connects, for messages. */
   readonly endpoints: readonly string[];
   /** Where the node listens, if that was said; else the configuration or the cluster says so. */
-  readonly listens: Places | null;
+  readonly listens: Endpoints | null;
   readonly logger: Logger;
 };
 
@@ -41,25 +45,25 @@ export type Joining = {
  * @param stopped settles when somebody wants it to stop, even while it looks for the cluster.
  * @returns null if it was told to stop before there was a node.
  */
-export async function runMember(
-  joining: Joining,
+export async function runJoiningNode(
+  context: JoinContext,
   stopped: Promise<unknown>,
 ): Promise<RunningNode | null> {
-  const { config, id, logger, client } = joining;
-  let isAsking = false;
+  const { config, id, logger, client } = context;
+  let isJoinInProgress = false;
   try {
-    const place = await Promise.race([findStanding(joining), stopped.then(() => null)]);
-    if (place === null) return null;
-    const node = await runNode(config, id, logger, undefined, place);
-    if (!place.isJoining) return node;
-    isAsking = true;
-    const failed = becomeMember(joining, node)
+    const joinOptions = await Promise.race([resolveJoinOptions(context), stopped.then(() => null)]);
+    if (joinOptions === null) return null;
+    const node = await runNode(config, id, logger, undefined, joinOptions);
+    if (!joinOptions.isJoining) return node;
+    isJoinInProgress = true;
+    const failed = becomeMember(context, node)
       .finally(() => client.close())
       .then(() => node.ended);
     // whichever comes first: the end of the node, or that it cannot become a member
     return { ...node, ended: Promise.race([node.ended, failed]) };
   } finally {
-    if (!isAsking) await client.close();
+    if (!isJoinInProgress) await client.close();
   }
 }
 
@@ -71,17 +75,20 @@ export async function runMember(
  * @throws {ConfigError} if it is another cluster, or nothing says where the node listens.
  * @throws {IdentityError} if the cluster has a member of that id whose data is not what is here.
  */
-async function findStanding(joining: Joining): Promise<Standing> {
-  const { config, id, endpoints } = joining;
+async function resolveJoinOptions(context: JoinContext): Promise<JoinOptions> {
+  const { config, id, endpoints } = context;
   const path = join(config.data, `${id}`);
   const stored = await readIdentity(path);
-  const isHere = stored !== null && stored.removed === null;
-  const listens = joining.listens ?? config.nodes.find((one) => one.id === id) ?? null;
-  if (isHere && stored.members.length === 0) {
+  const hasLocalData = stored !== null && stored.removed === null;
+  const listens = context.listens ?? config.nodes.find((node) => node.id === id) ?? null;
+  if (hasLocalData && stored.members.length === 0) {
     return { listens, isJoining: true, isKnown: true, wasRemoved: false };
   }
-  const found = await look(joining, isHere ? PATIENCE_MS : Number.POSITIVE_INFINITY);
-  if (found === null) return { ...FOUNDER, listens };
+  const found = await queryCluster(
+    context,
+    hasLocalData ? INITIAL_MEMBER_WAIT_MS : Number.POSITIVE_INFINITY,
+  );
+  if (found === null) return { ...INITIAL_MEMBER, listens };
   const { cluster, clusterVersion = OLDEST_VERSION, history = null, members } = found;
   if (cluster !== config.cluster) {
     throw new ConfigError([
@@ -96,44 +103,44 @@ async function findStanding(joining: Joining): Promise<Standing> {
       `${path} holds data of another history of the cluster ${JSON.stringify(cluster)}, from before it was founded anew, restored or recovered: move the directory away, and start this again`,
     );
   }
-  const member = members.find((one) => one.id === id);
+  const member = members.find((node) => node.id === id);
   const pinned = member?.incarnation ?? null;
   if (pinned !== null && pinned !== stored?.incarnation) {
     throw new IdentityError(
       `node ${id} is a member of the cluster already, and its data is not in ${path}: if it runs elsewhere, give this one another id or stop it there; if that data is lost, remove ${id} first (raftmq remove ${id}), and start this again`,
     );
   }
-  const places = listens ?? member ?? stored?.listens;
-  if (!places) throw unknownNode(config, id);
-  const { peer, client, events } = places;
+  const ownEndpoints = listens ?? member ?? stored?.listens;
+  if (!ownEndpoints) throw unknownNodeError(config, id);
+  const { peer, client, events } = ownEndpoints;
   const wasRemoved = (stored?.removed ?? null) !== null;
   const isKnown = member !== undefined || wasRemoved;
   return { listens: { peer, client, events }, isJoining: true, isKnown, wasRemoved };
 }
 
 /** What the cluster says of itself; null if nobody could be reached in that time. */
-async function look({ client, endpoints, logger }: Joining, patienceMs: number) {
-  const untilMs = performance.now() + patienceMs;
-  const waiting = rateLimited(logger, { intervalMs: TELL_MS, by: [] });
+async function queryCluster({ client, endpoints, logger }: JoinContext, timeoutMs: number) {
+  const deadline = performance.now() + timeoutMs;
+  const retryLogger = rateLimited(logger, { intervalMs: LOG_INTERVAL_MS, by: [] });
   for (;;) {
     let reason = 'it has no members';
     try {
-      const status = await client.status(PATIENTLY);
-      const { members } = await client.members(PATIENTLY);
+      const status = await client.status(REQUEST_OPTIONS);
+      const { members } = await client.members(REQUEST_OPTIONS);
       if (members.length > 0) return { ...status, members };
-    } catch (fault) {
-      reason = refusalIn(fault).reply.message;
+    } catch (error) {
+      reason = expectRequestError(error).reply.message;
     }
-    waiting.warn('join.waiting', { endpoints, reason });
-    if (performance.now() > untilMs) return null;
-    await pause(AGAIN_MS);
+    retryLogger.warn('join.waiting', { endpoints, reason });
+    if (performance.now() > deadline) return null;
+    await pause(RETRY_DELAY_MS);
   }
 }
 
 /** Why the cluster did not do what it was asked. @throws anything else. */
-function refusalIn(fault: unknown): RaftmqError {
-  if (fault instanceof RaftmqError && fault.code !== 'CLOSED') return fault;
-  throw fault;
+function expectRequestError(error: unknown): RaftmqError {
+  if (error instanceof RaftmqError && error.code !== 'CLOSED') return error;
+  throw error;
 }
 
 /**
@@ -142,59 +149,63 @@ function refusalIn(fault: unknown): RaftmqError {
  *
  * @throws {IdentityError} if the cluster will never add it as it is.
  */
-export async function becomeMember(joining: Joining, node: RunningNode): Promise<void> {
-  const { id, client, logger } = joining;
-  const refused = rateLimited(logger, { intervalMs: TELL_MS, by: ['reason'] });
-  const behind = rateLimited(logger, { intervalMs: TELL_MS, by: [] });
-  const isVoterHere = (): boolean => {
+export async function becomeMember(context: JoinContext, node: RunningNode): Promise<void> {
+  const { id, client, logger } = context;
+  const rejectionLogger = rateLimited(logger, { intervalMs: LOG_INTERVAL_MS, by: ['reason'] });
+  const progressLogger = rateLimited(logger, { intervalMs: LOG_INTERVAL_MS, by: [] });
+  const isLocalVoter = (): boolean => {
     const view = node.view();
     return view !== null && isVoter(view.configuration, id);
   };
-  let isOver = false;
-  const end = (): void => {
-    isOver = true;
+  let hasStopped = false;
+  const onStopped = (): void => {
+    hasStopped = true;
   };
-  node.ended.then(end, end);
-  const wasVoter = isVoterHere();
+  node.ended.then(onStopped, onStopped);
+  const wasVoter = isLocalVoter();
   let isKnown = !node.isJoining;
   let wasAdded = false;
   if (!isKnown) logger.info('join.asking', { id });
-  while (!isOver && !(isKnown && isVoterHere())) {
+  while (!hasStopped && !(isKnown && isLocalVoter())) {
     try {
-      if (!isKnown) await add(joining, node);
+      if (!isKnown) await addToCluster(context, node);
       isKnown = true;
       const view = node.view();
       const isLearner = view?.configuration.learners.includes(id) ?? false;
       if (isLearner && !wasAdded) logger.info('join.added');
       wasAdded ||= isLearner;
-      const { commit } = await client.status(PATIENTLY);
-      if (view && view.last < commit) behind.info('join.behind', { last: view.last, commit });
-    } catch (fault) {
-      const { code, reply } = refusalIn(fault);
+      const { commit } = await client.status(REQUEST_OPTIONS);
+      if (view && view.last < commit)
+        progressLogger.info('join.behind', { last: view.last, commit });
+    } catch (error) {
+      const { code, reply } = expectRequestError(error);
       if (code === 'BAD_REQUEST') throw new IdentityError(`cannot be added: ${reply.message}`);
-      if (!isKnown) refused.warn('join.refused', { reason: reply.message });
+      if (!isKnown) rejectionLogger.warn('join.refused', { reason: reply.message });
     }
-    await pause(AGAIN_MS);
+    await pause(RETRY_DELAY_MS);
   }
-  if (!isOver && !wasVoter) logger.info('join.promoted');
+  if (!hasStopped && !wasVoter) logger.info('join.promoted');
 }
 
 /**
  * Has the cluster add the node. If it has it already, but not where it is, that is corrected: nobody reaches it
  * there, and it knows nobody whom it could tell.
  */
-async function add({ client, config, id, logger }: Joining, { listens, incarnation }: RunningNode) {
-  const { members } = await client.members(PATIENTLY);
-  const member = members.find((one) => one.id === id);
+async function addToCluster(
+  { client, config, id, logger }: JoinContext,
+  { listens, incarnation }: RunningNode,
+) {
+  const { members } = await client.members(REQUEST_OPTIONS);
+  const member = members.find((node) => node.id === id);
   const self = { id, ...listens, incarnation };
   if (member === undefined) {
-    const { clusterVersion = OLDEST_VERSION } = await client.status(PATIENTLY);
+    const { clusterVersion = OLDEST_VERSION } = await client.status(REQUEST_OPTIONS);
     // programs of the first version take no field more
-    const isTaken = clusterVersion > OLDEST_VERSION;
-    await client.addMember(isTaken ? { ...self, version: config.clusterVersion } : self);
-  } else if (!isThere(member, listens)) {
+    const acceptsVersion = clusterVersion > OLDEST_VERSION;
+    await client.addMember(acceptsVersion ? { ...self, version: config.clusterVersion } : self);
+  } else if (!isSameEndpoints(member, listens)) {
     await client.updateMember(self);
-    const [was, is] = [member, listens].map((one) => `${one.peer} ${one.client} ${one.events}`);
+    const [was, is] = [member, listens].map((node) => `${node.peer} ${node.client} ${node.events}`);
     logger.warn('join.moved', { was, is });
   }
 }

@@ -8,17 +8,17 @@ import type { LogStore } from '../lib/storage/log-store.ts';
  * Reads old entries back from disk for followers that are far behind, one read at a time. Nobody waits
  * for what a leader wanted that leads no more, and its entries may have been replaced by fewer.
  */
-export function readBack(log: Pick<LogStore, 'read'>, decided$: Observable<Output>) {
+export function loadEntries(log: Pick<LogStore, 'read'>, output$: Observable<Output>) {
   /** The term in which this node leads, or null. */
-  let office: Term | null = null;
-  return decided$.pipe(
+  let leaderTerm: Term | null = null;
+  return output$.pipe(
     tap(({ status }) => {
-      office = status.role === 'leader' ? status.term : null;
+      leaderTerm = status.role === 'leader' ? status.term : null;
     }),
     filter(({ loads }) => loads.length > 0),
     mergeMap(({ loads, status: { term } }) => loads.map((load) => ({ ...load, term }))),
     concatMap(({ to, from: first, bytesMax, term }) => {
-      if (term !== office) return EMPTY;
+      if (term !== leaderTerm) return EMPTY;
       return from(log.read(first, bytesMax)).pipe(
         map((entries): Input => ({ kind: 'EntriesLoaded', to, entries })),
       );

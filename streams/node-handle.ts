@@ -1,9 +1,9 @@
 import type { Observable } from 'rxjs';
 import type { Output } from '../lib/raft/output.ts';
 import type { RaftState } from '../lib/raft/state/state.ts';
-import type { LoopWorld, World } from '../lib/server/context.ts';
+import type { NodeContext, RaftContext } from '../lib/server/context.ts';
 import { raftLoop, raftNode } from './node.ts';
-import type { Service } from './service.ts';
+import type { ClientService } from './service.ts';
 
 /** Controls a running pipeline, for callers that do not use RxJS. */
 export type NodeHandle = {
@@ -23,18 +23,22 @@ export type NodeListener = {
 };
 
 /** Starts a node that applies entries and serves clients in the calling thread. */
-export function startNode(boot: RaftState, context: World, listener: NodeListener): NodeHandle {
-  return start(raftNode(boot, context), listener);
+export function startNode(
+  initialState: RaftState,
+  context: NodeContext,
+  listener: NodeListener,
+): NodeHandle {
+  return start(raftNode(initialState, context), listener);
 }
 
 /** Starts a node that applies entries and serves clients through `service`. */
 export function startNodeWithService(
-  boot: RaftState,
-  context: LoopWorld,
-  service: Service,
+  initialState: RaftState,
+  context: RaftContext,
+  service: ClientService,
   listener: NodeListener,
 ): NodeHandle {
-  return start(raftLoop(boot, context, service), listener);
+  return start(raftLoop(initialState, context, service), listener);
 }
 
 function start(node$: Observable<Output>, listener: NodeListener): NodeHandle {

@@ -6,9 +6,9 @@ import type { Output } from '../lib/raft/output.ts';
 import { committedVersion } from '../lib/raft/state/configurations.ts';
 import type { RaftStatus } from '../lib/raft/state/status.ts';
 import type { NodeId } from '../lib/raft/types.ts';
-import type { LoopWorld } from '../lib/server/context.ts';
-import type { Feed } from '../lib/server/events/publisher.ts';
-import { effect, station } from './operators/effect.ts';
+import type { RaftContext } from '../lib/server/context.ts';
+import type { EventPublisher } from '../lib/server/events/publisher.ts';
+import { effect, stage } from './operators/effect.ts';
 import type { Durable } from './persist.ts';
 
 /**
@@ -16,34 +16,37 @@ import type { Durable } from './persist.ts';
  * what it rests on. The compiler keeps the second from leaving early: only `groupCommit` makes a
  * Durable. Mail that is not taken comes back as `Unreachable`, so that the core does not count on it.
  */
-export function post(
-  world: LoopWorld,
-  feed: Feed,
-  decided$: Observable<Output>,
+export function sendMessages(
+  context: RaftContext,
+  publisher: EventPublisher,
+  output$: Observable<Output>,
   durable$: Observable<readonly Durable<Output>[]>,
 ): Observable<Input> {
-  const { identity, network } = world;
-  return station((out) => {
-    const send = (mail: readonly Envelope[], view: RaftStatus): void => {
-      if (mail.length === 0) return;
+  const { identity, network } = context;
+  return stage((out) => {
+    const send = (envelopes: readonly Envelope[], view: RaftStatus): void => {
+      if (envelopes.length === 0) return;
       const version = committedVersion(view);
-      const lost = new Set<NodeId>();
-      for (const envelope of mail) {
-        const isTaken = network.toPeer(envelope.to, encodeRaftMessage(envelope, identity, version));
-        if (!isTaken) lost.add(envelope.to);
+      const unreachable = new Set<NodeId>();
+      for (const envelope of envelopes) {
+        const isQueued = network.toPeer(
+          envelope.to,
+          encodeRaftMessage(envelope, identity, version),
+        );
+        if (!isQueued) unreachable.add(envelope.to);
       }
-      for (const peer of lost) out.next({ kind: 'Unreachable', peer });
+      for (const peer of unreachable) out.next({ kind: 'Unreachable', peer });
     };
     return merge(
-      decided$.pipe(
+      output$.pipe(
         effect(({ messages, heartbeat, status }) => {
           send(messages, status);
-          if (heartbeat) feed.beat(heartbeat);
+          if (heartbeat) publisher.publishHeartbeat(heartbeat);
         }),
       ),
       durable$.pipe(
-        effect((outcomes) => {
-          for (const { messagesAfterSync, status } of outcomes) send(messagesAfterSync, status);
+        effect((outputs) => {
+          for (const { messagesAfterSync, status } of outputs) send(messagesAfterSync, status);
         }),
       ),
     );

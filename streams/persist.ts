@@ -2,7 +2,7 @@ import { mergeMap, type Observable, type OperatorFunction } from 'rxjs';
 import type { Input } from '../lib/raft/input.ts';
 import { recordBytes } from '../lib/raft/log/entry.ts';
 import type { Output } from '../lib/raft/output.ts';
-import type { LoopWorld } from '../lib/server/context.ts';
+import type { RaftContext } from '../lib/server/context.ts';
 import type { LogStore } from '../lib/storage/log-store.ts';
 import { batchMap } from './operators/batch-map.ts';
 
@@ -27,32 +27,34 @@ const BATCH_BYTES_MAX = 4 << 20;
  */
 export function groupCommit(
   log: LogStore,
-  { clock, raftCounts }: Pick<LoopWorld, 'clock' | 'raftCounts'>,
+  { clock, raftMetrics }: Pick<RaftContext, 'clock' | 'raftMetrics'>,
 ): OperatorFunction<Output, readonly Durable<Output>[]> {
   return batchMap(
-    (outcomes: readonly Output[]) => {
-      const proven = outcomes as readonly Durable<Output>[];
-      const writes = outcomes.map(({ write }) => write).filter((write) => write !== null);
-      if (writes.length === 0) return proven;
-      const begunAt = clock.now();
-      const settled = (): typeof proven => {
-        raftCounts?.syncs.add(clock.now() - begunAt);
-        return proven;
+    (outputs: readonly Output[]) => {
+      const durableOutputs = outputs as readonly Durable<Output>[];
+      const writes = outputs.map(({ write }) => write).filter((write) => write !== null);
+      if (writes.length === 0) return durableOutputs;
+      const startedAt = clock.now();
+      const onSynced = (): typeof durableOutputs => {
+        raftMetrics?.syncs.add(clock.now() - startedAt);
+        return durableOutputs;
       };
-      return log.commit(writes)?.then(settled) ?? settled();
+      return log.commit(writes)?.then(onSynced) ?? onSynced();
     },
     PENDING_MAX,
-    { weightOf: bytesOf, weightMax: BATCH_BYTES_MAX },
+    { weightOf: writeBytes, weightMax: BATCH_BYTES_MAX },
   );
 }
 
-function bytesOf({ write }: Output): number {
+function writeBytes({ write }: Output): number {
   return write === null ? 0 : recordBytes(write.entries);
 }
 
 /** The receipts of what has become durable: the core counts its own disk by them. */
-export function receipts(durable$: Observable<readonly Durable<Output>[]>): Observable<Input> {
+export function acknowledgeWrites(
+  durable$: Observable<readonly Durable<Output>[]>,
+): Observable<Input> {
   return durable$.pipe(
-    mergeMap((outcomes) => outcomes.flatMap(({ write }) => (write ? [write.onPersisted] : []))),
+    mergeMap((outputs) => outputs.flatMap(({ write }) => (write ? [write.onPersisted] : []))),
   );
 }

@@ -7,26 +7,32 @@ import { enabledVersion } from '../lib/raft/membership/cluster-version.ts';
 import type { Output } from '../lib/raft/output.ts';
 import type { RaftStatus } from '../lib/raft/state/status.ts';
 import type { NodeId } from '../lib/raft/types.ts';
-import { bootState, type Ground, recoverFiles, snapshotsOf, startOf } from '../lib/server/boot.ts';
+import {
+  createInitialState,
+  createSnapshotOptions,
+  createStartOptions,
+  type NodeSetup,
+  recoverFiles,
+} from '../lib/server/boot.ts';
 import { realClock } from '../lib/server/clock.ts';
-import type { LoopWorld, Places } from '../lib/server/context.ts';
+import type { Endpoints, RaftContext } from '../lib/server/context.ts';
 import { createLazyDashboard } from '../lib/server/dashboard/assets.ts';
 import { createDashboardAuth } from '../lib/server/dashboard/auth.ts';
 import { RecentEvents } from '../lib/server/dashboard/recent-events.ts';
 import { Reporter } from '../lib/server/dashboard/reporter.ts';
 import { AdminServer } from '../lib/server/http/admin-server.ts';
-import { Keys } from '../lib/server/keyring-watcher.ts';
-import { limitsOf } from '../lib/server/limits.ts';
-import type { OpenMachine } from '../lib/server/open-state-machine.ts';
+import { KeyringWatcher } from '../lib/server/keyring-watcher.ts';
+import { computeLimits } from '../lib/server/limits.ts';
+import type { OpenStateMachine } from '../lib/server/open-state-machine.ts';
 import {
-  FOUNDER,
-  foundersFor,
+  createIdentityWriter,
+  findMember,
   hasIdentity,
-  memberIn,
-  noting,
-  type Standing,
-  tellDifference,
-  unknownNode,
+  INITIAL_MEMBER,
+  type JoinOptions,
+  logMemberDifference,
+  resolveInitialMembers,
+  unknownNodeError,
 } from '../lib/server/peers/join-options.ts';
 import { ShutdownSignal } from '../lib/server/shutdown-signal.ts';
 import { openDataDirectory } from '../lib/storage/data-dir/data-directory.ts';
@@ -36,9 +42,9 @@ import { Closers } from '../lib/util/cleanup-stack.ts';
 import { ConfigError } from '../lib/util/errors.ts';
 import type { Logger } from '../lib/util/logger.ts';
 import { version } from '../lib/util/version.ts';
-import { runtimeOf } from './runtimes.ts';
+import { createRuntime } from './runtimes.ts';
 
-export type { OpenMachine } from '../lib/server/open-state-machine.ts';
+export type { OpenStateMachine } from '../lib/server/open-state-machine.ts';
 
 /** A node that runs in this process. */
 export type RunningNode = {
@@ -50,7 +56,7 @@ export type RunningNode = {
   /** It waits for a cluster to add it. */
   readonly isJoining: boolean;
   /** Where it listens. */
-  readonly listens: Places;
+  readonly listens: Endpoints;
   /** Of its data directory. */
   readonly incarnation: number;
   /** What it last decided, as far as that may be seen; null until its first turn. */
@@ -76,110 +82,137 @@ export async function runNode(
   config: Config,
   id: NodeId,
   logger: Logger,
-  openMachine: OpenMachine | URL | null = null,
-  place: Partial<Standing> = {},
+  openMachine: OpenStateMachine | URL | null = null,
+  joinOptions: Partial<JoinOptions> = {},
 ): Promise<RunningNode> {
   if (config.runtime === 'threaded' && typeof openMachine === 'function') {
     throw new ConfigError([
       'runtime: threaded cannot take a state machine that is a function of this thread: give the URL of a module that exports it as openMachine, or choose async',
     ]);
   }
-  const opened = new Closers();
+  const cleanup = new Closers();
   try {
-    return await start(config, id, logger, openMachine, { ...FOUNDER, ...place }, opened);
+    return await start(
+      config,
+      id,
+      logger,
+      openMachine,
+      { ...INITIAL_MEMBER, ...joinOptions },
+      cleanup,
+    );
   } catch (reason) {
     // What was opened before the failure must not outlive it: a supervisor will try again.
-    return await opened.closeAfter(reason);
+    return await cleanup.closeAfter(reason);
   }
 }
 
 async function start(
   config: Config,
   id: NodeId,
-  operator: Logger,
-  openMachine: OpenMachine | URL | null,
-  place: Standing,
-  opened: Closers,
+  baseLogger: Logger,
+  openMachine: OpenStateMachine | URL | null,
+  joinOptions: JoinOptions,
+  cleanup: Closers,
 ): Promise<RunningNode> {
-  const chronicle = new RecentEvents();
-  const { cluster, nodes, clusterVersion: speaks } = config;
-  const known = nodes.find((node) => node.id === id);
-  const site = known?.http === undefined ? null : new AdminServer(known.http, chronicle);
-  const logger = chronicle.wrapLogger(operator);
-  const keys = Keys.read(config, logger);
+  const recentEvents = new RecentEvents();
+  const { cluster, nodes, clusterVersion: maxVersion } = config;
+  const configuredNode = nodes.find((node) => node.id === id);
+  const adminServer =
+    configuredNode?.http === undefined ? null : new AdminServer(configuredNode.http, recentEvents);
+  const logger = recentEvents.wrapLogger(baseLogger);
+  const keyringWatcher = KeyringWatcher.read(config, logger);
   const path = join(config.data, `${id}`);
-  if (!known && !place.listens && !hasIdentity(path)) throw unknownNode(config, id);
-  const joinEndpoints = place.isJoining ? place.listens : null;
-  const applicant = {
+  if (!configuredNode && !joinOptions.listens && !hasIdentity(path))
+    throw unknownNodeError(config, id);
+  const joinEndpoints = joinOptions.isJoining ? joinOptions.listens : null;
+  const expectedIdentity = {
     cluster,
     node: id,
     members: toInitialMembers(nodes),
     joinEndpoints,
-    version: speaks,
+    version: maxVersion,
   };
-  const directory = opened.add(await openDataDirectory(path, applicant));
-  await site?.open(directory, logger, opened);
+  const directory = cleanup.add(await openDataDirectory(path, expectedIdentity));
+  await adminServer?.open(directory, logger, cleanup);
   const { incarnation, history: clusterId, origin } = directory;
   const self = { cluster, node: id, incarnation, clusterId, origin };
-  const identity = { ...self, version: speaks, processId: newRun() };
-  const ground = { config, identity, logger, directory, machine: openMachine, keys };
-  const runtime = runtimeOf(ground);
-  const recovered = await recoverFiles(ground, runtime.openMachine);
-  opened.add(recovered.log.store);
-  opened.add(recovered.stateMachine);
-  const founders = await foundersFor(place, directory, recovered.log.last.index);
-  const boot = bootState({ id, founders, isNew: directory.isNew, ...startOf(config) }, recovered);
-  checkVersionSupported(directory.path, enabledVersion(boot.configuration), speaks);
-  const { members } = boot.configuration;
-  const listens = place.listens ?? known ?? memberIn(members, id) ?? directory.listens;
-  if (!listens) throw unknownNode(config, id);
-  tellDifference(nodes, members, logger);
+  const identity = { ...self, version: maxVersion, processId: createProcessId() };
+  const setup = {
+    config,
+    identity,
+    logger,
+    directory,
+    customStateMachine: openMachine,
+    keyringWatcher,
+  };
+  const runtime = createRuntime(setup);
+  const recovered = await recoverFiles(setup, runtime.openMachine);
+  cleanup.add(recovered.log.store);
+  cleanup.add(recovered.stateMachine);
+  const initialMembers = await resolveInitialMembers(
+    joinOptions,
+    directory,
+    recovered.log.last.index,
+  );
+  const initialState = createInitialState(
+    { id, initialMembers, isNew: directory.isNew, ...createStartOptions(config) },
+    recovered,
+  );
+  checkVersionSupported(directory.path, enabledVersion(initialState.configuration), maxVersion);
+  const { members } = initialState.configuration;
+  const listens =
+    joinOptions.listens ?? configuredNode ?? findMember(members, id) ?? directory.listens;
+  if (!listens) throw unknownNodeError(config, id);
+  logMemberDifference(nodes, members, logger);
   const { peer, client, events } = listens;
-  const places = { peer, client, events };
-  const recorder = await startRecorder(ground, opened);
+  const endpoints = { peer, client, events };
+  const recorder = await startRecorder(setup, cleanup);
   const shutdown = new ShutdownSignal();
   const common = {
     clock: realClock,
     log: recovered.log.store,
-    ...snapshotsOf(config, recovered),
+    ...createSnapshotOptions(config, recovered),
     logger,
     recorder,
-    reporter: new Reporter(chronicle),
-    page: createDashboardAuth(known?.http, places, keys),
+    reporter: new Reporter(recentEvents),
+    page: createDashboardAuth(configuredNode?.http, endpoints, keyringWatcher),
     identity,
-    listens: places,
-    configured: nodes,
-    limits: limitsOf(config),
-    accessCounts: keys?.access.counts,
-    ...site?.metrics,
+    endpoints,
+    configuredNodes: nodes,
+    limits: computeLimits(config),
+    accessMetrics: keyringWatcher?.access.counts,
+    ...adminServer?.metrics,
     version: version(),
     startedAt: realClock.now(),
     shutdown,
-    isJoining: place.isJoining && (place.wasRemoved || !memberIn(members, id)),
-    note: noting(directory, logger, () => shutdown.request()),
+    isJoining: joinOptions.isJoining && (joinOptions.wasRemoved || !findMember(members, id)),
+    persistIdentity: createIdentityWriter(directory, logger, () => shutdown.request()),
   };
-  if (keys) opened.add(keys);
-  const { world, run } = await runtime.open(common, opened);
-  const { last, term } = boot.status;
+  if (keyringWatcher) cleanup.add(keyringWatcher);
+  const { context, run } = await runtime.open(common, cleanup);
+  const { last, term } = initialState.status;
   const { path: data, isNew } = directory;
-  logger.info('node.start', { version: world.version, ...places, term, last, data, isNew });
-  const beside = isNew ? findMisplacedData(data, { cluster, node: id }) : null;
-  if (beside !== null) logger.warn('data.beside', { path: beside });
-  site?.attach(world, opened.add(createLazyDashboard(world, config, keys)).routes);
-  return supervise(run(boot), world, shutdown, opened);
+  logger.info('node.start', { version: context.version, ...endpoints, term, last, data, isNew });
+  const misplacedPath = isNew ? findMisplacedData(data, { cluster, node: id }) : null;
+  if (misplacedPath !== null) logger.warn('data.beside', { path: misplacedPath });
+  adminServer?.attach(
+    context,
+    cleanup.add(createLazyDashboard(context, config, keyringWatcher)).routes,
+  );
+  return supervise(run(initialState), context, shutdown, cleanup);
 }
 
 /** The moment of the start, and a little chance: two starts may fall into one millisecond. */
-function newRun(): number {
-  return realClock.wall() * RUNS_IN_MS + randomInt(RUNS_IN_MS);
+function createProcessId(): number {
+  return realClock.wall() * PROCESS_IDS_PER_MS + randomInt(PROCESS_IDS_PER_MS);
 }
 
-const RUNS_IN_MS = 1024;
+const PROCESS_IDS_PER_MS = 1024;
 
 /** The flight recorder, if the configuration wants one and its files can be made. */
 async function startRecorder(
-  { config: { record }, directory: { flightPath: path }, identity: owner, logger }: Ground,
-  opened: Closers,
+  { config: { record }, directory: { flightPath: path }, identity: owner, logger }: NodeSetup,
+  cleanup: Closers,
 ): Promise<FlightRecorder | null> {
   if (record.bytes === 0) return null;
   const { openRecorder } = await import('../lib/diagnostics/recorder/recorder.ts');
@@ -187,29 +220,29 @@ async function startRecorder(
   const recorder = await openRecorder(path, record.bytes, options);
   if (!recorder) return null;
   logger.info('record.start', { path, bytes: record.bytes });
-  return opened.add(recorder);
+  return cleanup.add(recorder);
 }
 
 /** Runs the loop; whatever ends it, everything is closed before `ended` settles. */
 function supervise(
   node$: Observable<Output>,
-  world: LoopWorld,
+  context: RaftContext,
   shutdown: ShutdownSignal,
-  opened: Closers,
+  cleanup: Closers,
 ): RunningNode {
   let view: RaftStatus | null = null;
-  const looped = node$.forEach((outcome) => {
-    view = outcome.status;
+  const finished = node$.forEach((output) => {
+    view = output.status;
   });
-  const ended = looped.then(
-    () => opened.close(),
-    (reason: unknown) => opened.closeAfter(reason),
+  const ended = finished.then(
+    () => cleanup.close(),
+    (reason: unknown) => cleanup.closeAfter(reason),
   );
   return {
     ended,
-    isJoining: world.isJoining,
-    listens: world.listens,
-    incarnation: world.identity.incarnation,
+    isJoining: context.isJoining,
+    listens: context.endpoints,
+    incarnation: context.identity.incarnation,
     view: () => view,
     stop: () => {
       shutdown.request();

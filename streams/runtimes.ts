@@ -3,10 +3,10 @@ import type { Observable } from 'rxjs';
 import type { Output } from '../lib/raft/output.ts';
 import type { RaftState } from '../lib/raft/state/state.ts';
 import type { Index } from '../lib/raft/types.ts';
-import type { Ground } from '../lib/server/boot.ts';
-import type { LoopWorld, World } from '../lib/server/context.ts';
-import { limitsOf } from '../lib/server/limits.ts';
-import { importMachine, openKeyValues } from '../lib/server/open-state-machine.ts';
+import type { NodeSetup } from '../lib/server/boot.ts';
+import type { NodeContext, RaftContext } from '../lib/server/context.ts';
+import { computeLimits } from '../lib/server/limits.ts';
+import { createDatabaseOpener, importStateMachine } from '../lib/server/open-state-machine.ts';
 import type { RecoverableStateMachine, StateMachine } from '../lib/storage/state-machine.ts';
 import type { KeyringTarget, RaftNetwork } from '../lib/transport/network.ts';
 import { openNetwork, openRaftNetwork } from '../lib/transport/open-network.ts';
@@ -21,77 +21,88 @@ export type Runtime = {
   /** @throws {StorageError}; {ConfigError} if a module has no state machine. */
   readonly openMachine: (logLast: Index) => Promise<RecoverableStateMachine>;
   /** Opens the sockets. @throws {TransportError} */
-  readonly open: (world: CommonWorld, opened: Closers) => Promise<Node>;
+  readonly open: (context: BaseContext, cleanup: Closers) => Promise<PreparedNode>;
 };
 
-type CommonWorld = Omit<LoopWorld, 'network' | 'machine'>;
+type BaseContext = Omit<RaftContext, 'network' | 'stateMachine'>;
 
 /** A world around a loop, and the loop in it. */
-type Node = { readonly world: LoopWorld; run(boot: RaftState): Observable<Output> };
+type PreparedNode = {
+  readonly context: RaftContext;
+  run(initialState: RaftState): Observable<Output>;
+};
 
-export function runtimeOf(ground: Ground): Runtime {
-  return ground.config.runtime === 'threaded' ? threaded(ground) : async(ground);
+export function createRuntime(setup: NodeSetup): Runtime {
+  return setup.config.runtime === 'threaded'
+    ? createThreadedRuntime(setup)
+    : createAsyncRuntime(setup);
 }
 
-function async(ground: Ground): Runtime {
-  const { config, logger, directory, machine: given } = ground;
-  let machine: StateMachine;
+function createAsyncRuntime(setup: NodeSetup): Runtime {
+  const { config, logger, directory, customStateMachine: custom } = setup;
+  let stateMachine: StateMachine;
   return {
     openMachine: async (logLast) => {
-      const imported = given instanceof URL ? await importMachine(given.href) : given;
-      const open = imported ?? openKeyValues(config);
-      machine = await open(directory.dbPath, logLast, logger);
-      return machine;
+      const imported = custom instanceof URL ? await importStateMachine(custom.href) : custom;
+      const open = imported ?? createDatabaseOpener(config);
+      stateMachine = await open(directory.dbPath, logLast, logger);
+      return stateMachine;
     },
-    open: async (common, opened) => {
-      const network = opened.add(await openNetwork(networkOf(ground, common)));
-      ground.keys?.follow(network);
-      const firstToken = randomInt(1, 2 ** 47);
-      const world: World = { ...common, network, machine, firstToken };
-      return { world, run: (boot) => raftNode(boot, world) };
+    open: async (common, cleanup) => {
+      const network = cleanup.add(await openNetwork(createNetworkOptions(setup, common)));
+      setup.keyringWatcher?.watch(network);
+      const firstInternalId = randomInt(1, 2 ** 47);
+      const context: NodeContext = { ...common, network, stateMachine, firstInternalId };
+      return { context, run: (initialState) => raftNode(initialState, context) };
     },
   };
 }
 
-function threaded(ground: Ground): Runtime {
-  const { config, identity, logger, directory, machine: given, keys } = ground;
-  assert(typeof given !== 'function', 'a function does not go to another thread');
-  let thread: ServiceProxy;
+function createThreadedRuntime(setup: NodeSetup): Runtime {
+  const { config, identity, logger, directory, customStateMachine: custom, keyringWatcher } = setup;
+  assert(typeof custom !== 'function', 'a function does not go to another thread');
+  let proxy: ServiceProxy;
   return {
     openMachine: async (logLast) => {
-      const machine = given?.href ?? null;
-      const order = { config, identity, dbPath: directory.dbPath, logLast, machine };
-      thread = await openServiceThread(order, logger);
-      return thread;
+      const stateMachineUrl = custom?.href ?? null;
+      const options = { config, identity, dbPath: directory.dbPath, logLast, stateMachineUrl };
+      proxy = await openServiceThread(options, logger);
+      return proxy;
     },
-    open: async (common, opened) => {
-      await thread.line.ask('serve', {
+    open: async (common, cleanup) => {
+      await proxy.channel.call('serve', {
         startedAt: common.startedAt + performance.timeOrigin,
-        listens: common.listens,
-        counts: common.counts?.memory ?? null,
-        access: keys && { ...keys.access, counts: keys.access.counts.memory },
+        endpoints: common.endpoints,
+        serviceMetrics: common.serviceMetrics?.memory ?? null,
+        access: keyringWatcher && {
+          ...keyringWatcher.access,
+          counts: keyringWatcher.access.counts.memory,
+        },
         page: common.page,
       });
-      const network = opened.add(await openRaftNetwork(networkOf(ground, common)));
+      const network = cleanup.add(await openRaftNetwork(createNetworkOptions(setup, common)));
       // clients come to that thread, nodes and watchers to this one
       const setKeyring: KeyringTarget['setKeyring'] = (keyring) => {
-        thread.line.send({ name: 'setKeys', said: keyring });
+        proxy.channel.send({ name: 'setKeys', payload: keyring });
         network.setKeyring(keyring);
       };
       // each has links of its own to the same peers
       const setPeers: RaftNetwork['setPeers'] = (peers) => {
-        thread.line.send({ name: 'setPeers', said: peers });
+        proxy.channel.send({ name: 'setPeers', payload: peers });
         return network.setPeers(peers);
       };
-      keys?.follow({ setKeyring });
-      const world = { ...common, network: { ...network, setPeers }, machine: thread };
-      const service = thread.service({ ...common, network });
-      return { world, run: (boot) => raftLoop(boot, world, service) };
+      keyringWatcher?.watch({ setKeyring });
+      const context = { ...common, network: { ...network, setPeers }, stateMachine: proxy };
+      const service = proxy.service({ ...common, network });
+      return { context, run: (initialState) => raftLoop(initialState, context, service) };
     },
   };
 }
 
-function networkOf({ config, identity, logger, keys }: Ground, { listens }: CommonWorld) {
-  const self = { id: identity.node, ...listens };
-  return { self, limits: limitsOf(config), logger, access: keys?.access };
+function createNetworkOptions(
+  { config, identity, logger, keyringWatcher }: NodeSetup,
+  { endpoints }: BaseContext,
+) {
+  const self = { id: identity.node, ...endpoints };
+  return { self, limits: computeLimits(config), logger, access: keyringWatcher?.access };
 }

@@ -12,11 +12,11 @@ import {
 import type { Snapshot } from '../lib/raft/log/snapshot.ts';
 import type { Output, SnapshotAction } from '../lib/raft/output.ts';
 import type { RaftStatus } from '../lib/raft/state/status.ts';
-import type { LoopWorld, SnapshotWorld } from '../lib/server/context.ts';
+import type { RaftContext, SnapshotOptions } from '../lib/server/context.ts';
 import type { SnapshotListener } from '../lib/server/snapshots/context.ts';
-import type { SnapshotNews } from '../lib/server/snapshots/events.ts';
+import type { SnapshotEvent } from '../lib/server/snapshots/events.ts';
 import { SnapshotManager } from '../lib/server/snapshots/manager.ts';
-import type { Chunk } from '../lib/server/snapshots/receiver.ts';
+import type { SnapshotChunk } from '../lib/server/snapshots/receiver.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
 import { compactLog } from './compaction.ts';
 import { effect } from './operators/effect.ts';
@@ -25,43 +25,43 @@ import { effect } from './operators/effect.ts';
  * The snapshot stage of the pipeline. It is started separately from its creation because the apply
  * stage needs `install`, and this stage in turn needs the apply stage's output.
  */
-export type Snapshots = {
+export type SnapshotStage = {
   /** Takes a snapshot on request. Resolves to null if none can be taken. */
   readonly take: () => Promise<Snapshot | null>;
   readonly install: (snapshot: Snapshot) => Promise<void>;
   readonly run: (
-    decided$: Observable<Output>,
+    output$: Observable<Output>,
     applied$: Observable<readonly Applied[]>,
-  ) => Observable<SnapshotNews>;
+  ) => Observable<SnapshotEvent>;
 };
 
-export function snapshotStage(
-  world: LoopWorld,
-  options: SnapshotWorld,
+export function createSnapshotStage(
+  context: RaftContext,
+  options: SnapshotOptions,
   initialStatus: RaftStatus,
-): Snapshots {
-  const event$ = new Subject<SnapshotNews>();
+): SnapshotStage {
+  const event$ = new Subject<SnapshotEvent>();
   const listener: SnapshotListener = {
     onEvent: (event) => event$.next(event),
     onError: (error) => event$.error(error),
   };
-  const context = { ...world, ...options, ...listener };
-  const manager = new SnapshotManager(context, initialStatus);
+  const snapshotContext = { ...context, ...options, ...listener };
+  const manager = new SnapshotManager(snapshotContext, initialStatus);
   const { snapshotter, receiver } = manager;
 
-  const run: Snapshots['run'] = (decided$, applied$) => {
-    const received$ = decided$.pipe(
+  const run: SnapshotStage['run'] = (output$, applied$) => {
+    const received$ = output$.pipe(
       tap((output) => manager.onOutput(output)),
-      filter(({ snapshotActions }) => snapshotActions.length > 0 || receiver.isOvertaken),
+      filter(({ snapshotActions }) => snapshotActions.length > 0 || receiver.isObsolete),
       map(({ snapshotActions }) => snapshotActions.filter(isChunk)),
-      concatMap((chunks) => receiver.takeAll(chunks)),
+      concatMap((chunks) => receiver.receiveAll(chunks)),
       mergeMap((events) => events),
     );
     return merge(
       event$,
       received$,
       applied$.pipe(effect(() => snapshotter.takeIfDue())),
-      compactLog(context, decided$, applied$),
+      compactLog(snapshotContext, output$, applied$),
     ).pipe(finalize(() => manager.stop()));
   };
   return {
@@ -71,6 +71,8 @@ export function snapshotStage(
   };
 }
 
-function isChunk(action: SnapshotAction): action is SnapshotAction & Chunk & { kind: 'chunk' } {
+function isChunk(
+  action: SnapshotAction,
+): action is SnapshotAction & SnapshotChunk & { kind: 'chunk' } {
   return action.kind === 'chunk';
 }

@@ -6,7 +6,7 @@ import type { Clock } from '../lib/server/context.ts';
 import type { PauseDetector } from '../lib/server/pause-detector.ts';
 import { Timer } from '../lib/server/timer.ts';
 import type { TurnFilter } from '../lib/server/turn-filter.ts';
-import { effect, station } from './operators/effect.ts';
+import { effect, stage } from './operators/effect.ts';
 
 /**
  * Emits a `Tick` when the core's next deadline is due. Postponing a deadline does not touch the
@@ -14,11 +14,11 @@ import { effect, station } from './operators/effect.ts';
  */
 export function wakeUps(
   clock: Clock,
-  decided$: Observable<Output>,
+  output$: Observable<Output>,
   pauses: Pick<PauseDetector, 'onTimerFired'>,
   turnFilter: Pick<TurnFilter, 'electionDelayMs'>,
 ): Observable<Input> {
-  return station((out) => {
+  return stage((out) => {
     let dueAt = Number.POSITIVE_INFINITY;
     let firesAt = Number.POSITIVE_INFINITY;
 
@@ -36,7 +36,7 @@ export function wakeUps(
       else out.next({ kind: 'Tick' });
     });
 
-    return decided$.pipe(
+    return output$.pipe(
       effect(({ wakeAt }) => {
         dueAt = wakeAt;
         if (wakeAt < firesAt) schedule(wakeAt, clock.now());

@@ -5,8 +5,8 @@ import type { Index } from '../raft/types.ts';
 import type { Applied } from '../storage/state-machine.ts';
 import { assert } from '../util/assert.ts';
 import { countWithin } from '../util/count-within.ts';
-import type { ServiceWorld } from './context.ts';
-import type { Decided } from './output-summary.ts';
+import type { ServiceContext } from './context.ts';
+import type { OutputSummary } from './output-summary.ts';
 
 /**
  * Entries applied at a time: a few milliseconds, so that the loop stays responsive. What came together is answered
@@ -18,10 +18,13 @@ const BATCH_BYTES_MAX = 1 << 20;
 /** Read back from disk at once when a node that has restarted catches up. */
 const READ_BYTES = 1 << 20;
 /** Entries that wait in memory: a database may be slower than the log for as long as it likes. */
-const WAITING_BYTES_MAX = 16 << 20;
+const QUEUE_BYTES_MAX = 16 << 20;
 
-export type ApplyWorld = Pick<ServiceWorld, 'machine' | 'log' | 'clock' | 'counts'>;
-export type Install = (snapshot: Snapshot) => Promise<void>;
+export type ApplyContext = Pick<
+  ServiceContext,
+  'stateMachine' | 'log' | 'clock' | 'serviceMetrics'
+>;
+export type SnapshotInstaller = (snapshot: Snapshot) => Promise<void>;
 
 /** Receives the applier's results. An RxJS subscriber has this shape. */
 type ApplyListener = {
@@ -37,111 +40,113 @@ type ApplyListener = {
  * entries never change, so they may be read at any time.
  */
 export class Applier {
-  readonly #world: ApplyWorld;
-  readonly #out: ApplyListener;
-  readonly #install: Install | undefined;
-  readonly #waiting: Entry[][] = [];
-  #waitingBytes = 0;
-  #upTo: Index;
+  readonly #context: ApplyContext;
+  readonly #listener: ApplyListener;
+  readonly #install: SnapshotInstaller | undefined;
+  readonly #queue: Entry[][] = [];
+  #queuedBytes = 0;
+  #targetIndex: Index;
   #isBusy = false;
   /** The newest one that is not installed yet. */
-  #snapshot: Snapshot | null = null;
+  #pendingSnapshot: Snapshot | null = null;
 
-  constructor(world: ApplyWorld, out: ApplyListener, install?: Install) {
-    this.#world = world;
-    this.#out = out;
+  constructor(context: ApplyContext, listener: ApplyListener, install?: SnapshotInstaller) {
+    this.#context = context;
+    this.#listener = listener;
     this.#install = install;
-    this.#upTo = world.machine.applied;
+    this.#targetIndex = context.stateMachine.applied;
   }
 
-  take({ applyBatch, status }: Decided): void {
+  onOutput({ applyBatch, status }: OutputSummary): void {
     if (!applyBatch) return;
     if (applyBatch.install) {
-      this.#snapshot = applyBatch.install;
-      this.#waiting.length = 0;
-      this.#waitingBytes = 0;
+      this.#pendingSnapshot = applyBatch.install;
+      this.#queue.length = 0;
+      this.#queuedBytes = 0;
     }
-    this.#upTo = applyBatch.upTo;
+    this.#targetIndex = applyBatch.upTo;
     const bytes = recordBytes(applyBatch.entries);
-    if (bytes > 0 && this.#waitingBytes + bytes <= WAITING_BYTES_MAX) {
-      this.#waiting.push([...applyBatch.entries]);
-      this.#waitingBytes += bytes;
+    if (bytes > 0 && this.#queuedBytes + bytes <= QUEUE_BYTES_MAX) {
+      this.#queue.push([...applyBatch.entries]);
+      this.#queuedBytes += bytes;
     }
-    if (!this.#isBusy) this.#begin(status);
+    if (!this.#isBusy) this.#start(status);
   }
 
   /** An operator hands its errors down the stream, where they end the node. */
-  readonly fail = (reason: unknown): void => this.#out.error(reason);
+  readonly fail = (reason: unknown): void => this.#listener.error(reason);
 
   /** The leader waits for what a follower writes, and nobody for what it applies: so that comes afterwards. */
-  #begin({ role }: RaftStatus): void {
-    const { log, clock } = this.#world;
-    const writing = role === 'leader' ? null : log.pendingCommit;
-    if (!writing) return this.#goOn();
+  #start({ role }: RaftStatus): void {
+    const { log, clock } = this.#context;
+    const pendingWrite = role === 'leader' ? null : log.pendingCommit;
+    if (!pendingWrite) return this.#advance();
     this.#isBusy = true;
     // how it fails is told to who committed
-    const afterwards = (): void => clock.defer(this.#goOn);
-    writing.then(afterwards, afterwards);
+    const resume = (): void => clock.defer(this.#advance);
+    pendingWrite.then(resume, resume);
   }
 
-  readonly #goOn = (): void => {
+  readonly #advance = (): void => {
     // A node that has ended has closed its database.
-    if (this.#out.closed) return;
-    this.#isBusy = this.#snapshot !== null || this.#world.machine.applied < this.#upTo;
+    if (this.#listener.closed) return;
+    this.#isBusy =
+      this.#pendingSnapshot !== null || this.#context.stateMachine.applied < this.#targetIndex;
     try {
-      if (this.#snapshot) this.#jump(this.#snapshot);
-      else if (this.#isBusy) this.#work();
+      if (this.#pendingSnapshot) this.#installSnapshot(this.#pendingSnapshot);
+      else if (this.#isBusy) this.#applyBatch();
     } catch (reason) {
       this.fail(reason);
     }
   };
 
-  #jump(target: Snapshot): void {
+  #installSnapshot(target: Snapshot): void {
     assert(this.#install !== undefined, 'whoever receives snapshots can install them');
-    const landed = (): void => {
-      if (this.#snapshot === target) this.#snapshot = null;
-      if (!this.#out.closed) this.#out.next([]);
-      this.#goOn();
+    const onInstalled = (): void => {
+      if (this.#pendingSnapshot === target) this.#pendingSnapshot = null;
+      if (!this.#listener.closed) this.#listener.next([]);
+      this.#advance();
     };
-    this.#install(target).then(landed).catch(this.fail);
+    this.#install(target).then(onInstalled).catch(this.fail);
   }
 
   /** Applies what makes one transaction. */
-  #work(): void {
-    const { machine, clock, counts } = this.#world;
-    const next = machine.applied + 1;
-    const [run] = this.#waiting;
-    const held = run?.[0]?.index ?? this.#upTo + 1;
-    if (!run || held > next) return this.#readBack(next, held);
+  #applyBatch(): void {
+    const { stateMachine, clock, serviceMetrics } = this.#context;
+    const next = stateMachine.applied + 1;
+    const [queued] = this.#queue;
+    const firstQueued = queued?.[0]?.index ?? this.#targetIndex + 1;
+    if (!queued || firstQueued > next) return this.#loadFromLog(next, firstQueued);
     const count = countWithin(
-      run.slice(0, BATCH_ENTRIES_MAX),
+      queued.slice(0, BATCH_ENTRIES_MAX),
       ({ bytes }) => bytes,
       BATCH_BYTES_MAX,
     );
-    const batch = run.splice(0, count);
-    if (run.length === 0) this.#waiting.shift();
-    this.#waitingBytes -= recordBytes(batch);
+    const batch = queued.splice(0, count);
+    if (queued.length === 0) this.#queue.shift();
+    this.#queuedBytes -= recordBytes(batch);
     assert((batch[0] as Entry).index === next, 'entries are applied in order, each once');
-    const begunAt = clock.now();
-    const applied = machine.apply(batch);
-    counts?.recordApply(machine, clock.now() - begunAt);
-    this.#out.next(applied);
-    if (machine.applied < this.#upTo) clock.defer(this.#goOn);
+    const startedAt = clock.now();
+    const applied = stateMachine.apply(batch);
+    serviceMetrics?.recordApply(stateMachine, clock.now() - startedAt);
+    this.#listener.next(applied);
+    if (stateMachine.applied < this.#targetIndex) clock.defer(this.#advance);
     else this.#isBusy = false;
   }
 
   /** Reads the entries from `next` on, as far as they lie before `held`, which is in memory. */
-  #readBack(next: Index, held: Index): void {
+  #loadFromLog(next: Index, firstQueued: Index): void {
     const resume = (entries: readonly Entry[]): void => {
-      const missing = entries.filter(({ index }) => index < held);
-      if (!this.#snapshot) {
-        this.#waiting.unshift(missing);
-        this.#waitingBytes += recordBytes(missing);
+      const missing = entries.filter(({ index }) => index < firstQueued);
+      if (!this.#pendingSnapshot) {
+        this.#queue.unshift(missing);
+        this.#queuedBytes += recordBytes(missing);
       }
-      this.#goOn();
+      this.#advance();
     };
     // a snapshot takes the place of the log, and of what is being read from it
-    const giveUp = (reason: unknown): void => (this.#snapshot ? this.#goOn() : this.fail(reason));
-    this.#world.log.read(next, READ_BYTES).then(resume, giveUp).catch(this.fail);
+    const onReadError = (reason: unknown): void =>
+      this.#pendingSnapshot ? this.#advance() : this.fail(reason);
+    this.#context.log.read(next, READ_BYTES).then(resume, onReadError).catch(this.fail);
   }
 }

@@ -14,12 +14,12 @@ import { type RecoveredNode, recoverNode } from '../storage/recover-node.ts';
 import type { RecoverableStateMachine } from '../storage/state-machine.ts';
 import type { Logger } from '../util/logger.ts';
 import { realClock } from './clock.ts';
-import type { LoopWorld } from './context.ts';
-import type { Keys } from './keyring-watcher.ts';
-import type { OpenMachine } from './open-state-machine.ts';
-import { memberIn } from './peers/join-options.ts';
-import { outgrownBefore } from './snapshots/retention.ts';
-import { SnapshotTraffic } from './snapshots/transfers.ts';
+import type { RaftContext } from './context.ts';
+import type { KeyringWatcher } from './keyring-watcher.ts';
+import type { OpenStateMachine } from './open-state-machine.ts';
+import { findMember } from './peers/join-options.ts';
+import { computeRetentionIndex } from './snapshots/retention.ts';
+import { SnapshotTransfers } from './snapshots/transfers.ts';
 
 /**
  * Newest entries that are in memory after a start: enough for peers that lack a little. Whoever lacks
@@ -28,20 +28,20 @@ import { SnapshotTraffic } from './snapshots/transfers.ts';
 const TAIL_BYTES_MAX = 4 << 20;
 
 /** The inputs from which a node is assembled, in either runtime. */
-export type Ground = {
+export type NodeSetup = {
   readonly config: Config;
   readonly identity: NodeIdentity;
   readonly logger: Logger;
   readonly directory: DataDirectory;
   /** A custom state machine, as a function or the module that exports it; null for the built-in one. */
-  readonly machine: OpenMachine | URL | null;
+  readonly customStateMachine: OpenStateMachine | URL | null;
   /** Null if authentication is disabled. */
-  readonly keys: Keys | null;
+  readonly keyringWatcher: KeyringWatcher | null;
 };
 
 /** Brings together what lies in the directory; whatever had to be repaired is told. */
 export async function recoverFiles(
-  { config, directory: { walPath, snapshotsPath }, identity: owner, logger }: Ground,
+  { config, directory: { walPath, snapshotsPath }, identity: owner, logger }: NodeSetup,
   openStateMachine: (logLast: Index) => Promise<RecoverableStateMachine>,
 ): Promise<RecoveredNode<RecoverableStateMachine>> {
   const files = { wal: realDisk(walPath), snapshots: realDisk(snapshotsPath), openStateMachine };
@@ -56,48 +56,48 @@ export async function recoverFiles(
 }
 
 /** Nothing if the state machine cannot be copied. */
-export function snapshotsOf(
+export function createSnapshotOptions(
   { snapshot }: Config,
   { snapshots, stateMachine }: RecoveredNode<RecoverableStateMachine>,
-): Pick<LoopWorld, 'snapshots'> {
+): Pick<RaftContext, 'snapshots'> {
   if (!stateMachine.copy || !stateMachine.install) return {};
-  return { snapshots: { ...snapshot, store: snapshots, traffic: new SnapshotTraffic() } };
+  return { snapshots: { ...snapshot, store: snapshots, traffic: new SnapshotTransfers() } };
 }
 
 /** What the world brings to a start: another one for simulated nodes. */
-export function startOf(config: Config) {
+export function createStartOptions(config: Config) {
   return {
-    settings: settingsOf(config),
+    settings: createRaftSettings(config),
     keepBytes: config.snapshot.keepBytes,
     seed: randomInt(1, 2 ** 32),
     now: realClock.now(),
   };
 }
 
-type Start = Readonly<ReturnType<typeof startOf>> & {
+type StartOptions = Readonly<ReturnType<typeof createStartOptions>> & {
   readonly id: NodeId;
   /** Of the cluster, as the directory has them. */
-  readonly founders: readonly Member[];
+  readonly initialMembers: readonly Member[];
   /** No server has run from the directory before. */
   readonly isNew: boolean;
 };
 
 /** The state from which a node goes on. */
-export function bootState(
-  { id, founders, isNew, settings, keepBytes, seed, now }: Start,
+export function createInitialState(
+  { id, initialMembers, isNew, settings, keepBytes, seed, now }: StartOptions,
   { log, snapshot, stateMachine: { applied } }: RecoveredNode<RecoverableStateMachine>,
 ): RaftState {
   const { hard, base, last, terms, tail, store } = log;
   return createState({
     id,
-    configurations: configurationsFrom(bootstrapConfiguration(founders), snapshot, log),
-    wasMember: memberIn(founders, id) !== null,
+    configurations: restoreConfigurations(bootstrapConfiguration(initialMembers), snapshot, log),
+    wasMember: findMember(initialMembers, id) !== null,
     settings,
     seed,
     hard,
     log: { base, last, terms, tail },
     snapshot,
-    retentionIndex: snapshot ? outgrownBefore(snapshot.index, store, keepBytes) : 0,
+    retentionIndex: snapshot ? computeRetentionIndex(snapshot.index, store, keepBytes) : 0,
     applied,
     now,
     // it may have answered a beat before it had stored as much as the term of that
@@ -110,22 +110,22 @@ export function bootState(
  * that itself, between its base and the end of the snapshot. What was in force at the base is not
  * known then: the first one that it holds stands for it, and matters to nobody.
  */
-export function configurationsFrom(
-  founding: Configuration,
+export function restoreConfigurations(
+  initial: Configuration,
   snapshot: Snapshot | null,
   { base, configurations }: Pick<RecoveredLog, 'base' | 'configurations'>,
 ): readonly ConfigurationAt[] {
-  const [held] = configurations;
+  const [firstInLog] = configurations;
   if (base.index === 0 || !snapshot) {
-    return [{ index: base.index, configuration: founding }, ...configurations];
+    return [{ index: base.index, configuration: initial }, ...configurations];
   }
-  if (held && held.index <= snapshot.index)
-    return [{ ...held, index: base.index }, ...configurations];
+  if (firstInLog && firstInLog.index <= snapshot.index)
+    return [{ ...firstInLog, index: base.index }, ...configurations];
   const { index, configuration } = snapshotConfiguration(snapshot);
   return [{ index: Math.min(index, base.index), configuration }, ...configurations];
 }
 
-function settingsOf({ raft, snapshot }: Config): RaftSettings {
+function createRaftSettings({ raft, snapshot }: Config): RaftSettings {
   return {
     heartbeatMs: raft.heartbeat,
     electionMsMin: raft.election[0],

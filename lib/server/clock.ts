@@ -1,7 +1,7 @@
 import type { Clock } from './context.ts';
 
 /** Its `then` costs a part of what `queueMicrotask` does. */
-const DONE = Promise.resolve();
+const RESOLVED = Promise.resolve();
 
 /** The clock and the event loop of this process. */
 export const realClock: Clock = {
@@ -11,13 +11,13 @@ export const realClock: Clock = {
     setImmediate(task);
   },
   next: (task) => {
-    void DONE.then(task);
+    void RESOLVED.then(task);
   },
   after,
 };
 
 /** The longest that `setTimeout` can wait, without what is added below: beyond it, it would ring at once. */
-const LONGEST_MS = 2 ** 31 - 3;
+const MAX_TIMEOUT_MS = 2 ** 31 - 3;
 
 /**
  * Runs `task` once after `ms`, however long that is; the returned function calls it off. Never early, as `setTimeout`
@@ -26,11 +26,11 @@ const LONGEST_MS = 2 ** 31 - 3;
  */
 function after(ms: number, task: () => void): () => void {
   let timer: NodeJS.Timeout;
-  const wait = (left: number): void => {
+  const wait = (remainingMs: number): void => {
     timer =
-      left > LONGEST_MS
-        ? setTimeout(() => wait(left - LONGEST_MS), LONGEST_MS)
-        : setTimeout(task, Math.ceil(left) + 1);
+      remainingMs > MAX_TIMEOUT_MS
+        ? setTimeout(() => wait(remainingMs - MAX_TIMEOUT_MS), MAX_TIMEOUT_MS)
+        : setTimeout(task, Math.ceil(remainingMs) + 1);
   };
   wait(ms);
   return () => clearTimeout(timer);

@@ -12,33 +12,34 @@ import type { Reporter } from './dashboard/reporter.ts';
 import type { RaftMetrics } from './metrics/raft.ts';
 import type { ServiceMetrics } from './metrics/requests.ts';
 import type { ShutdownSource } from './shutdown-signal.ts';
-import type { SnapshotTraffic } from './snapshots/transfers.ts';
+import type { SnapshotTransfers } from './snapshots/transfers.ts';
 import type { TurnRecorder } from './turn-recorder.ts';
 
 /**
  * Everything outside a node. The real one is put together in run-node.ts; a simulated one differs
  * in `clock`, `network` and what lies under `log` and `machine`.
  */
-export type World = LoopWorld & ServiceWorld;
+export type NodeContext = RaftContext & ServiceContext;
 
 /** What lies outside Raft's own loop: peers, the log, watchers. */
-export type LoopWorld = CommonWorld & {
+export type RaftContext = CommonContext & {
   readonly network: RaftNetwork;
   readonly log: LogStore;
   /** How far the state machine is, what snapshots need of it, and from whose it differs. */
-  readonly machine: Pick<StateMachine, 'applied' | 'rev' | 'copy' | 'install'> & Differing;
+  readonly stateMachine: Pick<StateMachine, 'applied' | 'rev' | 'copy' | 'install'> &
+    DigestMismatches;
   /** Left out if the state machine cannot be copied: then the log is never compacted. */
-  readonly snapshots?: SnapshotWorld;
+  readonly snapshots?: SnapshotOptions;
   /** What the loop has done, for the metrics. Left out where nobody asks. */
-  readonly raftCounts?: RaftMetrics | undefined;
+  readonly raftMetrics?: RaftMetrics | undefined;
   /** Writes down every turn, if it is there. */
   readonly recorder?: TurnRecorder | null;
   /** Tells live pages how the node is, if it is there. */
   readonly reporter?: Reporter;
   /** Where this node listens, which its peers are told. */
-  readonly listens: Places;
+  readonly endpoints: Endpoints;
   /** Where nodes are as the configuration file has it: tried as well, for those that have moved. */
-  readonly configured: readonly (Places & { readonly id: NodeId })[];
+  readonly configuredNodes: readonly (Endpoints & { readonly id: NodeId })[];
   /** It asks a cluster to add it: until that has, it is no news that it is no member. */
   readonly isJoining: boolean;
   /**
@@ -46,37 +47,41 @@ export type LoopWorld = CommonWorld & {
    * told to leave, and must not come back as it is. No program that does not speak the `version` that is switched on
    * for good may take over what this node stores. That and the `history` of the cluster are told anew after a start.
    */
-  readonly note: (news: { removed?: Index; version?: number; history?: number }) => void;
+  readonly persistIdentity: (changes: {
+    removed?: Index;
+    version?: number;
+    history?: number;
+  }) => void;
 };
 
 /** What lies outside the part that applies entries and serves clients (service.ts). */
-export type ServiceWorld = CommonWorld & {
+export type ServiceContext = CommonContext & {
   readonly network: ServiceNetwork;
   readonly log: Pick<LogStore, 'read' | 'pendingCommit'>;
-  readonly machine: StateMachine;
+  readonly stateMachine: StateMachine;
   /** What is on its way, if there are snapshots. */
-  readonly snapshots?: Pick<SnapshotWorld, 'traffic'>;
+  readonly snapshots?: Pick<SnapshotOptions, 'traffic'>;
   /**
    * How the `quorum` of a read names this node (desk/reads.ts). Left out where its term is heard late, and by a state
    * machine of a user.
    */
   readonly quorumId?: number | undefined;
   /** Names of requests between nodes count up from here: chosen anew in each run. Below 2^47. */
-  readonly firstToken: number;
+  readonly firstInternalId: number;
 };
 
 /** What is known of the databases of other nodes (desk/compare-databases.ts). */
-type Differing = { readonly digests?: Pick<DigestTracker, 'differing'> | undefined };
+type DigestMismatches = { readonly digests?: Pick<DigestTracker, 'differing'> | undefined };
 
-type CommonWorld = {
+type CommonContext = {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly identity: NodeIdentity;
-  readonly limits: Limits;
+  readonly limits: NodeLimits;
   /** What was done for clients, for the metrics. Left out where nobody asks. */
-  readonly counts?: ServiceMetrics | undefined;
+  readonly serviceMetrics?: ServiceMetrics | undefined;
   /** Who was refused, for the metrics. Left out without keys. */
-  readonly accessCounts?: AuthMetrics | undefined;
+  readonly accessMetrics?: AuthMetrics | undefined;
   readonly version: string;
   /** Of the monotonic clock. */
   readonly startedAt: Millis;
@@ -87,16 +92,16 @@ type CommonWorld = {
 };
 
 /** Snapshots on disk, and when they are taken. */
-export type SnapshotWorld = Omit<Config['snapshot'], 'keepEntries'> & {
+export type SnapshotOptions = Omit<Config['snapshot'], 'keepEntries'> & {
   readonly store: SnapshotStore;
-  readonly traffic: SnapshotTraffic;
+  readonly traffic: SnapshotTransfers;
 };
 
 /** Where a node is reached: `tcp://HOST:PORT` each. */
-export type Places = Pick<Member, 'peer' | 'client' | 'events'>;
+export type Endpoints = Pick<Member, 'peer' | 'client' | 'events'>;
 
 /** What one node holds for others at most. */
-export type Limits = Omit<Config['client'], 'sessions' | 'leases'> & {
+export type NodeLimits = Omit<Config['client'], 'sessions' | 'leases'> & {
   /** Largest record of a peer to believe, in bytes. */
   readonly recordBytes: number;
 };

@@ -2,7 +2,7 @@ import { CLOCK_STEP_MS } from '../raft/log-clock.ts';
 import type { RaftStatus } from '../raft/state/status.ts';
 import type { Millis, Term } from '../raft/types.ts';
 import type { LogTime } from '../storage/state-machine.ts';
-import type { ServiceWorld } from './context.ts';
+import type { ServiceContext } from './context.ts';
 import { Timer } from './timer.ts';
 
 /** A clock entry is due after this fraction of the time that remains until the next expiry. */
@@ -13,7 +13,7 @@ const MAX_INTERVAL_MS = 60_000;
 
 const NO_LOG_TIME: LogTime = { now: 0, entries: 0, next: null, isTimed: () => false };
 
-type ExpiryContext = Pick<ServiceWorld, 'clock' | 'machine'>;
+type ExpiryContext = Pick<ServiceContext, 'clock' | 'stateMachine'>;
 
 /**
  * Decides when the leader appends a clock entry, which advances log time and so expires TTLs.
@@ -71,7 +71,7 @@ export class ExpiryScheduler {
 
   /** Not cached, because restoring a snapshot replaces the object. */
   get #logTime(): LogTime {
-    return this.#context.machine.logTime ?? NO_LOG_TIME;
+    return this.#context.stateMachine.logTime ?? NO_LOG_TIME;
   }
 
   #reschedule(): void {

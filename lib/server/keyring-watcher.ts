@@ -12,12 +12,12 @@ import { ConfigError } from '../util/errors.ts';
 import type { LogFields, Logger } from '../util/logger.ts';
 
 /** How often the directory of keys is looked at, in ms. */
-const LOOK_MS = 2000;
+const POLL_INTERVAL_MS = 2000;
 
 /** The keys that a node runs with, as its directory has them from time to time. */
-export class Keys {
+export class KeyringWatcher {
   readonly access: AuthOptions;
-  readonly #look: ReturnType<typeof createKeyringPoller>;
+  readonly #poll: ReturnType<typeof createKeyringPoller>;
   readonly #logger: Logger;
   /** As the directory had them last. */
   keyring: Keyring;
@@ -28,35 +28,35 @@ export class Keys {
    * @returns null if the configuration names no keys.
    * @throws {ConfigError} if they cannot be used.
    */
-  static read({ access: { keys, plain } }: Config, logger: Logger): Keys | null {
-    return keys === '' ? null : new Keys(keys, plain, logger);
+  static read({ access: { keys, plain } }: Config, logger: Logger): KeyringWatcher | null {
+    return keys === '' ? null : new KeyringWatcher(keys, plain, logger);
   }
 
   constructor(directory: string, plain: AuthOptions['plain'], logger: Logger) {
     this.#logger = logger;
     this.keyring = readKeyring(directory);
-    this.#look = createKeyringPoller(directory, this.keyring);
+    this.#poll = createKeyringPoller(directory, this.keyring);
     this.access = { keyring: this.keyring, plain, counts: new AuthMetrics() };
     this.access.counts.keyringDigest = computeKeyringDigest(this.keyring);
     if (plain !== 'never') logger.warn('access.moving', { plain });
   }
 
   /** Tells `network` of keys that come and go, until `close`. */
-  follow(network: KeyringTarget): void {
-    const look = async (): Promise<void> => {
-      const found = await this.#look();
+  watch(network: KeyringTarget): void {
+    const poll = async (): Promise<void> => {
+      const result = await this.#poll();
       if (this.#isClosed) return;
-      if (found instanceof ConfigError) {
-        this.#logger.error('access.fault', { problem: found.problems.join('; ') });
-      } else if (found !== null) {
-        this.#tell(found);
-        this.keyring = found;
-        network.setKeyring(found);
-        this.access.counts.keyringDigest = computeKeyringDigest(found);
+      if (result instanceof ConfigError) {
+        this.#logger.error('access.fault', { problem: result.problems.join('; ') });
+      } else if (result !== null) {
+        this.#logChanges(result);
+        this.keyring = result;
+        network.setKeyring(result);
+        this.access.counts.keyringDigest = computeKeyringDigest(result);
       }
-      this.follow(network);
+      this.watch(network);
     };
-    this.#timer = setTimeout(look, LOOK_MS).unref();
+    this.#timer = setTimeout(poll, POLL_INTERVAL_MS).unref();
   }
 
   close(): void {
@@ -64,28 +64,30 @@ export class Keys {
     clearTimeout(this.#timer);
   }
 
-  #tell(keyring: Keyring): void {
-    const [old, now] = [rolesIn(this.keyring), rolesIn(keyring)];
-    const added = [...now].filter(([who, role]) => old.get(who) !== role);
-    const removed = [...old.keys()].filter((who) => !now.has(who));
+  #logChanges(keyring: Keyring): void {
+    const [previous, current] = [listRoles(this.keyring), listRoles(keyring)];
+    const added = [...current].filter(([name, role]) => previous.get(name) !== role);
+    const removed = [...previous.keys()].filter((name) => !current.has(name));
     const fields: LogFields = {
-      ...(added.length > 0 && { added: added.map(([who, role]) => `${who} (${role})`) }),
+      ...(added.length > 0 && { added: added.map(([name, role]) => `${name} (${role})`) }),
       ...(removed.length > 0 && { removed }),
     };
     this.#logger.info('access.keys', fields);
     const { cluster } = this.access.keyring;
     if (cluster.publicKey === keyring.cluster.publicKey) return;
-    const isGone = !keyring.rotationPairs.some(({ publicKey }) => publicKey === cluster.publicKey);
-    if (isGone) this.#logger.error('access.outdated');
+    const isOwnKeyRemoved = !keyring.rotationPairs.some(
+      ({ publicKey }) => publicKey === cluster.publicKey,
+    );
+    if (isOwnKeyRemoved) this.#logger.error('access.outdated');
     else this.#logger.warn('access.restart');
   }
 }
 
 /** What each client may, and how many keys the cluster has. */
-function rolesIn({ clients, cluster, rotationPairs }: Keyring): ReadonlyMap<string, string> {
-  const named = [...clients.values()].map(({ name, role }) => [name, role] as const);
-  const own = [cluster, ...rotationPairs].map(
+function listRoles({ clients, cluster, rotationPairs }: Keyring): ReadonlyMap<string, string> {
+  const clientRoles = [...clients.values()].map(({ name, role }) => [name, role] as const);
+  const nodeRoles = [cluster, ...rotationPairs].map(
     ({ publicKey }) => [`node ${publicKey}`, 'node'] as const,
   );
-  return new Map([...named, ...own]);
+  return new Map([...clientRoles, ...nodeRoles]);
 }

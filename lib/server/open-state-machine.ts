@@ -3,7 +3,7 @@ import { openDatabase } from '../kv/open.ts';
 import type { StateMachine } from '../storage/state-machine.ts';
 import { ConfigError } from '../util/errors.ts';
 import type { Logger } from '../util/logger.ts';
-import { machineLimitsOf } from './limits.ts';
+import { computeDatabaseLimits } from './limits.ts';
 
 /**
  * Opens the state machine of an embedding program.
@@ -12,11 +12,15 @@ import { machineLimitsOf } from './limits.ts';
  * @param logLast the last entry of the log: a machine that has applied more proves that the log
  *   lost some, and must refuse.
  */
-export type OpenMachine = (path: string, logLast: number, logger: Logger) => Promise<StateMachine>;
+export type OpenStateMachine = (
+  path: string,
+  logLast: number,
+  logger: Logger,
+) => Promise<StateMachine>;
 
 /** The key-value database, as the configuration wants it. */
-export function openKeyValues(config: Config): OpenMachine {
-  const limits = machineLimitsOf(config);
+export function createDatabaseOpener(config: Config): OpenStateMachine {
+  const limits = computeDatabaseLimits(config);
   return async (directory, lastLogIndex, logger) => {
     const { machine, notes } = await openDatabase({ directory, lastLogIndex, limits });
     for (const note of notes) logger.warn('database.note', { note });
@@ -30,8 +34,8 @@ export function openKeyValues(config: Config): OpenMachine {
  * @param url as `import.meta.resolve` gives it.
  * @throws {ConfigError} if the module has no such function.
  */
-export async function importMachine(url: string): Promise<OpenMachine> {
-  const { openMachine } = (await import(url)) as { readonly openMachine?: OpenMachine };
+export async function importStateMachine(url: string): Promise<OpenStateMachine> {
+  const { openMachine } = (await import(url)) as { readonly openMachine?: OpenStateMachine };
   if (typeof openMachine === 'function') return openMachine;
   throw new ConfigError([`the state machine ${url} must export a function openMachine`]);
 }

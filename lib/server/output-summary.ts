@@ -2,13 +2,13 @@ import type { ApplyBatch, Output } from '../raft/output.ts';
 import type { RaftStatus } from '../raft/state/status.ts';
 
 /** What of an outcome concerns those who apply entries and serve clients. */
-export type Decided = Pick<
+export type OutputSummary = Pick<
   Output,
   'status' | 'accepted' | 'rejected' | 'reconfigured' | 'transferred' | 'readable' | 'applyBatch'
 >;
 
-export function decidedOf(outcome: Decided): Decided {
-  const { status, accepted, rejected, reconfigured, transferred, readable, applyBatch } = outcome;
+export function summarizeOutput(output: OutputSummary): OutputSummary {
+  const { status, accepted, rejected, reconfigured, transferred, readable, applyBatch } = output;
   return { status, accepted, rejected, reconfigured, transferred, readable, applyBatch };
 }
 
@@ -16,21 +16,21 @@ export function decidedOf(outcome: Decided): Decided {
  * Passes on the outcomes that say more than what to send and when to wake up. The others are turns in which a beat
  * was published or answered, twenty a second.
  */
-export function eventful(): (outcome: Output) => boolean {
-  let past: RaftStatus | null = null;
-  return (outcome) => {
-    if (outcome.status !== past) {
-      past = outcome.status;
+export function createActivityFilter(): (output: Output) => boolean {
+  let previous: RaftStatus | null = null;
+  return (output) => {
+    if (output.status !== previous) {
+      previous = output.status;
       return true;
     }
-    return saysMore(outcome);
+    return hasActivity(output);
   };
 }
 
 /** By name, and not by a loop over all parts: it is asked in every turn. */
-function saysMore(outcome: Output): boolean {
-  const { accepted, rejected, reconfigured, transferred, readable, applyBatch, compact } = outcome;
-  const { loads, snapshotActions, protocolErrors, logRegressions, warnings } = outcome;
+function hasActivity(output: Output): boolean {
+  const { accepted, rejected, reconfigured, transferred, readable, applyBatch, compact } = output;
+  const { loads, snapshotActions, protocolErrors, logRegressions, warnings } = output;
   return (
     applyBatch !== null ||
     compact !== null ||
@@ -41,13 +41,18 @@ function saysMore(outcome: Output): boolean {
 }
 
 /** True if somebody may wait for it: not if entries were only appended, or the commit moved on. */
-export function isUrgent(decided: Decided, before: Decided | null): boolean {
-  const { status, rejected, reconfigured, transferred, readable, applyBatch } = decided;
-  const told = rejected.length + reconfigured.length + transferred.length + readable.length;
-  return before === null || !isSameLead(status, before.status) || applyBatch !== null || told > 0;
+export function isUrgent(summary: OutputSummary, previous: OutputSummary | null): boolean {
+  const { status, rejected, reconfigured, transferred, readable, applyBatch } = summary;
+  const replyCount = rejected.length + reconfigured.length + transferred.length + readable.length;
+  return (
+    previous === null ||
+    !isSameLeadership(status, previous.status) ||
+    applyBatch !== null ||
+    replyCount > 0
+  );
 }
 
-function isSameLead(a: RaftStatus, b: RaftStatus): boolean {
+function isSameLeadership(a: RaftStatus, b: RaftStatus): boolean {
   return a.role === b.role && a.term === b.term && a.leader === b.leader;
 }
 
@@ -56,17 +61,17 @@ function isSameLead(a: RaftStatus, b: RaftStatus): boolean {
  * entries are left to be read from the log. Null if a lead was won or lost between the two, which
  * nobody may miss.
  */
-export function mergeDecided(older: Decided, newer: Decided): Decided | null {
-  if (!isSameLead(older.status, newer.status)) return null;
-  const merged = Object.entries(newer).map(([name, part]) => {
-    const past = older[name as keyof Decided];
-    if (Array.isArray(part) && Array.isArray(past)) return [name, [...past, ...part]];
-    return [name, part ?? past];
+export function mergeSummaries(older: OutputSummary, newer: OutputSummary): OutputSummary | null {
+  if (!isSameLeadership(older.status, newer.status)) return null;
+  const merged = Object.entries(newer).map(([name, value]) => {
+    const previous = older[name as keyof OutputSummary];
+    if (Array.isArray(value) && Array.isArray(previous)) return [name, [...previous, ...value]];
+    return [name, value ?? previous];
   });
-  const { applyBatch, ...decided } = Object.fromEntries(merged) as Decided;
-  if (!applyBatch) return { ...decided, applyBatch };
+  const { applyBatch, ...summary } = Object.fromEntries(merged) as OutputSummary;
+  if (!applyBatch) return { ...summary, applyBatch };
   const install = applyBatch.install ?? older.applyBatch?.install ?? null;
-  return { ...decided, applyBatch: { ...withoutEntries(applyBatch), install } };
+  return { ...summary, applyBatch: { ...withoutEntries(applyBatch), install } };
 }
 
 /** The same to whoever reads the entries from the log. */

@@ -5,13 +5,13 @@ import type { NodeId } from '../raft/types.ts';
 import type { LinkEvent } from '../transport/network.ts';
 import { type LogFields, type Logger, rateLimited } from '../util/logger.ts';
 import { majority } from '../util/majority.ts';
-import type { LoopWorld } from './context.ts';
+import type { RaftContext } from './context.ts';
 import type { PauseDetector } from './pause-detector.ts';
-import { versionNews } from './requests/local-queries.ts';
-import { otherEnd, type SnapshotNews } from './snapshots/events.ts';
-import { ATTEMPTS_TOLD } from './snapshots/transfers.ts';
+import { createVersionChangeDetector } from './requests/local-queries.ts';
+import { type SnapshotEvent, transferPeer } from './snapshots/events.ts';
+import { WARN_AFTER_ATTEMPTS } from './snapshots/transfers.ts';
 
-type LoggerContext = Pick<LoopWorld, 'clock' | 'identity' | 'logger'>;
+type LoggerContext = Pick<RaftContext, 'clock' | 'identity' | 'logger'>;
 type Pauses = Pick<PauseDetector, 'recentPauseMs'>;
 
 /** Writes one log line per change of the node's state. Events that can repeat are rate-limited. */
@@ -21,7 +21,7 @@ export class StateLogger {
   readonly #linkLogger: Logger;
   readonly #alarmLogger: Logger;
   readonly #connected = new Set<NodeId>();
-  readonly #findVersionChange = versionNews();
+  readonly #findVersionChange = createVersionChangeDetector();
   #previous: RaftStatus | null = null;
 
   constructor(context: LoggerContext, pauses: Pauses) {
@@ -42,12 +42,12 @@ export class StateLogger {
     this.#previous = output.status;
   }
 
-  onSnapshotEvent(event: SnapshotNews): void {
+  onSnapshotEvent(event: SnapshotEvent): void {
     const { logger } = this.#context;
     if (event.kind === 'failed') return logger.warn('snapshot.failed', { reason: event.reason });
     const { index, bytes } = event.snapshot;
     const level = event.kind === 'damaged' ? 'warn' : 'info';
-    logger[level](`snapshot.${event.kind}`, { ...otherEnd(event), index, bytes });
+    logger[level](`snapshot.${event.kind}`, { ...transferPeer(event), index, bytes });
   }
 
   /** Records which peers are connected, which helps to explain a lost leader. */
@@ -123,7 +123,7 @@ function logSnapshotActions(
     if (action.kind !== 'send') continue;
     const { to, snapshot, attempt } = action;
     const { index, bytes } = snapshot;
-    if (attempt < ATTEMPTS_TOLD) logger.info('snapshot.send', { to, index, bytes, attempt });
+    if (attempt < WARN_AFTER_ATTEMPTS) logger.info('snapshot.send', { to, index, bytes, attempt });
     else logger.warn('snapshot.again', { to, index, bytes, attempt });
   }
   if (!applyBatch?.install) return;

@@ -3,11 +3,11 @@ import type { Input, Turn } from '../../lib/raft/input.ts';
 import type { Clock } from '../../lib/server/context.ts';
 
 /** While fewer inputs than this join the one that a turn is for, on average, there is no load. */
-const COMPANY_MAX = 0.5;
+const LOAD_THRESHOLD = 0.5;
 /** Weight of the past in that average. */
 const TURNS_AVERAGED = 16;
 /** What comes so soon after a turn may have come together with what that was for. */
-const COMPANY_MS = 0.05;
+const BURST_GAP_MS = 0.05;
 
 /**
  * The node's mailbox: gathers the inputs of one trip round the event loop into a turn. While each
@@ -20,42 +20,43 @@ const COMPANY_MS = 0.05;
  * @param inputsMax most inputs in one turn; the rest keep their place for the next.
  * @param isUrgent false for what may wait for an input that is.
  */
-export function takeTurns(
+export function batchInputs(
   clock: Clock,
   inputsMax: number,
   isUrgent: (input: Input) => boolean = () => true,
 ): OperatorFunction<Input, Turn> {
   return (source) =>
     new Observable((subscriber) => {
-      let waiting: Input[] = [];
-      let isDue = false;
-      let joined = 0;
-      let company = 1;
-      let restsSince = Number.NEGATIVE_INFINITY;
+      let queue: Input[] = [];
+      let isScheduled = false;
+      let extraInputs = 0;
+      let averageExtraInputs = 1;
+      let idleSince = Number.NEGATIVE_INFINITY;
 
-      const setOut = (): void => {
-        isDue = true;
-        if (company > COMPANY_MAX || clock.now() - restsSince < COMPANY_MS) clock.defer(turn);
-        else clock.next(turn);
+      const scheduleTurn = (): void => {
+        isScheduled = true;
+        if (averageExtraInputs > LOAD_THRESHOLD || clock.now() - idleSince < BURST_GAP_MS)
+          clock.defer(emitTurn);
+        else clock.next(emitTurn);
       };
 
-      const turn = (): void => {
-        isDue = false;
-        company += (joined - company) / TURNS_AVERAGED;
-        joined = 0;
-        restsSince = Number.POSITIVE_INFINITY;
-        const inputs = waiting.length <= inputsMax ? waiting : waiting.slice(0, inputsMax);
-        waiting = waiting.length <= inputsMax ? [] : waiting.slice(inputsMax);
-        if (waiting.length > 0) setOut();
+      const emitTurn = (): void => {
+        isScheduled = false;
+        averageExtraInputs += (extraInputs - averageExtraInputs) / TURNS_AVERAGED;
+        extraInputs = 0;
+        idleSince = Number.POSITIVE_INFINITY;
+        const inputs = queue.length <= inputsMax ? queue : queue.slice(0, inputsMax);
+        queue = queue.length <= inputsMax ? [] : queue.slice(inputsMax);
+        if (queue.length > 0) scheduleTurn();
         subscriber.next({ now: clock.now(), inputs });
-        restsSince = clock.now();
+        idleSince = clock.now();
       };
 
       return source.subscribe({
         next: (input) => {
-          waiting.push(input);
-          if (isDue) joined += 1;
-          else if (isUrgent(input)) setOut();
+          queue.push(input);
+          if (isScheduled) extraInputs += 1;
+          else if (isUrgent(input)) scheduleTurn();
         },
         error: (reason: unknown) => subscriber.error(reason),
         complete: () => subscriber.complete(),

@@ -66,8 +66,8 @@ class Effect<T> extends Subscription implements Observer<T> {
  * A station of the loop: a stream of what `begin` hands to `out`, as long as the effects go on that it returns. What
  * ends them ends the stream.
  */
-export function station<T>(begin: (out: Subscriber<T>) => Observable<never>): Observable<T> {
-  return new Observable((out) => begin(out).subscribe(out));
+export function stage<T>(setUp: (out: Subscriber<T>) => Observable<never>): Observable<T> {
+  return new Observable((out) => setUp(out).subscribe(out));
 }
 
 /**

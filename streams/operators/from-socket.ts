@@ -12,10 +12,10 @@ const BURST_BYTES_MAX = 2 << 20;
  * After a burst the next message waits until the loop has made a trip, and with it a turn: what one
  * turn must hold is bounded, and whoever sends faster is slowed down by ZeroMQ and TCP.
  */
-export function readAll<T, R = T>(
+export function fromSocket<T, R = T>(
   socket: AsyncIterable<T>,
   clock: Clock,
-  read: (message: T) => R | null = (message) => message as unknown as R,
+  decode: (message: T) => R | null = (message) => message as unknown as R,
   bytesOf: (message: T) => number = () => 0,
 ): Observable<R> {
   return new Observable((subscriber) => {
@@ -24,7 +24,7 @@ export function readAll<T, R = T>(
       let bytes = 0;
       for await (const message of socket) {
         if (subscriber.closed) return;
-        const value = read(message);
+        const value = decode(message);
         if (value !== null) {
           subscriber.next(value);
           // asking for the next one takes several system calls: what this one has set off goes first
@@ -44,7 +44,7 @@ export function readAll<T, R = T>(
 }
 
 /** The length of a message that consists of `frames`. */
-export function bytesIn(frames: readonly Uint8Array[]): number {
+export function totalBytes(frames: readonly Uint8Array[]): number {
   let bytes = 0;
   for (const { length } of frames) bytes += length;
   return bytes;

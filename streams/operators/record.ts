@@ -4,17 +4,17 @@ import type { RaftState } from '../../lib/raft/state/state.ts';
 import type { TurnRecorder } from '../../lib/server/turn-recorder.ts';
 
 /** All that one turn hands to the next. */
-export type Fold = { readonly state: RaftState };
+export type FoldState = { readonly state: RaftState };
 
 /** `step` as a fold over turns, with what goes into it and what comes out of it written down. */
-export function recording(
+export function withRecorder(
   step: (state: RaftState, turn: Turn) => Output,
   recorder: TurnRecorder | null | undefined,
-): (past: Fold, turn: Turn) => Output {
+): (previous: FoldState, turn: Turn) => Output {
   return ({ state }, turn) => {
     recorder?.before(state, turn);
-    const outcome = step(state, turn);
-    recorder?.after(outcome);
-    return outcome;
+    const output = step(state, turn);
+    recorder?.after(output);
+    return output;
   };
 }

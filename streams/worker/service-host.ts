@@ -1,33 +1,33 @@
 import { merge, Subject, type Subscription, share, tap } from 'rxjs';
 import type { PeerMessage } from '../../lib/protocol/peer/envelope.ts';
 import type { Millis } from '../../lib/raft/types.ts';
-import type { ServiceWorld } from '../../lib/server/context.ts';
-import type { Decided } from '../../lib/server/output-summary.ts';
+import type { ServiceContext } from '../../lib/server/context.ts';
+import type { OutputSummary } from '../../lib/server/output-summary.ts';
 import { ShutdownSignal } from '../../lib/server/shutdown-signal.ts';
-import { SnapshotTraffic } from '../../lib/server/snapshots/transfers.ts';
-import type { LineClock, LinePort } from '../../lib/server/worker/channel.ts';
+import { SnapshotTransfers } from '../../lib/server/snapshots/transfers.ts';
+import type { ChannelClock, ChannelPort } from '../../lib/server/worker/channel.ts';
 import {
-  type LoopEnd,
-  openDecided,
-  openMail,
-  type Progress,
-  type ServiceEnd,
-  sealInput,
+  type ApplyProgress,
+  deserializeOutput,
+  deserializePeerMessage,
+  type RaftMethods,
+  type ServiceMethods,
+  serializeInput,
   unpackEntries,
-  withOwnBytes,
+  withCopiedBytes,
 } from '../../lib/server/worker/messages.ts';
-import { Calls, type Letter, packFault } from '../../lib/server/worker/rpc.ts';
+import { RpcChannel, type RpcMessage, serializeError } from '../../lib/server/worker/rpc.ts';
 import type { Applied, StateMachine } from '../../lib/storage/state-machine.ts';
 import { assert } from '../../lib/util/assert.ts';
 import { type Logger, loggerOf } from '../../lib/util/logger.ts';
-import { linksToPeers } from '../inbound.ts';
-import { readAll } from '../operators/from-socket.ts';
-import { type ServiceSnapshots, serviceHere } from '../service.ts';
+import { primaryLinks } from '../inbound.ts';
+import { fromSocket } from '../operators/from-socket.ts';
+import { createLocalService, type ServiceSnapshots } from '../service.ts';
 
 /** The world of a service, but for what the other end of the line gives it. */
-export type HostWorld = Omit<
-  ServiceWorld,
-  'log' | 'logger' | 'shutdown' | 'machine' | 'snapshots' | 'startedAt'
+export type HostContext = Omit<
+  ServiceContext,
+  'log' | 'logger' | 'shutdown' | 'stateMachine' | 'snapshots' | 'startedAt'
 >;
 
 /**
@@ -37,69 +37,77 @@ export type HostWorld = Omit<
 export class ServiceHost {
   /** Tells the operator, by way of the loop. */
   readonly logger: Logger;
-  readonly #line: Calls<LoopEnd>;
+  readonly #channel: RpcChannel<RaftMethods>;
   readonly #close: () => void;
-  readonly #mail$ = new Subject<PeerMessage>();
-  readonly #decided$ = new Subject<Decided>();
+  readonly #peerMessage$ = new Subject<PeerMessage>();
+  readonly #output$ = new Subject<OutputSummary>();
   readonly #shutdown = new ShutdownSignal();
-  readonly #traffic = new SnapshotTraffic();
+  readonly #traffic = new SnapshotTransfers();
   /** There before anything else is asked. */
-  #machine!: StateMachine;
+  #stateMachine!: StateMachine;
   #isWatched = false;
-  #progress: Letter<LoopEnd> | null = null;
-  #running: Subscription | null = null;
+  #lastProgress: RpcMessage<RaftMethods> | null = null;
+  #subscription: Subscription | null = null;
 
   /**
    * @param close called when all is over, because the loop says so, or after `fail`.
    * @param own what else the loop may ask for at this end.
    */
-  constructor(port: LinePort, clock: LineClock, close: () => void, own: Partial<ServiceEnd> = {}) {
+  constructor(
+    port: ChannelPort,
+    clock: ChannelClock,
+    close: () => void,
+    extraMethods: Partial<ServiceMethods> = {},
+  ) {
     this.#close = close;
-    this.#line = new Calls(port, clock, { ...this.#here, ...own });
+    this.#channel = new RpcChannel(port, clock, { ...this.#methods, ...extraMethods });
     this.logger = loggerOf((level, event, fields) => {
-      this.#line.send({ name: 'told', said: { level, event, fields } });
+      this.#channel.send({ name: 'log', payload: { level, event, fields } });
     });
   }
 
-  readonly #here: Partial<ServiceEnd> = {
-    decided: ({ isWatched, traffic, ...decided }) => {
+  readonly #methods: Partial<ServiceMethods> = {
+    output: ({ isWatched, traffic, ...decided }) => {
       this.#isWatched = isWatched;
-      Object.assign(this.#traffic, traffic ?? new SnapshotTraffic());
-      this.#decided$.next(openDecided(decided));
+      Object.assign(this.#traffic, traffic ?? new SnapshotTransfers());
+      this.#output$.next(deserializeOutput(decided));
     },
-    mail: (mail) => {
-      this.#mail$.next(openMail(mail));
+    peerMessage: (mail) => {
+      this.#peerMessage$.next(deserializePeerMessage(mail));
       // an answer may show that another node has another database, and nothing may be applied then
-      if (mail.value.kind === 'Answer') this.#tell([]);
+      if (mail.value.kind === 'Answer') this.#reportApplied([]);
     },
     copy: (write) => {
-      const machine = this.#machine;
-      assert(machine.copy !== undefined, 'nobody copies a state machine that cannot be copied');
-      return machine.copy((bytes) => write(withOwnBytes(bytes)));
+      const stateMachine = this.#stateMachine;
+      assert(
+        stateMachine.copy !== undefined,
+        'nobody copies a state machine that cannot be copied',
+      );
+      return stateMachine.copy((bytes) => write(withCopiedBytes(bytes)));
     },
     install: async (next) => {
-      const machine = this.#machine;
-      assert(machine.install !== undefined, 'nobody replaces one that cannot be replaced');
-      await machine.install(piecesOf(next));
-      this.#tell([]);
+      const stateMachine = this.#stateMachine;
+      assert(stateMachine.install !== undefined, 'nobody replaces one that cannot be replaced');
+      await stateMachine.install(readChunks(next));
+      this.#reportApplied([]);
     },
-    leave: () => this.#shutdown.request(),
+    shutdown: () => this.#shutdown.request(),
     close: () => this.end(),
   };
 
-  opened(machine: StateMachine): Awaited<ReturnType<ServiceEnd['open']>> {
-    this.#machine = machine;
-    return { canBeCopied: canBeCopied(machine), ...progressOf(machine) };
+  attach(stateMachine: StateMachine): Awaited<ReturnType<ServiceMethods['open']>> {
+    this.#stateMachine = stateMachine;
+    return { supportsSnapshots: supportsSnapshots(stateMachine), ...getProgress(stateMachine) };
   }
 
   /** @param startedAt of the clock of this thread. */
-  run(near: HostWorld, startedAt: Millis): void {
-    const { network, clock } = near;
-    const machine = this.#machine;
-    const world: ServiceWorld = {
-      ...near,
+  run(local: HostContext, startedAt: Millis): void {
+    const { network, clock } = local;
+    const stateMachine = this.#stateMachine;
+    const context: ServiceContext = {
+      ...local,
       network: {
-        fromClients: this.#line.heldBack(network.fromClients),
+        fromClients: this.#channel.withBackpressure(network.fromClients),
         links: network.links,
         toPeer: (peer, frames) => network.toPeer(peer, frames),
         toClient: (client, frames) => network.toClient(client, frames),
@@ -107,69 +115,69 @@ export class ServiceHost {
       },
       log: {
         read: async (from, bytesMax) =>
-          unpackEntries(await this.#line.ask('load', { from, bytesMax })),
+          unpackEntries(await this.#channel.call('load', { from, bytesMax })),
       },
       logger: this.logger,
-      machine,
+      stateMachine,
       snapshots: { traffic: this.#traffic },
       startedAt,
       shutdown: this.#shutdown,
     };
-    const link$ = linksToPeers(readAll(network.links, clock)).pipe(share());
-    const { applied$, served$ } = serviceHere(world)(
-      this.#mail$,
+    const link$ = primaryLinks(fromSocket(network.links, clock)).pipe(share());
+    const { applied$, serviceInput$ } = createLocalService(context)(
+      this.#peerMessage$,
       link$,
-      this.#decided$,
-      canBeCopied(machine) ? this.#snapshots : null,
+      this.#output$,
+      supportsSnapshots(stateMachine) ? this.#snapshots : null,
     );
-    this.#running = merge(
-      served$.pipe(
+    this.#subscription = merge(
+      serviceInput$.pipe(
         tap({
-          next: (input) => this.#line.send({ name: 'input', said: sealInput(input) }),
-          complete: () => this.#line.send({ name: 'left' }),
+          next: (input) => this.#channel.send({ name: 'input', payload: serializeInput(input) }),
+          complete: () => this.#channel.send({ name: 'drained' }),
         }),
       ),
-      applied$.pipe(tap((batch) => this.#tell(batch))),
+      applied$.pipe(tap((batch) => this.#reportApplied(batch))),
     ).subscribe({ error: (reason: unknown) => this.fail(reason) });
   }
 
   fail(reason: unknown): void {
-    this.#line.sendLast({ name: 'failed', said: packFault(reason) });
+    this.#channel.sendLast({ name: 'failed', payload: serializeError(reason) });
     this.end();
   }
 
   end(): void {
-    this.#running?.unsubscribe();
+    this.#subscription?.unsubscribe();
     this.#close();
   }
 
   /** Snapshots, by way of the loop, which has their files. */
   readonly #snapshots: ServiceSnapshots = {
-    install: (snapshot) => this.#line.ask('installSnapshot', snapshot),
-    take: () => this.#line.ask('takeSnapshot'),
+    install: (snapshot) => this.#channel.call('installSnapshot', snapshot),
+    take: () => this.#channel.call('takeSnapshot'),
   };
 
-  #tell(batch: readonly Applied[]): void {
+  #reportApplied(batch: readonly Applied[]): void {
     const changes = this.#isWatched ? batch.flatMap((applied) => applied.changes) : [];
-    const said = { ...progressOf(this.#machine), changes: changes.map(withOwnBytes) };
-    const letter = { name: 'applied', said } as const;
-    if (changes.length > 0) return this.#line.send(letter);
+    const payload = { ...getProgress(this.#stateMachine), changes: changes.map(withCopiedBytes) };
+    const message = { name: 'applied', payload } as const;
+    if (changes.length > 0) return this.#channel.send(message);
     // of two that only say how far it is, the second is enough
-    if (this.#progress) this.#line.takeBack(this.#progress);
-    this.#progress = letter;
-    this.#line.sendQuietly(letter);
+    if (this.#lastProgress) this.#channel.retract(this.#lastProgress);
+    this.#lastProgress = message;
+    this.#channel.sendLazily(message);
   }
 }
 
 /** A machine that has one of the two only has no snapshots. */
-function canBeCopied({ copy, install }: StateMachine): boolean {
+function supportsSnapshots({ copy, install }: StateMachine): boolean {
   return copy !== undefined && install !== undefined;
 }
 
-function progressOf({ applied, rev, digests }: StateMachine): Progress {
+function getProgress({ applied, rev, digests }: StateMachine): ApplyProgress {
   return { applied, rev, digests: { differing: digests?.differing ?? [] } };
 }
 
-async function* piecesOf(next: () => Promise<Uint8Array | null>): AsyncGenerator<Uint8Array> {
-  for (let piece = await next(); piece !== null; piece = await next()) yield piece;
+async function* readChunks(next: () => Promise<Uint8Array | null>): AsyncGenerator<Uint8Array> {
+  for (let chunk = await next(); chunk !== null; chunk = await next()) yield chunk;
 }

@@ -2,10 +2,14 @@
 import { randomInt } from 'node:crypto';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { realClock } from '../../lib/server/clock.ts';
-import { limitsOf } from '../../lib/server/limits.ts';
+import { computeLimits } from '../../lib/server/limits.ts';
 import { ServiceMetrics } from '../../lib/server/metrics/requests.ts';
-import { importMachine, openKeyValues } from '../../lib/server/open-state-machine.ts';
-import { END, type ServiceOrder, type Serving } from '../../lib/server/worker/messages.ts';
+import { createDatabaseOpener, importStateMachine } from '../../lib/server/open-state-machine.ts';
+import {
+  EXIT_FLAG,
+  type ServeOptions,
+  type WorkerOptions,
+} from '../../lib/server/worker/messages.ts';
 import { AuthMetrics } from '../../lib/transport/auth-metrics.ts';
 import type { ServiceThreadNetwork } from '../../lib/transport/network.ts';
 import { openServiceNetwork } from '../../lib/transport/open-network.ts';
@@ -14,16 +18,18 @@ import { version } from '../../lib/util/version.ts';
 import { ServiceHost } from './service-host.ts';
 
 const port = parentPort as MessagePort;
-const order = workerData as ServiceOrder;
-const opened = new Closers();
+const workerOptions = workerData as WorkerOptions;
+const cleanup = new Closers();
 let network: ServiceThreadNetwork | null = null;
-let isOver = false;
+let isClosing = false;
 
 const service = new ServiceHost(port, realClock, () => void close(), {
   open: async () => {
-    const { config, dbPath, logLast, machine } = order;
-    const openMachine = machine ? await importMachine(machine) : openKeyValues(config);
-    return service.opened(opened.add(await openMachine(dbPath, logLast, service.logger)));
+    const { config, dbPath, logLast, stateMachineUrl } = workerOptions;
+    const openMachine = stateMachineUrl
+      ? await importStateMachine(stateMachineUrl)
+      : createDatabaseOpener(config);
+    return service.attach(cleanup.add(await openMachine(dbPath, logLast, service.logger)));
   },
   serve,
   setPeers: (peers) => network?.setPeers(peers),
@@ -31,56 +37,58 @@ const service = new ServiceHost(port, realClock, () => void close(), {
 });
 // our own bugs, and what RxJS reports a tick later
 process.on('uncaughtException', (reason) => {
-  if (!isOver) service.fail(reason);
+  if (!isClosing) service.fail(reason);
 });
 
-async function serve(serving: Serving): Promise<void> {
-  const { config, identity } = order;
-  const { listens, page, access: shared } = serving;
-  const limits = limitsOf(config);
-  const self = { id: identity.node, ...listens };
+async function serve(options: ServeOptions): Promise<void> {
+  const { config, identity } = workerOptions;
+  const { endpoints, page, access: shared } = options;
+  const limits = computeLimits(config);
+  const self = { id: identity.node, ...endpoints };
   const access = shared ? { ...shared, counts: new AuthMetrics(shared.counts) } : undefined;
-  const counts = serving.counts ? new ServiceMetrics(serving.counts) : undefined;
-  if (counts) opened.add({ close: counts.loops.service.monitor() });
-  opened.add({ close: restIfProcessEnds });
-  network = opened.add(await openServiceNetwork({ self, limits, logger: service.logger, access }));
-  const near = {
+  const serviceMetrics = options.serviceMetrics
+    ? new ServiceMetrics(options.serviceMetrics)
+    : undefined;
+  if (serviceMetrics) cleanup.add({ close: serviceMetrics.loops.service.monitor() });
+  cleanup.add({ close: parkIfProcessIsExiting });
+  network = cleanup.add(await openServiceNetwork({ self, limits, logger: service.logger, access }));
+  const local = {
     clock: realClock,
     network,
     identity,
     limits,
-    counts,
-    accessCounts: access?.counts,
+    serviceMetrics,
+    accessMetrics: access?.counts,
     page,
     version: version(),
-    firstToken: randomInt(1, 2 ** 47),
+    firstInternalId: randomInt(1, 2 ** 47),
   };
   // each thread counts from a beginning of its own
-  service.run(near, serving.startedAt - performance.timeOrigin);
+  service.run(local, options.startedAt - performance.timeOrigin);
 }
 
 async function close(): Promise<void> {
   // it may be asked for again while it is under way, and has not let go of all sockets yet
-  if (isOver) return;
-  isOver = true;
+  if (isClosing) return;
+  isClosing = true;
   try {
-    await opened.close();
+    await cleanup.close();
   } finally {
-    tellReady();
+    signalReady();
     port.close();
   }
 }
 
 /** Without sockets, and before the database is closed: in a process that ends nothing more is begun. */
-function restIfProcessEnds(): void {
-  const end = new Int32Array(order.end);
-  if (Atomics.load(end, END.now) === 0) return;
-  tellReady();
-  Atomics.wait(end, END.now, 1);
+function parkIfProcessIsExiting(): void {
+  const flags = new Int32Array(workerOptions.exitFlags);
+  if (Atomics.load(flags, EXIT_FLAG.processExiting) === 0) return;
+  signalReady();
+  Atomics.wait(flags, EXIT_FLAG.processExiting, 1);
 }
 
-function tellReady(): void {
-  const end = new Int32Array(order.end);
-  Atomics.store(end, END.ready, 1);
-  Atomics.notify(end, END.ready);
+function signalReady(): void {
+  const flags = new Int32Array(workerOptions.exitFlags);
+  Atomics.store(flags, EXIT_FLAG.workerReady, 1);
+  Atomics.notify(flags, EXIT_FLAG.workerReady);
 }

@@ -2,26 +2,26 @@ import { merge, Subject, share } from 'rxjs';
 import { BATCH_TOPIC_PREFIX, KEY_TOPIC_PREFIX } from '../../lib/protocol/events.ts';
 import type { PeerMessage } from '../../lib/protocol/peer/envelope.ts';
 import type { Input } from '../../lib/raft/input.ts';
-import type { LoopWorld } from '../../lib/server/context.ts';
+import type { RaftContext } from '../../lib/server/context.ts';
 import {
-  type Decided,
-  decidedOf,
   isUrgent,
-  mergeDecided,
+  mergeSummaries,
+  type OutputSummary,
+  summarizeOutput,
   withoutEntries,
 } from '../../lib/server/output-summary.ts';
-import type { LineClock, LinePort } from '../../lib/server/worker/channel.ts';
+import type { ChannelClock, ChannelPort } from '../../lib/server/worker/channel.ts';
 import {
-  type LoopEnd,
-  openInput,
-  type Progress,
+  type ApplyProgress,
+  deserializeInput,
   packEntries,
-  type ServiceEnd,
-  sealDecided,
-  sealMail,
-  withOwnBytes,
+  type RaftMethods,
+  type ServiceMethods,
+  serializeOutput,
+  serializePeerMessage,
+  withCopiedBytes,
 } from '../../lib/server/worker/messages.ts';
-import { Calls, type Letter, unpackFault } from '../../lib/server/worker/rpc.ts';
+import { deserializeError, RpcChannel, type RpcMessage } from '../../lib/server/worker/rpc.ts';
 import type {
   Applied,
   RecoverableStateMachine,
@@ -31,20 +31,20 @@ import { assert } from '../../lib/util/assert.ts';
 import type { Logger } from '../../lib/util/logger.ts';
 import { effect, untilComplete } from '../operators/effect.ts';
 import { fromShutdown } from '../operators/from-shutdown.ts';
-import type { Service, ServiceSnapshots } from '../service.ts';
+import type { ClientService, ServiceSnapshots } from '../service.ts';
 
 /** Requests of other nodes that wait for the service, in bytes. */
-const MAIL_BYTES_MAX = 64 << 20;
+const BACKLOG_BYTES_MAX = 64 << 20;
 
 /** Mail from desk to desk. */
-const OF_DESKS: ReadonlySet<PeerMessage['kind']> = new Set([
+const REQUEST_KINDS: ReadonlySet<PeerMessage['kind']> = new Set([
   'Forward',
   'Answer',
   'AskIndex',
   'Index',
 ]);
 
-type Surroundings = Pick<LoopWorld, 'log' | 'network' | 'snapshots' | 'shutdown'>;
+type ProxyContext = Pick<RaftContext, 'log' | 'network' | 'snapshots' | 'shutdown'>;
 
 /**
  * The service at the other end of a line, as the loop sees it (service-host.ts is the other end). It stands for the
@@ -53,38 +53,41 @@ type Surroundings = Pick<LoopWorld, 'log' | 'network' | 'snapshots' | 'shutdown'
 export class ServiceProxy implements RecoverableStateMachine {
   applied = 0;
   rev = 0;
-  digests: Progress['digests'] = { differing: [] };
+  digests: ApplyProgress['digests'] = { differing: [] };
   copy?: NonNullable<StateMachine['copy']>;
   install?: NonNullable<StateMachine['install']>;
-  readonly line: Calls<ServiceEnd>;
+  readonly channel: RpcChannel<ServiceMethods>;
   readonly #logger: Logger;
-  readonly #ended: Promise<void>;
+  readonly #exited: Promise<void>;
   readonly #input$ = new Subject<Input>();
   readonly #applied$ = new Subject<readonly Applied[]>();
   /** There before anything is served. */
-  #surroundings!: Surroundings;
+  #context!: ProxyContext;
   #snapshots: ServiceSnapshots | null = null;
-  #past: Decided | null = null;
+  #previous: OutputSummary | null = null;
   /** What was decided last while the line was full. */
-  #held: { readonly decided: Decided; readonly letter: Letter<ServiceEnd> } | null = null;
+  #coalesced: {
+    readonly summary: OutputSummary;
+    readonly message: RpcMessage<ServiceMethods>;
+  } | null = null;
 
   /** @param ended resolves when there is no other end any more. */
-  constructor(port: LinePort, clock: LineClock, logger: Logger, ended: Promise<void>) {
+  constructor(port: ChannelPort, clock: ChannelClock, logger: Logger, exited: Promise<void>) {
     this.#logger = logger;
-    this.#ended = ended;
-    this.line = new Calls(port, clock, this.#here);
+    this.#exited = exited;
+    this.channel = new RpcChannel(port, clock, this.#methods);
   }
 
-  readonly #here: LoopEnd = {
-    input: (input) => this.#input$.next(openInput(input)),
+  readonly #methods: RaftMethods = {
+    input: (input) => this.#input$.next(deserializeInput(input)),
     applied: ({ changes, ...progress }) => {
       Object.assign(this, progress);
       this.#applied$.next([{ index: progress.applied, reply: null, changes }]);
     },
-    told: ({ level, event, fields }) => this.#logger[level](event, fields),
-    left: () => this.#input$.complete(),
-    failed: (fault) => this.fail(unpackFault(fault)),
-    load: ({ from, bytesMax }) => this.#surroundings.log.read(from, bytesMax).then(packEntries),
+    log: ({ level, event, fields }) => this.#logger[level](event, fields),
+    drained: () => this.#input$.complete(),
+    failed: (fault) => this.fail(deserializeError(fault)),
+    load: ({ from, bytesMax }) => this.#context.log.read(from, bytesMax).then(packEntries),
     takeSnapshot: async () => (await this.#snapshots?.take()) ?? null,
     installSnapshot: async (snapshot) => {
       assert(this.#snapshots !== null, 'a snapshot is installed by whoever received it');
@@ -93,89 +96,97 @@ export class ServiceProxy implements RecoverableStateMachine {
   };
 
   /** The state machine is open over there. */
-  begin({ canBeCopied, ...progress }: Awaited<ReturnType<ServiceEnd['open']>>): void {
+  onOpened({ supportsSnapshots, ...progress }: Awaited<ReturnType<ServiceMethods['open']>>): void {
     Object.assign(this, progress);
-    if (!canBeCopied) return;
-    this.copy = (write) => this.line.ask('copy', write);
+    if (!supportsSnapshots) return;
+    this.copy = (write) => this.channel.call('copy', write);
     this.install = async (content) => {
-      const pieces = content[Symbol.asyncIterator]();
+      const chunks = content[Symbol.asyncIterator]();
       const next = async (): Promise<Uint8Array | null> => {
-        const { done, value } = await pieces.next();
-        return done ? null : withOwnBytes(value);
+        const { done, value } = await chunks.next();
+        return done ? null : withCopiedBytes(value);
       };
-      await this.line.ask('install', next).finally(() => pieces.return?.());
+      await this.channel.call('install', next).finally(() => chunks.return?.());
     };
   }
 
-  service(surroundings: Surroundings): Service {
-    this.#surroundings = surroundings;
-    return (mail$, _, decided$, snapshots) => {
+  service(context: ProxyContext): ClientService {
+    this.#context = context;
+    return (peerMessage$, _, output$, snapshots) => {
       this.#snapshots = snapshots;
-      const said$ = merge(
-        decided$.pipe(effect((outcome) => this.#onDecided(outcome))),
-        mail$.pipe(effect((mail) => this.#onMail(mail))),
-        fromShutdown(surroundings.shutdown).pipe(effect(() => this.line.send({ name: 'leave' }))),
+      const toWorker$ = merge(
+        output$.pipe(effect((output) => this.#onOutput(output))),
+        peerMessage$.pipe(effect((message) => this.#onPeerMessage(message))),
+        fromShutdown(context.shutdown).pipe(effect(() => this.channel.send({ name: 'shutdown' }))),
       );
-      const served$ = merge(this.#input$, said$).pipe(untilComplete(this.#input$), share());
-      return { applied$: this.#applied$, served$ };
+      const serviceInput$ = merge(this.#input$, toWorker$).pipe(
+        untilComplete(this.#input$),
+        share(),
+      );
+      return { applied$: this.#applied$, serviceInput$ };
     };
   }
 
   close(): Promise<void> {
-    this.line.sendLast({ name: 'close' });
-    return this.#ended;
+    this.channel.sendLast({ name: 'close' });
+    return this.#exited;
   }
 
   /** It has ended, or must be taken for dead. The first reason counts. */
   fail(reason: unknown): void {
     this.#input$.error(reason);
-    this.line.end(reason);
+    this.channel.close(reason);
   }
 
-  #onDecided(outcome: Decided): void {
-    const decided = decidedOf(outcome);
-    const past = this.#past;
-    this.#past = decided;
-    if (this.line.isFull) {
-      return this.#hold({
-        ...decided,
-        applyBatch: decided.applyBatch && withoutEntries(decided.applyBatch),
+  #onOutput(output: OutputSummary): void {
+    const summary = summarizeOutput(output);
+    const previous = this.#previous;
+    this.#previous = summary;
+    if (this.channel.isFull) {
+      return this.#coalesce({
+        ...summary,
+        applyBatch: summary.applyBatch && withoutEntries(summary.applyBatch),
       });
     }
-    const letter = this.#letterOf(decided);
-    if (!isUrgent(decided, past)) return this.line.sendQuietly(letter);
-    this.line.send(letter);
-    this.line.flush();
+    const message = this.#createMessage(summary);
+    if (!isUrgent(summary, previous)) return this.channel.sendLazily(message);
+    this.channel.send(message);
+    this.channel.flush();
   }
 
   /** Says it with what could not leave before, if that can be said in one. */
-  #hold(decided: Decided): void {
-    const held = this.#held;
-    const merged = held && mergeDecided(held.decided, decided);
-    const all = held && merged && this.line.takeBack(held.letter) ? merged : decided;
-    const letter = this.#letterOf(all);
-    this.#held = { decided: all, letter };
-    this.line.send(letter);
+  #coalesce(summary: OutputSummary): void {
+    const coalesced = this.#coalesced;
+    const merged = coalesced && mergeSummaries(coalesced.summary, summary);
+    const combined =
+      coalesced && merged && this.channel.retract(coalesced.message) ? merged : summary;
+    const message = this.#createMessage(combined);
+    this.#coalesced = { summary: combined, message };
+    this.channel.send(message);
   }
 
-  #letterOf(decided: Decided): Letter<ServiceEnd> {
-    const { network, snapshots } = this.#surroundings;
+  #createMessage(summary: OutputSummary): RpcMessage<ServiceMethods> {
+    const { network, snapshots } = this.#context;
     const isWatched =
       network.hasSubscriberUnder(KEY_TOPIC_PREFIX) ||
       network.hasSubscriberUnder(BATCH_TOPIC_PREFIX);
     const { traffic = null } = snapshots ?? {};
-    const isMoving = traffic?.incoming || traffic?.outgoing.size;
-    const said = { ...sealDecided(decided), isWatched, traffic: isMoving ? traffic : null };
-    return { name: 'decided', said };
+    const hasTransfers = traffic?.incoming || traffic?.outgoing.size;
+    const payload = {
+      ...serializeOutput(summary),
+      isWatched,
+      traffic: hasTransfers ? traffic : null,
+    };
+    return { name: 'output', payload };
   }
 
-  #onMail(mail: PeerMessage): void {
-    if (!OF_DESKS.has(mail.kind)) return;
-    if (this.line.waitingBytes > MAIL_BYTES_MAX) {
+  #onPeerMessage(message: PeerMessage): void {
+    if (!REQUEST_KINDS.has(message.kind)) return;
+    if (this.channel.waitingBytes > BACKLOG_BYTES_MAX) {
       const reason = 'clients and database are too far behind: what other nodes passed on is lost';
       this.#logger.warn('mail.refused', { reason });
       return;
     }
-    this.line.send({ name: 'mail', said: sealMail(mail) });
+    this.channel.send({ name: 'peerMessage', payload: serializePeerMessage(message) });
   }
 }

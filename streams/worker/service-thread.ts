@@ -1,31 +1,31 @@
 import { Worker } from 'node:worker_threads';
 import { realClock } from '../../lib/server/clock.ts';
-import { END, type ServiceOrder } from '../../lib/server/worker/messages.ts';
+import { EXIT_FLAG, type WorkerOptions } from '../../lib/server/worker/messages.ts';
 import { LINGER_MS } from '../../lib/transport/sockets.ts';
 import type { Logger } from '../../lib/util/logger.ts';
 import { ServiceProxy } from './service-proxy.ts';
 
 /** So long a process that ends waits for the thread to close its sockets: clients may be reading the last replies. */
-const LAST_MS = LINGER_MS + 500;
+const EXIT_TIMEOUT_MS = LINGER_MS + 500;
 
 /** Starts the thread that serves clients and applies entries. Closing its state machine ends it. */
-export async function openServiceThread(order: Omit<ServiceOrder, 'end'>, logger: Logger) {
-  const end = new SharedArrayBuffer(8);
+export async function openServiceThread(options: Omit<WorkerOptions, 'exitFlags'>, logger: Logger) {
+  const exitFlags = new SharedArrayBuffer(8);
   // compiled, it lies beside this file
-  const program = new URL('./service-main.js', import.meta.url).href;
+  const entryPoint = new URL('./service-main.js', import.meta.url).href;
   // As a text, because a file is refused under --input-type. The flags of Node hold for all threads:
   // those that are passed on by name are refused if they are of the process.
-  const worker = new Worker(`import(${JSON.stringify(program)})`, {
+  const worker = new Worker(`import(${JSON.stringify(entryPoint)})`, {
     eval: true,
-    workerData: { ...order, end } satisfies ServiceOrder,
+    workerData: { ...options, exitFlags } satisfies WorkerOptions,
   });
-  const ended = new Promise<void>((resolve) => worker.on('exit', () => resolve()));
-  const service = new ServiceProxy(worker, realClock, logger, ended);
+  const exited = new Promise<void>((resolve) => worker.on('exit', () => resolve()));
+  const service = new ServiceProxy(worker, realClock, logger, exited);
   const onExit = (): void => {
-    const shared = new Int32Array(end);
-    Atomics.store(shared, END.now, 1);
+    const shared = new Int32Array(exitFlags);
+    Atomics.store(shared, EXIT_FLAG.processExiting, 1);
     void service.close();
-    Atomics.wait(shared, END.ready, 0, LAST_MS);
+    Atomics.wait(shared, EXIT_FLAG.workerReady, 0, EXIT_TIMEOUT_MS);
   };
   process.on('exit', onExit);
   worker.on('error', (reason) => service.fail(reason));
@@ -34,7 +34,7 @@ export async function openServiceThread(order: Omit<ServiceOrder, 'end'>, logger
     service.fail(new Error('the thread that serves clients has ended'));
   });
   try {
-    service.begin(await service.line.ask('open'));
+    service.onOpened(await service.channel.call('open'));
   } catch (reason) {
     await service.close();
     throw reason;

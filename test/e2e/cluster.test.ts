@@ -6,7 +6,7 @@ import { dump } from '../../bench/write-tracker.ts';
 import type { Change } from '../../lib/client/client.ts';
 import { formatMetrics } from '../../lib/server/http/routes.ts';
 import { AuthMetrics } from '../../lib/transport/auth-metrics.ts';
-import { wholeFile } from '../support/file-context.ts';
+import { fileContext } from '../support/file-context.ts';
 import { command } from '../unit/cli/command.ts';
 import { retryUntilDone, testCluster } from './cluster.ts';
 
@@ -14,7 +14,7 @@ import { retryUntilDone, testCluster } from './cluster.ts';
 const EVENT_MS = 30_000;
 
 /** Three processes, in which the log soon begins anew with a snapshot. */
-const started = testCluster(wholeFile(), {
+const started = testCluster(fileContext(), {
   nodes: 3,
   settings: {
     wal: { segmentBytes: 1 << 16 },

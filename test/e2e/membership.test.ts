@@ -2,7 +2,7 @@ import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
 import { dump } from '../../bench/write-tracker.ts';
-import { wholeFile } from '../support/file-context.ts';
+import { fileContext } from '../support/file-context.ts';
 import { retryUntilDone, testCluster } from './cluster.ts';
 import { untilChanged, untilPinned, untilVoters } from './members.ts';
 
@@ -10,7 +10,7 @@ import { untilChanged, untilPinned, untilVoters } from './members.ts';
  * A cluster that begins as one node; each test leaves the members 1, 2 and 3. Of many small messages, one
  * after the other, each place of the log is the newest for a while.
  */
-const started = testCluster(wholeFile(), {
+const started = testCluster(fileContext(), {
   nodes: 1,
   reserve: 3,
   settings: { raft: { messageBytes: 1 << 14, inflightMessages: 1 }, client: { valueBytes: 2048 } },

@@ -14,14 +14,14 @@ import {
 import { readSecretFile } from '../../lib/auth/key-file.ts';
 import type { Client } from '../../lib/client/client.ts';
 import type { Logger } from '../../lib/util/logger.ts';
-import { realNodes } from '../support/in-process-cluster.ts';
+import { startInProcessCluster } from '../support/in-process-cluster.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 
 /** Only a cluster that does not serve is silent for so long. */
 const GAP_MS_MAX = 10_000;
 
 test('a cluster under load moves to keys, and to another cluster key, node by node', async (t) => {
-  const cluster = await realNodes(t, 3);
+  const cluster = await startInProcessCluster(t, 3);
   const outputDirectory = temporaryDirectory(t);
   const keys = join(outputDirectory, 'keys');
   createClusterKeys(keys, 'cluster');

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { addClient, createClusterKeys } from '../../lib/auth/edit-keys.ts';
-import { realNodes } from '../support/in-process-cluster.ts';
+import { startInProcessCluster } from '../support/in-process-cluster.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 import { started } from '../unit/cli/process.ts';
 import { type FakeNode, fakeCluster, fakeErrorReply } from '../unit/client/fake-node.ts';
@@ -75,7 +75,7 @@ test('asks nothing of a node that has another history since', python, async (t) 
 });
 
 test('watches: every change once and in order, of one node or of several', python, async (t) => {
-  const cluster = await realNodes(t, 3);
+  const cluster = await startInProcessCluster(t, 3);
   const client = cluster.client();
   const ports = (port: 'client' | 'events'): string =>
     cluster.config.nodes.map((node) => node[port]).join(',');
@@ -114,7 +114,7 @@ test('comes in with a key, as any other program does', python, async (t) => {
   const keys = join(outputDirectory, 'keys');
   createClusterKeys(keys, 'cluster');
   addClient(keys, 'alice', 'write', { publicFile: null, outputDirectory });
-  const cluster = await realNodes(t, 1);
+  const cluster = await startInProcessCluster(t, 1);
   await cluster.stop(1);
   await cluster.boot(1, { access: { keys, plain: 'never' } });
   const endpoint = cluster.config.nodes[0]?.client ?? '';
@@ -130,7 +130,7 @@ test(
   'has short programs beside it, and a lock that programs in other languages wait for',
   python,
   async (t) => {
-    const cluster = await realNodes(t, 1);
+    const cluster = await startInProcessCluster(t, 1);
     const client = cluster.client();
     const env = { ...process.env, RAFTMQ_ENDPOINTS: cluster.config.nodes[0]?.client };
     const run = async (name: string): Promise<string> =>

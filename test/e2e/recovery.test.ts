@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { dump } from '../../bench/write-tracker.ts';
 import { type Client, RaftmqError } from '../../lib/client/client.ts';
-import { wholeFile } from '../support/file-context.ts';
+import { fileContext } from '../support/file-context.ts';
 import { fingerprint } from '../support/fingerprint.ts';
 import { command } from '../unit/cli/command.ts';
 import { testCluster } from './cluster.ts';
@@ -14,7 +14,7 @@ const MEET_MS = 20_000;
 /** The only one of three that is left. */
 const SURVIVOR = 3;
 
-const started = testCluster(wholeFile(), { nodes: 3, reserve: 1 });
+const started = testCluster(fileContext(), { nodes: 3, reserve: 1 });
 
 /** Only a cluster that hangs leaves a request unanswered for so long. */
 const ANSWER_MS = 60_000;

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { NEWEST_VERSION } from '../../lib/raft/membership/cluster-version.ts';
-import { wholeFile } from '../support/file-context.ts';
+import { fileContext } from '../support/file-context.ts';
 import { testCluster } from './cluster.ts';
 import { RollingUpgrade } from './rolling.ts';
 
@@ -8,7 +8,7 @@ import { RollingUpgrade } from './rolling.ts';
  * Three nodes that are held back: they speak like a program of the first version (upgrade.ts takes a
  * real one).
  */
-const started = testCluster(wholeFile(), {
+const started = testCluster(fileContext(), {
   nodes: 3,
   settings: { clusterVersion: 1 },
 });

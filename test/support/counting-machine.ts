@@ -1,10 +1,10 @@
 import type { Reply } from '../../lib/protocol/client/request.ts';
 import type { Entry } from '../../lib/raft/log/entry.ts';
-import type { OpenMachine } from '../../lib/server/open-state-machine.ts';
+import type { OpenStateMachine } from '../../lib/server/open-state-machine.ts';
 import type { Applied, StateMachine } from '../../lib/storage/state-machine.ts';
 
 /** Counts commands, as the module of an embedding program would: `add` one, read the `sum`. */
-class Counting implements StateMachine {
+class CountingStateMachine implements StateMachine {
   applied = 0;
   rev = 0;
 
@@ -32,7 +32,7 @@ class Counting implements StateMachine {
   async close(): Promise<void> {}
 }
 
-export const openMachine: OpenMachine = async (_path, _logLast, logger) => {
+export const openMachine: OpenStateMachine = async (_path, _logLast, logger) => {
   logger.info('machine.open');
-  return new Counting();
+  return new CountingStateMachine();
 };

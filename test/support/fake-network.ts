@@ -9,7 +9,7 @@ import type {
 } from '../../lib/transport/network.ts';
 import { AsyncQueue } from '../../lib/transport/receive.ts';
 
-export type Sent = { readonly to: number; readonly frames: readonly Uint8Array[] };
+export type SentMessage = { readonly to: number; readonly frames: readonly Uint8Array[] };
 
 /** Sockets without a network: what is sent is kept for the test, what arrives is put in by it. */
 export class FakeNetwork implements Network {
@@ -17,7 +17,7 @@ export class FakeNetwork implements Network {
   readonly fromClients = new AsyncQueue<ClientMessage>();
   readonly heartbeats = new AsyncQueue<readonly Buffer[]>();
   readonly links = new AsyncQueue<LinkEvent>();
-  readonly mail: Sent[] = [];
+  readonly peerMessages: SentMessage[] = [];
   readonly replies: { readonly client: ClientRoute; readonly frames: readonly Uint8Array[] }[] = [];
   readonly published: { readonly topic: string; readonly body: Uint8Array }[] = [];
   readonly unreachable = new Set<number>();
@@ -33,7 +33,7 @@ export class FakeNetwork implements Network {
 
   toPeer(to: number, frames: readonly Uint8Array[]): boolean {
     if (this.unreachable.has(to)) return false;
-    this.mail.push({ to, frames });
+    this.peerMessages.push({ to, frames });
     return true;
   }
 

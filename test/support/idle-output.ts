@@ -20,9 +20,9 @@ const SETTINGS: RaftSettings = {
 };
 
 /** What a turn of server 1 comes to in which nothing happened, but for its view. */
-export function quietOutcome(view: Partial<RaftStatus> = {}): Output {
+export function idleOutput(view: Partial<RaftStatus> = {}): Output {
   const configurations = [{ index: 0, configuration: votersOnly([1, 2, 3]) }];
-  const boot = createState({ id: 1, configurations, settings: SETTINGS, seed: 7 });
-  const outcome = step(boot, { now: 0, inputs: [] });
-  return { ...outcome, status: { ...outcome.status, ...view } };
+  const state = createState({ id: 1, configurations, settings: SETTINGS, seed: 7 });
+  const output = step(state, { now: 0, inputs: [] });
+  return { ...output, status: { ...output.status, ...view } };
 }

@@ -1,14 +1,20 @@
 import { freePorts } from '../../lib/cli/bench/ports.ts';
 import { type Client, type ClientOptions, connect } from '../../lib/client/client.ts';
-import { type Config, configured, type RunningNode, runNode, SILENT } from '../../streams/index.ts';
+import {
+  type Config,
+  createConfig,
+  type RunningNode,
+  runNode,
+  SILENT,
+} from '../../streams/index.ts';
 import { temporaryDirectory } from './temporary.ts';
 
 /** Several nodes share one thread here, on a machine that may be busy: no leader is to be lost over that. */
-const PATIENT = { 'raft.heartbeat': 100, 'raft.election': [1000, 2000] };
+const SLOW_ELECTIONS = { 'raft.heartbeat': 100, 'raft.election': [1000, 2000] };
 const TIMEOUT_MS = 30_000;
 
 /** Nodes in this process, with sockets and disks as always. */
-export class RealNodes {
+export class InProcessCluster {
   readonly config: Config;
   readonly #running = new Map<number, RunningNode>();
   readonly #clients: Client[] = [];
@@ -43,13 +49,13 @@ export class RealNodes {
 }
 
 /** @param historyRevs that each node keeps at least. */
-export async function realNodes(
+export async function startInProcessCluster(
   t: { teardown(undo: () => unknown): void },
   count: number,
   historyRevs = 100_000,
-): Promise<RealNodes> {
+): Promise<InProcessCluster> {
   const ports = await freePorts(count * 3);
-  const at = (place: number): string => `tcp://127.0.0.1:${ports[place]}`;
+  const at = (index: number): string => `tcp://127.0.0.1:${ports[index]}`;
   const nodes = Array.from({ length: count }, (_, i) => ({
     id: i + 1,
     peer: at(3 * i),
@@ -57,8 +63,8 @@ export async function realNodes(
     events: at(3 * i + 2),
   }));
   const data = temporaryDirectory(t);
-  const cluster = new RealNodes(
-    configured({ ...PATIENT, data, nodes, 'db.historyRevs': historyRevs }),
+  const cluster = new InProcessCluster(
+    createConfig({ ...SLOW_ELECTIONS, data, nodes, 'db.historyRevs': historyRevs }),
   );
   t.teardown(() => cluster.close());
   await Promise.all(nodes.map(({ id }) => cluster.boot(id)));

@@ -7,7 +7,7 @@ export type ManualClock = Clock & {
   /** Makes one trip round the loop. @returns how many tasks ran. */
   readonly runDeferred: () => number;
   /** How many timers have rung. */
-  readonly rung: () => number;
+  readonly firedCount: () => number;
 };
 
 type Timer = { readonly at: number; readonly task: () => void };
@@ -16,7 +16,7 @@ export function manualClock(start = 0): ManualClock {
   let now = start;
   let deferred: (() => void)[] = [];
   const timers = new Set<Timer>();
-  let rung = 0;
+  let firedCount = 0;
 
   const due = (): Timer | undefined =>
     [...timers].filter(({ at }) => at <= now).sort((a, b) => a.at - b.at)[0];
@@ -39,7 +39,7 @@ export function manualClock(start = 0): ManualClock {
       now += ms;
       for (let timer = due(); timer; timer = due()) {
         timers.delete(timer);
-        rung += 1;
+        firedCount += 1;
         timer.task();
       }
     },
@@ -49,6 +49,6 @@ export function manualClock(start = 0): ManualClock {
       for (const task of tasks) task();
       return tasks.length;
     },
-    rung: () => rung,
+    firedCount: () => firedCount,
   };
 }

@@ -5,10 +5,13 @@ import type { SnapshotStore } from '../../lib/storage/snapshot/store.ts';
 import { checksum } from '../../lib/util/checksum.ts';
 
 /** A snapshot with so many bytes, all different. */
-export function fileOf(index: number, length: number): { snapshot: Snapshot; content: Buffer } {
+export function createSnapshotFile(
+  index: number,
+  length: number,
+): { snapshot: Snapshot; content: Buffer } {
   const content = Buffer.from(Array.from({ length }, (_, i) => (i * 7 + index) % 251));
-  const about = { index, term: 1, configuration: votersOnly([1, 2, 3]), rev: index };
-  return { snapshot: { ...about, bytes: length, checksum: checksum(content) }, content };
+  const metadata = { index, term: 1, configuration: votersOnly([1, 2, 3]), rev: index };
+  return { snapshot: { ...metadata, bytes: length, checksum: checksum(content) }, content };
 }
 
 /** Snapshots in memory, half received ones too. */
@@ -21,7 +24,7 @@ export class MemorySnapshots implements SnapshotStore {
   next: () => Promise<Snapshot | null> = async () => null;
   held = 0;
 
-  keep({ snapshot, content }: ReturnType<typeof fileOf>): Snapshot {
+  add({ snapshot, content }: ReturnType<typeof createSnapshotFile>): Snapshot {
     this.contents.set(snapshot.checksum, content);
     this.newest = snapshot;
     return snapshot;

@@ -1,6 +1,6 @@
 import type { Request } from '../../lib/protocol/client/request.ts';
 import { readString } from '../../lib/protocol/msgpack/scan.ts';
-import type { OpenMachine } from '../../lib/server/open-state-machine.ts';
+import type { OpenStateMachine } from '../../lib/server/open-state-machine.ts';
 import type { StateMachine } from '../../lib/storage/state-machine.ts';
 import { StorageError } from '../../lib/util/errors.ts';
 import { createMemoryStateMachine } from '../unit/kv/state-machine-fixture.ts';
@@ -20,7 +20,7 @@ function failIn(step: string, key: string | null): void {
 }
 
 /** The built-in database, with a bug in each step of request handling. The key selects the bug. */
-export const openMachine: OpenMachine = async (): Promise<StateMachine> => {
+export const openMachine: OpenStateMachine = async (): Promise<StateMachine> => {
   const database = createMemoryStateMachine();
   const overrides: Partial<StateMachine> = {
     check(request, version) {

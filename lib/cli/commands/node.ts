@@ -7,7 +7,7 @@ import type { Config } from '../../../config/schema.ts';
 import type { RunningNode } from '../../../streams/run-node.ts';
 import { checkEndpoints } from '../../client/options.ts';
 import { NODE_MAX } from '../../protocol/codec.ts';
-import type { Places } from '../../server/context.ts';
+import type { Endpoints } from '../../server/context.ts';
 import { refuse } from '../../util/config-errors.ts';
 import { endpointProblem } from '../../util/endpoint.ts';
 import type { Logger } from '../../util/logger.ts';
@@ -44,10 +44,10 @@ export async function run(given: Arguments): Promise<number> {
     const { runNode } = await import('../../../streams/run-node.ts');
     if (members === null) return await runNode(config, id, logger, undefined, { listens });
     const { connect } = await import('../../client/client.ts');
-    const { runMember } = await import('../../../streams/join.ts');
+    const { runJoiningNode } = await import('../../../streams/join.ts');
     const client = connect({ endpoints: members, ...accessOfNode(config) });
     const joining = { config, id, client, endpoints: members, listens, logger };
-    return await runMember(joining, told.toStop);
+    return await runJoiningNode(joining, told.toStop);
   };
   return await serve(start, logger, told, onFault);
 }
@@ -101,7 +101,7 @@ function placeOf({ options }: Arguments) {
   const join = members?.split(',').map((endpoint) => endpoint.trim());
   return {
     join: join ? checkEndpoints(join) : null,
-    listens: missing.length === 0 ? (ports as Places) : null,
+    listens: missing.length === 0 ? (ports as Endpoints) : null,
   };
 }
 

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
-import { machineLimitsOf } from '../../server/limits.ts';
+import { computeDatabaseLimits } from '../../server/limits.ts';
 import { checkVersionSupported, toInitialMembers } from '../../storage/data-dir/identity.ts';
 import { checkEmpty, checkNewClusterName } from '../../tools/backup/backup.ts';
 import {
@@ -36,7 +36,7 @@ export async function run(given: Arguments): Promise<number> {
   }
   const { cluster, clusterVersion: maxSupportedVersion } = config;
   const founded = { cluster, members: toInitialMembers(self), maxSupportedVersion };
-  const limits = machineLimitsOf(config);
+  const limits = computeDatabaseLimits(config);
   const { snapshot } = await forceNewCluster(survivor, config.data, founded, limits);
   say(`Done: ${target} begins with entry ${snapshot.index}, rev ${snapshot.rev}.`);
   return 0;

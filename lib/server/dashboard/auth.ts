@@ -4,7 +4,7 @@ import { hostname } from 'node:os';
 import { createTokenSecret, isSessionValid } from '../../auth/dashboard-token.ts';
 import type { Keyring } from '../../auth/keyring.ts';
 import type { Member } from '../../raft/types.ts';
-import type { Keys } from '../keyring-watcher.ts';
+import type { KeyringWatcher } from '../keyring-watcher.ts';
 
 /** What a browser may be shown: nothing, how the cluster is, or the keys and their values as well. */
 export type AccessLevel = 'none' | 'cluster' | 'keys';
@@ -15,7 +15,7 @@ export type DashboardAuth = { readonly http: string; readonly secret: Uint8Array
 export function createDashboardAuth(
   http: string | undefined,
   { client }: Pick<Member, 'client'>,
-  keys: Keys | null,
+  keys: KeyringWatcher | null,
 ): DashboardAuth | undefined {
   if (http === undefined) return;
   const { hostname, port } = new URL(http);

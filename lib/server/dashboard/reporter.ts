@@ -33,8 +33,8 @@ type ReporterContext = {
   readonly stateMachine: Pick<StateMachine, 'applied'>;
   readonly version: string;
   readonly page?: DashboardAuth | undefined;
-  readonly counts?: ServiceMetrics | undefined;
-  readonly raftCounts?: RaftMetrics | undefined;
+  readonly serviceMetrics?: ServiceMetrics | undefined;
+  readonly raftMetrics?: RaftMetrics | undefined;
 };
 
 type Publisher = { publish<T extends Topic>(topic: T, fields: EventFields[T]): void };
@@ -138,9 +138,15 @@ export class Reporter {
   }
 }
 
-function readHistograms({ counts, raftCounts }: ReporterContext): LatencyHistograms | null {
-  if (!counts || !raftCounts) return null;
-  const { bounds, counts: syncs } = Durations.read([raftCounts.syncs]);
-  const [writes, reads] = [counts.requests.read('write'), counts.requests.read('read')];
+function readHistograms({
+  serviceMetrics,
+  raftMetrics,
+}: ReporterContext): LatencyHistograms | null {
+  if (!serviceMetrics || !raftMetrics) return null;
+  const { bounds, counts: syncs } = Durations.read([raftMetrics.syncs]);
+  const [writes, reads] = [
+    serviceMetrics.requests.read('write'),
+    serviceMetrics.requests.read('read'),
+  ];
   return { bounds, syncs, writes: writes.counts, reads: reads.counts };
 }

@@ -12,9 +12,9 @@ import type {
 import type { DecodedEvent } from '../../protocol/events.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
 import { assert } from '../../util/assert.ts';
-import type { LoopWorld } from '../context.ts';
+import type { RaftContext } from '../context.ts';
 import { sendJson } from '../http/server.ts';
-import type { Keys } from '../keyring-watcher.ts';
+import type { KeyringWatcher } from '../keyring-watcher.ts';
 import { type AccessLevel, resolveAccessLevel } from './auth.ts';
 import { ReportCollector } from './collector.ts';
 import { KeyReader } from './key-reader.ts';
@@ -38,7 +38,7 @@ const MAX_BUFFERED_BYTES = 8 << 20;
  *     client port of this node ──► KeyReader ──answers─────────────────────► pages
  */
 export class DashboardServer {
-  readonly #context: LoopWorld;
+  readonly #context: RaftContext;
   readonly #reporter: Reporter;
   readonly #accessLevel: (request: IncomingMessage) => AccessLevel;
   /** Makes a session of a ticket; null if that is not good. */
@@ -55,8 +55,8 @@ export class DashboardServer {
     readonly timer: NodeJS.Timeout;
   } | null = null;
 
-  constructor(context: LoopWorld, { access }: Config, keys: Keys | null) {
-    const { identity, listens, page, reporter } = context;
+  constructor(context: RaftContext, { access }: Config, keys: KeyringWatcher | null) {
+    const { identity, endpoints, page, reporter } = context;
     assert(page !== undefined && reporter !== undefined, 'a page has an address and a reporter');
     this.#context = context;
     this.#reporter = reporter;
@@ -65,7 +65,7 @@ export class DashboardServer {
     this.#accessLevel = (request) => resolveAccessLevel(request, page, keys?.keyring ?? null);
     const file = join(access.keys, 'cluster.key_secret');
     this.#clientOptions = {
-      endpoints: [listens.client],
+      endpoints: [endpoints.client],
       cluster: identity.cluster,
       ...(keys && { keys: file, plain: access.plain !== 'never' }),
     };
@@ -147,9 +147,9 @@ export class DashboardServer {
 
   /** Itself as well, even where it is no member any more. */
   #updateMembers(collector: ReportCollector): void {
-    const { identity, listens } = this.#context;
+    const { identity, endpoints } = this.#context;
     const others = this.#reporter.members.filter(({ id }) => id !== identity.node);
-    collector.setMembers([{ id: identity.node, events: listens.events }, ...others]);
+    collector.setMembers([{ id: identity.node, events: endpoints.events }, ...others]);
   }
 
   async #stop(): Promise<void> {

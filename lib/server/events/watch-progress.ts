@@ -6,16 +6,16 @@ import {
 } from '../../protocol/events.ts';
 
 /** How often a node tells of a prefix that is watched, in ms. */
-export const MARK_INTERVAL_MS = 100;
+export const PROGRESS_INTERVAL_MS = 100;
 /** Marks at a time. With more prefixes than that each has its turn, less often. */
-const MARKS_MAX = 100;
+const NOTIFICATIONS_MAX = 100;
 
-type Noted = { readonly rev: number; readonly key: string };
+type KeyRevision = { readonly rev: number; readonly key: string };
 
 /** Changes of keys with a prefix: all since `after`. */
 type Batch<C> = { readonly prefix: string; readonly after: number; readonly changes: C[] };
 
-type Watched<C> = {
+type WatchedPrefix<C> = {
   readonly prefix: string;
   readonly bytes: number;
   /** Above it, and up to the rev of the marks, no change is of a key with this prefix. */
@@ -32,15 +32,15 @@ type Watched<C> = {
  * of its last change. Every change tells what came before it, and every mark what came last: both
  * are statements about the history, true on all nodes, by whichever they are made.
  */
-export class Marks<C extends Noted> {
+export class WatchProgress<C extends KeyRevision> {
   #rev: number;
   /** What `watch` was told. */
-  #marked: readonly string[] = [];
-  #batched: readonly string[] = [];
+  #progressTopics: readonly string[] = [];
+  #batchTopics: readonly string[] = [];
   /** By prefix, and how long these are as strings. */
-  #watched = new Map<string, Watched<C>>();
-  #lengths = new Set<number>();
-  #inTurn: Watched<C>[] = [];
+  #watched = new Map<string, WatchedPrefix<C>>();
+  #prefixLengths = new Set<number>();
+  #rotation: WatchedPrefix<C>[] = [];
   #batches: Batch<C>[] = [];
 
   /** @param rev of the state that the node begins with. */
@@ -49,54 +49,56 @@ export class Marks<C extends Noted> {
   }
 
   /** Which topics of marks and of batches somebody subscribes to, now. */
-  watch(marked: readonly string[], batched: readonly string[]): void {
-    if (marked === this.#marked && batched === this.#batched) return;
-    this.#marked = marked;
-    this.#batched = batched;
-    const inBatches = new Set(batched.map(parseBatchTopic).filter((prefix) => prefix !== null));
+  setSubscriptions(progressTopics: readonly string[], batchTopics: readonly string[]): void {
+    if (progressTopics === this.#progressTopics && batchTopics === this.#batchTopics) return;
+    this.#progressTopics = progressTopics;
+    this.#batchTopics = batchTopics;
+    const batchedPrefixes = new Set(
+      batchTopics.map(parseBatchTopic).filter((prefix) => prefix !== null),
+    );
     // two of the same prefix would be one that is kept and one that is not
     const prefixes = new Set([
-      ...marked.map((topic) => topic.slice(PROGRESS_TOPIC_PREFIX.length)),
-      ...inBatches,
+      ...progressTopics.map((topic) => topic.slice(PROGRESS_TOPIC_PREFIX.length)),
+      ...batchedPrefixes,
     ]);
-    this.#inTurn = [...prefixes].map((prefix) => {
-      const isBatched = inBatches.has(prefix);
+    this.#rotation = [...prefixes].map((prefix) => {
+      const isBatched = batchedPrefixes.has(prefix);
       const known = this.#watched.get(prefix);
       if (known) return Object.assign(known, { isBatched });
       // of what came before it was watched nothing is known
       return { prefix, bytes: Buffer.byteLength(prefix), last: this.#rev, isBatched, batch: null };
     });
-    this.#watched = new Map(this.#inTurn.map((watched) => [watched.prefix, watched]));
-    this.#lengths = new Set([...prefixes].map(({ length }) => length));
+    this.#watched = new Map(this.#rotation.map((watched) => [watched.prefix, watched]));
+    this.#prefixLengths = new Set([...prefixes].map(({ length }) => length));
   }
 
   /** The state was replaced by one at `rev`, and nobody saw the changes between. */
   skipTo(rev: number): void {
     if (rev === this.#rev) return;
     this.#rev = rev;
-    for (const watched of this.#inTurn) {
+    for (const watched of this.#rotation) {
       watched.last = rev;
       watched.batch = null; // it cannot speak of what nobody saw
     }
   }
 
   /** The next change. @returns what came before it, for each watched prefix of its key. */
-  note(change: C): PreviousRevs {
+  record(change: C): PreviousRevs {
     const { rev, key } = change;
     this.skipTo(rev - 1);
     this.#rev = rev;
     const after: (readonly [number, number])[] = [];
-    for (const length of this.#lengths) {
+    for (const length of this.#prefixLengths) {
       const watched = length <= key.length && this.#watched.get(key.slice(0, length));
       if (!watched) continue;
       after.push([watched.bytes, watched.last]);
-      if (watched.isBatched) this.#gather(watched, change);
+      if (watched.isBatched) this.#addToBatch(watched, change);
       watched.last = rev;
     }
     return after;
   }
 
-  #gather(watched: Watched<C>, change: C): void {
+  #addToBatch(watched: WatchedPrefix<C>, change: C): void {
     if (watched.batch === null) {
       watched.batch = { prefix: watched.prefix, after: watched.last, changes: [] };
       this.#batches.push(watched.batch);
@@ -105,19 +107,19 @@ export class Marks<C extends Noted> {
   }
 
   /** What was noted since the last time, for those who want it in batches. */
-  takeBatches(): readonly Batch<C>[] {
+  drainBatches(): readonly Batch<C>[] {
     const batches = this.#batches;
     if (batches.length === 0) return batches;
     this.#batches = [];
-    for (const watched of this.#inTurn) watched.batch = null;
+    for (const watched of this.#rotation) watched.batch = null;
     return batches;
   }
 
-  due(): readonly ({ readonly prefix: string } & ProgressFields)[] {
-    const turns = Math.max(1, Math.ceil(this.#inTurn.length / MARKS_MAX));
-    const now = this.#inTurn.splice(0, MARKS_MAX);
-    this.#inTurn.push(...now);
-    const every = turns * MARK_INTERVAL_MS;
-    return now.map(({ prefix, last }) => ({ prefix, rev: this.#rev, last, every, batches: true }));
+  nextNotifications(): readonly ({ readonly prefix: string } & ProgressFields)[] {
+    const intervals = Math.max(1, Math.ceil(this.#rotation.length / NOTIFICATIONS_MAX));
+    const due = this.#rotation.splice(0, NOTIFICATIONS_MAX);
+    this.#rotation.push(...due);
+    const every = intervals * PROGRESS_INTERVAL_MS;
+    return due.map(({ prefix, last }) => ({ prefix, rev: this.#rev, last, every, batches: true }));
   }
 }

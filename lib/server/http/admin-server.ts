@@ -3,7 +3,7 @@ import type { Closers } from '../../util/cleanup-stack.ts';
 import type { Logger } from '../../util/logger.ts';
 import { by, type Numbers } from '../../util/metrics.ts';
 import { realClock } from '../clock.ts';
-import type { LoopWorld } from '../context.ts';
+import type { RaftContext } from '../context.ts';
 import { DASHBOARD_ROUTES } from '../dashboard/assets.ts';
 import type { RecentEvents } from '../dashboard/recent-events.ts';
 import { collectMetrics, type PartialStatus } from '../metrics/collect.ts';
@@ -15,7 +15,7 @@ import {
 } from '../metrics/process.ts';
 import { RaftMetrics } from '../metrics/raft.ts';
 import { ServiceMetrics } from '../metrics/requests.ts';
-import { statusOf } from '../requests/local-queries.ts';
+import { buildStatusReply } from '../requests/local-queries.ts';
 import { adminRoutes } from './routes.ts';
 import { type HttpHandler, openHttp, type Routes } from './server.ts';
 
@@ -25,7 +25,7 @@ import { type HttpHandler, openHttp, type Routes } from './server.ts';
  */
 export class AdminServer {
   /** Where the node counts what it does. */
-  readonly metrics = { counts: new ServiceMetrics(), raftCounts: new RaftMetrics() };
+  readonly metrics = { serviceMetrics: new ServiceMetrics(), raftMetrics: new RaftMetrics() };
   readonly #health = new NodeHealth(realClock);
   readonly #routes: Record<string, HttpHandler> = {
     ...adminRoutes({
@@ -41,7 +41,7 @@ export class AdminServer {
   readonly #address: string;
   readonly #recentEvents: RecentEvents;
   #readDiskMetrics: ReturnType<typeof createDiskMetricsReader> | null = null;
-  #context: LoopWorld | null = null;
+  #context: RaftContext | null = null;
 
   /** @param address `http://HOST:PORT` */
   constructor(address: string, recentEvents: RecentEvents) {
@@ -55,25 +55,25 @@ export class AdminServer {
     cleanup.add(await openHttp(this.#address, this.#routes, logger));
     const sample = (now: number): void => {
       if (this.#context)
-        this.metrics.raftCounts.updateFreshness(now, this.#context.stateMachine.applied);
+        this.metrics.raftMetrics.updateFreshness(now, this.#context.stateMachine.applied);
     };
-    cleanup.add({ close: this.metrics.counts.loops.raft.monitor(sample) });
+    cleanup.add({ close: this.metrics.serviceMetrics.loops.raft.monitor(sample) });
   }
 
   /** The node has all that it had before, and begins its loop. */
-  attach(context: LoopWorld, routes: Routes = {}): void {
+  attach(context: RaftContext, routes: Routes = {}): void {
     this.#context = context;
     this.#health.attach(context);
     Object.assign(this.#routes, routes);
   }
 
   get #leader(): number | null {
-    return this.metrics.raftCounts.state?.status.leader ?? null;
+    return this.metrics.raftMetrics.state?.status.leader ?? null;
   }
 
   #status(): PartialStatus {
-    const { state } = this.metrics.raftCounts;
-    return this.#context && state ? statusOf(this.#context, state.status) : {};
+    const { state } = this.metrics.raftMetrics;
+    return this.#context && state ? buildStatusReply(this.#context, state.status) : {};
   }
 
   async #collectMetrics(): Promise<Numbers> {
@@ -82,7 +82,7 @@ export class AdminServer {
       raftmq_log_messages_total: by('level', Object.entries(this.#recentEvents.logCountsByLevel)),
       ...(this.#context && collectMetrics(this.#context, this.#status())),
       ...collectProcessMetrics(),
-      ...(this.#context && (await collectConnectionMetrics(this.#context.listens))),
+      ...(this.#context && (await collectConnectionMetrics(this.#context.endpoints))),
       ...(await this.#readDiskMetrics?.()),
     };
   }

@@ -1,17 +1,17 @@
 import { BATCH_TOPIC_PREFIX, KEY_TOPIC_PREFIX, parseBatchTopic } from '../../protocol/events.ts';
 import { NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { Numbers } from '../../util/metrics.ts';
-import type { LoopWorld } from '../context.ts';
-import type { statusOf } from '../requests/local-queries.ts';
+import type { RaftContext } from '../context.ts';
+import type { buildStatusReply } from '../requests/local-queries.ts';
 import { collectRaftMetrics } from './raft.ts';
 import type { ServiceMetrics } from './requests.ts';
 
 /** Nothing until the node has begun. */
-export type PartialStatus = Partial<ReturnType<typeof statusOf>>;
+export type PartialStatus = Partial<ReturnType<typeof buildStatusReply>>;
 
 /** What a node that runs tells in numbers. */
-export function collectMetrics(context: LoopWorld, status: PartialStatus): Numbers {
-  const { accessCounts, counts, raftCounts, clock, identity, version } = context;
+export function collectMetrics(context: RaftContext, status: PartialStatus): Numbers {
+  const { accessMetrics, serviceMetrics, raftMetrics, clock, identity, version } = context;
   const { cluster, node } = identity;
   const sending = [...(context.snapshots?.traffic.outgoing.values() ?? [])];
   return {
@@ -20,9 +20,9 @@ export function collectMetrics(context: LoopWorld, status: PartialStatus): Numbe
     raftmq_node_info: [[{ cluster, node, version, nodejs: process.version }, 1]],
     raftmq_cluster_version_spoken: identity.version ?? NEWEST_VERSION,
     raftmq_watched_prefixes: countWatchedPrefixes(context.network),
-    ...(raftCounts && collectRaftMetrics(raftCounts, clock.now())),
-    ...(counts && collectServiceMetrics(context, counts)),
-    ...accessCounts?.metrics,
+    ...(raftMetrics && collectRaftMetrics(raftMetrics, clock.now())),
+    ...(serviceMetrics && collectServiceMetrics(context, serviceMetrics)),
+    ...accessMetrics?.metrics,
   };
 }
 
@@ -45,7 +45,7 @@ function statusMetrics(status: PartialStatus): Numbers {
   };
 }
 
-function countWatchedPrefixes(network: LoopWorld['network']): number {
+function countWatchedPrefixes(network: RaftContext['network']): number {
   const prefixes = network
     .listSubscriptions(KEY_TOPIC_PREFIX)
     .map((topic) => topic.slice(KEY_TOPIC_PREFIX.length));
@@ -56,7 +56,7 @@ function countWatchedPrefixes(network: LoopWorld['network']): number {
 }
 
 /** What clients ask, and how busy that keeps the threads. */
-function collectServiceMetrics({ limits }: LoopWorld, metrics: ServiceMetrics): Numbers {
+function collectServiceMetrics({ limits }: RaftContext, metrics: ServiceMetrics): Numbers {
   const threads = Object.entries(metrics.loops).filter(([, loop]) => loop.isMonitored);
   return {
     ...metrics.requests.metrics,

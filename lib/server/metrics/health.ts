@@ -1,7 +1,7 @@
 import type { RaftState } from '../../raft/state/state.ts';
 import type { Millis } from '../../raft/types.ts';
 import { by, type Numbers } from '../../util/metrics.ts';
-import type { Clock, LoopWorld } from '../context.ts';
+import type { Clock, RaftContext } from '../context.ts';
 import type { HealthCheck } from '../http/routes.ts';
 
 /** So old may the state of the database be, in ms: it is always a little behind while entries come. */
@@ -11,8 +11,8 @@ const MAX_STALENESS_MS = 3000;
 const MAX_STALL_SECONDS = 3;
 
 type HealthContext = Pick<
-  LoopWorld,
-  'clock' | 'identity' | 'stateMachine' | 'raftCounts' | 'counts' | 'shutdown'
+  RaftContext,
+  'clock' | 'identity' | 'stateMachine' | 'raftMetrics' | 'serviceMetrics' | 'shutdown'
 >;
 
 /** Whether a node can serve requests now, and why not: from its start to its end. */
@@ -40,7 +40,7 @@ export class NodeHealth {
   }
 
   ready(): readonly HealthCheck[] {
-    const state = this.#node?.raftCounts?.state ?? null;
+    const state = this.#node?.raftMetrics?.state ?? null;
     const start = { name: 'start', failure: state ? null : this.#describeStartup() };
     if (!this.#node || !state) return [start];
     const stop = { name: 'stop', failure: this.#isShuttingDown ? 'this node is stopping' : null };
@@ -73,17 +73,17 @@ const CHECKS: Readonly<Record<string, ReadinessCheck>> = {
       ? null
       : 'it is no member of the cluster, and waits to be added',
 
-  leader: ({ status: { leader } }, { identity, raftCounts }, now) => {
+  leader: ({ status: { leader } }, { identity, raftMetrics }, now) => {
     if (leader === null) {
-      const since = formatSeconds(now - (raftCounts?.leaderlessSince ?? now));
+      const since = formatSeconds(now - (raftMetrics?.leaderlessSince ?? now));
       return `it has known of no leader for ${since}: fewer than a majority of the voters reach each other, or they are electing`;
     }
-    if (leader === identity.node || raftCounts?.links.get(leader)?.up !== false) return null;
+    if (leader === identity.node || raftMetrics?.links.get(leader)?.up !== false) return null;
     return `server ${leader} leads, and there is no connection to it`;
   },
 
-  database: ({ commit, leaderCommit, log }, { stateMachine, raftCounts }, now) => {
-    const stalenessMs = now - (raftCounts?.freshAt ?? now);
+  database: ({ commit, leaderCommit, log }, { stateMachine, raftMetrics }, now) => {
+    const stalenessMs = now - (raftMetrics?.freshAt ?? now);
     if (stalenessMs <= MAX_STALENESS_MS) return null;
     const { applied } = stateMachine;
     if (stalenessMs === Number.POSITIVE_INFINITY) {
@@ -93,8 +93,8 @@ const CHECKS: Readonly<Record<string, ReadinessCheck>> = {
     return `its state is that of ${formatSeconds(stalenessMs)} ago: entry ${applied} of ${known} is applied`;
   },
 
-  thread: (_, { counts }) => {
-    const seconds = counts?.loops.service.stalledSeconds ?? 0;
+  thread: (_, { serviceMetrics }) => {
+    const seconds = serviceMetrics?.loops.service.stalledSeconds ?? 0;
     if (seconds < MAX_STALL_SECONDS) return null;
     return `the thread that serves clients has stood still for ${formatSeconds(seconds * 1000)}`;
   },

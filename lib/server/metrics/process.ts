@@ -6,7 +6,7 @@ import { countConnections } from '../../transport/bind-retry.ts';
 import { countFiles, readFileLimit } from '../../transport/connection-gate.ts';
 import { parseEndpoint } from '../../util/endpoint.ts';
 import { by, type Numbers } from '../../util/metrics.ts';
-import type { Places } from '../context.ts';
+import type { Endpoints } from '../context.ts';
 
 /**
  * What the process uses, under the names that every client of Prometheus gives to it. Those that
@@ -30,7 +30,7 @@ export function collectProcessMetrics(): Numbers {
   };
 }
 
-export async function collectConnectionMetrics(endpoints: Places): Promise<Numbers> {
+export async function collectConnectionMetrics(endpoints: Endpoints): Promise<Numbers> {
   const names = ['client', 'events', 'peer'] as const;
   const ports = names.map((name) => {
     const parsed = parseEndpoint(endpoints[name]);

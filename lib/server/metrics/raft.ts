@@ -8,9 +8,9 @@ import type { Index, Millis, NodeId } from '../../raft/types.ts';
 import type { LinkEvent } from '../../transport/network.ts';
 import { majority } from '../../util/majority.ts';
 import { by, Durations, type Numbers } from '../../util/metrics.ts';
-import type { SnapshotNews } from '../snapshots/events.ts';
+import type { SnapshotEvent } from '../snapshots/events.ts';
 
-type SnapshotEventKind = SnapshotNews['kind'];
+type SnapshotEventKind = SnapshotEvent['kind'];
 
 /** What the loop of a node has done since it started, counted once a turn or less. */
 export class RaftMetrics {

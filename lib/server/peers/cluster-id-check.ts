@@ -2,8 +2,8 @@ import type { ClusterInfo } from '../../protocol/peer/handshake.ts';
 import { committedClusterId } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
-import type { LoopWorld } from '../context.ts';
-import type { Peers } from './address-book.ts';
+import type { RaftContext } from '../context.ts';
+import type { AddressBook } from './address-book.ts';
 
 /** The sender of a message: a node ID and the incarnation of its data directory. */
 type Sender = Pick<ClusterInfo, 'from' | 'incarnation'>;
@@ -14,17 +14,20 @@ type Sender = Pick<ClusterInfo, 'from' | 'incarnation'>;
  * therefore exchange cluster ID reports (`Belongs`, in which the ID is the field `history`).
  */
 export class ClusterIdCheck {
-  readonly #context: Pick<LoopWorld, 'identity' | 'note'>;
-  readonly #peers: Peers;
+  readonly #context: Pick<RaftContext, 'identity' | 'persistIdentity'>;
+  readonly #addressBook: AddressBook;
   /** The latest report received under each node ID. */
   readonly #reports = new Map<NodeId, ClusterInfo>();
   /** For each node ID, the incarnation that rejected this node for a cluster ID mismatch. */
   readonly #rejectedBy = new Map<NodeId, number>();
   #clusterId: number | null;
 
-  constructor(context: Pick<LoopWorld, 'identity' | 'note'>, peers: Peers) {
+  constructor(
+    context: Pick<RaftContext, 'identity' | 'persistIdentity'>,
+    addressBook: AddressBook,
+  ) {
     this.#context = context;
-    this.#peers = peers;
+    this.#addressBook = addressBook;
     this.#clusterId = context.identity.clusterId ?? null;
   }
 
@@ -38,8 +41,8 @@ export class ClusterIdCheck {
     const clusterId = committedClusterId(status);
     if (clusterId === null || clusterId === this.#clusterId) return;
     this.#clusterId = clusterId;
-    this.#peers.nameHistory();
-    this.#context.note({ history: clusterId });
+    this.#addressBook.onClusterIdCommitted();
+    this.#context.persistIdentity({ history: clusterId });
   }
 
   /** Creates this node's report for a peer. */
@@ -47,8 +50,8 @@ export class ClusterIdCheck {
     return {
       clusterId: this.#clusterId,
       origin: this.#context.identity.origin ?? null,
-      receiverIncarnation: this.#peers.member(to)?.incarnation ?? null,
-      hasLeader: this.#peers.view.leader !== null,
+      receiverIncarnation: this.#addressBook.member(to)?.incarnation ?? null,
+      hasLeader: this.#addressBook.status.leader !== null,
     };
   }
 
@@ -60,7 +63,7 @@ export class ClusterIdCheck {
   /** Trusts a peer that found a mismatch: a leader can detect one before this node can. */
   onRejectedBy({ from, incarnation }: Sender): void {
     this.#rejectedBy.set(from, incarnation);
-    this.#peers.estrange(from, incarnation, true);
+    this.#addressBook.recordClusterCheck(from, incarnation, true);
   }
 
   hasReported(sender: Sender): boolean {
@@ -75,7 +78,7 @@ export class ClusterIdCheck {
     const report = this.#findReport(sender);
     if (report === null) return false;
     const isMismatch = this.#isMismatch(report);
-    this.#peers.estrange(sender.from, sender.incarnation, isMismatch);
+    this.#addressBook.recordClusterCheck(sender.from, sender.incarnation, isMismatch);
     return isMismatch;
   }
 
@@ -91,7 +94,7 @@ export class ClusterIdCheck {
    */
   isReplaced(id: NodeId): boolean {
     const report = this.#reports.get(id);
-    const recorded = this.#peers.member(id)?.incarnation ?? null;
+    const recorded = this.#addressBook.member(id)?.incarnation ?? null;
     if (!report?.hasLeader || recorded === null || report.incarnation === recorded) return false;
     return this.#clusterId === null || report.clusterId !== this.#clusterId;
   }
@@ -108,7 +111,7 @@ export class ClusterIdCheck {
     origin: peerOrigin,
   }: ClusterInfo): boolean {
     if (this.#rejectedBy.get(from) === incarnation) return true;
-    const { role, configuration } = this.#peers.view;
+    const { role, configuration } = this.#addressBook.status;
     const isLeader = role === 'leader';
     // A leader's log holds every committed entry, even before the leader knows its commit index.
     const clusterId = this.#clusterId ?? (isLeader ? configuration.history : null) ?? null;

@@ -1,8 +1,8 @@
 import type { Hello, VersionInfo } from '../../protocol/peer/handshake.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { Clock } from '../context.ts';
-import type { Peers } from './address-book.ts';
-import { Duplicates } from './duplicate-detector.ts';
+import type { AddressBook } from './address-book.ts';
+import { DuplicateDetector } from './duplicate-detector.ts';
 
 /**
  * Detects a second process that runs from a copy of a member's data directory. It has the member's
@@ -10,25 +10,25 @@ import { Duplicates } from './duplicate-detector.ts';
  */
 export class DuplicateCheck {
   readonly #clock: Pick<Clock, 'now'>;
-  readonly #peers: Peers;
-  readonly #detectors = new Map<NodeId, Duplicates>();
+  readonly #addressBook: AddressBook;
+  readonly #detectors = new Map<NodeId, DuplicateDetector>();
   readonly #confirmed = new Set<NodeId>();
 
-  constructor(clock: Pick<Clock, 'now'>, peers: Peers) {
+  constructor(clock: Pick<Clock, 'now'>, addressBook: AddressBook) {
     this.#clock = clock;
-    this.#peers = peers;
+    this.#addressBook = addressBook;
   }
 
   /** Records the process ID that a version advertisement carries. */
   recordProcessId(advertisement: VersionInfo): void {
-    const detector = this.#detectors.get(advertisement.from) ?? new Duplicates();
+    const detector = this.#detectors.get(advertisement.from) ?? new DuplicateDetector();
     this.#detectors.set(advertisement.from, detector);
-    detector.onSpeaks(advertisement, this.#clock.now());
+    detector.onVersionInfo(advertisement, this.#clock.now());
   }
 
   /** Returns the ID of the process to reject, if two are running and the newer one sent last. */
   findDuplicateProcess(id: NodeId): number | null {
-    return this.#detectors.get(id)?.refusedAt(this.#clock.now()) ?? null;
+    return this.#detectors.get(id)?.findDuplicate(this.#clock.now()) ?? null;
   }
 
   /**
@@ -37,7 +37,7 @@ export class DuplicateCheck {
    * Raft messages, or it would acknowledge entries that the real member lacks.
    */
   checkAddress(hello: Hello, isLinkUp: boolean): boolean {
-    if (!this.#peers.isDialledAt(hello)) return !this.#confirmed.has(hello.from);
+    if (!this.#addressBook.isKnownAddress(hello)) return !this.#confirmed.has(hello.from);
     if (isLinkUp) this.#confirmed.add(hello.from);
     return true;
   }

@@ -2,21 +2,21 @@ import type { VersionInfo } from '../../protocol/peer/handshake.ts';
 import type { Millis } from '../../raft/types.ts';
 
 /** A run that is heard again so soon after the other may have been on its way when it ended. */
-const APART_MS = 500;
+const MIN_SWITCH_INTERVAL_MS = 500;
 /** So often one is heard again, after the other, before both are held to be there. */
-const RETURNS = 3;
+const MIN_SWITCHES = 3;
 /** A twin that has been silent for so long has ended. */
-const SILENT_MS = 10_000;
+const DUPLICATE_TIMEOUT_MS = 10_000;
 
-type Runs = {
+type ProcessHistory = {
   readonly incarnation: number;
   /** The one that was started last, and when it spoke last: a run begins with the moment of its start. */
   readonly newest: number;
-  heardAt: Millis;
+  lastContactAt: Millis;
   /** Whether that was heard last, or an older one; since when; and how often they took turns. */
   isNewest: boolean;
-  since: Millis;
-  returns: number;
+  switchedAt: Millis;
+  switchCount: number;
 };
 
 /**
@@ -28,29 +28,40 @@ type Runs = {
  * A node that was restarted is never heard again as it was before. What was still on its way when it
  * ended comes in one go, so it takes several returns, some time apart, to prove anything.
  */
-export class Duplicates {
-  #runs: Runs | null = null;
+export class DuplicateDetector {
+  #processes: ProcessHistory | null = null;
 
-  onSpeaks({ incarnation, processId }: VersionInfo, now: Millis): void {
+  onVersionInfo({ incarnation, processId }: VersionInfo, now: Millis): void {
     if (processId === 0) return;
-    const runs = this.#runs;
-    if (runs?.incarnation !== incarnation || processId > runs.newest) {
-      const first = { incarnation, newest: processId, heardAt: now, isNewest: true, since: now };
-      this.#runs = { ...first, returns: 0 };
+    const processes = this.#processes;
+    if (processes?.incarnation !== incarnation || processId > processes.newest) {
+      const first = {
+        incarnation,
+        newest: processId,
+        lastContactAt: now,
+        isNewest: true,
+        switchedAt: now,
+      };
+      this.#processes = { ...first, switchCount: 0 };
       return;
     }
-    const isNewest = processId === runs.newest;
-    if (isNewest) runs.heardAt = now;
-    if (isNewest === runs.isNewest) return;
-    if (now - runs.since >= APART_MS) runs.returns += 1;
-    runs.isNewest = isNewest;
-    runs.since = now;
+    const isNewest = processId === processes.newest;
+    if (isNewest) processes.lastContactAt = now;
+    if (isNewest === processes.isNewest) return;
+    if (now - processes.switchedAt >= MIN_SWITCH_INTERVAL_MS) processes.switchCount += 1;
+    processes.isNewest = isNewest;
+    processes.switchedAt = now;
   }
 
   /** @returns the run that is not taken, if that was heard last. */
-  refusedAt(now: Millis): number | null {
-    const runs = this.#runs;
-    if (!runs?.isNewest || runs.returns < RETURNS || now - runs.heardAt >= SILENT_MS) return null;
-    return runs.newest;
+  findDuplicate(now: Millis): number | null {
+    const processes = this.#processes;
+    if (
+      !processes?.isNewest ||
+      processes.switchCount < MIN_SWITCHES ||
+      now - processes.lastContactAt >= DUPLICATE_TIMEOUT_MS
+    )
+      return null;
+    return processes.newest;
   }
 }

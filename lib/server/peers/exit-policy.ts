@@ -5,8 +5,8 @@ import { committedConfiguration } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
 import { IdentityError } from '../../util/errors.ts';
-import type { LoopWorld } from '../context.ts';
-import { isSame, type Peers } from './address-book.ts';
+import type { RaftContext } from '../context.ts';
+import { type AddressBook, matchesIncarnation } from './address-book.ts';
 import type { ClusterIdCheck } from './cluster-id-check.ts';
 import type { DuplicateCheck } from './duplicate-check.ts';
 import {
@@ -21,8 +21,11 @@ const LEADERLESS_TIMEOUT_MS = 5000;
 /** Nodes that were started together are all running after this long, even on a slow host. */
 const STARTUP_TIMEOUT_MS = 30_000;
 
-type ExitContext = Pick<LoopWorld, 'clock' | 'identity' | 'isJoining' | 'logger' | 'note'> & {
-  readonly peers: Peers;
+type ExitContext = Pick<
+  RaftContext,
+  'clock' | 'identity' | 'isJoining' | 'logger' | 'persistIdentity'
+> & {
+  readonly addressBook: AddressBook;
   readonly versions: Pick<VersionNegotiation, 'maxSupported'>;
   readonly clusterIds: ClusterIdCheck;
   readonly duplicates: Pick<DuplicateCheck, 'isConfirmed'>;
@@ -48,7 +51,9 @@ export class ExitPolicy {
   constructor(context: ExitContext) {
     this.#context = context;
     this.#leaderlessSince = context.clock.now();
-    this.#joiningFromIndex = context.isJoining ? context.peers.view.configurationIndex : null;
+    this.#joiningFromIndex = context.isJoining
+      ? context.addressBook.status.configurationIndex
+      : null;
   }
 
   onStatus({ leader, configurationIndex }: RaftStatus): void {
@@ -73,9 +78,9 @@ export class ExitPolicy {
 
   /** @throws {IdentityError} if a quorum of the members has been replaced by another cluster. */
   exitIfQuorumReplaced(): void {
-    const { clusterIds, identity, peers } = this.#context;
+    const { clusterIds, identity, addressBook } = this.#context;
     if (!this.#isLeaderlessFor(LEADERLESS_TIMEOUT_MS)) return;
-    if (!isQuorum(peers.view.configuration, (id) => clusterIds.isReplaced(id))) return;
+    if (!isQuorum(addressBook.status.configuration, (id) => clusterIds.isReplaced(id))) return;
     throw new IdentityError(describeReplacedQuorum(identity.node));
   }
 
@@ -90,10 +95,10 @@ export class ExitPolicy {
 
   /** This method and the four `#handle…` methods below return true if the rejection is fatal. */
   #handleRejection(rejection: PeerRejection): boolean {
-    const { identity, peers, versions } = this.#context;
+    const { identity, addressBook, versions } = this.#context;
     switch (rejection.reason) {
       case 'forgetful':
-        return peers.view.last < rejection.index;
+        return addressBook.status.last < rejection.index;
       case 'twin':
         return rejection.processId !== 0 && rejection.processId === identity.processId;
       case 'outdated':
@@ -111,8 +116,8 @@ export class ExitPolicy {
   }
 
   #handleClusterNameMismatch({ from: id, cluster }: PeerRejection): boolean {
-    const { logger, peers } = this.#context;
-    if (peers.view.last === 0) return true;
+    const { logger, addressBook } = this.#context;
+    if (addressBook.status.last === 0) return true;
     // An established cluster must not stop because another one has taken over a member's address.
     logger.error('peer.foreign', { id, cluster });
     return false;
@@ -128,33 +133,33 @@ export class ExitPolicy {
   }
 
   #handleNotMember(rejection: PeerRejection): boolean {
-    const { clusterIds, identity, peers } = this.#context;
+    const { clusterIds, identity, addressBook } = this.#context;
     // Another cluster sends this reason until it has received this node's cluster ID.
     if (clusterIds.checkMismatch(rejection)) return false;
-    if (this.#joiningFromIndex !== null || peers.isAlone) return false;
-    const { configurationIndex, isRemoved, last } = peers.view;
+    if (this.#joiningFromIndex !== null || addressBook.hasNoMembers) return false;
+    const { configurationIndex, isRemoved, last } = addressBook.status;
     // A snapshot can show the removal without the index at which it happened.
-    const isRemovedLocally = isRemoved && peers.member(identity.node) === null;
+    const isRemovedLocally = isRemoved && addressBook.member(identity.node) === null;
     if (!isRemovedLocally && configurationIndex > rejection.index) return false;
     // A node with an empty log was never a member, so it was started with the wrong options.
     if (last === 0) return true;
     this.#isRemoved = true;
-    this.#context.note({ removed: rejection.index });
+    this.#context.persistIdentity({ removed: rejection.index });
     return false;
   }
 
   #handleIncarnationMismatch({ from, incarnation, index }: PeerRejection): boolean {
-    const { identity, peers } = this.#context;
-    const status = peers.view;
-    const self = peers.member(identity.node);
-    const isMember = self !== null && isSame(self, identity.incarnation);
+    const { identity, addressBook } = this.#context;
+    const status = addressBook.status;
+    const self = addressBook.member(identity.node);
+    const isMember = self !== null && matchesIncarnation(self, identity.incarnation);
     if (isMember && status.configurationIndex > index) return false;
     const isCommittedMember = committedConfiguration(status).configuration.members.some(
       (member) => member.id === identity.node && member.incarnation === identity.incarnation,
     );
     if (!isCommittedMember || status.leader === from) return true;
     // This node's cluster has accepted its incarnation, so the sender may be the stale one.
-    if (peers.member(from)?.incarnation === incarnation) {
+    if (addressBook.member(from)?.incarnation === incarnation) {
       return this.#isLeaderlessFor(LEADERLESS_TIMEOUT_MS);
     }
     this.#rejectingNodes.add(from);
@@ -163,8 +168,8 @@ export class ExitPolicy {
 
   /** True if this node's cluster cannot form a quorum, because another one has taken its place. */
   #isQuorumUnreachable(rejectedBy: NodeId): boolean {
-    const { clusterIds, duplicates, identity, peers } = this.#context;
-    const { configuration } = peers.view;
+    const { clusterIds, duplicates, identity, addressBook } = this.#context;
+    const { configuration } = addressBook.status;
     if (!this.#isLeaderlessFor(LEADERLESS_TIMEOUT_MS)) return false;
     if (clusterIds.clusterId === null) return true;
     if (!isQuorum(configuration, (id) => !this.#rejectingNodes.has(id))) return true;
@@ -180,7 +185,7 @@ export class ExitPolicy {
     const takenOver = configuration.members.filter(
       ({ id }) => this.#rejectingNodes.has(id) || clusterIds.isReplaced(id),
     );
-    return takenOver.length > 1 || peers.member(rejectedBy) === null;
+    return takenOver.length > 1 || addressBook.member(rejectedBy) === null;
   }
 
   #isLeaderlessFor(ms: Millis): boolean {

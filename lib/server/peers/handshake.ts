@@ -17,12 +17,12 @@ import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Member, NodeId } from '../../raft/types.ts';
 import type { LinkEvent } from '../../transport/network.ts';
 import { type LogFields, type Logger, rateLimited } from '../../util/logger.ts';
-import type { LoopWorld } from '../context.ts';
-import { type Guest, isSame, type Peers } from './address-book.ts';
+import type { RaftContext } from '../context.ts';
+import { type AddressBook, matchesIncarnation, type NonMemberPeer } from './address-book.ts';
 import { ClusterIdCheck } from './cluster-id-check.ts';
 import { DuplicateCheck } from './duplicate-check.ts';
 import { ExitPolicy } from './exit-policy.ts';
-import { Registrar } from './member-info-updater.ts';
+import { MemberInfoUpdater } from './member-info-updater.ts';
 import { VersionNegotiation } from './version-negotiation.ts';
 
 /**
@@ -36,27 +36,27 @@ import { VersionNegotiation } from './version-negotiation.ts';
  * (`Refused`), and the rejected node's `ExitPolicy` then decides whether to exit.
  */
 export class Handshake {
-  readonly #context: LoopWorld;
-  readonly #peers: Peers;
+  readonly #context: RaftContext;
+  readonly #addressBook: AddressBook;
   readonly #logger: Logger;
   readonly #versions: VersionNegotiation;
   readonly #clusterIds: ClusterIdCheck;
   readonly #duplicates: DuplicateCheck;
   readonly #exitPolicy: ExitPolicy;
-  readonly #memberUpdater: Registrar;
+  readonly #memberUpdater: MemberInfoUpdater;
   readonly #openLinks = new Set<number>();
   /** Hellos that are waiting for their sender's cluster ID report. */
   readonly #deferredHellos = new Map<NodeId, Hello>();
   #previousStatus: RaftStatus;
 
   /** @param submit passes an input to the Raft core. */
-  constructor(context: LoopWorld, peers: Peers, submit: (input: Input) => void) {
+  constructor(context: RaftContext, addressBook: AddressBook, submit: (input: Input) => void) {
     const logger = rateLimited(context.logger, { by: ['id', 'reason'], now: context.clock.now });
     const versions = new VersionNegotiation(context);
-    const clusterIds = new ClusterIdCheck(context, peers);
-    const duplicates = new DuplicateCheck(context.clock, peers);
+    const clusterIds = new ClusterIdCheck(context, addressBook);
+    const duplicates = new DuplicateCheck(context.clock, addressBook);
     this.#context = context;
-    this.#peers = peers;
+    this.#addressBook = addressBook;
     this.#logger = logger;
     this.#versions = versions;
     this.#clusterIds = clusterIds;
@@ -64,14 +64,14 @@ export class Handshake {
     this.#exitPolicy = new ExitPolicy({
       ...context,
       logger,
-      peers,
+      addressBook,
       versions,
       clusterIds,
       duplicates,
     });
-    this.#memberUpdater = new Registrar(context, submit);
-    this.#previousStatus = peers.view;
-    this.#onConfigurationChanged(peers.view);
+    this.#memberUpdater = new MemberInfoUpdater(context, submit);
+    this.#previousStatus = addressBook.status;
+    this.#onConfigurationChanged(addressBook.status);
   }
 
   onOutput(output: Output): void {
@@ -85,7 +85,7 @@ export class Handshake {
       this.#onConfigurationChanged(status);
     }
     this.#exitPolicy.onStatus(status);
-    this.#memberUpdater.onDecided(output);
+    this.#memberUpdater.onOutput(output);
     for (const regression of output.logRegressions) this.#sendLogRegression(regression);
   }
 
@@ -98,14 +98,14 @@ export class Handshake {
     }
     this.#openLinks.add(link);
     this.#sendHandshake(link);
-    for (const nonMember of this.#peers.guests) {
+    for (const nonMember of this.#addressBook.nonMembers) {
       if (nonMember.link === link) this.#sendRejection(nonMember);
     }
   }
 
   /** Expires old address book entries and repeats the handshake on every open link. */
   onInterval(): void {
-    this.#peers.tidy();
+    this.#addressBook.removeExpired();
     for (const link of this.#openLinks) this.#sendHandshake(link);
   }
 
@@ -128,8 +128,8 @@ export class Handshake {
     this.#versions.recordCapabilities(advertisement);
     // Report immediately, so that the peer has the cluster ID before an election starts.
     if (!wasSupported && this.#openLinks.has(from)) this.#sendClusterIdIfSupported(from, from);
-    const member = this.#peers.member(from);
-    if (member && !isSame(member, incarnation)) return;
+    const member = this.#addressBook.member(from);
+    if (member && !matchesIncarnation(member, incarnation)) return;
     this.#versions.recordAdvertisement(advertisement);
     this.#duplicates.recordProcessId(advertisement);
   }
@@ -143,7 +143,7 @@ export class Handshake {
 
   #onHello(hello: Hello): void {
     if (!this.#checkClusterAndNodeId(hello)) return;
-    const member = this.#peers.member(hello.from);
+    const member = this.#addressBook.member(hello.from);
     // Accepting a member for the first time pins its incarnation, so wait for its cluster ID.
     if (member?.incarnation === null && this.#expectsClusterIdReport(hello)) {
       this.#deferredHellos.set(hello.from, hello);
@@ -154,7 +154,7 @@ export class Handshake {
       this.#logRejection(hello, 'outdated', { version, switched: this.#versions.clusterVersion });
     }
     if (!member) this.#onNonMemberHello(hello, version);
-    else if (!isSame(member, hello.incarnation)) this.#onIncarnationMismatch(hello);
+    else if (!matchesIncarnation(member, hello.incarnation)) this.#onIncarnationMismatch(hello);
     else this.#onMemberHello(hello, member, version);
   }
 
@@ -172,7 +172,8 @@ export class Handshake {
     }
     if (this.#clusterIds.checkMismatch(hello)) {
       // If two nodes with different cluster IDs both lack a leader, neither knows which is stale.
-      const canNotify = this.#clusterIds.clusterId === null || this.#peers.view.leader !== null;
+      const canNotify =
+        this.#clusterIds.clusterId === null || this.#addressBook.status.leader !== null;
       this.#logRejection(hello, 'history');
       this.#trackNonMember(hello, canNotify ? 'history' : null);
       return false;
@@ -183,7 +184,7 @@ export class Handshake {
   #onNonMemberHello(hello: Hello, version: number): void {
     if (this.#isTooOld(version)) return this.#trackNonMember(hello, 'outdated');
     // Only a leader whose latest configuration is committed can be sure who is not a member.
-    const { role, commit, configurationIndex } = this.#peers.view;
+    const { role, commit, configurationIndex } = this.#addressBook.status;
     const isCertain = role === 'leader' && commit >= configurationIndex;
     this.#trackNonMember(hello, isCertain ? 'removed' : null);
   }
@@ -191,7 +192,7 @@ export class Handshake {
   #onIncarnationMismatch(hello: Hello): void {
     this.#exitPolicy.exitIfQuorumReplaced();
     // A follower's member list may be out of date, so it leaves the rejection to its leader.
-    const { role, leader } = this.#peers.view;
+    const { role, leader } = this.#addressBook.status;
     const canNotify = role === 'leader' || leader === null;
     this.#logRejection(hello, 'wiped');
     this.#trackNonMember(hello, canNotify ? 'wiped' : null);
@@ -203,14 +204,14 @@ export class Handshake {
       return this.#trackNonMember(hello, 'twin');
     }
     if (!this.#duplicates.checkAddress(hello, this.#openLinks.has(hello.from))) return;
-    this.#peers.meet(hello);
+    this.#addressBook.recordMemberHello(hello);
     if (this.#isTooOld(version)) {
-      return this.#sendRejection({ link: hello.from, introduction: hello, refusal: 'outdated' });
+      return this.#sendRejection({ link: hello.from, hello, rejection: 'outdated' });
     }
     // A sender that remembers another incarnation of this node has stale data, possibly from an
     // earlier cluster. Do not pin it as the member.
     if (member.incarnation === null && this.#clusterIds.expectsOtherIncarnation(hello)) return;
-    this.#memberUpdater.onIntroduction(hello, version);
+    this.#memberUpdater.onHello(hello, version);
   }
 
   #expectsClusterIdReport(hello: Hello): boolean {
@@ -231,20 +232,20 @@ export class Handshake {
 
   /** Dials a sender that is not accepted as a member, and sends it `rejection` unless that is null. */
   #trackNonMember(hello: Hello, rejection: PeerRejectionReason | null): void {
-    this.#sendRejection(this.#peers.welcome(hello, rejection));
+    this.#sendRejection(this.#addressBook.recordNonMemberHello(hello, rejection));
   }
 
   #sendHandshake(link: number): void {
-    const to = this.#peers.addressee(link);
+    const to = this.#addressBook.findRecipient(link);
     if (to === null) return;
-    const { network, identity, listens } = this.#context;
+    const { network, identity, endpoints } = this.#context;
     const advertisement = {
       version: this.#versions.maxSupported,
       processId: identity.processId ?? 0,
     };
     network.toPeer(link, encodePeerMessage('Speaks', advertisement, to, identity));
     this.#sendClusterIdIfSupported(link, to);
-    network.toPeer(link, encodePeerMessage('Introduction', listens, to, identity));
+    network.toPeer(link, encodePeerMessage('Introduction', endpoints, to, identity));
   }
 
   #sendClusterIdIfSupported(link: number, to: NodeId): void {
@@ -257,11 +258,11 @@ export class Handshake {
   }
 
   /** Does nothing while the link is down; `onLink` retries for non-members when it comes up. */
-  #sendRejection({ link, refusal: reason, introduction: hello }: Omit<Guest, 'heardAt'>): void {
+  #sendRejection({ link, rejection: reason, hello }: Omit<NonMemberPeer, 'lastContactAt'>): void {
     if (reason === null || !this.#openLinks.has(link)) return;
     const { network, identity } = this.#context;
     const details = {
-      index: this.#peers.view.configurationIndex,
+      index: this.#addressBook.status.configurationIndex,
       version: this.#versions.clusterVersion,
       processId: this.#duplicates.findDuplicateProcess(hello.from) ?? 0,
     };
@@ -270,7 +271,7 @@ export class Handshake {
 
   /** Notifies a follower that has lost acknowledged entries, which only its leader can detect. */
   #sendLogRegression({ id, ackedIndex }: LogRegression): void {
-    const member = this.#peers.member(id);
+    const member = this.#addressBook.member(id);
     // An older binary cannot decode this rejection reason.
     if (
       !member?.incarnation ||

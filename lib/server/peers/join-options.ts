@@ -6,12 +6,12 @@ import type { DataDirectory } from '../../storage/data-dir/data-directory.ts';
 import { IDENTITY_FILE } from '../../storage/data-dir/identity.ts';
 import { ConfigError, IdentityError } from '../../util/errors.ts';
 import type { Logger } from '../../util/logger.ts';
-import type { LoopWorld, Places } from '../context.ts';
+import type { Endpoints, RaftContext } from '../context.ts';
 
 /** A node's place among the others. */
-export type Standing = {
+export type JoinOptions = {
   /** Where it listens; null if the configuration, or its own data, says so. */
-  readonly listens: Places | null;
+  readonly listens: Endpoints | null;
   /** It is added to a cluster that is there, rather than one of those that begin a new one. */
   readonly isJoining: boolean;
   /** What is in its data directory is known to the cluster that it joins. */
@@ -23,7 +23,7 @@ export type Standing = {
   readonly wasRemoved: boolean;
 };
 
-export const FOUNDER: Standing = {
+export const INITIAL_MEMBER: JoinOptions = {
   listens: null,
   isJoining: false,
   isKnown: false,
@@ -37,8 +37,8 @@ export const FOUNDER: Standing = {
  *
  * @throws {IdentityError} if it has.
  */
-export async function foundersFor(
-  { listens, isJoining, isKnown }: Standing,
+export async function resolveInitialMembers(
+  { listens, isJoining, isKnown }: JoinOptions,
   directory: DataDirectory,
   last: Index,
 ): Promise<readonly Member[]> {
@@ -57,11 +57,11 @@ export function hasIdentity(path: string): boolean {
   return existsSync(join(path, IDENTITY_FILE));
 }
 
-export function memberIn(members: readonly Member[], id: NodeId): Member | null {
+export function findMember(members: readonly Member[], id: NodeId): Member | null {
   return members.find((member) => member.id === id) ?? null;
 }
 
-export function unknownNode({ nodes }: Pick<Config, 'nodes'>, id: NodeId): ConfigError {
+export function unknownNodeError({ nodes }: Pick<Config, 'nodes'>, id: NodeId): ConfigError {
   const ids = nodes.map((node) => node.id).join(', ');
   return new ConfigError([
     `nodes: there is no node ${id}; the configuration names ${ids}. To add one to a running cluster: --join tcp://HOST:PORT (the client endpoint of a member), and where it listens: --peer, --client, --events`,
@@ -69,30 +69,30 @@ export function unknownNode({ nodes }: Pick<Config, 'nodes'>, id: NodeId): Confi
 }
 
 /** The members of the log count, whatever a configuration file names. */
-export function tellDifference(
+export function logMemberDifference(
   configured: readonly { readonly id: NodeId }[],
   members: readonly { readonly id: NodeId }[],
   logger: Logger,
 ): void {
-  const [named, taken] = [configured, members].map((all) =>
+  const [configuredIds, memberIds] = [configured, members].map((all) =>
     all.map(({ id }) => id).sort((a, b) => a - b),
   );
-  if (members.length === 0 || `${named}` === `${taken}`) return;
-  logger.info('members.differ', { configured: named, members: taken });
+  if (members.length === 0 || `${configuredIds}` === `${memberIds}`) return;
+  logger.info('members.differ', { configured: configuredIds, members: memberIds });
 }
 
 /** If something cannot be written down it is told again after the next start. A node that was removed leaves. */
-export function noting(
+export function createIdentityWriter(
   directory: DataDirectory,
   logger: Logger,
   onRemoved: () => void,
-): LoopWorld['note'] {
-  return async (news) => {
-    await directory.change(news).catch((reason) => {
+): RaftContext['persistIdentity'] {
+  return async (changes) => {
+    await directory.change(changes).catch((reason) => {
       logger.error('log.note', { note: String(reason?.message ?? reason) });
     });
-    if (news.removed === undefined) return;
-    logger.warn('removed', { index: news.removed });
+    if (changes.removed === undefined) return;
+    logger.warn('removed', { index: changes.removed });
     onRemoved();
   };
 }

@@ -9,11 +9,11 @@ import type { Output } from '../../raft/output.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Member, NodeId } from '../../raft/types.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
-import type { LoopWorld } from '../context.ts';
-import { isSame, isThere } from './address-book.ts';
+import type { RaftContext } from '../context.ts';
+import { isSameEndpoints, matchesIncarnation } from './address-book.ts';
 
 /** The name of the registrar's own changes: no request of a client has so large a one. */
-export const REGISTRAR = 2 ** 52;
+export const MEMBER_UPDATE_ID = 2 ** 52;
 
 /**
  * The leader's clerk: keeps the entries of the members true. The first process that is heard under
@@ -23,62 +23,65 @@ export const REGISTRAR = 2 ** 52;
  * What members say is remembered wherever they say it, so that a new leader need not wait; a change
  * is asked for only if there is something to change.
  */
-export class Registrar {
+export class MemberInfoUpdater {
   readonly #submit: (input: Input) => void;
   readonly #logger: Logger;
-  readonly #heard = new Map<NodeId, Member>();
+  readonly #reported = new Map<NodeId, Member>();
   /** What was looked at last, and needs no change. */
-  #settled: RaftStatus['configuration'] | null = null;
-  #view: RaftStatus | null = null;
+  #upToDate: RaftStatus['configuration'] | null = null;
+  #status: RaftStatus | null = null;
 
-  constructor(world: LoopWorld, submit: (input: Input) => void) {
+  constructor(context: RaftContext, submit: (input: Input) => void) {
     this.#submit = submit;
-    const { identity, listens, clock, logger } = world;
+    const { identity, endpoints, clock, logger } = context;
     this.#logger = rateLimited(logger, { by: ['reason'], now: clock.now });
-    this.#heard.set(identity.node, {
+    this.#reported.set(identity.node, {
       id: identity.node,
-      ...listens,
+      ...endpoints,
       incarnation: identity.incarnation,
       version: identity.version ?? NEWEST_VERSION,
     });
   }
 
   /** @param version that its program speaks. */
-  onIntroduction(introduction: Hello, version: number): void {
-    const { from: id, incarnation, peer, client, events } = introduction;
-    this.#heard.set(id, { id, peer, client, events, incarnation, version });
-    this.#settled = null;
-    this.#look();
+  onHello(hello: Hello, version: number): void {
+    const { from: id, incarnation, peer, client, events } = hello;
+    this.#reported.set(id, { id, peer, client, events, incarnation, version });
+    this.#upToDate = null;
+    this.#updateIfNeeded();
   }
 
-  onDecided({ status, rejected }: Output): void {
+  onOutput({ status, rejected }: Output): void {
     const { configuration, configurationIndex } = status;
-    const own = rejected.find(({ requestIds }) => requestIds.includes(REGISTRAR));
-    const isHeldUp = own?.reason === 'ConfigInProgress';
-    if (own?.reason === 'BadChange') this.#logger.warn('members.wrong', { reason: own.detail });
-    if (isHeldUp) this.#settled = null;
-    else if (status === this.#view) return;
-    const hasMoved = status.commit > (this.#view?.commit ?? -1);
+    const rejection = rejected.find(({ requestIds }) => requestIds.includes(MEMBER_UPDATE_ID));
+    const isBlocked = rejection?.reason === 'ConfigInProgress';
+    if (rejection?.reason === 'BadChange')
+      this.#logger.warn('members.wrong', { reason: rejection.detail });
+    if (isBlocked) this.#upToDate = null;
+    else if (status === this.#status) return;
+    const hasCommitAdvanced = status.commit > (this.#status?.commit ?? -1);
     // Only once it is committed: until then another change would be refused.
-    const isNews = configuration !== this.#settled && status.commit >= configurationIndex;
-    this.#view = status;
+    const needsCheck = configuration !== this.#upToDate && status.commit >= configurationIndex;
+    this.#status = status;
     // What was held up would be so again, unless this turn has committed something.
-    if (isNews && (hasMoved || !isHeldUp)) this.#look();
+    if (needsCheck && (hasCommitAdvanced || !isBlocked)) this.#updateIfNeeded();
   }
 
-  #look(): void {
-    const view = this.#view;
+  #updateIfNeeded(): void {
+    const view = this.#status;
     if (view?.role !== 'leader' || view.commit < view.configurationIndex) return;
     const { configuration } = view;
     if (configuration.outgoing.length > 0) return;
-    this.#settled = configuration;
+    this.#upToDate = configuration;
     const members = configuration.members.flatMap((member) => {
-      const heard = this.#heard.get(member.id);
-      return heard && isOther(member, heard, enabledVersion(configuration)) ? [heard] : [];
+      const reported = this.#reported.get(member.id);
+      return reported && needsUpdate(member, reported, enabledVersion(configuration))
+        ? [reported]
+        : [];
     });
     if (members.length === 0) return;
     const changes = members.map((member) => ({ kind: 'update', member }) as const);
-    this.#submit({ kind: 'ReconfigureRequested', requestId: REGISTRAR, changes });
+    this.#submit({ kind: 'ReconfigureRequested', requestId: MEMBER_UPDATE_ID, changes });
   }
 }
 
@@ -87,8 +90,12 @@ export class Registrar {
  *
  * @param version that is switched on: what does not speak it is refused, and no news.
  */
-function isOther(member: Member, heard: Member, version: number): boolean {
-  if (!isSame(member, heard.incarnation ?? 0) || maxSupportedVersion(heard) < version) return false;
-  const isTold = maxSupportedVersion(member) === maxSupportedVersion(heard);
-  return member.incarnation === null || !isThere(member, heard) || !isTold;
+function needsUpdate(member: Member, reported: Member, version: number): boolean {
+  if (
+    !matchesIncarnation(member, reported.incarnation ?? 0) ||
+    maxSupportedVersion(reported) < version
+  )
+    return false;
+  const isVersionRecorded = maxSupportedVersion(member) === maxSupportedVersion(reported);
+  return member.incarnation === null || !isSameEndpoints(member, reported) || !isVersionRecorded;
 }

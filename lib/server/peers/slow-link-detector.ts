@@ -1,7 +1,7 @@
 import type { PeerMessage } from '../../protocol/peer/envelope.ts';
 import type { Output } from '../../raft/output.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
-import type { LoopWorld } from '../context.ts';
+import type { RaftContext } from '../context.ts';
 
 /** The send times of this many heartbeat rounds are kept, which covers at least a second. */
 const TRACKED_ROUNDS = 256;
@@ -17,7 +17,7 @@ const RECOMMENDED_ROUND_TRIPS = [10, 20] as const;
 const ROUNDING_MS = 10;
 
 export type HeartbeatOutput = Pick<Output, 'heartbeat' | 'status' | 'state'>;
-type DetectorContext = Pick<LoopWorld, 'logger' | 'clock'>;
+type DetectorContext = Pick<RaftContext, 'logger' | 'clock'>;
 
 /**
  * Measures round-trip times from the leader's heartbeats and their replies. Warns once, with

@@ -3,7 +3,7 @@ import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-ve
 import { committedVersion } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
-import type { LoopWorld } from '../context.ts';
+import type { RaftContext } from '../context.ts';
 
 /** The first cluster version whose nodes send and understand cluster ID reports. */
 const CLUSTER_ID_VERSION = 3;
@@ -20,12 +20,12 @@ type Advertisement = {
 export class VersionNegotiation {
   /** The highest cluster version that this node supports. */
   readonly maxSupported: number;
-  readonly #context: Pick<LoopWorld, 'note'>;
+  readonly #context: Pick<RaftContext, 'persistIdentity'>;
   readonly #advertisements = new Map<NodeId, Advertisement>();
   readonly #peersWithClusterId = new Set<NodeId>();
   #clusterVersion = OLDEST_VERSION;
 
-  constructor(context: Pick<LoopWorld, 'identity' | 'note'>) {
+  constructor(context: Pick<RaftContext, 'identity' | 'persistIdentity'>) {
     this.#context = context;
     this.maxSupported = context.identity.version ?? NEWEST_VERSION;
   }
@@ -40,7 +40,7 @@ export class VersionNegotiation {
     const version = committedVersion(status);
     if (version === this.#clusterVersion) return;
     this.#clusterVersion = version;
-    this.#context.note({ version });
+    this.#context.persistIdentity({ version });
   }
 
   /** True if this node sends and understands cluster ID reports. */

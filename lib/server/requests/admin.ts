@@ -9,116 +9,116 @@ import { readUint } from '../../protocol/msgpack/scan.ts';
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import type { RejectedRequests } from '../../raft/output.ts';
 import type { Millis } from '../../raft/types.ts';
-import type { Decided } from '../output-summary.ts';
-import { membersOf } from './local-queries.ts';
-import type { Pending } from './pending.ts';
-import type { DeskWorld } from './responder.ts';
+import type { OutputSummary } from '../output-summary.ts';
+import { buildMembersReply } from './local-queries.ts';
+import type { PendingRequest } from './pending.ts';
+import type { RequestContext } from './responder.ts';
 
 /** The token of a transfer that nobody waits for, because the node itself wants it: it leaves. */
-const OWN_TOKEN = 0;
+const SHUTDOWN_TRANSFER_ID = 0;
 
 /**
  * What operators ask for: another leader, other members, a snapshot. Members are changed one change at a time: a
  * second one that a client asks for meanwhile is refused. What the cluster changes by itself (it promotes who has
  * caught up, writes down who has moved, opens a term) takes a moment, and is waited for.
  */
-export class Administration {
-  readonly #world: DeskWorld;
+export class AdminRequests {
+  readonly #context: RequestContext;
   /** Changes of members that the core has. */
-  readonly #asked = new Set<number>();
+  readonly #submittedChanges = new Set<number>();
   /** Those that it was too early for. */
-  readonly #held: Pending[] = [];
+  readonly #deferredChanges: PendingRequest[] = [];
   /** Whether the office is being handed over because this node leaves. */
-  isHandingOver = false;
+  isTransferring = false;
 
-  constructor(world: DeskWorld) {
-    this.#world = world;
+  constructor(context: RequestContext) {
+    this.#context = context;
   }
 
   /** Has the core do it: this node leads. */
-  ask({ token: requestId, asked, kind }: Pending): void {
+  submit({ internalId: requestId, request, kind }: PendingRequest): void {
     if (kind === 'transfer') {
-      const to = (asked as Request).args.get('to');
-      this.#world.submit({
+      const to = (request as Request).args.get('to');
+      this.#context.submit({
         kind: 'TransferRequested',
         requestId,
         to: (to && readUint(to)) ?? null,
       });
       return;
     }
-    const changes = parseMembershipChanges(asked as Request);
+    const changes = parseMembershipChanges(request as Request);
     if (changes === null || 'ok' in changes) return;
-    this.#asked.add(requestId);
-    this.#world.submit({ kind: 'ReconfigureRequested', requestId, changes });
+    this.#submittedChanges.add(requestId);
+    this.#context.submit({ kind: 'ReconfigureRequested', requestId, changes });
   }
 
   /** A client wants a snapshot of this very node, whether it leads or not. */
-  takeSnapshot(pending: Pending): void {
-    const { answers, replies, snapshotter } = this.#world;
-    const done = (taken: Snapshot | null): void => {
-      const reply = taken && { ok: true as const, index: taken.index, bytes: taken.bytes };
-      answers.give(pending, reply ?? NOTHING_TAKEN);
+  takeSnapshot(pending: PendingRequest): void {
+    const { responder, replies, snapshotter } = this.#context;
+    const done = (snapshot: Snapshot | null): void => {
+      const reply = snapshot && { ok: true as const, index: snapshot.index, bytes: snapshot.bytes };
+      responder.reply(pending, reply ?? NO_SNAPSHOT);
       replies.flush();
     };
     // an error ends the node, and is told by that
     if (snapshotter) snapshotter.take().then(done, () => undefined);
-    else answers.give(pending, NEVER_TAKEN);
+    else responder.reply(pending, SNAPSHOTS_UNSUPPORTED);
   }
 
-  handOver(): void {
-    this.isHandingOver = true;
-    this.#world.submit({ kind: 'TransferRequested', requestId: OWN_TOKEN, to: null });
+  transferForShutdown(): void {
+    this.isTransferring = true;
+    this.#context.submit({ kind: 'TransferRequested', requestId: SHUTDOWN_TRANSFER_ID, to: null });
   }
 
-  onDecided({ reconfigured, transferred, status }: Decided): void {
+  onOutput({ reconfigured, transferred, status }: OutputSummary): void {
     for (const { requestId } of reconfigured) {
-      if (this.#asked.delete(requestId))
-        this.#settle(requestId, { ok: true, ...membersOf(status) });
+      if (this.#submittedChanges.delete(requestId))
+        this.#settle(requestId, { ok: true, ...buildMembersReply(status) });
     }
     for (const { requestIds, leader, term } of transferred) {
       for (const token of requestIds) {
-        if (token === OWN_TOKEN) this.isHandingOver = false;
+        if (token === SHUTDOWN_TRANSFER_ID) this.isTransferring = false;
         else this.#settle(token, { ok: true, leader, term });
       }
     }
   }
 
   /** The core has refused what goes by `token`. @returns true if it is asked once more before that is told. */
-  holds(token: number, { reason }: RejectedRequests): boolean {
-    if (token === OWN_TOKEN) this.isHandingOver = false;
-    const isTooEarly = this.#asked.delete(token) && reason === 'ConfigInProgress';
-    const pending = this.#world.pending.find(token);
-    if (!isTooEarly || !pending || this.#asked.size > 0) return false;
-    this.#held.push(pending);
+  deferIfBlocked(token: number, { reason }: RejectedRequests): boolean {
+    if (token === SHUTDOWN_TRANSFER_ID) this.isTransferring = false;
+    const isBlocked = this.#submittedChanges.delete(token) && reason === 'ConfigInProgress';
+    const pending = this.#context.pending.find(token);
+    if (!isBlocked || !pending || this.#submittedChanges.size > 0) return false;
+    this.#deferredChanges.push(pending);
     return true;
   }
 
   /** Asks once more for what was held up; refuses those whose time is up. */
-  onTime(now: Millis): void {
-    for (const pending of this.#held.splice(0)) {
-      if (pending.left > 0 && pending.deadline > now) this.ask(pending);
-      else this.#world.answers.give(pending, TOO_LONG);
+  onTick(now: Millis): void {
+    for (const pending of this.#deferredChanges.splice(0)) {
+      if (pending.remaining > 0 && pending.deadline > now) this.submit(pending);
+      else this.#context.responder.reply(pending, CHANGE_TIMED_OUT);
     }
   }
 
   /** This node leads no more: whoever does may go on with a change that was under way. */
-  lose(lost: ErrorReply): void {
-    for (const token of this.#asked) this.#settle(token, lost);
-    this.#asked.clear();
+  failSubmitted(error: ErrorReply): void {
+    for (const token of this.#submittedChanges) this.#settle(token, error);
+    this.#submittedChanges.clear();
   }
 
   #settle(token: number, reply: Reply | ErrorReply): void {
-    const pending = this.#world.pending.find(token);
-    if (pending) this.#world.answers.give(pending, reply);
+    const pending = this.#context.pending.find(token);
+    if (pending) this.#context.responder.reply(pending, reply);
   }
 }
 
-const TOO_LONG = errorReply('CONFIG_IN_PROGRESS', 'other changes took all the time');
-const NEVER_TAKEN = errorReply(
+const CHANGE_TIMED_OUT = errorReply('CONFIG_IN_PROGRESS', 'other changes took all the time');
+const SNAPSHOTS_UNSUPPORTED = errorReply(
   'BAD_REQUEST',
   'the state machine of this node cannot be copied, so there are no snapshots of it',
 );
-const NOTHING_TAKEN = errorReply(
+const NO_SNAPSHOT = errorReply(
   'NOT_READY',
   'no snapshot was taken: nothing is applied yet, or the disk is full (the log of the node says so)',
 );

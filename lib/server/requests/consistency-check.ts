@@ -6,7 +6,7 @@ import { committedClusterId } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
 import type { StateDigest } from '../../storage/state-machine.ts';
-import type { DeskWorld } from './responder.ts';
+import type { RequestContext } from './responder.ts';
 
 /** Nodes ask each other at most this often, in ms. */
 const INTERVAL_MS = 10_000;
@@ -17,34 +17,34 @@ const INTERVAL_MS = 10_000;
  * leader all others. So both sides of a difference notice it. Where nothing is written there is nothing
  * to compare, and nothing is sent.
  */
-export class DatabaseComparison {
-  readonly #world: DeskWorld;
-  #askedAt: Millis = Number.NEGATIVE_INFINITY;
+export class ConsistencyCheck {
+  readonly #context: RequestContext;
+  #requestedAt: Millis = Number.NEGATIVE_INFINITY;
   /** Of our digests, the newest one when we asked last. */
-  #newest: Index = 0;
+  #checkedIndex: Index = 0;
   /** Whom we asked then, by token. */
-  readonly #asked = new Map<number, NodeId>();
+  readonly #outstanding = new Map<number, NodeId>();
 
-  constructor(world: DeskWorld) {
-    this.#world = world;
+  constructor(context: RequestContext) {
+    this.#context = context;
   }
 
   /** Asks the others if it is time to. */
   onApplied(): void {
-    const view = this.#world.getStatus();
-    const newest = this.#world.machine.digests?.recent.at(-1)?.index ?? 0;
-    if (newest === this.#newest || !view?.leader) return;
-    const now = this.#world.clock.now();
+    const view = this.#context.getStatus();
+    const newest = this.#context.stateMachine.digests?.recent.at(-1)?.index ?? 0;
+    if (newest === this.#checkedIndex || !view?.leader) return;
+    const now = this.#context.clock.now();
     const history = committedClusterId(view);
-    if (now - this.#askedAt < INTERVAL_MS || history === null) return;
-    this.#newest = newest;
-    this.#askedAt = now;
-    this.#asked.clear();
-    const { network, identity } = this.#world;
+    if (now - this.#requestedAt < INTERVAL_MS || history === null) return;
+    this.#checkedIndex = newest;
+    this.#requestedAt = now;
+    this.#outstanding.clear();
+    const { network, identity } = this.#context;
     const frame = encodeRequest(1, 'digest', { history });
-    for (const node of othersOf(view, identity.node)) {
-      const internalId = this.#world.pending.takeTokens();
-      this.#asked.set(internalId, node);
+    for (const node of selectPeers(view, identity.node)) {
+      const internalId = this.#context.pending.allocateIds();
+      this.#outstanding.set(internalId, node);
       // who cannot be reached now is asked another time
       for (const frames of encodeForward([{ internalId, frame }], node, identity)) {
         network.toPeer(node, frames);
@@ -52,32 +52,32 @@ export class DatabaseComparison {
     }
   }
 
-  onAnswer(from: NodeId, { items: answers }: ForwardReply): void {
-    if (this.#asked.size === 0) return;
-    for (const { internalId, frame } of answers) {
-      if (this.#asked.get(internalId) !== from) continue;
-      this.#asked.delete(internalId);
+  onReply(from: NodeId, { items: replies }: ForwardReply): void {
+    if (this.#outstanding.size === 0) return;
+    for (const { internalId, frame } of replies) {
+      if (this.#outstanding.get(internalId) !== from) continue;
+      this.#outstanding.delete(internalId);
       const decoded = decodeReply(frame);
-      const told = typeof decoded === 'object' && decoded.reply.ok && decoded.reply['digests'];
-      if (Array.isArray(told)) this.#compare(from, told.filter(isDigest));
+      const digests = typeof decoded === 'object' && decoded.reply.ok && decoded.reply['digests'];
+      if (Array.isArray(digests)) this.#compare(from, digests.filter(isDigest));
     }
   }
 
-  #compare(node: NodeId, theirs: readonly StateDigest[]): void {
-    const { logger, machine } = this.#world;
-    const isKnown = machine.digests?.differing.includes(node);
-    const compared = machine.digests?.compare(node, theirs);
+  #compare(node: NodeId, digests: readonly StateDigest[]): void {
+    const { logger, stateMachine } = this.#context;
+    const isKnown = stateMachine.digests?.differing.includes(node);
+    const compared = stateMachine.digests?.compare(node, digests);
     if (compared?.isSame === false && !isKnown) {
       logger.error('database.differs', { node, index: compared.index });
     }
   }
 }
 
-function othersOf({ leader, configuration }: RaftStatus, own: NodeId): readonly NodeId[] {
-  if (leader !== null && leader !== own) return [leader];
-  return configuration.members.map(({ id }) => id).filter((id) => id !== own);
+function selectPeers({ leader, configuration }: RaftStatus, self: NodeId): readonly NodeId[] {
+  if (leader !== null && leader !== self) return [leader];
+  return configuration.members.map(({ id }) => id).filter((id) => id !== self);
 }
 
-function isDigest(one: unknown): one is StateDigest {
-  return isObject(one) && isUint(one['index']) && isUint(one['sum']);
+function isDigest(value: unknown): value is StateDigest {
+  return isObject(value) && isUint(value['index']) && isUint(value['sum']);
 }

@@ -7,7 +7,7 @@ import {
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 
-export function refusalOf(
+export function toErrorReply(
   { reason, leader, detail }: RejectedRequests,
   view: RaftStatus | null,
 ): ErrorReply {

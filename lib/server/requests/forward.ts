@@ -3,8 +3,8 @@ import { encodeForward } from '../../protocol/peer/envelope.ts';
 import type { ForwardedItem } from '../../protocol/peer/forwarded-batch.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { notLeader } from './errors.ts';
-import type { Pending } from './pending.ts';
-import type { DeskWorld } from './responder.ts';
+import type { PendingRequest } from './pending.ts';
+import type { RequestContext } from './responder.ts';
 
 /** How long what was forwarded to a leader that leads no more waits for its word, in ms. */
 const GRACE_MS = 150;
@@ -13,36 +13,36 @@ const GRACE_MS = 150;
  * What only the leader may do goes on to it. `Answers` hands over what it says to that. What was forwarded to us
  * already is not forwarded again: whoever sent it hears who leads.
  */
-export function forward(world: DeskWorld, all: readonly Pending[]): void {
-  const { answers, identity, network } = world;
-  const view = world.getStatus();
+export function forward(context: RequestContext, batches: readonly PendingRequest[]): void {
+  const { responder, identity, network } = context;
+  const view = context.getStatus();
   const leader = view?.leader ?? null;
-  const sent: Pending[] = [];
+  const sent: PendingRequest[] = [];
   const requests: ForwardedItem[] = [];
-  for (const pending of all) {
-    if (leader === null || pending.asker.kind === 'node') {
-      answers.give(pending, notLeader(view, leader));
+  for (const pending of batches) {
+    if (leader === null || pending.requester.kind === 'node') {
+      responder.reply(pending, notLeader(view, leader));
       continue;
     }
     pending.forwardedTo = leader;
     sent.push(pending);
-    for (let place = 0; place < pending.count; place += 1) {
-      if (pending.idAt(place) === null) continue;
-      requests.push({ internalId: pending.token + place, frame: pending.frame(place) });
+    for (let position = 0; position < pending.count; position += 1) {
+      if (pending.idAt(position) === null) continue;
+      requests.push({ internalId: pending.internalId + position, frame: pending.frame(position) });
     }
   }
   if (leader === null || sent.length === 0) return;
   const messages = encodeForward(requests, leader, identity);
-  const refused = messages.findIndex((frames) => !network.toPeer(leader, frames));
-  if (refused === -1) return;
+  const firstFailed = messages.findIndex((frames) => !network.toPeer(leader, frames));
+  if (firstFailed === -1) return;
   // of several messages some may have left this node
-  const refusal = refused === 0 ? notTaken(world, leader) : contactLost(leader);
-  for (const pending of sent) answers.give(pending, refusal);
+  const error = firstFailed === 0 ? sendFailed(context, leader) : connectionLost(leader);
+  for (const pending of sent) responder.reply(pending, error);
 }
 
 /** What is for the leader has not left this node. */
-export function notTaken({ linked }: DeskWorld, leader: NodeId): ErrorReply {
-  return linked.has(leader)
+export function sendFailed({ connectedPeers }: RequestContext, leader: NodeId): ErrorReply {
+  return connectedPeers.has(leader)
     ? errorReply('BUSY', `more is on its way to server ${leader}, which leads, than may be`)
     : errorReply('NO_LEADER', `server ${leader}, which leads, cannot be reached`);
 }
@@ -51,26 +51,29 @@ export function notTaken({ linked }: DeskWorld, leader: NodeId): ErrorReply {
  * The leader that these were forwarded to leads no more. If it lives it knows what became of them,
  * and says so at once; of a transfer only when it has heard the next leader.
  */
-export function doubtLeader({ clock, pending }: DeskWorld, node: NodeId): void {
-  const until = clock.now() + GRACE_MS;
-  for (const one of pending.filter(({ forwardedTo }) => forwardedTo === node)) {
-    if (one.kind !== 'transfer') one.deadline = Math.min(one.deadline, until);
+export function shortenForwardDeadlines({ clock, pending }: RequestContext, node: NodeId): void {
+  const deadline = clock.now() + GRACE_MS;
+  for (const forwarded of pending.filter(({ forwardedTo }) => forwardedTo === node)) {
+    if (forwarded.kind !== 'transfer') forwarded.deadline = Math.min(forwarded.deadline, deadline);
   }
 }
 
 /** Mail to or from `node` may be lost. */
-export function loseContact({ answers, pending }: DeskWorld, node: NodeId): void {
-  for (const one of pending.filter(({ forwardedTo }) => forwardedTo === node)) {
-    answers.give(one, contactLost(node));
+export function failForwardedTo({ responder, pending }: RequestContext, node: NodeId): void {
+  for (const forwarded of pending.filter(({ forwardedTo }) => forwardedTo === node)) {
+    responder.reply(forwarded, connectionLost(node));
   }
 }
 
 /** What is known of a request whose time is up. */
-export function overdue({ forwardedTo, asked }: Pending, leader: NodeId | null): ErrorReply {
-  if (forwardedTo !== null && forwardedTo !== leader) return contactLost(forwardedTo);
-  return errorReply('TIMEOUT', `not done within ${asked.timeoutMs} ms; it may yet be`);
+export function deadlineExceeded(
+  { forwardedTo, request }: PendingRequest,
+  leader: NodeId | null,
+): ErrorReply {
+  if (forwardedTo !== null && forwardedTo !== leader) return connectionLost(forwardedTo);
+  return errorReply('TIMEOUT', `not done within ${request.timeoutMs} ms; it may yet be`);
 }
 
-function contactLost(node: NodeId): ErrorReply {
+function connectionLost(node: NodeId): ErrorReply {
   return errorReply('LEADERSHIP_LOST', `contact with server ${node} was lost: it may be done`);
 }

@@ -18,64 +18,69 @@ import {
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index } from '../../raft/types.ts';
 import type { Principal } from '../../transport/authenticator.ts';
-import type { LoopWorld, ServiceWorld } from '../context.ts';
-import { SnapshotTraffic } from '../snapshots/transfers.ts';
-import { objectionIn } from './validate.ts';
+import type { RaftContext, ServiceContext } from '../context.ts';
+import { SnapshotTransfers } from '../snapshots/transfers.ts';
+import { checkVersion } from './validate.ts';
 
 /** Answers what any node knows about itself, or null if `op` is not such a question. */
-export function answerAbout(
+export function handleLocalQuery(
   op: string,
-  world: ServiceWorld,
+  context: ServiceContext,
   view: RaftStatus | null,
-  asker: Principal | null,
+  requester: Principal | null,
 ): Reply | ErrorReply | null {
-  const { machine } = world;
+  const { stateMachine } = context;
   // a machine of a user may have an operation of that name
-  const isTheirs = op === 'digest' ? !machine.digests : op === 'page' && machine.route(op) !== null;
-  if (!isAbout(op) || isTheirs) return null;
+  const isCustomOperation =
+    op === 'digest' ? !stateMachine.digests : op === 'page' && stateMachine.route(op) !== null;
+  if (!isLocalQuery(op) || isCustomOperation) return null;
   if (!view) return errorReply('NOT_READY', 'this node is still starting: try again');
   const { since } = OPERATIONS[op];
-  const objection = objectionIn(view, (version) => {
+  const error = checkVersion(view, (version) => {
     if (since <= version) return null;
     return errorReply('UNKNOWN_OP', formatVersionError(`the operation ${op}`, since, version));
   });
-  return objection ?? ANSWERS[op](world, view, asker);
+  return error ?? HANDLERS[op](context, view, requester);
 }
 
-type About = OperationsWith<{ kind: 'local' }>;
+type LocalQuery = OperationsWith<{ kind: 'local' }>;
 
-function isAbout(op: string): op is About {
+function isLocalQuery(op: string): op is LocalQuery {
   return findOperation(op)?.kind === 'local';
 }
 
-const ANSWERS: {
-  readonly [Name in About]: (
-    world: ServiceWorld,
+const HANDLERS: {
+  readonly [Name in LocalQuery]: (
+    context: ServiceContext,
     view: RaftStatus,
-    asker: Principal | null,
+    requester: Principal | null,
   ) => Reply | ErrorReply;
 } = {
-  status: (world, view) => {
-    const { quorumId } = world;
-    return { ok: true, ...statusOf(world, view), ...(quorumId !== undefined && { quorumId }) };
+  status: (context, view) => {
+    const { quorumId } = context;
+    return {
+      ok: true,
+      ...buildStatusReply(context, view),
+      ...(quorumId !== undefined && { quorumId }),
+    };
   },
-  members: (_, view) => ({ ok: true, ...membersOf(view) }),
-  digest: ({ machine }) => ({ ok: true, digests: machine.digests?.recent ?? [] }),
+  members: (_, view) => ({ ok: true, ...buildMembersReply(view) }),
+  digest: ({ stateMachine }) => ({ ok: true, digests: stateMachine.digests?.recent ?? [] }),
   // whoever may read may see it
-  page: ({ page, identity: { node } }, _, asker) => {
+  page: ({ page, identity: { node } }, _, requester) => {
     if (!page)
       return errorReply('BAD_REQUEST', `node ${node} has no page: give it an address, \`http\``);
-    const ticket = createTicket(page.secret, node, asker?.name ?? null);
+    const ticket = createTicket(page.secret, node, requester?.name ?? null);
     return { ok: true, link: `${page.http}/#${ticket}`, ttl: TICKET_TTL_MS };
   },
 };
 
 /** The members of the `status` reply (docs/protocol.md); also what the HTTP endpoint shows. */
-export function statusOf(world: LoopWorld | ServiceWorld, view: RaftStatus) {
-  const { identity, machine, clock, version, accessCounts } = world;
+export function buildStatusReply(context: RaftContext | ServiceContext, view: RaftStatus) {
+  const { identity, stateMachine, clock, version, accessMetrics } = context;
   const { role, term, leader, commit, last, first, snapshot } = view;
   const { configuration, configurationIndex } = view;
-  const { outgoing, incoming } = world.snapshots?.traffic ?? new SnapshotTraffic();
+  const { outgoing, incoming } = context.snapshots?.traffic ?? new SnapshotTransfers();
   const history = committedClusterId(view) ?? identity.clusterId ?? null;
   return {
     node: identity.node,
@@ -85,8 +90,8 @@ export function statusOf(world: LoopWorld | ServiceWorld, view: RaftStatus) {
     term,
     leader,
     commit,
-    applied: machine.applied,
-    rev: machine.rev,
+    applied: stateMachine.applied,
+    rev: stateMachine.rev,
     last,
     first,
     snapshot,
@@ -95,16 +100,16 @@ export function statusOf(world: LoopWorld | ServiceWorld, view: RaftStatus) {
     membersIndex: configurationIndex,
     voter: isVoter(configuration, identity.node),
     clusterVersion: committedVersion(view),
-    differing: machine.digests?.differing ?? [],
-    uptime: Math.round(clock.now() - world.startedAt),
+    differing: stateMachine.digests?.differing ?? [],
+    uptime: Math.round(clock.now() - context.startedAt),
     version,
     packed: true,
-    ...(accessCounts && { keys: accessCounts.keyringDigest }),
+    ...(accessMetrics && { keys: accessMetrics.keyringDigest }),
   };
 }
 
 /** Who takes part, as this node sees it: what `members` replies, and `raft.members` tells. */
-export function membersOf(view: RaftStatus) {
+export function buildMembersReply(view: RaftStatus) {
   const { configuration, configurationIndex, catchingUp, commit } = view;
   const members = configuration.members.map((member) => {
     const role = isVoter(configuration, member.id) ? 'voter' : 'learner';
@@ -125,14 +130,19 @@ export function membersOf(view: RaftStatus) {
  * Tells of each view whether the cluster has switched on another version. A node that starts hears anew what was
  * committed before: what its log had then is no news.
  */
-export function versionNews(): (past: RaftStatus | null, view: RaftStatus) => VersionNews | null {
-  let known: Index | null = null;
-  return (past, view) => {
-    known ??= view.last;
-    if (past === null || hasSameCommittedConfiguration(past, view)) return null;
-    const [from, to] = [committedVersion(past), committedVersion(view)];
-    return from === to || committedConfiguration(view).index <= known ? null : { from, to };
+export function createVersionChangeDetector(): (
+  previous: RaftStatus | null,
+  view: RaftStatus,
+) => VersionChange | null {
+  let lastIndexAtStart: Index | null = null;
+  return (previous, view) => {
+    lastIndexAtStart ??= view.last;
+    if (previous === null || hasSameCommittedConfiguration(previous, view)) return null;
+    const [from, to] = [committedVersion(previous), committedVersion(view)];
+    return from === to || committedConfiguration(view).index <= lastIndexAtStart
+      ? null
+      : { from, to };
   };
 }
 
-type VersionNews = EventFields['cluster.version'];
+type VersionChange = EventFields['cluster.version'];

@@ -1,26 +1,26 @@
 import { FastPathBatch } from '../../protocol/client/fast-batch.ts';
 import type { Request, RequestId } from '../../protocol/client/request.ts';
 import type { Index, Millis, NodeId, Term } from '../../raft/types.ts';
-import type { Limits } from '../context.ts';
-import type { Asker } from './reply-buffer.ts';
+import type { NodeLimits } from '../context.ts';
+import type { Requester } from './reply-buffer.ts';
 
 /** Reads have no effect; what the others may do is unknown once contact is lost. */
-export type Kind = 'write' | 'read' | 'transfer' | 'change' | 'snapshot';
+export type RequestKind = 'write' | 'read' | 'transfer' | 'change' | 'snapshot';
 
 /** In the place of the id of a request that has its answer. */
-const ANSWERED = -1;
+const REPLIED = -1;
 
 /**
  * What waits for an answer as one: a run of plain requests, or a single request of any kind. The first goes by `token`,
  * and those behind it by the numbers that follow; in the log they lie side by side as well.
  */
-export class Pending {
-  readonly token: number;
-  readonly asker: Asker;
-  readonly asked: Request | FastPathBatch;
-  readonly kind: Kind;
+export class PendingRequest {
+  readonly internalId: number;
+  readonly requester: Requester;
+  readonly request: Request | FastPathBatch;
+  readonly kind: RequestKind;
   /** When it arrived at this node. */
-  readonly since: Millis;
+  readonly receivedAt: Millis;
   /** Brought forward once whoever it was forwarded to leads no more. */
   deadline: Millis;
   /** The node it was forwarded to, or null while it is ours to answer. */
@@ -33,42 +33,44 @@ export class Pending {
   readonly count: number;
   readonly bytes: number;
   /** How many have no answer yet. */
-  left: number;
+  remaining: number;
   readonly #ids: RequestId[];
 
   constructor(
-    token: number,
-    asker: Asker,
-    asked: Request | FastPathBatch,
-    kind: Kind,
-    since: Millis,
+    internalId: number,
+    requester: Requester,
+    request: Request | FastPathBatch,
+    kind: RequestKind,
+    receivedAt: Millis,
   ) {
-    this.token = token;
-    this.asker = asker;
-    this.asked = asked;
+    this.internalId = internalId;
+    this.requester = requester;
+    this.request = request;
     this.kind = kind;
-    this.since = since;
-    this.deadline = since + asked.timeoutMs;
-    this.#ids = asked instanceof FastPathBatch ? asked.ids : [asked.id];
+    this.receivedAt = receivedAt;
+    this.deadline = receivedAt + request.timeoutMs;
+    this.#ids = request instanceof FastPathBatch ? request.ids : [request.id];
     this.count = this.#ids.length;
-    this.bytes = asked instanceof FastPathBatch ? asked.bytes : asked.frame.length;
-    this.left = this.count;
+    this.bytes = request instanceof FastPathBatch ? request.bytes : request.frame.length;
+    this.remaining = this.count;
   }
 
-  frame(place: number): Uint8Array {
-    return this.asked instanceof FastPathBatch ? this.asked.request(place) : this.asked.frame;
+  frame(position: number): Uint8Array {
+    return this.request instanceof FastPathBatch
+      ? this.request.request(position)
+      : this.request.frame;
   }
 
   /** What the client calls the request at `place`; null if that has its answer. */
-  idAt(place: number): RequestId | null {
-    const id = this.#ids[place] as RequestId;
-    return id === ANSWERED ? null : id;
+  idAt(position: number): RequestId | null {
+    const id = this.#ids[position] as RequestId;
+    return id === REPLIED ? null : id;
   }
 
   /** Notes that the request at `place` has its answer. */
-  close(place: number): void {
-    this.#ids[place] = ANSWERED;
-    this.left -= 1;
+  markReplied(position: number): void {
+    this.#ids[position] = REPLIED;
+    this.remaining -= 1;
   }
 }
 
@@ -76,97 +78,104 @@ export class Pending {
  * Every unanswered request of a node, by token and by log index. Bounded: `hasRoom` says whether more may be taken.
  */
 export class PendingTable {
-  readonly #limits: Limits;
+  readonly #limits: NodeLimits;
   /** By token, rising. Those that are closed go once they are half of them. */
-  #all: Pending[] = [];
-  #closed = 0;
+  #byId: PendingRequest[] = [];
+  #finishedCount = 0;
   /** Those that are in the log, by index, rising. */
-  readonly #placed: Pending[] = [];
+  readonly #byIndex: PendingRequest[] = [];
   /** Requests without an answer, and the bytes of their frames. */
   size = 0;
   bytes = 0;
-  #nextToken: number;
+  #nextId: number;
 
   /**
    * @param firstToken tokens count up from here. They must not repeat those of an earlier run of
    *   this node: a late answer of the leader to one of these would be taken for another's.
    */
-  constructor(firstToken: number, limits: Limits) {
-    this.#nextToken = firstToken;
+  constructor(firstInternalId: number, limits: NodeLimits) {
+    this.#nextId = firstInternalId;
     this.#limits = limits;
   }
 
   /** Whether `count` requests may be taken that have so many bytes together. One alone may be of any size. */
-  hasRoom(count: number, bytes: number): boolean {
+  hasCapacity(count: number, bytes: number): boolean {
     const { pendingRequests, pendingBytes } = this.#limits;
     const needed = count === 1 ? 1 : bytes;
     return this.size + count <= pendingRequests && this.bytes + needed <= pendingBytes;
   }
 
   /** Names that this run of the node has not used before. @returns the first. */
-  takeTokens(count = 1): number {
-    const token = this.#nextToken;
-    this.#nextToken += count;
-    return token;
+  allocateIds(count = 1): number {
+    const internalId = this.#nextId;
+    this.#nextId += count;
+    return internalId;
   }
 
-  add(asker: Asker, asked: Request | FastPathBatch, kind: Kind, now: Millis): Pending {
-    const count = asked instanceof FastPathBatch ? asked.ids.length : 1;
-    const pending = new Pending(this.takeTokens(count), asker, asked, kind, now);
-    this.#all.push(pending);
+  add(
+    requester: Requester,
+    request: Request | FastPathBatch,
+    kind: RequestKind,
+    now: Millis,
+  ): PendingRequest {
+    const count = request instanceof FastPathBatch ? request.ids.length : 1;
+    const pending = new PendingRequest(this.allocateIds(count), requester, request, kind, now);
+    this.#byId.push(pending);
     this.size += count;
     this.bytes += pending.bytes;
     return pending;
   }
 
   /** Whose `token` is, unless all of it is answered. */
-  find(token: number): Pending | null {
-    let [low, high] = [0, this.#all.length];
+  find(internalId: number): PendingRequest | null {
+    let [low, high] = [0, this.#byId.length];
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if ((this.#all[middle] as Pending).token > token) high = middle;
+      if ((this.#byId[middle] as PendingRequest).internalId > internalId) high = middle;
       else low = middle + 1;
     }
-    const found = this.#all[low - 1];
-    return found && found.left > 0 && token < found.token + found.count ? found : null;
+    const found = this.#byId[low - 1];
+    return found && found.remaining > 0 && internalId < found.internalId + found.count
+      ? found
+      : null;
   }
 
   /** The requests became the log entries from `index` on. */
-  place(pending: Pending, index: Index): void {
+  assignIndex(pending: PendingRequest, index: Index): void {
     // what was there before is another's now, and has been answered
-    while ((this.#placed.at(-1)?.index ?? 0) >= index) this.#placed.pop();
+    while ((this.#byIndex.at(-1)?.index ?? 0) >= index) this.#byIndex.pop();
     pending.index = index;
     pending.end = index + pending.count;
-    this.#placed.push(pending);
+    this.#byIndex.push(pending);
   }
 
   /**
    * Who waits for the entry at `index`, or else for the next one after it. Forgets those before it: indexes are asked
    * for as they are applied.
    */
-  from(index: Index): Pending | null {
-    const placed = this.#placed;
-    let [first] = placed;
+  findFromIndex(index: Index): PendingRequest | null {
+    const byIndex = this.#byIndex;
+    let [first] = byIndex;
     while (first && first.end <= index) {
-      placed.shift();
-      [first] = placed;
+      byIndex.shift();
+      [first] = byIndex;
     }
     return first ?? null;
   }
 
-  close(pending: Pending, place: number): void {
-    pending.close(place);
+  markReplied(pending: PendingRequest, position: number): void {
+    pending.markReplied(position);
     this.size -= 1;
-    if (pending.left > 0) return;
+    if (pending.remaining > 0) return;
     this.bytes -= pending.bytes;
-    while (this.#placed[0]?.left === 0) this.#placed.shift();
-    this.#closed += 1;
-    if (this.#closed * 2 < this.#all.length) return;
-    this.#all = this.#all.filter(({ left }) => left > 0);
-    this.#closed = 0;
+    while (this.#byIndex[0]?.remaining === 0) this.#byIndex.shift();
+    this.#finishedCount += 1;
+    if (this.#finishedCount * 2 < this.#byId.length) return;
+    this.#byId = this.#byId.filter(({ remaining }) => remaining > 0);
+    this.#finishedCount = 0;
   }
 
-  filter(test: (pending: Pending) => boolean): readonly Pending[] {
-    return this.#all.filter((pending) => pending.left > 0 && test(pending));
+  filter(predicate: (pending: PendingRequest) => boolean): readonly PendingRequest[] {
+    return this.#byId.filter((pending) => pending.remaining > 0 && predicate(pending));
   }
 }

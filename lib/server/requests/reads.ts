@@ -9,15 +9,15 @@ import {
 import { isQuorum } from '../../raft/membership/quorum.ts';
 import type { Index, NodeId } from '../../raft/types.ts';
 import { notLeader } from './errors.ts';
-import { notTaken } from './forward.ts';
-import type { Pending } from './pending.ts';
+import { sendFailed } from './forward.ts';
+import type { PendingRequest } from './pending.ts';
 import type { ReadQueue } from './read-queue.ts';
-import type { DeskWorld } from './responder.ts';
+import type { RequestContext } from './responder.ts';
 
-type Asked = { readonly leader: NodeId; readonly reads: readonly Pending[] };
+type OutgoingRequest = { readonly leader: NodeId; readonly reads: readonly PendingRequest[] };
 
 /** Another node that takes us for the leader, and what it calls its question. */
-type Asking = { readonly node: NodeId; readonly token: number };
+type IncomingRequest = { readonly node: NodeId; readonly token: number };
 
 /**
  * Finds out how far the database must be before a read is served, at any node (thesis §6.4). The queue waits for
@@ -30,39 +30,40 @@ type Asking = { readonly node: NodeId; readonly token: number };
  * One question is for all reads of a trip round the loop, whoever is asked. Its token is the asker's, counts up in
  * each run of a node, and is never used twice, so no late answer is taken for another's.
  */
-export class Reads {
-  readonly #world: DeskWorld;
+export class ReadCoordinator {
+  readonly #context: RequestContext;
   readonly #queue: ReadQueue;
   /** What leaves together at the end of this trip of the loop, to whoever leads by then. */
-  #gathered: Pending[] = [];
+  #batch: PendingRequest[] = [];
   /** By the token of the question. */
-  readonly #asked = new Map<number, Asked>();
+  readonly #outgoing = new Map<number, OutgoingRequest>();
   /** By the token that our core has for theirs. */
-  readonly #asking = new Map<number, Asking>();
+  readonly #incoming = new Map<number, IncomingRequest>();
 
-  constructor(world: DeskWorld, queue: ReadQueue) {
-    this.#world = world;
+  constructor(context: RequestContext, queue: ReadQueue) {
+    this.#context = context;
     this.#queue = queue;
   }
 
   /** Reads of clients that have been checked. */
-  take(all: readonly Pending[]): void {
-    const { clock, identity, replies } = this.#world;
-    const view = this.#world.getStatus();
-    const fresh: Pending[] = [];
-    for (const pending of all) {
-      if (modeOf(pending) === 'stale' || this.#isAskedAround(pending)) this.#queue.add(pending, 0);
-      else fresh.push(pending);
+  add(batch: readonly PendingRequest[]): void {
+    const { clock, identity, replies } = this.#context;
+    const view = this.#context.getStatus();
+    const needIndex: PendingRequest[] = [];
+    for (const pending of batch) {
+      if (parseReadMode(pending) === 'stale' || this.#acceptQuorumRead(pending))
+        this.#queue.add(pending, 0);
+      else needIndex.push(pending);
     }
-    if (fresh.length === 0) return;
-    if (!view?.leader || view.leader === identity.node) return this.#ask(fresh);
-    if (this.#gathered.length === 0) {
+    if (needIndex.length === 0) return;
+    if (!view?.leader || view.leader === identity.node) return this.#requestIndex(needIndex);
+    if (this.#batch.length === 0) {
       clock.defer(() => {
-        this.#ask(this.#gathered.splice(0));
+        this.#requestIndex(this.#batch.splice(0));
         replies.flush();
       });
     }
-    this.#gathered.push(...fresh);
+    this.#batch.push(...needIndex);
   }
 
   /**
@@ -70,50 +71,52 @@ export class Reads {
    * out itself whether that is still so: it asks the others of which term they know, after it has begun to read. If a
    * quorum knows of no other, nobody else was elected before, for that takes one of them (thesis §6.4).
    */
-  #isAskedAround(pending: Pending): boolean {
-    const { identity, machine, quorumId } = this.#world;
-    const view = this.#world.getStatus();
-    const others = othersOf(pending);
-    if (others.length === 0 || quorumId === undefined || !view) return false;
-    if (!view.hasCommitted || machine.applied < view.commit) return false;
+  #acceptQuorumRead(pending: PendingRequest): boolean {
+    const { identity, stateMachine, quorumId } = this.#context;
+    const view = this.#context.getStatus();
+    const quorumIds = parseQuorum(pending);
+    if (quorumIds.length === 0 || quorumId === undefined || !view) return false;
+    if (!view.hasCommitted || stateMachine.applied < view.commit) return false;
     const { configuration, term } = view;
     const asked = configuration.members.filter(
-      ({ incarnation }) => incarnation !== null && others.includes(incarnation),
+      ({ incarnation }) => incarnation !== null && quorumIds.includes(incarnation),
     );
-    const isAsked = (id: NodeId): boolean =>
-      id === identity.node || asked.some((one) => one.id === id);
-    if (!isQuorum(configuration, isAsked)) return false;
+    const isContacted = (id: NodeId): boolean =>
+      id === identity.node || asked.some((member) => member.id === id);
+    if (!isQuorum(configuration, isContacted)) return false;
     pending.term = term;
     return true;
   }
 
   /** Asks whoever leads, be it this node. */
-  #ask(all: readonly Pending[]): void {
-    const { answers, identity, network, pending } = this.#world;
-    const view = this.#world.getStatus();
+  #requestIndex(batch: readonly PendingRequest[]): void {
+    const { responder, identity, network, pending } = this.#context;
+    const view = this.#context.getStatus();
     const leader = view?.leader;
-    if (!leader) return this.#refuse(all, null);
+    if (!leader) return this.#reject(batch, null);
     for (const byLease of [false, true]) {
-      const reads = all.filter((read) => isOpen(read) && (modeOf(read) === 'lease') === byLease);
+      const reads = batch.filter(
+        (read) => isUnanswered(read) && (parseReadMode(read) === 'lease') === byLease,
+      );
       if (reads.length === 0) continue;
-      const internalId = pending.takeTokens();
-      this.#asked.set(internalId, { leader, reads });
-      if (leader === identity.node) this.#askCore(internalId, byLease);
+      const internalId = pending.allocateIds();
+      this.#outgoing.set(internalId, { leader, reads });
+      if (leader === identity.node) this.#submitToCore(internalId, byLease);
       else if (
         !network.toPeer(
           leader,
           encodePeerMessage('AskIndex', { internalId, byLease }, leader, identity),
         )
       ) {
-        this.#asked.delete(internalId);
-        const refusal = notTaken(this.#world, leader);
-        for (const read of reads) answers.give(read, refusal);
+        this.#outgoing.delete(internalId);
+        const error = sendFailed(this.#context, leader);
+        for (const read of reads) responder.reply(read, error);
       }
     }
   }
 
-  #askCore(token: number, byLease: boolean): void {
-    this.#world.submit({
+  #submitToCore(token: number, byLease: boolean): void {
+    this.#context.submit({
       kind: 'ReadIndexRequested',
       requestIds: [token],
       ...(byLease && { byLease }),
@@ -121,63 +124,68 @@ export class Reads {
   }
 
   /** Another node has reads, and takes us for the leader: our core knows whether we are. */
-  onAsk(node: NodeId, { internalId, byLease }: ReadIndex): void {
-    const own = this.#world.pending.takeTokens();
-    this.#asking.set(own, { node, token: internalId });
-    this.#askCore(own, byLease);
+  onReadIndex(node: NodeId, { internalId, byLease }: ReadIndex): void {
+    const localId = this.#context.pending.allocateIds();
+    this.#incoming.set(localId, { node, token: internalId });
+    this.#submitToCore(localId, byLease);
   }
 
   /** Our core has answered questions, of ours or of other nodes. @param index null if this node does not lead. */
-  onAnswered(tokens: readonly number[], index: Index | null): void {
-    const { identity, replies } = this.#world;
-    for (const own of tokens) {
-      const asking = this.#asking.get(own);
-      if (!asking) this.onIndex(identity.node, { internalId: own, index });
+  onCoreResult(tokens: readonly number[], index: Index | null): void {
+    const { identity, replies } = this.#context;
+    for (const localId of tokens) {
+      const incoming = this.#incoming.get(localId);
+      if (!incoming) this.onReadIndexReply(identity.node, { internalId: localId, index });
       else {
-        const { node, token: internalId } = asking;
-        this.#asking.delete(own);
+        const { node, token: internalId } = incoming;
+        this.#incoming.delete(localId);
         replies.send(node, encodePeerMessage('Index', { internalId, index }, node, identity));
       }
     }
   }
 
   /** Whom we asked names an index, or does not lead. */
-  onIndex(from: NodeId, { internalId, index }: Pick<ReadIndexReply, 'internalId' | 'index'>): void {
-    const asked = this.#asked.get(internalId);
+  onReadIndexReply(
+    from: NodeId,
+    { internalId, index }: Pick<ReadIndexReply, 'internalId' | 'index'>,
+  ): void {
+    const asked = this.#outgoing.get(internalId);
     if (asked?.leader !== from) return;
-    this.#asked.delete(internalId);
-    if (index === null) this.#refuse(asked.reads, from);
-    else for (const read of asked.reads.filter(isOpen)) this.#queue.add(read, index);
+    this.#outgoing.delete(internalId);
+    if (index === null) this.#reject(asked.reads, from);
+    else for (const read of asked.reads.filter(isUnanswered)) this.#queue.add(read, index);
   }
 
   /** Whoever was asked and `isLost` will not answer, or says what is no longer so. */
-  giveUp(isLost: (leader: NodeId) => boolean): void {
-    for (const [internalId, { leader, reads }] of this.#asked) {
+  failRequests(isLost: (leader: NodeId) => boolean): void {
+    for (const [internalId, { leader, reads }] of this.#outgoing) {
       // nor is an answer needed that nobody waits for any more
-      if (isLost(leader) || !reads.some(isOpen)) this.onIndex(leader, { internalId, index: null });
+      if (isLost(leader) || !reads.some(isUnanswered))
+        this.onReadIndexReply(leader, { internalId, index: null });
     }
   }
 
   /** Whom they asked does not lead: who else does is told, if anybody. They had no effect and may be asked again. */
-  #refuse(reads: readonly Pending[], asked: NodeId | null): void {
-    const { answers } = this.#world;
-    const view = this.#world.getStatus();
+  #reject(reads: readonly PendingRequest[], asked: NodeId | null): void {
+    const { responder } = this.#context;
+    const view = this.#context.getStatus();
     const leader = view?.leader === asked ? null : (view?.leader ?? null);
-    for (const read of reads) answers.give(read, notLeader(view, leader));
+    for (const read of reads) responder.reply(read, notLeader(view, leader));
   }
 }
 
-function isOpen({ left }: Pending): boolean {
-  return left > 0;
+function isUnanswered({ remaining }: PendingRequest): boolean {
+  return remaining > 0;
 }
 
-function othersOf(pending: Pending): readonly number[] {
-  if (pending.asked instanceof FastPathBatch || modeOf(pending) !== 'linearizable') return [];
-  const quorum = pending.asked.args.get('quorum');
+function parseQuorum(pending: PendingRequest): readonly number[] {
+  if (pending.request instanceof FastPathBatch || parseReadMode(pending) !== 'linearizable')
+    return [];
+  const quorum = pending.request.args.get('quorum');
   return (quorum && readQuorum(quorum)) ?? [];
 }
 
-function modeOf({ asked }: Pending): string {
-  const read = asked instanceof FastPathBatch ? undefined : asked.args.get('read');
+function parseReadMode({ request }: PendingRequest): string {
+  const read = request instanceof FastPathBatch ? undefined : request.args.get('read');
   return (read && readString(read)) ?? 'linearizable';
 }

@@ -2,7 +2,7 @@ import { inspect } from 'node:util';
 import { type ErrorReply, errorReply } from '../../protocol/client/request.ts';
 import { StorageError } from '../../util/errors.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
-import type { ServiceWorld } from '../context.ts';
+import type { ServiceContext } from '../context.ts';
 
 /**
  * Turns an exception in the handling of one request into an error reply, so that a bug in a parser or in
@@ -13,13 +13,13 @@ import type { ServiceWorld } from '../context.ts';
  */
 export class RequestExceptions {
   readonly #logger: Logger;
-  readonly #counts: ServiceWorld['counts'];
+  readonly #metrics: ServiceContext['serviceMetrics'];
   readonly #reply: ErrorReply;
 
-  constructor(context: Pick<ServiceWorld, 'logger' | 'clock' | 'counts' | 'identity'>) {
+  constructor(context: Pick<ServiceContext, 'logger' | 'clock' | 'serviceMetrics' | 'identity'>) {
     // Clients choose the operation and can influence the message, so neither may be a key of the limit.
     this.#logger = rateLimited(context.logger, { by: [], burst: 5, now: context.clock.now });
-    this.#counts = context.counts;
+    this.#metrics = context.serviceMetrics;
     this.#reply = errorReply(
       'INTERNAL_ERROR',
       `the request caused an internal error on node ${context.identity.node} and had no effect: look for request.failed in the log of that node`,
@@ -39,7 +39,7 @@ export class RequestExceptions {
         ? { reason: error.message, stack: error.stack }
         : { reason: inspect(error) };
     this.#logger.error('request.failed', { op, ...details });
-    this.#counts?.requests.countException();
+    this.#metrics?.requests.countException();
     return this.#reply;
   }
 }

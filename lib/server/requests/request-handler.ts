@@ -5,23 +5,29 @@ import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { Applied } from '../../storage/state-machine.ts';
 import type { ClientMessage, LinkEvent } from '../../transport/network.ts';
-import type { ServiceWorld } from '../context.ts';
-import type { Decided } from '../output-summary.ts';
-import { Administration } from './admin.ts';
+import type { ServiceContext } from '../context.ts';
+import type { OutputSummary } from '../output-summary.ts';
+import { AdminRequests } from './admin.ts';
 import { Admission } from './admission.ts';
-import { DatabaseComparison } from './consistency-check.ts';
-import { refusalOf } from './errors.ts';
-import { doubtLeader, forward, loseContact, overdue } from './forward.ts';
-import { type Pending, PendingTable } from './pending.ts';
+import { ConsistencyCheck } from './consistency-check.ts';
+import { toErrorReply } from './errors.ts';
+import { deadlineExceeded, failForwardedTo, forward, shortenForwardDeadlines } from './forward.ts';
+import { type PendingRequest, PendingTable } from './pending.ts';
 import { ReadQueue } from './read-queue.ts';
-import { Reads } from './reads.ts';
-import { Replies } from './reply-buffer.ts';
+import { ReadCoordinator } from './reads.ts';
+import { ReplyBuffer } from './reply-buffer.ts';
 import { RequestExceptions } from './request-exceptions.ts';
-import { Answers, type DeskWorld } from './responder.ts';
-import { answerWrites, loseWrites, placeWrites, propose, skipWrites } from './writes.ts';
+import { type RequestContext, Responder } from './responder.ts';
+import {
+  assignLogIndexes,
+  failUncommittedWrites,
+  failWritesInSnapshot,
+  propose,
+  replyToWrites,
+} from './writes.ts';
 
 /** A read that has waited so long until its index is applied here goes on to the leader. */
-const LATE_READ_MS = 250;
+const DELAYED_READ_MS = 250;
 
 /**
  * Where clients are served: every request that reaches this node gets exactly one answer from here,
@@ -39,160 +45,180 @@ const LATE_READ_MS = 250;
  * Several requests at a time, in both directions: a message to or from a client or a peer costs much more than what is
  * in it. Plain puts and gets stay runs (lib/protocol/client/fast-batch.ts) from the message to the reply.
  */
-export class Desk {
-  readonly #world: DeskWorld;
+export class RequestHandler {
+  readonly #context: RequestContext;
   readonly #admission: Admission;
   readonly #queue: ReadQueue;
-  readonly #reads: Reads;
-  readonly #administration: Administration;
-  readonly #comparison: DatabaseComparison;
+  readonly #reads: ReadCoordinator;
+  readonly #admin: AdminRequests;
+  readonly #consistencyCheck: ConsistencyCheck;
   #status: RaftStatus | null = null;
 
-  constructor(outside: ServiceWorld, core: Pick<DeskWorld, 'submit' | 'snapshotter'>) {
-    const pending = new PendingTable(outside.firstToken, outside.limits);
-    const linked = new Set<NodeId>();
-    const replies = new Replies({ ...outside, linked });
-    const exceptions = new RequestExceptions(outside);
-    const answers = new Answers({ ...outside, pending, replies, exceptions });
+  constructor(service: ServiceContext, core: Pick<RequestContext, 'submit' | 'snapshotter'>) {
+    const pending = new PendingTable(service.firstInternalId, service.limits);
+    const connectedPeers = new Set<NodeId>();
+    const replies = new ReplyBuffer({ ...service, connectedPeers });
+    const exceptions = new RequestExceptions(service);
+    const responder = new Responder({ ...service, pending, replies, exceptions });
     const getStatus = (): RaftStatus | null => this.#status;
-    const world = { ...outside, ...core, pending, linked, replies, answers, exceptions, getStatus };
-    this.#world = world;
-    this.#queue = new ReadQueue(world);
-    this.#reads = new Reads(world, this.#queue);
-    this.#administration = new Administration(world);
-    this.#admission = new Admission(world, this.#administration);
-    this.#comparison = new DatabaseComparison(world);
+    const context = {
+      ...service,
+      ...core,
+      pending,
+      connectedPeers,
+      replies,
+      responder,
+      exceptions,
+      getStatus,
+    };
+    this.#context = context;
+    this.#queue = new ReadQueue(context);
+    this.#reads = new ReadCoordinator(context, this.#queue);
+    this.#admin = new AdminRequests(context);
+    this.#admission = new Admission(context, this.#admin);
+    this.#consistencyCheck = new ConsistencyCheck(context);
   }
 
   /** True once nobody waits for an answer any more, and a leader that leaves has tried to hand over. */
-  get isDone(): boolean {
-    return this.#world.pending.size === 0 && !this.#administration.isHandingOver;
+  get isIdle(): boolean {
+    return this.#context.pending.size === 0 && !this.#admin.isTransferring;
   }
 
   /** Sends what has been answered. Whoever calls any of the others calls this when it is done. */
   flush(): void {
-    this.#world.replies.flush();
+    this.#context.replies.flush();
   }
 
   /** True while an answer waits for room in the link to a node: `onTime` tries again. */
-  get isHeld(): boolean {
-    return this.#world.replies.isHeld;
+  get hasBacklog(): boolean {
+    return this.#context.replies.hasBacklog;
   }
 
-  onMessage(message: ClientMessage): void {
+  onClientMessage(message: ClientMessage): void {
     this.#dispatch(this.#admission.fromClient(message));
   }
 
   /** What another desk sent; mail of the core itself is not for us. */
-  onMail(mail: PeerMessage): void {
-    if (mail.kind === 'Forward') this.#dispatch(this.#admission.fromNode(mail));
-    if (mail.kind === 'Answer') {
-      this.#world.answers.onAnswer(mail.from, mail);
-      this.#comparison.onAnswer(mail.from, mail);
+  onPeerMessage(message: PeerMessage): void {
+    if (message.kind === 'Forward') this.#dispatch(this.#admission.fromNode(message));
+    if (message.kind === 'Answer') {
+      this.#context.responder.onForwardReply(message.from, message);
+      this.#consistencyCheck.onReply(message.from, message);
     }
-    if (mail.kind === 'AskIndex') this.#reads.onAsk(mail.from, mail);
-    if (mail.kind === 'Index') {
-      this.#reads.onIndex(mail.from, mail);
+    if (message.kind === 'AskIndex') this.#reads.onReadIndex(message.from, message);
+    if (message.kind === 'Index') {
+      this.#reads.onReadIndexReply(message.from, message);
       this.#queue.serve();
     }
   }
 
   /** Passes checked requests on: to the core if we lead, else to the leader. */
-  #dispatch(taken: readonly Pending[]): void {
-    const isLeader = this.#status?.leader === this.#world.identity.node;
-    const writes: Pending[] = [];
-    const reads: Pending[] = [];
-    const abroad: Pending[] = [];
-    for (const pending of taken) {
+  #dispatch(admitted: readonly PendingRequest[]): void {
+    const isLeader = this.#status?.leader === this.#context.identity.node;
+    const writes: PendingRequest[] = [];
+    const reads: PendingRequest[] = [];
+    const toForward: PendingRequest[] = [];
+    for (const pending of admitted) {
       if (pending.kind === 'read') reads.push(pending);
-      else if (pending.kind === 'snapshot') this.#administration.takeSnapshot(pending);
-      else if (!isLeader) abroad.push(pending);
+      else if (pending.kind === 'snapshot') this.#admin.takeSnapshot(pending);
+      else if (!isLeader) toForward.push(pending);
       else if (pending.kind === 'write') writes.push(pending);
-      else this.#administration.ask(pending);
+      else this.#admin.submit(pending);
     }
-    if (writes.length > 0) propose(this.#world, writes);
-    if (abroad.length > 0) forward(this.#world, abroad);
-    if (reads.length > 0) this.#reads.take(reads);
+    if (writes.length > 0) propose(this.#context, writes);
+    if (toForward.length > 0) forward(this.#context, toForward);
+    if (reads.length > 0) this.#reads.add(reads);
     this.#queue.serve();
   }
 
-  onDecided(decided: Decided): void {
-    const { accepted, rejected, readable, applyBatch, status } = decided;
-    const past = this.#status;
+  onOutput(output: OutputSummary): void {
+    const { accepted, rejected, readable, applyBatch, status } = output;
+    const previous = this.#status;
     this.#status = status;
     if (applyBatch?.install) {
       this.#queue.pause(applyBatch.install.index);
-      skipWrites(this.#world, applyBatch.install.index);
+      failWritesInSnapshot(this.#context, applyBatch.install.index);
     }
-    this.#administration.onDecided(decided);
-    for (const run of accepted) placeWrites(this.#world, run);
-    for (const refusal of rejected) this.#onRefused(refusal);
-    for (const { requestIds, index } of readable) this.#reads.onAnswered(requestIds, index);
-    if (past?.role === 'leader' && !(status.role === 'leader' && status.term === past.term)) {
-      loseWrites(this.#world, past.commit, LOST);
-      this.#administration.lose(LOST);
+    this.#admin.onOutput(output);
+    for (const batch of accepted) assignLogIndexes(this.#context, batch);
+    for (const refusal of rejected) this.#onRejected(refusal);
+    for (const { requestIds, index } of readable) this.#reads.onCoreResult(requestIds, index);
+    if (
+      previous?.role === 'leader' &&
+      !(status.role === 'leader' && status.term === previous.term)
+    ) {
+      failUncommittedWrites(this.#context, previous.commit, LEADERSHIP_LOST);
+      this.#admin.failSubmitted(LEADERSHIP_LOST);
     }
-    if (past?.leader && past.leader !== status.leader) doubtLeader(this.#world, past.leader);
-    if (past?.leader !== status.leader) this.#reads.giveUp((leader) => leader !== status.leader);
+    if (previous?.leader && previous.leader !== status.leader)
+      shortenForwardDeadlines(this.#context, previous.leader);
+    if (previous?.leader !== status.leader)
+      this.#reads.failRequests((leader) => leader !== status.leader);
     if (readable.length > 0) this.#queue.serve();
   }
 
-  #onRefused(refused: RejectedRequests): void {
-    const refusal = refusalOf(refused, this.#status);
+  #onRejected(refused: RejectedRequests): void {
+    const refusal = toErrorReply(refused, this.#status);
     for (const token of refused.requestIds) {
-      if (this.#administration.holds(token, refused)) continue;
-      const pending = this.#world.pending.find(token);
-      if (pending) this.#world.answers.give(pending, refusal);
+      if (this.#admin.deferIfBlocked(token, refused)) continue;
+      const pending = this.#context.pending.find(token);
+      if (pending) this.#context.responder.reply(pending, refusal);
     }
-    this.#reads.onAnswered(refused.requestIds, null);
+    this.#reads.onCoreResult(refused.requestIds, null);
   }
 
   /** Entries were applied: their clients are answered, and reads that waited for them served. */
   onApplied(batch: readonly Applied[]): void {
-    answerWrites(this.#world, batch);
-    this.#comparison.onApplied();
+    replyToWrites(this.#context, batch);
+    this.#consistencyCheck.onApplied();
     this.#queue.serve();
   }
 
   onLink({ peer, up }: LinkEvent): void {
-    if (up) this.#world.linked.add(peer);
+    if (up) this.#context.connectedPeers.add(peer);
     else {
-      this.#world.linked.delete(peer);
-      loseContact(this.#world, peer);
-      this.#reads.giveUp((leader) => leader === peer);
+      this.#context.connectedPeers.delete(peer);
+      failForwardedTo(this.#context, peer);
+      this.#reads.failRequests((leader) => leader === peer);
     }
   }
 
-  onTime(): void {
-    const now = this.#world.clock.now();
-    this.#administration.onTime(now);
-    this.#world.counts?.setGauge('pendingRequests', this.#world.pending.size);
-    this.#world.counts?.setGauge('pendingBytes', this.#world.pending.bytes);
+  onTick(): void {
+    const now = this.#context.clock.now();
+    this.#admin.onTick(now);
+    this.#context.serviceMetrics?.setGauge('pendingRequests', this.#context.pending.size);
+    this.#context.serviceMetrics?.setGauge('pendingBytes', this.#context.pending.bytes);
     const leader = this.#status?.leader ?? null;
-    for (const pending of this.#world.pending.filter(({ deadline }) => deadline <= now)) {
-      this.#world.answers.give(pending, overdue(pending, leader));
+    for (const pending of this.#context.pending.filter(({ deadline }) => deadline <= now)) {
+      this.#context.responder.reply(pending, deadlineExceeded(pending, leader));
     }
-    this.#reads.giveUp(() => false);
+    this.#reads.failRequests(() => false);
     // reads do not wait for the disk of this node where the leader can serve them
-    const isHelped = leader !== null && leader !== this.#world.identity.node;
-    forward(this.#world, this.#queue.takeLate(isHelped ? LATE_READ_MS : Number.POSITIVE_INFINITY));
+    const canForward = leader !== null && leader !== this.#context.identity.node;
+    forward(
+      this.#context,
+      this.#queue.removeDelayed(canForward ? DELAYED_READ_MS : Number.POSITIVE_INFINITY),
+    );
   }
 
   /** Takes nothing new from here on; a leader makes somebody else lead. */
   close(): void {
     this.#admission.isClosing = true;
-    if (this.#status?.role === 'leader') this.#administration.handOver();
+    if (this.#status?.role === 'leader') this.#admin.transferForShutdown();
   }
 
   /** Answers whoever still waits: what is in the log may yet happen, the rest will not. */
-  giveUp(): void {
-    this.#administration.isHandingOver = false;
+  failAll(): void {
+    this.#admin.isTransferring = false;
     const unknown = errorReply('LEADERSHIP_LOST', 'this node stopped before the outcome was known');
     const rejected = errorReply('SHUTTING_DOWN', 'this node is stopping: ask another');
-    for (const pending of this.#world.pending.filter(() => true)) {
-      this.#world.answers.give(pending, pending.kind === 'read' ? rejected : unknown);
+    for (const pending of this.#context.pending.filter(() => true)) {
+      this.#context.responder.reply(pending, pending.kind === 'read' ? rejected : unknown);
     }
   }
 }
 
-const LOST = errorReply('LEADERSHIP_LOST', 'this node stopped leading before that was committed');
+const LEADERSHIP_LOST = errorReply(
+  'LEADERSHIP_LOST',
+  'this node stopped leading before that was committed',
+);

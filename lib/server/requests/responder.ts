@@ -7,135 +7,155 @@ import type { Input } from '../../raft/input.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { FastPath } from '../../storage/state-machine.ts';
-import type { ServiceWorld } from '../context.ts';
-import type { TakeSnapshots } from '../snapshots/snapshotter.ts';
-import type { Pending, PendingTable } from './pending.ts';
-import type { Asker, Replies } from './reply-buffer.ts';
+import type { ServiceContext } from '../context.ts';
+import type { Snapshotter } from '../snapshots/snapshotter.ts';
+import type { PendingRequest, PendingTable } from './pending.ts';
+import type { ReplyBuffer, Requester } from './reply-buffer.ts';
 import type { RequestExceptions } from './request-exceptions.ts';
 
 /** The world of the desk: what all its parts work with. */
-export type DeskWorld = ServiceWorld & {
+export type RequestContext = ServiceContext & {
   readonly pending: PendingTable;
-  readonly answers: Answers;
-  readonly replies: Replies;
+  readonly responder: Responder;
+  readonly replies: ReplyBuffer;
   readonly exceptions: RequestExceptions;
-  readonly linked: Set<NodeId>;
+  readonly connectedPeers: Set<NodeId>;
   /** Hands an input to the core. */
   readonly submit: (input: Input) => void;
   /** Takes snapshots of this node; null if there are none. */
-  readonly snapshotter: Pick<TakeSnapshots, 'take'> | null;
+  readonly snapshotter: Pick<Snapshotter, 'take'> | null;
   /** Returns the latest Raft status, or null before the first turn. */
   readonly getStatus: () => RaftStatus | null;
 };
 
 const OK: Reply = { ok: true };
 /** Replies to a run leave in pieces of about this size, so that packed frames keep theirs. */
-const PIECE_BYTES = MULTI_FRAME_BYTES_MAX / 2;
+const CHUNK_BYTES = MULTI_FRAME_BYTES_MAX / 2;
 
 /** Answers what is pending: each request once, whoever comes first with its answer. */
-export class Answers {
-  readonly #world: Pick<DeskWorld, 'clock' | 'counts' | 'exceptions'>;
+export class Responder {
+  readonly #context: Pick<RequestContext, 'clock' | 'serviceMetrics' | 'exceptions'>;
   // used for each request, where every step to them shows
   readonly #pending: PendingTable;
-  readonly #replies: Replies;
-  readonly #plain = new FastReplyWriter();
+  readonly #replies: ReplyBuffer;
+  readonly #fastReplies = new FastReplyWriter();
   readonly #found = new FastGetResult();
   /** How many replies are in `#plain`. */
-  #written = 0;
+  #fastReplyCount = 0;
 
-  constructor(world: Pick<DeskWorld, 'clock' | 'counts' | 'exceptions' | 'pending' | 'replies'>) {
-    this.#world = world;
-    this.#pending = world.pending;
-    this.#replies = world.replies;
+  constructor(
+    context: Pick<
+      RequestContext,
+      'clock' | 'serviceMetrics' | 'exceptions' | 'pending' | 'replies'
+    >,
+  ) {
+    this.#context = context;
+    this.#pending = context.pending;
+    this.#replies = context.replies;
   }
 
   /** Tells all from `from` to before `to` the same that have no answer yet. @returns the bytes of it. */
-  give(pending: Pending, reply: Reply | ErrorReply, from = 0, to = pending.count): number {
-    const { left } = pending;
+  reply(pending: PendingRequest, reply: Reply | ErrorReply, from = 0, to = pending.count): number {
+    const { remaining } = pending;
     let bytes = 0;
-    for (let place = from; place < to; place += 1) {
-      const id = pending.idAt(place);
+    for (let position = from; position < to; position += 1) {
+      const id = pending.idAt(position);
       if (id === null) continue;
       // Encoding comes first: if it throws, the request is still open for an error reply.
-      bytes += this.#replies.reply(pending.asker, id, reply, place);
-      this.#pending.close(pending, place);
+      bytes += this.#replies.reply(pending.requester, id, reply, position);
+      this.#pending.markReplied(pending, position);
     }
-    this.#count(pending, reply, left - pending.left);
+    this.#recordMetrics(pending, reply, remaining - pending.remaining);
     return bytes;
   }
 
   /** Of a run of puts `count` became writes of the database, from the one at `place` on. */
-  written(pending: Pending, place: number, count: number, rev: number): void {
-    const left = pending.left;
+  replyToPuts(pending: PendingRequest, position: number, count: number, rev: number): void {
+    const left = pending.remaining;
     for (let i = 0; i < count; i += 1) {
-      const id = pending.idAt(place + i);
+      const id = pending.idAt(position + i);
       if (id === null) continue;
-      this.#plain.writePut(id as number, rev + i, pending.index + place + i);
-      this.#close(pending, place + i);
+      this.#fastReplies.writePut(id as number, rev + i, pending.index + position + i);
+      this.#finishFastReply(pending, position + i);
     }
-    this.#pass(pending.asker);
-    this.#count(pending, OK, left - pending.left);
+    this.#flushFastReplies(pending.requester);
+    this.#recordMetrics(pending, OK, left - pending.remaining);
   }
 
   /** Reads what a run of gets asks for, until that makes `bytesMax`. @returns the bytes. */
-  read(pending: Pending, run: FastPathBatch, keys: FastPath, bytesMax: number): number {
+  replyToGets(
+    pending: PendingRequest,
+    batch: FastPathBatch,
+    keys: FastPath,
+    bytesMax: number,
+  ): number {
     const { count } = pending;
     let served = 0;
     let bytes = 0;
-    for (let place = 0; place < count && bytes < bytesMax; place += 1) {
-      const id = pending.idAt(place);
+    for (let position = 0; position < count && bytes < bytesMax; position += 1) {
+      const id = pending.idAt(position);
       if (id === null) continue;
-      const before = this.#plain.size;
+      const before = this.#fastReplies.size;
       try {
-        if (keys.find(run.key(place), this.#found)) {
-          this.#plain.writeFound(id as number, this.#found, keys.rev);
-        } else this.#plain.writeNotFound(id as number, keys.rev);
+        if (keys.find(batch.key(position), this.#found)) {
+          this.#fastReplies.writeFound(id as number, this.#found, keys.rev);
+        } else this.#fastReplies.writeNotFound(id as number, keys.rev);
       } catch (error) {
-        bytes += this.give(pending, this.#world.exceptions.report(error, 'get'), place, place + 1);
+        bytes += this.reply(
+          pending,
+          this.#context.exceptions.report(error, 'get'),
+          position,
+          position + 1,
+        );
         continue;
       }
-      bytes += this.#plain.size - before;
+      bytes += this.#fastReplies.size - before;
       served += 1;
-      this.#close(pending, place);
+      this.#finishFastReply(pending, position);
     }
-    this.#pass(pending.asker);
-    this.#count(pending, OK, served);
+    this.#flushFastReplies(pending.requester);
+    this.#recordMetrics(pending, OK, served);
     return bytes;
   }
 
   /** Hands over what the leader answers to what was forwarded to it. */
-  onAnswer(from: NodeId, { items: answers }: ForwardReply): void {
-    for (const { internalId, frame } of answers) {
+  onForwardReply(from: NodeId, { items: replies }: ForwardReply): void {
+    for (const { internalId, frame } of replies) {
       const pending = this.#pending.find(internalId);
       // it may be answered already, because its time was up
       if (pending?.forwardedTo !== from) continue;
-      const place = internalId - pending.token;
-      if (pending.idAt(place) === null) continue;
-      this.#pending.close(pending, place);
-      if (this.#world.counts) this.#count(pending, peekReply(frame), 1);
-      this.#replies.pass(pending.asker, frame);
+      const position = internalId - pending.internalId;
+      if (pending.idAt(position) === null) continue;
+      this.#pending.markReplied(pending, position);
+      if (this.#context.serviceMetrics) this.#recordMetrics(pending, peekReply(frame), 1);
+      this.#replies.addEncoded(pending.requester, frame);
     }
   }
 
   /** The reply to the request at `place` is written. Another node gets each with its token. */
-  #close(pending: Pending, place: number): void {
-    const { asker } = pending;
-    this.#pending.close(pending, place);
-    this.#written += 1;
-    if (asker.kind === 'node' || this.#plain.size >= PIECE_BYTES) this.#pass(asker, place);
+  #finishFastReply(pending: PendingRequest, position: number): void {
+    const { requester } = pending;
+    this.#pending.markReplied(pending, position);
+    this.#fastReplyCount += 1;
+    if (requester.kind === 'node' || this.#fastReplies.size >= CHUNK_BYTES)
+      this.#flushFastReplies(requester, position);
   }
 
   /** Hands over the replies that were written since the last time. */
-  #pass(asker: Asker, place = 0): void {
-    if (this.#written === 0) return;
-    this.#replies.pass(asker, this.#plain.flush(), this.#written, place);
-    this.#written = 0;
+  #flushFastReplies(requester: Requester, position = 0): void {
+    if (this.#fastReplyCount === 0) return;
+    this.#replies.addEncoded(requester, this.#fastReplies.flush(), this.#fastReplyCount, position);
+    this.#fastReplyCount = 0;
   }
 
   /** For the metrics: once for each request, at the node that it came to. */
-  #count({ asker, asked, since }: Pending, reply: Reply | ErrorReply, times: number): void {
-    if (asker.kind !== 'client' || times === 0) return;
-    const { counts, clock } = this.#world;
-    counts?.requests.recordReply(asked.op, reply, clock.now() - since, times);
+  #recordMetrics(
+    { requester, request, receivedAt }: PendingRequest,
+    reply: Reply | ErrorReply,
+    count: number,
+  ): void {
+    if (requester.kind !== 'client' || count === 0) return;
+    const { serviceMetrics, clock } = this.#context;
+    serviceMetrics?.requests.recordReply(request.op, reply, clock.now() - receivedAt, count);
   }
 }

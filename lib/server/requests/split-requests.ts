@@ -7,12 +7,12 @@ import {
 import type { InvalidRequest, RequestId } from '../../protocol/client/request.ts';
 import { errorReply, readRequestId } from '../../protocol/client/request.ts';
 import { asBuffer } from '../../protocol/msgpack/walk.ts';
-import type { DeskWorld } from './responder.ts';
+import type { RequestContext } from './responder.ts';
 
 /** A fast-path batch, one request that is not parsed yet, or one that is already rejected. */
 export type FramePart = FastPathBatch | Uint8Array | InvalidRequest;
 
-type Context = Pick<DeskWorld, 'limits' | 'exceptions'>;
+type Context = Pick<RequestContext, 'limits' | 'exceptions'>;
 
 const TOO_MANY: InvalidRequest = {
   id: null,

@@ -8,36 +8,36 @@ import type { RaftStatus } from '../../raft/state/status.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
 import type { Principal } from '../../transport/authenticator.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
-import type { ServiceWorld } from '../context.ts';
-import type { Kind } from './pending.ts';
+import type { ServiceContext } from '../context.ts';
+import type { RequestKind } from './pending.ts';
 
-type Checks = Pick<StateMachine, 'route' | 'check' | 'logTime'>;
+type Validator = Pick<StateMachine, 'route' | 'check' | 'logTime'>;
 
 /** What has to be done with a request, or why it cannot be taken. */
-export function kindOf(
+export function classifyRequest(
   request: Request,
-  machine: Checks,
+  stateMachine: Validator,
   view: RaftStatus | null,
-): Kind | ErrorReply {
+): RequestKind | ErrorReply {
   const { op } = request;
   const kind = findOperation(op)?.kind;
   // it takes no arguments, and never minded any
   if (kind === 'snapshot') return kind;
   if (kind === 'transfer' || kind === 'change') {
-    const objection = objectionIn(view, (version) => {
-      const asked = parseOperation(request, undefined, version);
-      return 'ok' in asked ? asked : null;
+    const error = checkVersion(view, (version) => {
+      const parsed = parseOperation(request, undefined, version);
+      return 'ok' in parsed ? parsed : null;
     });
-    return objection ?? kind;
+    return error ?? kind;
   }
   // all others are the machine's: that of a user has operations of its own, maybe under the same names
-  const route = machine.route(op);
+  const route = stateMachine.route(op);
   if (route === null) return errorReply('UNKNOWN_OP', `no operation is called ${op}`);
-  if (route === 'write' && request.session !== null && !machine.logTime) {
+  if (route === 'write' && request.session !== null && !stateMachine.logTime) {
     // a promise that an effect happens once must not be broken in silence
     return errorReply('SESSION_EXPIRED', 'this state machine keeps no sessions; leave session out');
   }
-  return objectionIn(view, (version) => machine.check(request, version)) ?? route;
+  return checkVersion(view, (version) => stateMachine.check(request, version)) ?? route;
 }
 
 /**
@@ -45,7 +45,7 @@ export function kindOf(
  * null. An address may have passed to another cluster, and a cluster to another history: what a client
  * knows of sessions, leases and revs would be taken for something else here.
  */
-export function strangerTo(
+export function checkClusterId(
   { history, op, session }: Pick<Request, 'history' | 'op' | 'session'>,
   view: RaftStatus,
 ): ErrorReply | null {
@@ -59,14 +59,14 @@ export function strangerTo(
         `this cluster has the history ${committed}, and the request is for ${history}: it was founded anew or restored since, or its address passed to this one. Ask status, and begin anew: sessions, leases and revs of the other one mean nothing here`,
       );
     }
-    if (committed === null && findOperation(op)?.kind !== 'local') return NOT_KNOWN;
+    if (committed === null && findOperation(op)?.kind !== 'local') return CLUSTER_ID_UNKNOWN;
   }
   if (configuration.history !== undefined || !needsClusterId(configuration)) return null;
   const isInSession = session !== null && !isReadOnly(op);
-  return isInSession || findOperation(op)?.renewsTtl ? NOT_BEGUN : null;
+  return isInSession || findOperation(op)?.renewsTtl ? CLUSTER_ID_PENDING : null;
 }
 
-const NOT_KNOWN = errorReply(
+const CLUSTER_ID_UNKNOWN = errorReply(
   'NOT_READY',
   'this node does not know yet which history its cluster has: ask again, or another node',
 );
@@ -75,7 +75,7 @@ const NOT_KNOWN = errorReply(
  * Numbers of sessions and leases come from the history, so none is given before there is one, and none is
  * believed: in a cluster that was restored it could be that of another client by chance.
  */
-const NOT_BEGUN = errorReply(
+const CLUSTER_ID_PENDING = errorReply(
   'NOT_READY',
   'the history of this cluster is about to begin, and with it sessions and leases: ask again',
 );
@@ -90,64 +90,66 @@ const NOT_BEGUN = errorReply(
  *
  * @param check looks at the request as if that version were on.
  */
-export function objectionIn(
+export function checkVersion(
   view: RaftStatus | null,
   check: (version: number) => ErrorReply | null,
 ): ErrorReply | null {
   const version = view ? committedVersion(view) : OLDEST_VERSION;
-  const refusal = check(version);
-  if (refusal === null || !view) return refusal;
+  const error = check(version);
+  if (error === null || !view) return error;
   let needed = version + 1;
   while (needed <= NEWEST_VERSION && check(needed) !== null) needed += 1;
-  if (needed > NEWEST_VERSION) return refusal;
+  if (needed > NEWEST_VERSION) return error;
   const { members } = view.configuration;
   const older = members.find((member) => (member.version ?? needed) < needed);
   if (older) {
-    const why = `Node ${older.id} speaks version ${older.version} at most: start it with a newer program, or without the setting clusterVersion`;
-    return { ...refusal, message: `${refusal.message}. ${why}` };
+    const hint = `Node ${older.id} speaks version ${older.version} at most: start it with a newer program, or without the setting clusterVersion`;
+    return { ...error, message: `${error.message}. ${hint}` };
   }
-  const silent = members.filter((member) => member.version === undefined).map(({ id }) => id);
-  const who = silent.length === 0 ? 'All do' : `Not heard yet: ${silent.join(', ')}`;
-  return errorReply('NOT_READY', `${refusal.message}. ${who}, so ask again in a moment`);
+  const unreported = members.filter((member) => member.version === undefined).map(({ id }) => id);
+  const progress = unreported.length === 0 ? 'All do' : `Not heard yet: ${unreported.join(', ')}`;
+  return errorReply('NOT_READY', `${error.message}. ${progress}, so ask again in a moment`);
 }
 
-const STRANGER = errorReply(
+const UNKNOWN_CONNECTION = errorReply(
   'UNAUTHORIZED',
   'this node does not know whose connection this is: connect again',
 );
 
 /** Who may ask what, where clients have keys. */
-export class Rights {
-  readonly #world: Pick<ServiceWorld, 'machine' | 'accessCounts'>;
+export class Authorizer {
+  readonly #context: Pick<ServiceContext, 'stateMachine' | 'accessMetrics'>;
   readonly #logger: Logger;
 
-  constructor(world: Pick<ServiceWorld, 'machine' | 'accessCounts' | 'logger' | 'clock'>) {
-    this.#world = world;
-    this.#logger = rateLimited(world.logger, { by: ['client'], now: world.clock.now });
+  constructor(
+    context: Pick<ServiceContext, 'stateMachine' | 'accessMetrics' | 'logger' | 'clock'>,
+  ) {
+    this.#context = context;
+    this.#logger = rateLimited(context.logger, { by: ['client'], now: context.clock.now });
   }
 
   /** Why whoever that is may not ask for `op`; null if it may. */
-  objection(visitor: Principal, op: string): ErrorReply | null {
-    if (this.allow(visitor, op)) return null;
-    const { name, role } = visitor;
-    this.#world.accessCounts?.countDeniedRequest(role);
-    if (name === null) return STRANGER;
+  check(principal: Principal, op: string): ErrorReply | null {
+    if (this.isAllowed(principal, op)) return null;
+    const { name, role } = principal;
+    this.#context.accessMetrics?.countDeniedRequest(role);
+    if (name === null) return UNKNOWN_CONNECTION;
     this.#logger.warn('access.denied', { client: name, op, role });
-    const why =
+    const hint =
       role === null
         ? `the key of ${name} has been taken away`
-        : `${op} needs the role ${this.#neededFor(op)}, and ${name} has ${role}`;
-    return errorReply('UNAUTHORIZED', why);
+        : `${op} needs the role ${this.#requiredRole(op)}, and ${name} has ${role}`;
+    return errorReply('UNAUTHORIZED', hint);
   }
 
-  allow({ role }: Principal, op: string): boolean {
+  isAllowed({ role }: Principal, op: string): boolean {
     if (role === null || role === 'admin') return role === 'admin';
-    return ROLES.indexOf(role) >= ROLES.indexOf(this.#neededFor(op));
+    return ROLES.indexOf(role) >= ROLES.indexOf(this.#requiredRole(op));
   }
 
   /** A state machine of a user has writes of its own, maybe under the name of a read of ours. */
-  #neededFor(op: string): Role {
+  #requiredRole(op: string): Role {
     const known = findOperation(op)?.role ?? 'read';
-    return known !== 'admin' && this.#world.machine.route(op) === 'write' ? 'write' : known;
+    return known !== 'admin' && this.#context.stateMachine.route(op) === 'write' ? 'write' : known;
   }
 }

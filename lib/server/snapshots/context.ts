@@ -3,30 +3,30 @@ import type { Message } from '../../raft/message.ts';
 import { committedVersion } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
-import type { LoopWorld, SnapshotWorld } from '../context.ts';
-import type { SnapshotNews } from './events.ts';
+import type { RaftContext, SnapshotOptions } from '../context.ts';
+import type { SnapshotEvent } from './events.ts';
 
 /** Receives the results of snapshot work that runs in the background. */
 export type SnapshotListener = {
-  readonly onEvent: (event: SnapshotNews) => void;
+  readonly onEvent: (event: SnapshotEvent) => void;
   /** Reports a fatal error, which stops the node. */
   readonly onError: (error: unknown) => void;
 };
 
 /** The dependencies of the components that take, send and receive snapshots. */
-export type SnapshotContext = Omit<LoopWorld, 'snapshots'> &
-  SnapshotWorld &
+export type SnapshotContext = Omit<RaftContext, 'snapshots'> &
+  SnapshotOptions &
   SnapshotListener & {
     /** Returns the latest Raft status, which can change during any disk operation. */
-    readonly view: () => RaftStatus;
+    readonly getStatus: () => RaftStatus;
   };
 
 /** Returns false if the message was not queued, for example because the link is down. */
 export function sendToPeer(
-  { network, identity, view }: SnapshotContext,
+  { network, identity, getStatus }: SnapshotContext,
   to: NodeId,
   message: Message,
 ): boolean {
   const envelope = { from: identity.node, to, message };
-  return network.toPeer(to, encodeRaftMessage(envelope, identity, committedVersion(view())));
+  return network.toPeer(to, encodeRaftMessage(envelope, identity, committedVersion(getStatus())));
 }

@@ -3,7 +3,7 @@ import type { Snapshot } from '../../raft/log/snapshot.ts';
 import type { NodeId } from '../../raft/types.ts';
 
 /** What has become of a snapshot, and what the core is told of it. */
-export type SnapshotNews = { readonly inputs: readonly Input[] } & (
+export type SnapshotEvent = { readonly inputs: readonly Input[] } & (
   | { readonly kind: 'taken'; readonly snapshot: Snapshot }
   /** The disk is too full for one. */
   | { readonly kind: 'failed'; readonly reason: string }
@@ -14,7 +14,7 @@ export type SnapshotNews = { readonly inputs: readonly Input[] } & (
 );
 
 /** From or to whom a snapshot went. */
-export function otherEnd(news: SnapshotNews): { from?: NodeId; to?: NodeId } {
-  if ('from' in news) return { from: news.from };
-  return 'to' in news ? { to: news.to } : {};
+export function transferPeer(event: SnapshotEvent): { from?: NodeId; to?: NodeId } {
+  if ('from' in event) return { from: event.from };
+  return 'to' in event ? { to: event.to } : {};
 }

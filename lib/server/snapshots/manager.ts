@@ -3,26 +3,26 @@ import type { Output, SnapshotAction } from '../../raft/output.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { SnapshotContext } from './context.ts';
-import { ReceiveSnapshots } from './receiver.ts';
-import { SendSnapshot } from './sender.ts';
-import { TakeSnapshots } from './snapshotter.ts';
+import { SnapshotReceiver } from './receiver.ts';
+import { SnapshotSender } from './sender.ts';
+import { Snapshotter } from './snapshotter.ts';
 
 /**
  * Owns the components that take, send and receive this node's snapshots. The Raft core decides
  * which snapshot goes to which follower; these components handle the files and the bytes.
  */
 export class SnapshotManager {
-  readonly snapshotter: TakeSnapshots;
-  readonly receiver: ReceiveSnapshots;
+  readonly snapshotter: Snapshotter;
+  readonly receiver: SnapshotReceiver;
   readonly #context: SnapshotContext;
-  readonly #senders = new Map<NodeId, SendSnapshot>();
+  readonly #senders = new Map<NodeId, SnapshotSender>();
   #status: RaftStatus;
 
-  constructor(context: Omit<SnapshotContext, 'view'>, initialStatus: RaftStatus) {
+  constructor(context: Omit<SnapshotContext, 'getStatus'>, initialStatus: RaftStatus) {
     this.#status = initialStatus;
-    this.#context = { ...context, view: () => this.#status };
-    this.snapshotter = new TakeSnapshots(this.#context);
-    this.receiver = new ReceiveSnapshots(this.#context);
+    this.#context = { ...context, getStatus: () => this.#status };
+    this.snapshotter = new Snapshotter(this.#context);
+    this.receiver = new SnapshotReceiver(this.#context);
   }
 
   /** Starts and stops outgoing transfers, and passes followers' replies to them. */
@@ -44,8 +44,8 @@ export class SnapshotManager {
   /** Only the leader of the current term sends snapshots, and only to members. */
   #stopObsoleteSenders(status: RaftStatus): void {
     const followers = status.role === 'leader' ? peersOf(status.configuration, status.id) : [];
-    for (const [to, { order }] of this.#senders) {
-      if (!followers.includes(to) || order.term !== status.term) this.#stopSender(to);
+    for (const [to, { action }] of this.#senders) {
+      if (!followers.includes(to) || action.term !== status.term) this.#stopSender(to);
     }
   }
 
@@ -53,7 +53,7 @@ export class SnapshotManager {
     if (action.kind === 'reply') this.#senders.get(action.from)?.onReply(action.message);
     if (action.kind !== 'send') return;
     this.#stopSender(action.to);
-    this.#senders.set(action.to, new SendSnapshot(action, this.#context));
+    this.#senders.set(action.to, new SnapshotSender(action, this.#context));
   }
 
   #stopSender(to: NodeId): void {

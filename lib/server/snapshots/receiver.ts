@@ -3,69 +3,71 @@ import type { Message } from '../../raft/message.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { SnapshotDownload } from '../../storage/snapshot/content.ts';
 import { type SnapshotContext, sendToPeer } from './context.ts';
-import type { SnapshotNews } from './events.ts';
+import type { SnapshotEvent } from './events.ts';
 
 /** Chunks that may be on their way to this node at a time. */
 const CREDIT_CHUNKS = 8;
 
 /** A chunk of the leader that this node follows. */
-export type Chunk = { readonly from: NodeId; readonly message: Message<'InstallSnapshot'> };
+export type SnapshotChunk = { readonly from: NodeId; readonly message: Message<'InstallSnapshot'> };
 
 /**
  * Writes the chunks of a leader's snapshot, in order and one after the other, and tells it how much
  * is there. What does not follow is not written, whichever it is: lost, doubled, late, or of another
  * snapshot than the one that is under way.
  */
-export class ReceiveSnapshots {
-  readonly #site: SnapshotContext;
-  #underWay: { readonly snapshot: Snapshot; readonly receiving: SnapshotDownload } | null = null;
+export class SnapshotReceiver {
+  readonly #context: SnapshotContext;
+  #current: { readonly snapshot: Snapshot; readonly receiving: SnapshotDownload } | null = null;
 
-  constructor(site: SnapshotContext) {
-    this.#site = site;
+  constructor(context: SnapshotContext) {
+    this.#context = context;
   }
 
   /** No more of the one under way need ever come: the next leader may have had the entries. */
-  get isOvertaken(): boolean {
-    return this.#underWay !== null && this.#underWay.snapshot.index <= this.#site.view().commit;
+  get isObsolete(): boolean {
+    return (
+      this.#current !== null && this.#current.snapshot.index <= this.#context.getStatus().commit
+    );
   }
 
   /** Takes chunks, and gives up what was overtaken. @returns what was completed. */
-  async takeAll(chunks: readonly Chunk[]): Promise<readonly SnapshotNews[]> {
-    const completed: SnapshotNews[] = [];
+  async receiveAll(chunks: readonly SnapshotChunk[]): Promise<readonly SnapshotEvent[]> {
+    const completed: SnapshotEvent[] = [];
     for (const chunk of chunks) {
-      const news = await this.take(chunk);
-      if (news) completed.push(news);
+      const event = await this.receive(chunk);
+      if (event) completed.push(event);
     }
-    if (this.isOvertaken) await this.#drop();
+    if (this.isObsolete) await this.#abandon();
     return completed;
   }
 
-  async take({ from, message }: Chunk): Promise<SnapshotNews | null> {
+  async receive({ from, message }: SnapshotChunk): Promise<SnapshotEvent | null> {
     const { snapshot, offset, chunk } = message;
-    if (snapshot.index <= this.#site.view().commit) {
-      await this.#drop();
+    if (snapshot.index <= this.#context.getStatus().commit) {
+      await this.#abandon();
       this.#reply(from, snapshot, snapshot.bytes, 'complete');
       return null;
     }
     const receiving = await this.#open(snapshot, from);
-    const follows = chunk.length > 0 && offset === receiving.offset;
-    if (follows) await receiving.write(chunk);
+    const isNext = chunk.length > 0 && offset === receiving.offset;
+    if (isNext) await receiving.write(chunk);
     const done = receiving.offset;
-    const { incoming } = this.#site.traffic;
+    const { incoming } = this.#context.traffic;
     if (incoming) incoming.done = done;
     if (done === snapshot.bytes) return this.#finish(receiving, snapshot, from);
-    this.#reply(from, snapshot, done, follows ? 'continue' : 'resume');
+    this.#reply(from, snapshot, done, isNext ? 'continue' : 'resume');
     return null;
   }
 
   async #open(snapshot: Snapshot, from: NodeId): Promise<SnapshotDownload> {
-    const past = this.#underWay;
-    if (past && isSameSnapshot(past.snapshot, snapshot)) return past.receiving;
-    await this.#drop();
-    const receiving = await this.#site.store.receive(snapshot);
+    const previous = this.#current;
+    if (previous && isSameSnapshot(previous.snapshot, snapshot)) return previous.receiving;
+    await this.#abandon();
+    const receiving = await this.#context.store.receive(snapshot);
     const { index, bytes } = snapshot;
-    this.#site.traffic.incoming = { from, index, bytes, done: receiving.offset };
-    this.#underWay = { snapshot, receiving };
+    this.#context.traffic.incoming = { from, index, bytes, done: receiving.offset };
+    this.#current = { snapshot, receiving };
     return receiving;
   }
 
@@ -73,25 +75,25 @@ export class ReceiveSnapshots {
     receiving: SnapshotDownload,
     snapshot: Snapshot,
     from: NodeId,
-  ): Promise<SnapshotNews> {
-    this.#forget();
-    const isWhole = (await receiving.finish()) === 'complete';
-    if (isWhole) this.#reply(from, snapshot, snapshot.bytes, 'complete');
+  ): Promise<SnapshotEvent> {
+    this.#clear();
+    const isIntact = (await receiving.finish()) === 'complete';
+    if (isIntact) this.#reply(from, snapshot, snapshot.bytes, 'complete');
     else this.#reply(from, snapshot, 0, 'resume');
-    const inputs = isWhole ? [{ kind: 'SnapshotReceived', snapshot } as const] : [];
-    return { kind: isWhole ? 'received' : 'damaged', snapshot, from, inputs };
+    const inputs = isIntact ? [{ kind: 'SnapshotReceived', snapshot } as const] : [];
+    return { kind: isIntact ? 'received' : 'damaged', snapshot, from, inputs };
   }
 
   /** What is there of it stays, in case it comes again. */
-  async #drop(): Promise<void> {
-    const past = this.#underWay;
-    this.#forget();
-    await past?.receiving.suspend();
+  async #abandon(): Promise<void> {
+    const previous = this.#current;
+    this.#clear();
+    await previous?.receiving.suspend();
   }
 
-  #forget(): void {
-    this.#underWay = null;
-    this.#site.traffic.incoming = null;
+  #clear(): void {
+    this.#current = null;
+    this.#context.traffic.incoming = null;
   }
 
   #reply(
@@ -100,11 +102,11 @@ export class ReceiveSnapshots {
     offset: number,
     result: Message<'InstallSnapshotReply'>['result'],
   ): void {
-    const { chunkBytes, view } = this.#site;
+    const { chunkBytes, getStatus } = this.#context;
     const granted = offset + CREDIT_CHUNKS * chunkBytes;
-    const { term } = view();
+    const { term } = getStatus();
     const kind = 'InstallSnapshotReply';
     // if it is not taken, the leader asks
-    sendToPeer(this.#site, to, { kind, term, index, checksum, offset, granted, result });
+    sendToPeer(this.#context, to, { kind, term, index, checksum, offset, granted, result });
   }
 }

@@ -5,7 +5,7 @@ import { findTailBoundary, type LogStore } from '../../storage/log-store.ts';
  * Returns the highest index that the log may discard if it keeps `keepBytes` of the entries that
  * the snapshot at `index` covers. Returns 0 if those entries are smaller than `keepBytes` in total.
  */
-export function outgrownBefore(
+export function computeRetentionIndex(
   index: Index,
   log: Pick<LogStore, 'bytesAfter'>,
   keepBytes: number,

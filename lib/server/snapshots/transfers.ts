@@ -14,10 +14,10 @@ export type OutgoingSnapshot = {
 export type IncomingSnapshot = Omit<OutgoingSnapshot, 'to' | 'attempt'> & { readonly from: NodeId };
 
 /** So many snapshots to one follower, none of which has brought it up, are worth a warning. */
-export const ATTEMPTS_TOLD = 3;
+export const WARN_AFTER_ATTEMPTS = 3;
 
 /** What is on its way at the moment, for the status of a node. */
-export class SnapshotTraffic {
+export class SnapshotTransfers {
   outgoing = new Map<NodeId, OutgoingSnapshot>();
   incoming: IncomingSnapshot | null = null;
 }

@@ -10,10 +10,10 @@ import {
 import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { Index, NodeId } from '../../raft/types.ts';
-import { bootState } from '../../server/boot.ts';
-import type { World } from '../../server/context.ts';
+import { createInitialState } from '../../server/boot.ts';
+import type { NodeContext } from '../../server/context.ts';
 import { ShutdownSignal } from '../../server/shutdown-signal.ts';
-import { SnapshotTraffic } from '../../server/snapshots/transfers.ts';
+import { SnapshotTransfers } from '../../server/snapshots/transfers.ts';
 import type { TurnRecorder } from '../../server/turn-recorder.ts';
 import { checkVersionSupported } from '../../storage/data-dir/identity.ts';
 import { type RecoveredNode, recoverNode } from '../../storage/recover-node.ts';
@@ -190,36 +190,38 @@ export class SimServer {
   #stateAtStart(recovered: RecoveredNode): RaftState {
     const { size, settings, snapshots } = this.#sim.plan;
     const { node: id, hasLog } = this.#directory;
-    const founders = Array.from({ length: isNew(this.id) ? 0 : size }, (_, i) => memberOf(i + 1));
+    const initialMembers = Array.from({ length: isNew(this.id) ? 0 : size }, (_, i) =>
+      memberOf(i + 1),
+    );
     const seed = this.#chance.whole(1, 0xffff_fffe);
     const { keepBytes } = snapshots;
-    const start = { id, founders, isNew: !hasLog, settings, keepBytes, seed };
-    return bootState({ ...start, now: this.host.now() }, recovered);
+    const start = { id, initialMembers, isNew: !hasLog, settings, keepBytes, seed };
+    return createInitialState({ ...start, now: this.host.now() }, recovered);
   }
 
   #world(
     { log, stateMachine, snapshots }: RecoveredNode,
     boot: RaftState,
     identity: NodeIdentity,
-  ): World {
+  ): NodeContext {
     const { network, plan } = this.#sim;
     const { clock, life } = this.host;
     this.#shutdown = new ShutdownSignal();
-    const traffic = new SnapshotTraffic();
+    const traffic = new SnapshotTransfers();
     const hears = this.#hears.bind(this);
     return {
       clock,
       network: network.open(this.id),
       log: watchedLog(this.#sim, this, log.store),
-      machine: stateMachine,
+      stateMachine,
       ...(stateMachine.copy && { snapshots: { store: snapshots, ...plan.snapshots, traffic } }),
       logger: { ...SILENT, warn: hears, error: hears },
       identity,
-      listens: memberOf(this.id),
-      configured: [],
+      endpoints: memberOf(this.id),
+      configuredNodes: [],
       // who has a history knows where it belongs, and does not ask again
       isJoining: boot.configuration.members.length === 0,
-      note: ({ removed, version, history }) => {
+      persistIdentity: ({ removed, version, history }) => {
         if (removed !== undefined) this.#removed(removed);
         this.#directory.switchedTo = version ?? this.#directory.switchedTo;
         this.#directory.history = history ?? this.#directory.history;
@@ -231,7 +233,7 @@ export class SimServer {
         pendingBytes: 1 << 20,
       },
       version: 'simulated',
-      firstToken: 1 + life * TOKENS,
+      firstInternalId: 1 + life * TOKENS,
       startedAt: clock.now(),
       shutdown: this.#shutdown,
       recorder: this.#recorder(),
@@ -289,7 +291,7 @@ export class SimServer {
     mustHoldLease(this, heard);
   }
 
-  #run(life: number, boot: RaftState, world: World, { snapshots }: RecoveredNode): void {
+  #run(life: number, boot: RaftState, world: NodeContext, { snapshots }: RecoveredNode): void {
     const { seed, threadedPart } = this.#sim.plan;
     const isThreaded = chanceOf(seed, 'threads', this.id, life).happens(threadedPart);
     const onError = (reason: unknown): void => this.#fail(life, reason);
@@ -303,10 +305,10 @@ export class SimServer {
   }
 
   /** As a process does that was asked to stop: it closes what it has open, and ends. */
-  async #close(life: number, { log, machine, network }: World): Promise<void> {
+  async #close(life: number, { log, stateMachine, network }: NodeContext): Promise<void> {
     await network.close();
     this.#sim.network.close(this.id, true);
-    await machine.close();
+    await stateMachine.close();
     await log.close();
     if (this.host.life !== life) return;
     this.storage.closeTables();

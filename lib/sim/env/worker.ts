@@ -6,8 +6,8 @@ import {
 import { ServiceHost } from '../../../streams/worker/service-host.ts';
 import { ServiceProxy } from '../../../streams/worker/service-proxy.ts';
 import type { RaftState } from '../../raft/state/state.ts';
-import type { World } from '../../server/context.ts';
-import type { LineClock, LinePort } from '../../server/worker/channel.ts';
+import type { NodeContext } from '../../server/context.ts';
+import type { ChannelClock, ChannelPort } from '../../server/worker/channel.ts';
 import type { DiskSnapshots } from '../../storage/snapshot/store.ts';
 import { AsyncQueue } from '../../transport/receive.ts';
 import { withOther } from './instrumented.ts';
@@ -19,30 +19,30 @@ import { withOther } from './instrumented.ts';
  */
 export function startThreadedNode(
   boot: RaftState,
-  world: World,
+  world: NodeContext,
   store: Pick<DiskSnapshots, 'attach'>,
   listener: NodeListener,
 ): NodeHandle {
-  const { clock, logger, network, machine } = world;
+  const { clock, logger, network, stateMachine } = world;
   const [here, there] = channel(clock);
   const far = new ServiceProxy(here, clock, logger, Promise.resolve());
   const near = new ServiceHost(there, clock, () => {});
-  far.begin(near.opened(machine));
+  far.onOpened(near.attach(stateMachine));
   const [ours, theirs] = twice(network.links);
   const shared = withOther(network, { links: theirs, close: async () => {} });
   near.run({ ...world, network: shared }, world.startedAt);
   store.attach(far);
   const service = far.service(world);
-  const own = { machine: far, network: withOther(network, { links: ours }) };
+  const own = { stateMachine: far, network: withOther(network, { links: ours }) };
   const node = startNodeWithService(boot, { ...world, ...own }, service, listener);
   node.addCleanup(() => near.end());
   return node;
 }
 
 /** Both ends of a channel between threads: what is posted is cloned, and arrives later, in order. */
-function channel(clock: LineClock): readonly [LinePort, LinePort] {
+function channel(clock: ChannelClock): readonly [ChannelPort, ChannelPort] {
   const listeners: ((value: unknown) => void)[] = [];
-  const port = (here: number): LinePort => {
+  const port = (here: number): ChannelPort => {
     const waiting: unknown[] = [];
     return {
       postMessage: (value, transfer) => {

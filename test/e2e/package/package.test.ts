@@ -100,10 +100,12 @@ test('who runs a node, or simulates a state machine, finds in one place what tha
     'unpack',
   ];
   for (const name of needed) t.true(name in node, name);
-  t.throws(() => node.configured({ 'raft.heartbeat': 'often' }), { instanceOf: node.ConfigError });
-  t.is(node.configured({ cluster: 'mine', 'raft.heartbeat': 40 }).raft.heartbeat, 40);
-  t.is(node.configured({ access: { keys: 'keys' } }).access.keys, 'keys');
-  t.throws(() => node.configured({ 'acces.keys': 'keys' }), {
+  t.throws(() => node.createConfig({ 'raft.heartbeat': 'often' }), {
+    instanceOf: node.ConfigError,
+  });
+  t.is(node.createConfig({ cluster: 'mine', 'raft.heartbeat': 40 }).raft.heartbeat, 40);
+  t.is(node.createConfig({ access: { keys: 'keys' } }).access.keys, 'keys');
+  t.throws(() => node.createConfig({ 'acces.keys': 'keys' }), {
     message: /did you mean access.keys/,
   });
 });

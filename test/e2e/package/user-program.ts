@@ -6,7 +6,7 @@ import { deepEqual, equal, rejects } from 'node:assert/strict';
 import { mkdtempSync } from 'node:fs';
 import { connect, RaftmqError } from 'raftmq';
 import { connect as connectFromSubpath } from 'raftmq/client';
-import { configured, type NodeAddress, runNode, SILENT } from 'raftmq/node';
+import { createConfig, type NodeAddress, runNode, SILENT } from 'raftmq/node';
 import { simulate } from 'raftmq/sim';
 
 equal(connectFromSubpath, connect);
@@ -15,7 +15,7 @@ const address: NodeAddress = JSON.parse(process.argv[2] ?? '');
 const value = { list: [1, 'two'], date: new Date(0) };
 
 for (const runtime of ['async', 'threaded']) {
-  const config = configured({ runtime, data: mkdtempSync('embedded-'), nodes: [address] });
+  const config = createConfig({ runtime, data: mkdtempSync('embedded-'), nodes: [address] });
   const node = await runNode(config, address.id, SILENT);
   const client = connect({ endpoints: [address.client], timeoutMs: 60_000 });
   await client.put('a', value);

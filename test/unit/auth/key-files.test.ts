@@ -29,7 +29,7 @@ import {
   readKeyring,
 } from '../../../lib/auth/keyring.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
-import { realNodes } from '../../support/in-process-cluster.ts';
+import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { command } from '../cli/command.ts';
 
@@ -294,7 +294,7 @@ test('raftmq keys makes them, and says which nodes go by them', async (t) => {
     const { code, stdout } = await command(...given).ended();
     return `${code} ${stdout}`;
   };
-  const cluster = await realNodes(t, 1);
+  const cluster = await startInProcessCluster(t, 1);
   await cluster.stop(1);
   await cluster.boot(1, { access: { keys, plain: 'never' } });
   const nodes = ['--endpoints', cluster.config.nodes[0]?.client ?? ''];

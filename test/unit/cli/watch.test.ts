@@ -1,8 +1,8 @@
 import test, { type ExecutionContext } from 'ava';
 import { Packr } from 'msgpackr';
 import { XPublisher } from 'zeromq';
-import { wholeFile } from '../../support/file-context.ts';
-import { realNodes } from '../../support/in-process-cluster.ts';
+import { fileContext } from '../../support/file-context.ts';
+import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { unusedEndpoint } from '../client/fake-node.ts';
 import { command } from './command.ts';
 import { raftmq } from './process.ts';
@@ -94,8 +94,8 @@ for (const name of ['events', 'watch']) {
   });
 }
 
-const file = wholeFile();
-const cluster = realNodes(file, 1, 20);
+const file = fileContext();
+const cluster = startInProcessCluster(file, 1, 20);
 
 /** A node, and how commands reach it. */
 async function one() {

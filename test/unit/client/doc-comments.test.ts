@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
 import { Client, connect } from '../../../lib/client/client.ts';
-import { realNodes } from '../../support/in-process-cluster.ts';
+import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { FakeNode, FakeStore } from './fake-node.ts';
 
 type Example = { readonly of: string; readonly code: string };
@@ -31,7 +31,7 @@ test('every call of the client has an example', (t) => {
 });
 
 test('the examples in doc comments run as they stand there', async (t) => {
-  const real = await realNodes(t, 1);
+  const real = await startInProcessCluster(t, 1);
   const fake = await new FakeNode(1, new FakeStore()).open();
   fake.behaviour = ({ op }) =>
     /^member\.|^transfer/.test(op) ? { ok: true, members: [], leader: 2 } : undefined;

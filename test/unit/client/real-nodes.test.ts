@@ -1,12 +1,12 @@
 import test from 'ava';
 import { defer, finalize, from, lastValueFrom, map, take, toArray } from 'rxjs';
 import type { Change, Client, Watch, WatchItem } from '../../../lib/client/client.ts';
-import { wholeFile } from '../../support/file-context.ts';
-import { realNodes } from '../../support/in-process-cluster.ts';
+import { fileContext } from '../../support/file-context.ts';
+import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { expectError } from './client-fixture.ts';
 
 /** For all tests; each has keys of its own. */
-const three = realNodes(wholeFile(), 3);
+const three = startInProcessCluster(fileContext(), 3);
 /** Far longer than a busy machine takes for the requests in between. */
 const TTL_MS = 1500;
 const DONE = { done: true, value: undefined };

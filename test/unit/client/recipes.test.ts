@@ -3,7 +3,7 @@ import test from 'ava';
 import { type Client, RaftmqError } from '../../../lib/client/client.ts';
 import type { AnyItem } from '../../../lib/client/watch/items.ts';
 import { WatchState } from '../../../lib/client/watch/watch-state.ts';
-import { realNodes } from '../../support/in-process-cluster.ts';
+import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 
 /** As if the process had been stopped: no timer runs meanwhile. */
 function pause(ms: number): void {
@@ -16,7 +16,7 @@ async function isThere(client: Client, key: string): Promise<boolean> {
 }
 
 test.serial('a lease keeps itself while leaders go, until it is closed', async (t) => {
-  const cluster = await realNodes(t, 3);
+  const cluster = await startInProcessCluster(t, 3);
   const client = cluster.client();
   const lease = await client.lease(3000);
   await client.put('worker', 'here', { lease: lease.id });
@@ -31,7 +31,7 @@ test.serial('a lease keeps itself while leaders go, until it is closed', async (
 });
 
 test.serial('a lock has one holder at a time, in the order in which they came', async (t) => {
-  const cluster = await realNodes(t, 1);
+  const cluster = await startInProcessCluster(t, 1);
   const client = cluster.client();
   const first = await client.lock('a/b');
   const told: string[] = [];
@@ -63,7 +63,7 @@ test.serial('a lock has one holder at a time, in the order in which they came', 
 });
 
 test.serial('who was paused for too long knows at once that the lock may be gone', async (t) => {
-  const cluster = await realNodes(t, 1);
+  const cluster = await startInProcessCluster(t, 1);
   const lock = await cluster.client().lock('a', { ttlMs: 300 });
   t.false(lock.signal.aborted);
   pause(400);
@@ -75,7 +75,7 @@ test.serial('who was paused for too long knows at once that the lock may be gone
 });
 
 test.serial('an election has one leader at a time, and observers see each', async (t) => {
-  const cluster = await realNodes(t, 1);
+  const cluster = await startInProcessCluster(t, 1);
   const [a, b, seen] = [1, 2, 3].map(() => cluster.client().election<string>('work'));
   const observed = seen?.observe();
   const next = async () => (await observed?.next())?.value?.value ?? null;
@@ -93,7 +93,7 @@ test.serial('an election has one leader at a time, and observers see each', asyn
 });
 
 test.serial('a watch can begin with the keys as they are', async (t) => {
-  const client = (await realNodes(t, 1)).client();
+  const client = (await startInProcessCluster(t, 1)).client();
   await client.put('a/1', 1);
   await client.put('b', 1);
   await client.put('a/2', 2);
@@ -112,7 +112,7 @@ test.serial('a watch can begin with the keys as they are', async (t) => {
 test.serial(
   'a mirror has the keys as they are, tells of changes, and says when it ends',
   async (t) => {
-    const client = (await realNodes(t, 1)).client();
+    const client = (await startInProcessCluster(t, 1)).client();
     await client.put('a/1', 1);
     await client.put('b', 1);
     const mirror = await client.mirror<number>('a/');

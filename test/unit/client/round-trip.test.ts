@@ -1,10 +1,10 @@
 import test from 'ava';
 import { Raw } from '../../../lib/client/client.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
-import { wholeFile } from '../../support/file-context.ts';
-import { realNodes } from '../../support/in-process-cluster.ts';
+import { fileContext } from '../../support/file-context.ts';
+import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 
-const cluster = realNodes(wholeFile(), 1);
+const cluster = startInProcessCluster(fileContext(), 1);
 const raw = (hex: string): Raw => new Raw(Buffer.from(hex.replaceAll(' ', ''), 'hex'));
 const MICROSECONDS = 'd7ff 1d6f2800 6553f100';
 const LARGE = 'x'.repeat(70_000);

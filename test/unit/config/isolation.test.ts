@@ -1,18 +1,18 @@
 import test from 'ava';
 import nconf from 'nconf';
 import { loadConfig } from '../../../config/load.ts';
-import { configured } from '../../../streams/index.ts';
+import { createConfig } from '../../../streams/index.ts';
 import { load, withEnvironment } from './fixture.ts';
 
 test('an embedded node ignores the environment of its process', (t) => {
   const environment = { RAFTMQ_cluster: 'other', RAFTMQ_unknown: '1', RAFTMQ_CONFIG: 'missing' };
-  t.is(withEnvironment(environment, () => configured({})).cluster, 'local');
+  t.is(withEnvironment(environment, () => createConfig({})).cluster, 'local');
 });
 
 test('loading ignores process.argv', (t) => {
   process.argv.push('--cluster', 'other', '--no-data');
   t.teardown(() => process.argv.splice(-3));
-  t.like(configured({}), { cluster: 'local', data: 'data' });
+  t.like(createConfig({}), { cluster: 'local', data: 'data' });
   t.like(load(), { cluster: 'local', data: 'data' });
 });
 

@@ -5,7 +5,7 @@ import {
   splitMaps,
 } from '../../../lib/protocol/client/multi-request.ts';
 import { encodeRequest } from '../../../lib/protocol/client/request.ts';
-import { ALICE, get, nodeWorld, put, REQ } from '../streams/node-fixture.ts';
+import { ALICE, createNodeFixture, get, put, REQ } from '../streams/node-fixture.ts';
 
 const bytes = (maps: readonly Uint8Array[]): readonly string[] =>
   maps.map((map) => Buffer.from(map).toString('hex'));
@@ -35,11 +35,11 @@ for (const [what, tail] of [
   ['no msgpack', Buffer.from([0xc1])],
 ] as const) {
   test(`a request with ${what} behind it is refused as a whole`, async (t) => {
-    const { ask, lead, running, machine } = nodeWorld();
-    await lead();
-    const replies = await ask(ALICE, Buffer.concat([SMALL, SMALL, tail]));
+    const { request, becomeLeader, running, stateMachine } = createNodeFixture();
+    await becomeLeader();
+    const replies = await request(ALICE, Buffer.concat([SMALL, SMALL, tail]));
     t.like(replies, [{ id: null, code: 'BAD_REQUEST', outcome: 'rejected' }]);
-    t.is(machine.rev, 0);
+    t.is(stateMachine.rev, 0);
     running.stop();
   });
 }
@@ -47,10 +47,10 @@ for (const [what, tail] of [
 for (const client of [ALICE, REQ]) {
   test(`${client.route} packs its requests, and gets one frame of replies`, async (t) => {
     const sent: unknown[] = [];
-    const { ask, lead, running, network } = nodeWorld();
-    await lead();
+    const { request, becomeLeader, running, network } = createNodeFixture();
+    await becomeLeader();
     network.toClient = (to, frames) => void sent.push([to.route, frames.length]);
-    await ask(client, Buffer.concat([put(1), put(2)]));
+    await request(client, Buffer.concat([put(1), put(2)]));
     t.deepEqual(sent, [[client.route, 1]]);
     running.stop();
   });
@@ -58,11 +58,11 @@ for (const client of [ALICE, REQ]) {
 
 test('packed replies fill frames of the same size, however many belong together', async (t) => {
   const sizes: number[] = [];
-  const { ask, lead, running, network } = nodeWorld();
-  await lead();
-  await ask(ALICE, put(1, { value: 'x'.repeat(10_000) }));
+  const { request, becomeLeader, running, network } = createNodeFixture();
+  await becomeLeader();
+  await request(ALICE, put(1, { value: 'x'.repeat(10_000) }));
   network.toClient = (_, frames) => void sizes.push(...frames.map(({ length }) => length));
-  await ask(ALICE, Buffer.concat(Array.from({ length: 50 }, (_, id) => get(id))));
+  await request(ALICE, Buffer.concat(Array.from({ length: 50 }, (_, id) => get(id))));
   const total = sizes.reduce((sum, size) => sum + size, 0);
   t.true(total > 500_000 && total < 505_000);
   t.true(Math.max(...sizes) <= MULTI_FRAME_BYTES_MAX);

@@ -6,7 +6,7 @@ import { addClient, createClusterKeys, removeKeys } from '../../../lib/auth/edit
 import { freePorts } from '../../../lib/cli/bench/ports.ts';
 import { connect } from '../../../lib/client/client.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
-import { configured } from '../../../streams/index.ts';
+import { createConfig } from '../../../streams/index.ts';
 import { runNode } from '../../../streams/run-node.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
@@ -17,7 +17,7 @@ async function start(t: ExecutionContext, settings: Record<string, unknown> = {}
   const page = `http://127.0.0.1:${http}`;
   const node = { id: 1, peer: at(peer), client: at(client), events: at(events), http: page };
   const data = temporaryDirectory(t);
-  const running = await runNode(configured({ data, nodes: [node], ...settings }), 1, SILENT);
+  const running = await runNode(createConfig({ data, nodes: [node], ...settings }), 1, SILENT);
   t.teardown(() => running.stop());
   return { page, endpoint: node.client };
 }

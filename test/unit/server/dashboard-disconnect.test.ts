@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer, get, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test from 'ava';
-import type { LoopWorld } from '../../../lib/server/context.ts';
+import type { RaftContext } from '../../../lib/server/context.ts';
 import { DashboardServer } from '../../../lib/server/dashboard/server.ts';
 import { startLocalNode } from '../../verification/fuzz/targets/network/local-node.ts';
 
@@ -17,7 +17,7 @@ test('a browser that disconnects before its request is handled does not keep a s
     page: { http: node.http, secret: Buffer.alloc(32) },
     reporter: { members: [] },
   };
-  const page = new DashboardServer(context as unknown as LoopWorld, node.config, null);
+  const page = new DashboardServer(context as unknown as RaftContext, node.config, null);
   const server = createServer().listen(0, '127.0.0.1');
   t.teardown(async () => {
     await page.close();

@@ -4,9 +4,9 @@ import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { Output } from '../../../lib/raft/output.ts';
 import type { ConfigurationAt } from '../../../lib/raft/types.ts';
-import type { World } from '../../../lib/server/context.ts';
-import { Feed } from '../../../lib/server/events/publisher.ts';
-import { MARK_INTERVAL_MS, Marks } from '../../../lib/server/events/watch-progress.ts';
+import type { NodeContext } from '../../../lib/server/context.ts';
+import { EventPublisher } from '../../../lib/server/events/publisher.ts';
+import { PROGRESS_INTERVAL_MS, WatchProgress } from '../../../lib/server/events/watch-progress.ts';
 import type { Applied, StateMachine } from '../../../lib/storage/state-machine.ts';
 import { FakeNetwork } from '../../support/fake-network.ts';
 import { manualClock } from '../../support/manual-clock.ts';
@@ -16,25 +16,25 @@ function setUp(rev: number, ...subscriptions: readonly string[]) {
   const network = new FakeNetwork();
   network.subscriptions = subscriptions;
   const clock = manualClock();
-  const machine = { applied: 0, rev };
-  const world = {
+  const stateMachine = { applied: 0, rev };
+  const context = {
     network,
     clock,
-    machine: machine as unknown as StateMachine,
+    stateMachine: stateMachine as unknown as StateMachine,
     identity: { cluster: 'test', node: 2, incarnation: 1 },
     startedAt: 0,
     version: '0',
-  } as unknown as World;
-  const feed = new Feed(world);
+  } as unknown as NodeContext;
+  const publisher = new EventPublisher(context);
   const configurations: ConfigurationAt[] = [{ index: 0, configuration: votersOnly([1]) }];
   const view = { role: 'follower', term: 1, leader: 1, commit: 0, configurations };
   return {
     configurations,
     network,
-    machine,
-    turn: (ms = MARK_INTERVAL_MS) => {
+    stateMachine,
+    turn: (ms = PROGRESS_INTERVAL_MS) => {
       clock.advance(ms);
-      feed.onDecided({ view } as unknown as Output);
+      publisher.onOutput({ view } as unknown as Output);
     },
     /** @param keys that change, and what happens between. */
     apply: (...keys: readonly (string | (() => void))[]) => {
@@ -43,10 +43,10 @@ function setUp(rev: number, ...subscriptions: readonly string[]) {
           key();
           return [];
         }
-        machine.rev += 1;
-        return { rev: machine.rev, key, value: key === 'gone' ? null : pack(1) };
+        stateMachine.rev += 1;
+        return { rev: stateMachine.rev, key, value: key === 'gone' ? null : pack(1) };
       });
-      feed.onApplied([{ index: 1, reply: null, changes } satisfies Applied]);
+      publisher.onApplied([{ index: 1, reply: null, changes } satisfies Applied]);
     },
     told: (start: string) =>
       network.published.splice(0).flatMap(({ topic, body }) => {
@@ -100,8 +100,8 @@ test('whoever wants batches gets what was applied together in one', (t) => {
 });
 
 test('a batch ends where changes are missing', (t) => {
-  const { apply, told, machine } = setUp(0, 'batch.0.');
-  apply('a', () => (machine.rev = 9), 'b');
+  const { apply, told, stateMachine } = setUp(0, 'batch.0.');
+  apply('a', () => (stateMachine.rev = 9), 'b');
   t.like(told('batch.'), [
     { after: 0, rev: 1 },
     { after: 9, rev: 10 },
@@ -127,14 +127,14 @@ test('marks come at their interval, whether anything changes or not', (t) => {
   const { turn, apply, told } = setUp(0, 'mark.a');
   turn();
   t.deepEqual(told('mark.'), [
-    { topic: 'mark.a', rev: 0, last: 0, every: MARK_INTERVAL_MS, batches: true },
+    { topic: 'mark.a', rev: 0, last: 0, every: PROGRESS_INTERVAL_MS, batches: true },
   ]);
   apply('a', 'b');
-  turn(MARK_INTERVAL_MS - 1);
+  turn(PROGRESS_INTERVAL_MS - 1);
   t.deepEqual(told('mark.'), []);
   turn(1);
   t.deepEqual(told('mark.'), [
-    { topic: 'mark.a', rev: 2, last: 1, every: MARK_INTERVAL_MS, batches: true },
+    { topic: 'mark.a', rev: 2, last: 1, every: PROGRESS_INTERVAL_MS, batches: true },
   ]);
 });
 
@@ -152,35 +152,39 @@ test('marks name the history of the cluster once it has one for good', (t) => {
 });
 
 test('a state that was replaced whole is marked as one of which nothing is known', (t) => {
-  const { turn, apply, told, machine } = setUp(0, 'mark.a');
+  const { turn, apply, told, stateMachine } = setUp(0, 'mark.a');
   apply('a');
-  machine.rev = 500;
+  stateMachine.rev = 500;
   turn();
   t.like(told('mark.')[0], { rev: 500, last: 500 });
 });
 
-function watching(rev: number, ...prefixes: readonly string[]) {
-  const marks = new Marks<{ readonly rev: number; readonly key: string }>(rev);
-  marks.watch(prefixes.map(progressTopic), []);
-  return marks;
+function createProgress(rev: number, ...prefixes: readonly string[]) {
+  const progress = new WatchProgress<{ readonly rev: number; readonly key: string }>(rev);
+  progress.setSubscriptions(prefixes.map(progressTopic), []);
+  return progress;
 }
 
 test('of very many prefixes each has its turn, less often, and says how often', (t) => {
   const prefixes = Array.from({ length: 250 }, (_, i) => `p${i}/`);
-  const marks = watching(0, ...prefixes);
-  const told = [marks.due(), marks.due(), marks.due()];
+  const progress = createProgress(0, ...prefixes);
+  const told = [
+    progress.nextNotifications(),
+    progress.nextNotifications(),
+    progress.nextNotifications(),
+  ];
   t.deepEqual(
     told.map((some) => some.length),
     [100, 100, 100],
   );
   t.is(new Set(told.flat().map(({ prefix }) => prefix)).size, 250);
-  t.is(told[0]?.[0]?.every, 3 * MARK_INTERVAL_MS);
+  t.is(told[0]?.[0]?.every, 3 * PROGRESS_INTERVAL_MS);
 });
 
 test('lengths are bytes of UTF-8, and a key that is shorter has no such prefix', (t) => {
-  const marks = watching(0, 'é', 'éé');
-  t.deepEqual(marks.note({ rev: 1, key: 'é' }), [[2, 0]]);
-  t.deepEqual(marks.note({ rev: 2, key: 'éé1' }), [
+  const progress = createProgress(0, 'é', 'éé');
+  t.deepEqual(progress.record({ rev: 1, key: 'é' }), [[2, 0]]);
+  t.deepEqual(progress.record({ rev: 2, key: 'éé1' }), [
     [2, 1],
     [4, 0],
   ]);

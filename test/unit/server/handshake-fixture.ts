@@ -14,28 +14,28 @@ import type {
 } from '../../../lib/raft/output.ts';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import type { Member } from '../../../lib/raft/types.ts';
-import type { World } from '../../../lib/server/context.ts';
-import { Peers } from '../../../lib/server/peers/address-book.ts';
-import { REGISTRAR } from '../../../lib/server/peers/member-info-updater.ts';
+import type { NodeContext } from '../../../lib/server/context.ts';
+import { AddressBook } from '../../../lib/server/peers/address-book.ts';
+import { MEMBER_UPDATE_ID } from '../../../lib/server/peers/member-info-updater.ts';
 import type { LinkEvent } from '../../../lib/transport/network.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
-import { introduceNodes } from '../../../streams/handshake.ts';
+import { runHandshake } from '../../../streams/handshake.ts';
 import { FakeNetwork } from '../../support/fake-network.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 
-export const at = (id: number) => ({
+export const endpointsOf = (id: number) => ({
   peer: `tcp://h:${id}1`,
   client: `tcp://h:${id}2`,
   events: `tcp://h:${id}3`,
 });
 export const member = (id: number, incarnation: number | null = null, version?: number): Member => {
-  const one = { id, ...at(id), incarnation };
+  const one = { id, ...endpointsOf(id), incarnation };
   return version === undefined ? one : { ...one, version };
 };
-export const speaks = (from: number, version: number, processId = 0): PeerMessage => {
+export const versionInfo = (from: number, version: number, processId = 0): PeerMessage => {
   return { kind: 'Speaks', from, incarnation: from * 11, version, processId };
 };
-export const belongs = (from: number, change: Partial<ClusterInfo> = {}): ClusterInfo => ({
+export const clusterInfo = (from: number, change: Partial<ClusterInfo> = {}): ClusterInfo => ({
   kind: 'Belongs',
   from,
   incarnation: from * 11,
@@ -45,15 +45,15 @@ export const belongs = (from: number, change: Partial<ClusterInfo> = {}): Cluste
   hasLeader: true,
   ...change,
 });
-export const introduction = (from: number, change: Partial<Hello> = {}): Hello => ({
+export const hello = (from: number, change: Partial<Hello> = {}): Hello => ({
   kind: 'Introduction',
   cluster: 'test',
   from,
   incarnation: from * 11,
-  ...at(from),
+  ...endpointsOf(from),
   ...change,
 });
-export const refused = (
+export const rejection = (
   reason: PeerRejection['reason'],
   change: Partial<PeerRejection> = {},
 ): PeerRejection => ({
@@ -74,60 +74,60 @@ export function setUp({
   members = [member(1), member(2), member(3)],
   isJoining = false,
   version = 2,
-  switchedOn = 1,
+  switchedOn: enabledVersion = 1,
   belongs = {} as Pick<NodeIdentity, 'clusterId' | 'origin'>,
   logger = SILENT,
 } = {}) {
   const network = new FakeNetwork();
   const clock = manualClock(0);
   const removed: number[] = [];
-  const noted: number[] = [];
-  const world = {
+  const persistedVersions: number[] = [];
+  const context = {
     network,
     clock,
     identity: { cluster: 'test', node: 1, incarnation: 11, version, processId: 111, ...belongs },
-    listens: at(1),
-    configured: [],
+    endpoints: endpointsOf(1),
+    configuredNodes: [],
     isJoining,
-    note: (news: { removed?: number; version?: number }) => {
+    persistIdentity: (news: { removed?: number; version?: number }) => {
       if (news.removed) removed.push(news.removed);
-      if (news.version) noted.push(news.version);
+      if (news.version) persistedVersions.push(news.version);
     },
     logger,
     limits: { recordBytes: 1000 },
-  } as unknown as World;
+  } as unknown as NodeContext;
   let view = { role: 'follower', term: 1, leader: 2, commit: 5, last: 5 } as RaftStatus;
-  const configuration = bootstrapConfiguration(members, switchedOn);
+  const configuration = bootstrapConfiguration(members, enabledVersion);
   const configurations = [{ index: 3, configuration }];
   view = { ...view, configuration, configurationIndex: 3, configurations };
-  const peers = new Peers(world, view);
-  const [mail$, link$, decided$] = [
+  const peers = new AddressBook(context, view);
+  const [peerMessage$, link$, output$] = [
     new Subject<PeerMessage>(),
     new Subject<LinkEvent>(),
     new Subject<Output>(),
   ];
   const inputs: Input[] = [];
   const errors: unknown[] = [];
-  introduceNodes(world, peers, mail$, link$, decided$).subscribe({
+  runHandshake(context, peers, peerMessage$, link$, output$).subscribe({
     next: (input) => inputs.push(input),
     error: (reason: unknown) => errors.push(reason),
   });
-  const decide = (
+  const emitOutput = (
     change: Partial<RaftStatus>,
     refusals: readonly RefusedByCore[] = [],
     forgetful: readonly LogRegression[] = [],
   ): void => {
     view = { ...view, ...change };
     const { configuration, configurationIndex: index } = view;
-    const founding = { index: 0, configuration: bootstrapConfiguration(members) };
-    view = { ...view, configurations: [founding, { index, configuration }] };
-    peers.follow(view);
-    decided$.next({ view, refused: refusals, forgetful } as unknown as Output);
+    const initial = { index: 0, configuration: bootstrapConfiguration(members) };
+    view = { ...view, configurations: [initial, { index, configuration }] };
+    peers.onStatus(view);
+    output$.next({ view, refused: refusals, forgetful } as unknown as Output);
   };
-  decide({});
+  emitOutput({});
   /** What was sent since the last time, as its receiver reads it. */
   const sent = (): unknown[] =>
-    network.mail.splice(0).map(({ to, frames }) => {
+    network.peerMessages.splice(0).map(({ to, frames }) => {
       for (const [cluster, node] of [
         ['test', to],
         ['test', 2],
@@ -145,23 +145,23 @@ export function setUp({
       return 'unreadable';
     });
   return {
-    world,
+    context,
     network,
     clock,
     peers,
-    mail$,
+    peerMessage$,
     link$,
-    decide,
+    decide: emitOutput,
     inputs,
     errors,
     removed,
-    noted,
+    noted: persistedVersions,
     sent,
   };
 }
 
 export const update = (...members: readonly Member[]): Input => ({
   kind: 'ReconfigureRequested',
-  requestId: REGISTRAR,
+  requestId: MEMBER_UPDATE_ID,
   changes: members.map((one) => ({ kind: 'update', member: one })),
 });

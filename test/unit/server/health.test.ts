@@ -4,31 +4,31 @@ import type { Clock } from '../../../lib/server/context.ts';
 import { NodeHealth } from '../../../lib/server/metrics/health.ts';
 import { RaftMetrics } from '../../../lib/server/metrics/raft.ts';
 import { ShutdownSignal } from '../../../lib/server/shutdown-signal.ts';
-import { quietOutcome } from '../../support/idle-output.ts';
+import { idleOutput } from '../../support/idle-output.ts';
 
 const MEMBERS = [{ id: 1, peer: '', client: '', events: '', incarnation: null }];
 
 /** A node of three at the time 10 s, which has followed server 2 for long. */
 function patient() {
   const clock = { now: () => 10_000 } as Clock;
-  const raftCounts = new RaftMetrics();
+  const raftMetrics = new RaftMetrics();
   const shutdown = new ShutdownSignal();
   const stateMachine = { applied: 0, rev: 0 };
   const health = new NodeHealth(clock);
-  const { state, status } = quietOutcome({ leader: 2 });
+  const { state, status } = idleOutput({ leader: 2 });
   const configuration = { ...state.configuration, members: MEMBERS };
   const turn = (change: Partial<RaftState>, leader: number | null = 2): void => {
     const changed = { ...state, configuration, ...change, view: { ...status, leader } };
-    raftCounts.onTurn({ state: changed, status: changed.view });
-    raftCounts.updateFreshness(changed.now, stateMachine.applied);
+    raftMetrics.onTurn({ state: changed, status: changed.view });
+    raftMetrics.updateFreshness(changed.now, stateMachine.applied);
   };
   const service = { stalledSeconds: 0 };
-  const counts = { loops: { service } };
+  const serviceMetrics = { loops: { service } };
   const begin = () =>
     health.attach({
       clock,
-      counts,
-      raftCounts,
+      serviceMetrics,
+      raftMetrics,
       shutdown,
       stateMachine,
       identity: { node: 1 },
@@ -37,27 +37,27 @@ function patient() {
     health
       .ready()
       .flatMap(({ name, failure }) => (failure === null ? [] : [`${name}: ${failure}`]));
-  return { service, raftCounts, shutdown, turn, begin, problems };
+  return { service, raftMetrics, shutdown, turn, begin, problems };
 }
 
 const COMMITTED = { leaderCommit: { index: 9, term: 1 } };
 
 test('a node is ready when it can serve, and says what keeps it from that', (t) => {
-  const { service, raftCounts, shutdown, turn, begin, problems } = patient();
+  const { service, raftMetrics, shutdown, turn, begin, problems } = patient();
   t.regex(problems().join(), /^start: it has been reading back its log/);
   begin();
   t.regex(problems().join(), /^start: /);
   turn({ now: 9900 });
   t.deepEqual(problems(), []);
-  raftCounts.onLink({ peer: 2, up: false });
+  raftMetrics.onLink({ peer: 2, up: false });
   t.deepEqual(problems(), ['leader: server 2 leads, and there is no connection to it']);
-  raftCounts.onLink({ peer: 2, up: true });
+  raftMetrics.onLink({ peer: 2, up: true });
   service.stalledSeconds = 5;
   t.deepEqual(problems(), ['thread: the thread that serves clients has stood still for 5.0 s']);
   service.stalledSeconds = 0;
   turn({ now: 9000 }, null);
   t.regex(problems().join(), /^leader: it has known of no leader for 1\.0 s/);
-  turn({ now: 9950, configuration: quietOutcome().state.configuration });
+  turn({ now: 9950, configuration: idleOutput().state.configuration });
   t.regex(problems().join(), /^member: /);
   turn({ now: 9950, unpersistedSince: 4000 });
   t.deepEqual(problems(), ['disk: its disk has not stored what it was given 6.0 s ago']);

@@ -6,10 +6,10 @@ import type { Output } from '../../../lib/raft/output.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import type { LogStore } from '../../../lib/storage/log-store.ts';
 import type { Applied, LogTime, StateMachine } from '../../../lib/storage/state-machine.ts';
-import { applyReleased } from '../../../streams/apply.ts';
-import { logTime } from '../../../streams/expiry.ts';
-import { readBack } from '../../../streams/load-entries.ts';
-import { quietOutcome } from '../../support/idle-output.ts';
+import { applyCommitted } from '../../../streams/apply.ts';
+import { scheduleExpiry } from '../../../streams/expiry.ts';
+import { loadEntries } from '../../../streams/load-entries.ts';
+import { idleOutput } from '../../support/idle-output.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 import { entries, hard, openLog, write } from '../storage/wal-fixture.ts';
 
@@ -18,7 +18,7 @@ const noops = (from: number, to: number): Entry[] =>
   Array.from({ length: to - from + 1 }, (_, i) => entry(from + i));
 
 /** A machine that only remembers in what batches it was asked to apply. */
-class Recorder {
+class RecordingStateMachine {
   readonly rev = 0;
   readonly batches: number[][] = [];
   applied: number;
@@ -35,7 +35,7 @@ class Recorder {
 }
 
 function setUp(applied: number, onDisk: readonly Entry[] = []) {
-  const machine = new Recorder(applied);
+  const stateMachine = new RecordingStateMachine(applied);
   const clock = manualClock();
   const read: [number, number][] = [];
   const log = {
@@ -45,76 +45,76 @@ function setUp(applied: number, onDisk: readonly Entry[] = []) {
       return onDisk.filter(({ index }) => index >= from).slice(0, 10);
     },
   };
-  const decided$ = new Subject<Output>();
-  const world = {
-    machine: machine as unknown as StateMachine,
+  const output$ = new Subject<Output>();
+  const context = {
+    stateMachine: stateMachine as unknown as StateMachine,
     log: log as unknown as LogStore,
     clock,
   };
-  const applied$ = applyReleased(world, decided$);
+  const applied$ = applyCommitted(context, output$);
   const release = (upTo: number, held: readonly Entry[], role = 'follower'): void =>
-    decided$.next({ release: { upTo, entries: held }, view: { role } } as unknown as Output);
-  return { machine, clock, read, log, decided$, applied$, release };
+    output$.next({ release: { upTo, entries: held }, view: { role } } as unknown as Output);
+  return { stateMachine, clock, read, log, output$, applied$, release };
 }
 
-const breathe = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 test('a long run is applied in parts, with a trip of the loop between them', (t) => {
-  const { machine, clock, applied$, release } = setUp(0);
+  const { stateMachine, clock, applied$, release } = setUp(0);
   applied$.subscribe();
   release(3000, noops(1, 3000));
-  t.is(machine.applied, 1024);
+  t.is(stateMachine.applied, 1024);
   release(3001, noops(3001, 3001));
-  t.is(machine.applied, 1024);
+  t.is(stateMachine.applied, 1024);
   while (clock.runDeferred() > 0);
-  t.is(machine.applied, 3001);
+  t.is(stateMachine.applied, 3001);
   t.deepEqual(
-    machine.batches.flat(),
+    stateMachine.batches.flat(),
     noops(1, 3001).map(({ index }) => index),
   );
 });
 
 test('a follower acknowledges what it is writing before it applies; a leader has clients that wait', async (t) => {
-  const { machine, clock, log, applied$, release } = setUp(0);
+  const { stateMachine, clock, log, applied$, release } = setUp(0);
   applied$.subscribe();
   let written = (): void => {};
   log.underWay = new Promise((resolve) => {
     written = resolve;
   });
   release(1, noops(1, 1), 'leader');
-  t.is(machine.applied, 1);
+  t.is(stateMachine.applied, 1);
   release(2, noops(2, 2));
   release(3, noops(3, 3));
-  await breathe();
+  await nextTick();
   clock.runDeferred();
-  t.is(machine.applied, 1);
+  t.is(stateMachine.applied, 1);
   written();
-  await breathe();
+  await nextTick();
   while (clock.runDeferred() > 0);
-  t.is(machine.applied, 3);
+  t.is(stateMachine.applied, 3);
 });
 
 test('large entries make short transactions', (t) => {
-  const { machine, clock, applied$, release } = setUp(0);
+  const { stateMachine, clock, applied$, release } = setUp(0);
   applied$.subscribe();
   const sizes = [10, 300_000, 300_000, 500_000, 2_000_000, 10, 10];
   const large = sizes.map((bytes, i) => makeEntry(i + 1, 1, 'command', new Uint8Array(bytes)));
   release(large.length, large);
   while (clock.runDeferred() > 0);
-  t.deepEqual(machine.batches, [[1, 2, 3], [4], [5], [6, 7]]);
+  t.deepEqual(stateMachine.batches, [[1, 2, 3], [4], [5], [6, 7]]);
 });
 
 test('what memory no longer holds is read back from the log, up to what it holds', async (t) => {
-  const { machine, clock, read, applied$, release } = setUp(5, noops(1, 40));
+  const { stateMachine, clock, read, applied$, release } = setUp(5, noops(1, 40));
   applied$.subscribe();
   release(42, noops(39, 42));
   for (let i = 0; i < 12; i += 1) {
-    await breathe();
+    await nextTick();
     clock.runDeferred();
   }
-  t.is(machine.applied, 42);
+  t.is(stateMachine.applied, 42);
   t.deepEqual(
-    machine.batches.flat(),
+    stateMachine.batches.flat(),
     noops(6, 42).map(({ index }) => index),
   );
   t.deepEqual(
@@ -126,16 +126,16 @@ test('what memory no longer holds is read back from the log, up to what it holds
 test('what waits to be applied takes no more memory than it may: the rest is read from the log', async (t) => {
   const MEBIBYTE = new Uint8Array(1 << 20);
   const large = Array.from({ length: 20 }, (_, i) => makeEntry(2001 + i, 1, 'command', MEBIBYTE));
-  const { machine, clock, read, applied$, release } = setUp(0, large);
+  const { stateMachine, clock, read, applied$, release } = setUp(0, large);
   applied$.subscribe();
   release(2000, noops(1, 2000));
   for (const entry of large) release(entry.index, [entry]);
-  while (machine.applied < 2020) {
+  while (stateMachine.applied < 2020) {
     clock.runDeferred();
-    await breathe();
+    await nextTick();
   }
   t.deepEqual(
-    machine.batches.flat(),
+    stateMachine.batches.flat(),
     Array.from({ length: 2020 }, (_, i) => i + 1),
   );
   t.deepEqual(
@@ -147,18 +147,18 @@ test('what waits to be applied takes no more memory than it may: the rest is rea
 test('what was wanted for a follower is not looked for after another leader has replaced it by less', async (t) => {
   const { store } = await openLog(new MemoryDisk());
   await store.commit([write(entries(1, 1, 'a', 'b', 'c', 'd'), hard(1))]);
-  const decided$ = new Subject<Output>();
+  const output$ = new Subject<Output>();
   const inputs: Input[] = [];
   const errors: unknown[] = [];
-  readBack(store, decided$).subscribe({
+  loadEntries(store, output$).subscribe({
     next: (input) => inputs.push(input),
     error: (reason: unknown) => errors.push(reason),
   });
   const loads = [2, 3].map((to) => ({ to, from: 4, bytesMax: 100 }));
-  decided$.next({ ...quietOutcome({ role: 'leader', term: 1 }), loads });
+  output$.next({ ...idleOutput({ role: 'leader', term: 1 }), loads });
   // a node hands over what to store in the turn that says so
   const storing = store.commit([write(entries(2, 2, 'B'), hard(2))]);
-  decided$.next(quietOutcome({ role: 'follower', term: 2 }));
+  output$.next(idleOutput({ role: 'follower', term: 2 }));
   await storing;
   await new Promise(setImmediate);
   t.deepEqual(errors, []);
@@ -172,132 +172,140 @@ test('what was wanted for a follower is not looked for after another leader has 
 type Writable<T> = { -readonly [K in keyof T]: T[K] };
 
 /** A node that leads in `term`, or in none, of a machine of which something ends at `next`. */
-function timed(next: number | null) {
+function setUpExpiry(next: number | null) {
   const clock = manualClock(1000);
   const time: Writable<LogTime> = { now: 0, entries: 0, next, isTimed: () => false };
-  const machine = { logTime: time } as unknown as StateMachine;
-  const decided$ = new Subject<Output>();
+  const stateMachine = { logTime: time } as unknown as StateMachine;
+  const output$ = new Subject<Output>();
   const applied$ = new Subject<readonly Applied[]>();
-  let asked = 0;
-  logTime({ clock, machine }, decided$, applied$).subscribe(() => {
-    asked += 1;
+  let requested = 0;
+  scheduleExpiry({ clock, stateMachine }, output$, applied$).subscribe(() => {
+    requested += 1;
   });
-  const lead = (term: number | null): void =>
-    decided$.next({
+  const setLeaderTerm = (term: number | null): void =>
+    output$.next({
       view: { role: term ? 'leader' : 'follower', term: term ?? 1 },
     } as unknown as Output);
   /** A clock entry is applied, and then something ends at `nextEnd`. */
-  const pass = (ms: number, nextEnd: number | null): void => {
+  const applyClockEntry = (ms: number, nextExpiry: number | null): void => {
     time.now += ms;
     time.entries += 1;
-    time.next = nextEnd;
+    time.next = nextExpiry;
     applied$.next([]);
   };
   /** It leads, and what had passed until then is applied. */
-  const takeOffice = (nextEnd = next): void => {
-    lead(1);
+  const becomeLeader = (nextExpiry = next): void => {
+    setLeaderTerm(1);
     clock.advance(0);
-    pass(0, nextEnd);
-    asked = 0;
+    applyClockEntry(0, nextExpiry);
+    requested = 0;
   };
-  return { clock, time, lead, takeOffice, pass, applied$, asked: () => asked };
+  return {
+    clock,
+    time,
+    lead: setLeaderTerm,
+    takeOffice: becomeLeader,
+    pass: applyClockEntry,
+    applied$,
+    requested: () => requested,
+  };
 }
 
 test('who takes office asks for the time that has passed without a leader', (t) => {
-  const { clock, lead, asked } = timed(500);
+  const { clock, lead: setLeaderTerm, requested } = setUpExpiry(500);
   clock.advance(10_000);
-  t.is(asked(), 0, 'who does not lead asks for nothing');
-  lead(1);
+  t.is(requested(), 0, 'who does not lead asks for nothing');
+  setLeaderTerm(1);
   clock.advance(0);
-  t.is(asked(), 1);
-  lead(null);
+  t.is(requested(), 1);
+  setLeaderTerm(null);
   clock.advance(10_000);
-  lead(2);
+  setLeaderTerm(2);
   clock.advance(0);
-  t.is(asked(), 2);
+  t.is(requested(), 2);
 });
 
 test('a leader asks for time when the next end has come, once', (t) => {
-  const { clock, takeOffice, asked } = timed(500);
-  takeOffice();
+  const { clock, takeOffice: becomeLeader, requested } = setUpExpiry(500);
+  becomeLeader();
   clock.advance(499);
-  t.is(asked(), 0);
+  t.is(requested(), 0);
   clock.advance(1);
-  t.is(asked(), 1);
+  t.is(requested(), 1);
   clock.advance(10_000);
-  t.is(asked(), 1, 'nothing came of it yet, so there is no majority');
+  t.is(requested(), 1, 'nothing came of it yet, so there is no majority');
 });
 
 test('when the time that came was not enough, it asks again after the rest', (t) => {
-  const { clock, takeOffice, pass, asked } = timed(500);
-  takeOffice();
+  const { clock, takeOffice: becomeLeader, pass: applyClockEntry, requested } = setUpExpiry(500);
+  becomeLeader();
   clock.advance(500);
-  pass(350, 500);
+  applyClockEntry(350, 500);
   clock.advance(149);
-  t.is(asked(), 1);
+  t.is(requested(), 1);
   clock.advance(1);
-  t.is(asked(), 2);
+  t.is(requested(), 2);
 });
 
 test('ends that follow each other closely share an entry', (t) => {
-  const { clock, takeOffice, pass, asked } = timed(500);
-  takeOffice();
+  const { clock, takeOffice: becomeLeader, pass: applyClockEntry, requested } = setUpExpiry(500);
+  becomeLeader();
   clock.advance(500);
-  pass(500, 501);
+  applyClockEntry(500, 501);
   clock.advance(99);
-  t.is(asked(), 1);
+  t.is(requested(), 1);
   clock.advance(1);
-  t.is(asked(), 2);
+  t.is(requested(), 2);
 });
 
 test('when more has ended than one entry could do, it asks again at once, even if no time passed', (t) => {
-  const { clock, takeOffice, pass, asked } = timed(500);
-  takeOffice();
+  const { clock, takeOffice: becomeLeader, pass: applyClockEntry, requested } = setUpExpiry(500);
+  becomeLeader();
   clock.advance(500);
-  pass(500, 500);
+  applyClockEntry(500, 500);
   clock.advance(0);
-  pass(0, 500);
+  applyClockEntry(0, 500);
   clock.advance(0);
-  t.is(asked(), 3);
-  pass(0, null);
+  t.is(requested(), 3);
+  applyClockEntry(0, null);
   clock.advance(100_000);
-  t.is(asked(), 3);
+  t.is(requested(), 3);
 });
 
 test('an end that comes nearer is minded', (t) => {
-  const { clock, time, takeOffice, applied$, asked } = timed(500);
-  takeOffice();
+  const { clock, time, takeOffice: becomeLeader, applied$, requested } = setUpExpiry(500);
+  becomeLeader();
   clock.advance(100);
   time.next = 200;
   applied$.next([]);
   clock.advance(99);
-  t.is(asked(), 0);
+  t.is(requested(), 0);
   clock.advance(1);
-  t.is(asked(), 1);
+  t.is(requested(), 1);
 });
 
 const DAY_MS = 24 * 60 * 60 * 1000;
-const WRITTEN: readonly [what: string, leftMs: number, afterMs: number][] = [
+const INTERVALS: readonly [what: string, leftMs: number, afterMs: number][] = [
   ['soon', 900, 900],
   ['in some seconds', 3000, 1000],
   ['in a minute', 60_000, 15_000],
   ['in a month', 30 * DAY_MS, 60_000],
   ['in a year', 365 * DAY_MS, 60_000],
 ];
-for (const [what, leftMs, afterMs] of WRITTEN) {
+for (const [what, leftMs, afterMs] of INTERVALS) {
   test(`while something ends ${what}, time is written after ${afterMs} ms`, (t) => {
-    const { clock, takeOffice, asked } = timed(leftMs);
-    takeOffice();
+    const { clock, takeOffice: becomeLeader, requested } = setUpExpiry(leftMs);
+    becomeLeader();
     clock.advance(afterMs - 1);
-    t.is(asked(), 0);
+    t.is(requested(), 0);
     clock.advance(1);
-    t.is(asked(), 1);
+    t.is(requested(), 1);
   });
 }
 
 test('where nothing ends nothing is asked for', (t) => {
-  const { clock, lead, asked } = timed(null);
-  lead(1);
+  const { clock, lead: setLeaderTerm, requested } = setUpExpiry(null);
+  setLeaderTerm(1);
   clock.advance(100_000);
-  t.is(asked(), 0);
+  t.is(requested(), 0);
 });

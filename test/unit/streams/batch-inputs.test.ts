@@ -13,10 +13,10 @@ import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import { step } from '../../../lib/raft/step.ts';
 import { realClock } from '../../../lib/server/clock.ts';
 import {
-  type Decided,
-  decidedOf,
   isUrgent,
-  mergeDecided,
+  mergeSummaries,
+  type OutputSummary,
+  summarizeOutput,
 } from '../../../lib/server/output-summary.ts';
 import { PauseDetector } from '../../../lib/server/pause-detector.ts';
 import { Timer } from '../../../lib/server/timer.ts';
@@ -24,29 +24,29 @@ import { TurnFilter } from '../../../lib/server/turn-filter.ts';
 import { MemoryDisk } from '../../../lib/sim/env/disk-memory.ts';
 import { InvariantViolation } from '../../../lib/util/errors.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
-import { takeTurns } from '../../../streams/operators/batch-inputs.ts';
+import { batchInputs } from '../../../streams/operators/batch-inputs.ts';
 import { batchMap } from '../../../streams/operators/batch-map.ts';
-import { bytesIn, readAll } from '../../../streams/operators/from-socket.ts';
-import { recording } from '../../../streams/operators/record.ts';
+import { fromSocket, totalBytes } from '../../../streams/operators/from-socket.ts';
+import { withRecorder } from '../../../streams/operators/record.ts';
 import { wakeUps } from '../../../streams/timers.ts';
-import { quietOutcome } from '../../support/idle-output.ts';
+import { idleOutput } from '../../support/idle-output.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 import { createNode, from, heartbeat, SETTINGS } from '../raft/builders.ts';
 
 const tick: Input = { kind: 'Tick' };
-const lost = (peer: number): Input => ({ kind: 'Unreachable', peer });
+const unreachable = (peer: number): Input => ({ kind: 'Unreachable', peer });
 
 test('a turn holds at most so many inputs; the rest keep their order and their place', (t) => {
   const clock = manualClock();
   const source = new Subject<Input>();
   const peers: number[][] = [];
-  source.pipe(takeTurns(clock, 2)).subscribe(({ inputs }) => {
+  source.pipe(batchInputs(clock, 2)).subscribe(({ inputs }) => {
     peers.push(inputs.map((input) => (input.kind === 'Unreachable' ? input.peer : 0)));
   });
 
-  for (const peer of [1, 2, 3, 4, 5]) source.next(lost(peer));
+  for (const peer of [1, 2, 3, 4, 5]) source.next(unreachable(peer));
   clock.runDeferred();
-  source.next(lost(6));
+  source.next(unreachable(6));
   clock.runDeferred();
   clock.runDeferred();
 
@@ -59,35 +59,35 @@ test('a turn holds at most so many inputs; the rest keep their order and their p
 
 test('who comes alone has a turn before the loop goes on; who came in company waits for it', (t) => {
   const manual = manualClock();
-  const atOnce: (() => void)[] = [];
-  const clock = { ...manual, next: (task: () => void) => void atOnce.push(task) };
+  const microtasks: (() => void)[] = [];
+  const clock = { ...manual, next: (task: () => void) => void microtasks.push(task) };
   const source = new Subject<Input>();
-  source.pipe(takeTurns(clock, 9)).subscribe();
-  const come = (count: number): string => {
-    for (let peer = 1; peer <= count; peer += 1) source.next(lost(peer));
-    const isAtOnce = atOnce.length > 0;
-    atOnce.pop()?.();
+  source.pipe(batchInputs(clock, 9)).subscribe();
+  const send = (count: number): string => {
+    for (let peer = 1; peer <= count; peer += 1) source.next(unreachable(peer));
+    const isImmediate = microtasks.length > 0;
+    microtasks.pop()?.();
     manual.runDeferred();
-    return isAtOnce ? 'at once' : 'later';
+    return isImmediate ? 'at once' : 'later';
   };
-  const rest = (): void => {
-    for (let i = 0; i < 16; i += 1) come(1);
+  const idle = (): void => {
+    for (let i = 0; i < 16; i += 1) send(1);
     manual.advance(1);
   };
 
-  t.is(come(1), 'later', 'there may be load');
-  rest();
-  t.is(come(1), 'at once');
-  t.is(come(1), 'later', 'right behind another');
+  t.is(send(1), 'later', 'there may be load');
+  idle();
+  t.is(send(1), 'at once');
+  t.is(send(1), 'later', 'right behind another');
   manual.advance(1);
-  t.is(come(9), 'at once');
+  t.is(send(9), 'at once');
   manual.advance(1);
-  t.is(come(1), 'later', 'the last ones were many');
-  rest();
-  t.is(come(1), 'at once');
+  t.is(send(1), 'later', 'the last ones were many');
+  idle();
+  t.is(send(1), 'at once');
 });
 
-const breathe = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 test('large messages wait for the next trip of the loop sooner than small ones', async (t) => {
   const clock = manualClock();
@@ -98,9 +98,9 @@ test('large messages wait for the next trip of the loop sooner than small ones',
   }
   const read: number[] = [];
   const bursts: number[] = [];
-  readAll(socket(), clock, bytesIn, bytesIn).subscribe((bytes) => read.push(bytes));
+  fromSocket(socket(), clock, totalBytes, totalBytes).subscribe((bytes) => read.push(bytes));
   for (let i = 0; i < 6; i += 1) {
-    await breathe();
+    await nextTick();
     bursts.push(read.length);
     clock.runDeferred();
   }
@@ -116,7 +116,7 @@ function manualWork(): {
 } {
   const batches: (readonly number[])[] = [];
   let settle: { resolve: (value: string) => void; reject: (reason: Error) => void } | null = null;
-  const breathe = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+  const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
   return {
     batches,
     work: (batch) => {
@@ -127,11 +127,11 @@ function manualWork(): {
     },
     finish: () => {
       settle?.resolve(`did ${batches.at(-1)?.join(' ')}`);
-      return breathe();
+      return nextTick();
     },
     fail: (reason) => {
       settle?.reject(reason);
-      return breathe();
+      return nextTick();
     },
   };
 }
@@ -174,13 +174,13 @@ test('a recorded fold gives what the fold gives, and a turn that kills it is wri
   const options = { owner, version: '0', clock: manualClock(), logger: SILENT };
   const recorder = new FlightRecorder(await SegmentRing.open(disk, 1 << 20), options);
   const configurations = [{ index: 0, configuration: votersOnly([1, 2, 3]) }];
-  const boot = createState({ id: 1, configurations, settings: SETTINGS, seed: 1 });
-  const recorded = recording(step, recorder);
+  const state = createState({ id: 1, configurations, settings: SETTINGS, seed: 1 });
+  const recorded = withRecorder(step, recorder);
 
-  const first = recorded({ state: boot }, { now: 1, inputs: [tick] });
-  t.is(first.state, boot);
+  const first = recorded({ state }, { now: 1, inputs: [tick] });
+  t.is(first.state, state);
   const reason = new Error('a bug');
-  const broken = recording(() => {
+  const broken = withRecorder(() => {
     throw reason;
   }, recorder);
   t.is(
@@ -207,12 +207,12 @@ const { after } = realClock;
 const DAY_MS = 24 * 60 * 60 * 1000;
 
 test('a timer of months does not ring at once', async (t) => {
-  const rung: string[] = [];
+  const fired: string[] = [];
   const cancels = [30 * DAY_MS, 2 ** 31, 365 * DAY_MS, Number.MAX_SAFE_INTEGER].map((ms) =>
-    after(ms, () => rung.push(`${ms}`)),
+    after(ms, () => fired.push(`${ms}`)),
   );
   await new Promise<void>((resolve) => void after(20, resolve));
-  t.deepEqual(rung, []);
+  t.deepEqual(fired, []);
   for (const cancel of cancels) cancel();
 });
 
@@ -228,14 +228,14 @@ test('a timer does not ring before its time, or its owner would have to wake up 
 });
 
 test('a timer that is called off does not ring', async (t) => {
-  let rung = 0;
+  let fired = 0;
   const count = (): void => {
-    rung += 1;
+    fired += 1;
   };
   after(1, count)();
   after(1, count);
   await new Promise<void>((resolve) => void after(30, resolve));
-  t.is(rung, 1);
+  t.is(fired, 1);
 });
 
 test('Timer keeps one timeout pending: start replaces it and stop cancels it', (t) => {
@@ -259,91 +259,99 @@ test('a repeated beat takes no turn, and puts off the election by as much as it 
   const clock = manualClock();
   const state = createNode(1);
   const turnFilter = new TurnFilter(clock);
-  const decided$ = new Subject<Output>();
-  decided$.subscribe((output) => turnFilter.onOutput(output));
+  const output$ = new Subject<Output>();
+  output$.subscribe((output) => turnFilter.onOutput(output));
   const ticks: number[] = [];
-  wakeUps(clock, decided$, new PauseDetector(), turnFilter).subscribe(() =>
-    ticks.push(clock.now()),
-  );
-  const isTaken = (term: number, round: number, by = 2): boolean => {
-    const beat = from(by, heartbeat(term, round));
-    if (!turnFilter.acceptHeartbeat(beat)) return false;
-    decided$.next(step(state, { now: clock.now(), inputs: [beat] }));
+  wakeUps(clock, output$, new PauseDetector(), turnFilter).subscribe(() => ticks.push(clock.now()));
+  const isAccepted = (term: number, round: number, by = 2): boolean => {
+    const input = from(by, heartbeat(term, round));
+    if (!turnFilter.acceptHeartbeat(input)) return false;
+    output$.next(step(state, { now: clock.now(), inputs: [input] }));
     return true;
   };
-  t.true(isTaken(1, 1));
+  t.true(isAccepted(1, 1));
   const dueAt = state.electionDeadline;
   clock.advance(50);
-  t.false(isTaken(1, 1));
+  t.false(isAccepted(1, 1));
   clock.advance(dueAt - 50);
   t.deepEqual(ticks, []);
   clock.advance(50);
   t.deepEqual(ticks, [dueAt + 50]);
-  t.true(isTaken(1, 2), 'the next one');
-  t.true(isTaken(2, 2, 3), 'that of another leader');
-  t.true(isTaken(1, 2), 'an old one, which has to be told of the term');
-  decided$.next(step(state, { now: clock.now() + 1000, inputs: [] }));
-  t.true(isTaken(2, 2, 3), 'who stands for election hears its leader again');
+  t.true(isAccepted(1, 2), 'the next one');
+  t.true(isAccepted(2, 2, 3), 'that of another leader');
+  t.true(isAccepted(1, 2), 'an old one, which has to be told of the term');
+  output$.next(step(state, { now: clock.now() + 1000, inputs: [] }));
+  t.true(isAccepted(2, 2, 3), 'who stands for election hears its leader again');
   clock.advance(50);
-  t.false(isTaken(2, 2, 3));
+  t.false(isAccepted(2, 2, 3));
   step(state, { now: clock.now() + 1000, inputs: [] });
   const refusal = from(2, { kind: 'PreVoteReply', term: 3, granted: false });
-  decided$.next(step(state, { now: clock.now(), inputs: [refusal] }));
+  output$.next(step(state, { now: clock.now(), inputs: [refusal] }));
   t.is(turnFilter.electionDelayMs, 0, 'the sign of a leader that is none any more');
 });
 
 test('an input that is fed back from inside a turn waits for the next one', (t) => {
   const clock = manualClock();
   const source = new Subject<Input>();
-  const story: string[] = [];
-  const turns = source.pipe(takeTurns(clock, 100));
+  const trace: string[] = [];
+  const turns = source.pipe(batchInputs(clock, 100));
   turns.subscribe(({ inputs }) => {
-    story.push(`first sees ${inputs.length}`);
-    if (inputs.includes(tick)) source.next(lost(7));
-    story.push('first is done');
+    trace.push(`first sees ${inputs.length}`);
+    if (inputs.includes(tick)) source.next(unreachable(7));
+    trace.push('first is done');
   });
 
   source.next(tick);
   clock.runDeferred();
-  t.deepEqual(story, ['first sees 1', 'first is done']);
+  t.deepEqual(trace, ['first sees 1', 'first is done']);
   clock.runDeferred();
-  t.deepEqual(story.slice(2), ['first sees 1', 'first is done']);
+  t.deepEqual(trace.slice(2), ['first sees 1', 'first is done']);
 });
 
 test('completion waits for the batch in flight and for those behind it', async (t) => {
   const { work, finish } = manualWork();
   const source = new Subject<number>();
-  const story: string[] = [];
+  const trace: string[] = [];
   source
     .pipe(batchMap(work, 10))
-    .subscribe({ next: (result) => story.push(result), complete: () => story.push('end') });
+    .subscribe({ next: (result) => trace.push(result), complete: () => trace.push('end') });
   source.next(1);
   source.next(2);
   source.complete();
-  t.deepEqual(story, []);
+  t.deepEqual(trace, []);
   await finish();
   await finish();
-  t.deepEqual(story, ['did 1', 'did 2', 'end']);
+  t.deepEqual(trace, ['did 1', 'did 2', 'end']);
 });
 
-const LEADS: Partial<RaftStatus> = { role: 'leader', term: 2, leader: 1, commit: 5, last: 9 };
-const outcome = (change: Partial<RaftStatus> = {}): Output => quietOutcome({ ...LEADS, ...change });
-const decided = (change: Partial<Decided> = {}, view: Partial<RaftStatus> = {}): Decided => ({
-  ...decidedOf(outcome(view)),
+const LEADER_STATUS: Partial<RaftStatus> = {
+  role: 'leader',
+  term: 2,
+  leader: 1,
+  commit: 5,
+  last: 9,
+};
+const output = (change: Partial<RaftStatus> = {}): Output =>
+  idleOutput({ ...LEADER_STATUS, ...change });
+const summary = (
+  change: Partial<OutputSummary> = {},
+  view: Partial<RaftStatus> = {},
+): OutputSummary => ({
+  ...summarizeOutput(output(view)),
   ...change,
 });
 
 test('two decisions in one: all of both lists, the newer of the rest, entries from the log', (t) => {
-  const older = decided({
+  const older = summary({
     accepted: [{ requestIds: [1], first: 6, term: 2 }],
     applyBatch: { upTo: 5, entries: [makeEntry(5, 2, 'noop')], install: null },
   });
-  const newer = decided({
+  const newer = summary({
     accepted: [{ requestIds: [2, 3], first: 7, term: 2 }],
     readable: [{ requestIds: [9], index: 6 }],
-    status: outcome({ commit: 6 }).status,
+    status: output({ commit: 6 }).status,
   });
-  t.deepEqual(mergeDecided(older, newer), {
+  t.deepEqual(mergeSummaries(older, newer), {
     ...newer,
     accepted: [...older.accepted, ...newer.accepted],
     applyBatch: { upTo: 5, entries: [], install: null },
@@ -352,7 +360,7 @@ test('two decisions in one: all of both lists, the newer of the rest, entries fr
 
 for (const change of [{ role: 'follower' }, { term: 3 }, { leader: 2 }] as Partial<RaftStatus>[]) {
   test(`nobody may miss that a lead was lost: ${JSON.stringify(change)}`, (t) => {
-    t.true(isUrgent(decided({}, change), decided()));
-    t.is(mergeDecided(decided(), decided({}, change)), null);
+    t.true(isUrgent(summary({}, change), summary()));
+    t.is(mergeSummaries(summary(), summary({}, change)), null);
   });
 }

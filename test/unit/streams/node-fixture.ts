@@ -12,7 +12,7 @@ import type { LogWrite } from '../../../lib/raft/output.ts';
 import { createState } from '../../../lib/raft/state/init.ts';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import type { Configuration, EntryId } from '../../../lib/raft/types.ts';
-import type { World } from '../../../lib/server/context.ts';
+import type { NodeContext } from '../../../lib/server/context.ts';
 import { ShutdownSignal } from '../../../lib/server/shutdown-signal.ts';
 import { startThreadedNode } from '../../../lib/sim/env/worker.ts';
 import type { LogStore } from '../../../lib/storage/log-store.ts';
@@ -50,30 +50,30 @@ export const identityOf = (node: number) => ({ cluster: 'test', node, incarnatio
 /** A disk that syncs at once, or when it is told to. */
 class FakeLog implements Pick<LogStore, 'commit' | 'read'> {
   readonly #entries: Entry[] = [];
-  readonly #story: string[];
+  readonly #trace: string[];
   /** A sync that goes on. */
   #sync: { done: () => void; fail: (reason: Error) => void } | null = null;
   isStuck = false;
 
-  constructor(story: string[]) {
-    this.#story = story;
+  constructor(trace: string[]) {
+    this.#trace = trace;
   }
 
   commit(writes: readonly LogWrite[]): Promise<void> | void {
     const entries = writes.flatMap((write) => write.entries);
     for (const entry of entries) this.#entries.splice(entry.index - 1, Infinity, entry);
-    this.#story.push(`write ${entries.length} entries`);
+    this.#trace.push(`write ${entries.length} entries`);
     if (!this.isStuck) return;
     return new Promise((resolve, reject) => {
       this.#sync = { done: resolve, fail: reject };
     });
   }
 
-  synced(): void {
+  finishSync(): void {
     this.#sync?.done();
   }
 
-  fails(reason: Error): void {
+  failSync(reason: Error): void {
     this.#sync?.fail(reason);
   }
 
@@ -94,36 +94,46 @@ type Options = {
   readonly configuration?: Partial<Configuration>;
 };
 
-export function nodeWorld({ isThreaded, pendingRequests = 100, configuration }: Options = {}) {
-  const story: string[] = [];
+export function createNodeFixture({
+  isThreaded,
+  pendingRequests = 100,
+  configuration,
+}: Options = {}) {
+  const trace: string[] = [];
   const network = new FakeNetwork();
   const clock = manualClock(1000);
-  const log = new FakeLog(story);
-  const machine = createMemoryStateMachine({ ...LIMITS, digestEvery: 4 });
-  const shutdown = new ShutdownSignal();
-  const world = {
+  const log = new FakeLog(trace);
+  const stateMachine = createMemoryStateMachine({ ...LIMITS, digestEvery: 4 });
+  const shutdownSignal = new ShutdownSignal();
+  const context = {
     clock,
     network,
     log: log as unknown as LogStore,
-    machine,
+    stateMachine,
     logger: SILENT,
     identity: identityOf(1),
-    listens: member(1),
-    configured: [],
+    endpoints: member(1),
+    configuredNodes: [],
     isJoining: false,
-    note: () => {},
+    persistIdentity: () => {},
     limits: { valueBytes: 1 << 20, recordBytes: 2 << 20, pendingRequests, pendingBytes: 1 << 20 },
     version: '1.2.3',
-    firstToken: 1,
+    firstInternalId: 1,
     startedAt: 0,
-    shutdown,
-  } satisfies World;
-  const founded = { ...bootstrapConfiguration([1, 2, 3].map(member)), ...configuration };
-  const configurations = [{ index: 0, configuration: founded }];
-  const boot = createState({ id: 1, configurations, settings: SETTINGS, seed: 7, now: 1000 });
+    shutdown: shutdownSignal,
+  } satisfies NodeContext;
+  const initial = { ...bootstrapConfiguration([1, 2, 3].map(member)), ...configuration };
+  const configurations = [{ index: 0, configuration: initial }];
+  const initialState = createState({
+    id: 1,
+    configurations,
+    settings: SETTINGS,
+    seed: 7,
+    now: 1000,
+  });
   const ends: unknown[] = [];
   let view: RaftStatus | null = null;
-  const peers = new FakePeers(network, story);
+  const peers = new FakePeers(network, trace);
   const listener: NodeListener = {
     onOutput: (output) => {
       view = output.status;
@@ -132,52 +142,52 @@ export function nodeWorld({ isThreaded, pendingRequests = 100, configuration }: 
     onComplete: () => ends.push('complete'),
   };
   const running = isThreaded
-    ? startThreadedNode(boot, world, { attach: () => {} }, listener)
-    : startNode(boot, world, listener);
+    ? startThreadedNode(initialState, context, { attach: () => {} }, listener)
+    : startNode(initialState, context, listener);
 
   /** Lets everything that can happen now happen. */
-  const quiet = async (): Promise<void> => {
+  const settle = async (): Promise<void> => {
     for (let i = 0; i < 12; i += 1) {
       await new Promise(setImmediate);
       clock.runDeferred();
     }
   };
-  const pass = async (ms: number): Promise<void> => {
+  const advance = async (ms: number): Promise<void> => {
     for (let left = ms; left > 0; left -= 25) {
       clock.advance(Math.min(left, 25));
-      peers.beat();
-      await quiet();
+      peers.sendHeartbeat();
+      await settle();
     }
   };
   return {
-    story,
+    story: trace,
     network,
     clock,
     log,
-    machine,
+    stateMachine,
     peers,
     ends,
     running,
-    quiet,
-    pass,
-    leave: () => shutdown.request(),
+    quiet: settle,
+    pass: advance,
+    shutdown: () => shutdownSignal.request(),
     view: () => view as RaftStatus,
     /** @returns what clients have been told since the last time. */
-    async ask(client: ClientRoute, ...frames: readonly Buffer[]): Promise<readonly unknown[]> {
+    async request(client: ClientRoute, ...frames: readonly Buffer[]): Promise<readonly unknown[]> {
       network.fromClients.push({ client, frames });
-      await quiet();
+      await settle();
       return network.takeReplies();
     },
     /** Until it leads; its peers vote for it. */
-    async lead(): Promise<void> {
-      while (view?.role !== 'leader') await pass(25);
-      await quiet();
-      story.length = 0;
+    async becomeLeader(): Promise<void> {
+      while (view?.role !== 'leader') await advance(25);
+      await settle();
+      trace.length = 0;
     },
     /** What a peer says to it. */
-    async hear(frames: readonly Uint8Array[]): Promise<void> {
+    async receive(frames: readonly Uint8Array[]): Promise<void> {
       network.fromPeers.push(frames.map((frame) => Buffer.from(frame)));
-      await quiet();
+      await settle();
     },
   };
 }
@@ -185,32 +195,32 @@ export function nodeWorld({ isThreaded, pendingRequests = 100, configuration }: 
 /** Servers 2, 3 and whoever else is added, as far as the node hears of them. */
 class FakePeers {
   /** Healthy followers of the node, who have on disk whatever they are sent; or silent. */
-  answer = true;
+  isResponding = true;
   /** Whether they take entries, besides voting. */
   isWriting = true;
   /** Those who say nothing whatever the others do. */
   readonly silent = new Set<number>();
   /** Who leads, and beats while time passes, if it is one of them. */
-  leads: { readonly id: number; readonly term: number } | null = null;
+  leader: { readonly id: number; readonly term: number } | null = null;
   /** What they were told besides: requests, answers, introductions. */
-  readonly #mail: { readonly to: number; readonly mail: PeerMessage }[] = [];
+  readonly #received: { readonly to: number; readonly mail: PeerMessage }[] = [];
   readonly #network: FakeNetwork;
   readonly #last = new Map<number, EntryId>();
 
-  constructor(network: FakeNetwork, story: string[]) {
+  constructor(network: FakeNetwork, trace: string[]) {
     this.#network = network;
     const { publish } = network;
     network.publish = (topic, body) => {
       publish.call(network, topic, body);
-      if (topic === HEARTBEAT_TOPIC) this.#onBeat(Buffer.from(topic), body);
+      if (topic === HEARTBEAT_TOPIC) this.#onHeartbeat(Buffer.from(topic), body);
     };
     network.toPeer = (to, frames) => {
       if (network.unreachable.has(to)) return false;
       const mail = decodePeerMessage(frames, identityOf(to), { recordBytes: 1 << 20 });
       if (typeof mail === 'string') throw new Error(mail);
-      if (mail.kind !== 'Received') this.#mail.push({ to, mail });
+      if (mail.kind !== 'Received') this.#received.push({ to, mail });
       else {
-        story.push(`to ${to}: ${mail.message.kind}`);
+        trace.push(`to ${to}: ${mail.message.kind}`);
         this.#onMessage(to, mail.message);
       }
       return true;
@@ -218,49 +228,52 @@ class FakePeers {
   }
 
   /** What was said to `to`, of one kind, since the last time. */
-  told<K extends PeerMessage['kind']>(to: number, kind: K): readonly (PeerMessage & { kind: K })[] {
-    const taken = this.#mail.filter((one) => one.to === to && one.mail.kind === kind);
-    for (const one of taken) this.#mail.splice(this.#mail.indexOf(one), 1);
+  drain<K extends PeerMessage['kind']>(
+    to: number,
+    kind: K,
+  ): readonly (PeerMessage & { kind: K })[] {
+    const taken = this.#received.filter((one) => one.to === to && one.mail.kind === kind);
+    for (const one of taken) this.#received.splice(this.#received.indexOf(one), 1);
     return taken.map(({ mail }) => mail as PeerMessage & { kind: K });
   }
 
-  says(from: number, message: Message): void {
+  send(from: number, message: Message): void {
     const frames = encodeRaftMessage({ from, to: 1, message }, identityOf(from));
     this.#network.fromPeers.push(frames.map((frame) => Buffer.from(frame)));
   }
 
-  beat(): void {
-    if (!this.leads) return;
-    const { id, term } = this.leads;
-    this.says(id, { kind: 'Heartbeat', term, commit: { index: 0, term: 0 }, round: 1 });
+  sendHeartbeat(): void {
+    if (!this.leader) return;
+    const { id, term } = this.leader;
+    this.send(id, { kind: 'Heartbeat', term, commit: { index: 0, term: 0 }, round: 1 });
   }
 
-  #onBeat(topic: Uint8Array, body: Uint8Array): void {
-    const beat = decodeHeartbeat(topic, body, identityOf(2));
-    if (typeof beat === 'string') throw new Error(beat);
-    if (!this.answer) return;
-    const { term, round } = beat.heartbeat;
+  #onHeartbeat(topic: Uint8Array, body: Uint8Array): void {
+    const sendHeartbeat = decodeHeartbeat(topic, body, identityOf(2));
+    if (typeof sendHeartbeat === 'string') throw new Error(sendHeartbeat);
+    if (!this.isResponding) return;
+    const { term, round } = sendHeartbeat.heartbeat;
     for (const { id } of this.#network.peers.filter((peer) => !this.silent.has(peer.id))) {
       const last = this.#last.get(id) ?? { index: 0, term: 0 };
-      this.says(id, { kind: 'HeartbeatReply', term, round, last });
+      this.send(id, { kind: 'HeartbeatReply', term, round, last });
     }
   }
 
   #onMessage(from: number, message: Message): void {
-    if (!this.answer || this.silent.has(from)) return;
+    if (!this.isResponding || this.silent.has(from)) return;
     const { term } = message;
-    if (message.kind === 'PreVote') this.says(from, { kind: 'PreVoteReply', term, granted: true });
+    if (message.kind === 'PreVote') this.send(from, { kind: 'PreVoteReply', term, granted: true });
     if (message.kind === 'RequestVote')
-      this.says(from, { kind: 'RequestVoteReply', term, granted: true });
+      this.send(from, { kind: 'RequestVoteReply', term, granted: true });
     if (message.kind === 'Heartbeat') {
       const last = this.#last.get(from) ?? { index: 0, term: 0 };
-      this.says(from, { kind: 'HeartbeatReply', term, round: message.round, last });
+      this.send(from, { kind: 'HeartbeatReply', term, round: message.round, last });
     }
     if (message.kind !== 'AppendEntries' || !this.isWriting) return;
     const { prev, entries } = message;
     const last = entries.at(-1) ?? prev;
     this.#last.set(from, { index: last.index, term: last.term });
-    this.says(from, { kind: 'AppendEntriesReply', term, result: 'matched', index: last.index });
+    this.send(from, { kind: 'AppendEntriesReply', term, result: 'matched', index: last.index });
   }
 }
 

@@ -7,7 +7,7 @@ import { decodeReplies, decodeReply, encodeRequest } from '../../../lib/protocol
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { encodeForward } from '../../../lib/protocol/peer/envelope.ts';
 import { startLocalNode } from '../../verification/fuzz/targets/network/local-node.ts';
-import { ALICE, get, identityOf, nodeWorld, put } from './node-fixture.ts';
+import { ALICE, createNodeFixture, get, identityOf, put } from './node-fixture.ts';
 
 const STATE_MACHINE = new URL('../../support/throwing-machine.js', import.meta.url);
 const FAILED = { code: 'INTERNAL_ERROR', outcome: 'rejected' };
@@ -97,17 +97,17 @@ for (const runtime of ['async', 'threaded'] as const) {
   }
 }
 
-async function leader(t: ExecutionContext): Promise<ReturnType<typeof nodeWorld>> {
-  const node = nodeWorld();
+async function leader(t: ExecutionContext): Promise<ReturnType<typeof createNodeFixture>> {
+  const node = createNodeFixture();
   t.teardown(() => node.running.stop());
-  await node.lead();
+  await node.becomeLeader();
   return node;
 }
 
-async function forward(node: ReturnType<typeof nodeWorld>, frames: readonly Buffer[]) {
+async function forward(node: ReturnType<typeof createNodeFixture>, frames: readonly Buffer[]) {
   const items = frames.map((frame, i) => ({ internalId: 100 + i, frame }));
-  for (const message of encodeForward(items, 1, identityOf(2))) await node.hear(message);
-  const answers = node.peers.told(2, 'Answer').flatMap((answer) => answer.items);
+  for (const message of encodeForward(items, 1, identityOf(2))) await node.receive(message);
+  const answers = node.peers.drain(2, 'Answer').flatMap((answer) => answer.items);
   return answers.sort((a, b) => a.internalId - b.internalId).map(({ frame }) => decodeReply(frame));
 }
 
@@ -122,7 +122,7 @@ test.serial('an exception in the request parser fails only its own request', asy
     return value;
   };
   const requests = [put(1), pack({ id: 2, op: 'put', timeout: 0.123, key: 'k', value: 2 }), put(3)];
-  const replies = await node.ask(ALICE, Buffer.concat(requests));
+  const replies = await node.request(ALICE, Buffer.concat(requests));
   t.like(replies, [
     { id: 2, ...FAILED },
     { id: 1, rev: 1 },
@@ -137,14 +137,14 @@ test.serial('a truncated forwarded request is not completed by the next one', as
   const both = Buffer.concat([put(1), put(2)]);
   const rejected = { reply: { code: 'BAD_REQUEST' } };
   t.like(await forward(node, [both.subarray(0, 9), both.subarray(9)]), [rejected, rejected]);
-  t.is(node.machine.rev, 0);
+  t.is(node.stateMachine.rev, 0);
 });
 
 test.serial('a frame with too many requests gets one error and has no effect', async (t) => {
   const node = await leader(t);
   const frame = Buffer.concat([put(1), Buffer.alloc(FRAME_REQUESTS_MAX, 0x80)]);
-  const replies = await node.ask(ALICE, frame);
+  const replies = await node.request(ALICE, frame);
   t.is(replies.length, 1);
   t.like(replies, [{ id: null, code: 'TOO_LARGE' }]);
-  t.is(node.machine.rev, 0);
+  t.is(node.stateMachine.rev, 0);
 });

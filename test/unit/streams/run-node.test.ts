@@ -16,25 +16,29 @@ import { decodePeerMessage, encodeRaftMessage } from '../../../lib/protocol/peer
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import { ORIGIN } from '../../../lib/raft/types.ts';
-import { bootState, configurationsFrom, startOf } from '../../../lib/server/boot.ts';
-import { limitsOf } from '../../../lib/server/limits.ts';
+import {
+  createInitialState,
+  createStartOptions,
+  restoreConfigurations,
+} from '../../../lib/server/boot.ts';
+import { computeLimits } from '../../../lib/server/limits.ts';
 import type { StateMachine } from '../../../lib/storage/state-machine.ts';
 import { ConfigError, TransportError } from '../../../lib/util/errors.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
-import { configured } from '../../../streams/index.ts';
+import { createConfig } from '../../../streams/index.ts';
 import { runNode } from '../../../streams/run-node.ts';
 import { openMachine } from '../../support/counting-machine.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 /** A node by itself, on ports of its own. */
-async function aloneIn(data: string) {
+async function singleNodeConfig(data: string) {
   const [peer, client, events] = (await freePorts(3)).map((free) => `tcp://127.0.0.1:${free}`);
   const nodes = JSON.stringify([{ id: 1, peer, client, events }]);
   return loadConfig({ flags: { data, nodes } });
 }
 
 test('a node that dies tells why, and lets go of everything, though its state machine cannot be closed', async (t) => {
-  const config = await aloneIn(temporaryDirectory(t));
+  const config = await singleNodeConfig(temporaryDirectory(t));
   const fail = (what: string) => (): never => {
     throw new Error(what);
   };
@@ -62,13 +66,13 @@ test('a node whose HTTP address is taken never begins its loop', async (t) => {
   const node = { id: 1, peer, client, events, http: `http://127.0.0.1:${port}` };
   const settings = { data: temporaryDirectory(t), nodes: JSON.stringify([node]) };
   const config = loadConfig({ flags: settings });
-  const said: string[] = [];
-  const logger = { ...SILENT, info: (event: string) => said.push(event) };
+  const logged: string[] = [];
+  const logger = { ...SILENT, info: (event: string) => logged.push(event) };
   await t.throwsAsync(runNode(config, 1, logger), {
     instanceOf: TransportError,
     message: /cannot listen on http:.* in use/,
   });
-  t.false(said.includes('role'), 'no turn was taken');
+  t.false(logged.includes('role'), 'no turn was taken');
 });
 
 test('a node that still reads back what it has says over HTTP that it lives, and why it does not serve', async (t) => {
@@ -76,7 +80,7 @@ test('a node that still reads back what it has says over HTTP that it lives, and
   const at = (port?: number): string => `tcp://127.0.0.1:${port}`;
   const page = `http://127.0.0.1:${http}`;
   const node = { id: 1, peer: at(peer), client: at(client), events: at(events), http: page };
-  const config = configured({ data: temporaryDirectory(t), nodes: [node] });
+  const config = createConfig({ data: temporaryDirectory(t), nodes: [node] });
   const seen: unknown[] = [];
   const { stop } = await runNode(config, 1, SILENT, async (...args) => {
     for (const path of ['/livez', '/readyz', '/health', '/metrics']) {
@@ -97,7 +101,7 @@ test('a node that still reads back what it has says over HTTP that it lives, and
 
 const MACHINE = new URL('../../support/counting-machine.js', import.meta.url);
 
-async function threaded(t: ExecutionContext): Promise<Config> {
+async function threadedConfig(t: ExecutionContext): Promise<Config> {
   const [peer, client, events] = (await freePorts(3)).map((free) => `tcp://127.0.0.1:${free}`);
   const flags = {
     data: temporaryDirectory(t),
@@ -111,7 +115,7 @@ async function threaded(t: ExecutionContext): Promise<Config> {
 }
 
 test('it serves clients and watchers, stops when told to, and finds its data again', async (t) => {
-  const config = await threaded(t);
+  const config = await threadedConfig(t);
   const [{ client: endpoint, events }] = config.nodes as [Config['nodes'][0]];
   const client = connect({ endpoints: [endpoint] });
   t.teardown(() => client.close());
@@ -144,22 +148,22 @@ test('it serves clients and watchers, stops when told to, and finds its data aga
 });
 
 test('a client port that is taken is told as by a node of one thread, and nothing stays open', async (t) => {
-  const config = await threaded(t);
+  const config = await threadedConfig(t);
   const port = Number(new URL(config.nodes[0]?.client ?? '').port);
-  const squatter = createServer().listen(port, '127.0.0.1');
-  await once(squatter, 'listening');
+  const otherServer = createServer().listen(port, '127.0.0.1');
+  await once(otherServer, 'listening');
   await t.throwsAsync(runNode(config, 1, SILENT), {
     instanceOf: TransportError,
     message: /cannot listen on tcp:\S+ \(client of node 1\): the port is in use/,
   });
-  squatter.close();
-  await once(squatter, 'close');
+  otherServer.close();
+  await once(otherServer, 'close');
   const node = await runNode(config, 1, SILENT);
   await node.stop();
 });
 
 test('a state machine comes as a module; a function cannot go to another thread', async (t) => {
-  const config = await threaded(t);
+  const config = await threadedConfig(t);
   await t.throwsAsync(runNode(config, 1, SILENT, openMachine), {
     instanceOf: ConfigError,
     message: /give the URL of a module that exports it as openMachine/,
@@ -169,8 +173,8 @@ test('a state machine comes as a module; a function cannot go to another thread'
     instanceOf: ConfigError,
     message: /must export a function openMachine/,
   });
-  const said: string[] = [];
-  const logger = { ...SILENT, info: (event: string) => said.push(event) };
+  const logged: string[] = [];
+  const logger = { ...SILENT, info: (event: string) => logged.push(event) };
   for (const runtime of ['threaded', 'async'] as const) {
     const node = await runNode({ ...config, runtime }, 1, logger, MACHINE);
     const client = connect({ endpoints: config.nodes.map((address) => address.client) });
@@ -179,7 +183,7 @@ test('a state machine comes as a module; a function cannot go to another thread'
     await client.close();
     await node.stop();
   }
-  t.is(said.filter((event) => event === 'machine.open').length, 2);
+  t.is(logged.filter((event) => event === 'machine.open').length, 2);
 });
 
 /** Flags of the whole process, which a thread refuses if it is given them. */
@@ -204,12 +208,12 @@ function spawnNode(config: Config, then: string) {
 }
 
 test('a process that exits at once while the thread has sockets open exits as it wants', async (t) => {
-  const { child, stderr } = spawnNode(await threaded(t), 'process.exit(7);');
+  const { child, stderr } = spawnNode(await threadedConfig(t), 'process.exit(7);');
   t.deepEqual(await once(child, 'close'), [7, null], stderr());
 });
 
 test('so does one that exits while the thread waits for a client to read the last replies', async (t) => {
-  const config = await threaded(t);
+  const config = await threadedConfig(t);
   const { child, stderr } = spawnNode(
     config,
     `process.stdin.once('data', () => {
@@ -243,13 +247,13 @@ function isListening(port: number): Promise<boolean> {
 }
 
 /** What the replies of the older program said (test/fixtures/README.md). */
-const WRITTEN = [
+const FIXTURES = [
   { name: 'version-1', lease: 9, session: 16, onceAt: 18 },
   { name: 'version-2', lease: 11, session: 19, onceAt: 21 },
   { name: 'version-3', lease: 146241398818648, session: 146241398818655, onceAt: 22 },
 ];
 
-for (const { name, lease, session, onceAt } of WRITTEN) {
+for (const { name, lease, session, onceAt } of FIXTURES) {
   test(`O01: data of an older program open whole: ${name}`, async (t) => {
     const data = temporaryDirectory(t);
     const root = join(data, '1');
@@ -297,22 +301,22 @@ for (const { name, lease, session, onceAt } of WRITTEN) {
   });
 }
 
-const FOUNDING = votersOnly([1]);
+const INITIAL = votersOnly([1]);
 const LATER = votersOnly([1, 2, 3]);
 const SNAPSHOT = { index: 20, term: 3, configuration: LATER, rev: 9, bytes: 100, checksum: 7 };
 const BASE = { index: 12, term: 2 };
 
 test('a log that holds everything begins with the configuration that the cluster began with', (t) => {
   const whole = { base: ORIGIN, configurations: [{ index: 5, configuration: LATER }] };
-  t.deepEqual(configurationsFrom(FOUNDING, SNAPSHOT, whole), [
-    { index: 0, configuration: FOUNDING },
+  t.deepEqual(restoreConfigurations(INITIAL, SNAPSHOT, whole), [
+    { index: 0, configuration: INITIAL },
     { index: 5, configuration: LATER },
   ]);
 });
 
 test('a log that has let go of entries goes on at its base, wherever its snapshot ends', (t) => {
   const compacted = { base: BASE, configurations: [] };
-  t.deepEqual(configurationsFrom(FOUNDING, SNAPSHOT, compacted), [
+  t.deepEqual(restoreConfigurations(INITIAL, SNAPSHOT, compacted), [
     { index: 12, configuration: LATER },
   ]);
 });
@@ -320,7 +324,7 @@ test('a log that has let go of entries goes on at its base, wherever its snapsho
 test('S26: it goes by the entry of the configuration, if the snapshot names that and the log does not hold it', (t) => {
   const compacted = { base: BASE, configurations: [] };
   const named = (configurationIndex: number) =>
-    configurationsFrom(FOUNDING, { ...SNAPSHOT, configurationIndex }, compacted)[0]?.index;
+    restoreConfigurations(INITIAL, { ...SNAPSHOT, configurationIndex }, compacted)[0]?.index;
   t.is(named(7), 7);
   t.is(named(12), 12);
 });
@@ -331,7 +335,7 @@ test('S26: a snapshot that brings what the log holds too says nothing of what wa
     { index: 18, configuration: { ...LATER, version: 2 } },
   ];
   const snapshot = { ...SNAPSHOT, configuration: { ...LATER, version: 2 }, configurationIndex: 18 };
-  t.deepEqual(configurationsFrom(FOUNDING, snapshot, { base: BASE, configurations }), [
+  t.deepEqual(restoreConfigurations(INITIAL, snapshot, { base: BASE, configurations }), [
     { index: 12, configuration: LATER },
     ...configurations,
   ]);
@@ -343,9 +347,12 @@ test('a server that has run before may have promised its loyalty, also if it has
     log: { ...log, hard: { term: 0, vote: null } },
     snapshot: null,
     machine: { applied: 0 },
-  } as unknown as Parameters<typeof bootState>[1];
+  } as unknown as Parameters<typeof createInitialState>[1];
   const [fresh, again] = [true, false].map((isNew) => {
-    return bootState({ id: 1, founders: [], isNew, ...startOf(configured({})) }, recovered);
+    return createInitialState(
+      { id: 1, initialMembers: [], isNew, ...createStartOptions(createConfig({})) },
+      recovered,
+    );
   });
   t.like(fresh?.role, { name: 'follower', lastContactAt: Number.NEGATIVE_INFINITY });
   t.like(again?.role, { name: 'follower', lastContactAt: again?.now });
@@ -353,7 +360,7 @@ test('a server that has run before may have promised its loyalty, also if it has
 
 test('a follower takes the largest value that any node may be set to take, whatever its own settings', (t) => {
   const flags = { 'client.valueBytes': '1024' };
-  const limits = limitsOf(loadConfig({ flags }));
+  const limits = computeLimits(loadConfig({ flags }));
   const entries = [makeEntry(1, 1, 'command', Buffer.alloc(64 << 20))];
   const prev = { index: 0, term: 0 };
   const message = { kind: 'AppendEntries', term: 1, prev, entries, commit: 0 } as const;

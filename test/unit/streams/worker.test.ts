@@ -4,9 +4,9 @@ import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import { realClock } from '../../../lib/server/clock.ts';
-import { Line, PARCELS_MAX } from '../../../lib/server/worker/channel.ts';
-import { packEntries, packItems, withOwnBytes } from '../../../lib/server/worker/messages.ts';
-import { packFault, unpackFault } from '../../../lib/server/worker/rpc.ts';
+import { BATCHES_IN_FLIGHT_MAX, WorkerChannel } from '../../../lib/server/worker/channel.ts';
+import { packEntries, packItems, withCopiedBytes } from '../../../lib/server/worker/messages.ts';
+import { deserializeError, serializeError } from '../../../lib/server/worker/rpc.ts';
 import { AsyncQueue } from '../../../lib/transport/receive.ts';
 import {
   ConfigError,
@@ -16,7 +16,7 @@ import {
 } from '../../../lib/util/errors.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 
-function channel(t: ExecutionContext): { near: MessagePort; far: MessagePort } {
+function createPorts(t: ExecutionContext): { near: MessagePort; far: MessagePort } {
   const { port1: near, port2: far } = new MessageChannel();
   t.teardown(() => near.close());
   return { near, far };
@@ -24,51 +24,51 @@ function channel(t: ExecutionContext): { near: MessagePort; far: MessagePort } {
 
 /** A line whose other end is only a port: a parcel is taken when the test says so. */
 function setUp(t: ExecutionContext) {
-  const { near, far } = channel(t);
+  const { near, far } = createPorts(t);
   const clock = manualClock();
-  const line = new Line<string>(near, clock, () => {});
-  const parcel = async (): Promise<{ letters: string[]; taken: number }> =>
+  const channel = new WorkerChannel<string>(near, clock, () => {});
+  const nextBatch = async (): Promise<{ messages: string[]; acked: number }> =>
     (await once(far, 'message'))[0];
-  const acknowledge = async (taken: number): Promise<void> => {
+  const acknowledge = async (acked: number): Promise<void> => {
     const heard = once(near, 'message');
-    far.postMessage({ letters: [], taken });
+    far.postMessage({ messages: [], acked });
     await heard;
   };
   const fill = (): void => {
-    for (let i = 0; i < PARCELS_MAX; i += 1) {
-      line.send(`${i}`);
-      line.flush();
+    for (let i = 0; i < BATCHES_IN_FLIGHT_MAX; i += 1) {
+      channel.send(`${i}`);
+      channel.flush();
     }
   };
-  return { line, clock, far, parcel, acknowledge, fill };
+  return { channel, clock, far, nextBatch, acknowledge, fill };
 }
 
 test('no more than so many parcels are on their way: what is said meanwhile leaves as one', async (t) => {
-  const { line, clock, far, acknowledge, fill } = setUp(t);
+  const { channel, clock, far, acknowledge, fill } = setUp(t);
   const arrived: string[][] = [];
-  far.on('message', ({ letters }: { letters: string[] }) => arrived.push(letters));
+  far.on('message', ({ messages }: { messages: string[] }) => arrived.push(messages));
   fill();
-  t.true(line.isFull);
-  line.send('x');
-  line.send('y');
+  t.true(channel.isFull);
+  channel.send('x');
+  channel.send('y');
   clock.runDeferred();
-  line.flush();
-  while (arrived.length < PARCELS_MAX) await new Promise(setImmediate);
-  const hasRoom = line.room();
+  channel.flush();
+  while (arrived.length < BATCHES_IN_FLIGHT_MAX) await new Promise(setImmediate);
+  const hasRoom = channel.waitForCapacity();
   await acknowledge(1);
   await hasRoom;
-  t.is(arrived.length, PARCELS_MAX);
+  t.is(arrived.length, BATCHES_IN_FLIGHT_MAX);
   const last = once(far, 'message');
   clock.runDeferred();
   await last;
   t.deepEqual(arrived.at(-1), ['x', 'y']);
-  t.true(line.isFull);
+  t.true(channel.isFull);
 });
 
 test('while the other side is too far behind nothing is taken from a socket', async (t) => {
-  const { line, acknowledge, fill } = setUp(t);
+  const { channel, acknowledge, fill } = setUp(t);
   const socket = new AsyncQueue<string>();
-  const iterator = line.heldBack(socket)[Symbol.asyncIterator]();
+  const iterator = channel.withBackpressure(socket)[Symbol.asyncIterator]();
   socket.push('first');
   t.is((await iterator.next()).value, 'first');
   fill();
@@ -83,36 +83,36 @@ test('while the other side is too far behind nothing is taken from a socket', as
 });
 
 test('both sides go on although each has more to say than may be on its way', async (t) => {
-  const { near, far } = channel(t);
+  const { near, far } = createPorts(t);
   let taken = 0;
   const count = (): void => {
     taken += 1;
   };
-  const lines = [near, far].map((port) => new Line<number>(port, realClock, count));
-  for (const line of lines) {
-    for (let i = 0; i <= PARCELS_MAX; i += 1) {
-      line.send(i);
-      line.flush();
+  const channels = [near, far].map((port) => new WorkerChannel<number>(port, realClock, count));
+  for (const channel of channels) {
+    for (let i = 0; i <= BATCHES_IN_FLIGHT_MAX; i += 1) {
+      channel.send(i);
+      channel.flush();
     }
   }
   t.deepEqual(
-    lines.map(({ isFull }) => isFull),
+    channels.map(({ isFull }) => isFull),
     [true, true],
   );
-  for (let trips = 0; trips < 1000 && taken < 2 * (PARCELS_MAX + 1); trips += 1) {
+  for (let trips = 0; trips < 1000 && taken < 2 * (BATCHES_IN_FLIGHT_MAX + 1); trips += 1) {
     await new Promise(setImmediate);
   }
-  t.is(taken, 2 * (PARCELS_MAX + 1));
+  t.is(taken, 2 * (BATCHES_IN_FLIGHT_MAX + 1));
 });
 
 test('the last word leaves at once, however far behind the other side is', async (t) => {
-  const { line, far, fill } = setUp(t);
+  const { channel, far, fill } = setUp(t);
   const arrived: string[] = [];
-  far.on('message', ({ letters }: { letters: string[] }) => arrived.push(...letters));
+  far.on('message', ({ messages }: { messages: string[] }) => arrived.push(...messages));
   fill();
-  line.send('before');
-  line.sendLast('last');
-  while (arrived.length < PARCELS_MAX + 2) await new Promise(setImmediate);
+  channel.send('before');
+  channel.sendLast('last');
+  while (arrived.length < BATCHES_IN_FLIGHT_MAX + 2) await new Promise(setImmediate);
   t.deepEqual(arrived.slice(-2), ['before', 'last']);
 });
 
@@ -136,7 +136,7 @@ test('nothing is handed over but what was packed: others still read the memory i
 test('bytes anywhere in plain data get memory of their own, and the rest stays as it is', (t) => {
   const view = Buffer.alloc(8192).subarray(10, 13);
   const value = { kind: 'x', list: [{ at: 1, bytes: view }], numbers: [1, 2], nothing: null };
-  const own = withOwnBytes(value);
+  const own = withCopiedBytes(value);
   t.deepEqual(own, {
     ...value,
     list: [{ at: 1, bytes: new Uint8Array(view) as Buffer }],
@@ -154,7 +154,7 @@ const ERRORS: readonly Error[] = [
 
 for (const error of ERRORS) {
   test(`a ${error.name} is the same to whoever hears of it in another thread`, (t) => {
-    const arrived = unpackFault(structuredClone(packFault(error)));
+    const arrived = deserializeError(structuredClone(serializeError(error)));
     t.is(arrived.constructor, error.constructor);
     t.is(arrived.message, error.message);
     t.is(arrived.stack, error.stack);
@@ -172,29 +172,29 @@ for (const error of ERRORS) {
 }
 
 test('what was thrown and is no error is told as it is', (t) => {
-  t.is(unpackFault(packFault('a word')).message, 'a word');
+  t.is(deserializeError(serializeError('a word')).message, 'a word');
 });
 
 test('a letter that nobody waits for travels with the next one, or a little later', async (t) => {
-  const { line, clock, parcel } = setUp(t);
-  const first = parcel();
-  line.sendQuietly('a');
+  const { channel, clock, nextBatch } = setUp(t);
+  const first = nextBatch();
+  channel.sendLazily('a');
   t.is(clock.runDeferred(), 0);
-  line.send('b');
+  channel.send('b');
   clock.runDeferred();
-  t.deepEqual((await first).letters, ['a', 'b']);
-  const second = parcel();
-  line.sendQuietly('c');
+  t.deepEqual((await first).messages, ['a', 'b']);
+  const second = nextBatch();
+  channel.sendLazily('c');
   clock.advance(20);
-  t.deepEqual((await second).letters, ['c']);
+  t.deepEqual((await second).messages, ['c']);
 });
 
 test('a letter may be taken back until it has left', (t) => {
-  const { line, clock } = setUp(t);
-  line.send('a');
-  t.true(line.takeBack('a'));
-  t.false(line.takeBack('a'));
-  line.send('b');
+  const { channel, clock } = setUp(t);
+  channel.send('a');
+  t.true(channel.retract('a'));
+  t.false(channel.retract('a'));
+  channel.send('b');
   clock.runDeferred();
-  t.false(line.takeBack('b'));
+  t.false(channel.retract('b'));
 });

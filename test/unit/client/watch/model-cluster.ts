@@ -2,7 +2,7 @@ import type { Change, RangeResult } from '../../../../lib/client/client.ts';
 import { extractPrefixRanges } from '../../../../lib/client/watch/revision-range.ts';
 import type { WatchQuery, WatchQueryReply } from '../../../../lib/client/watch/watch-state.ts';
 import { batchTopic, progressTopic } from '../../../../lib/protocol/events.ts';
-import { Marks } from '../../../../lib/server/events/watch-progress.ts';
+import { WatchProgress } from '../../../../lib/server/events/watch-progress.ts';
 
 /** An event as it is published. */
 export type Event = {
@@ -17,7 +17,7 @@ class ModelNode {
   rev = 0;
   readonly #changeLog: readonly Change[];
   readonly #isBatching: boolean;
-  #marks = new Marks<Change>(0);
+  #marks = new WatchProgress<Change>(0);
   #marked: readonly string[] = [];
   #batched: readonly string[] = [];
 
@@ -34,13 +34,13 @@ class ModelNode {
 
   /** Applies up to `count` changes. @returns what it publishes of them. */
   apply(count: number): readonly Event[] {
-    this.#marks.watch(this.#marked, this.#batched);
+    this.#marks.setSubscriptions(this.#marked, this.#batched);
     const each = this.#changeLog.slice(this.rev, this.rev + count).map((change) => {
       this.rev = change.rev;
-      const after = this.#marks.note(change);
+      const after = this.#marks.record(change);
       return createEvent(`kv.${change.key}`, after.length === 0 ? change : { ...change, after });
     });
-    const batches = this.#marks.takeBatches().map(({ prefix, after, changes }) => {
+    const batches = this.#marks.drainBatches().map(({ prefix, after, changes }) => {
       return createEvent(batchTopic(prefix), { after, rev: changes.at(-1)?.rev, changes });
     });
     return this.#isBatching ? batches : each;
@@ -53,14 +53,14 @@ class ModelNode {
 
   /** A new process, which has what the old one had. */
   restart(): void {
-    this.#marks = new Marks(this.rev);
+    this.#marks = new WatchProgress(this.rev);
   }
 
   marks(): readonly Event[] {
-    this.#marks.watch(this.#marked, this.#batched);
+    this.#marks.setSubscriptions(this.#marked, this.#batched);
     this.#marks.skipTo(this.rev);
     return this.#marks
-      .due()
+      .nextNotifications()
       .map(({ prefix, ...fields }) => createEvent(progressTopic(prefix), fields));
   }
 }

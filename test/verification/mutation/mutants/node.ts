@@ -3,7 +3,7 @@ import type { WaitOptions } from '../../../../lib/client/client.ts';
 import type { RevisionRange } from '../../../../lib/client/watch/revision-range.ts';
 import { errorReply } from '../../../../lib/protocol/client/request.ts';
 import type { Envelope } from '../../../../lib/raft/message.ts';
-import type { Pending } from '../../../../lib/server/requests/pending.ts';
+import type { PendingRequest } from '../../../../lib/server/requests/pending.ts';
 import { withOther } from '../../../../lib/sim/env/instrumented.ts';
 import type { Principal } from '../../../../lib/transport/authenticator.ts';
 import { patch, replace } from '../inject.ts';
@@ -22,7 +22,7 @@ export const NODES = {
       ),
   }),
   'last-word-of-a-batch-said-for-each': replace(() => import('../../../../streams/outbound.ts'), {
-    post: (real, world, feed, decided$, durable$) => {
+    sendMessages: (real, world, feed, decided$, durable$) => {
       const repeated$ = durable$.pipe(
         map((outcomes) => {
           const all = outcomes.flatMap(({ messagesAfterSync }) => messagesAfterSync);
@@ -98,13 +98,13 @@ export const DISK = {
 const WRITER: Principal = { name: 'writer', role: 'write' };
 
 type DeskWorld = ConstructorParameters<
-  typeof import('../../../../lib/server/requests/reads.ts').Reads
+  typeof import('../../../../lib/server/requests/reads.ts').ReadCoordinator
 >[0];
 
 /** Reads look at something else than the rest of the node. */
 function readsWith(other: (world: DeskWorld) => Partial<DeskWorld>) {
   return replace(() => import('../../../../lib/server/requests/reads.ts'), {
-    Reads: (Reads) =>
+    ReadCoordinator: (Reads) =>
       class extends Reads {
         constructor(world: DeskWorld, queue: ConstructorParameters<typeof Reads>[1]) {
           super(withOther(world, other(world)), queue);
@@ -124,14 +124,14 @@ export const CLIENTS = {
   ),
   'entries-of-others-answer-lost-requests': replace(
     () => import('../../../../lib/server/requests/writes.ts'),
-    { loseWrites: () => {} },
+    { failUncommittedWrites: () => {} },
   ),
   'read-served-before-it-is-applied': replace(
     () => import('../../../../lib/server/requests/read-queue.ts'),
     {
       ReadQueue: (ReadQueue) =>
         class extends ReadQueue {
-          override add(pending: Pending): void {
+          override add(pending: PendingRequest): void {
             super.add(pending, 0);
           }
         },
@@ -142,7 +142,7 @@ export const CLIENTS = {
     {
       ReadQueue: (ReadQueue) =>
         class extends ReadQueue {
-          override add(pending: Pending, index: number): void {
+          override add(pending: PendingRequest, index: number): void {
             super.add(pending, index, 0);
           }
         },
@@ -171,22 +171,22 @@ export const CLIENTS = {
   'lost-contact-told-as-rejected': replace(
     () => import('../../../../lib/server/requests/forward.ts'),
     {
-      loseContact: (_, { answers, pending }, node) => {
+      failForwardedTo: (_, { responder, pending }, node) => {
         for (const one of pending.filter(({ forwardedTo }) => forwardedTo === node))
-          answers.give(one, errorReply('NO_LEADER', `server ${node} cannot be reached`));
+          responder.reply(one, errorReply('NO_LEADER', `server ${node} cannot be reached`));
       },
     },
   ),
   'nobody-asks-for-time': replace(() => import('../../../../streams/expiry.ts'), {
-    logTime: () => NEVER,
+    scheduleExpiry: () => NEVER,
   }),
   'key-that-was-taken-away-still-opens': replace(
     () => import('../../../../lib/server/requests/validate.ts'),
     {
-      Rights: (Rights) =>
+      Authorizer: (Rights) =>
         class extends Rights {
-          override objection(visitor: Principal, op: string) {
-            return super.objection(visitor.role === null ? WRITER : visitor, op);
+          override check(visitor: Principal, op: string) {
+            return super.check(visitor.role === null ? WRITER : visitor, op);
           }
         },
     },
@@ -212,9 +212,9 @@ export const WIRE = {
   'mail-of-who-is-no-member-taken': replace(
     () => import('../../../../lib/server/peers/address-book.ts'),
     {
-      Peers: (Peers) =>
+      AddressBook: (Peers) =>
         class extends Peers {
-          override objection(): null {
+          override checkSender(): null {
             return null;
           }
         },
@@ -294,7 +294,7 @@ export const SERVICE = {
     {
       PendingTable: (PendingTable) =>
         class extends PendingTable {
-          override filter(test: (pending: Pending) => boolean) {
+          override filter(test: (pending: PendingRequest) => boolean) {
             return super.filter((pending) => pending.index === 0 && test(pending));
           }
         },

@@ -6,7 +6,7 @@ import type { Config } from '../../../../../config/schema.ts';
 import { freePorts } from '../../../../../lib/cli/bench/ports.ts';
 import { connect } from '../../../../../lib/client/client.ts';
 import { SILENT } from '../../../../../lib/util/logger.ts';
-import { configured, runNode } from '../../../../../streams/index.ts';
+import { createConfig, runNode } from '../../../../../streams/index.ts';
 
 /** Starts a single-node cluster on free loopback ports, and waits until it serves requests. */
 export async function startLocalNode(runtime: Config['runtime'], stateMachine?: URL) {
@@ -17,7 +17,7 @@ export async function startLocalNode(runtime: Config['runtime'], stateMachine?: 
   const http = `http://127.0.0.1:${httpPort}`;
   const nodes = [{ id: 1, peer, client: endpoint, events, http }];
   const timing = { 'raft.heartbeat': 20, 'raft.election': [60, 120] };
-  const config = configured({ data, nodes, runtime, 'wal.segmentBytes': 4 << 20, ...timing });
+  const config = createConfig({ data, nodes, runtime, 'wal.segmentBytes': 4 << 20, ...timing });
   const errors: string[] = [];
   const error = (event: string, fields?: object) =>
     void errors.push(`${event} ${JSON.stringify(fields)}`);

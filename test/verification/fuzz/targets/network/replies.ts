@@ -19,7 +19,7 @@ import { sameValue } from '../../../../../lib/protocol/msgpack/equal.ts';
 import { Raw } from '../../../../../lib/protocol/msgpack/raw.ts';
 import { toJson, toText } from '../../../../../lib/protocol/msgpack/to-text.ts';
 import { MESSAGE_DEPTH_MAX, valueEnd } from '../../../../../lib/protocol/msgpack/walk.ts';
-import { Marks } from '../../../../../lib/server/events/watch-progress.ts';
+import { WatchProgress } from '../../../../../lib/server/events/watch-progress.ts';
 import type { Chance } from '../../../../../lib/sim/prng.ts';
 import { Subscriptions } from '../../../../../lib/transport/subscriptions.ts';
 import { mutate, randomBytes } from '../../mutate.ts';
@@ -121,13 +121,13 @@ export const subscriptions: FuzzTarget = {
         const matches = input[0] === 1 && topic.subarray(0, prefix.length).equals(prefix);
         deepStrictEqual(table.hasSubscriber(topic.toString()), matches);
       }
-      const marks = new Marks(0);
-      marks.watch(
+      const marks = new WatchProgress(0);
+      marks.setSubscriptions(
         table.startingWith(PROGRESS_TOPIC_PREFIX),
         table.startingWith(BATCH_TOPIC_PREFIX),
       );
-      marks.note({ rev: 1, key: 'a/é' });
-      marks.takeBatches();
+      marks.record({ rev: 1, key: 'a/é' });
+      marks.drainBatches();
       table.startingWith(BATCH_TOPIC_PREFIX).map(parseBatchTopic);
       table.handleMessage(Buffer.concat([Buffer.of(0), input.subarray(1)]));
       deepStrictEqual(table.startingWith(''), []);

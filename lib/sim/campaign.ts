@@ -1,18 +1,18 @@
-import { FELT, type Felt } from './checkers/latency.ts';
-import { PLACE_NAMES, PLACES, type Place } from './coverage.ts';
-import { countsOf, FAULT_NAMES, FAULTS, type Fault } from './faults/kinds.ts';
-import { drawPlan, type PlanChanges } from './plan.ts';
-import { type Played, playPlan } from './run-seed.ts';
-import { cpuUsedMs, type Shrunk, shrink } from './shrink.ts';
-import type { Subject } from './system-under-test.ts';
+import { LATENCY_BOUNDS, type LatencyBound } from './checkers/latency.ts';
+import { COVERAGE_POINT_NAMES, COVERAGE_POINTS, type CoveragePoint } from './coverage.ts';
+import { createCounters, FAULT_NAMES, FAULTS, type Fault } from './faults/kinds.ts';
+import { generatePlan, type PlanChanges } from './plan.ts';
+import { type RunResult, runPlan } from './run-seed.ts';
+import { cpuUsedMs, type ShrinkResult, shrink } from './shrink.ts';
+import type { SystemUnderTest } from './system-under-test.ts';
 import { Violation } from './violation.ts';
 
 /** In how large a part of the runs each class of fault has to take effect, or nothing is proved by them. */
-const EFFECTIVE_PART = 0.05;
+const MIN_FAULT_RATE = 0.05;
 /** With fewer runs than this it may be chance. */
-const EFFECTIVE_RUNS = 200;
+const MIN_RUNS_FOR_FAULT_RATE = 200;
 /** The same for what is rarer than faults: some of it comes once in many hundreds of runs. */
-const REACHED_RUNS = 5000;
+const MIN_RUNS_FOR_COVERAGE = 5000;
 /** Processor time for making a failing run small. */
 const SHRINK_SECONDS = 30;
 
@@ -28,7 +28,7 @@ export type SimulateOptions = {
 };
 
 /** The run that broke a rule, and the same made small. */
-export type Failed = { readonly whole: Played; readonly small: Shrunk };
+export type SimulationFailure = { readonly whole: RunResult; readonly small: ShrinkResult };
 
 /** One seed after another, and what they came to in all. */
 export class Campaign {
@@ -44,45 +44,56 @@ export class Campaign {
     elections: 0,
     simulatedMs: 0,
   };
-  readonly faults = countsOf(FAULTS);
-  readonly #effective = countsOf(FAULTS);
-  readonly places = countsOf(PLACES);
+  readonly faults = createCounters(FAULTS);
+  readonly #runsWithFault = createCounters(FAULTS);
+  readonly coverage = createCounters(COVERAGE_POINTS);
   /** Of what users feel, the largest part of its bound that any run needed. */
-  readonly #service = countsOf(FELT);
+  readonly #latencyRatios = createCounters(LATENCY_BOUNDS);
 
   /**
    * Goes on until a run breaks a rule.
    *
    * @param look is called after each run, and before one that failed is made small.
    */
-  async play<A>(
-    subject: Subject<A>,
+  async run<A>(
+    system: SystemUnderTest<A>,
     { firstSeed = 1, seeds, seconds = Infinity, twice = false, changes = {} }: SimulateOptions,
-    look: (played: Played) => void = () => {},
-  ): Promise<Failed | null> {
+    onResult: (played: RunResult) => void = () => {},
+  ): Promise<SimulationFailure | null> {
     for (let seed = firstSeed; seed < firstSeed + seeds && this.seconds < seconds; seed += 1) {
-      const playWith = (changed: PlanChanges): Promise<Played> =>
-        playPlan(drawPlan(seed, changed), subject);
-      const played = await playWith(changes);
+      const runWith = (changed: PlanChanges): Promise<RunResult> =>
+        runPlan(generatePlan(seed, changed), system);
+      const played = await runWith(changes);
       this.#add(played);
-      const isSame = !twice || played.violation || (await playWith(changes)).hash === played.hash;
-      const other = new Violation('determinism', `seed ${seed} does not play the same twice`);
-      const whole = isSame ? played : { ...played, violation: other };
-      look(whole);
+      const isSame = !twice || played.violation || (await runWith(changes)).hash === played.hash;
+      const nondeterminism = new Violation(
+        'determinism',
+        `seed ${seed} does not play the same twice`,
+      );
+      const whole = isSame ? played : { ...played, violation: nondeterminism };
+      onResult(whole);
       if (!isSame) return { whole, small: { changes, played: whole, runs: 0 } };
       if (!whole.violation) continue;
-      return { whole, small: await shrink(whole, changes, playWith, SHRINK_SECONDS) };
+      return { whole, small: await shrink(whole, changes, runWith, SHRINK_SECONDS) };
     }
     return null;
   }
 
-  #add({ events, tally, operations, simulatedMs, faults, places, service }: Played): void {
+  #add({
+    events,
+    tally,
+    operations,
+    simulatedMs,
+    faults,
+    places: coverage,
+    service,
+  }: RunResult): void {
     addTo(this.total, { seeds: 1, events, operations, simulatedMs, ...tally });
     addTo(this.faults, faults);
-    addTo(this.places, places);
-    for (const name of FAULT_NAMES) if (faults[name] > 0) this.#effective[name] += 1;
-    for (const name of Object.keys(service) as Felt[])
-      this.#service[name] = Math.max(this.#service[name], service[name]);
+    addTo(this.coverage, coverage);
+    for (const name of FAULT_NAMES) if (faults[name] > 0) this.#runsWithFault[name] += 1;
+    for (const name of Object.keys(service) as LatencyBound[])
+      this.#latencyRatios[name] = Math.max(this.#latencyRatios[name], service[name]);
   }
 
   /** Processor time of this process since the campaign began, in s. */
@@ -95,20 +106,20 @@ export class Campaign {
   }
 
   /** Classes of faults that hardly ever took effect, though there were enough runs for it. */
-  get idle(): readonly Fault[] {
-    if (this.total.seeds < EFFECTIVE_RUNS) return [];
-    return FAULT_NAMES.filter((name) => this.part(name) < EFFECTIVE_PART);
+  get idleFaults(): readonly Fault[] {
+    if (this.total.seeds < MIN_RUNS_FOR_FAULT_RATE) return [];
+    return FAULT_NAMES.filter((name) => this.faultRate(name) < MIN_FAULT_RATE);
   }
 
   /** What no run came to, though there were enough of them. */
-  get missed(): readonly Place[] {
-    if (this.total.seeds < REACHED_RUNS) return [];
-    return PLACE_NAMES.filter((name) => this.places[name] === 0);
+  get missedCoverage(): readonly CoveragePoint[] {
+    if (this.total.seeds < MIN_RUNS_FOR_COVERAGE) return [];
+    return COVERAGE_POINT_NAMES.filter((name) => this.coverage[name] === 0);
   }
 
   /** In how large a part of the runs a class of faults took effect. */
-  part(name: Fault): number {
-    return this.#effective[name] / Math.max(1, this.total.seeds);
+  faultRate(name: Fault): number {
+    return this.#runsWithFault[name] / Math.max(1, this.total.seeds);
   }
 
   summary(): Record<string, unknown> {
@@ -120,29 +131,32 @@ export class Campaign {
     return {
       ...total,
       leader_changes: elections,
-      simulated_hours: rounded(hours),
-      seconds: rounded(seconds),
-      cpu_seconds: rounded(cpuSeconds),
-      seeds_per_s: rounded(seeds / seconds),
+      simulated_hours: roundToThousandths(hours),
+      seconds: roundToThousandths(seconds),
+      cpu_seconds: roundToThousandths(cpuSeconds),
+      seeds_per_s: roundToThousandths(seeds / seconds),
       per_cpu_minute: {
         seeds: perCpuMinute(seeds),
         events: perCpuMinute(events),
         leader_changes: perCpuMinute(elections),
-        simulated_hours: rounded((hours / cpuSeconds) * 60),
+        simulated_hours: roundToThousandths((hours / cpuSeconds) * 60),
       },
       faults: this.faults,
-      idle_faults: this.idle,
-      places: this.places,
-      missed_places: this.missed,
-      service: this.#service,
+      idle_faults: this.idleFaults,
+      places: this.coverage,
+      missed_places: this.missedCoverage,
+      service: this.#latencyRatios,
     };
   }
 }
 
-function addTo<Name extends string>(sums: Record<Name, number>, more: Record<Name, number>): void {
-  for (const name of Object.keys(more) as Name[]) sums[name] += more[name];
+function addTo<Name extends string>(
+  sums: Record<Name, number>,
+  increments: Record<Name, number>,
+): void {
+  for (const name of Object.keys(increments) as Name[]) sums[name] += increments[name];
 }
 
-function rounded(value: number): number {
+function roundToThousandths(value: number): number {
   return Math.round(value * 1000) / 1000;
 }

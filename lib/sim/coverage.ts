@@ -7,7 +7,7 @@ import type { Configuration } from '../raft/types.ts';
 import { isSpare } from './identity.ts';
 
 /** Rare things that runs must come to, or they prove little: what each is, by name. */
-export const PLACES = {
+export const COVERAGE_POINTS = {
   conflict: 'a follower refuses entries because the logs part',
   replaced: 'entries give way to those of another leader',
   lateReceipt: 'a write is done that has been replaced meanwhile',
@@ -56,12 +56,12 @@ export const PLACES = {
   watchReread: 'a watch has missed so much that it reads the keys anew',
 } as const satisfies Record<string, string>;
 
-export type Place = keyof typeof PLACES;
+export type CoveragePoint = keyof typeof COVERAGE_POINTS;
 
-export const PLACE_NAMES = Object.keys(PLACES) as readonly Place[];
+export const COVERAGE_POINT_NAMES = Object.keys(COVERAGE_POINTS) as readonly CoveragePoint[];
 
 /** Refusals that show that a client came to one. */
-export const PLACE_OF_CODE: Readonly<Record<string, Place>> = {
+export const COVERAGE_POINT_BY_ERROR: Readonly<Record<string, CoveragePoint>> = {
   LEADERSHIP_LOST: 'leadershipLost',
   TIMEOUT: 'timeout',
   NO_LEADER: 'noLeader',
@@ -71,17 +71,17 @@ export const PLACE_OF_CODE: Readonly<Record<string, Place>> = {
 };
 
 /** A turn, and what was so before it. */
-type Seen = Output & {
+type ObservedTurn = Output & {
   readonly before: StateSummary;
   readonly inputs: Turn['inputs'];
   /** A leader has ceased to lead. */
-  readonly isOver: boolean;
+  readonly lostLeadership: boolean;
   /** What a leader has made of which configuration, if it has changed it. */
-  readonly change: { readonly now: Configuration; readonly past: Configuration } | null;
+  readonly change: { readonly now: Configuration; readonly previous: Configuration } | null;
 };
 
 /** How a turn shows that it came to one; the judge counts the others. */
-const SHOWN: { readonly [P in Place]?: (turn: Seen) => boolean } = {
+const DETECTORS: { readonly [P in CoveragePoint]?: (turn: ObservedTurn) => boolean } = {
   conflict: ({ messagesAfterSync }) =>
     messagesAfterSync.some(
       ({ message: m }) => m.kind === 'AppendEntriesReply' && m.result === 'conflict',
@@ -94,8 +94,10 @@ const SHOWN: { readonly [P in Place]?: (turn: Seen) => boolean } = {
     role.name === 'leader' &&
     commit > before.commit &&
     (log.termAt(before.commit + 1) ?? hard.term) < hard.term,
-  deposed: ({ state, before, isOver }) => isOver && state.hard.term > before.hard.term,
-  resigned: ({ state, before, isOver }) => isOver && state.hard.term === before.hard.term,
+  deposed: ({ state, before, lostLeadership }) =>
+    lostLeadership && state.hard.term > before.hard.term,
+  resigned: ({ state, before, lostLeadership }) =>
+    lostLeadership && state.hard.term === before.hard.term,
   splitVote: ({ state, before }) =>
     before.role === 'candidate' && state.role.name === 'precandidate',
   refusedPreVote: ({ messages, status }) =>
@@ -114,23 +116,25 @@ const SHOWN: { readonly [P in Place]?: (turn: Seen) => boolean } = {
     ),
   transferred: ({ transferred, state }) => transferred.some(({ leader }) => leader !== state.id),
   // what came with the turn itself was not under way
-  refusedRead: ({ rejected, isOver, inputs }) => {
-    const fresh = new Set(isOver ? inputs.flatMap(tokensOf) : []);
+  refusedRead: ({ rejected, lostLeadership, inputs }) => {
+    const fresh = new Set(lostLeadership ? inputs.flatMap(getRequestIds) : []);
     return (
-      isOver && rejected.some(({ requestIds }) => requestIds.some((token) => !fresh.has(token)))
+      lostLeadership &&
+      rejected.some(({ requestIds }) => requestIds.some((token) => !fresh.has(token)))
     );
   },
   switchedOn: ({ change }) =>
-    change !== null && enabledVersion(change.now) > enabledVersion(change.past),
+    change !== null && enabledVersion(change.now) > enabledVersion(change.previous),
   joint: ({ change }) => change !== null && change.now.outgoing.length > 0,
-  changed: ({ change }) => change?.now.outgoing.length === 0 && change.past.outgoing.length > 0,
+  changed: ({ change }) => change?.now.outgoing.length === 0 && change.previous.outgoing.length > 0,
   joined: ({ change }) => change?.now.outgoing.length === 0 && change.now.voters.some(isSpare),
   snapshotSent: ({ snapshotActions }) => snapshotActions.some(({ kind }) => kind === 'send'),
   snapshotAgain: ({ snapshotActions }) =>
     snapshotActions.some((shipment) => shipment.kind === 'send' && shipment.attempt > 1),
   snapshotResumed: ({ snapshotActions }) =>
     snapshotActions.some(
-      (one) => one.kind === 'reply' && one.message.result === 'resume' && one.message.offset > 0,
+      (action) =>
+        action.kind === 'reply' && action.message.result === 'resume' && action.message.offset > 0,
     ),
   snapshotDropped: ({ inputs }) =>
     inputs.some((input) => input.kind === 'SnapshotSendFinished' && !input.ok),
@@ -138,25 +142,34 @@ const SHOWN: { readonly [P in Place]?: (turn: Seen) => boolean } = {
     !!applyBatch?.install && before.last.index > before.released,
 };
 
-const ENTRIES = Object.entries(SHOWN) as [Place, NonNullable<(typeof SHOWN)[Place]>][];
+const DETECTOR_ENTRIES = Object.entries(DETECTORS) as [
+  CoveragePoint,
+  NonNullable<(typeof DETECTORS)[CoveragePoint]>,
+][];
 
 /** Counts what one turn came to: `before` is what was so when it began. */
-export function countPlaces(
-  counts: Record<Place, number>,
+export function countCoverage(
+  counts: Record<CoveragePoint, number>,
   before: StateSummary,
   { inputs }: Turn,
   outcome: Output,
 ): void {
   const { role, configurations, configuration: now } = outcome.state;
-  const leads = role.name === 'leader';
-  const isChanged = leads && (configurations.at(-1)?.index ?? 0) > before.configurationIndex;
-  const past = configurations.at(-2)?.configuration ?? now;
-  const change = isChanged ? { now, past } : null;
-  const seen = { ...outcome, before, inputs, isOver: before.role === 'leader' && !leads, change };
-  for (const [name, isShown] of ENTRIES) if (isShown(seen)) counts[name] += 1;
+  const isLeader = role.name === 'leader';
+  const isChanged = isLeader && (configurations.at(-1)?.index ?? 0) > before.configurationIndex;
+  const previous = configurations.at(-2)?.configuration ?? now;
+  const change = isChanged ? { now, previous } : null;
+  const observed = {
+    ...outcome,
+    before,
+    inputs,
+    lostLeadership: before.role === 'leader' && !isLeader,
+    change,
+  };
+  for (const [name, isHit] of DETECTOR_ENTRIES) if (isHit(observed)) counts[name] += 1;
 }
 
-function tokensOf(input: Turn['inputs'][number]): readonly number[] {
+function getRequestIds(input: Turn['inputs'][number]): readonly number[] {
   if (input.kind === 'ReadIndexRequested') return input.requestIds;
   return input.kind === 'Proposed' ? proposedRequestIds(input.proposals) : [];
 }

@@ -1,30 +1,30 @@
-type Item = { readonly at: number; readonly run: () => void };
+type ScheduledEvent = { readonly at: number; readonly run: () => void };
 
 /** Events between two trips of the real event loop: signals and output must get their turn. */
-const BREATH_EVENTS = 4096;
+const EVENTS_PER_YIELD = 4096;
 
 /** What will happen when, in simulated ms; what falls on the same moment happens in order. */
-export class Agenda {
+export class EventQueue {
   now = 0;
   events = 0;
-  #isCalledOff = false;
+  #wasCancelled = false;
   /** What is due last comes first, so that the next is taken from the end. */
-  readonly #items: Item[] = [];
+  readonly #items: ScheduledEvent[] = [];
 
   after(ms: number, run: () => void): void {
     const at = this.now + Math.max(0, ms);
     let [low, high] = [0, this.#items.length];
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if ((this.#items[middle] as Item).at > at) low = middle + 1;
+      if ((this.#items[middle] as ScheduledEvent).at > at) low = middle + 1;
       else high = middle;
     }
     this.#items.splice(low, 0, { at, run });
   }
 
   /** Said by what was due and has been called off meanwhile: it does nothing, and is no event. */
-  calledOff(): void {
-    this.#isCalledOff = true;
+  markCancelled(): void {
+    this.#wasCancelled = true;
     this.events -= 1;
   }
 
@@ -33,27 +33,27 @@ export class Agenda {
    * with all the promises that it settled and all that these settled, before the next one happens: as
    * in a real process, where microtasks are done before the event loop moves on.
    */
-  settle(end: number, isOver: () => boolean): Promise<void> {
+  runUntil(end: number, isDone: () => boolean): Promise<void> {
     return new Promise((resolve, reject) => {
-      let breath = 0;
+      let count = 0;
       const next = (): void => {
         try {
           do {
-            if (!this.#step(end) || isOver()) return resolve();
+            if (!this.#step(end) || isDone()) return resolve();
             // what did nothing has settled no promise either
-          } while (this.#isCalledOff);
+          } while (this.#wasCancelled);
         } catch (reason) {
           return reject(reason);
         }
-        breath += 1;
-        void SETTLED.then(breath % BREATH_EVENTS === 0 ? breathe : drained);
+        count += 1;
+        void RESOLVED.then(count % EVENTS_PER_YIELD === 0 ? yieldToEventLoop : afterMicrotasks);
       };
       // What is queued for the next tick runs once no microtask is left, however many there will be.
-      const drained = (): void => process.nextTick(next);
-      const breathe = (): void => {
+      const afterMicrotasks = (): void => process.nextTick(next);
+      const yieldToEventLoop = (): void => {
         setImmediate(next);
       };
-      void SETTLED.then(drained);
+      void RESOLVED.then(afterMicrotasks);
     });
   }
 
@@ -67,11 +67,11 @@ export class Agenda {
     this.#items.pop();
     this.now = next.at;
     this.events += 1;
-    this.#isCalledOff = false;
+    this.#wasCancelled = false;
     next.run();
     return true;
   }
 }
 
 /** Its `then` queues a microtask for a part of what `queueMicrotask` costs. */
-const SETTLED = Promise.resolve();
+const RESOLVED = Promise.resolve();

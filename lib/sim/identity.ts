@@ -4,7 +4,7 @@ import type { Member, NodeId } from '../raft/types.ts';
 export const CLUSTER = 'simulated';
 
 /** Of the disk that a server begins with; one more for each that took its place. */
-export function incarnationOf(id: NodeId, disksBefore = 0): number {
+export function initialIncarnation(id: NodeId, disksBefore = 0): number {
   return id * 100 + disksBefore;
 }
 
@@ -15,19 +15,19 @@ const FIRST_SPARE = 101;
 export const SPARES: readonly NodeId[] = [FIRST_SPARE, FIRST_SPARE + 1];
 
 /** Whoever begins with a copy of another server's data runs here. */
-export const TWIN = FIRST_SPARE + 20;
+export const DUPLICATE_ID = FIRST_SPARE + 20;
 
 export function isSpare(id: NodeId): boolean {
   return id >= FIRST_SPARE;
 }
 
 /** True for a server that begins with an empty disk, and is added to the cluster. */
-export function isNew(id: NodeId): boolean {
-  return isSpare(id) && id !== TWIN;
+export function startsEmpty(id: NodeId): boolean {
+  return isSpare(id) && id !== DUPLICATE_ID;
 }
 
 /** A server as a configuration names it, where the simulated network finds it. */
-export function memberOf(id: NodeId): Member {
-  const at = (port: number): string => `tcp://n${id}:${port}`;
-  return { id, peer: at(1), client: at(2), events: at(3), incarnation: null };
+export function createMember(id: NodeId): Member {
+  const endpoint = (port: number): string => `tcp://n${id}:${port}`;
+  return { id, peer: endpoint(1), client: endpoint(2), events: endpoint(3), incarnation: null };
 }

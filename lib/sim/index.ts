@@ -1,5 +1,5 @@
-import { Campaign, type Failed, type SimulateOptions } from './campaign.ts';
-import type { Subject } from './system-under-test.ts';
+import { Campaign, type SimulateOptions, type SimulationFailure } from './campaign.ts';
+import type { SystemUnderTest } from './system-under-test.ts';
 
 export type { Row, Table, Tables } from '../kv/engine/store.ts';
 export {
@@ -16,21 +16,27 @@ export type { SimulateOptions } from './campaign.ts';
 export { FAULTS, type Fault } from './faults/kinds.ts';
 export type { Model } from './history/linearizable.ts';
 export { checkLinearizable } from './history/linearizable.ts';
-export type { Answer, Committed, History, Operation, Replay } from './history/operation.ts';
+export type {
+  CommittedEntry as Committed,
+  History,
+  Operation,
+  OperationResult as Answer,
+  ReplayModel as Replay,
+} from './history/operation.ts';
 export { checkWitness } from './history/witness.ts';
-export { keyValues } from './kv-system.ts';
+export { kvSystem as keyValues } from './kv-system.ts';
 export type { Plan, PlanChanges } from './plan.ts';
-export { Chance } from './prng.ts';
-export type { Played } from './run-seed.ts';
-export type { Shrunk } from './shrink.ts';
-export type { Asking, Subject } from './system-under-test.ts';
-export type { Watcher } from './trace/tracer.ts';
-export { Transcript } from './trace/tracer.ts';
+export { Prng as Chance } from './prng.ts';
+export type { RunResult as Played } from './run-seed.ts';
+export type { ShrinkResult as Shrunk } from './shrink.ts';
+export type { SystemUnderTest as Subject, Workload as Asking } from './system-under-test.ts';
+export type { Tracer as Watcher } from './trace/tracer.ts';
+export { TranscriptTracer as Transcript } from './trace/tracer.ts';
 export type { Violation } from './violation.ts';
 
-export type Simulated = {
+export type SimulationResult = {
   /** Null if no run broke a rule. */
-  readonly failed: Failed | null;
+  readonly failed: SimulationFailure | null;
   /** Events, faults by class, leaders and the like, over all runs. */
   readonly summary: Readonly<Record<string, unknown>>;
 };
@@ -43,10 +49,10 @@ export type Simulated = {
  * @param subject the machine, clients that ask it, and what its histories are checked against.
  */
 export async function simulate<A>(
-  subject: Subject<A>,
+  system: SystemUnderTest<A>,
   options: SimulateOptions,
-): Promise<Simulated> {
+): Promise<SimulationResult> {
   const campaign = new Campaign();
-  const failed = await campaign.play(subject, options);
+  const failed = await campaign.run(system, options);
   return { failed, summary: campaign.summary() };
 }

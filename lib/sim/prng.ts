@@ -1,6 +1,6 @@
 import { fraction, nextRandom } from '../util/random.ts';
 
-export class Chance {
+export class Prng {
   #state: number;
 
   constructor(seed: number) {
@@ -18,20 +18,20 @@ export class Chance {
     return Math.floor(this.between(low, high + 1));
   }
 
-  happens(part: number): boolean {
-    return this.between(0, 1) < part;
+  happens(probability: number): boolean {
+    return this.between(0, 1) < probability;
   }
 
-  pick<T>(things: readonly T[]): T {
-    return things[this.whole(0, things.length - 1)] as T;
+  pick<T>(items: readonly T[]): T {
+    return items[this.whole(0, items.length - 1)] as T;
   }
 
   /** Some of `things`, at most `most`. */
-  some<T>(things: readonly T[], most: number): T[] {
-    const left = [...things];
+  some<T>(items: readonly T[], maxCount: number): T[] {
+    const remaining = [...items];
     const chosen: T[] = [];
-    for (let n = this.whole(0, most); n > 0 && left.length > 0; n -= 1) {
-      chosen.push(...left.splice(this.whole(0, left.length - 1), 1));
+    for (let n = this.whole(0, maxCount); n > 0 && remaining.length > 0; n -= 1) {
+      chosen.push(...remaining.splice(this.whole(0, remaining.length - 1), 1));
     }
     return chosen;
   }
@@ -41,13 +41,13 @@ export class Chance {
  * Chance of its own for one thing of a run: what one link, disk or client draws does not depend on
  * what the others do. So a run from which something was left out still resembles the whole one.
  */
-export function chanceOf(seed: number, ...names: readonly (number | string)[]): Chance {
+export function derivePrng(seed: number, ...labels: readonly (number | string)[]): Prng {
   let hash = Math.imul(seed ^ 0x5bd1e995, 0x9e3779b1);
-  for (const name of names) {
-    for (const letter of `${name}/`) {
-      hash = Math.imul(hash ^ letter.charCodeAt(0), 0x01000193);
+  for (const label of labels) {
+    for (const character of `${label}/`) {
+      hash = Math.imul(hash ^ character.charCodeAt(0), 0x01000193);
       hash ^= hash >>> 15;
     }
   }
-  return new Chance(hash >>> 0);
+  return new Prng(hash >>> 0);
 }

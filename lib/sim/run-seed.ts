@@ -1,44 +1,44 @@
-import { comeRight } from './checkers/liveness.ts';
-import { Trouble } from './faults/injector.ts';
-import { foundAnew } from './faults/rebootstrap.ts';
-import { keyValues } from './kv-system.ts';
-import { drawPlan, type Plan, type PlanChanges } from './plan.ts';
+import { runLivenessPhase } from './checkers/liveness.ts';
+import { FaultInjector } from './faults/injector.ts';
+import { checkRebootstrap } from './faults/rebootstrap.ts';
+import { kvSystem } from './kv-system.ts';
+import { generatePlan, type Plan, type PlanChanges } from './plan.ts';
 import { Simulation } from './simulation.ts';
-import type { Subject } from './system-under-test.ts';
-import type { Watcher } from './trace/tracer.ts';
+import type { SystemUnderTest } from './system-under-test.ts';
+import type { Tracer } from './trace/tracer.ts';
 import { Violation } from './violation.ts';
 
-export type Played = Readonly<Awaited<ReturnType<typeof playPlan>>>;
+export type RunResult = Readonly<Awaited<ReturnType<typeof runPlan>>>;
 
 /** One seed: a time of trouble in which nothing may ever be wrong, then peace in which all comes right. */
-export function play(
+export function runSeed(
   seed: number,
   changes: PlanChanges = {},
-  watchers: readonly Watcher[] = [],
-): Promise<Played> {
-  return playPlan(drawPlan(seed, changes), keyValues, watchers);
+  tracers: readonly Tracer[] = [],
+): Promise<RunResult> {
+  return runPlan(generatePlan(seed, changes), kvSystem, tracers);
 }
 
-export async function playPlan(
+export async function runPlan(
   plan: Plan,
-  subject: Subject<unknown>,
-  watchers: readonly Watcher[] = [],
+  system: SystemUnderTest<unknown>,
+  tracers: readonly Tracer[] = [],
 ) {
-  const sim = new Simulation(plan, subject, watchers);
-  const trouble = new Trouble(sim);
+  const sim = new Simulation(plan, system, tracers);
+  const injector = new FaultInjector(sim);
   try {
     sim.start();
     sim.clients.start();
     sim.watches.start();
-    for (const one of sim.programs) one.start();
-    trouble.begin();
+    for (const workload of sim.recipes) workload.start();
+    injector.start();
     await sim.run(plan.troubleMs);
-    trouble.end();
-    await comeRight(sim, trouble.operators);
+    injector.stop();
+    await runLivenessPhase(sim, injector.operator);
     const { operations } = sim.clients;
-    const found = subject.checkHistory({ operations, committed: sim.committed }, plan);
-    if (found !== null) throw new Violation('history', found);
-    await foundAnew(sim);
+    const problem = system.checkHistory({ operations, committed: sim.committed }, plan);
+    if (problem !== null) throw new Violation('history', problem);
+    await checkRebootstrap(sim);
   } catch (reason) {
     sim.fail(reason);
   }
@@ -47,12 +47,12 @@ export async function playPlan(
     plan,
     violation: sim.violation,
     hash: sim.fingerprint.hash,
-    events: sim.agenda.events,
-    simulatedMs: sim.agenda.now,
+    events: sim.eventQueue.events,
+    simulatedMs: sim.eventQueue.now,
     operations: sim.clients.operations.length,
-    tally: sim.tally,
+    tally: sim.counters,
     faults: sim.faults,
-    places: sim.judge.places,
-    service: sim.service,
+    places: sim.checker.coverage,
+    service: sim.latencyRatios,
   };
 }

@@ -5,137 +5,141 @@ import { NEWEST_VERSION } from '../raft/membership/cluster-version.ts';
 import { decodeConfiguration } from '../raft/membership/codec.ts';
 import type { Millis, NodeId } from '../raft/types.ts';
 import { IdentityError } from '../util/errors.ts';
-import { Judge } from './checkers/cluster-checker.ts';
-import { FELT } from './checkers/latency.ts';
-import { isOfVersions } from './checkers/members.ts';
-import { Host } from './env/host.ts';
+import { ClusterChecker } from './checkers/cluster-checker.ts';
+import { LATENCY_BOUNDS } from './checkers/latency.ts';
+import { isVersionError } from './checkers/members.ts';
+import { SimHost } from './env/host.ts';
 import { SimNetwork } from './env/network.ts';
-import { SimServer } from './env/node.ts';
-import { isOfDisk } from './env/storage.ts';
-import { Agenda } from './event-queue.ts';
-import { countsOf, FAULTS } from './faults/kinds.ts';
-import type { Committed } from './history/operation.ts';
-import { TWIN } from './identity.ts';
+import { SimNode } from './env/node.ts';
+import { isStorageError } from './env/storage.ts';
+import { EventQueue } from './event-queue.ts';
+import { createCounters, FAULTS } from './faults/kinds.ts';
+import type { CommittedEntry } from './history/operation.ts';
+import { DUPLICATE_ID } from './identity.ts';
 import type { Plan } from './plan.ts';
-import { chanceOf } from './prng.ts';
-import type { Lives, Subject } from './system-under-test.ts';
-import { Fingerprint, type Watcher } from './trace/tracer.ts';
-import { rule, Violation } from './violation.ts';
-import { Clients } from './workloads/clients.ts';
+import { derivePrng } from './prng.ts';
+import type { LifetimeChecker, SystemUnderTest } from './system-under-test.ts';
+import { Fingerprint, type Tracer } from './trace/tracer.ts';
+import { invariant, Violation } from './violation.ts';
+import { SimClients } from './workloads/clients.ts';
 import { NewLeaderReads } from './workloads/new-leader-reads.ts';
-import { KINDS, Programs } from './workloads/recipes.ts';
-import { Watches } from './workloads/watches.ts';
+import { RECIPE_KINDS, RecipeWorkload } from './workloads/recipes.ts';
+import { WatchWorkload } from './workloads/watches.ts';
 
 /** A supervisor starts a process again that ended by itself, after so long. */
 const RESTART_MS = 50;
 
 /** What watchers are told of something, besides when it happens. */
-type Told<Name extends keyof Watcher> =
-  Parameters<Required<Watcher>[Name]> extends [Millis, ...infer Rest] ? Rest : never;
+type TraceArgs<Name extends keyof Tracer> =
+  Parameters<Required<Tracer>[Name]> extends [Millis, ...infer Rest] ? Rest : never;
 
-export type Tally = { turns: number; inputs: number; elections: number; applied: number };
+export type RunCounters = { turns: number; inputs: number; elections: number; applied: number };
 
 /** A whole cluster under one seed. Nothing here goes wrong by itself (trouble.ts). */
 export class Simulation {
   readonly plan: Plan;
-  readonly subject: Subject<unknown>;
-  readonly agenda = new Agenda();
-  readonly faults = countsOf(FAULTS);
-  readonly tally: Tally = { turns: 0, inputs: 0, elections: 0, applied: 0 };
+  readonly system: SystemUnderTest<unknown>;
+  readonly eventQueue = new EventQueue();
+  readonly faults = createCounters(FAULTS);
+  readonly counters: RunCounters = { turns: 0, inputs: 0, elections: 0, applied: 0 };
   /** The largest part of its bound that each took; above 1 the run has failed. */
-  readonly service = countsOf(FELT);
+  readonly latencyRatios = createCounters(LATENCY_BOUNDS);
   readonly fingerprint = new Fingerprint();
-  readonly #watchers: Watcher[];
-  readonly judge: Judge;
+  readonly #tracers: Tracer[];
+  readonly checker: ClusterChecker;
   readonly network: SimNetwork;
   /** Those that the cluster begins with, and then those that may be added. */
-  readonly servers: readonly SimServer[];
-  readonly clients: Clients;
-  readonly watches: Watches;
-  readonly programs: readonly Programs[];
+  readonly nodes: readonly SimNode[];
+  readonly clients: SimClients;
+  readonly watches: WatchWorkload;
+  readonly recipes: readonly RecipeWorkload[];
   /** Why the disk of a server is no good, or it never comes back. */
-  readonly lost = new Map<NodeId, string>();
+  readonly unrecoverable = new Map<NodeId, string>();
   /** Servers that nobody starts: their disk is bad, or they take no part any more, or not yet. */
-  readonly gone: Set<NodeId>;
+  readonly offline: Set<NodeId>;
   violation: Violation | null = null;
-  readonly #lives: Lives<unknown> | undefined;
+  readonly #checkLifetimes: LifetimeChecker<unknown> | undefined;
   /** Entries that were shown to whoever looks at lives. */
-  #shown = 0;
+  #checkedIndex = 0;
 
-  constructor(plan: Plan, subject: Subject<unknown>, watchers: readonly Watcher[] = []) {
+  constructor(plan: Plan, system: SystemUnderTest<unknown>, tracers: readonly Tracer[] = []) {
     this.plan = plan;
-    this.subject = subject;
-    this.#lives = subject.watchLives?.(plan);
-    this.#watchers = [this.fingerprint, new NewLeaderReads(this), ...watchers];
-    const spares = [...plan.spares, ...(plan.endings.includes('twin') ? [TWIN] : [])];
-    this.gone = new Set(spares);
+    this.system = system;
+    this.#checkLifetimes = system.watchLives?.(plan);
+    this.#tracers = [this.fingerprint, new NewLeaderReads(this), ...tracers];
+    const spares = [...plan.spares, ...(plan.endings.includes('twin') ? [DUPLICATE_ID] : [])];
+    this.offline = new Set(spares);
     const ids = [...Array.from({ length: plan.size }, (_, i) => i + 1), ...spares];
-    this.judge = new Judge(ids, plan);
-    const hosts = ids.map((id) => new Host(this, id));
+    this.checker = new ClusterChecker(ids, plan);
+    const hosts = ids.map((id) => new SimHost(this, id));
     this.network = new SimNetwork(this, hosts);
-    this.watches = new Watches(this, subject.watched?.(plan) ?? []);
-    this.servers = hosts.map((host) => new SimServer(this, host));
-    this.clients = new Clients(this, subject.asking(plan));
-    const hasPrograms = subject.hasTurns && plan.clients.hasPrograms;
-    this.programs = hasPrograms ? KINDS.map((kind) => new Programs(this, kind)) : [];
+    this.watches = new WatchWorkload(this, system.watched?.(plan) ?? []);
+    this.nodes = hosts.map((host) => new SimNode(this, host));
+    this.clients = new SimClients(this, system.asking(plan));
+    const hasRecipes = system.hasTurns && plan.clients.hasPrograms;
+    this.recipes = hasRecipes ? RECIPE_KINDS.map((kind) => new RecipeWorkload(this, kind)) : [];
   }
 
-  server(id: NodeId): SimServer {
-    return this.servers.find((server) => server.id === id) as SimServer;
+  node(id: NodeId): SimNode {
+    return this.nodes.find((node) => node.id === id) as SimNode;
   }
 
-  get committed(): readonly Committed<unknown>[] {
-    return this.judge.oracle.log.entries.map(committedIn);
+  get committed(): readonly CommittedEntry<unknown>[] {
+    return this.checker.oracle.log.entries.map(decodeCommitted);
   }
 
   /** Some turn may have committed more. @throws {Violation} if something has lived too short by then. */
-  lookAtLives(): void {
-    if (!this.#lives) return;
-    const { agenda, clients, judge, servers } = this;
-    const { now } = agenda;
-    const jumpedSince = (moment: Millis): Millis =>
-      servers.reduce((sum, { host }) => sum + host.jumpedSince(moment), 0);
-    for (const entry of judge.oracle.log.entries.slice(this.#shown).map(committedIn)) {
-      this.#shown = entry.index;
-      const askedMs = clients.askedMs.get(entry.id) ?? now;
-      const wrong = this.#lives(entry, { now, askedMs, jumpedSince });
-      if (wrong !== null) throw new Violation('history', wrong);
+  checkLifetimes(): void {
+    if (!this.#checkLifetimes) return;
+    const { eventQueue, clients, checker, nodes } = this;
+    const { now } = eventQueue;
+    const jumpedSince = (time: Millis): Millis =>
+      nodes.reduce((sum, { host }) => sum + host.jumpedSince(time), 0);
+    for (const entry of checker.oracle.log.entries.slice(this.#checkedIndex).map(decodeCommitted)) {
+      this.#checkedIndex = entry.index;
+      const askedMs = clients.firstSentMs.get(entry.id) ?? now;
+      const problem = this.#checkLifetimes(entry, { now, askedMs, jumpedSince });
+      if (problem !== null) throw new Violation('history', problem);
     }
   }
 
   /** Those that lead, or believe to. */
-  get leaders(): readonly SimServer[] {
-    return this.servers.filter(({ isLeader }) => isLeader);
+  get leaders(): readonly SimNode[] {
+    return this.nodes.filter(({ isLeader }) => isLeader);
   }
 
   start(): void {
-    const chance = chanceOf(this.plan.seed, 'start');
-    for (const server of this.servers) {
-      if (this.gone.has(server.id)) continue;
-      this.agenda.after(chance.between(0, this.plan.settings.electionMsMin), () => server.start());
+    const prng = derivePrng(this.plan.seed, 'start');
+    for (const node of this.nodes) {
+      if (this.offline.has(node.id)) continue;
+      this.eventQueue.after(prng.between(0, this.plan.settings.electionMsMin), () => node.start());
     }
   }
 
   /** Goes on until `end` of the simulated time, `isOver`, or the first violation. */
-  async run(end: Millis, isOver: () => boolean = () => false): Promise<void> {
-    await this.agenda.settle(end, () => this.violation !== null || isOver());
+  async run(end: Millis, isDone: () => boolean = () => false): Promise<void> {
+    await this.eventQueue.runUntil(end, () => this.violation !== null || isDone());
     if (this.violation) throw this.violation;
   }
 
   /** @throws {Violation} saying `otherwise` if something does not come true within `ms`. */
-  async must(ms: Millis, isTrue: () => boolean, otherwise: () => string): Promise<void> {
-    await this.run(this.agenda.now + ms, isTrue);
-    if (!isTrue()) throw new Violation('liveness', otherwise());
+  async waitFor(
+    ms: Millis,
+    condition: () => boolean,
+    describeFailure: () => string,
+  ): Promise<void> {
+    await this.run(this.eventQueue.now + ms, condition);
+    if (!condition()) throw new Violation('liveness', describeFailure());
   }
 
-  addWatcher(watcher: Watcher): void {
-    this.#watchers.push(watcher);
+  addTracer(tracer: Tracer): void {
+    this.#tracers.push(tracer);
   }
 
-  tell<Name extends keyof Watcher>(name: Name, ...told: Told<Name>): void {
-    for (const watcher of this.#watchers) {
-      const hear = watcher[name] as ((at: Millis, ...told: Told<Name>) => void) | undefined;
-      hear?.call(watcher, this.agenda.now, ...told);
+  trace<Name extends keyof Tracer>(name: Name, ...args: TraceArgs<Name>): void {
+    for (const tracer of this.#tracers) {
+      const callback = tracer[name] as ((at: Millis, ...args: TraceArgs<Name>) => void) | undefined;
+      callback?.call(tracer, this.eventQueue.now, ...args);
     }
   }
 
@@ -148,53 +152,56 @@ export class Simulation {
   }
 
   /** Lets somebody look on: what is found wrong ends the run, and not the server that is looked at. */
-  look(at: () => void): void {
+  observe(check: () => void): void {
     if (this.violation) return;
     try {
-      at();
+      check();
     } catch (reason) {
       this.fail(reason);
     }
   }
 
   /** A process ended by itself. @param reason null if it was asked to. */
-  ended(server: SimServer, reason: unknown): void {
-    const { id } = server;
-    this.tell('noted', id, reason === null ? 'has stopped' : `ends: ${String(reason)}`);
-    if (isOfVersions(reason)) {
-      this.judge.oracle.versions.refused(id);
-      this.judge.places.refusedOld += 1;
-      server.version = NEWEST_VERSION;
-    } else if (reason !== null && !this.#mayStartAgain(server, reason)) {
-      this.gone.add(id);
+  onProcessExit(node: SimNode, reason: unknown): void {
+    const { id } = node;
+    this.trace('onNote', id, reason === null ? 'has stopped' : `ends: ${String(reason)}`);
+    if (isVersionError(reason)) {
+      this.checker.oracle.versions.checkRejection(id);
+      this.checker.coverage.refusedOld += 1;
+      node.version = NEWEST_VERSION;
+    } else if (reason !== null && !this.#canRestart(node, reason)) {
+      this.offline.add(id);
       return;
     }
-    this.agenda.after(RESTART_MS, () => {
-      if (!this.gone.has(id)) server.start();
+    this.eventQueue.after(RESTART_MS, () => {
+      if (!this.offline.has(id)) node.start();
     });
   }
 
   /** @throws {Error} the reason, or what it is not true of, if no process may end for that. */
-  #mayStartAgain({ id, storage }: SimServer, reason: unknown): boolean {
-    const { judge, lost } = this;
+  #canRestart({ id, storage }: SimNode, reason: unknown): boolean {
+    const { checker, unrecoverable } = this;
     if (reason instanceof IdentityError) {
-      rule(judge.forgotten.has(id), `n${id} is not taken for itself: ${reason.message}`);
-      const other = judge.hasReturned.has(id) ? 'refusedOlder' : 'refusedWiped';
-      judge.places[id === TWIN ? 'refusedTwin' : other] += 1;
+      invariant(checker.untrusted.has(id), `n${id} is not taken for itself: ${reason.message}`);
+      const point = checker.rolledBack.has(id) ? 'refusedOlder' : 'refusedWiped';
+      checker.coverage[id === DUPLICATE_ID ? 'refusedTwin' : point] += 1;
       return false;
     }
-    if (!isOfDisk(reason)) throw reason;
-    rule(storage.hasFailed || lost.has(id), `n${id} blames its disk, which is well: ${reason}`);
+    if (!isStorageError(reason)) throw reason;
+    invariant(
+      storage.hasFailed || unrecoverable.has(id),
+      `n${id} blames its disk, which is well: ${reason}`,
+    );
     if (reason.code === 'IO' || reason.code === 'FULL') return true;
-    rule(lost.has(id), `n${id} refuses its own disk: ${reason.message}`);
-    judge.places.refusedDisk += 1;
-    lost.set(id, reason.message);
+    invariant(unrecoverable.has(id), `n${id} refuses its own disk: ${reason.message}`);
+    checker.coverage.refusedDisk += 1;
+    unrecoverable.set(id, reason.message);
     return false;
   }
 }
 
 /** What an entry asks for is read from the log itself, not from what clients remember. */
-function committedIn(entry: Entry): Committed<unknown> {
+function decodeCommitted(entry: Entry): CommittedEntry<unknown> {
   const { index, kind } = entry;
   const none = { index, id: null, ask: null };
   if (kind === 'clock') return { ...none, clockMs: decodeClock(payloadOf(entry)) };
@@ -204,8 +211,8 @@ function committedIn(entry: Entry): Committed<unknown> {
     return history === undefined ? none : { ...none, history };
   }
   if (kind !== 'command') return none;
-  const members = unpackMap(payloadOf(entry));
-  rule(typeof members !== 'string', `entry ${index}: ${members}`);
-  const { id, timeout: _, ...ask } = members;
+  const fields = unpackMap(payloadOf(entry));
+  invariant(typeof fields !== 'string', `entry ${index}: ${fields}`);
+  const { id, timeout: _, ...ask } = fields;
   return { index, id: id as number, ask };
 }

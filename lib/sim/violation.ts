@@ -7,13 +7,13 @@ export class Violation extends Error {
   override readonly name = 'Violation';
   readonly kind: ViolationKind;
 
-  constructor(kind: ViolationKind, sentence: string) {
-    super(sentence);
+  constructor(kind: ViolationKind, message: string) {
+    super(message);
     this.kind = kind;
   }
 }
 
 /** @throws {InvariantViolation} saying `otherwise`, unless it `holds`. */
-export function rule(holds: boolean, otherwise: string): asserts holds {
-  if (!holds) throw new InvariantViolation(otherwise);
+export function invariant(condition: boolean, message: string): asserts condition {
+  if (!condition) throw new InvariantViolation(message);
 }

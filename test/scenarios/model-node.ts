@@ -9,8 +9,13 @@ import type { RaftState } from '../../lib/raft/state/state.ts';
 import type { RaftStatus } from '../../lib/raft/state/status.ts';
 import { step } from '../../lib/raft/step.ts';
 import type { Configuration, Index, Millis, NodeId, Term } from '../../lib/raft/types.ts';
-import type { History } from '../../lib/sim/checkers/hashed-log.ts';
-import type { Oath, Oracle, Promised, Watched } from '../../lib/sim/checkers/safety.ts';
+import type { HashedLog } from '../../lib/sim/checkers/hashed-log.ts';
+import type {
+  DurableState,
+  ObservedNode,
+  Oracle,
+  OutgoingMessage,
+} from '../../lib/sim/checkers/safety.ts';
 import { assert } from '../../lib/util/assert.ts';
 import { createLogState, findConfigurations } from '../unit/raft/builders.ts';
 
@@ -18,22 +23,22 @@ export type ModelNodeSetup = {
   readonly id: NodeId;
   readonly configuration: Configuration;
   readonly settings: RaftSettings;
-  readonly disk: Promised;
+  readonly disk: DurableState;
 };
 
 /** What is written to the disk together, and the mail that may leave then. */
-type Job = { readonly write: LogWrite | null; readonly deferred: readonly Oath[] };
+type Job = { readonly write: LogWrite | null; readonly deferred: readonly OutgoingMessage[] };
 
 /** The core of one server with a disk and a client's desk, under the eyes of an oracle. */
-export class ModelNode implements Watched {
+export class ModelNode implements ObservedNode {
   readonly id: NodeId;
-  disk: Promised;
+  disk: DurableState;
   /** What its own clock shows. */
   now: Millis = 0;
   isUp = true;
   readonly #setup: ModelNodeSetup;
   readonly #oracle: Oracle;
-  log: History;
+  log: HashedLog;
   state: RaftState;
   /** When it has to have a turn, by its own clock. */
   wakeAt: Millis;
@@ -104,8 +109,8 @@ export class ModelNode implements Watched {
     const { write, applyBatch, messages, messagesAfterSync } = output;
     this.log.put(write?.entries ?? []);
     checkStep(before, output);
-    this.#oracle.judge(this, before, output);
-    for (const envelope of messages) this.#oracle.leaves(this, this.#withProof(envelope));
+    this.#oracle.checkTurn(this, before, output);
+    for (const envelope of messages) this.#oracle.checkSend(this, this.#withProof(envelope));
     const deferred = messagesAfterSync.map((envelope) => this.#withProof(envelope));
     if (write || deferred.length > 0) this.#jobs.push({ write, deferred });
     this.#checkResults(output);
@@ -116,12 +121,12 @@ export class ModelNode implements Watched {
   /** One sync covers the first `count` jobs. @returns news for the core, and mail that may leave. */
   sync(count = this.jobs): {
     readonly acks: readonly Input<'LogPersisted'>[];
-    readonly deferred: readonly Oath[];
+    readonly deferred: readonly OutgoingMessage[];
   } {
     const done = this.#jobs.splice(0, count);
     for (const { write } of done) this.#write(write);
     const deferred = done.flatMap((job) => job.deferred);
-    for (const outgoing of deferred) this.#oracle.leaves(this, outgoing);
+    for (const outgoing of deferred) this.#oracle.checkSend(this, outgoing);
     return { acks: done.flatMap(({ write }) => (write ? [write.onPersisted] : [])), deferred };
   }
 
@@ -144,11 +149,14 @@ export class ModelNode implements Watched {
   }
 
   /** An acknowledgement is of the log as it is now; one of a term that is over proves nothing. */
-  #withProof(envelope: Envelope): Oath {
+  #withProof(envelope: Envelope): OutgoingMessage {
     const { message: m } = envelope;
     const isAcknowledgement = m.kind === 'AppendEntriesReply' && m.result === 'matched';
     const isCurrent = m.term === this.status.term;
-    return { envelope, proof: isAcknowledgement && isCurrent ? this.log.hashAt(m.index) : null };
+    return {
+      envelope,
+      ackedHash: isAcknowledgement && isCurrent ? this.log.hashAt(m.index) : null,
+    };
   }
 
   #checkResults({ accepted, rejected, readable, reconfigured, transferred }: Output): void {
@@ -185,7 +193,7 @@ export class ModelNode implements Watched {
 
   #apply({ upTo }: ApplyBatch): void {
     for (let index = this.applied + 1; index <= upTo; index += 1) {
-      this.#oracle.applies(this, index);
+      this.#oracle.checkApply(this, index);
       const pending = this.#pending.get(index);
       this.#pending.delete(index);
       if (pending?.term === this.log.termAt(index)) this.done.push(pending.requestId);

@@ -4,7 +4,7 @@ import { votersOnly } from '../../lib/raft/membership/quorum.ts';
 import type { Envelope } from '../../lib/raft/message.ts';
 import type { RaftSettings } from '../../lib/raft/settings.ts';
 import type { NodeId } from '../../lib/raft/types.ts';
-import { History } from '../../lib/sim/checkers/hashed-log.ts';
+import { HashedLog } from '../../lib/sim/checkers/hashed-log.ts';
 import { Oracle } from '../../lib/sim/checkers/safety.ts';
 import { entries, SETTINGS } from '../unit/raft/builders.ts';
 import { add } from '../unit/raft/membership-fixture.ts';
@@ -83,7 +83,7 @@ export class ScenarioRunner {
 
   /** @throws {InvariantViolation} if one of these lacks anything that was ever committed. */
   checkCommittedEntries(ids: readonly NodeId[]): void {
-    for (const id of ids) this.#oracle?.remembers(this.cluster.node(id));
+    for (const id of ids) this.#oracle?.checkHasCommitted(this.cluster.node(id));
   }
 
   /** Who leads, as far as it believes itself. */
@@ -119,7 +119,7 @@ export class ScenarioRunner {
       const vote = options.get(`n${id}.vote`);
       const hard = { term, vote: vote ? parseNodeId(vote) : null };
       const known = id <= size ? configuration : votersOnly([]);
-      const disk = { hard, log: new History(configuration, log) };
+      const disk = { hard, log: new HashedLog(configuration, log) };
       const setup = { id, configuration: known, settings, disk };
       this.cluster.nodes.set(id, new ModelNode(setup, oracle));
     }

@@ -1,12 +1,12 @@
-import { Campaign, type Failed } from '../../sim/campaign.ts';
-import { PLACE_NAMES, PLACES } from '../../sim/coverage.ts';
+import { Campaign, type SimulationFailure } from '../../sim/campaign.ts';
+import { COVERAGE_POINT_NAMES, COVERAGE_POINTS } from '../../sim/coverage.ts';
 import { FAULT_NAMES, type Fault } from '../../sim/faults/kinds.ts';
-import { keyValues } from '../../sim/kv-system.ts';
-import { drawPlan, type PlanChanges } from '../../sim/plan.ts';
-import { play } from '../../sim/run-seed.ts';
-import { replayOptions } from '../../sim/shrink.ts';
-import { tellRun, watchRun } from '../../sim/trace/trace-run.ts';
-import { Transcript } from '../../sim/trace/tracer.ts';
+import { kvSystem } from '../../sim/kv-system.ts';
+import { generatePlan, type PlanChanges } from '../../sim/plan.ts';
+import { runSeed } from '../../sim/run-seed.ts';
+import { formatReplayFlags } from '../../sim/shrink.ts';
+import { renderRun, summarizeRun } from '../../sim/trace/trace-run.ts';
+import { TranscriptTracer } from '../../sim/trace/tracer.ts';
 import { readAll, refuse } from '../../util/config-errors.ts';
 import { suggestion } from '../../util/suggest.ts';
 import type { Arguments } from '../arguments.ts';
@@ -24,10 +24,11 @@ export async function run(given: Arguments): Promise<number> {
   const { firstSeed: seed, changes, shown, span } = options;
   if (shown === null) return simulate(options);
   if (shown === 'transcript') {
-    const { violation } = await play(seed, changes, [new Transcript(say)]);
+    const { violation } = await runSeed(seed, changes, [new TranscriptTracer(say)]);
     if (violation) say(`${violation.kind}: ${violation.message}`);
-  } else if (shown === 'story') say((await tellRun({ seed, changes }, STORY_LINES)).join('\n'));
-  else say(await watchRun({ seed, changes }, shown === 'svg' ? 'svg' : 'text', span));
+  } else if (shown === 'story')
+    say((await summarizeRun({ seed, changes }, STORY_LINES)).join('\n'));
+  else say(await renderRun({ seed, changes }, shown === 'svg' ? 'svg' : 'text', span));
   return 0;
 }
 
@@ -35,7 +36,7 @@ async function simulate(options: SimulateOptions): Promise<number> {
   const { json } = options;
   const campaign = new Campaign();
   let progressMs = performance.now();
-  const failed = await campaign.play(keyValues, options, ({ seed, violation }) => {
+  const failed = await campaign.run(kvSystem, options, ({ seed, violation }) => {
     if (json) return;
     if (violation)
       return say(`seed ${seed} breaks a rule: ${violation.message}\nmaking it small …`);
@@ -48,19 +49,19 @@ async function simulate(options: SimulateOptions): Promise<number> {
     say(json ? JSON.stringify({ ok: false, failed: told, ...campaign.summary() }) : text);
     return 1;
   }
-  const rare = [...campaign.idle, ...campaign.missed];
+  const rare = [...campaign.idleFaults, ...campaign.missedCoverage];
   const ok = rare.length === 0;
   say(json ? JSON.stringify({ ok, ...campaign.summary() }) : summaryOf(campaign));
   if (!ok) warn(`too rare to prove anything: ${rare.join(', ')}`);
   return ok ? 0 : 1;
 }
 
-async function tellFailure({ whole, small }: Failed, changes: PlanChanges) {
+async function tellFailure({ whole, small }: SimulationFailure, changes: PlanChanges) {
   const { seed, violation } = whole;
   const { turns } = small.played.tally;
-  const trace = await tellRun({ seed, changes: small.changes }, STORY_LINES);
-  const replay = `npm run simulate -- ${replayOptions(seed, small.changes)}`;
-  const replay_whole = `npm run simulate -- ${replayOptions(seed, changes)}`;
+  const trace = await summarizeRun({ seed, changes: small.changes }, STORY_LINES);
+  const replay = `npm run simulate -- ${formatReplayFlags(seed, small.changes)}`;
+  const replay_whole = `npm run simulate -- ${formatReplayFlags(seed, changes)}`;
   return {
     seed,
     kind: violation?.kind,
@@ -89,11 +90,11 @@ function summaryOf(campaign: Campaign): string {
   const { seeds, events, elections } = campaign.total;
   const minute = (count: number): string => grouped((count / campaign.cpuSeconds) * 60);
   const faults = FAULT_NAMES.map((name) => {
-    const part = `${Math.round(campaign.part(name) * 100)} %`;
+    const part = `${Math.round(campaign.faultRate(name) * 100)} %`;
     return `  ${name.padEnd(10)} ${grouped(campaign.faults[name]).padStart(10)}  in ${part.padStart(5)} of the runs`;
   });
-  const places = PLACE_NAMES.map((name) => {
-    return `  ${grouped(campaign.places[name]).padStart(9)}  ${PLACES[name]}`;
+  const places = COVERAGE_POINT_NAMES.map((name) => {
+    return `  ${grouped(campaign.coverage[name]).padStart(9)}  ${COVERAGE_POINTS[name]}`;
   });
   return `no rule was broken: ${headOf(campaign)}
 a minute of one processor: ${minute(events)} events, ${minute(seeds)} seeds, ${minute(elections)} leaders
@@ -169,7 +170,7 @@ function findConflicts(
 
 /** Places that the script of a seed does not have. */
 function findMissing(seed: number, { size, keep = [] }: PlanChanges): readonly string[] {
-  const { length } = drawPlan(seed, size === undefined ? {} : { size }).actions;
+  const { length } = generatePlan(seed, size === undefined ? {} : { size }).actions;
   return keep
     .filter((place) => place >= length)
     .map((place) => `--keep ${place}: the script of seed ${seed} has places 0 to ${length - 1}`);

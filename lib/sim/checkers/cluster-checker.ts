@@ -18,36 +18,36 @@ import type { Configuration, EntryId, Index, NodeId } from '../../raft/types.ts'
 import type { RecoveredLog } from '../../storage/log-store.ts';
 import { type Applied, expandApplied } from '../../storage/state-machine.ts';
 import { checksum } from '../../util/checksum.ts';
-import { countPlaces, PLACES } from '../coverage.ts';
-import { kindOf } from '../env/network.ts';
-import { countsOf } from '../faults/kinds.ts';
-import { CLUSTER, incarnationOf } from '../identity.ts';
+import { COVERAGE_POINTS, countCoverage } from '../coverage.ts';
+import { readOpcode } from '../env/network.ts';
+import { createCounters } from '../faults/kinds.ts';
+import { CLUSTER, initialIncarnation } from '../identity.ts';
 import type { Plan } from '../plan.ts';
-import { rule } from '../violation.ts';
-import { LogClock } from './clocks.ts';
-import { History } from './hashed-log.ts';
-import { type Oath, Oracle, type Promised, type Watched } from './safety.ts';
+import { invariant } from '../violation.ts';
+import { LogTimeChecker } from './clocks.ts';
+import { HashedLog } from './hashed-log.ts';
+import { type DurableState, type ObservedNode, Oracle, type OutgoingMessage } from './safety.ts';
 
 const READ_BYTES = 1 << 20;
 
 /** Kinds of mail that have to wait for the disk, as numbers of the wire. */
-const SWORN_KINDS: ReadonlySet<number> = new Set(
-  Object.entries(REQUIRES_SYNC).flatMap(([kind, isSworn]) =>
-    isSworn ? [OPCODES[kind as keyof typeof REQUIRES_SYNC]] : [],
+const SYNC_OPCODES: ReadonlySet<number> = new Set(
+  Object.entries(REQUIRES_SYNC).flatMap(([kind, requiresSync]) =>
+    requiresSync ? [OPCODES[kind as keyof typeof REQUIRES_SYNC]] : [],
   ),
 );
 
 /** Holds what all servers of a run do against the rules, and what they have in common. */
-export class Judge {
+export class ClusterChecker {
   readonly oracle: Oracle;
-  readonly #cases: ReadonlyMap<NodeId, Case>;
-  readonly founded: Configuration;
+  readonly #nodes: ReadonlyMap<NodeId, NodeChecker>;
+  readonly initialConfiguration: Configuration;
   readonly disksBefore: number;
   /** Servers that have lost their disks: what they promised, and what they say since then, does not count. */
-  readonly forgotten = new Set<NodeId>();
+  readonly untrusted = new Set<NodeId>();
   /** Servers whose disks have returned to an older state: their leaders may say so. */
-  readonly hasReturned = new Set<NodeId>();
-  readonly places = countsOf(PLACES);
+  readonly rolledBack = new Set<NodeId>();
+  readonly coverage = createCounters(COVERAGE_POINTS);
   /** Of each entry the checksum of the reply that applying it gave. */
   readonly #replies: number[] = [];
   /** Of states that were copied: what others must have who begin with a copy. */
@@ -55,145 +55,151 @@ export class Judge {
 
   /** @param ids of all servers that ever take part. */
   constructor(ids: readonly NodeId[], plan: Plan) {
-    this.founded = votersOnly(ids.slice(0, plan.size));
+    this.initialConfiguration = votersOnly(ids.slice(0, plan.size));
     this.disksBefore = plan.disksBefore;
-    this.#cases = new Map(ids.map((id) => [id, new Case(this, id)]));
-    this.oracle = new Oracle(this.#cases, this.forgotten, this.founded);
+    this.#nodes = new Map(ids.map((id) => [id, new NodeChecker(this, id)]));
+    this.oracle = new Oracle(this.#nodes, this.untrusted, this.initialConfiguration);
   }
 
   /** What is known of a server; null if that does not count. */
-  of(id: NodeId): Case | null {
-    return this.forgotten.has(id) ? null : (this.#cases.get(id) as Case);
+  forNode(id: NodeId): NodeChecker | null {
+    return this.untrusted.has(id) ? null : (this.#nodes.get(id) as NodeChecker);
   }
 
   /** The configurations that may come to decide, whatever happens next. */
-  possible(): readonly Configuration[] {
+  possibleConfigurations(): readonly Configuration[] {
     const { committed } = this.oracle;
-    const all = [...this.#cases.values()]
+    const configurations = [...this.#nodes.values()]
       // who was never added knows of no configuration
-      .filter(({ id }) => this.hasComeIn(id))
-      .flatMap(({ log, disk }) => [...log.since(committed), ...disk.log.since(committed)])
+      .filter(({ id }) => this.hasJoined(id))
+      .flatMap(({ log, disk }) => [
+        ...log.configurationsSince(committed),
+        ...disk.log.configurationsSince(committed),
+      ])
       .map(({ configuration }) => configuration);
     // learners become voters by themselves
-    return all.flatMap((one) => {
-      const voters = [...new Set([...one.voters, ...one.promoting])];
-      return one.promoting.length > 0 ? [one, { ...one, voters }] : [one];
+    return configurations.flatMap((configuration) => {
+      const voters = [...new Set([...configuration.voters, ...configuration.promoting])];
+      return configuration.promoting.length > 0
+        ? [configuration, { ...configuration, voters }]
+        : [configuration];
     });
   }
 
   /** A server that came later knows that it was added: its own log says so. */
-  hasComeIn(id: NodeId): boolean {
-    const { configurations } = (this.#cases.get(id) as Case).log;
+  hasJoined(id: NodeId): boolean {
+    const { configurations } = (this.#nodes.get(id) as NodeChecker).log;
     return configurations.some(({ configuration }) => isMember(configuration, id));
   }
 
   /** A server is told that it takes no part since the configuration at `at`, which must be so for good. */
-  removed(id: NodeId, at: Index): void {
+  checkRemoval(id: NodeId, at: Index): void {
     const { committed, log } = this.oracle;
-    const [one] = log.since(at);
-    const isKnown = one !== undefined && one.index > 0 && at <= committed;
-    const isOut = isKnown && !isMember(one.configuration, id);
-    rule(isOut, `n${id} is told that ${at} has removed it, and it has not`);
-    this.places.removed += 1;
+    const [latest] = log.configurationsSince(at);
+    const isKnown = latest !== undefined && latest.index > 0 && at <= committed;
+    const isRemoved = isKnown && !isMember(latest.configuration, id);
+    invariant(isRemoved, `n${id} is told that ${at} has removed it, and it has not`);
+    this.coverage.removed += 1;
   }
 
   /** All that was ever committed is in the log of this server. */
-  remembers(id: NodeId): void {
-    this.oracle.remembers(this.#cases.get(id) as Case);
+  checkHasCommitted(id: NodeId): void {
+    this.oracle.checkHasCommitted(this.#nodes.get(id) as NodeChecker);
   }
 
   /** The state of a machine was copied: whoever has applied as much has the same. */
-  copied(index: Index, digest: string): void {
+  recordSnapshot(index: Index, digest: string): void {
     const known = this.#digests.get(index) ?? digest;
-    rule(known === digest, `two states that have applied ${index} entries differ`);
+    invariant(known === digest, `two states that have applied ${index} entries differ`);
     this.#digests.set(index, digest);
   }
 
   /** A machine jumps, to a state that another had after as many entries. */
-  installed(id: NodeId, index: Index, digest: string): void {
-    if (this.forgotten.has(id)) return;
+  checkRestore(id: NodeId, index: Index, digest: string): void {
+    if (this.untrusted.has(id)) return;
     const known = this.#digests.get(index);
-    rule(known === digest, `n${id} installs up to ${index} what nobody has had there`);
-    this.places.installed += 1;
+    invariant(known === digest, `n${id} installs up to ${index} what nobody has had there`);
+    this.coverage.installed += 1;
   }
 
   /** An entry was applied, with the same reply on every server. */
-  replied(id: NodeId, { index, reply }: Applied): void {
+  checkReply(id: NodeId, { index, reply }: Applied): void {
     const sum = reply === null ? 0 : checksum(pack(reply));
     this.#replies[index] ??= sum;
     const isSame = this.#replies[index] === sum;
-    rule(isSame, `n${id} replies to entry ${index} other than those before it`);
+    invariant(isSame, `n${id} replies to entry ${index} other than those before it`);
   }
 
   /** All entries up to one that a snapshot ends with. */
-  upTo({ index, term }: EntryId): History {
+  committedPrefix({ index, term }: EntryId): HashedLog {
     const log = this.oracle.log.upTo(index);
     const isKnown = log.last === index && log.termAt(index) === term;
-    rule(isKnown, `a snapshot ends with ${index}/${term}, which nobody has committed`);
+    invariant(isKnown, `a snapshot ends with ${index}/${term}, which nobody has committed`);
     return log;
   }
 }
 
 /** Follows one server step by step, whatever its processes make of it. */
-class Case implements Watched {
+class NodeChecker implements ObservedNode {
   readonly id: NodeId;
-  readonly #judge: Judge;
-  log: History;
-  disk: Promised;
+  readonly #checker: ClusterChecker;
+  log: HashedLog;
+  disk: DurableState;
   /** Of the last turn, because the state itself moves on. */
   #facts: StateSummary | null = null;
-  #clock = new LogClock();
+  #clock = new LogTimeChecker();
   /** Mail that has been decided and has to leave in this order, once it may. */
-  #oaths: Oath[] = [];
+  #awaitingSync: OutgoingMessage[] = [];
   /** The rev that was published last, of the process that runs now; null before the first. */
   #published: number | null = null;
   /** Revs of the snapshots that it was to install: changes may go on after each of them. */
-  #jumps: number[] = [];
+  #snapshotRevs: number[] = [];
   /** Writes that the disk has been given and has not confirmed. */
-  #begun: readonly LogWrite[] = [];
+  #pendingWrites: readonly LogWrite[] = [];
 
-  constructor(judge: Judge, id: NodeId) {
-    this.#judge = judge;
+  constructor(checker: ClusterChecker, id: NodeId) {
+    this.#checker = checker;
     this.id = id;
-    this.log = new History(judge.founded);
-    this.disk = { hard: { term: 0, vote: null }, log: new History(judge.founded) };
+    this.log = new HashedLog(checker.initialConfiguration);
+    this.disk = { hard: { term: 0, vote: null }, log: new HashedLog(checker.initialConfiguration) };
   }
 
   /** It must find what was called stored, and of the write that was under way all or nothing. */
-  async recovered({ store, hard, base, last, notes }: RecoveredLog): Promise<void> {
-    const { places } = this.#judge;
-    const log = this.#judge.upTo(base);
+  async checkRecovery({ store, hard, base, last, notes }: RecoveredLog): Promise<void> {
+    const { coverage } = this.#checker;
+    const log = this.#checker.committedPrefix(base);
     while (log.last < last.index) log.put(await store.read(log.last + 1, READ_BYTES));
     const found = { hard, log };
     const { disk } = this;
-    const after = this.#afterwards(disk.log.upTo(disk.log.last));
-    const [its, least, most] = [found, disk, after].map(tellPromised);
-    const isBefore = its === least;
-    const isRight = isBefore || its === most || isAnew([disk, after], found, base);
-    rule(
-      isRight,
-      `n${this.id} recovers ${its}; its disk had promised ${least}, and at most ${most}`,
+    const after = this.#afterPendingWrites(disk.log.upTo(disk.log.last));
+    const [actual, minimum, maximum] = [found, disk, after].map(formatDurableState);
+    const isBefore = actual === minimum;
+    const isValid =
+      isBefore || actual === maximum || isReplacedBySnapshot([disk, after], found, base);
+    invariant(
+      isValid,
+      `n${this.id} recovers ${actual}; its disk had promised ${minimum}, and at most ${maximum}`,
     );
-    if (notes.some((note) => note.includes('dropped'))) places.tornTail += 1;
-    if (!isBefore) places.survivingWrite += 1;
+    if (notes.some((note) => note.includes('dropped'))) coverage.tornTail += 1;
+    if (!isBefore) coverage.survivingWrite += 1;
     this.disk = isBefore ? disk : found;
-    this.#begun = [];
-    this.#oaths = [];
+    this.#pendingWrites = [];
+    this.#awaitingSync = [];
     this.#published = null;
-    this.#jumps = [];
+    this.#snapshotRevs = [];
     this.log = this.disk.log.upTo(this.disk.log.last);
   }
 
-  began(state: RaftState): void {
+  onStart(state: RaftState): void {
     checkState(state);
-    this.#clock = new LogClock(state.now);
+    this.#clock = new LogTimeChecker(state.now);
     this.#facts = summarizeState(state);
   }
 
   /** A turn was taken, and nothing of it is carried out yet. */
-  seen(turn: Turn, outcome: Output): void {
+  checkTurn(turn: Turn, outcome: Output): void {
     const { id } = this;
-    const { places, oracle, hasReturned } = this.#judge;
+    const { coverage, oracle, rolledBack } = this.#checker;
     const {
       state,
       write,
@@ -204,96 +210,102 @@ class Case implements Watched {
       logRegressions,
     } = outcome;
     // whoever could say what is not true is a stranger, and strangers are not heard
-    const isBlamed = logRegressions.every((one) => hasReturned.has(one.id));
-    const isTrue = isBlamed && protocolErrors.length === logRegressions.length;
-    rule(isTrue, `n${id} is told what cannot be true: ${protocolErrors.join()}`);
+    const isExplained = logRegressions.every((follower) => rolledBack.has(follower.id));
+    const isExpected = isExplained && protocolErrors.length === logRegressions.length;
+    invariant(isExpected, `n${id} is told what cannot be true: ${protocolErrors.join()}`);
     if (applyBatch?.install) {
-      this.log = this.#judge.upTo(applyBatch.install);
-      this.#jumps.push(applyBatch.install.rev);
+      this.log = this.#checker.committedPrefix(applyBatch.install);
+      this.#snapshotRevs.push(applyBatch.install.rev);
     }
     this.log.put(write?.entries ?? []);
     const before = this.#facts as StateSummary;
     checkStep(before, outcome);
-    this.#clock.seen(id, outcome);
-    countPlaces(places, before, turn, outcome);
-    oracle.judge(this, before, outcome);
+    this.#clock.checkTurn(id, outcome);
+    countCoverage(coverage, before, turn, outcome);
+    oracle.checkTurn(this, before, outcome);
     this.#facts = summarizeState(state);
     const version = committedVersion(state);
-    oracle.versions.uses(id, version);
-    if (state.snapshot) oracle.versions.holds(id, state.snapshot);
-    for (const envelope of messages) oracle.leaves(this, { envelope, proof: null });
+    oracle.versions.checkUse(id, version);
+    if (state.snapshot) oracle.versions.checkSnapshot(id, state.snapshot);
+    for (const envelope of messages) oracle.checkSend(this, { envelope, ackedHash: null });
     for (const envelope of messagesAfterSync) {
       const { message: m } = envelope;
-      const isProof =
+      const isAck =
         m.kind === 'AppendEntriesReply' && m.result === 'matched' && m.term === state.hard.term;
-      const proof = isProof ? this.log.hashAt(m.index) : null;
-      this.#oaths.push({ envelope, proof, version });
+      const ackedHash = isAck ? this.log.hashAt(m.index) : null;
+      this.#awaitingSync.push({ envelope, ackedHash, version });
     }
   }
 
   /** Mail is handed to the network: what was sworn must be on the disk by now. */
-  mailLeaves(to: NodeId, frames: readonly Uint8Array[]): void {
+  checkSend(to: NodeId, frames: readonly Uint8Array[]): void {
     const { id } = this;
-    const kind = kindOf(frames);
-    if (!SWORN_KINDS.has(kind)) return;
-    const oath = this.#oaths.shift();
-    const { envelope } = oath ?? {};
-    rule(
-      oath !== undefined && envelope?.to === to && OPCODES[envelope.message.kind] === kind,
+    const kind = readOpcode(frames);
+    if (!SYNC_OPCODES.has(kind)) return;
+    const outgoing = this.#awaitingSync.shift();
+    const { envelope } = outgoing ?? {};
+    invariant(
+      outgoing !== undefined && envelope?.to === to && OPCODES[envelope.message.kind] === kind,
       `n${id} sends n${to} sworn mail that it has not decided, or not in the order it decided`,
     );
-    const incarnation = incarnationOf(id, this.#judge.disksBefore);
+    const incarnation = initialIncarnation(id, this.#checker.disksBefore);
     const identity = { cluster: CLUSTER, node: id, incarnation };
-    const [header = Buffer.alloc(0)] = encodeRaftMessage(envelope, identity, oath.version);
+    const [header = Buffer.alloc(0)] = encodeRaftMessage(envelope, identity, outgoing.version);
     const isDecided = frames[0] !== undefined && Buffer.compare(frames[0], header) === 0;
-    rule(isDecided, `n${id} sends n${to} other than it has decided`);
-    this.#judge.oracle.leaves(this, oath);
+    invariant(isDecided, `n${id} sends n${to} other than it has decided`);
+    this.#checker.oracle.checkSend(this, outgoing);
   }
 
   /** Changes of keys are published in order, none left out but those that a snapshot stands for. */
-  published(topic: string, body: Uint8Array): void {
+  checkPublish(topic: string, body: Uint8Array): void {
     if (!topic.startsWith('kv.')) return;
     const event = decodeEvent(Buffer.from(topic), body);
-    rule(typeof event !== 'string', `n${this.id} publishes what is no event`);
+    invariant(typeof event !== 'string', `n${this.id} publishes what is no event`);
     const rev = Number(event.event['rev']);
     const last = this.#published ?? rev - 1;
-    const isNext = rev === last + 1 || (rev > last && this.#jumps.includes(rev - 1));
-    rule(isNext, `n${this.id} publishes rev ${rev} after ${last}`);
+    const isNext = rev === last + 1 || (rev > last && this.#snapshotRevs.includes(rev - 1));
+    invariant(isNext, `n${this.id} publishes rev ${rev} after ${last}`);
     this.#published = rev;
   }
 
-  begun(writes: readonly LogWrite[]): void {
-    rule(this.#begun.length === 0, `n${this.id} begins a commit before the last one is over`);
-    this.#begun = writes;
+  onWriteStart(writes: readonly LogWrite[]): void {
+    invariant(
+      this.#pendingWrites.length === 0,
+      `n${this.id} begins a commit before the last one is over`,
+    );
+    this.#pendingWrites = writes;
   }
 
-  stored(): void {
-    this.disk = this.#afterwards(this.disk.log);
-    this.#begun = [];
+  onWriteDurable(): void {
+    this.disk = this.#afterPendingWrites(this.disk.log);
+    this.#pendingWrites = [];
   }
 
   /** What its disk holds once writes that are under way have reached it. @param log that they change. */
-  #afterwards(log: History): Promised {
+  #afterPendingWrites(log: HashedLog): DurableState {
     let { hard } = this.disk;
-    for (const write of this.#begun) {
+    for (const write of this.#pendingWrites) {
       hard = write.hard ?? hard;
-      if (write.base) log = this.#judge.upTo(write.base);
+      if (write.base) log = this.#checker.committedPrefix(write.base);
       log.put(write.entries);
     }
     return { hard, log };
   }
 
   /** Entries were applied: each where it belongs. */
-  applied(entries: readonly Entry[], batch: readonly Applied[]): void {
+  checkApply(entries: readonly Entry[], batch: readonly Applied[]): void {
     const { id } = this;
-    const done = expandApplied(batch);
-    const isEach = done.length === entries.length;
-    rule(isEach, `n${id} applies ${entries.length} entries as ${done.length}`);
+    const results = expandApplied(batch);
+    const isComplete = results.length === entries.length;
+    invariant(isComplete, `n${id} applies ${entries.length} entries as ${results.length}`);
     entries.forEach((entry, i) => {
-      const one = done[i] as Applied;
-      rule(one.index === entry.index, `n${id} applies entry ${entry.index} as ${one.index}`);
-      this.#judge.oracle.applies(this, one.index);
-      this.#judge.replied(id, one);
+      const result = results[i] as Applied;
+      invariant(
+        result.index === entry.index,
+        `n${id} applies entry ${entry.index} as ${result.index}`,
+      );
+      this.#checker.oracle.checkApply(this, result.index);
+      this.#checker.checkReply(id, result);
     });
   }
 }
@@ -302,17 +314,21 @@ class Case implements Watched {
  * True for a log that has made way for a snapshot that was received: the process ended before it was
  * told to. Who never heard of the snapshot's term has not voted in it.
  */
-function isAnew(promised: readonly Promised[], { hard, log }: Promised, base: EntryId): boolean {
-  const isOther = ({ hard: past, log: before }: Promised): boolean => {
-    const isPast = past.term === hard.term && past.vote === hard.vote;
-    const isNew = hard.term === base.term && hard.term > past.term && hard.vote === null;
-    return before.hashAt(base.index) !== log.hashAt(base.index) && (isPast || isNew);
+function isReplacedBySnapshot(
+  candidates: readonly DurableState[],
+  { hard, log }: DurableState,
+  base: EntryId,
+): boolean {
+  const isReplaced = ({ hard: previous, log: before }: DurableState): boolean => {
+    const isSameVote = previous.term === hard.term && previous.vote === hard.vote;
+    const isNew = hard.term === base.term && hard.term > previous.term && hard.vote === null;
+    return before.hashAt(base.index) !== log.hashAt(base.index) && (isSameVote || isNew);
   };
-  return log.last === base.index && promised.some(isOther);
+  return log.last === base.index && candidates.some(isReplaced);
 }
 
 /** The same words only for the same. */
-function tellPromised({ hard, log }: Promised): string {
+function formatDurableState({ hard, log }: DurableState): string {
   const name = log.hashAt(log.last)?.toString(16);
   return `term ${hard.term}, vote ${hard.vote} and ${log.last} entries (${name})`;
 }

@@ -2,14 +2,14 @@ import { type Entry, payloadOf } from '../../raft/log/entry.ts';
 import type { Configuration, ConfigurationAt, Index } from '../../raft/types.ts';
 
 /** A log with a running hash, so that whole prefixes are compared as two numbers. */
-export class History {
+export class HashedLog {
   readonly entries: Entry[] = [];
   readonly #hashes: number[] = [0];
   /** That of the beginning is at 0. */
   readonly configurations: ConfigurationAt[];
 
-  constructor(founded: Configuration, entries: readonly Entry[] = []) {
-    this.configurations = [{ index: 0, configuration: founded }];
+  constructor(initialConfiguration: Configuration, entries: readonly Entry[] = []) {
+    this.configurations = [{ index: 0, configuration: initialConfiguration }];
     this.put(entries);
   }
 
@@ -24,27 +24,27 @@ export class History {
     if (first.index > this.last + 1) throw new Error(`a gap before entry ${first.index}`);
     this.entries.length = first.index - 1;
     this.#hashes.length = first.index;
-    while (this.latest.index >= first.index) this.configurations.pop();
+    while (this.latestConfiguration.index >= first.index) this.configurations.pop();
     for (const entry of entries) {
       this.#hashes.push(hash(this.#hashes.at(-1) as number, entry));
       this.entries.push(entry);
-      if (entry.kind === 'config') this.#adopt(entry);
+      if (entry.kind === 'config') this.#addConfiguration(entry);
     }
   }
 
-  #adopt(entry: Entry): void {
+  #addConfiguration(entry: Entry): void {
     const configuration = JSON.parse(Buffer.from(payloadOf(entry)).toString()) as Configuration;
     this.configurations.push({ index: entry.index, configuration });
   }
 
-  get latest(): ConfigurationAt {
+  get latestConfiguration(): ConfigurationAt {
     return this.configurations.at(-1) as ConfigurationAt;
   }
 
   /** The configuration in which the entry at `index` stands, and all later ones. */
-  since(index: Index): readonly ConfigurationAt[] {
+  configurationsSince(index: Index): readonly ConfigurationAt[] {
     return this.configurations.slice(
-      this.configurations.findLastIndex((one) => one.index <= index),
+      this.configurations.findLastIndex((item) => item.index <= index),
     );
   }
 
@@ -56,9 +56,9 @@ export class History {
     return this.entries[index - 1]?.term ?? 0;
   }
 
-  upTo(index: Index): History {
+  upTo(index: Index): HashedLog {
     const [first] = this.configurations as [ConfigurationAt];
-    return new History(first.configuration, this.entries.slice(0, index));
+    return new HashedLog(first.configuration, this.entries.slice(0, index));
   }
 }
 
@@ -66,10 +66,10 @@ export class History {
 function hash(before: number, { index, term, record }: Entry): number {
   const byte = (at: number): number => record[at] as number;
   const sum = byte(4) | (byte(5) << 8) | (byte(6) << 16) | (byte(7) << 24);
-  return mixed(mixed(mixed(before, sum), term), index) >>> 0;
+  return mix(mix(mix(before, sum), term), index) >>> 0;
 }
 
-function mixed(before: number, part: number): number {
-  const hash = Math.imul(before ^ part, 0x9e3779b1);
+function mix(before: number, value: number): number {
+  const hash = Math.imul(before ^ value, 0x9e3779b1);
   return hash ^ (hash >>> 15);
 }

@@ -1,12 +1,12 @@
 import type { Millis } from '../../raft/types.ts';
-import type { SimServer } from '../env/node.ts';
+import type { SimNode } from '../env/node.ts';
 import type { Plan } from '../plan.ts';
-import { type Chance, chanceOf } from '../prng.ts';
+import { derivePrng, type Prng } from '../prng.ts';
 import { Violation } from '../violation.ts';
-import type { Peace } from './liveness.ts';
+import type { HealedCluster } from './liveness.ts';
 
 /** What takes users some time though no write is lost; each has a bound. */
-export const FELT = {
+export const LATENCY_BOUNDS = {
   alone: 'each of several requests, one after another,',
   crowd: 'answering requests that came all at once',
   followers: 'bringing followers all that was written',
@@ -14,22 +14,22 @@ export const FELT = {
   cutOff: 'telling clients what became of requests that were cut off with their leader',
 } as const;
 
-export type Felt = keyof typeof FELT;
+export type LatencyBound = keyof typeof LATENCY_BOUNDS;
 
-const PLAYED_PART = 0.4;
+const SCENARIO_PROBABILITY = 0.4;
 /** Longest election timeouts until a leader has noticed that it has none any more, … */
-const NOTICED_ELECTIONS = 3;
+const STEP_DOWN_ELECTIONS = 3;
 /** … in which nobody else may have to be elected then, … */
 const STABLE_ELECTIONS = 8;
 /** … and until a leader's clients hear what came of requests that were cut off with it. */
-const TOLD_ELECTIONS = 4;
-const UNDER_WAY = 4;
+const REPLY_ELECTIONS = 4;
+const IN_FLIGHT_REQUESTS = 4;
 /** Requests that are timed, one after another and then all at once. */
-const ALONE = 16;
-const CROWD = 64;
+const SEQUENTIAL_REQUESTS = 16;
+const BURST_REQUESTS = 64;
 /** Of so many the first few come alone, and the rest in a wave. */
-const WAVE = 16;
-const LONE = 4;
+const WAVE_REQUESTS = 16;
+const SPACED_REQUESTS = 4;
 /** What an entry weighs besides its value, about, in bytes. */
 const ENTRY_BYTES = 80;
 /** Segments of the log that are this small hold one batch, … */
@@ -39,69 +39,87 @@ const NEW_SEGMENT_SYNCS = 3;
 /** Longer than a process that stops waits for what is under way. */
 const STALL_MS = 3000;
 
-const FAIR: readonly string[] = ['COMPACTED', 'LEASE_EXPIRED'];
+const EXPECTED_ERRORS: readonly string[] = ['COMPACTED', 'LEASE_EXPIRED'];
 
 /** In peace, one trouble at a time. */
-export async function keepServing(peace: Peace): Promise<void> {
-  const chance = chanceOf(peace.sim.plan.seed, 'service');
-  await serve(peace, peace.core);
-  await peace.settled();
-  const hasFollower = peace.core.length > 1;
-  const isSpared = peace.isQuorum(peace.without(peace.leader));
-  for (const trouble of [
-    ...(hasFollower ? [restarted, dismissed] : []),
+export async function checkAvailability(cluster: HealedCluster): Promise<void> {
+  const prng = derivePrng(cluster.sim.plan.seed, 'service');
+  await checkLatency(cluster, cluster.healthy);
+  await cluster.waitUntilReady();
+  const hasFollower = cluster.healthy.length > 1;
+  const toleratesFailure = cluster.isQuorum(cluster.without(cluster.leader));
+  for (const scenario of [
+    ...(hasFollower ? [restartFollower, shutDownLeader] : []),
     // with a quorum that can talk to each other all the while
-    ...(isSpared ? [partlyConnected, cutOff, deposed, disconnected, oneLags] : []),
+    ...(toleratesFailure
+      ? [
+          partitionPartially,
+          isolateLeader,
+          readAtStaleLeader,
+          resetLeaderConnections,
+          slowDownFollower,
+        ]
+      : []),
   ]) {
-    if (!chance.happens(PLAYED_PART)) continue;
-    await trouble(peace, chance);
-    await peace.settled();
-    await serve(peace, peace.core);
-    await peace.settled();
+    if (!prng.happens(SCENARIO_PROBABILITY)) continue;
+    await scenario(cluster, prng);
+    await cluster.waitUntilReady();
+    await checkLatency(cluster, cluster.healthy);
+    await cluster.waitUntilReady();
   }
 }
 
-function feel({ sim }: Peace, what: Felt, ms: Millis, mostMs: Millis): void {
-  sim.service[what] = Math.max(sim.service[what], ms / mostMs);
-  if (ms <= mostMs) return;
-  const times = `${Math.round(ms)} ms; ${Math.round(mostMs)} are enough`;
-  throw new Violation('service', `${FELT[what]} took ${times}`);
+function checkBound(
+  { sim }: HealedCluster,
+  bound: LatencyBound,
+  ms: Millis,
+  limitMs: Millis,
+): void {
+  sim.latencyRatios[bound] = Math.max(sim.latencyRatios[bound], ms / limitMs);
+  if (ms <= limitMs) return;
+  const times = `${Math.round(ms)} ms; ${Math.round(limitMs)} are enough`;
+  throw new Violation('service', `${LATENCY_BOUNDS[bound]} took ${times}`);
 }
 
-async function serve(peace: Peace, servers: readonly SimServer[]): Promise<void> {
-  const { leader } = peace;
-  const { agenda, plan } = peace.sim;
-  const usual = usualMs(plan);
-  let from = agenda.now;
-  for (let i = 0; i < ALONE; i += 1) await answer(peace, servers, 1);
-  feel(peace, 'alone', (agenda.now - from) / ALONE, 1.5 * usual);
-  from = agenda.now;
+async function checkLatency(cluster: HealedCluster, nodes: readonly SimNode[]): Promise<void> {
+  const { leader } = cluster;
+  const { eventQueue, plan } = cluster.sim;
+  const baseline = baselineLatencyMs(plan);
+  let from = eventQueue.now;
+  for (let i = 0; i < SEQUENTIAL_REQUESTS; i += 1) await checkRequestsSucceed(cluster, nodes, 1);
+  checkBound(cluster, 'alone', (eventQueue.now - from) / SEQUENTIAL_REQUESTS, 1.5 * baseline);
+  from = eventQueue.now;
   // as they have it: the leader may look at their answers later, where nothing follows from them
-  const hasAll = (): boolean => {
+  const isReplicated = (): boolean => {
     const last = leader.state?.log.last.index;
-    return servers.every(({ state }) => state !== null && state.log.last.index === last);
+    return nodes.every(({ state }) => state !== null && state.log.last.index === last);
   };
   // a run looks only after something has happened, and here that may be the next beat
-  if (!hasAll()) await peace.run(peace.leaderMs, hasAll);
-  feel(peace, 'followers', agenda.now - from, 3 * usual);
-  from = agenda.now;
-  await answer(peace, servers, CROWD);
-  feel(peace, 'crowd', agenda.now - from, (6 + 0.7 * tripsOf(plan, CROWD)) * usual);
-  await answer(peace, servers, 2 * WAVE, plan.network.delayMs);
+  if (!isReplicated()) await cluster.run(cluster.leaderDeadlineMs, isReplicated);
+  checkBound(cluster, 'followers', eventQueue.now - from, 3 * baseline);
+  from = eventQueue.now;
+  await checkRequestsSucceed(cluster, nodes, BURST_REQUESTS);
+  checkBound(
+    cluster,
+    'crowd',
+    eventQueue.now - from,
+    (6 + 0.7 * countRoundTrips(plan, BURST_REQUESTS)) * baseline,
+  );
+  await checkRequestsSucceed(cluster, nodes, 2 * WAVE_REQUESTS, plan.network.delayMs);
 }
 
 /** From a client by way of a follower to the leader and back. Who hears no beats is told by mail after one. */
-function usualMs({ network, disk, loopMs, settings }: Plan): Millis {
+function baselineLatencyMs({ network, disk, loopMs, settings }: Plan): Millis {
   const syncs = disk.segmentBytes <= ONE_BATCH_BYTES ? 2 + NEW_SEGMENT_SYNCS : 2;
-  const deafMs = network.parts.deaf ? 3 * settings.heartbeatMs : 0;
-  return 6 * network.delayMs + syncs * disk.syncMs + 6 * loopMs + deafMs;
+  const blackholeMs = network.parts.deaf ? 3 * settings.heartbeatMs : 0;
+  return 6 * network.delayMs + syncs * disk.syncMs + 6 * loopMs + blackholeMs;
 }
 
 /** How often a leader has to wait for a follower until that has so many entries. */
-function tripsOf({ settings, clients }: Plan, entries: number): number {
+function countRoundTrips({ settings, clients }: Plan, entries: number): number {
   const bytes = ENTRY_BYTES + clients.paddingBytes / 2;
-  const inMessage = Math.max(1, settings.messageBytesMax / bytes);
-  const inflight = settings.inflightMessagesMax * inMessage;
+  const entriesPerMessage = Math.max(1, settings.messageBytesMax / bytes);
+  const inflight = settings.inflightMessagesMax * entriesPerMessage;
   return entries / Math.max(1, Math.min(inflight, settings.inflightBytesMax / bytes));
 }
 
@@ -111,71 +129,75 @@ function tripsOf({ settings, clients }: Plan, entries: number): number {
  * @param apartMs between two of them, at most: then a few that come alone follow on each wave of others, and
  *   all come while those before them wait.
  */
-async function answer(
-  peace: Peace,
-  servers: readonly SimServer[],
+async function checkRequestsSucceed(
+  cluster: HealedCluster,
+  nodes: readonly SimNode[],
   count: number,
-  apartMs = 0,
+  maxGapMs = 0,
 ): Promise<void> {
-  const { clients, plan } = peace.sim;
+  const { clients, plan } = cluster.sim;
   const before = clients.operations.length;
-  const chance = chanceOf(plan.seed, 'asked', before);
-  const asked: number[] = [];
+  const prng = derivePrng(plan.seed, 'asked', before);
+  const requestIds: number[] = [];
   for (let i = 0; i < count; i += 1) {
-    asked.push(peace.ask(chance.pick(servers), 1, peace.leaderMs));
-    if (apartMs > 0 && i % WAVE < LONE) await peace.run(chance.between(0, apartMs));
+    requestIds.push(cluster.sendRequests(prng.pick(nodes), 1, cluster.leaderDeadlineMs));
+    if (maxGapMs > 0 && i % WAVE_REQUESTS < SPACED_REQUESTS)
+      await cluster.run(prng.between(0, maxGapMs));
   }
   // a watch may ask a server that lags
-  await peace.run(2 * peace.leaderMs, () => !asked.some((id) => clients.isOpen(id)));
+  await cluster.run(
+    2 * cluster.leaderDeadlineMs,
+    () => !requestIds.some((id) => clients.isPending(id)),
+  );
   // where beats never arrive mail may be so late that a follower doubts its leader for a moment
-  const doubted = plan.network.parts.deaf ? ['NO_LEADER'] : [];
-  const fair = [...FAIR, ...doubted, ...(count > 1 ? ['BUSY'] : [])];
+  const leaderErrors = plan.network.parts.deaf ? ['NO_LEADER'] : [];
+  const allowed = [...EXPECTED_ERRORS, ...leaderErrors, ...(count > 1 ? ['BUSY'] : [])];
   for (const { id, answer } of clients.operations.slice(before)) {
-    const isFair = answer.kind === 'rejected' && fair.includes(answer.code);
-    if (answer.kind === 'ok' || isFair || !asked.includes(id)) continue;
-    const told = JSON.stringify(answer);
-    throw new Violation('service', `request ${id} is answered ${told}, and nothing is wrong`);
+    const isAllowed = answer.kind === 'rejected' && allowed.includes(answer.code);
+    if (answer.kind === 'ok' || isAllowed || !requestIds.includes(id)) continue;
+    const result = JSON.stringify(answer);
+    throw new Violation('service', `request ${id} is answered ${result}, and nothing is wrong`);
   }
 }
 
 /** A follower dies with requests passed on, and its next process passes on others meanwhile. */
-async function restarted(peace: Peace, chance: Chance): Promise<void> {
-  const { agenda, clients, plan } = peace.sim;
+async function restartFollower(cluster: HealedCluster, prng: Prng): Promise<void> {
+  const { eventQueue, clients, plan } = cluster.sim;
   const { electionMsMin } = plan.settings;
-  const follower = chance.pick(peace.without(peace.leader));
+  const follower = prng.pick(cluster.without(cluster.leader));
   const restart = async (): Promise<void> => {
     follower.kill();
     follower.start();
-    const isLed = (): boolean => follower.isServing && follower.state?.status.leader !== null;
-    await peace.run(peace.leaderMs, isLed);
+    const hasLeader = (): boolean => follower.isServing && follower.state?.status.leader !== null;
+    await cluster.run(cluster.leaderDeadlineMs, hasLeader);
   };
   await restart();
-  for (const { storage } of peace.without(follower))
-    storage.ail({ stalledUntil: agenda.now + electionMsMin });
-  peace.ask(follower, UNDER_WAY, peace.leaderMs);
-  await peace.run(electionMsMin / 4);
+  for (const { storage } of cluster.without(follower))
+    storage.injectFaults({ stalledUntil: eventQueue.now + electionMsMin });
+  cluster.sendRequests(follower, IN_FLIGHT_REQUESTS, cluster.leaderDeadlineMs);
+  await cluster.run(electionMsMin / 4);
   await restart();
-  const first = peace.ask(follower, UNDER_WAY, peace.leaderMs);
-  await peace.run(2 * peace.leaderMs, () => clients.open === 0);
+  const first = cluster.sendRequests(follower, IN_FLIGHT_REQUESTS, cluster.leaderDeadlineMs);
+  await cluster.run(2 * cluster.leaderDeadlineMs, () => clients.pendingCount === 0);
   // what was asked before may be lost
   const lost = clients.operations.find(
-    ({ id, answer }) => id >= first && id < first + UNDER_WAY && answer.kind === 'unknown',
+    ({ id, answer }) => id >= first && id < first + IN_FLIGHT_REQUESTS && answer.kind === 'unknown',
   );
   if (lost)
     throw new Violation('liveness', `n${follower.id} loses the answer to ${lost.id} in peace`);
-  await peace.heal();
+  await cluster.healDisks();
 }
 
 /** A leader is asked to stop while all that it has in its log waits for the others. */
-async function dismissed(peace: Peace): Promise<void> {
-  const { leader, sim } = peace;
-  for (const { storage } of peace.without(leader))
-    storage.ail({ stalledUntil: sim.agenda.now + STALL_MS });
-  peace.ask(leader, UNDER_WAY, 2 * STALL_MS);
-  await peace.run(sim.plan.settings.electionMsMin / 4);
-  leader.leave();
-  await peace.run(4 * STALL_MS, () => sim.clients.open === 0);
-  await peace.heal();
+async function shutDownLeader(cluster: HealedCluster): Promise<void> {
+  const { leader, sim } = cluster;
+  for (const { storage } of cluster.without(leader))
+    storage.injectFaults({ stalledUntil: sim.eventQueue.now + STALL_MS });
+  cluster.sendRequests(leader, IN_FLIGHT_REQUESTS, 2 * STALL_MS);
+  await cluster.run(sim.plan.settings.electionMsMin / 4);
+  leader.shutDown();
+  await cluster.run(4 * STALL_MS, () => sim.clients.pendingCount === 0);
+  await cluster.healDisks();
 }
 
 /**
@@ -183,90 +205,107 @@ async function dismissed(peace: Peace): Promise<void> {
  * bridge between parts, a ring, a leader that nobody answers. There must be a leader, and the same all
  * the while; whoever is reached by all serves; and nobody is elected because the links are back.
  */
-async function partlyConnected(peace: Peace, chance: Chance): Promise<void> {
-  const { core, sim } = peace;
-  const voters = peace.leader.state?.configuration.voters ?? [];
-  const hub = chance.pick(core.filter(({ id }) => voters.includes(id)));
-  const others = peace.without(hub);
+async function partitionPartially(cluster: HealedCluster, prng: Prng): Promise<void> {
+  const { healthy, sim } = cluster;
+  const voters = cluster.leader.state?.configuration.voters ?? [];
+  const hub = prng.pick(healthy.filter(({ id }) => voters.includes(id)));
+  const others = cluster.without(hub);
   const links = others.flatMap((a) => others.map((b) => [a.id, b.id] as const));
-  const mend = sim.network.lines.cut(links.filter(([a, b]) => a !== b && chance.happens(0.4)));
-  const unled = (): string | null => {
-    const leaders = core.filter(({ isLeader }) => isLeader);
+  const heal = sim.network.connections.cut(links.filter(([a, b]) => a !== b && prng.happens(0.4)));
+  const findLeaderProblem = (): string | null => {
+    const leaders = healthy.filter(({ isLeader }) => isLeader);
     if (leaders.length !== 1) return `${leaders.length} servers lead`;
     return hub.state?.status.leader === leaders[0]?.id ? null : `n${hub.id} follows nobody`;
   };
   // a leader that has lost its quorum does not know it yet
-  await peace.run(sim.plan.network.detectMs + peace.elections(NOTICED_ELECTIONS));
-  await peace.run(peace.leaderMs, () => unled() === null);
-  const fault = unled();
-  if (fault !== null)
-    throw new Violation('service', `${fault} while n${hub.id} reaches all the others`);
-  await peace.stay([hub], peace.elections(STABLE_ELECTIONS), 'while links are gone');
-  await answer(peace, [hub], 1);
-  mend();
-  await peace.stay([hub], peace.elections(STABLE_ELECTIONS), 'because links are back');
+  await cluster.run(sim.plan.network.detectMs + cluster.electionTimeouts(STEP_DOWN_ELECTIONS));
+  await cluster.run(cluster.leaderDeadlineMs, () => findLeaderProblem() === null);
+  const problem = findLeaderProblem();
+  if (problem !== null)
+    throw new Violation('service', `${problem} while n${hub.id} reaches all the others`);
+  await cluster.checkTermsStable(
+    [hub],
+    cluster.electionTimeouts(STABLE_ELECTIONS),
+    'while links are gone',
+  );
+  await checkRequestsSucceed(cluster, [hub], 1);
+  heal();
+  await cluster.checkTermsStable(
+    [hub],
+    cluster.electionTimeouts(STABLE_ELECTIONS),
+    'because links are back',
+  );
 }
 
 /** A leader comes back to a log that went on without it: its clients are told soon, not when their time is up. */
-async function cutOff(peace: Peace): Promise<void> {
-  const { leader, sim, leaderMs } = peace;
+async function isolateLeader(cluster: HealedCluster): Promise<void> {
+  const { leader, sim, leaderDeadlineMs } = cluster;
   const { detectMs, reconnectMs } = sim.plan.network;
-  const others = peace.without(leader);
-  const mend = cut(peace, leader);
-  let from = sim.agenda.now;
-  peace.ask(leader, UNDER_WAY, 10 * leaderMs);
-  const isLed = (): boolean => others.some(({ isLeader }) => isLeader);
-  await peace.run(leaderMs, isLed);
-  feel(peace, 'leaderless', isLed() ? sim.agenda.now - from : 2 * leaderMs, leaderMs);
-  mend();
-  from = sim.agenda.now;
-  const soonMs = peace.elections(TOLD_ELECTIONS) + detectMs + reconnectMs;
-  await peace.run(2 * soonMs, () => sim.clients.open === 0);
-  feel(peace, 'cutOff', sim.agenda.now - from, soonMs);
+  const others = cluster.without(leader);
+  const heal = isolate(cluster, leader);
+  let from = sim.eventQueue.now;
+  cluster.sendRequests(leader, IN_FLIGHT_REQUESTS, 10 * leaderDeadlineMs);
+  const hasLeader = (): boolean => others.some(({ isLeader }) => isLeader);
+  await cluster.run(leaderDeadlineMs, hasLeader);
+  checkBound(
+    cluster,
+    'leaderless',
+    hasLeader() ? sim.eventQueue.now - from : 2 * leaderDeadlineMs,
+    leaderDeadlineMs,
+  );
+  heal();
+  from = sim.eventQueue.now;
+  const limitMs = cluster.electionTimeouts(REPLY_ELECTIONS) + detectMs + reconnectMs;
+  await cluster.run(2 * limitMs, () => sim.clients.pendingCount === 0);
+  checkBound(cluster, 'cutOff', sim.eventQueue.now - from, limitMs);
 }
 
 /** While a cut-off leader does not know yet that another one takes writes, nobody who reads there may miss them. */
-async function deposed(peace: Peace): Promise<void> {
-  const { leader, leaderMs, sim } = peace;
+async function readAtStaleLeader(cluster: HealedCluster): Promise<void> {
+  const { leader, leaderDeadlineMs, sim } = cluster;
   const { clients, plan } = sim;
-  const others = peace.without(leader);
-  const mend = cut(peace, leader);
-  await peace.run(leaderMs, () => others.some(({ isLeader }) => isLeader));
+  const others = cluster.without(leader);
+  const heal = isolate(cluster, leader);
+  await cluster.run(leaderDeadlineMs, () => others.some(({ isLeader }) => isLeader));
   const next = others.find(({ isLeader }) => isLeader);
-  if (next) peace.ask(next, WAVE, leaderMs);
-  await peace.run(leaderMs, () => !leader.isLeader || clients.open === 0);
-  peace.ask(leader, CROWD, leaderMs);
-  await peace.run(4 * plan.network.delayMs);
-  mend();
-  await peace.run(2 * leaderMs, () => clients.open === 0);
+  if (next) cluster.sendRequests(next, WAVE_REQUESTS, leaderDeadlineMs);
+  await cluster.run(leaderDeadlineMs, () => !leader.isLeader || clients.pendingCount === 0);
+  cluster.sendRequests(leader, BURST_REQUESTS, leaderDeadlineMs);
+  await cluster.run(4 * plan.network.delayMs);
+  heal();
+  await cluster.run(2 * leaderDeadlineMs, () => clients.pendingCount === 0);
 }
 
 /** @returns what connects it with the others again. */
-function cut(peace: Peace, { id }: SimServer): () => void {
-  const others = peace.core.filter((one) => one.id !== id);
-  return peace.sim.network.lines.cut(
-    others.flatMap((one) => [[id, one.id] as const, [one.id, id] as const]),
+function isolate(cluster: HealedCluster, { id }: SimNode): () => void {
+  const others = cluster.healthy.filter((node) => node.id !== id);
+  return cluster.sim.network.connections.cut(
+    others.flatMap((node) => [[id, node.id] as const, [node.id, id] as const]),
   );
 }
 
 /** All connections of a leader break with mail under way, and are back at once: nobody else leads. */
-async function disconnected(peace: Peace): Promise<void> {
-  const { leader, sim } = peace;
+async function resetLeaderConnections(cluster: HealedCluster): Promise<void> {
+  const { leader, sim } = cluster;
   const { delayMs, reconnectMs } = sim.plan.network;
-  peace.ask(leader, UNDER_WAY, peace.leaderMs);
-  await peace.run(delayMs);
-  for (const { id } of peace.without(leader)) sim.network.lines.reset(leader.id, id);
-  await peace.stay(peace.core, delayMs + reconnectMs, 'because connections broke for a moment');
+  cluster.sendRequests(leader, IN_FLIGHT_REQUESTS, cluster.leaderDeadlineMs);
+  await cluster.run(delayMs);
+  for (const { id } of cluster.without(leader)) sim.network.connections.reset(leader.id, id);
+  await cluster.checkTermsStable(
+    cluster.healthy,
+    delayMs + reconnectMs,
+    'because connections broke for a moment',
+  );
 }
 
 /** The process of one follower stands still, or its disk hardly gets on: nobody waits for it. */
-async function oneLags(peace: Peace, chance: Chance): Promise<void> {
-  const lame = chance.pick(peace.without(peace.leader));
-  const others = peace.without(lame);
-  if (!peace.isQuorum(others)) return;
-  if (chance.happens(0.5)) lame.host.pause(peace.leaderMs);
-  else lame.storage.ail({ slowness: 100 });
-  await serve(peace, others);
-  lame.host.resume();
-  lame.storage.heal();
+async function slowDownFollower(cluster: HealedCluster, prng: Prng): Promise<void> {
+  const slow = prng.pick(cluster.without(cluster.leader));
+  const others = cluster.without(slow);
+  if (!cluster.isQuorum(others)) return;
+  if (prng.happens(0.5)) slow.host.pause(cluster.leaderDeadlineMs);
+  else slow.storage.injectFaults({ slowness: 100 });
+  await checkLatency(cluster, others);
+  slow.host.resume();
+  slow.storage.heal();
 }

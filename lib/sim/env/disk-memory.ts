@@ -1,6 +1,6 @@
 import type { Disk, DiskFile } from '../../storage/fs/disk.ts';
 import { StorageError } from '../../util/errors.ts';
-import { type Chance, type Crash, MemoryFile } from './memory-file.ts';
+import { type CrashOptions, MemoryFile, type RandomSource } from './memory-file.ts';
 
 export type DiskOperation = {
   readonly kind: 'create' | 'rename' | 'remove' | 'write' | 'sync' | 'syncDirectory';
@@ -17,35 +17,38 @@ export type DiskFault = 'io' | 'full' | 'lie';
 /** Left out: nothing fails, a failed sync has written nothing, and syncs end in a microtask. */
 export type MemoryDiskOptions = {
   readonly fault?: (operation: DiskOperation) => DiskFault | null;
-  readonly chance?: Chance;
+  readonly random?: RandomSource;
   /** Runs the end of every `sync` and `syncDirectory`. */
-  readonly finish?: (done: () => void) => void;
+  readonly scheduleSync?: (done: () => void) => void;
   /** Told of every `syncNow`, which takes its time in the caller's thread. */
-  readonly blocked?: () => void;
+  readonly onBlockingSync?: () => void;
 };
 
-type Names = Map<string, MemoryFile>;
+type FileMap = Map<string, MemoryFile>;
 
-export type NameChange = {
-  readonly gone: string | null;
+export type DirectoryChange = {
+  readonly removed: string | null;
   readonly added: string | null;
   readonly file: MemoryFile;
 };
 
 type Directory = {
-  readonly names: Names;
-  readonly durable: Names;
+  readonly names: FileMap;
+  readonly durable: FileMap;
   /** Changes of names since the last sync; each may or may not survive a crash. */
-  changes: NameChange[];
+  changes: DirectoryChange[];
 };
 
-function directoryOf(files: Iterable<readonly [string, MemoryFile]>): Directory {
+function createDirectory(files: Iterable<readonly [string, MemoryFile]>): Directory {
   const names = [...files];
   return { names: new Map(names), durable: new Map(names), changes: [] };
 }
 
-export function changeNames(names: Names, { gone, added, file }: NameChange): void {
-  if (gone !== null) names.delete(gone);
+export function applyDirectoryChange(
+  names: FileMap,
+  { removed, added, file }: DirectoryChange,
+): void {
+  if (removed !== null) names.delete(removed);
   if (added !== null) names.set(added, file);
 }
 
@@ -58,9 +61,9 @@ export class MemoryDisk implements Disk {
   readonly path = 'memory';
   readonly #options: MemoryDiskOptions;
   readonly #directory: Directory;
-  #hasEnded = false;
+  #isDetached = false;
 
-  constructor(options: MemoryDiskOptions = {}, directory: Directory = directoryOf([])) {
+  constructor(options: MemoryDiskOptions = {}, directory: Directory = createDirectory([])) {
     this.#options = options;
     this.#directory = directory;
   }
@@ -73,12 +76,12 @@ export class MemoryDisk implements Disk {
     return this.#file(name).size;
   }
 
-  static holding(
+  static fromFiles(
     files: Iterable<readonly [string, Uint8Array]>,
     options: MemoryDiskOptions = {},
   ): MemoryDisk {
-    const made = [...files].map(([name, bytes]) => [name, new MemoryFile(bytes)] as const);
-    return new MemoryDisk(options, directoryOf(made));
+    const entries = [...files].map(([name, bytes]) => [name, new MemoryFile(bytes)] as const);
+    return new MemoryDisk(options, createDirectory(entries));
   }
 
   async list(): Promise<readonly string[]> {
@@ -86,85 +89,86 @@ export class MemoryDisk implements Disk {
   }
 
   async open(name: string): Promise<DiskFile> {
-    return this.#handle(name, this.#file(name));
+    return this.#createHandle(name, this.#file(name));
   }
 
   async create(name: string): Promise<DiskFile> {
-    this.#begin({ kind: 'create', name });
+    this.#startOperation({ kind: 'create', name });
     if (this.#directory.names.has(name))
       throw new StorageError('IO', `${this.path}/${name} exists already`);
     const file = new MemoryFile();
-    this.#change({ gone: null, added: name, file });
-    return this.#handle(name, file);
+    this.#recordChange({ removed: null, added: name, file });
+    return this.#createHandle(name, file);
   }
 
   async rename(from: string, to: string): Promise<void> {
-    this.#begin({ kind: 'rename', name: from });
-    this.#change({ gone: from, added: to, file: this.#file(from) });
+    this.#startOperation({ kind: 'rename', name: from });
+    this.#recordChange({ removed: from, added: to, file: this.#file(from) });
   }
 
   async remove(name: string): Promise<void> {
-    this.#begin({ kind: 'remove', name });
-    this.#change({ gone: name, added: null, file: this.#file(name) });
+    this.#startOperation({ kind: 'remove', name });
+    this.#recordChange({ removed: name, added: null, file: this.#file(name) });
   }
 
   syncDirectory(): Promise<void> {
     return this.#sync({ kind: 'syncDirectory', name: '' }, () => {
-      const begun = new Set(this.#directory.changes);
+      const included = new Set(this.#directory.changes);
       return () => {
         const { changes, durable } = this.#directory;
-        for (const change of changes) if (begun.has(change)) changeNames(durable, change);
-        this.#directory.changes = changes.filter((change) => !begun.has(change));
+        for (const change of changes)
+          if (included.has(change)) applyDirectoryChange(durable, change);
+        this.#directory.changes = changes.filter((change) => !included.has(change));
       };
     });
   }
 
   /** The process ends. @returns the disk for the next one, with everything that this one wrote, synced or not. */
   restart(options: MemoryDiskOptions = this.#options): MemoryDisk {
-    this.#hasEnded = true;
+    this.#isDetached = true;
     return new MemoryDisk(options, this.#directory);
   }
 
   /** The power fails. @returns the disk for the next process, with any part of what was not synced. */
-  crash(chance: Chance, crash: Crash, options: MemoryDiskOptions = {}): MemoryDisk {
-    this.#hasEnded = true;
-    const names: Names = new Map(this.#directory.durable);
+  crash(random: RandomSource, crash: CrashOptions, options: MemoryDiskOptions = {}): MemoryDisk {
+    this.#isDetached = true;
+    const names: FileMap = new Map(this.#directory.durable);
     for (const change of this.#directory.changes) {
-      if (chance() < crash.kept) changeNames(names, change);
+      if (random() < crash.kept) applyDirectoryChange(names, change);
     }
-    const files = [...names].map(([name, file]) => [name, file.crashed(chance, crash)] as const);
-    return new MemoryDisk(options, directoryOf(files));
+    const files = [...names].map(([name, file]) => [name, file.afterCrash(random, crash)] as const);
+    return new MemoryDisk(options, createDirectory(files));
   }
 
   /** What the next process would find if this one were killed now. Syncs that are under way never end there. */
   fork(options: MemoryDiskOptions = {}): MemoryDisk {
     const { names, durable, changes } = this.#directory;
     const copies = new Map<MemoryFile, MemoryFile>();
-    const copyOf = (file: MemoryFile): MemoryFile => {
+    const copyFile = (file: MemoryFile): MemoryFile => {
       const copy = copies.get(file) ?? file.copy();
       copies.set(file, copy);
       return copy;
     };
-    const copied = (from: Names): Names =>
-      new Map([...from].map(([name, file]) => [name, copyOf(file)]));
+    const copyFiles = (from: FileMap): FileMap =>
+      new Map([...from].map(([name, file]) => [name, copyFile(file)]));
     return new MemoryDisk(options, {
-      names: copied(names),
-      durable: copied(durable),
-      changes: changes.map((change) => ({ ...change, file: copyOf(change.file) })),
+      names: copyFiles(names),
+      durable: copyFiles(durable),
+      changes: changes.map((change) => ({ ...change, file: copyFile(change.file) })),
     });
   }
 
   /** What is durable, and which changes of names may or may not survive a crash; to look at only. */
-  get atStake(): Readonly<Directory> {
+  get directoryState(): Readonly<Directory> {
     return this.#directory;
   }
 
-  failSync(name: string, chance: Chance): void {
-    this.#file(name).failSync(chance);
+  failSync(name: string, random: RandomSource): void {
+    this.#file(name).failSync(random);
   }
 
-  flip(name: string, offset: number, bit: number): void {
-    this.#file(name).flip(offset, bit);
+  flipBit(name: string, offset: number, bit: number): void {
+    this.#file(name).flipBit(offset, bit);
   }
 
   #file(name: string): MemoryFile {
@@ -173,42 +177,42 @@ export class MemoryDisk implements Disk {
     return file;
   }
 
-  #change(change: NameChange): void {
+  #recordChange(change: DirectoryChange): void {
     change.file.name = change.added ?? change.file.name;
-    changeNames(this.#directory.names, change);
+    applyDirectoryChange(this.#directory.names, change);
     this.#directory.changes.push(change);
   }
 
-  #begin(operation: DiskOperation, file?: MemoryFile): void {
-    if (this.#hasEnded) throw new StorageError('IO', 'the process that had this disk has ended');
+  #startOperation(operation: DiskOperation, file?: MemoryFile): void {
+    if (this.#isDetached) throw new StorageError('IO', 'the process that had this disk has ended');
     const fault = this.#options.fault?.(operation) ?? null;
     if (fault === null) return;
-    if (fault === 'lie') file?.failSync(this.#options.chance ?? (() => 1));
+    if (fault === 'lie') file?.failSync(this.#options.random ?? (() => 1));
     const code = fault === 'full' ? 'FULL' : 'IO';
-    const why = fault === 'full' ? 'failed: the disk is full' : 'failed';
-    throw new StorageError(code, `${operation.kind} of ${this.path}/${operation.name} ${why}`);
+    const reason = fault === 'full' ? 'failed: the disk is full' : 'failed';
+    throw new StorageError(code, `${operation.kind} of ${this.path}/${operation.name} ${reason}`);
   }
 
-  async #sync(operation: DiskOperation, begin: () => () => void, file?: MemoryFile): Promise<void> {
-    this.#begin(operation, file);
-    const end = begin();
-    const finish = this.#options.finish ?? queueMicrotask;
+  async #sync(operation: DiskOperation, start: () => () => void, file?: MemoryFile): Promise<void> {
+    this.#startOperation(operation, file);
+    const complete = start();
+    const schedule = this.#options.scheduleSync ?? queueMicrotask;
     await new Promise<void>((resolve) => {
-      finish(() => {
-        end();
+      schedule(() => {
+        complete();
         resolve();
       });
     });
   }
 
-  #handle(name: string, file: MemoryFile): DiskFile {
+  #createHandle(name: string, file: MemoryFile): DiskFile {
     file.name = name;
     return {
       name,
       size: async () => file.size,
       read: async (position, length) => file.read(position, length),
       write: (position, parts) => {
-        this.#begin({ kind: 'write', name: file.name });
+        this.#startOperation({ kind: 'write', name: file.name });
         for (const part of parts) {
           file.write(position, part);
           position += part.length;
@@ -216,8 +220,8 @@ export class MemoryDisk implements Disk {
       },
       sync: () => this.#sync({ kind: 'sync', name: file.name }, () => file.sync(), file),
       syncBlocking: () => {
-        this.#begin({ kind: 'sync', name: file.name }, file);
-        this.#options.blocked?.();
+        this.#startOperation({ kind: 'sync', name: file.name }, file);
+        this.#options.onBlockingSync?.();
         file.sync()();
       },
       close: async () => {},

@@ -1,31 +1,31 @@
 import type { LogStore } from '../../storage/log-store.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
 import type { Simulation } from '../simulation.ts';
-import type { SimServer } from './node.ts';
+import type { SimNode } from './node.ts';
 
 /** `real` with some members that are `other`; all else is its own. */
-export function withOther<T extends object>(real: T, other: Partial<T>): T {
+export function withOverrides<T extends object>(real: T, overrides: Partial<T>): T {
   return new Proxy(real, {
     get: (_, name) => {
-      if (Object.hasOwn(other, name)) return Reflect.get(other, name);
-      const member = Reflect.get(real, name);
-      return typeof member === 'function' ? member.bind(real) : member;
+      if (Object.hasOwn(overrides, name)) return Reflect.get(overrides, name);
+      const value = Reflect.get(real, name);
+      return typeof value === 'function' ? value.bind(real) : value;
     },
   });
 }
 
 /** The log of a server, under the eyes of the judge; entries are read back as slowly as disks may be. */
-export function watchedLog(
+export function instrumentLog(
   sim: Simulation,
-  { id, host, storage }: SimServer,
+  { id, host, storage }: SimNode,
   log: LogStore,
 ): LogStore {
-  const stored = (): void => sim.look(() => sim.judge.of(id)?.stored());
-  return withOther(log, {
+  const onDurable = (): void => sim.observe(() => sim.checker.forNode(id)?.onWriteDurable());
+  return withOverrides(log, {
     commit: (writes) => {
-      sim.look(() => sim.judge.of(id)?.begun(writes));
-      const later = log.commit(writes);
-      return later ? later.then(stored) : stored();
+      sim.observe(() => sim.checker.forNode(id)?.onWriteStart(writes));
+      const pending = log.commit(writes);
+      return pending ? pending.then(onDurable) : onDurable();
     },
     read: async (from, bytesMax) => {
       await new Promise<void>((resolve) => host.after(storage.readMs(), resolve));
@@ -35,29 +35,37 @@ export function watchedLog(
 }
 
 /** The state machine of a server, whose every step the judge sees. */
-export function watchedMachine(sim: Simulation, id: number, machine: StateMachine): StateMachine {
-  const { judge, subject } = sim;
-  const { copy, install } = machine;
-  return withOther(machine, {
+export function instrumentStateMachine(
+  sim: Simulation,
+  id: number,
+  stateMachine: StateMachine,
+): StateMachine {
+  const { checker, system } = sim;
+  const { copy, install } = stateMachine;
+  return withOverrides(stateMachine, {
     apply: (entries) => {
-      const done = machine.apply(entries);
-      sim.look(() => {
-        sim.tally.applied += entries.length;
-        judge.of(id)?.applied(entries, done);
-        sim.watches.changes.applied(done);
+      const results = stateMachine.apply(entries);
+      sim.observe(() => {
+        sim.counters.applied += entries.length;
+        checker.forNode(id)?.checkApply(entries, results);
+        sim.watches.changes.addApplied(results);
       });
-      return done;
+      return results;
     },
     ...(copy && {
       copy: (write) => {
-        sim.look(() => judge.copied(machine.applied, subject.digest(machine)));
-        return copy.call(machine, write);
+        sim.observe(() =>
+          checker.recordSnapshot(stateMachine.applied, system.digest(stateMachine)),
+        );
+        return copy.call(stateMachine, write);
       },
     }),
     ...(install && {
       install: async (content) => {
-        await install.call(machine, content);
-        sim.look(() => judge.installed(id, machine.applied, subject.digest(machine)));
+        await install.call(stateMachine, content);
+        sim.observe(() =>
+          checker.checkRestore(id, stateMachine.applied, system.digest(stateMachine)),
+        );
       },
     }),
   });

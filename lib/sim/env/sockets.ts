@@ -11,7 +11,7 @@ import { AsyncQueue, HEARTBEAT_QUEUE_MAX } from '../../transport/receive.ts';
 import type { Simulation } from '../simulation.ts';
 
 /** The sockets of one process: the ports of lib/net, with a simulated network behind them. */
-export class Sockets implements Network {
+export class SimSockets implements Network {
   readonly fromPeers: AsyncQueue<readonly Buffer[]> = new AsyncQueue();
   readonly fromClients = new AsyncQueue<ClientMessage>();
   readonly heartbeats: AsyncQueue<readonly Buffer[]> = new AsyncQueue(HEARTBEAT_QUEUE_MAX);
@@ -30,35 +30,35 @@ export class Sockets implements Network {
 
   setPeers(peers: readonly PeerEndpoints[]): readonly string[] {
     const before = this.#dialled;
-    this.#dialled = new Map(peers.map((peer) => [peer.id, partyAt(peer.peer)]));
-    const tellChanges = (now: typeof before, other: typeof before, up: boolean): void => {
-      for (const [peer, party] of now)
-        if (other.get(peer) !== party && this.#up.has(party)) this.links.push({ peer, up });
+    this.#dialled = new Map(peers.map((peer) => [peer.id, parseAddress(peer.peer)]));
+    const reportChanges = (now: typeof before, other: typeof before, up: boolean): void => {
+      for (const [peer, address] of now)
+        if (other.get(peer) !== address && this.#up.has(address)) this.links.push({ peer, up });
     };
-    tellChanges(before, this.#dialled, false);
-    tellChanges(this.#dialled, before, true);
+    reportChanges(before, this.#dialled, false);
+    reportChanges(this.#dialled, before, true);
     return [];
   }
 
   /** The connection to another party was made, or lost; that is told if it is dialled. */
-  linked(party: NodeId, up: boolean): void {
-    if (up) this.#up.add(party);
-    else this.#up.delete(party);
-    for (const [peer, to] of this.#dialled) if (to === party) this.links.push({ peer, up });
+  onConnectionChange(address: NodeId, up: boolean): void {
+    if (up) this.#up.add(address);
+    else this.#up.delete(address);
+    for (const [peer, to] of this.#dialled) if (to === address) this.links.push({ peer, up });
   }
 
   /** True if it hears what that party publishes. */
-  hears(party: NodeId): boolean {
-    return [...this.#dialled.values()].includes(party);
+  isSubscribedTo(address: NodeId): boolean {
+    return [...this.#dialled.values()].includes(address);
   }
 
   toPeer(peer: number, frames: readonly Uint8Array[]): boolean {
-    const party = this.#dialled.get(peer);
-    return party !== undefined && this.#sim.network.sendMail(this.#id, party, frames);
+    const address = this.#dialled.get(peer);
+    return address !== undefined && this.#sim.network.sendPeerMessage(this.#id, address, frames);
   }
 
   toClient({ route }: ClientRoute, frames: readonly Uint8Array[]): void {
-    this.#sim.network.reply(this.#id, route, frames);
+    this.#sim.network.sendReply(this.#id, route, frames);
   }
 
   hasSubscriber(topic: string): boolean {
@@ -74,11 +74,11 @@ export class Sockets implements Network {
   }
 
   publish(topic: string, body: Uint8Array): void {
-    const { network, judge, watches } = this.#sim;
-    if (topic === HEARTBEAT_TOPIC) network.publishBeat(this.#id, topic, body);
-    this.#sim.look(() => {
-      judge.of(this.#id)?.published(topic, body);
-      watches.published(this.#id, topic, body);
+    const { network, checker, watches } = this.#sim;
+    if (topic === HEARTBEAT_TOPIC) network.publishHeartbeat(this.#id, topic, body);
+    this.#sim.observe(() => {
+      checker.forNode(this.#id)?.checkPublish(topic, body);
+      watches.onPublish(this.#id, topic, body);
     });
   }
 
@@ -88,6 +88,6 @@ export class Sockets implements Network {
   }
 }
 
-function partyAt(endpoint: string): NodeId {
+function parseAddress(endpoint: string): NodeId {
   return Number(/^\w+:\/\/n(\d+)/.exec(endpoint)?.[1]);
 }

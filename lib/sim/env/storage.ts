@@ -1,6 +1,6 @@
 import type { Millis } from '../../raft/types.ts';
 import { StorageError } from '../../util/errors.ts';
-import { type Chance, chanceOf } from '../prng.ts';
+import { derivePrng, type Prng } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';
 import {
   type DiskFault,
@@ -8,59 +8,59 @@ import {
   MemoryDisk,
   type MemoryDiskOptions,
 } from './disk-memory.ts';
-import type { Host } from './host.ts';
-import type { Crash } from './memory-file.ts';
+import type { SimHost } from './host.ts';
+import type { CrashOptions } from './memory-file.ts';
 import { MemoryTables } from './tables-memory.ts';
 
-const LATE_READS_PART = 0.1;
+const SLOW_READ_PROBABILITY = 0.1;
 
-type Failure = {
+type ScheduledFailure = {
   operations: number;
   readonly fault: 'ioError' | 'lie' | 'boundary';
   /** Ends the process, right before the operation. */
-  readonly strike?: () => void;
+  readonly crash?: () => void;
 };
 
 /** What is wrong with a disk. Operations are counted until something comes. */
-type Ills = {
+type DiskFaults = {
   /** What becomes of the operation after so many, until the process ends; a lie is told by the first sync from then on. */
-  readonly failure: Failure | null;
+  readonly failure: ScheduledFailure | null;
   readonly stalledUntil: Millis;
   readonly fullUntil: Millis;
   /** Syncs take so many times as long. */
   readonly slowness: number;
 };
 
-const WELL: Ills = { failure: null, stalledUntil: 0, fullUntil: 0, slowness: 1 };
+const NO_FAULTS: DiskFaults = { failure: null, stalledUntil: 0, fullUntil: 0, slowness: 1 };
 
 /** What one machine keeps while processes come and go: the files of the log, the database's image. */
-export class Storage {
+export class SimStorage {
   readonly #sim: Simulation;
-  readonly #host: Host;
-  readonly #chance: Chance;
+  readonly #host: SimHost;
+  readonly #prng: Prng;
   disk: MemoryDisk;
   snapshots: MemoryDisk;
   #tables = new MemoryTables();
   /** The image of the database is synced and says so. */
   #isClosed = false;
-  #ills = WELL;
+  #faults = NO_FAULTS;
   /** When the last sync that has begun is over, at the latest. */
   busyUntil: Millis = 0;
   #isHealed = false;
   /** True if an operation has failed that was asked for since the last process began. */
   hasFailed = false;
   /** True if it ever was without power: what was not synced by then may be anything. */
-  wasHurt = false;
+  mayBeDamaged = false;
 
-  constructor(sim: Simulation, host: Host) {
+  constructor(sim: Simulation, host: SimHost) {
     this.#sim = sim;
     this.#host = host;
-    this.#chance = chanceOf(sim.plan.seed, 'disk', host.id);
+    this.#prng = derivePrng(sim.plan.seed, 'disk', host.id);
     this.disk = new MemoryDisk(this.#options());
     this.snapshots = new MemoryDisk(this.#options());
   }
 
-  beginProcess(): void {
+  onProcessStart(): void {
     this.hasFailed = false;
   }
 
@@ -72,7 +72,7 @@ export class Storage {
   }
 
   /** It holds what the other one does at this moment; a database is built from that. */
-  copy(other: Pick<Storage, 'disk' | 'snapshots'>): void {
+  copyFrom(other: Pick<SimStorage, 'disk' | 'snapshots'>): void {
     this.clear();
     this.disk = other.disk.fork(this.#options());
     this.snapshots = other.snapshots.fork(this.#options());
@@ -88,31 +88,31 @@ export class Storage {
     this.#isClosed = true;
   }
 
-  endProcess(): void {
-    this.ail({ failure: null });
+  onProcessExit(): void {
+    this.injectFaults({ failure: null });
     this.disk = this.disk.restart(this.#options());
     this.snapshots = this.snapshots.restart(this.#options());
   }
 
   /** The machine has lost power. The image is not trusted then, unless it was closed in order. */
-  losePower(crash: Crash): void {
-    this.wasHurt = true;
-    this.ail({ failure: null });
-    const part = (): number => this.#chance.between(0, 1);
-    this.disk = this.disk.crash(part, crash, this.#options());
-    this.snapshots = this.snapshots.crash(part, crash, this.#options());
+  losePower(crash: CrashOptions): void {
+    this.mayBeDamaged = true;
+    this.injectFaults({ failure: null });
+    const random = (): number => this.#prng.between(0, 1);
+    this.disk = this.disk.crash(random, crash, this.#options());
+    this.snapshots = this.snapshots.crash(random, crash, this.#options());
     if (!this.#isClosed) this.#tables = new MemoryTables();
   }
 
   /** Something more is wrong from now on. */
-  ail(ills: Partial<Ills>): void {
-    this.#ills = { ...this.#ills, ...ills };
+  injectFaults(faults: Partial<DiskFaults>): void {
+    this.#faults = { ...this.#faults, ...faults };
   }
 
   /** Everything that is wrong with the disk and can end has ended. */
   heal(): void {
     this.#isHealed = true;
-    this.#ills = WELL;
+    this.#faults = NO_FAULTS;
   }
 
   /**
@@ -120,74 +120,74 @@ export class Storage {
    *
    * @param place in all that there is, from 0 to 1. @returns where; null if there is nothing.
    */
-  rot(place: number, bit: number): string | null {
-    const namesIn = (disk: MemoryDisk, ending: string): readonly string[] =>
-      disk.names.filter((name) => name.endsWith(ending)).sort();
-    const newest = bit % 2 === 1 ? namesIn(this.snapshots, '.snapshot').at(-1) : undefined;
-    const logs = namesIn(this.disk, '.wal');
-    const at = newest ? place : place * logs.length;
+  flipRandomBit(position: number, bit: number): string | null {
+    const listFiles = (disk: MemoryDisk, suffix: string): readonly string[] =>
+      disk.names.filter((name) => name.endsWith(suffix)).sort();
+    const newest = bit % 2 === 1 ? listFiles(this.snapshots, '.snapshot').at(-1) : undefined;
+    const logs = listFiles(this.disk, '.wal');
+    const at = newest ? position : position * logs.length;
     const name = newest ?? logs[Math.floor(at)];
     if (name === undefined) return null;
     const disk = newest ? this.snapshots : this.disk;
     const offset = Math.floor((at % 1) * disk.sizeOf(name));
-    this.wasHurt ||= newest !== undefined;
-    disk.flip(name, offset, bit);
+    this.mayBeDamaged ||= newest !== undefined;
+    disk.flipBit(name, offset, bit);
     return `${name} at ${offset}`;
   }
 
   #options(): MemoryDiskOptions {
     return {
-      fault: (operation) => this.#faultIn(operation),
-      chance: () => this.#chance.between(0, 1),
-      finish: (done) => {
+      fault: (operation) => this.#injectFault(operation),
+      random: () => this.#prng.between(0, 1),
+      scheduleSync: (done) => {
         this.#host.after(this.#syncMs(), done);
       },
-      blocked: () => this.#host.spend(this.#syncMs()),
+      onBlockingSync: () => this.#host.spend(this.#syncMs()),
     };
   }
 
   /** How long it takes to read entries back: now and then until others lead. */
   readMs(): Millis {
     const { syncMs, lateReadMs } = this.#sim.plan.disk;
-    const isLate = !this.#isHealed && this.#chance.happens(LATE_READS_PART);
-    return this.#chance.between(0, isLate ? lateReadMs : syncMs);
+    const isSlow = !this.#isHealed && this.#prng.happens(SLOW_READ_PROBABILITY);
+    return this.#prng.between(0, isSlow ? lateReadMs : syncMs);
   }
 
   #syncMs(): Millis {
-    const ms = this.#chance.between(0.3, 1) * this.#sim.plan.disk.syncMs * this.#ills.slowness;
-    const stall = Math.max(0, this.#ills.stalledUntil - this.#sim.agenda.now);
+    const ms = this.#prng.between(0.3, 1) * this.#sim.plan.disk.syncMs * this.#faults.slowness;
+    const stall = Math.max(0, this.#faults.stalledUntil - this.#sim.eventQueue.now);
     if (stall > 0) this.#sim.faults.stall += 1;
-    this.busyUntil = Math.max(this.busyUntil, this.#sim.agenda.now + ms + stall);
+    this.busyUntil = Math.max(this.busyUntil, this.#sim.eventQueue.now + ms + stall);
     return ms + stall;
   }
 
-  #faultIn(operation: DiskOperation): DiskFault | null {
-    const fault = this.#drawFault(operation);
+  #injectFault(operation: DiskOperation): DiskFault | null {
+    const fault = this.#selectFault(operation);
     if (fault !== null) this.hasFailed = true;
     return fault;
   }
 
-  #drawFault({ kind, name }: DiskOperation): DiskFault | null {
-    const { agenda, faults } = this.#sim;
-    const { failure, fullUntil } = this.#ills;
+  #selectFault({ kind, name }: DiskOperation): DiskFault | null {
+    const { eventQueue, faults } = this.#sim;
+    const { failure, fullUntil } = this.#faults;
     // a file that is being made has no room of its own yet
     const isNew = kind === 'create' || (kind === 'write' && name.endsWith('.tmp'));
-    if (isNew && fullUntil > agenda.now) {
+    if (isNew && fullUntil > eventQueue.now) {
       faults.full += 1;
       return 'full';
     }
     if (!failure) return null;
-    const { fault, strike } = failure;
+    const { fault, crash } = failure;
     failure.operations -= 1;
     if (failure.operations >= 0 || (fault === 'lie' && kind !== 'sync')) return null;
-    this.ail({ failure: null });
+    this.injectFaults({ failure: null });
     faults[fault] += 1;
-    strike?.();
+    crash?.();
     return fault === 'lie' ? 'lie' : 'io';
   }
 }
 
 /** True for an end that a process comes to when its disk fails it. */
-export function isOfDisk(reason: unknown): reason is StorageError {
+export function isStorageError(reason: unknown): reason is StorageError {
   return reason instanceof StorageError;
 }

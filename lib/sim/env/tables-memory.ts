@@ -25,11 +25,11 @@ export class MemoryTables implements Tables {
 
   open(name: string): Table {
     assert(this.#undo === null, 'a table is opened outside of transactions');
-    const note = (undo: () => void): void => {
+    const recordUndo = (undo: () => void): void => {
       assert(this.#undo !== null, 'a write needs a transaction');
       this.#undo.push(undo);
     };
-    const table = this.#tables.get(name) ?? new MemoryTable(note);
+    const table = this.#tables.get(name) ?? new MemoryTable(recordUndo);
     this.#tables.set(name, table);
     return table;
   }
@@ -42,7 +42,7 @@ export class MemoryTables implements Tables {
       work();
       settle?.();
     } catch (reason) {
-      for (const one of undo.reverse()) one();
+      for (const step of undo.reverse()) step();
       throw reason;
     } finally {
       this.#undo = null;
@@ -76,22 +76,22 @@ export class MemoryTables implements Tables {
 
 /** Keys are kept as strings of one character a byte, which compare as the bytes do. */
 class MemoryTable implements Table {
-  readonly #note: (undo: () => void) => void;
+  readonly #recordUndo: (undo: () => void) => void;
   readonly #values = new Map<string, Buffer>();
   /** In order; null once there is another one, or one less. */
   #names: readonly string[] | null = null;
 
   /** @param note is told of each write how it is taken back. */
-  constructor(note: (undo: () => void) => void) {
-    this.#note = note;
+  constructor(recordUndo: (undo: () => void) => void) {
+    this.#recordUndo = recordUndo;
   }
 
   get(key: Uint8Array): Buffer | null {
-    return this.#values.get(nameOf(key)) ?? null;
+    return this.#values.get(encodeKey(key)) ?? null;
   }
 
   put(key: Uint8Array, value: Uint8Array): void {
-    this.#write(nameOf(key), Buffer.from(value));
+    this.#write(encodeKey(key), Buffer.from(value));
   }
 
   revise(key: ByteSlice, length: number, revision: RowUpdate): void {
@@ -99,7 +99,7 @@ class MemoryTable implements Table {
   }
 
   remove(key: Uint8Array): void {
-    this.#write(nameOf(key), undefined);
+    this.#write(encodeKey(key), undefined);
   }
 
   *rows(from: Uint8Array | null, to: Uint8Array | null, order?: ScanOrder): Iterable<Row> {
@@ -128,7 +128,7 @@ class MemoryTable implements Table {
 
   #write(name: string, value: Buffer | undefined): void {
     const before = this.#values.get(name);
-    this.#note(() => this.set(name, before));
+    this.#recordUndo(() => this.set(name, before));
     this.set(name, value);
   }
 
@@ -141,7 +141,7 @@ class MemoryTable implements Table {
   }
 }
 
-function nameOf(key: Uint8Array): string {
+function encodeKey(key: Uint8Array): string {
   assert(key.length > 0 && key.length <= KEY_BYTES_MAX, `a key has 1 to ${KEY_BYTES_MAX} bytes`);
   return latin1(key);
 }
@@ -151,18 +151,18 @@ function latin1(key: Uint8Array): string {
 }
 
 /** Small, so that what is in memory and what is below it take turns in short runs as well. */
-const STAGED: WriteBackLimits = { rows: 32, bytes: 64 * 1024, generationBytes: 4096 };
+const WRITE_BACK_LIMITS: WriteBackLimits = { rows: 32, bytes: 64 * 1024, generationBytes: 4096 };
 
 const NO_PAUSE = async (): Promise<void> => {};
 
 /** The key-value database in memory. `tables` lack what was written last, until it is closed. */
 export function openInMemory(tables: MemoryTables, limits: KvLimits): SnapshottableKvStateMachine {
-  let staged = new WriteBackStore(tables, STAGED);
-  let machine = openKvStateMachine(staged, limits);
+  let store = new WriteBackStore(tables, WRITE_BACK_LIMITS);
+  let machine = openKvStateMachine(store, limits);
   const image: DatabaseFile = {
     copy: async (write): Promise<SnapshotPoint> => {
       const { applied: index, appliedTerm: term, rev } = machine;
-      await write(await staged.checkpoint(() => tables.image(), NO_PAUSE));
+      await write(await store.checkpoint(() => tables.image(), NO_PAUSE));
       return { applied: { index, term }, rev };
     },
     replace: async (content) => {
@@ -171,8 +171,8 @@ export function openInMemory(tables: MemoryTables, limits: KvLimits): Snapshotta
       if (!tables.restore(Buffer.concat(parts))) {
         throw new StorageError('CORRUPT', 'a snapshot holds no tables');
       }
-      staged = new WriteBackStore(tables, STAGED);
-      machine = openKvStateMachine(staged, limits);
+      store = new WriteBackStore(tables, WRITE_BACK_LIMITS);
+      machine = openKvStateMachine(store, limits);
       return machine;
     },
   };

@@ -2,20 +2,20 @@ import { NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { Output } from '../../raft/output.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
 import type { Principal } from '../../transport/authenticator.ts';
-import type { Link } from '../env/connections.ts';
-import type { Crash } from '../env/memory-file.ts';
-import type { SimServer } from '../env/node.ts';
+import type { SimLink } from '../env/connections.ts';
+import type { CrashOptions } from '../env/memory-file.ts';
+import type { SimNode } from '../env/node.ts';
 import { isSpare } from '../identity.ts';
-import { chanceOf } from '../prng.ts';
+import { derivePrng } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';
-import { loseDisk } from './identity-faults.ts';
+import { wipeDisk } from './identity-faults.ts';
 import type { Fault } from './kinds.ts';
-import { strangeBeat, strangeMail } from './malformed-messages.ts';
-import { Operators } from './membership-changes.ts';
-import { type Action, fewOf, tellStrike } from './schedule.ts';
+import { generateInvalidHeartbeat, generateInvalidMessage } from './malformed-messages.ts';
+import { MembershipOperator } from './membership-changes.ts';
+import { type FaultAction, formatFault, maxFailures } from './schedule.ts';
 
 /** Clients whose keys do not allow them to write: one that may read, and one whose key was taken away. */
-const INTRUDERS: readonly Principal[] = [
+const UNAUTHORIZED_CLIENTS: readonly Principal[] = [
   { name: 'reader', role: 'read' },
   { name: 'removed', role: null },
 ];
@@ -25,114 +25,121 @@ const COUNTED_LATER: ReadonlySet<Fault> = new Set([
   ...(['ioError', 'lie', 'stall', 'full', 'boundary', 'wipe', 'commitCut'] as const),
 ]);
 
-type Strikes = {
-  readonly [F in Action['fault']]: (server: SimServer, action: Action & { fault: F }) => unknown;
+type FaultHandlers = {
+  readonly [F in FaultAction['fault']]: (
+    node: SimNode,
+    action: FaultAction & { fault: F },
+  ) => unknown;
 };
 
 /** Carries out the script of a run: everything that goes wrong at a moment. */
-export class Trouble {
+export class FaultInjector {
   readonly #sim: Simulation;
   /** What ends a trouble that lasts; done early when all is healed. */
-  readonly #endings = new Set<() => void>();
+  readonly #activeFaults = new Set<() => void>();
   /** They go on in peace, until all is as they want it. */
-  readonly operators: Operators;
+  readonly operator: MembershipOperator;
   /** Durations of the `commitCut` faults that are waiting for a leader to commit a write. */
   readonly #commitCuts: Millis[] = [];
-  #isOver = false;
+  #isStopped = false;
 
   constructor(sim: Simulation) {
     this.#sim = sim;
-    this.operators = new Operators(sim);
+    this.operator = new MembershipOperator(sim);
   }
 
-  begin(): void {
-    const { agenda, faults, plan } = this.#sim;
+  start(): void {
+    const { eventQueue, faults, plan } = this.#sim;
     if (plan.drift > 0) faults.drift += 1;
-    this.#sim.addWatcher({ turn: (_at, id, _turn, outcome) => this.#cutOnCommit(id, outcome) });
+    this.#sim.addTracer({ onTurn: (_at, id, _turn, outcome) => this.#cutOnCommit(id, outcome) });
     for (const action of plan.actions) {
-      agenda.after(action.at, () => {
-        if (!this.#isOver) this.#act(action);
+      eventQueue.after(action.at, () => {
+        if (!this.#isStopped) this.#inject(action);
       });
     }
   }
 
   /** Nothing goes wrong any more, and what lasts is over. Servers that are down stay down. */
-  end(): void {
-    this.#isOver = true;
-    for (const end of [...this.#endings]) end();
+  stop(): void {
+    this.#isStopped = true;
+    for (const stop of [...this.#activeFaults]) stop();
     this.#sim.network.heal();
-    for (const server of this.#sim.servers) {
-      server.host.resume();
-      server.storage.heal();
-      server.version = NEWEST_VERSION;
+    for (const node of this.#sim.nodes) {
+      node.host.resume();
+      node.storage.heal();
+      node.version = NEWEST_VERSION;
     }
   }
 
   /** Ends after `ms`, or when all is healed, whichever is first. */
-  #lasting(ms: Millis, end: () => void): void {
+  #endAfter(ms: Millis, stop: () => void): void {
     const once = (): void => {
-      if (this.#endings.delete(once)) end();
+      if (this.#activeFaults.delete(once)) stop();
     };
-    this.#endings.add(once);
-    this.#sim.agenda.after(ms, once);
+    this.#activeFaults.add(once);
+    this.#sim.eventQueue.after(ms, once);
   }
 
   /** The same for what comes between a server and its clients, who may be left without an answer. */
-  #lastingForClients({ host }: SimServer, ms: Millis, end: () => void): void {
-    this.#lasting(ms, host.hinder());
-    this.#lasting(ms, end);
+  #endOutageAfter({ host }: SimNode, ms: Millis, stop: () => void): void {
+    this.#endAfter(ms, host.startOutage());
+    this.#endAfter(ms, stop);
   }
 
   /** Starts the server again after `ms`, unless trouble is over by then. */
-  #restart(server: SimServer, ms: Millis): void {
-    this.#sim.agenda.after(ms, () => {
-      if (!this.#isOver && !this.#sim.gone.has(server.id)) server.start();
+  #restart(node: SimNode, ms: Millis): void {
+    this.#sim.eventQueue.after(ms, () => {
+      if (!this.#isStopped && !this.#sim.offline.has(node.id)) node.start();
     });
   }
 
-  #act(action: Action): void {
+  #inject(action: FaultAction): void {
     const { whom, fault } = action;
     const [leader] = whom.leader ? this.#sim.leaders : [];
-    const server = leader ?? this.#sim.server(whom.id);
-    this.#sim.tell('noted', server.id, tellStrike(action));
-    const strike = this.#strikes[fault] as (server: SimServer, action: Action) => unknown;
-    const isStruck = strike(server, action) !== false && !COUNTED_LATER.has(fault);
-    if (isStruck) this.#sim.faults[fault] += 1;
+    const node = leader ?? this.#sim.node(whom.id);
+    this.#sim.trace('onNote', node.id, formatFault(action));
+    const handler = this.#handlers[fault] as (node: SimNode, action: FaultAction) => unknown;
+    const isInjected = handler(node, action) !== false && !COUNTED_LATER.has(fault);
+    if (isInjected) this.#sim.faults[fault] += 1;
   }
 
   /** How each fault strikes a server; false if it had no effect. */
-  readonly #strikes: Strikes = {
-    kill: (server, { downMs }) => {
-      server.kill();
-      this.#restart(server, downMs);
+  readonly #handlers: FaultHandlers = {
+    kill: (node, { downMs }) => {
+      node.kill();
+      this.#restart(node, downMs);
     },
-    leave: (server) => {
-      if (!server.isServing || server.isLeaving) return false;
-      return server.leave();
+    leave: (node) => {
+      if (!node.isServing || node.isShuttingDown) return false;
+      return node.shutDown();
     },
-    power: (server, action) => this.#losePower([server], action),
-    blackout: (_, action) => this.#losePower(this.#sim.servers, action),
-    boundary: (server, { fault, operations, losesPower, downMs }) => {
-      const strike = (): void => {
-        this.#sim.tell('noted', server.id, 'ends before an operation of its disk');
-        if (losesPower) server.losePower({ kept: 0.5, torn: 0.3 });
-        else server.kill();
-        this.#restart(server, downMs);
+    power: (node, action) => this.#losePower([node], action),
+    blackout: (_, action) => this.#losePower(this.#sim.nodes, action),
+    boundary: (node, { fault, operations, losesPower, downMs }) => {
+      const crash = (): void => {
+        this.#sim.trace('onNote', node.id, 'ends before an operation of its disk');
+        if (losesPower) node.losePower({ kept: 0.5, torn: 0.3 });
+        else node.kill();
+        this.#restart(node, downMs);
       };
-      server.storage.ail({ failure: { fault, operations, strike } });
+      node.storage.injectFaults({ failure: { fault, operations, crash } });
     },
     ioError: ({ storage }, { fault, operations }) =>
-      storage.ail({ failure: { fault, operations } }),
-    lie: ({ storage }, { fault, operations }) => storage.ail({ failure: { fault, operations } }),
-    stall: ({ storage }, { ms }) => storage.ail({ stalledUntil: this.#sim.agenda.now + ms }),
-    full: ({ storage }, { ms }) => storage.ail({ fullUntil: this.#sim.agenda.now + ms }),
-    transfer: ({ id }, { to }) => this.#sim.clients.wish(id, 'transfer', to === null ? {} : { to }),
+      storage.injectFaults({ failure: { fault, operations } }),
+    lie: ({ storage }, { fault, operations }) =>
+      storage.injectFaults({ failure: { fault, operations } }),
+    stall: ({ storage }, { ms }) =>
+      storage.injectFaults({ stalledUntil: this.#sim.eventQueue.now + ms }),
+    full: ({ storage }, { ms }) =>
+      storage.injectFaults({ fullUntil: this.#sim.eventQueue.now + ms }),
+    transfer: ({ id }, { to }) =>
+      this.#sim.clients.sendAndForget(id, 'transfer', to === null ? {} : { to }),
     pause: ({ host }, { ms }) => host.pause(ms),
     jump: ({ host }, { ms }) => host.jump(ms),
-    clog: (server, { ms }) => {
+    clog: (node, { ms }) => {
       const { network, plan } = this.#sim;
-      network.clog(server.id, plan.settings.electionMsMin / 2);
-      this.#lastingForClients(server, ms, () => network.clog(server.id, 0));
+      network.clog(node.id, plan.settings.electionMsMin / 2);
+      this.#endOutageAfter(node, ms, () => network.clog(node.id, 0));
     },
     cut: ({ id }, { side, ms }) => {
       const apart = [id, ...side];
@@ -145,52 +152,57 @@ export class Trouble {
     },
     partial: (_, { links, ms }) =>
       this.#cut(ms, (a, b) => links.some((link) => link.includes(a) && link.includes(b))),
-    clientCut: (server, { repliesOnly, ms }) => {
+    clientCut: (node, { repliesOnly, ms }) => {
       const { clients, size } = this.#sim.plan;
-      const parties = Array.from({ length: clients.connections }, (_, i) => size + 1 + i);
-      const replies = parties.map((party): Link => [server.id, party]);
-      const requests = repliesOnly ? [] : parties.map((party): Link => [party, server.id]);
-      this.#lastingForClients(server, ms, this.#sim.network.lines.cut([...replies, ...requests]));
+      const addresses = Array.from({ length: clients.connections }, (_, i) => size + 1 + i);
+      const replies = addresses.map((address): SimLink => [node.id, address]);
+      const requests = repliesOnly ? [] : addresses.map((address): SimLink => [address, node.id]);
+      this.#endOutageAfter(node, ms, this.#sim.network.connections.cut([...replies, ...requests]));
     },
-    reset: ({ id }, { peer }) => this.#sim.network.lines.reset(id, peer),
-    rot: (_, { place, bit }) => this.#rot(place, bit),
+    reset: ({ id }, { peer }) => this.#sim.network.connections.reset(id, peer),
+    rot: (_, { place, bit }) => this.#injectBitRot(place, bit),
     wipe: (_, { place, downMs }) => this.#wipe(place, downMs),
-    reconfigure: (server, { changes }) => this.operators.changeVotes(server, changes),
-    join: (server) => this.operators.join(server),
-    remove: (server) => this.operators.remove(server),
-    upgrade: (server, { version, downMs }) => {
-      if (server.version === version) return false;
-      server.version = version;
+    reconfigure: (node, { changes }) => this.operator.changeVotes(node, changes),
+    join: (node) => this.operator.join(node),
+    remove: (node) => this.operator.remove(node),
+    upgrade: (node, { version, downMs }) => {
+      if (node.version === version) return false;
+      node.version = version;
       // it stops in order if it can; another program comes back, with what is on its disk
-      if (server.isServing && !server.isLeaving) return server.leave();
-      server.kill();
-      return this.#restart(server, downMs);
+      if (node.isServing && !node.isShuttingDown) return node.shutDown();
+      node.kill();
+      return this.#restart(node, downMs);
     },
     stranger: ({ id, isServing }, { at, peer, kind }) => {
       const { network, plan, clients } = this.#sim;
-      const chance = chanceOf(plan.seed, 'stranger', at, kind);
+      const prng = derivePrng(plan.seed, 'stranger', at, kind);
       if (!isServing) return false;
       // if it were done, others would read what nobody has written
-      clients.wish(id, 'put', { key: 'k1', value: 'stolen' }, chance.pick(INTRUDERS));
-      if (chance.happens(0.3))
-        return network.inject('heartbeats', peer, id, strangeBeat(chance, peer));
-      return network.inject('fromPeers', peer, id, strangeMail(chance, peer, id));
+      clients.sendAndForget(
+        id,
+        'put',
+        { key: 'k1', value: 'stolen' },
+        prng.pick(UNAUTHORIZED_CLIENTS),
+      );
+      if (prng.happens(0.3))
+        return network.inject('heartbeats', peer, id, generateInvalidHeartbeat(prng, peer));
+      return network.inject('fromPeers', peer, id, generateInvalidMessage(prng, peer, id));
     },
   };
 
-  #losePower(servers: readonly SimServer[], action: Crash & { readonly downMs: Millis }): void {
-    for (const server of servers) {
-      server.losePower(action);
-      this.#restart(server, action.downMs);
+  #losePower(nodes: readonly SimNode[], action: CrashOptions & { readonly downMs: Millis }): void {
+    for (const node of nodes) {
+      node.losePower(action);
+      this.#restart(node, action.downMs);
     }
   }
 
   #cut(ms: Millis, isCut: (from: NodeId, to: NodeId) => boolean): boolean {
-    const ids = this.#sim.servers.map(({ id }) => id);
+    const ids = this.#sim.nodes.map(({ id }) => id);
     const links = ids
-      .flatMap((from) => ids.map((to): Link => [from, to]))
+      .flatMap((from) => ids.map((to): SimLink => [from, to]))
       .filter(([from, to]) => from !== to && isCut(from, to));
-    if (links.length > 0) this.#lasting(ms, this.#sim.network.lines.cut(links));
+    if (links.length > 0) this.#endAfter(ms, this.#sim.network.connections.cut(links));
     return links.length > 0;
   }
 
@@ -199,46 +211,48 @@ export class Trouble {
    * acknowledgement, so the next leader starts with a commit index that is behind an acknowledged write.
    */
   #cutOnCommit(id: NodeId, { status, applyBatch }: Output): void {
-    if (this.#isOver || this.#commitCuts.length === 0 || status.role !== 'leader') return;
+    if (this.#isStopped || this.#commitCuts.length === 0 || status.role !== 'leader') return;
     if (!applyBatch?.entries.some(({ kind, term }) => kind === 'command' && term === status.term))
       return;
     const ms = this.#commitCuts.shift() as Millis;
     if (!this.#cut(ms, (from, to) => from === id || to === id)) return;
     this.#sim.faults.commitCut += 1;
-    this.#sim.tell('noted', id, 'is partitioned as it commits a write');
+    this.#sim.trace('onNote', id, 'is partitioned as it commits a write');
   }
 
   /** One of the few that may be lost for good: what every disk has lost no log can bring back. */
-  #oneOfFew(place: number): SimServer | null {
-    const few = fewOf(this.#sim.plan.size);
-    return few === 0 ? null : this.#sim.server(1 + (Math.floor(place * 1000) % few));
+  #pickExpendableNode(place: number): SimNode | null {
+    const count = maxFailures(this.#sim.plan.size);
+    return count === 0 ? null : this.#sim.node(1 + (Math.floor(place * 1000) % count));
   }
 
-  #rot(place: number, bit: number): boolean {
-    const { plan, lost, leaders } = this.#sim;
+  #injectBitRot(place: number, bit: number): boolean {
+    const { plan, unrecoverable, leaders } = this.#sim;
     // a snapshot is best spoilt where it may have to be sent
-    const leader = leaders.find((one) => bit % 2 === 1 && one.id <= fewOf(plan.size));
-    const server = leader ?? this.#oneOfFew(place);
-    const rotten = server?.storage.rot(place, bit);
-    if (!server || !rotten) return false;
-    lost.set(server.id, 'a bit of its disk has flipped');
-    this.#sim.tell('noted', server.id, `rot in ${rotten}`);
+    const leader = leaders.find(
+      (candidate) => bit % 2 === 1 && candidate.id <= maxFailures(plan.size),
+    );
+    const node = leader ?? this.#pickExpendableNode(place);
+    const location = node?.storage.flipRandomBit(place, bit);
+    if (!node || !location) return false;
+    unrecoverable.set(node.id, 'a bit of its disk has flipped');
+    this.#sim.trace('onNote', node.id, `rot in ${location}`);
     return true;
   }
 
   /** It strikes when all others know the server by its data: who does not would believe it. */
   #wipe(place: number, downMs: Millis): void {
-    const { agenda, plan, lost, servers, gone } = this.#sim;
-    const server = this.#oneOfFew(place);
-    if (!server || lost.has(server.id) || this.#isOver) return;
-    const others = servers.filter(
-      (one) => one !== server && !(isSpare(one.id) && gone.has(one.id)),
+    const { eventQueue, plan, unrecoverable, nodes, offline } = this.#sim;
+    const node = this.#pickExpendableNode(place);
+    if (!node || unrecoverable.has(node.id) || this.#isStopped) return;
+    const others = nodes.filter(
+      (candidate) => candidate !== node && !(isSpare(candidate.id) && offline.has(candidate.id)),
     );
-    if (!others.every((other) => other.knows(server))) {
-      agenda.after(plan.settings.electionMsMin / 2, () => this.#wipe(place, downMs));
+    if (!others.every((other) => other.knowsIncarnation(node))) {
+      eventQueue.after(plan.settings.electionMsMin / 2, () => this.#wipe(place, downMs));
       return;
     }
-    loseDisk(this.#sim, server);
-    this.#restart(server, downMs);
+    wipeDisk(this.#sim, node);
+    this.#restart(node, downMs);
   }
 }

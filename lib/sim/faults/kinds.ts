@@ -45,6 +45,6 @@ export type Fault = keyof typeof FAULTS;
 export const FAULT_NAMES = Object.keys(FAULTS) as readonly Fault[];
 
 /** Counts what a table names, from zero. */
-export function countsOf<Name extends string>(table: Readonly<Record<Name, unknown>>) {
+export function createCounters<Name extends string>(table: Readonly<Record<Name, unknown>>) {
   return Object.fromEntries(Object.keys(table).map((name) => [name, 0])) as Record<Name, number>;
 }

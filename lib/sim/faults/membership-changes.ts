@@ -1,29 +1,29 @@
 import { enabledVersion, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { isMember } from '../../raft/membership/quorum.ts';
 import type { Configuration, NodeId } from '../../raft/types.ts';
-import type { SimServer } from '../env/node.ts';
-import { isSpare, memberOf } from '../identity.ts';
+import type { SimNode } from '../env/node.ts';
+import { createMember, isSpare } from '../identity.ts';
 import type { Simulation } from '../simulation.ts';
 
 /** Who changes who takes part: they wait for no answer, and ask again until it is as they want it. */
-export class Operators {
+export class MembershipOperator {
   readonly #sim: Simulation;
-  readonly #isToGo = new Set<NodeId>();
+  readonly #toRemove = new Set<NodeId>();
   /** Nodes that an operator has asked to promote or demote. */
-  readonly #votesInDoubt = new Set<NodeId>();
-  #areGone = false;
+  readonly #pendingVoteChanges = new Set<NodeId>();
+  #isStopped = false;
 
   constructor(sim: Simulation) {
     this.#sim = sim;
   }
 
-  leave(): void {
-    this.#areGone = true;
+  stop(): void {
+    this.#isStopped = true;
   }
 
   /** A configuration as it is once all are gone that are to go. */
-  withoutLeaving(configuration: Configuration): Configuration {
-    const stays = (id: NodeId): boolean => !this.#isToGo.has(id);
+  withoutRemoved(configuration: Configuration): Configuration {
+    const stays = (id: NodeId): boolean => !this.#toRemove.has(id);
     const { voters, outgoing } = configuration;
     return { ...configuration, voters: voters.filter(stays), outgoing: outgoing.filter(stays) };
   }
@@ -34,7 +34,7 @@ export class Operators {
    */
   withVoteChanges(configuration: Configuration): readonly Configuration[] {
     let sets = [configuration.voters];
-    for (const id of this.#votesInDoubt) {
+    for (const id of this.#pendingVoteChanges) {
       const others = sets.map((voters) => voters.filter((voter) => voter !== id));
       sets = others.flatMap((voters) => [voters, [...voters, id]]);
     }
@@ -42,27 +42,27 @@ export class Operators {
   }
 
   /** Requests promotions and demotions. Returns false if there is no connection to the server. */
-  changeVotes(server: SimServer, changes: readonly { readonly id: NodeId }[]): boolean {
-    for (const { id } of changes) this.#votesInDoubt.add(id);
-    return this.change(server, changes);
+  changeVotes(node: SimNode, changes: readonly { readonly id: NodeId }[]): boolean {
+    for (const { id } of changes) this.#pendingVoteChanges.add(id);
+    return this.change(node, changes);
   }
 
   /** What they have wanted of one of `servers` and the cluster has not come to, or null. */
-  unmet(servers: readonly SimServer[]): string | null {
-    for (const server of servers.filter(({ id }) => isSpare(id))) {
-      const { id } = server;
-      if (!this.#isToGo.has(id)) {
-        if (!this.#votes(id)) return `n${id} does not vote yet`;
+  findPendingChange(nodes: readonly SimNode[]): string | null {
+    for (const node of nodes.filter(({ id }) => isSpare(id))) {
+      const { id } = node;
+      if (!this.#toRemove.has(id)) {
+        if (!this.#isVoter(id)) return `n${id} does not vote yet`;
       } else if (this.#isMember(id)) return `n${id} is not removed`;
-      else if (this.#hasToHear(server)) return `n${id} does not know that it is out`;
+      else if (this.#awaitsRemovalNotice(node)) return `n${id} does not know that it is out`;
     }
     return null;
   }
 
   /** Only who leads can tell, and a server introduces itself to nobody but those that it knows. */
-  #hasToHear(server: SimServer): boolean {
-    if (!server.isServing || !this.#sim.judge.hasComeIn(server.id)) return false;
-    return this.#sim.leaders.some(({ id }) => isIn(server, id));
+  #awaitsRemovalNotice(node: SimNode): boolean {
+    if (!node.isServing || !this.#sim.checker.hasJoined(node.id)) return false;
+    return this.#sim.leaders.some(({ id }) => hasMember(node, id));
   }
 
   /**
@@ -70,19 +70,19 @@ export class Operators {
    *
    * @returns false if it has come before.
    */
-  join(server: SimServer): boolean {
-    const { id } = server;
-    const { gone } = this.#sim;
-    if (server.host.life > 0 || this.#isToGo.has(id)) return false;
-    gone.delete(id);
-    server.start();
-    this.#askUntil(
+  join(node: SimNode): boolean {
+    const { id } = node;
+    const { offline } = this.#sim;
+    if (node.host.generation > 0 || this.#toRemove.has(id)) return false;
+    offline.delete(id);
+    node.start();
+    this.#retryUntil(
       (leader) => {
-        if (!isIn(leader, id)) return addition(server, leader);
-        const isToVote = leader.state?.configuration.promoting.includes(id);
-        return isToVote ? null : { op: 'promote', id };
+        if (!hasMember(leader, id)) return createAddChange(node, leader);
+        const isPromoting = leader.state?.configuration.promoting.includes(id);
+        return isPromoting ? null : { op: 'promote', id };
       },
-      () => gone.has(id) || this.#isToGo.has(id) || this.#votes(id),
+      () => offline.has(id) || this.#toRemove.has(id) || this.#isVoter(id),
     );
     return true;
   }
@@ -92,49 +92,49 @@ export class Operators {
    *
    * @returns false if it is none.
    */
-  remove({ id }: SimServer): boolean {
-    const { gone } = this.#sim;
-    const isOver = (): boolean =>
-      gone.has(id) && this.#sim.leaders.length > 0 && !this.#isMember(id);
-    if (isOver()) return false;
-    this.#isToGo.add(id);
-    this.#askUntil(() => ({ op: 'remove', id }), isOver);
+  remove({ id }: SimNode): boolean {
+    const { offline } = this.#sim;
+    const isDone = (): boolean =>
+      offline.has(id) && this.#sim.leaders.length > 0 && !this.#isMember(id);
+    if (isDone()) return false;
+    this.#toRemove.add(id);
+    this.#retryUntil(() => ({ op: 'remove', id }), isDone);
     return true;
   }
 
   /** @param change what is to be asked of who leads now; null if that is under way. */
-  #askUntil(change: (leader: SimServer) => object | null, isOver: () => boolean): void {
-    const { agenda, plan, leaders } = this.#sim;
-    if (this.#areGone || isOver()) return;
+  #retryUntil(change: (leader: SimNode) => object | null, isDone: () => boolean): void {
+    const { eventQueue, plan, leaders } = this.#sim;
+    if (this.#isStopped || isDone()) return;
     const [leader] = leaders;
     const wanted = leader && change(leader);
     if (leader && wanted) this.change(leader, [wanted]);
-    agenda.after(plan.settings.electionMsMax, () => this.#askUntil(change, isOver));
+    eventQueue.after(plan.settings.electionMsMax, () => this.#retryUntil(change, isDone));
   }
 
   /** By the word of whoever leads, committed or not. */
   #isMember(id: NodeId): boolean {
-    return this.#sim.leaders.some((leader) => isIn(leader, id));
+    return this.#sim.leaders.some((leader) => hasMember(leader, id));
   }
 
-  #votes(id: NodeId): boolean {
+  #isVoter(id: NodeId): boolean {
     return this.#sim.leaders.some(({ state }) => state?.configuration.voters.includes(id));
   }
 
   /** @returns false if there is no connection to the server. */
-  change({ id }: SimServer, changes: readonly object[]): boolean {
-    return this.#sim.clients.wish(id, 'member.change', { changes });
+  change({ id }: SimNode, changes: readonly object[]): boolean {
+    return this.#sim.clients.sendAndForget(id, 'member.change', { changes });
   }
 }
 
-function addition({ id, incarnation, version }: SimServer, leader: SimServer): object {
-  const { peer, client, events } = memberOf(id);
+function createAddChange({ id, incarnation, version }: SimNode, leader: SimNode): object {
+  const { peer, client, events } = createMember(id);
   const known = leader.state?.configuration;
-  const takesVersion = known !== undefined && enabledVersion(known) > OLDEST_VERSION;
-  const node = { id, peer, client, events, incarnation, ...(takesVersion && { version }) };
+  const acceptsVersion = known !== undefined && enabledVersion(known) > OLDEST_VERSION;
+  const node = { id, peer, client, events, incarnation, ...(acceptsVersion && { version }) };
   return { op: 'add', node };
 }
 
-function isIn({ state }: SimServer, id: NodeId): boolean {
+function hasMember({ state }: SimNode, id: NodeId): boolean {
   return state !== null && isMember(state.configuration, id);
 }

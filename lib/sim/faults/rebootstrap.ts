@@ -1,16 +1,16 @@
 import { committedClusterId } from '../../raft/state/configurations.ts';
-import type { SimServer } from '../env/node.ts';
-import type { Ask } from '../history/operation.ts';
-import { changed, type Plan } from '../plan.ts';
-import { chanceOf } from '../prng.ts';
+import type { SimNode } from '../env/node.ts';
+import type { KvRequest } from '../history/operation.ts';
+import { applyPlanChanges, type Plan } from '../plan.ts';
+import { derivePrng } from '../prng.ts';
 import { Simulation } from '../simulation.ts';
-import { rule, Violation } from '../violation.ts';
+import { invariant, Violation } from '../violation.ts';
 import { FAULT_NAMES } from './kinds.ts';
 
 /** All that the new cluster has to come to comes within so long. */
-const WITHIN_MS = 60_000;
+const DEADLINE_MS = 60_000;
 /** What is asked of it once more, at most, of each kind. */
-const KEPT_MAX = 4;
+const STALE_IDS_MAX = 4;
 /** So many sessions are opened, at the entries where the old cluster had its first ones. */
 const SESSIONS = 60;
 
@@ -20,61 +20,68 @@ const SESSIONS = 60;
  * refused, and end; no write that was meant for the old cluster may be done in the new one, neither
  * before that has its history nor after.
  */
-export async function foundAnew(old: Simulation): Promise<void> {
+export async function checkRebootstrap(old: Simulation): Promise<void> {
   const { plan } = old;
-  const history = historyOf(old);
-  const relic = relicOf(old);
-  if (!plan.endings.includes('relic') || plan.size < 3 || history === null || !relic) return;
-  const asks = oldAsks(old, history);
-  const next = new Simulation(quietened(plan), old.subject);
-  const { id } = relic;
-  const server = next.server(id);
-  const others = next.servers.filter((one) => one !== server);
-  next.judge.forgotten.add(id);
-  for (const one of others) one.start();
-  const areKnown = (): boolean => others.every((one) => others.every((other) => one.knows(other)));
-  await must(next, areKnown, 'they know each other');
-  await askAll(next, others, asks);
-  server.copy(relic);
-  server.start();
-  await must(next, () => next.gone.has(id), `n${id} ends, which has data of before`);
-  await askAll(next, others, asks);
+  const clusterId = getClusterId(old);
+  const staleNode = pickStaleNode(old);
+  if (!plan.endings.includes('relic') || plan.size < 3 || clusterId === null || !staleNode) return;
+  const requests = createStaleRequests(old, clusterId);
+  const next = new Simulation(createFaultFreePlan(plan), old.system);
+  const { id } = staleNode;
+  const node = next.node(id);
+  const others = next.nodes.filter((peer) => peer !== node);
+  next.checker.untrusted.add(id);
+  for (const peer of others) peer.start();
+  const knowEachOther = (): boolean =>
+    others.every((peer) => others.every((other) => peer.knowsIncarnation(other)));
+  await waitFor(next, knowEachOther, 'they know each other');
+  await checkStaleRequestsFail(next, others, requests);
+  node.copyDataFrom(staleNode);
+  node.start();
+  await waitFor(next, () => next.offline.has(id), `n${id} ends, which has data of before`);
+  await checkStaleRequestsFail(next, others, requests);
 
-  server.wipe();
-  next.judge.forgotten.delete(id);
-  next.gone.delete(id);
-  server.start();
-  await must(next, () => historyOf(next) !== null, 'it has a history');
-  rule(historyOf(next) !== history, 'the cluster that was founded anew has the old history');
-  await occupy(next, others);
-  await askAll(next, next.servers, asks);
+  node.wipe();
+  next.checker.untrusted.delete(id);
+  next.offline.delete(id);
+  node.start();
+  await waitFor(next, () => getClusterId(next) !== null, 'it has a history');
+  invariant(
+    getClusterId(next) !== clusterId,
+    'the cluster that was founded anew has the old history',
+  );
+  await openSessionsAndLeases(next, others);
+  await checkStaleRequestsFail(next, next.nodes, requests);
   old.faults.relic += 1;
-  old.judge.places.refusedRelic += 1;
-  old.tell('noted', id, `the cluster was founded anew: ${next.fingerprint.hash}`);
+  old.checker.coverage.refusedRelic += 1;
+  old.trace('onNote', id, `the cluster was founded anew: ${next.fingerprint.hash}`);
 }
 
 /** Null if some server that runs knows of none yet. */
-function historyOf({ servers }: Simulation): number | null {
-  const all = servers.flatMap(({ state }) => (state ? [committedClusterId(state)] : []));
-  return all.includes(null) ? null : (all[0] ?? null);
+function getClusterId({ nodes }: Simulation): number | null {
+  const ids = nodes.flatMap(({ state }) => (state ? [committedClusterId(state)] : []));
+  return ids.includes(null) ? null : (ids[0] ?? null);
 }
 
 /** What clients of the cluster as it was go on to ask, which must not be done. */
-function oldAsks({ committed, clients }: Simulation, history: number): readonly Ask[] {
-  const begun = committed.find((entry) => entry.history !== undefined)?.index ?? 0;
-  const kept = (op: string, name: string): readonly number[] =>
+function createStaleRequests(
+  { committed, clients }: Simulation,
+  clusterId: number,
+): readonly KvRequest[] {
+  const assignedAt = committed.find((entry) => entry.history !== undefined)?.index ?? 0;
+  const collectIds = (op: string, name: string): readonly number[] =>
     clients.operations
-      .flatMap(({ ask, answer }) =>
-        (ask as Ask).op === op && answer.kind === 'ok' ? [answer.reply] : [],
+      .flatMap(({ ask: request, answer }) =>
+        (request as KvRequest).op === op && answer.kind === 'ok' ? [answer.reply] : [],
       )
-      .filter(({ index }) => Number(index) > begun)
+      .filter(({ index }) => Number(index) > assignedAt)
       .map((reply) => Number(reply[name]))
-      .slice(0, KEPT_MAX);
+      .slice(0, STALE_IDS_MAX);
   const write = { op: 'put', key: 'k1', value: 'of the old cluster' };
   return [
-    { ...write, history } as Ask,
-    ...kept('session.open', 'session').map((session) => ({ ...write, session, seq: 1000 })),
-    ...kept('lease.grant', 'lease').flatMap((lease) => [
+    { ...write, history: clusterId } as KvRequest,
+    ...collectIds('session.open', 'session').map((session) => ({ ...write, session, seq: 1000 })),
+    ...collectIds('lease.grant', 'lease').flatMap((lease) => [
       { ...write, lease },
       { op: 'lease.keep', lease },
     ]),
@@ -82,19 +89,19 @@ function oldAsks({ committed, clients }: Simulation, history: number): readonly 
 }
 
 /** Some server that knows the others by their data, whoever votes now. */
-function relicOf({ servers, lost, gone, plan }: Simulation): SimServer | null {
-  const founders = servers.filter(({ id }) => id <= plan.size);
-  const able = founders.filter((one) => {
-    const knows = (other: SimServer): boolean => other === one || one.knows(other);
-    return !lost.has(one.id) && !gone.has(one.id) && founders.every(knows);
+function pickStaleNode({ nodes, unrecoverable, offline, plan }: Simulation): SimNode | null {
+  const initialMembers = nodes.filter(({ id }) => id <= plan.size);
+  const candidates = initialMembers.filter((peer) => {
+    const knows = (other: SimNode): boolean => other === peer || peer.knowsIncarnation(other);
+    return !unrecoverable.has(peer.id) && !offline.has(peer.id) && initialMembers.every(knows);
   });
-  return able.length === 0 ? null : chanceOf(plan.seed, 'relic').pick(able);
+  return candidates.length === 0 ? null : derivePrng(plan.seed, 'relic').pick(candidates);
 }
 
 /** The same cluster on new disks, and nothing goes wrong. */
-function quietened(plan: Plan): Plan {
+function createFaultFreePlan(plan: Plan): Plan {
   const without = FAULT_NAMES.filter((fault) => fault !== 'drift');
-  const quiet = changed(plan, { keep: [], without });
+  const quiet = applyPlanChanges(plan, { keep: [], without });
   return {
     ...quiet,
     seed: (plan.seed ^ 0x5bd1e995) >>> 0,
@@ -103,37 +110,42 @@ function quietened(plan: Plan): Plan {
     clients: {
       ...quiet.clients,
       pendingRequests: 10_000,
-      ttlMs: 10 * WITHIN_MS,
+      ttlMs: 10 * DEADLINE_MS,
       isWatched: false,
       hasPrograms: false,
     },
   };
 }
 
-function must(sim: Simulation, isTrue: () => boolean, what: string): Promise<void> {
-  return sim.must(WITHIN_MS, isTrue, () => `after the cluster was founded anew: not that ${what}`);
+function waitFor(sim: Simulation, condition: () => boolean, description: string): Promise<void> {
+  return sim.waitFor(
+    DEADLINE_MS,
+    condition,
+    () => `after the cluster was founded anew: not that ${description}`,
+  );
 }
 
-async function occupy(sim: Simulation, [server]: readonly SimServer[]): Promise<void> {
+async function openSessionsAndLeases(sim: Simulation, [node]: readonly SimNode[]): Promise<void> {
   for (let i = 0; i < SESSIONS; i += 1) {
-    const ask = { op: i % 2 === 0 ? 'session.open' : 'lease.grant', ttl: 10 * WITHIN_MS };
-    sim.clients.askOnce(server?.id ?? 1, ask, WITHIN_MS);
+    const request = { op: i % 2 === 0 ? 'session.open' : 'lease.grant', ttl: 10 * DEADLINE_MS };
+    sim.clients.sendOnce(node?.id ?? 1, request, DEADLINE_MS);
   }
-  await must(sim, () => sim.clients.open === 0, 'new clients are answered');
+  await waitFor(sim, () => sim.clients.pendingCount === 0, 'new clients are answered');
 }
 
 /** Old clients ask every server, as if nothing had happened. */
-async function askAll(
+async function checkStaleRequestsFail(
   sim: Simulation,
-  servers: readonly SimServer[],
-  asks: readonly Ask[],
+  nodes: readonly SimNode[],
+  requests: readonly KvRequest[],
 ): Promise<void> {
   const { clients, plan } = sim;
   const before = clients.operations.length;
   const timeoutMs = plan.settings.electionMsMax * 20;
-  for (const { id } of servers) for (const ask of asks) clients.askOnce(id, ask, timeoutMs);
-  await must(sim, () => clients.open === 0, 'old clients are answered');
-  const done = clients.operations.slice(before).find(({ answer }) => answer.kind === 'ok');
-  const what = `what was meant for the cluster of before is done: ${JSON.stringify(done?.ask)}`;
-  if (done) throw new Violation('history', what);
+  for (const { id } of nodes)
+    for (const request of requests) clients.sendOnce(id, request, timeoutMs);
+  await waitFor(sim, () => clients.pendingCount === 0, 'old clients are answered');
+  const succeeded = clients.operations.slice(before).find(({ answer }) => answer.kind === 'ok');
+  const description = `what was meant for the cluster of before is done: ${JSON.stringify(succeeded?.ask)}`;
+  if (succeeded) throw new Violation('history', description);
 }

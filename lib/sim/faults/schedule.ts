@@ -1,102 +1,112 @@
 import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { isSpare, SPARES } from '../identity.ts';
-import type { Chance } from '../prng.ts';
+import type { Prng } from '../prng.ts';
 import type { Fault } from './kinds.ts';
 
 /** Whom it strikes: whoever leads then, or `id` if nobody does or it was not meant for the leader. */
-export type Whom = { readonly id: NodeId; readonly leader: boolean };
+export type FaultTarget = { readonly id: NodeId; readonly leader: boolean };
 
 /** One thing that goes wrong at a moment of a run. Times in simulated ms. */
-export type Action = { readonly at: number; readonly whom: Whom } & {
-  [F in ScriptedFault]: { readonly fault: F } & ReturnType<(typeof SCRIPTED)[F]['details']>;
-}[ScriptedFault];
+export type FaultAction = { readonly at: number; readonly whom: FaultTarget } & {
+  [F in ScheduledFault]: { readonly fault: F } & ReturnType<
+    (typeof SCHEDULED_FAULTS)[F]['details']
+  >;
+}[ScheduledFault];
 
-type Drawing = {
-  readonly chance: Chance;
+type GeneratorContext = {
+  readonly prng: Prng;
   readonly size: number;
-  readonly someone: () => NodeId;
-  readonly around: (least: number, most: number) => number;
+  readonly randomNode: () => NodeId;
+  readonly randomTimeouts: (min: number, max: number) => number;
   /** How long a server that ends is down, and what a power failure leaves of its last writes. */
   readonly crash: { readonly downMs: number; readonly kept: number; readonly torn: number };
 };
 
-function drawn<Details>(weight: number, details: (drawing: Drawing) => Readonly<Details>) {
+function weighted<Details>(
+  weight: number,
+  details: (context: GeneratorContext) => Readonly<Details>,
+) {
   return { weight, details };
 }
 
 /** How often each fault comes compared with the others, and its details. */
-const SCRIPTED = {
-  kill: drawn(4, ({ crash: { downMs } }) => ({ downMs })),
-  boundary: drawn(4, ({ chance, crash: { downMs } }) => ({
+const SCHEDULED_FAULTS = {
+  kill: weighted(4, ({ crash: { downMs } }) => ({ downMs })),
+  boundary: weighted(4, ({ prng, crash: { downMs } }) => ({
     /** Ends before so many operations of the disk from now. */
-    operations: chance.whole(0, 12),
+    operations: prng.whole(0, 12),
     downMs,
-    losesPower: chance.happens(0.5),
+    losesPower: prng.happens(0.5),
   })),
-  power: drawn(3, ({ crash }) => crash),
-  blackout: drawn(1, ({ crash }) => crash),
-  leave: drawn(1, () => ({})),
-  transfer: drawn(3, ({ chance, someone }) => ({ to: chance.happens(0.3) ? null : someone() })),
-  pause: drawn(3, shortly),
-  cut: drawn(7, drawPartition),
+  power: weighted(3, ({ crash }) => crash),
+  blackout: weighted(1, ({ crash }) => crash),
+  leave: weighted(1, () => ({})),
+  transfer: weighted(3, ({ prng, randomNode }) => ({
+    to: prng.happens(0.3) ? null : randomNode(),
+  })),
+  pause: weighted(3, generateDuration),
+  cut: weighted(7, generatePartition),
   /** Lasts long enough for the other nodes to elect a leader. */
-  commitCut: drawn(6, ({ around }) => ({ ms: around(1.5, 3) })),
-  oneWay: drawn(3, drawPartition),
-  partial: drawn(3, ({ chance, size, around }) => {
-    return { links: drawLinks(chance, size), ms: around(0.5, 6) };
+  commitCut: weighted(6, ({ randomTimeouts }) => ({ ms: randomTimeouts(1.5, 3) })),
+  oneWay: weighted(3, generatePartition),
+  partial: weighted(3, ({ prng, size, randomTimeouts }) => {
+    return { links: generateLinks(prng, size), ms: randomTimeouts(0.5, 6) };
   }),
-  clog: drawn(1, shortly),
-  clientCut: drawn(1, ({ chance, around }) => {
-    return { ms: around(0.5, 3), repliesOnly: chance.happens(0.5) };
+  clog: weighted(1, generateDuration),
+  clientCut: weighted(1, ({ prng, randomTimeouts }) => {
+    return { ms: randomTimeouts(0.5, 3), repliesOnly: prng.happens(0.5) };
   }),
-  reset: drawn(2, ({ someone }) => ({ peer: someone() })),
-  stranger: drawn(2, ({ chance, someone }) => ({ peer: someone(), kind: chance.whole(0, 999) })),
-  jump: drawn(1, ({ around }) => ({ ms: around(0.1, 4) })),
-  stall: drawn(2, shortly),
-  ioError: drawn(1, drawFailure),
-  lie: drawn(1, drawFailure),
-  full: drawn(1, shortly),
-  rot: drawn(1, ({ chance }) => ({ place: chance.between(0, 1), bit: chance.whole(0, 7) })),
-  wipe: drawn(2, ({ chance, crash: { downMs } }) => ({ place: chance.between(0, 1), downMs })),
+  reset: weighted(2, ({ randomNode }) => ({ peer: randomNode() })),
+  stranger: weighted(2, ({ prng, randomNode }) => ({
+    peer: randomNode(),
+    kind: prng.whole(0, 999),
+  })),
+  jump: weighted(1, ({ randomTimeouts }) => ({ ms: randomTimeouts(0.1, 4) })),
+  stall: weighted(2, generateDuration),
+  ioError: weighted(1, generateDiskFailure),
+  lie: weighted(1, generateDiskFailure),
+  full: weighted(1, generateDuration),
+  rot: weighted(1, ({ prng }) => ({ place: prng.between(0, 1), bit: prng.whole(0, 7) })),
+  wipe: weighted(2, ({ prng, crash: { downMs } }) => ({ place: prng.between(0, 1), downMs })),
   /** The program that comes back speaks up to this version of the cluster: now and then an older one. */
-  upgrade: drawn(2, ({ chance, crash: { downMs } }) => {
-    return { version: chance.happens(0.8) ? NEWEST_VERSION : OLDEST_VERSION, downMs };
+  upgrade: weighted(2, ({ prng, crash: { downMs } }) => {
+    return { version: prng.happens(0.8) ? NEWEST_VERSION : OLDEST_VERSION, downMs };
   }),
-  reconfigure: drawn(6, ({ chance, size }) => ({ changes: drawVoteChanges(chance, size) })),
-  join: drawn(3, () => ({})),
-  remove: drawn(4, () => ({})),
+  reconfigure: weighted(6, ({ prng, size }) => ({ changes: generateVoteChanges(prng, size) })),
+  join: weighted(3, () => ({})),
+  remove: weighted(4, () => ({})),
 };
 
-type ScriptedFault = keyof typeof SCRIPTED;
+type ScheduledFault = keyof typeof SCHEDULED_FAULTS;
 
-function shortly({ around }: Drawing) {
-  return { ms: around(0.1, 3) };
+function generateDuration({ randomTimeouts }: GeneratorContext) {
+  return { ms: randomTimeouts(0.1, 3) };
 }
 
-function drawFailure({ chance, crash: { downMs } }: Drawing) {
-  return { operations: chance.whole(0, 8), downMs };
+function generateDiskFailure({ prng, crash: { downMs } }: GeneratorContext) {
+  return { operations: prng.whole(0, 8), downMs };
 }
 
 /** A partition isolates one server, or splits the cluster somewhere. */
-function drawPartition({ chance, size, around }: Drawing) {
+function generatePartition({ prng, size, randomTimeouts }: GeneratorContext) {
   return {
-    side: chance.happens(0.4) ? [] : chance.some(idsUpTo(size), size / 2),
-    ms: around(0.1, 4),
+    side: prng.happens(0.4) ? [] : prng.some(idsUpTo(size), size / 2),
+    ms: randomTimeouts(0.1, 4),
   };
 }
 
 /** About every third link is gone, so that hardly anybody sees what the others see. */
-function drawLinks(chance: Chance, size: number): readonly (readonly [NodeId, NodeId])[] {
+function generateLinks(prng: Prng, size: number): readonly (readonly [NodeId, NodeId])[] {
   return idsUpTo(size)
     .flatMap((b) => idsUpTo(b - 1).map((a) => [a, b] as const))
-    .filter(() => chance.happens(0.35));
+    .filter(() => prng.happens(0.35));
 }
 
 /** Only of servers whose disks may rot: among those that vote, a majority must be able to come back whatever happens. */
-function drawVoteChanges(chance: Chance, size: number) {
-  const ids = new Set([1, 2].map(() => chance.whole(1, fewOf(size))));
-  return [...ids].map((id) => ({ op: chance.happens(0.6) ? 'demote' : 'promote', id }));
+function generateVoteChanges(prng: Prng, size: number) {
+  const ids = new Set([1, 2].map(() => prng.whole(1, maxFailures(size))));
+  return [...ids].map((id) => ({ op: prng.happens(0.6) ? 'demote' : 'promote', id }));
 }
 
 function idsUpTo(last: NodeId): readonly NodeId[] {
@@ -104,11 +114,11 @@ function idsUpTo(last: NodeId): readonly NodeId[] {
 }
 
 /** So many servers, the first of all, may be lost for good, and the others still decide. */
-export function fewOf(size: number): number {
+export function maxFailures(size: number): number {
   return Math.ceil(size / 2) - 1;
 }
 
-type ScriptOptions = {
+type ScheduleOptions = {
   readonly size: number;
   readonly troubleMs: number;
   readonly electionMsMax: number;
@@ -117,47 +127,56 @@ type ScriptOptions = {
 };
 
 /** How often what strikes a server is meant for one that may be added. */
-const SPARE_PART = 0.15;
+const SPARE_TARGET_PROBABILITY = 0.15;
 
 /** Draws the whole misfortune of a run in advance, so that parts of it can be left out. */
-export function drawScript(chance: Chance, options: ScriptOptions): readonly Action[] {
+export function generateSchedule(prng: Prng, options: ScheduleOptions): readonly FaultAction[] {
   const { size, actions, without } = options;
-  const left: readonly Fault[] = fewOf(size) > 0 ? without : [...without, 'reconfigure'];
-  const often = (Object.keys(SCRIPTED) as ScriptedFault[]).flatMap((fault) =>
-    Array<ScriptedFault>(left.includes(fault) ? 0 : SCRIPTED[fault].weight).fill(fault),
+  const excluded: readonly Fault[] = maxFailures(size) > 0 ? without : [...without, 'reconfigure'];
+  const pool = (Object.keys(SCHEDULED_FAULTS) as ScheduledFault[]).flatMap((fault) =>
+    Array<ScheduledFault>(excluded.includes(fault) ? 0 : SCHEDULED_FAULTS[fault].weight).fill(
+      fault,
+    ),
   );
-  const all = Array.from({ length: often.length > 0 ? actions : 0 }, () =>
-    drawAction(chance, chance.pick(often), options),
+  const schedule = Array.from({ length: pool.length > 0 ? actions : 0 }, () =>
+    generateAction(prng, prng.pick(pool), options),
   ).sort((a, b) => a.at - b.at);
   // whoever never comes is struck by nothing
-  const coming = all.filter(({ fault }) => fault === 'join').map(({ whom }) => whom.id);
-  return all.filter(({ whom: { id } }) => !isSpare(id) || coming.includes(id));
+  const joining = schedule.filter(({ fault }) => fault === 'join').map(({ whom }) => whom.id);
+  return schedule.filter(({ whom: { id } }) => !isSpare(id) || joining.includes(id));
 }
 
-function drawAction(
-  chance: Chance,
-  fault: ScriptedFault,
-  { size, troubleMs, electionMsMax }: ScriptOptions,
-): Action {
-  const someone = (): NodeId => chance.whole(1, size);
-  const around = (least: number, most: number): number =>
-    chance.between(least, most) * electionMsMax;
-  const at = chance.between(0, troubleMs);
-  const isOfSpares = fault === 'join' || fault === 'remove' || chance.happens(SPARE_PART);
-  const whom = isOfSpares
-    ? { id: chance.pick(SPARES), leader: false }
-    : { id: someone(), leader: fault !== 'upgrade' && chance.happens(0.5) };
+function generateAction(
+  prng: Prng,
+  fault: ScheduledFault,
+  { size, troubleMs, electionMsMax }: ScheduleOptions,
+): FaultAction {
+  const randomNode = (): NodeId => prng.whole(1, size);
+  const randomTimeouts = (min: number, max: number): number =>
+    prng.between(min, max) * electionMsMax;
+  const at = prng.between(0, troubleMs);
+  const targetsSpare =
+    fault === 'join' || fault === 'remove' || prng.happens(SPARE_TARGET_PROBABILITY);
+  const whom = targetsSpare
+    ? { id: prng.pick(SPARES), leader: false }
+    : { id: randomNode(), leader: fault !== 'upgrade' && prng.happens(0.5) };
   const crash = {
-    downMs: around(0, 2),
-    kept: chance.pick([0, 0.5, 0.9]),
-    torn: chance.pick([0, 0.3]),
+    downMs: randomTimeouts(0, 2),
+    kept: prng.pick([0, 0.5, 0.9]),
+    torn: prng.pick([0, 0.3]),
   };
-  const details = SCRIPTED[fault].details({ chance, size, someone, around, crash });
-  return { at, whom, fault, ...details } as Action;
+  const details = SCHEDULED_FAULTS[fault].details({
+    prng,
+    size,
+    randomNode,
+    randomTimeouts,
+    crash,
+  });
+  return { at, whom, fault, ...details } as FaultAction;
 }
 
 /** What the script does to a server: the class of fault (faults.ts), and with what. */
-export function tellStrike({ at: _, whom: __, fault, ...rest }: Action): string {
+export function formatFault({ at: _, whom: __, fault, ...rest }: FaultAction): string {
   const details = Object.entries(rest).map(([name, value]) => {
     const text = typeof value === 'number' ? Math.round(value * 100) / 100 : JSON.stringify(value);
     return ` ${name}=${text}`;

@@ -1,6 +1,6 @@
-import type { Committed, History, Members, Operation } from './operation.ts';
+import type { CommittedEntry, History, Operation, ReplyFields } from './operation.ts';
 
-export type Verdict<A> = {
+export type LinearizabilityResult<A> = {
   readonly result: 'linearizable' | 'violated' | 'undecided';
   /** Which part of the history the rest is of; null if it is one part, or linearizable. */
   readonly partition: string | null;
@@ -9,9 +9,9 @@ export type Verdict<A> = {
   readonly steps: number;
 };
 
-export type Options<A> = {
+export type LinearizabilityOptions<A> = {
   /** The log of the run, to bound writes of unknown outcome (see `boundByLog`); not used if left out. */
-  readonly committed?: readonly Committed<A>[];
+  readonly committed?: readonly CommittedEntry<A>[];
   /** After about so many steps in one part the result is `undecided`: 500,000 if left out. */
   readonly stepsMax?: number;
 };
@@ -32,22 +32,22 @@ export interface Model<State, A, R> {
    * @returns null if it cannot have replied so in this state. A read that returns the very state it
    *   was given costs the least.
    */
-  step(state: State, ask: A, reply: R | null): State | null;
+  step(state: State, request: A, reply: R | null): State | null;
 
   /** Null for what need not be linearizable, and is left out: a stale read. */
-  kind(ask: A): 'write' | 'read' | null;
+  kind(request: A): 'write' | 'read' | null;
 
   /**
    * Which part of the state `ask` has to do with, if parts have nothing to do with each other: a
    * key. Null if it has to do with several, and then the history is one part.
    */
-  partition(ask: A): string | null;
+  partition(request: A): string | null;
 
   /**
    * Whether what `ask` does follows from the state, even if its reply is unknown. If not, `step` may
    * assume that it took effect, and it is never bounded by the log (see `boundByLog`).
    */
-  isCertain(ask: A): boolean;
+  isCertain(request: A): boolean;
 
   /**
    * Whether the machine can never again reply `reply`, once it is in `state`: because it tells a
@@ -62,7 +62,7 @@ export interface Model<State, A, R> {
 /** What is known of an operation whose reply may be unknown: by when it took effect, or null if that may be never. */
 type Call<A> = {
   readonly operation: Operation<A>;
-  readonly reply: Members | null;
+  readonly reply: ReplyFields | null;
   readonly returnedAt: number | null;
 };
 
@@ -82,20 +82,26 @@ type Call<A> = {
  */
 export function checkLinearizable<State, A>(
   operations: readonly Operation<A>[],
-  model: Model<State, A, Members>,
-  { committed, stepsMax = STEPS_MAX }: Options<A> = {},
-): Verdict<A> {
-  const bounds = committed && boundByLog({ operations, committed }, (ask) => model.isCertain(ask));
+  model: Model<State, A, ReplyFields>,
+  { committed, stepsMax = STEPS_MAX }: LinearizabilityOptions<A> = {},
+): LinearizabilityResult<A> {
+  const bounds =
+    committed && boundByLog({ operations, committed }, (request) => model.isCertain(request));
   const calls = operations.flatMap((operation): readonly Call<A>[] => {
-    const { id, ask, answer, returnedAt } = operation;
-    const kind = model.kind(ask);
+    const { id, ask: request, answer, returnedAt } = operation;
+    const kind = model.kind(request);
     if (kind === null || answer.kind === 'rejected') return [];
     if (answer.kind === 'ok') return [{ operation, reply: answer.reply, returnedAt }];
     if (kind === 'read' || bounds?.has(id) === false) return [];
     return [{ operation, reply: null, returnedAt: bounds?.get(id) ?? null }];
   });
-  let verdict: Verdict<A> = { result: 'linearizable', partition: null, stuck: null, steps: 0 };
-  for (const [partition, part] of split(calls, model)) {
+  let verdict: LinearizabilityResult<A> = {
+    result: 'linearizable',
+    partition: null,
+    stuck: null,
+    steps: 0,
+  };
+  for (const [partition, part] of partitionCalls(calls, model)) {
     const { result, stuck, steps: more } = search(model, part, stepsMax);
     const steps = verdict.steps + more;
     if (result === 'violated') return { result, partition, stuck, steps };
@@ -106,9 +112,9 @@ export function checkLinearizable<State, A>(
 }
 
 /** The calls of each part, or all of them as one if one call has to do with several. */
-function split<State, A>(
+function partitionCalls<State, A>(
   calls: readonly Call<A>[],
-  model: Model<State, A, Members>,
+  model: Model<State, A, ReplyFields>,
 ): ReadonlyMap<string | null, readonly Call<A>[]> {
   const parts = new Map<string, Call<A>[]>();
   for (const call of calls) {
@@ -130,30 +136,31 @@ function split<State, A>(
  */
 function boundByLog<A>(
   { operations, committed }: History<A>,
-  isCertain: (ask: A) => boolean,
+  isCertain: (request: A) => boolean,
 ): ReadonlyMap<number, number | null> {
   const byId = new Map(operations.map((operation) => [operation.id, operation]));
   const bounds = new Map<number, number | null>();
-  let answered = Number.POSITIVE_INFINITY;
+  let earliestReturn = Number.POSITIVE_INFINITY;
   for (const { id } of committed.toReversed()) {
     const operation = byId.get(id ?? Number.NaN);
     if (!operation) continue;
-    const { ask, answer, calledAt, returnedAt } = operation;
+    const { ask: request, answer, calledAt, returnedAt } = operation;
     if (answer.kind !== 'unknown') {
-      answered = Math.min(answered, returnedAt ?? answered);
+      earliestReturn = Math.min(earliestReturn, returnedAt ?? earliestReturn);
       continue;
     }
     // in the log before it was called: the log is wrong, so it is no help
-    const isBounded = isCertain(ask) && calledAt < answered && Number.isFinite(answered);
-    bounds.set(operation.id, isBounded ? answered : null);
+    const isBounded =
+      isCertain(request) && calledAt < earliestReturn && Number.isFinite(earliestReturn);
+    bounds.set(operation.id, isBounded ? earliestReturn : null);
   }
   return bounds;
 }
 
 /** Where the search is: which calls are in the order, the state they leave, and what may come next. */
-type Place<State> = {
+type SearchState<State> = {
   readonly state: State;
-  readonly taken: Uint8Array;
+  readonly linearized: Uint8Array;
   readonly candidates: number[];
 };
 
@@ -167,10 +174,10 @@ type Place<State> = {
  * @see Wing and Gong, "Testing and verifying concurrent objects"; Lowe, "Testing for linearizability"
  */
 function search<State, A>(
-  model: Model<State, A, Members>,
+  model: Model<State, A, ReplyFields>,
   part: readonly Call<A>[],
   stepsMax: number,
-): Pick<Verdict<A>, 'result' | 'stuck' | 'steps'> {
+): Pick<LinearizabilityResult<A>, 'result' | 'stuck' | 'steps'> {
   const calls = part.toSorted((a, b) => a.operation.calledAt - b.operation.calledAt);
   const seen = new Set<string>();
   let steps = 0;
@@ -180,64 +187,64 @@ function search<State, A>(
     return model.step(state, operation.ask, reply);
   };
   /** A read that fits and changes nothing is no choice: whatever can follow without it can follow it. */
-  const enter = (state: State, taken: Uint8Array): Place<State> => {
+  const enter = (state: State, linearized: Uint8Array): SearchState<State> => {
     const isFree = (call: number): boolean =>
       model.kind((calls[call] as Call<A>).operation.ask) === 'read' && step(state, call) === state;
-    let candidates = candidatesIn(calls, taken);
+    let candidates = findCandidates(calls, linearized);
     for (let free = candidates.filter(isFree); free.length > 0; free = candidates.filter(isFree)) {
-      for (const call of free) taken[call] = 1;
-      candidates = candidatesIn(calls, taken);
+      for (const call of free) linearized[call] = 1;
+      candidates = findCandidates(calls, linearized);
     }
     const isLate = candidates.some((call) => {
       const reply = calls[call]?.reply ?? null;
       return reply !== null && model.isTooLate(state, reply);
     });
-    return { state, taken, candidates: isLate ? [] : candidates };
+    return { state, linearized, candidates: isLate ? [] : candidates };
   };
   let fewest = Number.POSITIVE_INFINITY;
   let stuck: Operation<A> | null = null;
-  const places = [enter(model.init, new Uint8Array(calls.length))];
-  for (let place = places.at(-1); place; place = places.at(-1)) {
-    const { state: before, taken: past, candidates } = place;
-    const musts = calls.filter((one, i) => one.returnedAt !== null && past[i] === 0);
-    if (musts.length === 0) return { result: 'linearizable', stuck: null, steps };
+  const stack = [enter(model.init, new Uint8Array(calls.length))];
+  for (let current = stack.at(-1); current; current = stack.at(-1)) {
+    const { state: before, linearized: previous, candidates } = current;
+    const required = calls.filter((call, i) => call.returnedAt !== null && previous[i] === 0);
+    if (required.length === 0) return { result: 'linearizable', stuck: null, steps };
     if (steps > stepsMax) return { result: 'undecided', stuck: null, steps };
-    if (musts.length < fewest) stuck = firstBack(musts);
-    fewest = Math.min(fewest, musts.length);
+    if (required.length < fewest) stuck = firstReturned(required);
+    fewest = Math.min(fewest, required.length);
     const call = candidates.shift();
-    if (call === undefined) places.pop();
+    if (call === undefined) stack.pop();
     const state = call === undefined ? null : step(before, call);
     if (call === undefined || state === null) continue;
-    const next = enter(state, past.with(call, 1));
-    const name = `${model.name(state)} ${nameOf(next.taken)}`;
-    if (!seen.has(name)) places.push(next);
+    const next = enter(state, previous.with(call, 1));
+    const name = `${model.name(state)} ${encodeSet(next.linearized)}`;
+    if (!seen.has(name)) stack.push(next);
     seen.add(name);
   }
   return { result: 'violated', stuck, steps };
 }
 
-function firstBack<A>(musts: readonly Call<A>[]): Operation<A> | null {
-  const [first] = musts.toSorted((a, b) => Number(a.returnedAt) - Number(b.returnedAt));
+function firstReturned<A>(required: readonly Call<A>[]): Operation<A> | null {
+  const [first] = required.toSorted((a, b) => Number(a.returnedAt) - Number(b.returnedAt));
   return first?.operation ?? null;
 }
 
 /** What is taken, but for the many at the beginning. */
-function nameOf(taken: Uint8Array): string {
-  const first = taken.indexOf(0);
-  return `${first} ${taken.subarray(first, taken.lastIndexOf(1) + 1).join('')}`;
+function encodeSet(linearized: Uint8Array): string {
+  const first = linearized.indexOf(0);
+  return `${first} ${linearized.subarray(first, linearized.lastIndexOf(1) + 1).join('')}`;
 }
 
 /** All that was called before the first of those that are left returned; what need not be comes last. */
-function candidatesIn(calls: readonly Call<unknown>[], taken: Uint8Array): number[] {
-  const musts: number[] = [];
-  const others: number[] = [];
+function findCandidates(calls: readonly Call<unknown>[], linearized: Uint8Array): number[] {
+  const required: number[] = [];
+  const optional: number[] = [];
   let due = Number.POSITIVE_INFINITY;
   for (const [call, { operation, returnedAt }] of calls.entries()) {
-    if (taken[call] === 1) continue;
+    if (linearized[call] === 1) continue;
     if (operation.calledAt > due) break;
-    if (returnedAt === null) others.unshift(call);
-    else musts.push(call);
+    if (returnedAt === null) optional.unshift(call);
+    else required.push(call);
     due = Math.min(due, returnedAt ?? due);
   }
-  return [...musts, ...others];
+  return [...required, ...optional];
 }

@@ -1,23 +1,23 @@
 import { isDeepStrictEqual } from 'node:util';
 import { assert } from '../../util/assert.ts';
 import {
-  type Committed,
+  type CommittedEntry,
   type Freshness,
+  formatRequest,
   type History,
-  type Members,
   type Operation,
-  type Replay,
-  tellAsk,
+  type ReplayModel,
+  type ReplyFields,
 } from './operation.ts';
 
-export type Violation = {
-  readonly rule: Rule;
+export type WitnessViolation = {
+  readonly rule: WitnessRule;
   readonly operationIds: readonly number[];
   /** Who saw what, what must be, and at which index. */
   readonly sentence: string;
 };
 
-export type Rule =
+export type WitnessRule =
   | 'log'
   | 'once'
   | 'acknowledged'
@@ -45,11 +45,14 @@ export type Rule =
  * @throws {InvariantViolation} if the operations are no history: then whoever wrote them down is wrong.
  * @see Herlihy and Wing, "Linearizability: a correctness condition for concurrent objects"
  */
-export function checkWitness<A>(history: History<A>, replay: Replay<A>): readonly Violation[] {
+export function checkWitness<A>(
+  history: History<A>,
+  replay: ReplayModel<A>,
+): readonly WitnessViolation[] {
   assertWellFormed(history.operations);
   const witness = new Witness(history.operations, replay);
-  witness.followLog(history.committed);
-  witness.followTime();
+  witness.replayLog(history.committed);
+  witness.checkRealTime();
   return witness.violations;
 }
 
@@ -66,122 +69,155 @@ function assertWellFormed(operations: readonly Operation<unknown>[]): void {
   }
 }
 
-type Seen<A> = { readonly operation: Operation<A>; readonly reply: Members; readonly at: number };
+type ObservedRead<A> = {
+  readonly operation: Operation<A>;
+  readonly reply: ReplyFields;
+  readonly at: number;
+};
 
 /**
  * Where an operation took effect: a write at its entry of the log (`first` and `last` are its
  * index), a read anywhere after entry `first` and before the one that follows `last`.
  */
-type Place = { readonly first: number; last: number };
+type LogRange = { readonly first: number; last: number };
 
 /** What an answer has shown to be in the log already. */
-type Shown = { readonly index: number; readonly by: Operation<unknown> };
+type ObservedIndex = { readonly index: number; readonly by: Operation<unknown> };
 
 class Witness<A> {
-  readonly violations: Violation[] = [];
+  readonly violations: WitnessViolation[] = [];
   /** Operations that did not take effect, or broke a rule, have no place. */
-  readonly #places = new Map<number, Place>();
+  readonly #ranges = new Map<number, LogRange>();
   readonly #operations: readonly Operation<A>[];
-  readonly #replay: Replay<A>;
+  readonly #replay: ReplayModel<A>;
   /** By the rev they saw. Those before `#nextRead` were looked at. */
-  readonly #reads: readonly Seen<A>[];
+  readonly #reads: readonly ObservedRead<A>[];
   #nextRead = 0;
   /** Between which entries the state is as it is now. Shared by all who see it. */
-  #now: Place = { first: 0, last: Number.POSITIVE_INFINITY };
+  #currentRange: LogRange = { first: 0, last: Number.POSITIVE_INFINITY };
 
-  constructor(operations: readonly Operation<A>[], replay: Replay<A>) {
+  constructor(operations: readonly Operation<A>[], replay: ReplayModel<A>) {
     this.#operations = operations;
     this.#replay = replay;
     this.#reads = operations
-      .flatMap((operation) => this.#claimOf(operation))
+      .flatMap((operation) => this.#toObservedRead(operation))
       .sort((a, b) => a.at - b.at);
   }
 
-  #claimOf(operation: Operation<A>): readonly Seen<A>[] {
-    const { ask, answer } = operation;
-    if (answer.kind !== 'ok' || !this.#replay.freshness(ask)) return [];
+  #toObservedRead(operation: Operation<A>): readonly ObservedRead<A>[] {
+    const { ask: request, answer } = operation;
+    if (answer.kind !== 'ok' || !this.#replay.freshness(request)) return [];
     const at = answer.reply['at'];
     if (typeof at === 'number') return [{ operation, reply: answer.reply, at }];
-    this.#says('reply', operation, 'was not told which rev it saw');
+    this.#reportOperation('reply', operation, 'was not told which rev it saw');
     return [];
   }
 
   /** Carries out the log, and compares on the way. */
-  followLog(committed: readonly Committed<A>[]): void {
+  replayLog(committed: readonly CommittedEntry<A>[]): void {
     const byId = new Map(this.#operations.map((operation) => [operation.id, operation]));
     let last = 0;
-    this.#look(0);
+    this.#checkReadsAt(0);
     for (const entry of committed) {
       if (entry.index !== last + 1)
-        this.#breaks('log', [], `entry ${entry.index} of the log follows entry ${last}`);
+        this.#report('log', [], `entry ${entry.index} of the log follows entry ${last}`);
       last = entry.index;
       const { rev } = this.#replay;
       this.#apply(entry, byId);
       if (this.#replay.rev === rev) continue;
-      this.#now.last = last - 1;
-      this.#look(last);
+      this.#currentRange.last = last - 1;
+      this.#checkReadsAt(last);
     }
     for (const { operation, at } of this.#reads.slice(this.#nextRead)) {
-      this.#says('reply', operation, `saw rev ${at}; the log ends with rev ${this.#replay.rev}`);
+      this.#reportOperation(
+        'reply',
+        operation,
+        `saw rev ${at}; the log ends with rev ${this.#replay.rev}`,
+      );
     }
     for (const operation of this.#operations) {
-      const { id, ask, answer } = operation;
-      if (answer.kind !== 'ok' || this.#replay.freshness(ask) || this.#places.has(id)) continue;
+      const { id, ask: request, answer } = operation;
+      if (answer.kind !== 'ok' || this.#replay.freshness(request) || this.#ranges.has(id)) continue;
       const { index } = answer.reply;
-      this.#says('acknowledged', operation, `was told index ${index}; no entry holds it`);
+      this.#reportOperation(
+        'acknowledged',
+        operation,
+        `was told index ${index}; no entry holds it`,
+      );
     }
   }
 
   #apply(
-    { index, id, ask, clockMs, history }: Committed<A>,
+    { index, id, ask: request, clockMs, history }: CommittedEntry<A>,
     byId: ReadonlyMap<number, Operation<A>>,
   ): void {
     if (clockMs !== undefined) this.#replay.pass?.(clockMs);
     if (history !== undefined) this.#replay.begin?.(history);
-    if (id === null || ask === null) return;
-    const reply = this.#replay.apply(ask, index);
+    if (id === null || request === null) return;
+    const reply = this.#replay.apply(request, index);
     const operation = byId.get(id);
     if (!operation)
-      return this.#breaks('log', [id], `entry ${index} is request ${id}, which nobody asked`);
-    if (ask !== operation.ask && !isDeepStrictEqual(ask, operation.ask))
-      this.#says('log', operation, `is ${tellAsk(ask)} in entry ${index}`);
-    const before = this.#places.get(id);
+      return this.#report('log', [id], `entry ${index} is request ${id}, which nobody asked`);
+    if (request !== operation.ask && !isDeepStrictEqual(request, operation.ask))
+      this.#reportOperation('log', operation, `is ${formatRequest(request)} in entry ${index}`);
+    const before = this.#ranges.get(id);
     if (before) {
-      if (this.#replay.mayRepeat?.(ask)) return;
-      return this.#says('once', operation, `is in the log at ${before.first} and at ${index}`);
+      if (this.#replay.mayRepeat?.(request)) return;
+      return this.#reportOperation(
+        'once',
+        operation,
+        `is in the log at ${before.first} and at ${index}`,
+      );
     }
-    this.#places.set(id, { first: index, last: index });
+    this.#ranges.set(id, { first: index, last: index });
     const { answer } = operation;
     if (answer.kind === 'ok') this.#compare(operation, answer.reply, reply, `entry ${index} gives`);
     else if (answer.kind === 'rejected' && reply['code'] !== answer.code)
-      this.#says('rejected', operation, `was told ${answer.code}, and took effect at ${index}`);
+      this.#reportOperation(
+        'rejected',
+        operation,
+        `was told ${answer.code}, and took effect at ${index}`,
+      );
   }
 
   /** Compares all who saw the state that entry `index` left. */
-  #look(index: number): void {
-    this.#now = { first: index, last: Number.POSITIVE_INFINITY };
+  #checkReadsAt(index: number): void {
+    this.#currentRange = { first: index, last: Number.POSITIVE_INFINITY };
     const { rev } = this.#replay;
     for (; this.#nextRead < this.#reads.length; this.#nextRead += 1) {
-      const { operation, reply, at } = this.#reads[this.#nextRead] as Seen<A>;
+      const { operation, reply, at } = this.#reads[this.#nextRead] as ObservedRead<A>;
       if (at > rev) return;
       if (at < rev) {
-        this.#says('reply', operation, `saw rev ${at}, a state in the middle of entry ${index}`);
+        this.#reportOperation(
+          'reply',
+          operation,
+          `saw rev ${at}, a state in the middle of entry ${index}`,
+        );
         continue;
       }
-      this.#places.set(operation.id, this.#now);
-      const truth = this.#replay.read(operation.ask);
-      this.#compare(operation, reply, truth, `the state after entry ${index} has`);
+      this.#ranges.set(operation.id, this.#currentRange);
+      const expected = this.#replay.read(operation.ask);
+      this.#compare(operation, reply, expected, `the state after entry ${index} has`);
     }
   }
 
-  #compare(operation: Operation<A>, told: Members, truth: Members, source: string): void {
-    const wrong = Object.keys({ ...told, ...truth }).filter(
-      (name) => name !== 'ok' && !isDeepStrictEqual(told[name], truth[name]),
+  #compare(
+    operation: Operation<A>,
+    actual: ReplyFields,
+    expected: ReplyFields,
+    source: string,
+  ): void {
+    const wrong = Object.keys({ ...actual, ...expected }).filter(
+      (name) => name !== 'ok' && !isDeepStrictEqual(actual[name], expected[name]),
     );
     if (wrong.length === 0) return;
-    const some = (members: Members): string =>
-      wrong.map((name) => `${name} ${JSON.stringify(members[name]) ?? 'left out'}`).join(', ');
-    this.#says('reply', operation, `was told ${some(told)}; ${source} ${some(truth)}`);
+    const formatFields = (fields: ReplyFields): string =>
+      wrong.map((name) => `${name} ${JSON.stringify(fields[name]) ?? 'left out'}`).join(', ');
+    this.#reportOperation(
+      'reply',
+      operation,
+      `was told ${formatFields(actual)}; ${source} ${formatFields(expected)}`,
+    );
   }
 
   /**
@@ -189,61 +225,73 @@ class Witness<A> {
    * answer, before it was asked. Then an order of all operations exists that keeps to real time: each read
    * stands as early as what it saw, and what was shown before its call, let it.
    */
-  followTime(): void {
+  checkRealTime(): void {
     const returns = this.#operations
       .filter(({ answer }) => answer.kind === 'ok')
       .sort((a, b) => Number(a.returnedAt) - Number(b.returnedAt));
-    let highest: Shown | undefined;
-    const highestOf = new Map<string, Shown>();
+    let highest: ObservedIndex | undefined;
+    const highestByNode = new Map<string, ObservedIndex>();
     let next = 0;
     for (const operation of this.#operations.toSorted((a, b) => a.calledAt - b.calledAt)) {
       for (; Number(returns[next]?.returnedAt) < operation.calledAt; next += 1) {
         const by = returns[next] as Operation<A>;
-        const index = this.#places.get(by.id)?.first ?? 0;
+        const index = this.#ranges.get(by.id)?.first ?? 0;
         if (index > (highest?.index ?? 0)) highest = { index, by };
         const { servedBy = '' } = by;
-        if (index > (highestOf.get(servedBy)?.index ?? 0)) highestOf.set(servedBy, { index, by });
+        if (index > (highestByNode.get(servedBy)?.index ?? 0))
+          highestByNode.set(servedBy, { index, by });
       }
-      const place = this.#places.get(operation.id);
-      if (!place) continue;
+      const range = this.#ranges.get(operation.id);
+      if (!range) continue;
       const freshness = this.#replay.freshness(operation.ask);
       const { servedBy } = operation;
       if (freshness) {
-        this.#checkRead(operation, place, freshness, highest);
-        const shown = servedBy && highestOf.get(servedBy);
-        if (shown && place.last < shown.index)
-          this.#says('monotone', operation, `goes back in time at ${servedBy}`, shown);
-      } else if (highest && place.first <= highest.index)
-        this.#says('real time', operation, `took effect at ${place.first}`, highest);
+        this.#checkRead(operation, range, freshness, highest);
+        const observed = servedBy && highestByNode.get(servedBy);
+        if (observed && range.last < observed.index)
+          this.#reportOperation(
+            'monotone',
+            operation,
+            `goes back in time at ${servedBy}`,
+            observed,
+          );
+      } else if (highest && range.first <= highest.index)
+        this.#reportOperation('real time', operation, `took effect at ${range.first}`, highest);
     }
   }
 
   #checkRead(
     read: Operation<A>,
-    { last }: Place,
+    { last }: LogRange,
     { isStale, atLeast }: Freshness,
-    highest: Shown | undefined,
+    highest: ObservedIndex | undefined,
   ): void {
     const at = read.answer.kind === 'ok' ? Number(read.answer.reply['at']) : 0;
     const saw = `saw rev ${at}`;
-    if (at < atLeast) this.#says('fresh', read, `${saw}; it asked for ${atLeast} at least`);
+    if (at < atLeast)
+      this.#reportOperation('fresh', read, `${saw}; it asked for ${atLeast} at least`);
     if (!isStale && highest && last < highest.index)
-      this.#says('real time', read, `${saw}, which ends with entry ${last}`, highest);
+      this.#reportOperation('real time', read, `${saw}, which ends with entry ${last}`, highest);
   }
 
-  #says(rule: Rule, operation: Operation<A>, what: string, shown?: Shown): void {
-    const ids = shown ? [operation.id, shown.by.id] : [operation.id];
-    const before = shown
-      ? `; before it was asked, ${tellOperation(shown.by)} had shown entry ${shown.index}`
+  #reportOperation(
+    rule: WitnessRule,
+    operation: Operation<A>,
+    problem: string,
+    observed?: ObservedIndex,
+  ): void {
+    const ids = observed ? [operation.id, observed.by.id] : [operation.id];
+    const before = observed
+      ? `; before it was asked, ${formatOperation(observed.by)} had shown entry ${observed.index}`
       : '';
-    this.#breaks(rule, ids, `${tellOperation(operation)} ${what}${before}`);
+    this.#report(rule, ids, `${formatOperation(operation)} ${problem}${before}`);
   }
 
-  #breaks(rule: Rule, operationIds: readonly number[], sentence: string): void {
+  #report(rule: WitnessRule, operationIds: readonly number[], sentence: string): void {
     this.violations.push({ rule, operationIds, sentence });
   }
 }
 
-function tellOperation({ id, client, ask }: Operation<unknown>): string {
-  return `client ${client}'s ${tellAsk(ask)} (operation ${id})`;
+function formatOperation({ id, client, ask: request }: Operation<unknown>): string {
+  return `client ${client}'s ${formatRequest(request)} (operation ${id})`;
 }

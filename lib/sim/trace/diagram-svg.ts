@@ -1,5 +1,11 @@
 import type { Millis, NodeId } from '../../raft/types.ts';
-import { type Flight, type MailKind, type Scene, tellFlight, tellStand } from './recording.ts';
+import {
+  type Diagram,
+  type DiagramMessage,
+  type DiagramMessageKind,
+  formatDiagramMessage,
+  formatRoleChange,
+} from './recording.ts';
 
 /** Room at the sides and above, for names and captions; between lanes; half the height of a lane. */
 const SIDE = 64;
@@ -9,7 +15,7 @@ const HALF = 7;
 /** Least and most width of the time, and how much of it mail should have. */
 const WIDTH_MIN = 1320;
 const WIDTH_MAX = 5000;
-const WIDTH_OF_LETTER = 2.5;
+const WIDTH_PER_MESSAGE = 2.5;
 const TICKS = 12;
 /** Words of what strikes one server stand in so many rows, one after the other. */
 const ROWS = 4;
@@ -46,33 +52,33 @@ const LEGEND =
 type Layout = { readonly x: (at: Millis) => number; readonly y: (id: NodeId) => number };
 
 /** A space-time diagram as one SVG that needs nothing else, for light and dark. @param violation is told in red. */
-export function drawSvg(scene: Scene, title: string, violation: string | null): string {
-  const { from, to, servers, flights, marks } = scene;
-  const inner = Math.min(WIDTH_MAX, Math.max(WIDTH_MIN, flights.length * WIDTH_OF_LETTER));
+export function renderSvg(diagram: Diagram, title: string, violation: string | null): string {
+  const { from, to, nodes, messages, marks } = diagram;
+  const inner = Math.min(WIDTH_MAX, Math.max(WIDTH_MIN, messages.length * WIDTH_PER_MESSAGE));
   const layout: Layout = {
     x: (at) => SIDE + ((at - from) * inner) / Math.max(to - from, 0.001),
-    y: (id) => TOP + GAP * servers.indexOf(id),
+    y: (id) => TOP + GAP * nodes.indexOf(id),
   };
   const width = inner + 2 * SIDE;
-  const height = TOP + GAP * servers.length;
+  const height = TOP + GAP * nodes.length;
   const ticks = Array.from({ length: TICKS + 1 }, (_, i) => from + ((to - from) * i) / TICKS);
   const parts = [
     `<style>${STYLE}</style>`,
     `<rect class="paper" width="${width}" height="${height}"/>`,
-    words(SIDE, 26, 'title', title),
-    words(SIDE, 44, 'fault', violation?.split('\n')[0] ?? ''),
-    words(SIDE, 62, '', LEGEND),
+    label(SIDE, 26, 'title', title),
+    label(SIDE, 44, 'fault', violation?.split('\n')[0] ?? ''),
+    label(SIDE, 62, '', LEGEND),
     ...ticks.flatMap((at) => [
       line('grid', [layout.x(at), 76], [layout.x(at), height - 40], ''),
-      words(layout.x(at) - 20, height - 24, '', `${at.toFixed(0)} ms`),
+      label(layout.x(at) - 20, height - 24, '', `${at.toFixed(0)} ms`),
     ]),
-    ...flights.map((flight) => drawFlight(scene, layout, flight)),
-    ...servers.flatMap((id) => drawLane(scene, layout, id)),
+    ...messages.map((message) => renderMessage(diagram, layout, message)),
+    ...nodes.flatMap((id) => renderLane(diagram, layout, id)),
     ...marks.flatMap(({ at, id, kind, text }, i) => {
       const [x, y] = [layout.x(at), layout.y(id)];
       if (kind === 'commit') return line('commit', [x, y - HALF + 2], [x, y + HALF - 2], text);
       const top = y - 20 - 12 * (i % ROWS);
-      return [line('blow', [x, top], [x, y + HALF], text), words(x + 3, top, 'fault', text)];
+      return [line('blow', [x, top], [x, y + HALF], text), label(x + 3, top, 'fault', text)];
     }),
   ];
   const size = `viewBox="0 0 ${width} ${height}" width="${width}" height="${height}"`;
@@ -80,39 +86,43 @@ export function drawSvg(scene: Scene, title: string, violation: string | null): 
 }
 
 /** What a server is, piece by piece. */
-function drawLane(scene: Scene, { x, y }: Layout, id: NodeId): readonly string[] {
-  const all = scene.stands.filter((stand) => stand.id === id);
-  const pieces = all.map((stand, i) => {
-    const start = x(stand.at);
-    const length = Math.max(1, x(all[i + 1]?.at ?? scene.to) - start);
-    const place = `x="${round(start)}" y="${y(id) - HALF}" width="${round(length)}"`;
-    const told = `<title>${safe(tellStand(stand))}</title>`;
-    return `<rect class="role ${stand.role}" ${place} height="${2 * HALF}">${told}</rect>`;
+function renderLane(diagram: Diagram, { x, y }: Layout, id: NodeId): readonly string[] {
+  const changes = diagram.roleChanges.filter((change) => change.id === id);
+  const pieces = changes.map((change, i) => {
+    const start = x(change.at);
+    const length = Math.max(1, x(changes[i + 1]?.at ?? diagram.to) - start);
+    const position = `x="${round(start)}" y="${y(id) - HALF}" width="${round(length)}"`;
+    const tooltip = `<title>${escapeXml(formatRoleChange(change))}</title>`;
+    return `<rect class="role ${change.role}" ${position} height="${2 * HALF}">${tooltip}</rect>`;
   });
-  const leads = all.filter(({ role }) => role === 'leader');
+  const leaderships = changes.filter(({ role }) => role === 'leader');
   return [
-    words(SIDE - 56, y(id) + 4, 'title', `n${id}`),
+    label(SIDE - 56, y(id) + 4, 'title', `n${id}`),
     ...pieces,
-    ...leads.map(({ at, term }) => words(x(at), y(id) + HALF + 12, '', `leads ${term}`)),
+    ...leaderships.map(({ at, term }) => label(x(at), y(id) + HALF + 12, '', `leads ${term}`)),
   ];
 }
 
 /** From where it was sent to where it arrived; what never does ends on its way. */
-function drawFlight({ delayMs, from }: Scene, { x, y }: Layout, flight: Flight): string {
-  const { sentAt, at, isUnderWay, words: mail } = flight;
+function renderMessage(
+  { delayMs, from }: Diagram,
+  { x, y }: Layout,
+  message: DiagramMessage,
+): string {
+  const { sentAt, at, isInFlight, description } = message;
   const until = at ?? (sentAt ?? from) + delayMs;
-  const side = Math.sign(y(flight.to) - y(flight.from)) * HALF;
-  const start = [x(sentAt ?? until - delayMs), y(flight.from) + side] as const;
-  const end = [x(until), y(flight.to) - side] as const;
-  const kinds = `mail ${groupOf(mail.kind)}`;
-  if (at !== null) return line(kinds, start, end, tellFlight(flight));
+  const side = Math.sign(y(message.to) - y(message.from)) * HALF;
+  const start = [x(sentAt ?? until - delayMs), y(message.from) + side] as const;
+  const end = [x(until), y(message.to) - side] as const;
+  const kinds = `mail ${classifyMessage(description.kind)}`;
+  if (at !== null) return line(kinds, start, end, formatDiagramMessage(message));
   const [cx, cy] = [(start[0] + end[0]) / 2, (start[1] + end[1]) / 2];
-  const drawn = line(`${kinds} lost`, start, [cx, cy], tellFlight(flight));
-  if (isUnderWay) return drawn;
-  return `${drawn}<path class="cross" d="M${round(cx - 3)} ${round(cy - 3)}l6 6m0 -6l-6 6"/>`;
+  const svg = line(`${kinds} lost`, start, [cx, cy], formatDiagramMessage(message));
+  if (isInFlight) return svg;
+  return `${svg}<path class="cross" d="M${round(cx - 3)} ${round(cy - 3)}l6 6m0 -6l-6 6"/>`;
 }
 
-function groupOf(kind: MailKind): string {
+function classifyMessage(kind: DiagramMessageKind): string {
   if (/Vote|TimeoutNow/.test(kind)) return 'votes';
   if (kind.startsWith('Append')) return 'append';
   if (kind.startsWith('Install')) return 'snapshot';
@@ -123,19 +133,19 @@ function groupOf(kind: MailKind): string {
 type Point = readonly [x: number, y: number];
 
 /** @param told what is shown when one points at it. */
-function line(kinds: string, [x1, y1]: Point, [x2, y2]: Point, told: string): string {
-  const place = `x1="${round(x1)}" y1="${round(y1)}" x2="${round(x2)}" y2="${round(y2)}"`;
-  return `<line class="${kinds}" ${place}><title>${safe(told)}</title></line>`;
+function line(kinds: string, [x1, y1]: Point, [x2, y2]: Point, tooltip: string): string {
+  const position = `x1="${round(x1)}" y1="${round(y1)}" x2="${round(x2)}" y2="${round(y2)}"`;
+  return `<line class="${kinds}" ${position}><title>${escapeXml(tooltip)}</title></line>`;
 }
 
-function words(x: number, y: number, kind: string, text: string): string {
-  return `<text class="${kind}" x="${round(x)}" y="${round(y)}">${safe(text)}</text>`;
+function label(x: number, y: number, kind: string, text: string): string {
+  return `<text class="${kind}" x="${round(x)}" y="${round(y)}">${escapeXml(text)}</text>`;
 }
 
 function round(value: number): number {
   return Math.round(value * 10) / 10;
 }
 
-function safe(text: string): string {
-  return text.replace(/[&<>"]/g, (letter) => `&#${letter.charCodeAt(0)};`);
+function escapeXml(text: string): string {
+  return text.replace(/[&<>"]/g, (character) => `&#${character.charCodeAt(0)};`);
 }

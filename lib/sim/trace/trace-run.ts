@@ -1,33 +1,36 @@
-import { drawPlan, type PlanChanges } from '../plan.ts';
-import { play } from '../run-seed.ts';
-import { drawDiagram } from './diagram.ts';
-import { drawSvg } from './diagram-svg.ts';
-import { Recording, type Span } from './recording.ts';
-import { Story } from './summary.ts';
+import { generatePlan, type PlanChanges } from '../plan.ts';
+import { runSeed } from '../run-seed.ts';
+import { renderDiagram } from './diagram.ts';
+import { renderSvg } from './diagram-svg.ts';
+import { type TimeRange, TraceRecorder } from './recording.ts';
+import { RunSummary } from './summary.ts';
 
 type Seed = { readonly seed: number; readonly changes?: PlanChanges };
 
 /** Plays one seed and draws its last second, or the span that is asked for: as text without beats, or as one SVG. */
-export async function watchRun(
+export async function renderRun(
   { seed, changes }: Seed,
   format: 'text' | 'svg',
-  span: Span = {},
+  range: TimeRange = {},
 ): Promise<string> {
-  const recording = new Recording(drawPlan(seed, changes));
-  const { plan, violation } = await play(seed, changes, [recording]);
-  const scene = recording.scene(span, format === 'svg');
-  const title = `seed ${seed}, ${plan.size} servers, ${scene.from.toFixed(0)} to ${scene.to.toFixed(0)} ms`;
-  const told = violation && `${violation.kind}: ${violation.message}`;
-  if (format === 'svg') return drawSvg(scene, title, told);
-  return [`${title}, without beats`, drawDiagram(scene), told ?? []].flat().join('\n');
+  const recorder = new TraceRecorder(generatePlan(seed, changes));
+  const { plan, violation } = await runSeed(seed, changes, [recorder]);
+  const diagram = recorder.toDiagram(range, format === 'svg');
+  const title = `seed ${seed}, ${plan.size} servers, ${diagram.from.toFixed(0)} to ${diagram.to.toFixed(0)} ms`;
+  const failure = violation && `${violation.kind}: ${violation.message}`;
+  if (format === 'svg') return renderSvg(diagram, title, failure);
+  return [`${title}, without beats`, renderDiagram(diagram), failure ?? []].flat().join('\n');
 }
 
 /** Plays one seed and tells in at most so many lines how it came to its end, for a person. */
-export async function tellRun({ seed, changes }: Seed, linesMax: number) {
-  const story = new Story();
-  const { plan, violation, simulatedMs } = await play(seed, changes, [story, story.transcript]);
+export async function summarizeRun({ seed, changes }: Seed, linesMax: number) {
+  const summary = new RunSummary();
+  const { plan, violation, simulatedMs } = await runSeed(seed, changes, [
+    summary,
+    summary.transcript,
+  ]);
   const { electionMsMin, electionMsMax } = plan.settings;
   const head = `seed ${seed}: ${plan.size} servers, elections after ${electionMsMin} to ${electionMsMax} ms, trouble until ${plan.troubleMs.toFixed(0)} ms, over at ${simulatedMs.toFixed(0)} ms`;
   const end = violation ? `${violation.kind}: ${violation.message}` : 'no rule was broken';
-  return [head, ...story.tell(Math.max(3, linesMax - 2), violation), end];
+  return [head, ...summary.format(Math.max(3, linesMax - 2), violation), end];
 }

@@ -3,26 +3,31 @@ import type { Turn } from '../../raft/input.ts';
 import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
-import type { Party } from '../env/connections.ts';
+import type { SimAddress } from '../env/connections.ts';
 
 /** Whoever looks on, and changes nothing. States are edited by later turns: what is kept of them has to be copied. */
-export type Watcher = {
-  readonly began?: (at: Millis, id: NodeId, state: RaftState) => void;
-  readonly ended?: (at: Millis, id: NodeId) => void;
+export type Tracer = {
+  readonly onStart?: (at: Millis, id: NodeId, state: RaftState) => void;
+  readonly onStop?: (at: Millis, id: NodeId) => void;
   /** A turn was taken; nothing of it is carried out yet. */
-  readonly turn?: (at: Millis, id: NodeId, turn: Turn, outcome: Output) => void;
+  readonly onTurn?: (at: Millis, id: NodeId, onTurn: Turn, outcome: Output) => void;
   /** A server hands mail, or a beat, to the network. */
-  readonly sent?: (at: Millis, from: NodeId, to: NodeId, frames: readonly Uint8Array[]) => void;
+  readonly onSend?: (at: Millis, from: NodeId, to: NodeId, frames: readonly Uint8Array[]) => void;
   /** Mail or a beat has reached a server, whole or not. */
-  readonly arrived?: (at: Millis, from: Party, to: NodeId, frames: readonly Uint8Array[]) => void;
+  readonly onReceive?: (
+    at: Millis,
+    from: SimAddress,
+    to: NodeId,
+    frames: readonly Uint8Array[],
+  ) => void;
   /** A fault strikes a server, its process ends or stops, or something else worth a line. */
-  readonly noted?: (at: Millis, id: NodeId, line: string) => void;
+  readonly onNote?: (at: Millis, id: NodeId, line: string) => void;
   /** A client asks, or has an answer; told in words when asked for. */
-  readonly asked?: (at: Millis, client: number, server: NodeId, text: () => string) => void;
+  readonly onClient?: (at: Millis, client: number, node: NodeId, text: () => string) => void;
 };
 
 /** What happened in a run, as a number: two runs with the same fingerprint did the same. */
-export class Fingerprint implements Watcher {
+export class Fingerprint implements Tracer {
   #hash = 0x811c9dc5;
 
   get hash(): string {
@@ -36,11 +41,11 @@ export class Fingerprint implements Watcher {
     }
   }
 
-  began(at: Millis, id: NodeId, { hard, log }: RaftState): void {
+  onStart(at: Millis, id: NodeId, { hard, log }: RaftState): void {
     this.#mix(at * 1000, id, hard.term, log.last.index);
   }
 
-  turn(
+  onTurn(
     at: Millis,
     id: NodeId,
     { inputs }: Turn,
@@ -50,7 +55,7 @@ export class Fingerprint implements Watcher {
     this.#mix(messages.length, messagesAfterSync.length, wakeAt * 1000);
   }
 
-  arrived(at: Millis, from: Party, to: NodeId, frames: readonly Uint8Array[]): void {
+  onReceive(at: Millis, from: SimAddress, to: NodeId, frames: readonly Uint8Array[]): void {
     this.#mix(at * 1000, from, to);
     // the last bytes of a header are its checksum
     for (const frame of frames) this.#mix(...frame.subarray(-4));
@@ -58,28 +63,28 @@ export class Fingerprint implements Watcher {
 }
 
 /** All that happens, line by line: `<` an input, then what was decided, `=` the state it left. */
-export class Transcript implements Watcher {
-  readonly #told: (line: string) => void;
+export class TranscriptTracer implements Tracer {
+  readonly #write: (line: string) => void;
 
-  constructor(told: (line: string) => void) {
-    this.#told = told;
+  constructor(write: (line: string) => void) {
+    this.#write = write;
   }
 
-  began(at: Millis, id: NodeId, state: RaftState): void {
-    this.noted(at, id, `begins: ${formatState(state)}`);
+  onStart(at: Millis, id: NodeId, state: RaftState): void {
+    this.onNote(at, id, `begins: ${formatState(state)}`);
   }
 
-  turn(at: Millis, id: NodeId, { inputs }: Turn, outcome: Output): void {
-    for (const input of inputs) this.noted(at, id, `< ${formatInput(input)}`);
-    for (const line of formatOutput(outcome)) this.noted(at, id, `  ${line}`);
-    this.noted(at, id, `= ${formatState(outcome.state)}`);
+  onTurn(at: Millis, id: NodeId, { inputs }: Turn, outcome: Output): void {
+    for (const input of inputs) this.onNote(at, id, `< ${formatInput(input)}`);
+    for (const line of formatOutput(outcome)) this.onNote(at, id, `  ${line}`);
+    this.onNote(at, id, `= ${formatState(outcome.state)}`);
   }
 
-  asked(at: Millis, client: number, server: NodeId, text: () => string): void {
-    this.#told(`${at.toFixed(2)} client ${client} at n${server}: ${text()}`);
+  onClient(at: Millis, client: number, node: NodeId, text: () => string): void {
+    this.#write(`${at.toFixed(2)} client ${client} at n${node}: ${text()}`);
   }
 
-  noted(at: Millis, id: NodeId, line: string): void {
-    this.#told(`${at.toFixed(2)} n${id} ${line}`);
+  onNote(at: Millis, id: NodeId, line: string): void {
+    this.#write(`${at.toFixed(2)} n${id} ${line}`);
   }
 }

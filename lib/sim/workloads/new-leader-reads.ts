@@ -2,7 +2,7 @@ import type { Turn } from '../../raft/input.ts';
 import type { Output } from '../../raft/output.ts';
 import type { Millis, NodeId, Term } from '../../raft/types.ts';
 import type { Simulation } from '../simulation.ts';
-import type { Watcher } from '../trace/tracer.ts';
+import type { Tracer } from '../trace/tracer.ts';
 
 /**
  * A workload that sends a quorum read to every leader as soon as it is elected.
@@ -11,7 +11,7 @@ import type { Watcher } from '../trace/tracer.ts';
  * leader acknowledged, so it must not serve reads from its state machine (thesis §6.4). That period lasts about
  * one round trip. The regular clients almost never hit it, because they back off while there is no leader.
  */
-export class NewLeaderReads implements Watcher {
+export class NewLeaderReads implements Tracer {
   readonly #sim: Simulation;
   /** The last term in which each node was elected. */
   readonly #terms = new Map<NodeId, Term>();
@@ -20,16 +20,16 @@ export class NewLeaderReads implements Watcher {
     this.#sim = sim;
   }
 
-  turn(_: Millis, id: NodeId, { inputs }: Turn, { status }: Output): void {
+  onTurn(_: Millis, id: NodeId, { inputs }: Turn, { status }: Output): void {
     if (status.role !== 'leader' || status.hasCommitted) return;
-    const { agenda, clients, judge } = this.#sim;
+    const { eventQueue, clients, checker } = this.#sim;
     if (this.#terms.get(id) !== status.term) {
       this.#terms.set(id, status.term);
       // The read is a separate event, so that the node's turn finishes first.
-      agenda.after(0, () => clients.sendQuorumRead(id));
+      eventQueue.after(0, () => clients.sendQuorumRead(id));
     }
     const isBehind = status.commit < clients.acknowledgedIndex;
     if (isBehind && inputs.some(({ kind }) => kind === 'ReadIndexRequested'))
-      judge.places.readAtNewLeader += 1;
+      checker.coverage.readAtNewLeader += 1;
   }
 }

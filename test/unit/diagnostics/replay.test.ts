@@ -25,7 +25,7 @@ import type { Output } from '../../../lib/raft/output.ts';
 import { restoreState, type SavedState } from '../../../lib/raft/state/init.ts';
 import type { RaftState } from '../../../lib/raft/state/state.ts';
 import type { Millis, NodeId } from '../../../lib/raft/types.ts';
-import { play } from '../../../lib/sim/run-seed.ts';
+import { runSeed } from '../../../lib/sim/run-seed.ts';
 import { InvariantViolation } from '../../../lib/util/errors.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { createNode, step, turn } from '../raft/builders.ts';
@@ -58,8 +58,9 @@ test('a state and a turn that were on disk give the same outcome and the same ne
   const roles = new Set<string>();
   /** By server: its state as it was written down before the turn. */
   const written = new Map<NodeId, Buffer>();
-  const began = (_: Millis, id: NodeId, state: RaftState) => void written.set(id, packState(state));
-  const turn = (_: Millis, id: NodeId, taken: Turn, outcome: Output): void => {
+  const onStart = (_: Millis, id: NodeId, state: RaftState) =>
+    void written.set(id, packState(state));
+  const onTurn = (_: Millis, id: NodeId, taken: Turn, outcome: Output): void => {
     const before = unpack(written.get(id) as Buffer) as { value: unknown[] };
     const state = restoreState(
       decodeFields(STATE, new FieldReader(before.value as unknown[], FORMAT)),
@@ -76,7 +77,7 @@ test('a state and a turn that were on disk give the same outcome and the same ne
       packState(state).equals(written.get(id) as Buffer);
     if (!isSame) t.fail(`${formatState(outcome.state)} is not ${formatState(state)}`);
   };
-  const { violation } = await play(SEED, SMALL, [{ began, turn }]);
+  const { violation } = await runSeed(SEED, SMALL, [{ onStart, onTurn }]);
   t.is(violation, null);
   t.log(`${turns} turns`);
   t.true(turns > 1000);

@@ -14,7 +14,7 @@ import type { Turn } from '../../../lib/raft/input.ts';
 import type { Output } from '../../../lib/raft/output.ts';
 import type { RaftState } from '../../../lib/raft/state/state.ts';
 import type { NodeId } from '../../../lib/raft/types.ts';
-import { play } from '../../../lib/sim/run-seed.ts';
+import { runSeed } from '../../../lib/sim/run-seed.ts';
 
 /** What is played of a seed. */
 export const SMALL = { size: 3, troubleMs: 600, connections: 1 };
@@ -49,14 +49,14 @@ export class MemoryRecording {
 export async function recordSeed(seed: number): Promise<readonly MemoryRecording[]> {
   const recordings: MemoryRecording[] = [];
   const running = new Map<NodeId, MemoryRecording>();
-  await play(seed, SMALL, [
+  await runSeed(seed, SMALL, [
     {
-      began: (_, id, state) => {
+      onStart: (_, id, state) => {
         const recording = new MemoryRecording(state);
         recordings.push(recording);
         running.set(id, recording);
       },
-      turn: (_, id, turn, outcome) => running.get(id)?.add(turn, outcome),
+      onTurn: (_, id, turn, outcome) => running.get(id)?.add(turn, outcome),
     },
   ]);
   return recordings;

@@ -11,8 +11,8 @@ import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
 import { DatabaseModel } from '../../../lib/sim/history/database-model.ts';
-import type { Ask } from '../../../lib/sim/history/operation.ts';
-import { Chance } from '../../../lib/sim/prng.ts';
+import type { KvRequest } from '../../../lib/sim/history/operation.ts';
+import { Prng } from '../../../lib/sim/prng.ts';
 import { type Applied, expandApplied } from '../../../lib/storage/state-machine.ts';
 import { generatedEntries } from '../../support/generated-log.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -73,11 +73,11 @@ test('replies and reads are those of one map and one list', (t) => {
         const index = machine.applied + 1;
         const expected = round.writes.map((asked, i) => ({
           ok: true,
-          ...model.apply(asked as unknown as Ask, index + i),
+          ...model.apply(asked as unknown as KvRequest, index + i),
         }));
         same(apply(machine, ...round.writes), expected);
         for (const asked of round.reads)
-          same(read(machine, asked), { ok: true, ...model.read(asked as unknown as Ask) });
+          same(read(machine, asked), { ok: true, ...model.read(asked as unknown as KvRequest) });
       }
     }),
     { numRuns: 200 },
@@ -86,7 +86,7 @@ test('replies and reads are those of one map and one list', (t) => {
 });
 
 /** A write in a session or outside, now and then under a lease; or the beginning or end of one of these. */
-function drawAsk(chance: Chance, sessions: readonly number[], leases: readonly number[]): Ask {
+function drawAsk(chance: Prng, sessions: readonly number[], leases: readonly number[]): KvRequest {
   const session = chance.pick([...sessions, 99]);
   const lease = chance.pick([...leases, 99]);
   const ttl = chance.whole(1, 900);
@@ -107,7 +107,7 @@ function drawAsk(chance: Chance, sessions: readonly number[], leases: readonly n
 test('C01 C02 C03 C05: sessions, leases and time are as the simplest program has them, over restarts too', (t) => {
   const codes = new Set<unknown>();
   for (let seed = 1; seed <= 50; seed += 1) {
-    const chance = new Chance(seed);
+    const chance = new Prng(seed);
     const tables = new MemoryTables();
     const model = new DatabaseModel();
     const [sessions, leases]: [number[], number[]] = [[], []];
@@ -119,7 +119,7 @@ test('C01 C02 C03 C05: sessions, leases and time are as the simplest program has
       const index = machine.applied + 1;
       for (const [i, found] of apply(machine, ...asked).entries()) {
         const { ok, code, ...reply } = found as ResultFields;
-        const expected = model.apply(asked[i] as Ask, index + i);
+        const expected = model.apply(asked[i] as KvRequest, index + i);
         if (ok) same(reply, expected);
         else same(code, expected['code']);
         codes.add(code);
@@ -130,7 +130,7 @@ test('C01 C02 C03 C05: sessions, leases and time are as the simplest program has
       advanceTime(machine, ms);
       model.pass(ms);
       for (const look of [{ op: 'range' }, { op: 'changes', since: 0 }] as const)
-        same(read(machine, look), { ok: true, ...model.read(look as Ask) });
+        same(read(machine, look), { ok: true, ...model.read(look as KvRequest) });
     }
   }
   t.deepEqual([...codes].sort(), ['LEASE_EXPIRED', 'SESSION_EXPIRED', 'TIMEOUT', undefined]);

@@ -36,7 +36,7 @@ import {
   type NodeIdentity,
 } from '../../../lib/protocol/peer/envelope.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
-import { Chance } from '../../../lib/sim/prng.ts';
+import { Prng } from '../../../lib/sim/prng.ts';
 import { assert } from '../../../lib/util/assert.ts';
 import { leader, TestNode } from '../raft/test-node.ts';
 import { MALFORMED, toBytes } from './corpus.ts';
@@ -147,7 +147,7 @@ test.serial(
 );
 
 test.serial('N14: whatever the bytes, no decoder throws', (t) => {
-  const chance = new Chance(15);
+  const chance = new Prng(15);
   const below = (limit: number): number => chance.whole(0, limit - 1);
   const wellFormed = [
     encodeRequest(7, 'put', { key: 'a/b', value: 'x', session: 9, seq: 4, acked: 2 }, 900),
@@ -210,7 +210,7 @@ const OPCODES = 8;
 const FIELDS: readonly unknown[] = [0, 1, 2, 3, 4, 1, 2, 3, 4, 9, true, false, -1, 1.5, 2 ** 40];
 
 /** Mail from a peer with the right checksum, and anything at all in it. */
-function lie(chance: Chance): readonly Uint8Array[] {
+function lie(chance: Prng): readonly Uint8Array[] {
   const opcode = chance.whole(1, OPCODES);
   const fields = Array.from({ length: chance.whole(1, 5) }, () => chance.pick(FIELDS));
   const head = [1, 'local', chance.whole(2, 4), 1, 7, opcode, ...fields];
@@ -228,7 +228,7 @@ function lie(chance: Chance): readonly Uint8Array[] {
 }
 
 /** A server in some role, with a log of its own. */
-function anybody(chance: Chance): TestNode {
+function anybody(chance: Prng): TestNode {
   const log = chance.pick(['', '1', '1 1 2', '1 2 3 3']);
   const kind = chance.pick(['follower', 'candidate', 'leader']);
   if (kind === 'leader') return leader({ log });
@@ -238,7 +238,7 @@ function anybody(chance: Chance): TestNode {
 }
 
 test('N14: whatever a peer says under a right checksum, it is refused or breaks no rule of one server', (t) => {
-  const chance = new Chance(14);
+  const chance = new Prng(14);
   const taken = new Set<string>();
   let refused = 0;
   for (let life = 0; life < 1000; life += 1) {

@@ -20,8 +20,8 @@ import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts'
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { Message } from '../../../lib/raft/message.ts';
 import type { NodeId } from '../../../lib/raft/types.ts';
-import { play } from '../../../lib/sim/run-seed.ts';
-import type { Watcher } from '../../../lib/sim/trace/tracer.ts';
+import { runSeed } from '../../../lib/sim/run-seed.ts';
+import type { Tracer } from '../../../lib/sim/trace/tracer.ts';
 import { checksum } from '../../../lib/util/checksum.ts';
 import { snapshot } from '../raft/snapshot-fixture.ts';
 import { framesWithChecksum } from './peer-frames.ts';
@@ -63,10 +63,11 @@ test('whatever servers in trouble tell each other arrives as it left', async (t)
     if (!isDeepStrictEqual(told(mail), told(whole))) t.deepEqual(told(mail), told(whole));
     kinds.add(message.kind);
   };
-  const turn: Watcher['turn'] = (_, id, { inputs }) => {
+  const onTurn: Tracer['onTurn'] = (_, id, { inputs }) => {
     for (const one of inputs) if (one.kind === 'Received') hear(one.from, id, one.message);
   };
-  for (let seed = 1; kinds.size < KINDS && seed < 50; seed += 1) await play(seed, {}, [{ turn }]);
+  for (let seed = 1; kinds.size < KINDS && seed < 50; seed += 1)
+    await runSeed(seed, {}, [{ onTurn }]);
   t.is(kinds.size, KINDS, [...kinds].join());
 });
 

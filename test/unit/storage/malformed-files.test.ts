@@ -88,7 +88,7 @@ test('keptOf counts no entries of a batch that lies before the start of the log'
 
 test('readLabel reports a malformed snapshot description', async (t) => {
   const read = (description: Buffer) =>
-    withFile(MemoryDisk.holding([['file', snapshotWith(description)]]), 'file', readMetadata);
+    withFile(MemoryDisk.fromFiles([['file', snapshotWith(description)]]), 'file', readMetadata);
   t.like(await read(jsonBytes(DESCRIPTION)), { snapshot: { index: 9, configurationIndex: 3 } });
   const changes = [
     ...[{ cluster: 1 }, { index: null }, { term: -1 }, { rev: '5' }, { bytes: 2 ** 40 }],

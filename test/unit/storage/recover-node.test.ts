@@ -29,7 +29,7 @@ function rotNewest({ snapshots }: NodeDisks): void {
     .filter((name) => name.endsWith('.snapshot'))
     .sort()
     .reverse();
-  snapshots.flip(newest as string, 100, 3);
+  snapshots.flipBit(newest as string, 100, 3);
 }
 
 test('rule 18: for a damaged snapshot the one before it steps in, if the log goes on from it', async (t) => {

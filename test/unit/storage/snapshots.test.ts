@@ -180,7 +180,7 @@ test('the newest stays, the one before it as long as the log goes on from it, an
 test('D21: rot is found when a snapshot is read, and it is no snapshot any more', async (t) => {
   const server = await createNode(t, 'in memory');
   const snapshot = await snapshotAt(server, 100);
-  (server.disk as MemoryDisk).flip(snapshotName(snapshot), 500, 3);
+  (server.disk as MemoryDisk).flipBit(snapshotName(snapshot), 500, 3);
   t.is(await server.snapshots.read(snapshot, 0, 100), null);
   t.is(server.snapshots.newest, null);
   await t.throwsAsync(server.snapshots.install(snapshot), {
@@ -200,7 +200,7 @@ test('a directory of snapshots is opened as it was left; what is of no use is to
   const second = await snapshotAt(server, 20);
   const third = await snapshotAt(server, 30);
   t.deepEqual(second, { ...second, index: 20 });
-  disk.flip(snapshotName(third), disk.sizeOf(snapshotName(third)) - 50, 1);
+  disk.flipBit(snapshotName(third), disk.sizeOf(snapshotName(third)) - 50, 1);
   for (const name of ['taking.tmp', 'notes.txt']) await disk.create(name);
   const { snapshots, notes } = await openSnapshots(disk, CLUSTER);
   t.deepEqual(snapshots.newest, second);

@@ -168,7 +168,7 @@ test('a stored entry that rots while the log is open is refused when it is read'
   const disk = new MemoryDisk();
   const { store } = await openLog(disk, OPTIONS);
   await store.commit([write(entries(1, 1, 'x'.repeat(600), 'y'), hard(1))]);
-  disk.flip(FIRST, FIRST_BATCH_OFFSET + SECTOR_BYTES + HEADER_BYTES + 30, 3);
+  disk.flipBit(FIRST, FIRST_BATCH_OFFSET + SECTOR_BYTES + HEADER_BYTES + 30, 3);
   await t.throwsAsync(store.read(1, 1000), {
     code: 'CORRUPT',
     message: /000000000001\.wal at offset 1120: entry 1 is damaged \(checksum\)/,

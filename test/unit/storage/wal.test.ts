@@ -112,11 +112,11 @@ test('after a quiet time a mark is written, once, and only then', async (t) => {
 test('a lone small write is durable on return, others and those on a slow disk in a promise', async (t) => {
   const timer = new ManualTimer();
   let syncMs = 0;
-  const finish = (end: () => void): void => {
+  const scheduleSync = (end: () => void): void => {
     timer.advance(syncMs);
     end();
   };
-  const { store } = await openLog(new MemoryDisk({ finish }), { timer, inThreadBytes: 4096 });
+  const { store } = await openLog(new MemoryDisk({ scheduleSync }), { timer, inThreadBytes: 4096 });
   const commit = (first: number, ...payloads: string[]) =>
     store.commit([write(entries(first, 1, ...payloads), first === 1 ? hard(1) : null)]);
   t.is(commit(1, 'a', 'b'), undefined);
@@ -290,11 +290,11 @@ test('a log that makes way while it is recovered is not marked meanwhile, howeve
   // killed here, with a snapshot of entry 9 that was received
   const snapshots = [{ index: 9, term: 1, isReceived: true, isDamaged: false }];
   const timer = new ManualTimer();
-  const finish = (done: () => void): void => {
+  const scheduleSync = (done: () => void): void => {
     timer.advance(50);
     queueMicrotask(done);
   };
-  const found = await openLog(disk.restart({ finish }), { timer, snapshots });
+  const found = await openLog(disk.restart({ scheduleSync }), { timer, snapshots });
   await found.store.commit([write(entries(10, 1, 'b'))]);
   await found.store.close();
   t.deepEqual(await readAll(await openLog(disk.restart({}), { snapshots })), ['10/1 b']);
@@ -348,7 +348,7 @@ const never = (): number => 0.999;
 
 test('a sync covers what was written before it began, and nothing after', async (t) => {
   const ends: (() => void)[] = [];
-  const disk = new MemoryDisk({ finish: (end) => ends.push(end) });
+  const disk = new MemoryDisk({ scheduleSync: (end) => ends.push(end) });
   const file = await disk.create('a');
   const named = disk.syncDirectory();
   ends.shift()?.();

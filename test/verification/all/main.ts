@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 import { parseArgs } from 'node:util';
 import { version } from '../../../lib/util/version.ts';
-import { coveredBy, PARTS, type Part, type Report } from './parts.ts';
+import { extractCoverage, STAGES, type Stage, type StageReport } from './parts.ts';
 
 /**
  * Proves all there is to prove, for about so many minutes, and writes down what came of it:
@@ -20,14 +20,14 @@ const { values } = parseArgs({
 });
 
 /** A part that does not end by itself is ended after so many times its share. */
-const PATIENCE = 4;
+const TIMEOUT_FACTOR = 4;
 
-type Proved = {
-  readonly part: Part;
+type StageResult = {
+  readonly stage: Stage;
   readonly command: string;
   readonly seconds: number;
   readonly code: number | null;
-  readonly report: Report;
+  readonly report: StageReport;
 };
 
 const seconds = Number(values.minutes) * 60;
@@ -35,67 +35,67 @@ if (!(seconds > 0)) {
   process.stderr.write(`--minutes ${values.minutes}: allowed is a number above 0\n`);
   process.exit(2);
 }
-const proved: Proved[] = [];
-for (const part of PARTS) {
-  process.stdout.write(`${part.name}: ${part.shows} …\n`);
-  const done = await prove(part, Math.max(5, Math.round(seconds * part.share)));
-  proved.push(done);
-  process.stdout.write(`${verdictOf(done)} in ${Math.round(done.seconds)} s\n`);
+const results: StageResult[] = [];
+for (const stage of STAGES) {
+  process.stdout.write(`${stage.name}: ${stage.claim} …\n`);
+  const result = await runStage(stage, Math.max(5, Math.round(seconds * stage.share)));
+  results.push(result);
+  process.stdout.write(`${formatVerdict(result)} in ${Math.round(result.seconds)} s\n`);
   writeFileSync(values.out, told());
 }
 process.stdout.write(`covered, and told in full by ${values.out}:\n`);
-for (const done of proved) {
-  const { part, report } = done;
-  const covered = Object.entries(coveredBy(part, report));
+for (const result of results) {
+  const { stage, report } = result;
+  const covered = Object.entries(extractCoverage(stage, report));
   const told = covered.map(([name, value]) => `${name} ${JSON.stringify(value)}`).join(', ');
-  process.stdout.write(`  ${part.name} ${verdictOf(done)}: ${told}\n`);
+  process.stdout.write(`  ${stage.name} ${formatVerdict(result)}: ${told}\n`);
 }
-process.exitCode = proved.every(({ code }) => code === 0) ? 0 : 1;
+process.exitCode = results.every(({ code }) => code === 0) ? 0 : 1;
 
 /** Runs one part. What it prints besides JSON is passed on. */
-async function prove(part: Part, share: number): Promise<Proved> {
-  const argv = part.argv(share);
+async function runStage(stage: Stage, share: number): Promise<StageResult> {
+  const argv = stage.argv(share);
   const startedMs = performance.now();
   const child = spawn(process.execPath, argv, { stdio: ['ignore', 'pipe', 'inherit'] });
-  const patience = setTimeout(() => child.kill('SIGTERM'), share * PATIENCE * 1000);
+  const timeout = setTimeout(() => child.kill('SIGTERM'), share * TIMEOUT_FACTOR * 1000);
   let output = '';
   child.stdout.on('data', (chunk: Buffer) => {
     output += chunk.toString();
   });
   const code = await new Promise<number | null>((resolve) => child.once('close', resolve));
-  clearTimeout(patience);
+  clearTimeout(timeout);
   const command = `node ${argv.join(' ')}`;
   return {
-    part,
+    stage,
     command,
     seconds: (performance.now() - startedMs) / 1000,
     code,
-    report: parsed(output),
+    report: parseReport(output),
   };
 }
 
-function parsed(output: string): Report {
+function parseReport(output: string): StageReport {
   try {
-    return JSON.parse(output) as Report;
+    return JSON.parse(output) as StageReport;
   } catch {
     // A program that broke off has said why on standard error; its exit code tells that it did.
     return { output: output.slice(-2000) };
   }
 }
 
-function verdictOf({ code }: Proved): string {
+function formatVerdict({ code }: StageResult): string {
   return code === 0 ? 'holds' : `FAILED (exit code ${code})`;
 }
 
 /** The report, in Markdown. */
 function told(): string {
   const [cpu] = cpus();
-  const rows = proved.map((done) => {
-    const { part, command } = done;
-    const covered = JSON.stringify(coveredBy(part, done.report), null, 2);
-    return `## ${part.name}: ${verdictOf(done)}
+  const sections = results.map((result) => {
+    const { stage, command } = result;
+    const covered = JSON.stringify(extractCoverage(stage, result.report), null, 2);
+    return `## ${stage.name}: ${formatVerdict(result)}
 
-${part.shows}; ${Math.round(done.seconds)} s
+${stage.claim}; ${Math.round(result.seconds)} s
 
     ${command}
 
@@ -108,5 +108,5 @@ ${covered}
 
 ${new Date().toISOString()}, Node.js ${process.version}, ${process.platform}, ${cpus().length} × ${cpu?.model}
 
-${rows.join('\n')}`;
+${sections.join('\n')}`;
 }

@@ -1,7 +1,7 @@
 /** One kind of proof, as a program that runs for a time and prints JSON. */
-export type Part = {
+export type Stage = {
   readonly name: string;
-  readonly shows: string;
+  readonly claim: string;
   /** Share of all the time there is. */
   readonly share: number;
   readonly argv: (seconds: number) => readonly string[];
@@ -10,46 +10,51 @@ export type Part = {
 };
 
 /** What a program printed. */
-export type Report = Readonly<Record<string, unknown>>;
+export type StageReport = Readonly<Record<string, unknown>>;
 
-const EXPLORE = ['dist/test/verification/model-check/main.js', '--json', '--states', '16000000'];
+const MODEL_CHECK = [
+  'dist/test/verification/model-check/main.js',
+  '--json',
+  '--states',
+  '16000000',
+];
 const SIMULATE = ['dist/lib/cli/main.js', 'simulate', '--json'];
-const SIMULATED = ['seeds', 'events', 'operations', 'leader_changes', 'simulated_hours'];
-const CRASHED = ['dist/test/verification/crash-states/main.js', '--json', '--operations', '4'];
+const SIMULATION_FIELDS = ['seeds', 'events', 'operations', 'leader_changes', 'simulated_hours'];
+const CRASH_STATES = ['dist/test/verification/crash-states/main.js', '--json', '--operations', '4'];
 
 /** Everything that is proved, the most telling first. */
-export const PARTS: readonly Part[] = [
+export const STAGES: readonly Stage[] = [
   {
     name: 'whole nodes',
-    shows: 'shipped nodes in simulated trouble and peace break no rule',
+    claim: 'shipped nodes in simulated trouble and peace break no rule',
     share: 0.45,
     argv: (seconds) => [...SIMULATE, '--seed', '1', '--seconds', `${seconds}`],
-    covered: [...SIMULATED, 'idle_faults', 'missed_places'],
+    covered: [...SIMULATION_FIELDS, 'idle_faults', 'missed_places'],
   },
   {
     name: 'the same twice',
-    shows: 'every seed plays the same run again',
+    claim: 'every seed plays the same run again',
     share: 0.05,
     argv: (seconds) => [...SIMULATE, '--twice', '--seed', '1000001', '--seconds', `${seconds}`],
-    covered: SIMULATED,
+    covered: SIMULATION_FIELDS,
   },
   {
     name: 'exploration',
-    shows: 'no order of events within the bounds breaks a rule of the core',
+    claim: 'no order of events within the bounds breaks a rule of the core',
     share: 0.15,
-    argv: (seconds) => [...EXPLORE, '--seconds', `${seconds}`],
+    argv: (seconds) => [...MODEL_CHECK, '--seconds', `${seconds}`],
     covered: ['bounds', 'states', 'transitions', 'depth', 'isExhausted'],
   },
   {
     name: 'crash states of the log',
-    shows: 'whatever a crash at any step leaves of the log is recovered as it was promised',
+    claim: 'whatever a crash at any step leaves of the log is recovered as it was promised',
     share: 0.1,
-    argv: (seconds) => [...CRASHED, '--seconds', `${seconds}`],
+    argv: (seconds) => [...CRASH_STATES, '--seconds', `${seconds}`],
     covered: ['sequences', 'states', 'distinct', 'exhaustiveTo'],
   },
   {
     name: 'planted bugs',
-    shows: 'every planted bug is found',
+    claim: 'every planted bug is found',
     share: 0.25,
     argv: (seconds) => [
       'dist/test/verification/mutation/main.js',
@@ -62,11 +67,11 @@ export const PARTS: readonly Part[] = [
 ];
 
 /** What tells of a rule that is broken: in a report only if there is one. */
-const BROKEN = ['failed', 'found', 'failure'];
+const FAILURE_FIELDS = ['failed', 'found', 'failure'];
 
 /** A report that could not be read is given as it is. */
-export function coveredBy({ covered }: Part, report: Report): Report {
+export function extractCoverage({ covered }: Stage, report: StageReport): StageReport {
   if ('output' in report) return report;
-  const broken = BROKEN.filter((name) => report[name]);
-  return Object.fromEntries([...covered, ...broken].map((name) => [name, report[name] ?? null]));
+  const failures = FAILURE_FIELDS.filter((name) => report[name]);
+  return Object.fromEntries([...covered, ...failures].map((name) => [name, report[name] ?? null]));
 }

@@ -1,4 +1,8 @@
-import { changeNames, type MemoryDisk, type NameChange } from '../../../lib/sim/env/disk-memory.ts';
+import {
+  applyDirectoryChange,
+  type DirectoryChange,
+  type MemoryDisk,
+} from '../../../lib/sim/env/disk-memory.ts';
 import type { MemoryFile } from '../../../lib/sim/env/memory-file.ts';
 import { SECTOR_BYTES } from '../../../lib/storage/wal/segment.ts';
 
@@ -28,11 +32,11 @@ const TORN_MAX = 3;
  * sync or anything that was written to it since, and one may be torn.
  */
 export function* enumerateCrashStates(disk: MemoryDisk): Generator<CrashState> {
-  const { durable, changes } = disk.atStake;
+  const { durable, changes } = disk.directoryState;
   const contents = new Map<MemoryFile, readonly Content[]>();
   for (const kept of enumerateSubsets(changes)) {
     const names = new Map(durable);
-    for (const change of kept) changeNames(names, change);
+    for (const change of kept) applyDirectoryChange(names, change);
     const files = [...names].sort(([a], [b]) => (a < b ? -1 : 1));
     const lists = files.map(([, file]) => {
       const list = contents.get(file) ?? enumerateContents(file);
@@ -55,7 +59,7 @@ export function* enumerateCrashStates(disk: MemoryDisk): Generator<CrashState> {
 
 /** Tells apart all that a process can see of a disk and all that a power cut can leave of it. */
 export function stateKey(disk: MemoryDisk): string {
-  const { names, durable, changes } = disk.atStake;
+  const { names, durable, changes } = disk.directoryState;
   const keys = [names, durable].map((files) =>
     [...files].map(([name, file]) => `${name}=${fileKey(file)}`).sort(),
   );
@@ -66,14 +70,16 @@ function fileKey(file: MemoryFile): string {
   const unsynced = [...file.unsynced].map(([sector, versions]) =>
     versions.map(({ content }) => `${sector}:${fingerprint(content)}`),
   );
-  return `${fingerprint(file.seen)} ${fingerprint(file.platter)} ${unsynced}`;
+  return `${fingerprint(file.cached)} ${fingerprint(file.durable)} ${unsynced}`;
 }
 
-function describeChange({ gone, added }: NameChange, happened: boolean): string {
-  return `${gone ?? 'nothing'} -> ${added ?? 'nothing'} ${happened ? 'kept' : 'lost'}`;
+function describeChange({ removed, added }: DirectoryChange, happened: boolean): string {
+  return `${removed ?? 'nothing'} -> ${added ?? 'nothing'} ${happened ? 'kept' : 'lost'}`;
 }
 
-function* enumerateSubsets(changes: readonly NameChange[]): Generator<readonly NameChange[]> {
+function* enumerateSubsets(
+  changes: readonly DirectoryChange[],
+): Generator<readonly DirectoryChange[]> {
   const { length } = changes;
   if (length <= CHANGES_MAX) {
     for (let subset = 0; subset < 2 ** length; subset += 1) {
@@ -96,7 +102,7 @@ function enumerateContents(file: MemoryFile): readonly Content[] {
   const dirty: DirtySector[] = [];
   for (const [sector, versions] of [...file.unsynced].sort(([a], [b]) => a - b)) {
     const start = sector * SECTOR_BYTES;
-    const old = file.platter.subarray(start, start + SECTOR_BYTES);
+    const old = file.durable.subarray(start, start + SECTOR_BYTES);
     const options = versions.map(({ content }) => content).filter((bytes) => !bytes.equals(old));
     if (options.length > 0) dirty.push({ sector, options });
   }
@@ -143,14 +149,14 @@ function enumerateChoices(dirty: readonly DirtySector[]): readonly Choice[] {
  * never synced: that it may be empty says enough about it.
  */
 function enumerateTornChoices(file: MemoryFile, dirty: readonly DirtySector[]): readonly Choice[] {
-  if (file.platter.length === 0) return [];
+  if (file.durable.length === 0) return [];
   const choices: Choice[] = [];
   dirty.forEach(({ sector, options }, at) => {
     if (at >= TORN_MAX && at < dirty.length - TORN_MAX) return;
     const newer = options.at(-1) as Buffer;
     const start = sector * SECTOR_BYTES;
     const older = Buffer.alloc(newer.length);
-    older.set(file.platter.subarray(start, start + newer.length));
+    older.set(file.durable.subarray(start, start + newer.length));
     for (const cut of CUTS) {
       for (const [front, back] of [
         [newer, older],
@@ -166,13 +172,13 @@ function enumerateTornChoices(file: MemoryFile, dirty: readonly DirtySector[]): 
 }
 
 function applyChoice(file: MemoryFile, dirty: readonly DirtySector[], choice: Choice): Buffer {
-  let length = file.platter.length;
+  let length = file.durable.length;
   choice.forEach((bytes, i) => {
     if (bytes === null) return;
     length = Math.max(length, (dirty[i] as DirtySector).sector * SECTOR_BYTES + bytes.length);
   });
   const content = Buffer.alloc(length);
-  content.set(file.platter);
+  content.set(file.durable);
   choice.forEach((bytes, i) => {
     if (bytes !== null) content.set(bytes, (dirty[i] as DirtySector).sector * SECTOR_BYTES);
   });

@@ -176,7 +176,7 @@ export class Exploration {
 
   async #checkCorrupted(expected: ExpectedLog, { describe, files }: CorruptedLog): Promise<void> {
     this.rotten += 1;
-    const start: Case['start'] = (options) => MemoryDisk.holding(files, options);
+    const start: Case['start'] = (options) => MemoryDisk.fromFiles(files, options);
     try {
       const logProcess = new LogProcess(start, expected, this.#setting, () => null);
       const mismatch = compare(await logProcess.recover(), expected);

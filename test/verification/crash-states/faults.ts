@@ -3,7 +3,7 @@ import {
   MemoryDisk,
   type MemoryDiskOptions,
 } from '../../../lib/sim/env/disk-memory.ts';
-import type { Chance } from '../../../lib/sim/env/memory-file.ts';
+import type { RandomSource } from '../../../lib/sim/env/memory-file.ts';
 import { FillPattern } from '../../../lib/storage/wal/fill-pattern.ts';
 import { ownerChecksum, SECTOR_BYTES, segmentId } from '../../../lib/storage/wal/segment.ts';
 import { OWNER } from '../../unit/storage/wal-fixture.ts';
@@ -18,7 +18,7 @@ export type Crash = {
 };
 
 /** Which sectors a sync that fails has written: none, or every other one. */
-const FAILED_SYNC_PATTERNS: readonly (() => Chance)[] = [
+const FAILED_SYNC_PATTERNS: readonly (() => RandomSource)[] = [
   () => () => 1,
   () => everyOther(0),
   () => everyOther(1),
@@ -30,7 +30,7 @@ export function* powerCuts(disk: MemoryDisk): Generator<Crash> {
     yield {
       key,
       describe: () => `power cut, ${describe()}`,
-      start: (options) => MemoryDisk.holding(files, options),
+      start: (options) => MemoryDisk.fromFiles(files, options),
     };
   }
 }
@@ -59,7 +59,7 @@ export function* kills(disk: MemoryDisk, operation: DiskOperation | null): Gener
 }
 
 /** Chance that comes out low and high by turns. */
-function everyOther(first: number): Chance {
+function everyOther(first: number): RandomSource {
   let turns = first;
   return () => {
     turns += 1;

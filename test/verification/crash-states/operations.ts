@@ -137,7 +137,7 @@ export class LogProcess {
         this.#lastOperation = operation;
         return observe(this, operation);
       },
-      finish: (end) => {
+      scheduleSync: (end) => {
         const { kind, name } = this.#lastOperation as DiskOperation;
         const isPreallocation = kind === 'syncDirectory' || isTemporary(name);
         this.#pendingSyncs.push({ isPreallocation, end });

@@ -1,6 +1,6 @@
-import type { Chance } from '../../../lib/sim/prng.ts';
+import type { Prng } from '../../../lib/sim/prng.ts';
 
-type Mutation = (input: Buffer, random: Chance, samples: readonly Uint8Array[]) => Buffer;
+type Mutation = (input: Buffer, random: Prng, samples: readonly Uint8Array[]) => Buffer;
 
 /** Integer limits, and the msgpack tags that are followed by a length or a number. */
 const SPECIAL_BYTES = [
@@ -13,13 +13,13 @@ const OPENERS = ['\x91', '\x81\xa1a', '\x81', '\xdc\x00\x01', '[', '{"a":'];
 /** Depths around the nesting limits of the parsers, and one that overflows a recursive parser. */
 const DEPTHS = [2, 33, 65, 511, 512, 513, 520, 521, 20_000];
 
-export function randomBytes(random: Chance, length: number): Buffer {
+export function randomBytes(random: Prng, length: number): Buffer {
   const bytes = Buffer.alloc(length);
   for (let i = 0; i < length; i += 1) bytes[i] = random.whole(0, 255);
   return bytes;
 }
 
-function offsetIn(input: Uint8Array, random: Chance): number {
+function offsetIn(input: Uint8Array, random: Prng): number {
   return random.whole(0, Math.max(0, input.length - 1));
 }
 
@@ -90,7 +90,7 @@ const MUTATIONS: readonly Mutation[] = [
 /** Returns a copy of `input` with one to four mutations. Splices take their bytes from `samples`. */
 export function mutate(
   input: Uint8Array,
-  random: Chance,
+  random: Prng,
   samples: readonly Uint8Array[] = [input],
 ): Buffer {
   let result: Buffer = Buffer.from(input);

@@ -1,4 +1,4 @@
-import { type Chance, chanceOf } from '../../../lib/sim/prng.ts';
+import { derivePrng, type Prng } from '../../../lib/sim/prng.ts';
 import { mutate } from './mutate.ts';
 import type { FuzzSession, FuzzTarget } from './target.ts';
 
@@ -30,7 +30,7 @@ export async function runTarget(
   let tried = 0;
   while (tried < inputs && faults.length < MAX_FAULTS && performance.now() < deadline) {
     const inputNumber = from + tried;
-    const random = chanceOf(seed, target.name, inputNumber);
+    const random = derivePrng(seed, target.name, inputNumber);
     const input = createInput(session, random);
     onInput?.(inputNumber);
     tried += 1;
@@ -49,7 +49,7 @@ export async function runTarget(
   return { tried, faults };
 }
 
-function createInput(session: FuzzSession, random: Chance): Buffer {
+function createInput(session: FuzzSession, random: Prng): Buffer {
   const { samples } = session;
   if (session.generate === undefined || (samples.length > 0 && random.happens(0.5))) {
     return mutate(random.pick(samples), random, samples);

@@ -1,4 +1,4 @@
-import type { Chance } from '../../../lib/sim/prng.ts';
+import type { Prng } from '../../../lib/sim/prng.ts';
 
 /** A parser, or a group of parsers, that the fuzzer feeds with damaged input. */
 export type FuzzTarget = {
@@ -18,12 +18,12 @@ export type FuzzSession = {
   /** Valid inputs for the mutator to damage. They must be the same in every run. */
   readonly samples: readonly Uint8Array[];
   /** Builds an input that mutation is unlikely to reach. If present, it supplies half of the inputs. */
-  generate?(random: Chance): Uint8Array;
+  generate?(random: Prng): Uint8Array;
   /**
    * Feeds one input to the parser. Throwing or rejecting reports a fault, so this function must catch
    * the errors that the parser is documented to throw. `random` is seeded for this input.
    */
-  check(input: Buffer, random: Chance): void | Promise<void>;
+  check(input: Buffer, random: Prng): void | Promise<void>;
   /** Releases what `start` acquired. Throwing reports a fault. */
   close?(): void | Promise<void>;
 };

@@ -1,6 +1,6 @@
 import { type Entry, payloadOf } from '../../../lib/raft/log/entry.ts';
 import type { NodeId, Term } from '../../../lib/raft/types.ts';
-import { rule } from '../../../lib/sim/violation.ts';
+import { invariant } from '../../../lib/sim/violation.ts';
 import { type NodeState, termAt } from './node-state.ts';
 
 /** A committed entry, and the term whose leader committed it. */
@@ -34,7 +34,7 @@ export function checkSafety(
     const { term } = after.hard;
     const other = leaders[term - 1] ?? 0;
     if (other !== after.id) {
-      rule(other === 0, `election safety: n${other} and n${after.id} both lead term ${term}`);
+      invariant(other === 0, `election safety: n${other} and n${after.id} both lead term ${term}`);
       checkLeaderCompleteness(after, committed);
       leaders = Array.from({ length: Math.max(term, leaders.length) }, (_, i) =>
         i === term - 1 ? after.id : (leaders[i] ?? 0),
@@ -51,7 +51,10 @@ export function checkSafety(
     }
   }
   for (let index = before.applyingIndex + 1; index <= after.applyingIndex; index += 1) {
-    rule(index <= committed.length, `n${after.id} applies ${index}, which nobody has committed`);
+    invariant(
+      index <= committed.length,
+      `n${after.id} applies ${index}, which nobody has committed`,
+    );
     checkHasCommitted(after, after.disk.log, index, committed, 'state machine safety: its disk');
   }
   return leaders === history.leaders && committed === history.committed
@@ -65,7 +68,10 @@ function checkLogMatching(a: NodeState, b: NodeState): void {
   while (index > 0 && termAt(a.log, index) !== termAt(b.log, index)) index -= 1;
   for (; index > 0; index -= 1) {
     const isEqual = isSame(a, b, index);
-    rule(isEqual, `log matching: n${a.id} and n${b.id} differ at ${index}, before an equal entry`);
+    invariant(
+      isEqual,
+      `log matching: n${a.id} and n${b.id} differ at ${index}, before an equal entry`,
+    );
   }
 }
 
@@ -87,11 +93,14 @@ function checkLeaderCompleteness(leader: NodeState, committed: readonly Committe
 
 function checkCommitQuorum(leader: NodeState, nodes: readonly NodeState[]): void {
   const { id, commit, log, role } = leader;
-  rule(role.name === 'leader', `n${id}, a ${role.name}, is the first to call ${commit} committed`);
+  invariant(
+    role.name === 'leader',
+    `n${id}, a ${role.name}, is the first to call ${commit} committed`,
+  );
   const holders = nodes.filter(({ disk }) =>
     log.slice(0, commit).every(({ term }, i) => termAt(disk.log, i + 1) === term),
   );
-  rule(
+  invariant(
     2 * holders.length > nodes.length,
     `n${id} commits ${commit}, which is not on the disks of a quorum`,
   );
@@ -116,7 +125,7 @@ function checkHasCommitted(
   const known = committed[index - 1];
   const entry = log[index - 1];
   const holds = !!known && !!entry && entry.term === known.term && commandOf(entry) === known.value;
-  rule(holds, `n${id}: ${source} does not hold the committed entry ${index}/${known?.term}`);
+  invariant(holds, `n${id}: ${source} does not hold the committed entry ${index}/${known?.term}`);
 }
 
 /** What a client proposed; 0 for an entry of the leader's own. */

@@ -6,7 +6,7 @@ import type { Output } from '../../../lib/raft/output.ts';
 import type { RaftState } from '../../../lib/raft/state/state.ts';
 import { step } from '../../../lib/raft/step.ts';
 import type { Configuration, NodeId } from '../../../lib/raft/types.ts';
-import { rule } from '../../../lib/sim/violation.ts';
+import { invariant } from '../../../lib/sim/violation.ts';
 import { SETTINGS } from './bounds.ts';
 import {
   applyWrite,
@@ -144,8 +144,8 @@ class NodeRunner {
     const after = applyWrite(before, write);
     const { hard } = after;
     const from = write.entries[0]?.index ?? 0;
-    rule(from <= before.log.length + 1, `n${this.#before.id} leaves a gap on its disk`);
-    rule(
+    invariant(from <= before.log.length + 1, `n${this.#before.id} leaves a gap on its disk`);
+    invariant(
       hard.term > before.hard.term ||
         (hard.term === before.hard.term &&
           (before.hard.vote === null || before.hard.vote === hard.vote)),
@@ -160,8 +160,8 @@ class NodeRunner {
     const before = summarizeState(state);
     const output = step(state, turn);
     checkStep(before, output);
-    rule(output.protocolErrors.length === 0, `alarm: ${output.protocolErrors.join()}`);
-    rule(output.loads.length === 0, 'everything is in memory');
+    invariant(output.protocolErrors.length === 0, `alarm: ${output.protocolErrors.join()}`);
+    invariant(output.loads.length === 0, 'everything is in memory');
     this.#rebaseEpochs();
     this.#handleOutput(output);
   }
@@ -210,21 +210,24 @@ class NodeRunner {
       return;
     }
     const isOver = hard.term > m.term;
-    rule(hard.term >= m.term, `n${from} speaks in term ${m.term}, its disk is in ${hard.term}`);
+    invariant(
+      hard.term >= m.term,
+      `n${from} speaks in term ${m.term}, its disk is in ${hard.term}`,
+    );
     if (m.kind === 'RequestVote' || (m.kind === 'RequestVoteReply' && m.granted)) {
       const candidate = m.kind === 'RequestVote' ? from : to;
-      rule(
+      invariant(
         isOver || hard.vote === candidate,
         `n${from} votes for n${candidate} without the vote on its disk`,
       );
     }
     if (m.kind === 'AppendEntriesReply' && m.result === 'matched') {
       const isOnDisk = isOver || termAt(log, m.index) === proof;
-      rule(isOnDisk, `n${from} acknowledges ${m.index}, which its disk lacks`);
+      invariant(isOnDisk, `n${from} acknowledges ${m.index}, which its disk lacks`);
     }
     if (m.kind === 'AppendEntries') {
       const { role } = this.#state;
-      rule(role.name === 'leader', `n${from}, a ${role.name}, sends ${formatFields(m)}`);
+      invariant(role.name === 'leader', `n${from}, a ${role.name}, sends ${formatFields(m)}`);
     }
     this.#sent.push(envelope);
   }

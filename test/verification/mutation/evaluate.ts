@@ -3,15 +3,15 @@ import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import type { Finding } from './finding.ts';
-import { optionsWith } from './inject.ts';
+import { createInjectionFlags } from './inject.ts';
 import type { Mutant } from './registry.ts';
-import type { Caught } from './run-detector.ts';
+import type { DetectorResult } from './run-detector.ts';
 
 /** What has come of one mutant. */
-export type Chased = {
+export type MutantResult = {
   readonly mutant: Mutant;
   /** Who hunted it, in this order; the last one caught it if any did. None if nobody can. */
-  readonly hunters: readonly string[];
+  readonly detectors: readonly string[];
   /** Null if it survives. */
   readonly finding: Finding | null;
   /** False if none of them came by what is planted: then it says nothing of them. */
@@ -20,9 +20,9 @@ export type Chased = {
   readonly cpuMs: number;
 };
 
-export type ChaseOptions = {
+export type EvaluationOptions = {
   /** Names of hunters to take; all if empty. */
-  readonly hunters: readonly string[];
+  readonly detectors: readonly string[];
   /** For each hunter. */
   readonly seconds: number;
   readonly firstSeed: number;
@@ -33,25 +33,31 @@ export type ChaseOptions = {
 const GRACE_SECONDS = 40;
 const MEMORY_MB = 1024;
 
-function huntersOf({ hunters }: Mutant, { hunters: chosen }: ChaseOptions): readonly string[] {
-  return hunters.filter((name) => chosen.length === 0 || chosen.includes(name));
+function selectDetectors(
+  { detectors }: Mutant,
+  { detectors: chosen }: EvaluationOptions,
+): readonly string[] {
+  return detectors.filter((name) => chosen.length === 0 || chosen.includes(name));
 }
 
 /** Has a mutant hunted by one hunter after the other until it is caught. */
-export async function chase(mutant: Mutant, options: ChaseOptions): Promise<Chased> {
-  const hunters: string[] = [];
+export async function evaluateMutant(
+  mutant: Mutant,
+  options: EvaluationOptions,
+): Promise<MutantResult> {
+  const detectors: string[] = [];
   let finding: Finding | null = null;
   let cpuMs = 0;
   let isReached = false;
-  for (const hunter of huntersOf(mutant, options)) {
-    hunters.push(hunter);
-    const caught = await hunt(hunter, mutant, options);
-    cpuMs += caught.cpuMs;
-    isReached ||= caught.isReached;
-    finding = caught.finding;
+  for (const detector of selectDetectors(mutant, options)) {
+    detectors.push(detector);
+    const result = await runDetector(detector, mutant, options);
+    cpuMs += result.cpuMs;
+    isReached ||= result.isReached;
+    finding = result.finding;
     if (finding !== null) break;
   }
-  return { mutant, hunters, finding, isReached, cpuMs };
+  return { mutant, detectors, finding, isReached, cpuMs };
 }
 
 /**
@@ -59,37 +65,37 @@ export async function chase(mutant: Mutant, options: ChaseOptions): Promise<Chas
  *
  * @throws {Error} if a hunter finds a bug where none is planted: then it proves nothing.
  */
-export async function beSureOfHunters(
+export async function checkBaseline(
   mutants: readonly Mutant[],
-  options: ChaseOptions,
+  options: EvaluationOptions,
 ): Promise<void> {
-  const all = mutants.flatMap((mutant) => huntersOf(mutant, options));
-  for (const hunter of new Set(all)) {
-    const { finding } = await hunt(hunter, null, options);
-    if (finding) throw new Error(`${hunter} finds a bug where none is planted: ${finding.rule}`);
+  const names = mutants.flatMap((mutant) => selectDetectors(mutant, options));
+  for (const detector of new Set(names)) {
+    const { finding } = await runDetector(detector, null, options);
+    if (finding) throw new Error(`${detector} finds a bug where none is planted: ${finding.rule}`);
   }
 }
 
 const PROGRAM = fileURLToPath(new URL('./run-detector.js', import.meta.url));
 
-async function hunt(
-  hunter: string,
+async function runDetector(
+  detector: string,
   mutant: Mutant | null,
-  { seconds, firstSeed, signal }: ChaseOptions,
-): Promise<Caught> {
+  { seconds, firstSeed, signal }: EvaluationOptions,
+): Promise<DetectorResult> {
   const limitSeconds = Math.ceil(seconds) + GRACE_SECONDS;
   const limits = ['--seconds', `${seconds}`, '--first-seed', `${firstSeed}`];
-  const planted = mutant ? await optionsWith(mutant.name, mutant) : [];
-  const argv = [`--max-old-space-size=${MEMORY_MB}`, ...planted, PROGRAM, hunter, ...limits];
+  const injection = mutant ? await createInjectionFlags(mutant.name, mutant) : [];
+  const argv = [`--max-old-space-size=${MEMORY_MB}`, ...injection, PROGRAM, detector, ...limits];
   // the system ends who takes too much processor time, however busy the machine is
   const command = ['-c', `ulimit -t ${limitSeconds}; exec "$@"`, 'sh', process.execPath, ...argv];
   const child = spawn('sh', command, { signal });
-  const said = [text(child.stdout), text(child.stderr)] as const;
-  const [stdout, stderr, [, endedBy]] = await Promise.all([...said, once(child, 'close')]);
+  const outputs = [text(child.stdout), text(child.stderr)] as const;
+  const [stdout, stderr, [, exitSignal]] = await Promise.all([...outputs, once(child, 'close')]);
   const last = lastLine(stdout);
-  if (last.startsWith('{"finding"')) return JSON.parse(last) as Caught;
+  if (last.startsWith('{"finding"')) return JSON.parse(last) as DetectorResult;
   const finding: Finding =
-    endedBy === 'SIGXCPU' || endedBy === 'SIGKILL'
+    exitSignal === 'SIGXCPU' || exitSignal === 'SIGKILL'
       ? { kind: 'liveness', rule: 'a turn never ends' }
       : { kind: 'crash', rule: lastLine(stderr) };
   return { finding, isReached: true, cpuMs: limitSeconds * 1000 };

@@ -9,7 +9,7 @@ export type Finding = {
 };
 
 /** Runs a detector for about `seconds` of CPU time, starting at the seed `firstSeed`. */
-export type Hunt = (limits: {
+export type Detector = (limits: {
   readonly firstSeed: number;
   readonly seconds: number;
 }) => Promise<Finding | null>;

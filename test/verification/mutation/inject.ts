@@ -5,18 +5,18 @@ import type { LoadHook, ResolveHook } from 'node:module';
  * exports, replaced by something that is wrong. The shipped program never holds it, and nothing in it can switch
  * it on.
  */
-export type Bug = { readonly load: () => Promise<object>; readonly wrong: object };
+export type Mutation = { readonly load: () => Promise<object>; readonly replacements: object };
 
 /**
  * In place of an export `Real`: a function is given the real one and what that was called with, anything
  * else is made once, of the real one.
  */
-type Wrong<Real> = Real extends abstract new (
-  ...given: never
+type Replacement<Real> = Real extends abstract new (
+  ...args: never
 ) => unknown
   ? (real: Real) => Real
-  : Real extends (...given: infer Given) => infer Result
-    ? (real: Real, ...given: Given) => Result
+  : Real extends (...args: infer Args) => infer Result
+    ? (real: Real, ...args: Args) => Result
     : (real: Real) => Real;
 
 /**
@@ -27,9 +27,9 @@ type Wrong<Real> = Real extends abstract new (
  */
 export function replace<Module extends object>(
   load: () => Promise<Module>,
-  wrong: { readonly [Name in keyof Module]?: Wrong<Module[Name]> },
-): Bug {
-  return { load, wrong };
+  replacements: { readonly [Name in keyof Module]?: Replacement<Module[Name]> },
+): Mutation {
+  return { load, replacements };
 }
 
 /**
@@ -41,22 +41,22 @@ export function patch<T extends object>(object: T, changes: NoInfer<Partial<T>>)
 }
 
 /** Where bugs are written down: they name modules from there. */
-const BUGS = new URL('./mutants/', import.meta.url);
+const MUTANTS_DIRECTORY = new URL('./mutants/', import.meta.url);
 /** What a module is asked for by whom has to have the real one. */
 const REAL = '?real';
-const PLANTED = '?planted';
+const MUTATED = '?planted';
 
 /** A module by its address, and what comes in its place. */
-type Planted = { readonly url: string; readonly text: string };
+type MutatedModule = { readonly url: string; readonly text: string };
 
 /**
  * Returns the URL of the module whose exports a mutant replaces. Only the source text of `load` has the path.
  *
  * @throws {Error} if `load` does not import a literal path.
  */
-export function targetOf(mutant: string, { load }: Bug): string {
+export function resolveTarget(mutant: string, { load }: Mutation): string {
   const path = /import\(\s*["'](.+?)["']/.exec(String(load))?.[1];
-  if (path !== undefined) return new URL(path, BUGS).href;
+  if (path !== undefined) return new URL(path, MUTANTS_DIRECTORY).href;
   throw new Error(`mutant ${mutant}: the first argument of replace() must be () => import('PATH')`);
 }
 
@@ -66,45 +66,49 @@ export function targetOf(mutant: string, { load }: Bug): string {
  *
  * @throws {Error} if the module does not export what is planted in its place.
  */
-export async function optionsWith(bug: string, mutant: Bug): Promise<readonly string[]> {
-  const url = targetOf(bug, mutant);
+export async function createInjectionFlags(
+  mutantName: string,
+  mutant: Mutation,
+): Promise<readonly string[]> {
+  const url = resolveTarget(mutantName, mutant);
   const module = await mutant.load().catch((cause: unknown) => {
-    throw new Error(`mutant ${bug}: cannot load ${url}: ${cause}`, { cause });
+    throw new Error(`mutant ${mutantName}: cannot load ${url}: ${cause}`, { cause });
   });
   const exported = new Map<string, unknown>(Object.entries(module));
-  const lines = Object.keys(mutant.wrong).map((name) => {
+  const lines = Object.keys(mutant.replacements).map((name) => {
     const value = exported.get(name);
-    if (value === undefined) throw new Error(`mutant ${bug}: ${url} does not export ${name}`);
+    if (value === undefined)
+      throw new Error(`mutant ${mutantName}: ${url} does not export ${name}`);
     const isFunction = typeof value === 'function' && !String(value).startsWith('class');
     // functions are hoisted, so that modules may import each other in a circle as they did before
     return isFunction
-      ? `export function ${name}(...given) { return reach('${bug}').${name}(real.${name}, ...given); }`
-      : `export const ${name} = make('${bug}', '${name}', real.${name});`;
+      ? `export function ${name}(...given) { return reach('${mutantName}').${name}(real.${name}, ...given); }`
+      : `export const ${name} = make('${mutantName}', '${name}', real.${name});`;
   });
   const text = `import { make, reach } from '${new URL('./registry.js', import.meta.url)}';
 import * as real from '${url}${REAL}';
 export * from '${url}${REAL}';
 ${lines.join('\n')}`;
-  const data = JSON.stringify({ url, text } satisfies Planted);
+  const data = JSON.stringify({ url, text } satisfies MutatedModule);
   const program = `import { register } from 'node:module';
 register('${import.meta.url}', { data: ${data} });`;
   return ['--import', `data:text/javascript,${encodeURIComponent(program)}`];
 }
 
 /** What follows runs in the program itself: Node.js asks it for every module. */
-let planted: Planted;
+let mutated: MutatedModule;
 
-export function initialize(data: Planted): void {
-  planted = data;
+export function initialize(data: MutatedModule): void {
+  mutated = data;
 }
 
 export const resolve: ResolveHook = async (specifier, context, next) => {
   const isReal = specifier.endsWith(REAL);
   const found = await next(isReal ? specifier.slice(0, -REAL.length) : specifier, context);
-  return found.url === planted.url && !isReal ? { ...found, url: found.url + PLANTED } : found;
+  return found.url === mutated.url && !isReal ? { ...found, url: found.url + MUTATED } : found;
 };
 
 export const load: LoadHook = async (url, context, next) =>
-  url === planted.url + PLANTED
-    ? { format: 'module', source: planted.text, shortCircuit: true }
+  url === mutated.url + MUTATED
+    ? { format: 'module', source: mutated.text, shortCircuit: true }
     : next(url, context);

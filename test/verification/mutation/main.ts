@@ -1,7 +1,12 @@
 import { parseArgs } from 'node:util';
-import { beSureOfHunters, type Chased, type ChaseOptions, chase } from './evaluate.ts';
-import { byTurns, choose } from './registry.ts';
-import { scoreOf, tellChased, tellScore } from './report.ts';
+import {
+  checkBaseline,
+  type EvaluationOptions,
+  evaluateMutant,
+  type MutantResult,
+} from './evaluate.ts';
+import { interleaveGroups, selectMutants } from './registry.ts';
+import { computeScore, formatResult, formatScore } from './report.ts';
 
 /**
  * Has every mutant hunted in a process of its own, and tells the score:
@@ -15,7 +20,7 @@ import { scoreOf, tellChased, tellScore } from './report.ts';
 const { values } = parseArgs({
   options: {
     only: { type: 'string', default: '' },
-    hunters: { type: 'string', default: '' },
+    detectors: { type: 'string', default: '' },
     seconds: { type: 'string', default: '60' },
     minutes: { type: 'string' },
     'first-seed': { type: 'string', default: '1' },
@@ -24,39 +29,39 @@ const { values } = parseArgs({
   },
 });
 const MS_PER_MINUTE = 60_000;
-const ended = new AbortController();
+const abort = new AbortController();
 // a parent that talks to it, as a test does, takes it along
-for (const end of ['SIGINT', 'SIGTERM', 'disconnect']) process.once(end, () => ended.abort());
+for (const end of ['SIGINT', 'SIGTERM', 'disconnect']) process.once(end, () => abort.abort());
 process.channel?.unref();
 
-const chased: Chased[] = [];
-const options: ChaseOptions = {
-  hunters: words(values.hunters),
+const results: MutantResult[] = [];
+const options: EvaluationOptions = {
+  detectors: splitList(values.detectors),
   seconds: Number(values.seconds),
   firstSeed: Number(values['first-seed']),
-  signal: ended.signal,
+  signal: abort.signal,
 };
 const endMs =
   performance.now() + Number(values.minutes ?? Number.POSITIVE_INFINITY) * MS_PER_MINUTE;
-const mutants = choose(words(values.only));
-const waiting = values.minutes === undefined ? [...mutants] : byTurns(mutants);
-const tell = (line: string): void => {
+const mutants = selectMutants(splitList(values.only));
+const waiting = values.minutes === undefined ? [...mutants] : interleaveGroups(mutants);
+const print = (line: string): void => {
   if (!values.json) console.log(line);
 };
 try {
-  await beSureOfHunters(mutants, options);
+  await checkBaseline(mutants, options);
   await Promise.all(Array.from({ length: Number(values.jobs) }, work));
 } catch (reason) {
-  if (!ended.signal.aborted) throw reason;
+  if (!abort.signal.aborted) throw reason;
   process.exitCode = 130;
 }
-const score = scoreOf(chased);
+const score = computeScore(results);
 if (values.json)
   console.log(
-    JSON.stringify({ ...score, left: waiting.length, mutants: chased.map(plain) }, null, 2),
+    JSON.stringify({ ...score, left: waiting.length, mutants: results.map(toJson) }, null, 2),
   );
-for (const line of tellScore(score)) tell(line);
-if (waiting.length > 0) tell(`time was over before ${waiting.length} others`);
+for (const line of formatScore(score)) print(line);
+if (waiting.length > 0) print(`time was over before ${waiting.length} others`);
 if (score.survivors.length > 0) process.exitCode ??= 1;
 
 /** Chases what is waiting, one after the other. */
@@ -64,17 +69,17 @@ async function work(): Promise<void> {
   while (performance.now() < endMs) {
     const next = waiting.shift();
     if (!next) break;
-    const done = await chase(next, options);
-    chased.push(done);
-    tell(tellChased(done));
+    const result = await evaluateMutant(next, options);
+    results.push(result);
+    print(formatResult(result));
   }
 }
 
-function words(list: string): readonly string[] {
+function splitList(list: string): readonly string[] {
   return list.split(',').filter(Boolean);
 }
 
-function plain({ mutant, hunters, finding, isReached, cpuMs }: Chased): object {
-  const { name, chapter } = mutant;
-  return { name, chapter, hunters, isReached, killed: finding !== null, ...finding, cpuMs };
+function toJson({ mutant, detectors, finding, isReached, cpuMs }: MutantResult): object {
+  const { name, group } = mutant;
+  return { name, group, detectors, isReached, killed: finding !== null, ...finding, cpuMs };
 }

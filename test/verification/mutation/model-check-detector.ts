@@ -2,10 +2,10 @@ import { performance } from 'node:perf_hooks';
 import { BOUNDS, type Bounds } from '../model-check/bounds.ts';
 import { explore } from '../model-check/explore.ts';
 import { StateSpace } from '../model-check/global-state.ts';
-import type { Hunt } from './finding.ts';
+import type { Detector } from './finding.ts';
 
 /** Worlds that are looked at within one set of bounds, at most. */
-const WORLDS = 3_000_000;
+const STATES_MAX = 3_000_000;
 
 /** From small to wide: from empty disks, from disks that earlier terms have left, and with all that can go wrong. */
 const SPACES: readonly Bounds[] = [
@@ -17,9 +17,9 @@ const SPACES: readonly Bounds[] = [
 ];
 
 /** Hunts with every order of events within small bounds, breadth first. */
-export const huntExplore: Hunt = async ({ seconds }) => {
+export const detectWithModelCheck: Detector = async ({ seconds }) => {
   for (const bounds of SPACES) {
-    const limits = { states: WORLDS, seconds: seconds / SPACES.length };
+    const limits = { states: STATES_MAX, seconds: seconds / SPACES.length };
     const { found } = explore(new StateSpace(bounds), limits, () => performance.now() / 1000);
     if (found) return { kind: found.kind === 'error' ? 'crash' : 'invariant', rule: found.rule };
   }

@@ -1,4 +1,4 @@
-import type { Bug } from './inject.ts';
+import type { Mutation } from './inject.ts';
 import {
   CLIENTS,
   DATABASE,
@@ -13,16 +13,16 @@ import {
 import { ELECTIONS, LOG, MEMBERSHIP, READS, REPLICATION, SNAPSHOTS } from './mutants/raft.ts';
 
 /** A bug, what it does, what that is about, and who hunts it, the most promising first. */
-export type Mutant = Bug & {
+export type Mutant = Mutation & {
   readonly name: string;
-  readonly chapter: string;
-  readonly hunters: readonly string[];
+  readonly group: string;
+  readonly detectors: readonly string[];
 };
 
-const CHAPTERS: readonly (readonly [
-  chapter: string,
-  hunters: string,
-  bugs: Readonly<Record<string, Bug>>,
+const GROUPS: readonly (readonly [
+  group: string,
+  detectors: string,
+  mutations: Readonly<Record<string, Mutation>>,
 ])[] = [
   ['elections', 'explore sim', ELECTIONS],
   ['replication', 'explore sim', REPLICATION],
@@ -42,9 +42,9 @@ const CHAPTERS: readonly (readonly [
 ];
 
 /** Every bug that is planted; of many only one rule of the simulators knows. */
-export const MUTANTS: readonly Mutant[] = CHAPTERS.flatMap(([chapter, hunters, bugs]) =>
-  Object.entries(bugs).map(([name, bug]) => {
-    return { ...bug, name, chapter, hunters: hunters.split(' ') };
+export const MUTANTS: readonly Mutant[] = GROUPS.flatMap(([group, detectors, mutations]) =>
+  Object.entries(mutations).map(([name, mutation]) => {
+    return { ...mutation, name, group, detectors: detectors.split(' ') };
   }),
 );
 
@@ -53,58 +53,58 @@ export const MUTANTS: readonly Mutant[] = CHAPTERS.flatMap(([chapter, hunters, b
  *
  * @throws {Error} if one of the words names none.
  */
-export function choose(wanted: readonly string[]): readonly Mutant[] {
+export function selectMutants(wanted: readonly string[]): readonly Mutant[] {
   if (wanted.length === 0) return MUTANTS;
-  const isNamed = ({ name, chapter }: Mutant, word: string): boolean =>
-    name === word || chapter === word;
-  const unknown = wanted.filter((word) => !MUTANTS.some((mutant) => isNamed(mutant, word)));
+  const isNamed = ({ name, group }: Mutant, selector: string): boolean =>
+    name === selector || group === selector;
+  const unknown = wanted.filter((selector) => !MUTANTS.some((mutant) => isNamed(mutant, selector)));
   if (unknown.length > 0) throw new Error(`no mutant is called ${unknown.join(', ')}`);
-  return MUTANTS.filter((mutant) => wanted.some((word) => isNamed(mutant, word)));
+  return MUTANTS.filter((mutant) => wanted.some((selector) => isNamed(mutant, selector)));
 }
 
 /** The same, the first of each chapter first, then the second of each, and so on. */
-export function byTurns(mutants: readonly Mutant[]): Mutant[] {
+export function interleaveGroups(mutants: readonly Mutant[]): Mutant[] {
   const seen = new Map<string, number>();
   const ranked = mutants.map((mutant) => {
-    const rank = seen.get(mutant.chapter) ?? 0;
-    seen.set(mutant.chapter, rank + 1);
+    const rank = seen.get(mutant.group) ?? 0;
+    seen.set(mutant.group, rank + 1);
     return { mutant, rank };
   });
   return ranked.sort((a, b) => a.rank - b.rank).map(({ mutant }) => mutant);
 }
 
 /** What a module of a copy of the program asks for that has something planted in it. */
-type Wrong = Readonly<Record<string, (...given: readonly unknown[]) => unknown>>;
+type Replacements = Readonly<Record<string, (...args: readonly unknown[]) => unknown>>;
 
-let isCome = false;
+let wasReached = false;
 
 /** True if the program has called or made anything that is planted. */
 export function isReached(): boolean {
-  return isCome;
+  return wasReached;
 }
 
 /** What is planted by that name: called when the program comes by. */
-export function reach(name: string): Wrong {
-  isCome = true;
-  return wrongIn(name);
+export function reach(name: string): Replacements {
+  wasReached = true;
+  return findReplacements(name);
 }
 
 /** In place of an export that is no function, which is there before anybody comes by. */
 export function make(name: string, exported: string, real: unknown): unknown {
-  const wrong = wrongIn(name)[exported]?.(real) as object;
-  const isClass = typeof wrong === 'function';
-  return new Proxy(wrong, {
-    construct(target, given, newTarget) {
-      isCome = true;
-      return Reflect.construct(target as never, given, newTarget);
+  const replacement = findReplacements(name)[exported]?.(real) as object;
+  const isClass = typeof replacement === 'function';
+  return new Proxy(replacement, {
+    construct(target, args, newTarget) {
+      wasReached = true;
+      return Reflect.construct(target as never, args, newTarget);
     },
-    get(target, member, receiver) {
-      isCome ||= !isClass;
-      return Reflect.get(target, member, receiver);
+    get(target, property, receiver) {
+      wasReached ||= !isClass;
+      return Reflect.get(target, property, receiver);
     },
   });
 }
 
-function wrongIn(name: string): Wrong {
-  return MUTANTS.find((one) => one.name === name)?.wrong as Wrong;
+function findReplacements(name: string): Replacements {
+  return MUTANTS.find((mutant) => mutant.name === name)?.replacements as Replacements;
 }

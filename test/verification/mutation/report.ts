@@ -1,32 +1,38 @@
 import { median } from '../../../lib/cli/bench/stats.ts';
-import type { Chased } from './evaluate.ts';
+import type { MutantResult } from './evaluate.ts';
 
 const RULE_CHARACTERS = 72;
 
 /** One line: what has come of a mutant. */
-export function tellChased({ mutant, hunters, finding, isReached, cpuMs }: Chased): string {
+export function formatResult({
+  mutant,
+  detectors,
+  finding,
+  isReached,
+  cpuMs,
+}: MutantResult): string {
   const seconds = (cpuMs / 1000).toFixed(1).padStart(6);
   const head = `${mutant.name.padEnd(56)} ${seconds}`;
-  if (hunters.length === 0) return `${head} NOBODY HUNTS here`;
-  if (!isReached) return `${head} NOBODY COMES BY: ${hunters.join(', ')}`;
-  if (finding === null) return `${head} SURVIVES ${hunters.join(', ')}`;
-  const rule = ruleIn(finding.rule).slice(0, RULE_CHARACTERS);
-  return `${head} ${hunters.at(-1)} ${finding.kind}: ${rule}`;
+  if (detectors.length === 0) return `${head} NOBODY HUNTS here`;
+  if (!isReached) return `${head} NOBODY COMES BY: ${detectors.join(', ')}`;
+  if (finding === null) return `${head} SURVIVES ${detectors.join(', ')}`;
+  const rule = summarizeRule(finding.rule).slice(0, RULE_CHARACTERS);
+  return `${head} ${detectors.at(-1)} ${finding.kind}: ${rule}`;
 }
 
 /** A rule without the state that broke it. */
-function ruleIn(message: string): string {
+function summarizeRule(message: string): string {
   const [first = ''] = message.split('\n');
   return first.replace(/^\w+(?:Violation|Error): /, '').replace(/; but .*$/, '');
 }
 
-export function scoreOf(all: readonly Chased[]) {
-  const killed = all.filter(({ finding }) => finding !== null);
-  const survivors = all.filter(({ finding }) => finding === null);
-  const names = (some: readonly Chased[]) => some.map(({ mutant }) => mutant.name);
+export function computeScore(results: readonly MutantResult[]) {
+  const killed = results.filter(({ finding }) => finding !== null);
+  const survivors = results.filter(({ finding }) => finding === null);
+  const names = (subset: readonly MutantResult[]) => subset.map(({ mutant }) => mutant.name);
   const seconds = killed.map(({ cpuMs }) => cpuMs / 1000);
   return {
-    planted: all.length,
+    planted: results.length,
     killed: killed.length,
     survivors: names(survivors),
     /** Of the survivors those that no hunter came by: they say nothing of the hunters. */
@@ -36,25 +42,25 @@ export function scoreOf(all: readonly Chased[]) {
     maxCpuSeconds: Math.max(0, ...seconds),
     /** How many each kind of finding has killed, and each hunter. */
     kinds: count(killed.map(({ finding }) => finding?.kind ?? '')),
-    hunters: count(killed.map(({ hunters }) => hunters.at(-1) ?? '')),
+    detectors: count(killed.map(({ detectors }) => detectors.at(-1) ?? '')),
   };
 }
 
-function count(words: readonly string[]): Record<string, number> {
+function count(keys: readonly string[]): Record<string, number> {
   const counts: Record<string, number> = {};
-  for (const word of words) counts[word] = (counts[word] ?? 0) + 1;
+  for (const word of keys) counts[word] = (counts[word] ?? 0) + 1;
   return counts;
 }
 
 /** The score in a few lines. */
-export function tellScore(score: ReturnType<typeof scoreOf>): readonly string[] {
+export function formatScore(score: ReturnType<typeof computeScore>): readonly string[] {
   const { planted, killed, survivors, unreached, medianCpuSeconds, maxCpuSeconds } = score;
-  const told = (counts: Readonly<Record<string, number>>): string =>
+  const formatCounts = (counts: Readonly<Record<string, number>>): string =>
     Object.entries(counts)
-      .map(([name, many]) => `${name} ${many}`)
+      .map(([name, total]) => `${name} ${total}`)
       .join(', ');
   const lines = [
-    `${killed} of ${planted} killed: ${told(score.kinds)}; by ${told(score.hunters)}`,
+    `${killed} of ${planted} killed: ${formatCounts(score.kinds)}; by ${formatCounts(score.detectors)}`,
     `processor time until killed: median ${medianCpuSeconds.toFixed(1)} s, at most ${maxCpuSeconds.toFixed(1)} s`,
   ];
   if (survivors.length > 0) lines.push(`survive: ${survivors.join(', ')}`);

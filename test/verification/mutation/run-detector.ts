@@ -1,6 +1,6 @@
 import { parseArgs } from 'node:util';
 import { cpuUsedMs } from '../../../lib/sim/shrink.ts';
-import { HUNTERS } from './detector.ts';
+import { DETECTORS } from './detector.ts';
 import type { Finding } from './finding.ts';
 import { isReached } from './registry.ts';
 
@@ -11,7 +11,7 @@ import { isReached } from './registry.ts';
  *
  * Prints one line of JSON, a Caught, as the last thing before it ends.
  */
-export type Caught = {
+export type DetectorResult = {
   readonly finding: Finding | null;
   /** False if the hunt never came by what is planted. */
   readonly isReached: boolean;
@@ -27,19 +27,19 @@ const { positionals, values } = parseArgs({
   },
 });
 const [name = ''] = positionals;
-const load = HUNTERS[name];
-if (!load) throw new Error(`no hunter is called ${name}: ${Object.keys(HUNTERS).join(', ')}`);
+const load = DETECTORS[name];
+if (!load) throw new Error(`no hunter is called ${name}: ${Object.keys(DETECTORS).join(', ')}`);
 
-const finding = await found();
-const caught: Caught = { finding, isReached: isReached(), cpuMs: Math.round(cpuUsedMs()) };
-process.stdout.write(`${JSON.stringify(caught)}\n`, () => process.exit(0));
+const finding = await runDetector();
+const result: DetectorResult = { finding, isReached: isReached(), cpuMs: Math.round(cpuUsedMs()) };
+process.stdout.write(`${JSON.stringify(result)}\n`, () => process.exit(0));
 
 /** A mutant that throws where nobody expects it is found as well. */
-async function found(): Promise<Finding | null> {
+async function runDetector(): Promise<Finding | null> {
   try {
-    const hunt = await load?.();
+    const detect = await load?.();
     const seconds = Number(values.seconds);
-    return (await hunt?.({ firstSeed: Number(values['first-seed']), seconds })) ?? null;
+    return (await detect?.({ firstSeed: Number(values['first-seed']), seconds })) ?? null;
   } catch (error) {
     return { kind: 'crash', rule: String(error) };
   }

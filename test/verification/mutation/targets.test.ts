@@ -23,14 +23,22 @@ const load = () => import('./report.ts');
 const missingPath: string = './missing.js';
 
 for (const [problem, bug, message] of [
-  ['a missing export', { load, wrong: { gone: () => 0 } }, /report\.js does not export gone$/],
+  [
+    'a missing export',
+    { load, replacements: { gone: () => 0 } },
+    /report\.js does not export gone$/,
+  ],
   [
     'an export that the product does not import',
-    { load, wrong: { scoreOf: () => 0 } },
+    { load, replacements: { scoreOf: () => 0 } },
     /no other module imports scoreOf from .*report\.js/,
   ],
-  ['no replacement', { load, wrong: {} }, /replaces no export of .*report\.js$/],
-  ['a computed path', { load: () => import(missingPath), wrong: {} }, /must be \(\) => import/],
+  ['no replacement', { load, replacements: {} }, /replaces no export of .*report\.js$/],
+  [
+    'a computed path',
+    { load: () => import(missingPath), replacements: {} },
+    /must be \(\) => import/,
+  ],
 ] as const) {
   test(`the check names the mutant and the cause when a mutant has ${problem}`, async (t) => {
     const [first = '', ...others] = await checkMutant('example', bug, USED);

@@ -1,5 +1,5 @@
 import { readdirSync, readFileSync } from 'node:fs';
-import { type Bug, optionsWith, targetOf } from './inject.ts';
+import { createInjectionFlags, type Mutation, resolveTarget } from './inject.ts';
 
 const DIST = new URL('../../../', import.meta.url);
 const PRODUCT_DIRECTORIES = ['lib/', 'streams/'];
@@ -11,7 +11,7 @@ export type UsedExports = ReadonlyMap<string, ReadonlySet<string>>;
 
 export function findUsedExports(): UsedExports {
   const used = new Map<string, Set<string>>();
-  for (const file of PRODUCT_DIRECTORIES.flatMap(modulesIn)) {
+  for (const file of PRODUCT_DIRECTORIES.flatMap(listModules)) {
     const code = readFileSync(file, 'utf8');
     for (const [, list = '', namespace, path = ''] of code.matchAll(IMPORT)) {
       const names = namespace
@@ -26,7 +26,7 @@ export function findUsedExports(): UsedExports {
   return used;
 }
 
-function modulesIn(directory: string): readonly URL[] {
+function listModules(directory: string): readonly URL[] {
   const root = new URL(directory, DIST);
   return readdirSync(root, { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.js'))
@@ -41,16 +41,16 @@ function modulesIn(directory: string): readonly URL[] {
  */
 export async function checkMutant(
   name: string,
-  bug: Bug,
+  mutation: Mutation,
   used: UsedExports,
 ): Promise<readonly string[]> {
   try {
-    await optionsWith(name, bug);
+    await createInjectionFlags(name, mutation);
   } catch (error) {
     return [(error as Error).message];
   }
-  const url = targetOf(name, bug);
-  const replaced = Object.keys(bug.wrong);
+  const url = resolveTarget(name, mutation);
+  const replaced = Object.keys(mutation.replacements);
   if (replaced.length === 0) return [`mutant ${name}: it replaces no export of ${url}`];
   return replaced
     .filter((exported) => !used.get(url)?.has(exported))

@@ -9,9 +9,9 @@ import { readSimulateOptions } from '../../../lib/cli/commands/simulate.ts';
 import { SIMULATE } from '../../../lib/cli/options.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
 import { type Applied, type Entry, type Subject, simulate } from '../../../lib/sim/index.ts';
-import { drawPlan, type PlanChanges } from '../../../lib/sim/plan.ts';
-import { type Played, play, playPlan } from '../../../lib/sim/run-seed.ts';
-import { replayOptions } from '../../../lib/sim/shrink.ts';
+import { generatePlan, type PlanChanges } from '../../../lib/sim/plan.ts';
+import { type RunResult, runPlan, runSeed } from '../../../lib/sim/run-seed.ts';
+import { formatReplayFlags } from '../../../lib/sim/shrink.ts';
 import { ConfigError, StorageError } from '../../../lib/util/errors.ts';
 
 /** Less trouble than a seed would have: there are many. */
@@ -23,7 +23,7 @@ const met = new Set<string>();
 
 for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed += 1) {
   test.serial(`seed ${seed} breaks no rule`, async (t) => {
-    const { violation, tally, faults } = await play(seed, SHORT);
+    const { violation, tally, faults } = await runSeed(seed, SHORT);
     t.is(violation, null);
     t.true(tally.elections > 0);
     for (const name of FAULT_NAMES) if (faults[name] > 0) met.add(name);
@@ -51,8 +51,8 @@ async function playElsewhere(seed: number): Promise<string> {
 test.serial(
   'the same seed plays the same run, here and in another process; another seed does not',
   async (t) => {
-    const { hash } = await play(13, SHORT);
-    t.not((await play(6, SHORT)).hash, hash);
+    const { hash } = await runSeed(13, SHORT);
+    t.not((await runSeed(6, SHORT)).hash, hash);
     t.is(await playElsewhere(13), hash);
   },
 );
@@ -77,7 +77,7 @@ test.serial(
       t.true(time.jumpedSince(0) >= time.jumpedSince(time.now));
       return entry.index === 20 ? 'it lived too short' : null;
     };
-    const { violation } = await playPlan(drawPlan(1, { size: 3, keep: [] }), {
+    const { violation } = await runPlan(generatePlan(1, { size: 3, keep: [] }), {
       ...createCounterSystem(),
       watchLives,
     });
@@ -106,8 +106,8 @@ test.serial(
   async (t) => {
     const seed = 13;
     const changes = { ...SHORT, without: ['kill', 'drop'], keep: [0, 1, 2, 3, 4, 5] } as const;
-    const subject = createCounterSystem(() => new Forgetful());
-    const { failed } = await simulate(subject, { firstSeed: seed, seeds: 1, changes });
+    const system = createCounterSystem(() => new Forgetful());
+    const { failed } = await simulate(system, { firstSeed: seed, seeds: 1, changes });
     if (!failed) return t.fail();
     const { whole, small } = failed;
     t.regex(whole.violation?.message ?? '', /the counter is wrong/);
@@ -118,10 +118,10 @@ test.serial(
     for (const fault of changes.without) {
       t.true(small.changes.without?.includes(fault), `${fault} is not brought back`);
     }
-    const options = replayOptions(seed, small.changes).split(' ');
-    const again: Played = await playPlan(
-      drawPlan(seed, readSimulateOptions(readArguments(options, SIMULATE)).changes),
-      subject,
+    const options = formatReplayFlags(seed, small.changes).split(' ');
+    const again: RunResult = await runPlan(
+      generatePlan(seed, readSimulateOptions(readArguments(options, SIMULATE)).changes),
+      system,
     );
     t.is(again.hash, small.played.hash);
     t.is(again.violation?.message, small.played.violation?.message);
@@ -129,11 +129,11 @@ test.serial(
 );
 
 test.serial('nobody may blame a disk that is well', async (t) => {
-  const subject = createCounterSystem();
-  const { violation } = await playPlan(drawPlan(1, { size: 3, keep: [] }), {
-    ...subject,
+  const system = createCounterSystem();
+  const { violation } = await runPlan(generatePlan(1, { size: 3, keep: [] }), {
+    ...system,
     openMachine: (tables, plan) =>
-      Object.assign(subject.openMachine(tables, plan), {
+      Object.assign(system.openMachine(tables, plan), {
         apply: () => {
           throw new StorageError('IO', 'no room');
         },

@@ -5,10 +5,10 @@ import { type EntryKind, makeEntry } from '../../../lib/raft/log/entry.ts';
 import { encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { Configuration, Index } from '../../../lib/raft/types.ts';
-import { Changes, WatchJudge } from '../../../lib/sim/checkers/changes.ts';
-import { History } from '../../../lib/sim/checkers/hashed-log.ts';
-import { mustBeComplete } from '../../../lib/sim/checkers/members.ts';
-import type { Watched } from '../../../lib/sim/checkers/safety.ts';
+import { CommittedChanges, WatchChecker } from '../../../lib/sim/checkers/changes.ts';
+import { HashedLog } from '../../../lib/sim/checkers/hashed-log.ts';
+import { checkChangeComplete } from '../../../lib/sim/checkers/members.ts';
+import type { ObservedNode } from '../../../lib/sim/checkers/safety.ts';
 import { createNode } from '../../unit/raft/builders.ts';
 
 const FOUNDED = votersOnly([1, 2, 3]);
@@ -16,7 +16,7 @@ const JOINT: Configuration = { ...votersOnly([1, 2]), outgoing: [1, 2, 3] };
 const LEFT = votersOnly([1, 2]);
 
 /** Entries of term 1: a change of voters at 2 and 3, and nothing from then on. */
-const LOG = new History(
+const LOG = new HashedLog(
   FOUNDED,
   [null, JOINT, LEFT, null, null, null].map((configuration, i) => {
     const kind: EntryKind = configuration ? 'config' : 'noop';
@@ -24,7 +24,11 @@ const LOG = new History(
     return makeEntry(i + 1, 1, kind, payload);
   }),
 );
-const WATCHED: Watched = { id: 1, log: LOG, disk: { hard: { term: 1, vote: null }, log: LOG } };
+const WATCHED: ObservedNode = {
+  id: 1,
+  log: LOG,
+  disk: { hard: { term: 1, vote: null }, log: LOG },
+};
 
 const COMPLETIONS: readonly [
   what: string,
@@ -47,17 +51,17 @@ for (const [what, index, base, commit, isRight] of COMPLETIONS) {
   test(`a change is ${isRight ? '' : 'not '}complete ${what}`, (t) => {
     const state = createNode(1, { log: '1 1 1 1 1 1', applied: commit });
     if (base > 0) state.log.compact(base);
-    const judge = (): void => mustBeComplete(WATCHED, index, state);
-    if (isRight) t.notThrows(judge);
-    else t.throws(judge, { message: /calls the change at \d complete/ });
+    const checker = (): void => checkChangeComplete(WATCHED, index, state);
+    if (isRight) t.notThrows(checker);
+    else t.throws(checker, { message: /calls the change at \d complete/ });
   });
 }
 
 /** `a=1 b=2 a-`: revs from 1 on. */
-function changesOf(story: string): Changes {
-  const changes = new Changes();
+function changesOf(story: string): CommittedChanges {
+  const changes = new CommittedChanges();
   const all = story.split(' ').map((word, i) => ({ rev: i + 1, ...parsed(word) }));
-  changes.applied([{ index: 1, reply: null, changes: all }]);
+  changes.addApplied([{ index: 1, reply: null, changes: all }]);
   return changes;
 }
 
@@ -78,10 +82,10 @@ function items(told: string): WatchItem[] {
   });
 }
 
-function judged(prefix: string, told: string): WatchJudge {
-  const judge = new WatchJudge(changesOf(STORY), prefix, 'it', 0);
-  for (const item of items(told)) judge.hands(item);
-  return judge;
+function judged(prefix: string, told: string): WatchChecker {
+  const checker = new WatchChecker(changesOf(STORY), prefix, 'it', 0);
+  for (const item of items(told)) checker.checkItem(item);
+  return checker;
 }
 
 const accepts = test.macro({
@@ -126,7 +130,7 @@ test('what is missing in the end is named', (t) => {
 test('servers that apply different changes break a rule', (t) => {
   const changes = changesOf('a=1');
   const other = { rev: 1, key: 'a', value: pack('2') };
-  t.throws(() => changes.applied([{ index: 1, reply: null, changes: [other] }]), {
+  t.throws(() => changes.addApplied([{ index: 1, reply: null, changes: [other] }]), {
     message: /rev 1 is not the same/,
   });
 });

@@ -1,9 +1,9 @@
 import type { Millis, NodeId } from '../../../lib/raft/types.ts';
-import type { SimServer } from '../../../lib/sim/env/node.ts';
+import type { SimNode } from '../../../lib/sim/env/node.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
-import type { Ask, Operation } from '../../../lib/sim/history/operation.ts';
-import { keyValues } from '../../../lib/sim/kv-system.ts';
-import { drawPlan, type Plan } from '../../../lib/sim/plan.ts';
+import type { KvRequest, Operation } from '../../../lib/sim/history/operation.ts';
+import { kvSystem } from '../../../lib/sim/kv-system.ts';
+import { generatePlan, type Plan } from '../../../lib/sim/plan.ts';
 import { Simulation } from '../../../lib/sim/simulation.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
 
@@ -13,10 +13,10 @@ export const HEARTBEAT_MS = 20;
 export const ELECTION_MS = 200;
 export const ELECTION_MS_MAX = 2 * ELECTION_MS;
 
-const DRAWN = drawPlan(1, { keep: [], without: FAULT_NAMES });
+const GENERATED = generatePlan(1, { keep: [], without: FAULT_NAMES });
 
 const QUIET: Omit<Plan, 'size'> = {
-  ...DRAWN,
+  ...GENERATED,
   spares: [],
   troubleMs: 0,
   loopMs: 0.2,
@@ -35,7 +35,7 @@ const QUIET: Omit<Plan, 'size'> = {
     keepEntries: 10,
   },
   network: {
-    ...DRAWN.network,
+    ...GENERATED.network,
     delayMs: 2,
     messagesMax: 1024,
     detectMs: ELECTION_MS,
@@ -66,15 +66,15 @@ const QUIET: Omit<Plan, 'size'> = {
   },
 };
 
-type Part = 'settings' | 'network' | 'disk' | 'snapshots' | 'clients';
+type Section = 'settings' | 'network' | 'disk' | 'snapshots' | 'clients';
 
 /** How a cluster differs from a quiet one. */
-export type Changes = Partial<Omit<Plan, 'size' | Part>> & {
-  readonly [P in Part]?: Partial<Plan[P]>;
+export type PlanOverrides = Partial<Omit<Plan, 'size' | Section>> & {
+  readonly [P in Section]?: Partial<Plan[P]>;
 };
 
 /** A cluster to which nothing happens but what a test says. */
-export function quietPlan(size: number, changes: Changes = {}): Plan {
+export function quietPlan(size: number, changes: PlanOverrides = {}): Plan {
   return {
     ...QUIET,
     ...changes,
@@ -98,40 +98,40 @@ const KEYS = 3;
  * The steps of a test that plays a story on shipped nodes in a simulated world. All of them take simulated
  * time. The rules of each moment are the judge's (streams/simulator/oracle).
  */
-export class Cluster {
+export class ScriptedCluster {
   readonly sim: Simulation;
   readonly ids: readonly NodeId[];
   #values = 0;
 
-  constructor(size: number, changes: Changes = {}) {
-    this.sim = new Simulation(quietPlan(size, changes), keyValues);
-    this.ids = this.sim.servers.map(({ id }) => id);
+  constructor(size: number, changes: PlanOverrides = {}) {
+    this.sim = new Simulation(quietPlan(size, changes), kvSystem);
+    this.ids = this.sim.nodes.map(({ id }) => id);
   }
 
   get now(): Millis {
-    return this.sim.agenda.now;
+    return this.sim.eventQueue.now;
   }
 
-  server(id: NodeId): SimServer {
-    return this.sim.server(id);
+  node(id: NodeId): SimNode {
+    return this.sim.node(id);
   }
 
   get running(): readonly NodeId[] {
-    return this.ids.filter((id) => this.server(id).isUp);
+    return this.ids.filter((id) => this.node(id).isUp);
   }
 
   /** The servers that come after `id`, round the circle. */
-  after(id: NodeId, places = 1): NodeId {
-    return ((id - 1 + places) % this.ids.length) + 1;
+  after(id: NodeId, steps = 1): NodeId {
+    return ((id - 1 + steps) % this.ids.length) + 1;
   }
 
   start(...ids: readonly NodeId[]): void {
-    for (const id of ids) this.server(id).start();
+    for (const id of ids) this.node(id).start();
   }
 
   /** The process ends at once; the page cache of its machine survives. */
   crash(...ids: readonly NodeId[]): void {
-    for (const id of ids) this.server(id).kill();
+    for (const id of ids) this.node(id).kill();
   }
 
   restart(...ids: readonly NodeId[]): void {
@@ -141,51 +141,62 @@ export class Cluster {
 
   /** The machines lose power, and with it everything that was not synced. */
   powerCut(...ids: readonly NodeId[]): void {
-    for (const id of ids) this.server(id).losePower({ kept: 0, torn: 0 });
+    for (const id of ids) this.node(id).losePower({ kept: 0, torn: 0 });
   }
 
   run(ms: Millis): Promise<void> {
     return this.sim.run(this.now + ms);
   }
 
-  async must(isTrue: () => boolean, what: string, ms: Millis = AGREE_MS): Promise<void> {
+  async waitFor(
+    condition: () => boolean,
+    description: string,
+    ms: Millis = AGREE_MS,
+  ): Promise<void> {
     const from = this.now;
-    if (!isTrue()) await this.sim.run(this.now + ms, isTrue);
-    if (isTrue()) return;
-    throw new Violation('liveness', `${what}: not between ${from.toFixed(0)} and ${this.now} ms`);
+    if (!condition()) await this.sim.run(this.now + ms, condition);
+    if (condition()) return;
+    throw new Violation(
+      'liveness',
+      `${description}: not between ${from.toFixed(0)} and ${this.now} ms`,
+    );
   }
 
   /** The one leader of the highest term. */
   async leader(): Promise<NodeId> {
-    await this.must(() => this.#led() !== null, 'one server leads', LEADER_MS);
-    return this.#led() as NodeId;
+    await this.waitFor(() => this.#findLeader() !== null, 'one server leads', LEADER_MS);
+    return this.#findLeader() as NodeId;
   }
 
-  #led(): NodeId | null {
-    const states = this.running.flatMap((id) => this.server(id).state ?? []);
+  #findLeader(): NodeId | null {
+    const states = this.running.flatMap((id) => this.node(id).state ?? []);
     const term = Math.max(...states.map(({ hard }) => hard.term));
     const leaders = states.filter(({ role, hard }) => role.name === 'leader' && hard.term === term);
     return leaders[0]?.id ?? null;
   }
 
   /** A client asks a server. @returns the id of the request. */
-  begin(server: NodeId, ask: Ask, timeoutMs: Millis = ELECTION_MS_MAX): number {
-    return this.sim.clients.askOnce(server, ask, timeoutMs);
+  send(node: NodeId, request: KvRequest, timeoutMs: Millis = ELECTION_MS_MAX): number {
+    return this.sim.clients.sendOnce(node, request, timeoutMs);
   }
 
   /** Waits for the answer to a request, however it ends. */
-  async answerTo(id: number): Promise<Operation<Ask>['answer']> {
-    const found = () => this.sim.clients.operations.findLast((one) => one.id === id);
-    await this.must(() => found() !== undefined, `request ${id} ends`);
+  async waitForResult(id: number): Promise<Operation<KvRequest>['answer']> {
+    const found = () => this.sim.clients.operations.findLast((operation) => operation.id === id);
+    await this.waitFor(() => found() !== undefined, `request ${id} ends`);
     return found()?.answer ?? { kind: 'unknown' };
   }
 
-  ask(server: NodeId, ask: Ask, timeoutMs?: Millis): Promise<Operation<Ask>['answer']> {
-    return this.answerTo(this.begin(server, ask, timeoutMs));
+  request(
+    node: NodeId,
+    request: KvRequest,
+    timeoutMs?: Millis,
+  ): Promise<Operation<KvRequest>['answer']> {
+    return this.waitForResult(this.send(node, request, timeoutMs));
   }
 
   /** A command that no other is the same as. */
-  command(): Ask {
+  command(): KvRequest {
     this.#values += 1;
     return { op: 'put', key: `k${1 + (this.#values % KEYS)}`, value: `value ${this.#values}` };
   }
@@ -194,19 +205,26 @@ export class Cluster {
    * Asks one server after another until one does `ask`, and waits until `count` servers have applied
    * it. @returns its index.
    */
-  async agree(count: number, ask: Ask = this.command(), timeoutMs?: Millis): Promise<number> {
+  async replicate(
+    count: number,
+    request: KvRequest = this.command(),
+    timeoutMs?: Millis,
+  ): Promise<number> {
     const end = this.now + AGREE_MS;
     while (this.now < end) {
-      for (const server of this.running) {
-        const id = this.begin(server, ask, timeoutMs);
-        if ((await this.answerTo(id)).kind !== 'ok') continue;
+      for (const node of this.running) {
+        const id = this.send(node, request, timeoutMs);
+        if ((await this.waitForResult(id)).kind !== 'ok') continue;
         const index = this.indexOf(id) as number;
-        await this.must(() => this.applied(index) >= count, `${count} servers apply ${index}`);
+        await this.waitFor(
+          () => this.countApplied(index) >= count,
+          `${count} servers apply ${index}`,
+        );
         return index;
       }
       await this.run(ELECTION_MS / 4);
     }
-    throw new Violation('liveness', `no server takes ${JSON.stringify(ask)}`);
+    throw new Violation('liveness', `no server takes ${JSON.stringify(request)}`);
   }
 
   /** Where a request is in the log, or null. */
@@ -215,43 +233,43 @@ export class Cluster {
   }
 
   /** How many servers have applied an entry. */
-  applied(index: number): number {
-    return this.ids.filter((id) => (this.server(id).machine?.applied ?? 0) >= index).length;
+  countApplied(index: number): number {
+    return this.ids.filter((id) => (this.node(id).stateMachine?.applied ?? 0) >= index).length;
   }
 
   /** All that were named have applied the same, and all there is. */
-  async alike(...ids: readonly NodeId[]): Promise<void> {
+  async checkConverged(...ids: readonly NodeId[]): Promise<void> {
     const hasAll = (id: NodeId): boolean => {
-      const { machine, state } = this.server(id);
-      const { committed } = this.sim.judge.oracle;
-      return machine?.applied === committed && state?.log.last.index === committed;
+      const { stateMachine, state } = this.node(id);
+      const { committed } = this.sim.checker.oracle;
+      return stateMachine?.applied === committed && state?.log.last.index === committed;
     };
-    await this.must(() => ids.every(hasAll), `n${ids.join(', n')} have the same log`);
+    await this.waitFor(() => ids.every(hasAll), `n${ids.join(', n')} have the same log`);
     const digests = new Set(
       ids.map((id) => {
-        const { machine } = this.server(id);
-        return machine === null ? null : this.sim.subject.digest(machine);
+        const { stateMachine } = this.node(id);
+        return stateMachine === null ? null : this.sim.system.digest(stateMachine);
       }),
     );
     if (digests.size !== 1) throw new Violation('invariant', 'their databases differ');
-    for (const id of ids) this.sim.judge.remembers(id);
+    for (const id of ids) this.sim.checker.checkHasCommitted(id);
   }
 
   /** What lies in the directories of the logs. */
   files(): readonly string[] {
     return this.ids.flatMap((id) => {
-      const { disk } = this.server(id).storage;
+      const { disk } = this.node(id).storage;
       return disk.names.map((name) => `n${id} ${name}: ${disk.sizeOf(name)}`);
     });
   }
 
   term(id: NodeId): number {
-    return this.server(id).state?.hard.term ?? 0;
+    return this.node(id).state?.hard.term ?? 0;
   }
 
   /** What is wrong with what clients saw, or null. */
-  wrongInHistory(): string | null {
-    const { clients, committed, plan, subject } = this.sim;
-    return subject.checkHistory({ operations: clients.operations, committed }, plan);
+  checkHistory(): string | null {
+    const { clients, committed, plan, system } = this.sim;
+    return system.checkHistory({ operations: clients.operations, committed }, plan);
   }
 }

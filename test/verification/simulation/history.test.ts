@@ -1,14 +1,24 @@
 import test from 'ava';
 import { DatabaseModel } from '../../../lib/sim/history/database-model.ts';
 import { checkLinearizable, type Model } from '../../../lib/sim/history/linearizable.ts';
-import type { Ask, Committed, Members, Operation } from '../../../lib/sim/history/operation.ts';
+import type {
+  CommittedEntry,
+  KvRequest,
+  Operation,
+  ReplyFields,
+} from '../../../lib/sim/history/operation.ts';
 import { checkWitness } from '../../../lib/sim/history/witness.ts';
-import { Chance } from '../../../lib/sim/prng.ts';
+import { Prng } from '../../../lib/sim/prng.ts';
 
 type Told = { -readonly [member in keyof Operation]: Operation[member] };
 
 /** What a client saw of one request; `answer` is the reply to it, or how else it ended. */
-function told(id: number, ask: Ask, answer: Members | string, more: Partial<Told> = {}): Told {
+function told(
+  id: number,
+  ask: KvRequest,
+  answer: ReplyFields | string,
+  more: Partial<Told> = {},
+): Told {
   const ended =
     typeof answer !== 'string'
       ? ({ kind: 'ok', reply: answer } as const)
@@ -26,18 +36,18 @@ function told(id: number, ask: Ask, answer: Members | string, more: Partial<Told
   };
 }
 
-function put(value: string): Ask {
+function put(value: string): KvRequest {
   return { op: 'put', key: 'a', value };
 }
 
-const GET: Ask = { op: 'get', key: 'a' };
-const STALE: Ask = { ...GET, read: 'stale' };
+const GET: KvRequest = { op: 'get', key: 'a' };
+const STALE: KvRequest = { ...GET, read: 'stale' };
 /** What is read after the first entry, and after the third. */
 const X = { found: true, value: 'x', rev: 1, created: 1, version: 1, at: 1 };
 const Y = { found: true, value: 'y', rev: 2, created: 1, version: 2, at: 2 };
 
 /** A perfect history of `x`, an entry of the cluster's own, and `y`. */
-function perfect(): { operations: Told[]; committed: Committed[] } {
+function perfect(): { operations: Told[]; committed: CommittedEntry[] } {
   return {
     operations: [
       told(1, put('x'), { rev: 1, index: 1 }),
@@ -149,7 +159,7 @@ for (const [what, rules, edit] of HISTORIES) {
 
 test('the witness of a read in the middle of a transaction names reply', (t) => {
   // biome-ignore lint/suspicious/noThenProperty: that is its name in the protocol
-  const ask: Ask = { op: 'txn', if: [], then: [put('x'), put('y')] };
+  const ask: KvRequest = { op: 'txn', if: [], then: [put('x'), put('y')] };
   const operations = [told(1, ask, 'unknown'), told(2, GET, X)];
   const committed = [{ index: 1, id: 1, ask }];
   const [violation] = checkWitness({ operations, committed }, new DatabaseModel());
@@ -175,7 +185,7 @@ type RegisterAsk =
   | { readonly op: 'swap'; readonly from: number; readonly value: number };
 
 /** One number, which is 0 at first; values may repeat. */
-const REGISTER: Model<number, RegisterAsk, Members> = {
+const REGISTER: Model<number, RegisterAsk, ReplyFields> = {
   init: 0,
   step(state, ask, reply) {
     if (ask.op === 'read') return reply?.['value'] === state ? state : null;
@@ -196,7 +206,7 @@ type RegisterOperation = Operation<RegisterAsk>;
 test('the search says of small histories what trying every order says', (t) => {
   const said = { linearizable: 0, violated: 0 };
   for (let seed = 1; seed <= 1000; seed += 1) {
-    const operations = randomHistory(new Chance(seed));
+    const operations = randomHistory(new Prng(seed));
     const { result, stuck } = checkLinearizable(operations, REGISTER);
     const truth = hasOrder(operations, REGISTER.init) ? 'linearizable' : 'violated';
     t.is(result, truth, `seed ${seed}: ${JSON.stringify(operations)}`);
@@ -207,42 +217,42 @@ test('the search says of small histories what trying every order says', (t) => {
 });
 
 /** Up to seven operations of up to four clients that are told anything. */
-function randomHistory(chance: Chance): readonly RegisterOperation[] {
+function randomHistory(prng: Prng): readonly RegisterOperation[] {
   const operations: RegisterOperation[] = [];
   let place = 0;
   let retired = 0;
   const underway = new Map<number, RegisterOperation>();
-  for (let events = chance.whole(2, 14); events > 0; events -= 1) {
+  for (let events = prng.whole(2, 14); events > 0; events -= 1) {
     place += 1;
-    const slot = chance.whole(1, 4);
+    const slot = prng.whole(1, 4);
     const operation = underway.get(slot);
     if (!operation) {
       const id = operations.length + 1;
       const client = slot + 4 * retired;
       const answer = { kind: 'unknown' } as const;
-      const ask = randomAsk(chance);
+      const ask = randomAsk(prng);
       const called = { id, client, ask, calledAt: place, returnedAt: null, answer };
       underway.set(slot, called);
       operations.push(called);
     } else {
       underway.delete(slot);
-      if (chance.happens(0.2)) retired += 1;
-      else operations[operation.id - 1] = answered(operation, place, chance);
+      if (prng.happens(0.2)) retired += 1;
+      else operations[operation.id - 1] = answered(operation, place, prng);
     }
   }
   return operations;
 }
 
-function randomAsk(chance: Chance): RegisterAsk {
-  const value = chance.whole(0, 2);
-  const op = chance.pick(['read', 'write', 'swap'] as const);
+function randomAsk(prng: Prng): RegisterAsk {
+  const value = prng.whole(0, 2);
+  const op = prng.pick(['read', 'write', 'swap'] as const);
   if (op === 'read') return { op };
-  return op === 'write' ? { op, value } : { op, from: chance.whole(0, 2), value };
+  return op === 'write' ? { op, value } : { op, from: prng.whole(0, 2), value };
 }
 
-function answered(operation: RegisterOperation, place: number, chance: Chance): RegisterOperation {
+function answered(operation: RegisterOperation, place: number, prng: Prng): RegisterOperation {
   const reply =
-    operation.ask.op === 'read' ? { value: chance.whole(0, 2) } : { swapped: chance.happens(0.5) };
+    operation.ask.op === 'read' ? { value: prng.whole(0, 2) } : { swapped: prng.happens(0.5) };
   return { ...operation, returnedAt: place, answer: { kind: 'ok', reply } };
 }
 
@@ -283,7 +293,7 @@ test('a search that takes too long is undecided, and says of what', (t) => {
 test('the log helps to see that a write came too late', (t) => {
   const write = (value: number): RegisterAsk => ({ op: 'write', value });
   const one = { client: 1, calledAt: 1, returnedAt: null, answer: { kind: 'unknown' } } as const;
-  const answered = (id: number, ask: RegisterAsk, reply: Members): RegisterOperation => ({
+  const answered = (id: number, ask: RegisterAsk, reply: ReplyFields): RegisterOperation => ({
     id,
     client: id,
     ask,

@@ -2,7 +2,7 @@ import test, { type ExecutionContext } from 'ava';
 import { NEWEST_VERSION, OLDEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import { committedVersion } from '../../../lib/raft/state/configurations.ts';
 import type { Millis, NodeId } from '../../../lib/raft/types.ts';
-import { type Changes, Cluster, ELECTION_MS, HEARTBEAT_MS } from './cluster.ts';
+import { ELECTION_MS, HEARTBEAT_MS, type PlanOverrides, ScriptedCluster } from './cluster.ts';
 
 /**
  * What no seed comes to by itself, or no rule of the simulator measures, step by step on a cluster that
@@ -11,29 +11,29 @@ import { type Changes, Cluster, ELECTION_MS, HEARTBEAT_MS } from './cluster.ts';
 function story(
   title: string,
   size: number,
-  changes: Changes,
-  play: (c: Cluster, t: ExecutionContext) => Promise<void>,
+  changes: PlanOverrides,
+  play: (c: ScriptedCluster, t: ExecutionContext) => Promise<void>,
 ): void {
   test.serial(title, async (t) => {
-    const c = new Cluster(size, changes);
+    const c = new ScriptedCluster(size, changes);
     c.start(...c.ids);
     await play(c, t);
-    await c.must(() => c.sim.clients.open === 0, 'all that was asked ends');
-    t.is(c.wrongInHistory(), null);
+    await c.waitFor(() => c.sim.clients.pendingCount === 0, 'all that was asked ends');
+    t.is(c.checkHistory(), null);
   });
 }
 
 const FIRST = 'the first that matters';
 
 /** Damages what a server has on disk of an entry with this text. */
-async function damage(c: Cluster, id: NodeId, text: string): Promise<void> {
-  const { disk } = c.server(id).storage;
+async function damage(c: ScriptedCluster, id: NodeId, text: string): Promise<void> {
+  const { disk } = c.node(id).storage;
   for (const name of disk.names) {
     const file = await disk.open(name);
     const at = (await file.read(0, disk.sizeOf(name))).indexOf(text);
-    if (at >= 0) disk.flip(name, at, 0);
+    if (at >= 0) disk.flipBit(name, at, 0);
   }
-  c.sim.lost.set(id, 'damaged');
+  c.sim.unrecoverable.set(id, 'damaged');
 }
 
 for (const [title, entryOf] of [
@@ -45,8 +45,8 @@ for (const [title, entryOf] of [
 ] as const) {
   story(title, 3, {}, async (c, t) => {
     for (const id of c.ids)
-      await c.agree(3, { op: 'put', key: `k${id}`, value: `${FIRST} to n${id}` });
-    await c.agree(3);
+      await c.replicate(3, { op: 'put', key: `k${id}`, value: `${FIRST} to n${id}` });
+    await c.replicate(3);
     await c.run(ELECTION_MS);
     c.powerCut(...c.ids);
     for (const id of c.ids) await damage(c, id, `${FIRST} to n${entryOf(id)}`);
@@ -54,7 +54,7 @@ for (const [title, entryOf] of [
     c.start(...c.ids);
     await c.run(5 * ELECTION_MS);
     t.is(c.running.length, 0, 'nobody runs');
-    for (const id of c.ids) t.regex(c.sim.lost.get(id) ?? '', /wal/, 'it says where');
+    for (const id of c.ids) t.regex(c.sim.unrecoverable.get(id) ?? '', /wal/, 'it says where');
     t.deepEqual(c.files(), files, 'nothing was dropped');
   });
 }
@@ -64,11 +64,11 @@ story(
   3,
   {},
   async (c, t) => {
-    await c.agree(3, { op: 'put', key: 'a', value: 'lost' });
+    await c.replicate(3, { op: 'put', key: 'a', value: 'lost' });
     const victim = c.after(await c.leader());
-    c.server(victim).leave();
-    await c.must(() => !c.server(victim).isUp, 'the process stops');
-    const { storage } = c.server(victim);
+    c.node(victim).shutDown();
+    await c.waitFor(() => !c.node(victim).isUp, 'the process stops');
+    const { storage } = c.node(victim);
     const tables = storage.openTables();
     storage.closeTables();
     const written = tables.open('keys journal');
@@ -78,7 +78,7 @@ story(
     c.start(victim);
     const write = async (): Promise<void> => {
       for (let i = 0; i < 60; i += 1) {
-        await c.agree(3);
+        await c.replicate(3);
         await c.run(ELECTION_MS);
       }
     };
@@ -93,16 +93,16 @@ story(
   {},
   async (c, t) => {
     const leader = await c.leader();
-    const { elections } = c.sim.tally;
+    const { elections } = c.sim.counters;
     for (const times of [2, 8, 30, 100, 300, 1000]) {
-      c.server(leader).storage.ail({ slowness: times });
-      await c.agree(2, c.command(), 20 * ELECTION_MS);
+      c.node(leader).storage.injectFaults({ slowness: times });
+      await c.replicate(2, c.command(), 20 * ELECTION_MS);
       await c.run(5 * ELECTION_MS);
     }
-    const changes = c.sim.tally.elections - elections;
+    const changes = c.sim.counters.elections - elections;
     t.true(changes <= 2, `${changes} changes of leader`);
-    c.server(leader).storage.heal();
-    await c.agree(3);
+    c.node(leader).storage.heal();
+    await c.replicate(3);
   },
 );
 
@@ -120,12 +120,12 @@ story(
       c.restart(victim);
     }
     c.sim.clients.stop();
-    await c.must(() => c.sim.clients.open === 0, 'all is answered');
-    await c.agree(3);
-    await c.alike(...c.ids);
+    await c.waitFor(() => c.sim.clients.pendingCount === 0, 'all is answered');
+    await c.replicate(3);
+    await c.checkConverged(...c.ids);
     t.is(c.term(leader), term, 'nobody else had to be elected');
     const [bytes, usual] = [victim, leader].map((id) => {
-      const { disk } = c.server(id).storage;
+      const { disk } = c.node(id).storage;
       return disk.names.reduce((sum, name) => sum + disk.sizeOf(name), 0);
     }) as [number, number];
     t.true(bytes < 2 * usual, `${bytes} bytes, the leader ${usual}`);
@@ -136,11 +136,11 @@ const SLOW = { clients: { pendingRequests: 2 }, disk: { syncMs: 16 } };
 
 story('V06: after too much load queues are short again within seconds', 3, SLOW, async (c, t) => {
   const leader = await c.leader();
-  await c.agree(3);
+  await c.replicate(3);
   /** Of one after another, on average. */
   const latencyMs = async (): Promise<Millis> => {
     const askedAt = c.now;
-    for (let i = 0; i < 16; i += 1) t.is((await c.ask(leader, c.command())).kind, 'ok');
+    for (let i = 0; i < 16; i += 1) t.is((await c.request(leader, c.command())).kind, 'ok');
     return (c.now - askedAt) / 16;
   };
   const before = await latencyMs();
@@ -148,9 +148,9 @@ story('V06: after too much load queues are short again within seconds', 3, SLOW,
   const { operations } = c.sim.clients;
   const asked = Math.floor((20 * ELECTION_MS) / everyMs);
   for (let i = 0; i < asked; i += 1) {
-    c.begin(leader, c.command());
+    c.send(leader, c.command());
     await c.run(everyMs);
-    t.true(c.sim.clients.open < 50, 'what is too much is refused, not put in a queue');
+    t.true(c.sim.clients.pendingCount < 50, 'what is too much is refused, not put in a queue');
   }
   const refused = operations.filter(({ answer }) => answer.kind === 'rejected').length;
   t.true(refused > asked / 2 && refused < asked * 0.8, `${refused} of ${asked} refused`);
@@ -175,11 +175,11 @@ story(
   },
   async (c, t) => {
     await c.run(60 * MINUTE_MS);
-    await c.agree(3);
+    await c.replicate(3);
     await c.run(20 * MINUTE_MS);
     const tell = (): unknown =>
       c.ids.map((id) => {
-        const { hard, log, role } = c.server(id).state ?? {};
+        const { hard, log, role } = c.node(id).state ?? {};
         return [hard, log?.last, role?.name, ...c.files()];
       });
     const before = tell();
@@ -188,8 +188,8 @@ story(
   },
 );
 
-function versionAt(c: Cluster, id: NodeId): number {
-  const { state } = c.server(id);
+function versionAt(c: ScriptedCluster, id: NodeId): number {
+  const { state } = c.node(id);
   return state === null ? OLDEST_VERSION : committedVersion(state);
 }
 
@@ -198,17 +198,17 @@ story(
   3,
   { old: [3] },
   async (c, t) => {
-    await c.agree(3);
+    await c.replicate(3);
     await c.run(5000);
     t.deepEqual(
       c.ids.map((id) => versionAt(c, id)),
       [1, 1, 1],
     );
     if ((await c.leader()) === 3) {
-      c.sim.clients.wish(3, 'transfer', { to: 1 });
-      await c.must(() => c.server(3).state?.role.name === 'follower', 'n3 hands over');
+      c.sim.clients.sendAndForget(3, 'transfer', { to: 1 });
+      await c.waitFor(() => c.node(3).state?.role.name === 'follower', 'n3 hands over');
     }
-    c.sim.clients.wish(await c.leader(), 'member.remove', { id: 3 });
-    await c.must(() => versionAt(c, 1) === NEWEST_VERSION, 'the rest switches over');
+    c.sim.clients.sendAndForget(await c.leader(), 'member.remove', { id: 3 });
+    await c.waitFor(() => versionAt(c, 1) === NEWEST_VERSION, 'the rest switches over');
   },
 );

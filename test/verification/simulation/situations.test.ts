@@ -1,10 +1,10 @@
 import test from 'ava';
 import type { NodeId } from '../../../lib/raft/types.ts';
-import type { Place } from '../../../lib/sim/coverage.ts';
-import type { Action } from '../../../lib/sim/faults/schedule.ts';
-import { keyValues } from '../../../lib/sim/kv-system.ts';
-import { playPlan } from '../../../lib/sim/run-seed.ts';
-import { type Changes, ELECTION_MS, ELECTION_MS_MAX, quietPlan } from './cluster.ts';
+import type { CoveragePoint } from '../../../lib/sim/coverage.ts';
+import type { FaultAction } from '../../../lib/sim/faults/schedule.ts';
+import { kvSystem } from '../../../lib/sim/kv-system.ts';
+import { runPlan } from '../../../lib/sim/run-seed.ts';
+import { ELECTION_MS, ELECTION_MS_MAX, type PlanOverrides, quietPlan } from './cluster.ts';
 
 /**
  * Rare situations, each in a run of its own to which nothing else happens: clients ask meanwhile, then
@@ -12,17 +12,17 @@ import { type Changes, ELECTION_MS, ELECTION_MS_MAX, quietPlan } from './cluster
  */
 type Situation = {
   readonly rule: string;
-  readonly changes: Changes;
+  readonly changes: PlanOverrides;
   /** What must have come about. */
-  readonly comesTo: readonly Place[];
+  readonly comesTo: readonly CoveragePoint[];
   /** 1 if left out: whoever leads then is struck, or not. */
   readonly seeds?: readonly number[];
 };
 
 const TROUBLE_MS = 1500;
 
-function strike(at: number, id: NodeId, what: object): Action {
-  return { at, whom: { id, leader: false }, ...what } as Action;
+function strike(at: number, id: NodeId, what: object): FaultAction {
+  return { at, whom: { id, leader: false }, ...what } as FaultAction;
 }
 
 const SITUATIONS: readonly Situation[] = [
@@ -132,7 +132,7 @@ for (const { rule, changes, comesTo, seeds = [1] } of SITUATIONS) {
   test.serial(rule, async (t) => {
     for (const seed of seeds) {
       const plan = quietPlan(3, { seed, troubleMs: TROUBLE_MS, ...changes });
-      const { violation, places } = await playPlan(plan, keyValues);
+      const { violation, places } = await runPlan(plan, kvSystem);
       t.is(violation, null, `seed ${seed}`);
       for (const place of comesTo) t.true(places[place] > 0, `seed ${seed}: ${place}`);
     }

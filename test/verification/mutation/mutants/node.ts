@@ -4,7 +4,7 @@ import type { RevisionRange } from '../../../../lib/client/watch/revision-range.
 import { errorReply } from '../../../../lib/protocol/client/request.ts';
 import type { Envelope } from '../../../../lib/raft/message.ts';
 import type { PendingRequest } from '../../../../lib/server/requests/pending.ts';
-import { withOther } from '../../../../lib/sim/env/instrumented.ts';
+import { withOverrides } from '../../../../lib/sim/env/instrumented.ts';
 import type { Principal } from '../../../../lib/transport/authenticator.ts';
 import { patch, replace } from '../inject.ts';
 
@@ -13,7 +13,7 @@ export const NODES = {
   'commit-not-waited-for': replace(() => import('../../../../streams/persist.ts'), {
     groupCommit: (real, log, world) =>
       real(
-        withOther(log, {
+        withOverrides(log, {
           commit: async (writes) => {
             void log.commit(writes);
           },
@@ -59,7 +59,7 @@ export const DISK = {
         override get segment() {
           const segment = super.segment;
           return patch(segment, {
-            file: withOther(segment.file, { sync: async () => {}, syncBlocking: () => {} }),
+            file: withOverrides(segment.file, { sync: async () => {}, syncBlocking: () => {} }),
           });
         }
       },
@@ -87,8 +87,8 @@ export const DISK = {
         const { scan } = end;
         if (!scan?.lastBatch) return end;
         const { segment, ...place } = scan.lastBatch;
-        const file = withOther(segment.file, { write: () => {} });
-        scan.lastBatch = { ...place, segment: withOther(segment, { file }) };
+        const file = withOverrides(segment.file, { write: () => {} });
+        scan.lastBatch = { ...place, segment: withOverrides(segment, { file }) };
         return end;
       },
     },
@@ -107,7 +107,7 @@ function readsWith(other: (world: DeskWorld) => Partial<DeskWorld>) {
     ReadCoordinator: (Reads) =>
       class extends Reads {
         constructor(world: DeskWorld, queue: ConstructorParameters<typeof Reads>[1]) {
-          super(withOther(world, other(world)), queue);
+          super(withOverrides(world, other(world)), queue);
         }
       },
   });

@@ -1,7 +1,7 @@
 import { isMember } from '../../../../lib/raft/membership/quorum.ts';
 import type { RaftState } from '../../../../lib/raft/state/state.ts';
 import type { EntryId } from '../../../../lib/raft/types.ts';
-import { withOther } from '../../../../lib/sim/env/instrumented.ts';
+import { withOverrides } from '../../../../lib/sim/env/instrumented.ts';
 import { patch, replace } from '../inject.ts';
 
 /** Who may lead, by whose votes, and for how long. */
@@ -130,7 +130,7 @@ export const REPLICATION = {
   'leader-counts-what-it-has-not-stored': replace(() => import('../../../../lib/raft/commit.ts'), {
     advanceCommit: (real, state, leader) => {
       const { log } = state;
-      const copy = patch(state, { log: withOther(log, { persisted: log.last.index }) });
+      const copy = patch(state, { log: withOverrides(log, { persisted: log.last.index }) });
       real(copy, leader);
       state.commit = copy.commit;
     },
@@ -251,7 +251,7 @@ export const SNAPSHOTS = {
       onSnapshotReceived: (real, state, input, out) => {
         const { log } = state;
         const has = ({ index }: EntryId): boolean => index <= log.last.index;
-        real(withOther(state, { log: withOther(log, { has }) }), input, out);
+        real(withOverrides(state, { log: withOverrides(log, { has }) }), input, out);
       },
     },
   ),

@@ -7,7 +7,7 @@ import {
 } from '../../../../../lib/protocol/client/operations.ts';
 import { pack } from '../../../../../lib/protocol/msgpack/encode.ts';
 import { Raw } from '../../../../../lib/protocol/msgpack/raw.ts';
-import { Chance } from '../../../../../lib/sim/prng.ts';
+import { Prng } from '../../../../../lib/sim/prng.ts';
 
 type Fields = Record<string, unknown>;
 
@@ -40,11 +40,11 @@ const OTHER_VALUES: readonly unknown[] = [
 ];
 
 /** A valid msgpack value that is at a limit, or that an argument is unlikely to expect. */
-export function hostileValue(random: Chance): unknown {
+export function hostileValue(random: Prng): unknown {
   return random.pick(random.happens(0.5) ? NUMBERS : OTHER_VALUES);
 }
 
-function listOf(random: Chance, item: () => unknown): unknown[] {
+function listOf(random: Prng, item: () => unknown): unknown[] {
   const length = random.happens(0.02) ? random.pick([64, 65, 128, 129]) : random.whole(0, 3);
   return length > 3 ? new Array(length).fill(item()) : Array.from({ length }, item);
 }
@@ -53,19 +53,19 @@ const TABLE: Readonly<Record<string, OperationSpec>> = OPERATIONS;
 const NAMES = Object.keys(TABLE);
 const STEPS = NAMES.filter((name) => TABLE[name]?.isStep);
 
-function step(random: Chance): Fields {
+function step(random: Prng): Fields {
   const op = random.pick(STEPS);
   const { read, atLeast, quorum, ...args } = TABLE[op]?.args ?? {};
   return { op, ...argumentsFor(args, random) };
 }
 
-function memberChange(random: Chance): Fields {
+function memberChange(random: Prng): Fields {
   const op = random.pick(['add', 'update', 'promote', 'demote', 'remove']);
   const { node, ...rest } = argumentsFor(TABLE[`member.${op}`]?.args ?? {}, random);
   return op === 'add' || op === 'update' ? { op, node, ...rest } : { op, id: node };
 }
 
-const PLAUSIBLE: Record<Argument['type'], (random: Chance, argument: Argument) => unknown> = {
+const PLAUSIBLE: Record<Argument['type'], (random: Prng, argument: Argument) => unknown> = {
   key: (random) => random.pick(KEYS),
   value: hostileValue,
   expect: (random) => random.pick([{ absent: true }, { rev: 1 }, { value: hostileValue(random) }]),
@@ -83,7 +83,7 @@ const PLAUSIBLE: Record<Argument['type'], (random: Chance, argument: Argument) =
   changes: (random) => listOf(random, () => memberChange(random)),
 };
 
-function argumentsFor(table: ArgumentTable, random: Chance): Fields {
+function argumentsFor(table: ArgumentTable, random: Prng): Fields {
   const fields: Fields = {};
   for (const [name, argument] of Object.entries(table)) {
     if (random.happens(argument.optional ? 0.6 : 0.02)) continue;
@@ -94,7 +94,7 @@ function argumentsFor(table: ArgumentTable, random: Chance): Fields {
 }
 
 /** A well-formed request for any operation, some of whose arguments have hostile values. */
-export function generateRequest(random: Chance): Buffer {
+export function generateRequest(random: Prng): Buffer {
   const op = random.pick(random.happens(0.4) ? ['put', 'put', 'get'] : NAMES);
   const number = (usual: number): unknown => (random.happens(0.12) ? random.pick(NUMBERS) : usual);
   const args = argumentsFor(TABLE[op]?.args ?? {}, random);
@@ -113,13 +113,13 @@ export function generateRequest(random: Chance): Buffer {
 }
 
 /** A frame of one or more such requests. */
-export function generateFrame(random: Chance): Buffer {
+export function generateFrame(random: Prng): Buffer {
   const length = random.pick([1, 1, 1, 2, 5]);
   return Buffer.concat(Array.from({ length }, () => generateRequest(random)));
 }
 
 export function sampleFrames(): readonly Buffer[] {
-  const random = new Chance(1);
+  const random = new Prng(1);
   const fastPath = KEYS.flatMap((key) => [
     pack({ id: 1, op: 'get', key }),
     pack({ id: 300, op: 'put', value: { list: [1, 'x'] }, key }),

@@ -1,6 +1,6 @@
 import { deepStrictEqual, match } from 'node:assert/strict';
 import { connect } from 'node:net';
-import type { Chance } from '../../../../../lib/sim/prng.ts';
+import type { Prng } from '../../../../../lib/sim/prng.ts';
 import type { FuzzTarget } from '../../target.ts';
 import { startLocalNode } from './local-node.ts';
 
@@ -16,7 +16,7 @@ const HEADERS = [
   ...['Content-Length: 99999999999', 'Transfer-Encoding: chunked', 'Expect: 100-continue'],
 ];
 
-function generate(random: Chance): Buffer {
+function generate(random: Prng): Buffer {
   const line = `${random.pick(METHODS)} ${random.pick(PATHS)}${random.pick(QUERIES)} HTTP/1.1`;
   const lines = [line, ...random.some(HEADERS, 2), 'Host: localhost', '', ''];
   return Buffer.from(lines.join('\r\n'));

@@ -20,14 +20,14 @@ import { Raw } from '../../../../../lib/protocol/msgpack/raw.ts';
 import { toJson, toText } from '../../../../../lib/protocol/msgpack/to-text.ts';
 import { MESSAGE_DEPTH_MAX, valueEnd } from '../../../../../lib/protocol/msgpack/walk.ts';
 import { WatchProgress } from '../../../../../lib/server/events/watch-progress.ts';
-import type { Chance } from '../../../../../lib/sim/prng.ts';
+import type { Prng } from '../../../../../lib/sim/prng.ts';
 import { Subscriptions } from '../../../../../lib/transport/subscriptions.ts';
 import { mutate, randomBytes } from '../../mutate.ts';
 import type { FuzzTarget } from '../../target.ts';
 import { hostileValue } from './generate-request.ts';
 
 /** Encodes `fields` after replacing some of their values with hostile ones. */
-export function withHostileFields(fields: object, random: Chance): Buffer {
+export function withHostileFields(fields: object, random: Prng): Buffer {
   const entries = Object.entries(fields).map(([name, value]) => {
     return [name, random.happens(0.2) ? hostileValue(random) : value];
   });

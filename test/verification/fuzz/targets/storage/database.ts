@@ -11,7 +11,7 @@ import { MARKER_NAME, readMarker } from '../../../../../lib/kv/lmdb/shutdown-mar
 import { LmdbStore } from '../../../../../lib/kv/lmdb/store.ts';
 import { MemoryDisk } from '../../../../../lib/sim/env/disk-memory.ts';
 import { MemoryTables } from '../../../../../lib/sim/env/tables-memory.ts';
-import type { Chance } from '../../../../../lib/sim/prng.ts';
+import type { Prng } from '../../../../../lib/sim/prng.ts';
 import { StorageError } from '../../../../../lib/util/errors.ts';
 import type { FuzzTarget } from '../../target.ts';
 import { allowError, jsonBytes, mutateValue } from './support.ts';
@@ -25,7 +25,7 @@ const stamp: FuzzTarget = {
     samples: [jsonBytes(STAMP)],
     generate: (random) => jsonBytes(mutateValue(STAMP, random)),
     async check(input) {
-      const read = await readMarker(MemoryDisk.holding([[MARKER_NAME, input]]));
+      const read = await readMarker(MemoryDisk.fromFiles([[MARKER_NAME, input]]));
       ok(typeof read === 'string' ? read.includes(MARKER_NAME) : Number.isInteger(read?.format));
     },
   }),
@@ -72,7 +72,7 @@ export async function createLmdbFile(path: string): Promise<Buffer> {
 }
 
 /** Changes numbers at the start or the end of a page, where its header and its first node are. */
-function withDamagedPage(file: Buffer, pageBytes: number, random: Chance): Buffer {
+function withDamagedPage(file: Buffer, pageBytes: number, random: Prng): Buffer {
   const copy = Buffer.from(file);
   const page = random.whole(0, file.length / pageBytes - 1) * pageBytes;
   for (let left = random.whole(1, 3); left > 0; left -= 1) {

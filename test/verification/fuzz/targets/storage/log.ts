@@ -12,7 +12,7 @@ import {
   encodeConfiguration,
 } from '../../../../../lib/raft/membership/codec.ts';
 import { MemoryDisk } from '../../../../../lib/sim/env/disk-memory.ts';
-import type { Chance } from '../../../../../lib/sim/prng.ts';
+import type { Prng } from '../../../../../lib/sim/prng.ts';
 import { FOOTER_BYTES, HEADER_BYTES } from '../../../../../lib/storage/wal/batch.ts';
 import { inspectWal } from '../../../../../lib/storage/wal/recover.ts';
 import { scanLog } from '../../../../../lib/storage/wal/scan.ts';
@@ -75,7 +75,7 @@ function resealBatches(log: Buffer): void {
   }
 }
 
-function withChangedFields(log: Buffer, random: Chance): Buffer {
+function withChangedFields(log: Buffer, random: Prng): Buffer {
   const copy = Buffer.from(log);
   const batch = random.pick(batchOffsets(log));
   for (let left = random.whole(1, 3); left > 0; left -= 1) {
@@ -120,7 +120,7 @@ const wal: FuzzTarget = {
             input.subarray(at - length, i === files.length - 1 ? undefined : at),
           ] as const;
         });
-        const disk = MemoryDisk.holding(damaged.slice(random.happens(0.2) ? 1 : 0));
+        const disk = MemoryDisk.fromFiles(damaged.slice(random.happens(0.2) ? 1 : 0));
         await allowError(StorageError, '.wal', () => inspectLog(disk));
         await allowError(StorageError, '.wal', async () => {
           const recovered = await openLog(disk, { segmentBytes: SEGMENT_BYTES });

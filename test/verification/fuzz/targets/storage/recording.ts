@@ -15,7 +15,7 @@ import {
 } from '../../../../../lib/diagnostics/recorder/segment.ts';
 import { unpackAt } from '../../../../../lib/protocol/msgpack/decode.ts';
 import { pack } from '../../../../../lib/protocol/msgpack/encode.ts';
-import type { Chance } from '../../../../../lib/sim/prng.ts';
+import type { Prng } from '../../../../../lib/sim/prng.ts';
 import { mutate } from '../../mutate.ts';
 import type { FuzzTarget } from '../../target.ts';
 import { allowError, mutateValue } from './support.ts';
@@ -31,7 +31,7 @@ function blocksOf(file: Buffer): readonly RecordingBlock[] {
 }
 
 /** Changes one msgpack value in a block, or the bytes of a binary field in it. */
-function mutateBody(body: Buffer, random: Chance): Buffer {
+function mutateBody(body: Buffer, random: Prng): Buffer {
   const values: unknown[] = [];
   for (let at = 0; at < body.length; ) {
     const unpacked = unpackAt(body, at);
@@ -48,7 +48,7 @@ function mutateBody(body: Buffer, random: Chance): Buffer {
 }
 
 /** Damages one block of a recording and gives it a correct checksum. */
-function withDamagedBlock(file: Buffer, random: Chance): Buffer {
+function withDamagedBlock(file: Buffer, random: Prng): Buffer {
   const blocks = blocksOf(file);
   const chosen = random.happens(0.4) ? blocks[0] : random.pick(blocks);
   const damage = random.pick([mutateBody, mutateBody, mutate]);

@@ -47,7 +47,7 @@ function resealEnd(file: Buffer): Buffer {
 
 /** Reads a file as `raftmq doctor` reads a snapshot, and copies it as `raftmq restore` copies a backup. */
 async function checkFile(file: Buffer): Promise<void> {
-  const disk = MemoryDisk.holding([['backup', file]]);
+  const disk = MemoryDisk.fromFiles([['backup', file]]);
   const label = await withFile(disk, 'backup', readMetadata);
   if (typeof label === 'string') return;
   ok(

@@ -1,5 +1,5 @@
 import type { Configuration } from '../../../../../lib/raft/types.ts';
-import type { Chance } from '../../../../../lib/sim/prng.ts';
+import type { Prng } from '../../../../../lib/sim/prng.ts';
 
 export const MEMBERS = [1, 2, 3].map((id) => {
   const at = (port: number): string => `tcp://127.0.0.1:${port + id}`;
@@ -30,7 +30,7 @@ const ODD_VALUES: readonly unknown[] = [
 ];
 
 /** Returns a copy of `value` in which one part, at any depth, is replaced or removed. */
-export function mutateValue(value: unknown, random: Chance): unknown {
+export function mutateValue(value: unknown, random: Prng): unknown {
   const isContainer = typeof value === 'object' && value !== null && !ArrayBuffer.isView(value);
   const parts = isContainer ? Object.entries(value) : [];
   if (parts.length === 0 || random.happens(0.05)) {

@@ -132,7 +132,7 @@ const identity: FuzzTarget = {
     samples: IDENTITIES.map(jsonBytes),
     generate: (random) => jsonBytes(mutateValue(random.pick(IDENTITIES), random)),
     check(input) {
-      const disk = MemoryDisk.holding([[IDENTITY_FILE, input]]);
+      const disk = MemoryDisk.fromFiles([[IDENTITY_FILE, input]]);
       const applicant = { ...OWNER, members: MEMBERS };
       return allowError(StorageError, disk.path, () => findIdentity(disk, disk, applicant));
     },

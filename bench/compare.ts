@@ -14,7 +14,7 @@ import {
 import { round3 } from '../lib/cli/bench/stats.ts';
 import { createTable } from '../lib/cli/bench/table.ts';
 import { BENCH } from '../lib/cli/options.ts';
-import { refuse } from '../lib/util/config-errors.ts';
+import { throwConfigError } from '../lib/util/config-errors.ts';
 import { detectEtcdVersion, startEtcd } from './etcd-cluster.ts';
 import { MAX_MESSAGE_BYTES } from './http2.ts';
 import { runStandalone } from './standalone.ts';
@@ -70,12 +70,13 @@ await runStandalone(
 function requireEtcd(size: number): string {
   const version = detectEtcdVersion();
   if (version === null) {
-    refuse(
+    throwConfigError(
       'etcd is not installed; install it (Debian: apt-get install etcd-server), or measure raftmq alone with npm run bench',
     );
   }
   const maxSize = MAX_MESSAGE_BYTES - ETCD_OVERHEAD_BYTES;
-  if (size > maxSize) refuse(`--size ${size}: the etcd driver supports at most ${maxSize} bytes`);
+  if (size > maxSize)
+    throwConfigError(`--size ${size}: the etcd driver supports at most ${maxSize} bytes`);
   return version;
 }
 

@@ -12,7 +12,7 @@ import { compareInterleaved, type Side } from '../lib/cli/bench/interleaved.ts';
 import type { Workload } from '../lib/cli/bench/workload.ts';
 import { BENCH } from '../lib/cli/options.ts';
 import { spawnNode } from '../lib/cli/processes.ts';
-import { refuse } from '../lib/util/config-errors.ts';
+import { throwConfigError } from '../lib/util/config-errors.ts';
 import { runStandalone } from './standalone.ts';
 
 const THIS_CHECKOUT = join(import.meta.dirname, '../..');
@@ -53,7 +53,8 @@ async function startSides(harness: Harness, other: string | undefined): Promise<
     ];
   }
   const main = resolve(other, CLI_PATH);
-  if (!existsSync(main)) refuse(`--other ${other}: ${main} not found; build that checkout first`);
+  if (!existsSync(main))
+    throwConfigError(`--other ${other}: ${main} not found; build that checkout first`);
   const useLibrary = harness.options.library !== undefined;
   return [
     await startSide(harness, 'other', resolve(other), useLibrary),

@@ -10,7 +10,7 @@ import { median } from '../lib/cli/bench/stats.ts';
 import { createTable } from '../lib/cli/bench/table.ts';
 import { BENCH } from '../lib/cli/options.ts';
 import { connect } from '../lib/client/client.ts';
-import { refuse } from '../lib/util/config-errors.ts';
+import { throwConfigError } from '../lib/util/config-errors.ts';
 import { runStandalone } from './standalone.ts';
 import { WriteTracker } from './write-tracker.ts';
 
@@ -54,7 +54,7 @@ await runStandalone(
   },
   async (harness, { kills = 10, rate = 500, clean = false }) => {
     const { nodes } = harness.options;
-    if (nodes < 3) refuse(`--nodes ${nodes}: failover requires at least 3 nodes`);
+    if (nodes < 3) throwConfigError(`--nodes ${nodes}: failover requires at least 3 nodes`);
     const action = clean ? 'stopped' : 'killed';
     harness.printInfo(
       `${rate} writes per second, leader ${action} ${kills} times\n\n${GAPS.header}`,

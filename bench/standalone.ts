@@ -1,15 +1,15 @@
-import { readArguments } from '../lib/cli/arguments.ts';
+import { parseCommandLine } from '../lib/cli/arguments.ts';
 import { type ClientMode, type Harness, withHarness } from '../lib/cli/bench/harness.ts';
 import { parseBenchOptions } from '../lib/cli/bench/options.ts';
-import { faultOf } from '../lib/cli/errors.ts';
+import { toErrorReport } from '../lib/cli/errors.ts';
 import {
   type BENCH,
-  describeOptions,
+  formatOptions,
   type OptionTable,
-  type Values,
-  valuesOf,
+  type OptionValues,
+  parseOptionValues,
 } from '../lib/cli/options.ts';
-import { refuse } from '../lib/util/config-errors.ts';
+import { throwConfigError } from '../lib/util/config-errors.ts';
 import { ConfigError } from '../lib/util/errors.ts';
 
 export type StandaloneSpec<Options extends OptionTable> = {
@@ -17,27 +17,29 @@ export type StandaloneSpec<Options extends OptionTable> = {
   readonly measures: string;
   readonly options: Options;
   /** Overrides the client mode in the header, if `--library` does not determine it. */
-  readonly clientMode?: (values: Values<Options>) => ClientMode | undefined;
+  readonly clientMode?: (values: OptionValues<Options>) => ClientMode | undefined;
   /** Option defaults that differ from those of `raftmq bench`. */
-  readonly defaults?: Values<typeof BENCH>;
+  readonly defaults?: OptionValues<typeof BENCH>;
 };
 
 /** Runs an `npm run bench:*` script and exits the process. Invalid options give exit code 2. */
 export async function runStandalone<Options extends OptionTable>(
   spec: StandaloneSpec<Options>,
-  benchmark: (harness: Harness, values: Values<Options>) => Promise<boolean>,
+  benchmark: (harness: Harness, values: OptionValues<Options>) => Promise<boolean>,
 ): Promise<never> {
   const run = async (argv: readonly string[]): Promise<number> => {
     const title = `Measures ${spec.measures}`;
     if (argv.includes('--help') || argv.includes('-h')) {
-      process.stdout.write(`${title}.\n\n${describeOptions(spec.options, {})}`);
+      process.stdout.write(`${title}.\n\n${formatOptions(spec.options, {})}`);
       return 0;
     }
-    const args = readArguments(argv, spec.options);
+    const args = parseCommandLine(argv, spec.options);
     const options = parseBenchOptions(args, spec.defaults);
-    const values = valuesOf(args.options, spec.options);
+    const values = parseOptionValues(args.options, spec.options);
     if (options.comparison !== null) {
-      refuse(`${options.comparison.option}: this comparison is only available in npm run bench`);
+      throwConfigError(
+        `${options.comparison.option}: this comparison is only available in npm run bench`,
+      );
     }
     return await withHarness(options, (harness) => {
       harness.printHeader(title, spec.clientMode?.(values));
@@ -45,7 +47,7 @@ export async function runStandalone<Options extends OptionTable>(
     });
   };
   const exitCode = await run(process.argv.slice(2)).catch((error: unknown) => {
-    const problems = error instanceof ConfigError ? error.problems : [faultOf(error).reason];
+    const problems = error instanceof ConfigError ? error.problems : [toErrorReport(error).reason];
     for (const problem of problems) process.stderr.write(`${problem}\n`);
     return error instanceof ConfigError ? 2 : 1;
   });

@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import type { Provider } from 'nconf';
 import { REPLACEMENT } from '../lib/util/characters.ts';
-import { refuse, refuseUnreadable } from '../lib/util/config-errors.ts';
+import { throwConfigError, throwUnreadable } from '../lib/util/config-errors.ts';
 import { decodeText } from '../lib/util/decode.ts';
 import { readJson } from '../lib/util/json.ts';
 import { type SettingError, toTree, Validator } from './validator.ts';
@@ -38,13 +38,15 @@ export function addFile(provider: Provider, name: string, file: string): readonl
  */
 export function readConfigFile(file: string, validator = new Validator()): object {
   const decoded = decodeText(readBytes(file));
-  if ('problem' in decoded) refuse(`config file ${file} cannot be decoded: ${decoded.problem}`);
+  if ('problem' in decoded)
+    throwConfigError(`config file ${file} cannot be decoded: ${decoded.problem}`);
   return parseConfig(decoded.text, file, validator);
 }
 
 function parseConfig(text: string, file: string, validator: Validator): object {
   const parsed = readJson(text);
-  if ('problem' in parsed) refuse(`config file ${file} is not valid JSON: ${parsed.problem}`);
+  if ('problem' in parsed)
+    throwConfigError(`config file ${file} is not valid JSON: ${parsed.problem}`);
   return toTree(validator.tree(parsed.value, `in ${file}`));
 }
 
@@ -66,6 +68,6 @@ function readBytes(file: string): Buffer {
     if (shouldCache) pipeContents.set(file, bytes);
     return bytes;
   } catch (error) {
-    return refuseUnreadable(`config file ${file}`, error);
+    return throwUnreadable(`config file ${file}`, error);
   }
 }

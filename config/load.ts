@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import nconf from 'nconf';
-import { refuse } from '../lib/util/config-errors.ts';
+import { throwConfigError } from '../lib/util/config-errors.ts';
 import { findConflicts } from './conflicts.ts';
 import { addFile } from './file.ts';
 import { type Config, PATHS, valueAt } from './schema.ts';
@@ -48,6 +48,6 @@ export function loadConfig(source: ConfigSource): Config {
   } else if (!invalid.has(missing)) {
     messages.push(`${missing} has no value; restore its default in ${DEFAULTS_FILE}`);
   }
-  if (messages.length > 0) refuse(...messages);
+  if (messages.length > 0) throwConfigError(...messages);
   return config;
 }

@@ -1,5 +1,5 @@
 import nconf from 'nconf';
-import { distinct } from '../lib/util/characters.ts';
+import { unambiguous } from '../lib/util/characters.ts';
 import { nearest } from '../lib/util/suggest.ts';
 import { PATHS, SECTIONS, SETTING_TYPES } from './schema.ts';
 import { formatValue, isPlainObject } from './values.ts';
@@ -60,7 +60,7 @@ export class Validator {
     const intended = nearest(path, [...PATHS, ...SECTIONS]);
     const hint =
       intended === null ? `valid names are ${listNames(prefix)}` : `did you mean ${intended}?`;
-    return this.reject(intended, `unknown setting ${distinct(path)} ${origin}; ${hint}`);
+    return this.reject(intended, `unknown setting ${unambiguous(path)} ${origin}; ${hint}`);
   }
 }
 

@@ -1,8 +1,8 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { distinct, strayIn } from '../lib/util/characters.ts';
-import { endpointProblem } from '../lib/util/endpoint.ts';
+import { findStrayCharacter, unambiguous } from '../lib/util/characters.ts';
+import { validateEndpoint } from '../lib/util/endpoint.ts';
 import { readJson } from '../lib/util/json.ts';
 import { suggestion } from '../lib/util/suggest.ts';
 
@@ -98,7 +98,7 @@ export function orEmpty(type: ValueType<string>): ValueType<string> {
 }
 
 function findPathError(path: string): string | null {
-  const stray = strayIn(path);
+  const stray = findStrayCharacter(path);
   // JSON reads the \n of "C:\new" as a newline.
   const remedy = /[\b\f\n\r\t]./.test(path) ? ': write a backslash as \\\\, or use / instead' : '';
   if (stray !== null) return `it ${stray}${remedy}`;
@@ -148,7 +148,7 @@ export const NODES: ValueType<readonly NodeAddress[]> = {
 const MAX_NODE_ID = 2 ** 31 - 1;
 
 const ENDPOINT = defineType<string>('an endpoint such as tcp://10.0.0.1:7101', (value) => {
-  return typeof value === 'string' && (endpointProblem(value) ?? true);
+  return typeof value === 'string' && (validateEndpoint(value) ?? true);
 });
 
 const NODE_FIELDS: Readonly<Record<string, ValueType>> = {
@@ -194,12 +194,12 @@ export function formatValue(value: unknown): string {
   if (value === undefined) return 'nothing';
   if (typeof value === 'bigint') return `${value}`;
   const replacer = (_: string, part: unknown) => (typeof part === 'bigint' ? `${part}` : part);
-  const json = distinct(JSON.stringify(value, replacer));
+  const json = unambiguous(JSON.stringify(value, replacer));
   return json.length <= 80 ? json : `${json.slice(0, 77)}...`;
 }
 
 function mismatch(value: unknown, expected: string): ValueError {
-  const stray = typeof value === 'string' ? strayIn(value) : null;
+  const stray = typeof value === 'string' ? findStrayCharacter(value) : null;
   const hint = stray === null ? '' : `; the value ${stray}`;
   return { location: '', message: `found ${formatValue(value)}, expected ${expected}${hint}` };
 }

@@ -38,7 +38,7 @@ import { ShutdownSignal } from '../lib/server/shutdown-signal.ts';
 import { openDataDirectory } from '../lib/storage/data-dir/data-directory.ts';
 import { checkVersionSupported, toInitialMembers } from '../lib/storage/data-dir/identity.ts';
 import { findMisplacedData } from '../lib/storage/data-dir/misplaced.ts';
-import { Closers } from '../lib/util/cleanup-stack.ts';
+import { CleanupStack } from '../lib/util/cleanup-stack.ts';
 import { ConfigError } from '../lib/util/errors.ts';
 import type { Logger } from '../lib/util/logger.ts';
 import { version } from '../lib/util/version.ts';
@@ -90,7 +90,7 @@ export async function runNode(
       'runtime: threaded cannot take a state machine that is a function of this thread: give the URL of a module that exports it as openMachine, or choose async',
     ]);
   }
-  const cleanup = new Closers();
+  const cleanup = new CleanupStack();
   try {
     return await start(
       config,
@@ -112,7 +112,7 @@ async function start(
   baseLogger: Logger,
   openMachine: OpenStateMachine | URL | null,
   joinOptions: JoinOptions,
-  cleanup: Closers,
+  cleanup: CleanupStack,
 ): Promise<RunningNode> {
   const recentEvents = new RecentEvents();
   const { cluster, nodes, clusterVersion: maxVersion } = config;
@@ -212,7 +212,7 @@ const PROCESS_IDS_PER_MS = 1024;
 /** The flight recorder, if the configuration wants one and its files can be made. */
 async function startRecorder(
   { config: { record }, directory: { flightPath: path }, identity: owner, logger }: NodeSetup,
-  cleanup: Closers,
+  cleanup: CleanupStack,
 ): Promise<FlightRecorder | null> {
   if (record.bytes === 0) return null;
   const { openRecorder } = await import('../lib/diagnostics/recorder/recorder.ts');
@@ -228,7 +228,7 @@ function supervise(
   node$: Observable<Output>,
   context: RaftContext,
   shutdown: ShutdownSignal,
-  cleanup: Closers,
+  cleanup: CleanupStack,
 ): RunningNode {
   let view: RaftStatus | null = null;
   const finished = node$.forEach((output) => {

@@ -11,7 +11,7 @@ import type { RecoverableStateMachine, StateMachine } from '../lib/storage/state
 import type { KeyringTarget, RaftNetwork } from '../lib/transport/network.ts';
 import { openNetwork, openRaftNetwork } from '../lib/transport/open-network.ts';
 import { assert } from '../lib/util/assert.ts';
-import type { Closers } from '../lib/util/cleanup-stack.ts';
+import type { CleanupStack } from '../lib/util/cleanup-stack.ts';
 import { raftLoop, raftNode } from './node.ts';
 import type { ServiceProxy } from './worker/service-proxy.ts';
 import { openServiceThread } from './worker/service-thread.ts';
@@ -21,7 +21,7 @@ export type Runtime = {
   /** @throws {StorageError}; {ConfigError} if a module has no state machine. */
   readonly openMachine: (logLast: Index) => Promise<RecoverableStateMachine>;
   /** Opens the sockets. @throws {TransportError} */
-  readonly open: (context: BaseContext, cleanup: Closers) => Promise<PreparedNode>;
+  readonly open: (context: BaseContext, cleanup: CleanupStack) => Promise<PreparedNode>;
 };
 
 type BaseContext = Omit<RaftContext, 'network' | 'stateMachine'>;

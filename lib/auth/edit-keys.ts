@@ -1,7 +1,7 @@
 import { constants, copyFileSync, existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Role } from '../protocol/client/operations.ts';
-import { refuse, refuseIf } from '../util/config-errors.ts';
+import { throwConfigError, throwConfigErrorIf } from '../util/config-errors.ts';
 import { generateKeyPair, type KeyPair } from './curve.ts';
 import { readKeyFile, writeKeyFile } from './key-file.ts';
 import {
@@ -25,7 +25,7 @@ export function createClusterKeys(
   const files = [`${path}.key_secret`, `${path}.key`] as const;
   const existing = files.find((file) => existsSync(file));
   const hint = name === CLUSTER_KEY_NAME ? '; for another one: raftmq keys new --next' : '';
-  refuseIf(!!existing && `${existing} is there already, and is left as it is${hint}`);
+  throwConfigErrorIf(!!existing && `${existing} is there already, and is left as it is${hint}`);
   // a node is a client of others, too
   writeKeyFile(
     files[0],
@@ -46,13 +46,13 @@ export function addClient(
     outputDirectory,
   }: { readonly publicFile: string | null; readonly outputDirectory: string },
 ): string[] {
-  refuseIf(validateKeyName(name));
+  throwConfigErrorIf(validateKeyName(name));
   const publicPath = join(directory, CLIENTS_DIRECTORY, `${name}.key`);
   const secretPath = join(outputDirectory, `${name}.key_secret`);
   const serverKey = readClusterPublicKey(directory);
   if (existsSync(publicPath)) {
     const { role: existingRole } = readClientFile(publicPath);
-    refuse(
+    throwConfigError(
       `${publicPath} is there already, with the role ${existingRole}: write another role into it, or take it away first: raftmq keys remove ${name}`,
     );
   }
@@ -61,7 +61,9 @@ export function addClient(
   for (const other of listClientNames(directory)) {
     const isSame =
       readClientFile(join(directory, CLIENTS_DIRECTORY, `${other}.key`)).publicKey === publicKey;
-    refuseIf(isSame && `${publicFile} holds the key of ${other}, who may come in already`);
+    throwConfigErrorIf(
+      isSame && `${publicFile} holds the key of ${other}, who may come in already`,
+    );
   }
   const metadata = { name, role };
   if (generated !== null) {
@@ -83,19 +85,19 @@ function readClusterPublicKey(directory: string): string {
   );
   const file = files.find((path) => existsSync(path));
   if (file !== undefined) return readKeyFile(file).publicKey;
-  return refuse(`there is no key of the cluster in ${directory} yet: raftmq keys new`);
+  return throwConfigError(`there is no key of the cluster in ${directory} yet: raftmq keys new`);
 }
 
 /** Takes a client's key away, or a key of the cluster that is not in use. */
 export function removeKeys(directory: string, name: string): string[] {
   const isRotationKey = ROTATION_KEY_NAMES.some((other) => other === name);
-  refuseIf(!isRotationKey && validateKeyName(name));
+  throwConfigErrorIf(!isRotationKey && validateKeyName(name));
   const paths = isRotationKey
     ? [join(directory, `${name}.key_secret`), join(directory, `${name}.key`)]
     : [join(directory, CLIENTS_DIRECTORY, `${name}.key`)];
   const existing = paths.filter((path) => existsSync(path));
   const missing = `there is no key called ${name} in ${directory}; raftmq keys list shows them`;
-  refuseIf(existing.length === 0 && missing);
+  throwConfigErrorIf(existing.length === 0 && missing);
   for (const path of existing) rmSync(path);
   return existing;
 }
@@ -104,10 +106,10 @@ export function removeKeys(directory: string, name: string): string[] {
 export function switchClusterKeys(directory: string): void {
   const path = (name: string, extension: string): string => join(directory, `${name}.${extension}`);
   const missing = `there is no next key in ${directory}: raftmq keys new --next makes one`;
-  refuseIf(!existsSync(path('next', 'key_secret')) && missing);
+  throwConfigErrorIf(!existsSync(path('next', 'key_secret')) && missing);
   const previous = path('previous', 'key_secret');
   const remedy = 'once no node needs it, raftmq keys remove previous';
-  refuseIf(existsSync(previous) && `${previous} is still there: ${remedy}`);
+  throwConfigErrorIf(existsSync(previous) && `${previous} is still there: ${remedy}`);
   for (const extension of ['key_secret', 'key']) {
     if (!existsSync(path('next', extension))) continue;
     if (existsSync(path(CLUSTER_KEY_NAME, extension)))

@@ -7,7 +7,7 @@ import {
   type Stats,
   writeFileSync,
 } from 'node:fs';
-import { refuse, refuseIf, refuseUnreadable } from '../util/config-errors.ts';
+import { throwConfigError, throwConfigErrorIf, throwUnreadable } from '../util/config-errors.ts';
 import { decodeText } from '../util/decode.ts';
 import { ConfigError } from '../util/errors.ts';
 import { derivePublicKey, isValidKey, type KeyPair } from './curve.ts';
@@ -22,7 +22,7 @@ export type KeyFile = {
 /** What is thrown names the file and the remedy, and never holds a part of a secret key. */
 export function readKeyFile(path: string): KeyFile {
   const decoded = decodeText(readBoundedFile(path));
-  if ('problem' in decoded) refuse(`${path}: ${decoded.problem}`);
+  if ('problem' in decoded) throwConfigError(`${path}: ${decoded.problem}`);
   const {
     'public-key': declaredKey,
     'secret-key': secretKey,
@@ -30,10 +30,10 @@ export function readKeyFile(path: string): KeyFile {
   } = parseEntries(path, decoded.text);
   const publicKey =
     (secretKey === undefined ? declaredKey : derivePublicKey(secretKey)) ??
-    refuse(`${path} is no key file: there is no public-key = "…" in it`);
+    throwConfigError(`${path} is no key file: there is no public-key = "…" in it`);
   const remedy = 'take the file as it was made';
   const isMismatched = declaredKey !== undefined && declaredKey !== publicKey;
-  refuseIf(
+  throwConfigErrorIf(
     isMismatched && `${path}: its public-key and its secret-key are of two pairs: ${remedy}`,
   );
   return { publicKey, secretKey: secretKey ?? null, metadata };
@@ -43,7 +43,7 @@ export function readSecretFile(path: string): KeyFile & KeyPair {
   const { secretKey, ...file } = readKeyFile(path);
   if (secretKey !== null) return { ...file, secretKey };
   const secretPath = existsSync(`${path}_secret`) ? `${path}_secret` : 'the file NAME.key_secret';
-  return refuse(`${path} holds the public half of a key only: ${secretPath} has both`);
+  return throwConfigError(`${path} holds the public half of a key only: ${secretPath} has both`);
 }
 
 const FILE_BYTES_MAX = 64 * 1024;
@@ -54,18 +54,18 @@ function readBoundedFile(path: string): Buffer {
     file = openSync(path, 'r');
     const stats = fstatSync(file);
     const isLarge = stats.isFile() && stats.size > FILE_BYTES_MAX;
-    refuseIf(isLarge && `${path} is no key file: it has ${stats.size} bytes`);
+    throwConfigErrorIf(isLarge && `${path} is no key file: it has ${stats.size} bytes`);
     const bytes = readAtMost(file, FILE_BYTES_MAX + 1);
     // A pipe or a device does not report its size.
-    refuseIf(
+    throwConfigErrorIf(
       bytes.length > FILE_BYTES_MAX &&
         `${path} is not a key file: it has more than ${FILE_BYTES_MAX} bytes`,
     );
-    refuseIf(stats.isFile() && checkPermissions(path, stats, containsSecretKey(bytes)));
+    throwConfigErrorIf(stats.isFile() && checkPermissions(path, stats, containsSecretKey(bytes)));
     return bytes;
   } catch (error) {
     if (error instanceof ConfigError) throw error;
-    return refuseUnreadable(path, error);
+    return throwUnreadable(path, error);
   } finally {
     if (file !== null) closeSync(file);
   }
@@ -134,10 +134,10 @@ function parseEntries(path: string, text: string): { readonly [name: string]: st
     if (name.endsWith('-key') && !isValidKey(value)) {
       const detail =
         value.length === 40 ? 'characters that no key has' : `${value.length} characters`;
-      refuse(`${location} has ${detail}, and a key has 40: copy the file as a whole`);
+      throwConfigError(`${location} has ${detail}, and a key has 40: copy the file as a whole`);
     }
     const isConflicting = (entries.get(name) ?? value) !== value;
-    refuseIf(isConflicting && `${location} is there twice, with two values: remove one`);
+    throwConfigErrorIf(isConflicting && `${location} is there twice, with two values: remove one`);
     entries.set(name, value);
   }
   return Object.fromEntries(entries);
@@ -166,6 +166,6 @@ export function writeKeyFile(
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     const detail = code === 'EEXIST' ? 'it is there already, and is left as it is' : message;
-    refuse(`${path} cannot be written: ${detail}`);
+    throwConfigError(`${path} cannot be written: ${detail}`);
   }
 }

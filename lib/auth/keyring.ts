@@ -4,7 +4,12 @@ import { readdir, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { ROLES, type Role } from '../protocol/client/operations.ts';
-import { readAll, refuse, refuseIf, refuseUnreadable } from '../util/config-errors.ts';
+import {
+  parseAll,
+  throwConfigError,
+  throwConfigErrorIf,
+  throwUnreadable,
+} from '../util/config-errors.ts';
 import { ConfigError } from '../util/errors.ts';
 import type { KeyPair } from './curve.ts';
 import { checkPermissions, readKeyFile, readSecretFile } from './key-file.ts';
@@ -50,7 +55,7 @@ export function validateKeyName(name: string): string | null {
 /** What it throws names all that is wrong in the directory, and what mends it. */
 export function readKeyring(directory: string): Keyring {
   const clientPath = (name: string): string => join(directory, CLIENTS_DIRECTORY, `${name}.key`);
-  const { cluster, others, named } = readAll({
+  const { cluster, others, named } = parseAll({
     cluster: () => readClusterKeyPair(directory),
     others: () => {
       const paths = ROTATION_KEY_NAMES.map((name) => join(directory, `${name}.key_secret`));
@@ -62,10 +67,10 @@ export function readKeyring(directory: string): Keyring {
         const path = clientPath(name);
         return [
           name,
-          () => (problem ? refuse(`${path}: ${problem}`) : readClientFile(path)),
+          () => (problem ? throwConfigError(`${path}: ${problem}`) : readClientFile(path)),
         ] as const;
       });
-      return readAll(Object.fromEntries(readers));
+      return parseAll(Object.fromEntries(readers));
     },
   });
   const clusterKeys = new Set([cluster, ...others].map(({ publicKey }) => publicKey));
@@ -73,8 +78,8 @@ export function readKeyring(directory: string): Keyring {
   for (const [name, { publicKey, role }] of Object.entries(named)) {
     const path = clientPath(name);
     const duplicate = clients.get(publicKey);
-    refuseIf(clusterKeys.has(publicKey) && `${path} holds the key of the cluster itself`);
-    refuseIf(
+    throwConfigErrorIf(clusterKeys.has(publicKey) && `${path} holds the key of the cluster itself`);
+    throwConfigErrorIf(
       !!duplicate && `${path} holds the same key as ${duplicate.name}.key: remove one of them`,
     );
     clients.set(publicKey, { name, role });
@@ -89,21 +94,21 @@ export function readKeyring(directory: string): Keyring {
 function readClusterKeyPair(directory: string): KeyPair {
   const path = join(directory, `${CLUSTER_KEY_NAME}.key_secret`);
   const remedy = 'raftmq keys new makes it, or copy it from another node';
-  refuseIf(!existsSync(directory) && `there is no directory ${directory}: ${remedy}`);
+  throwConfigErrorIf(!existsSync(directory) && `there is no directory ${directory}: ${remedy}`);
   checkDirectory(directory);
   const hasPublicKeyOnly =
     !existsSync(path) && listDirectory(directory).includes(`${CLUSTER_KEY_NAME}.key`);
   const hint = 'copy it from where cluster.key was made';
-  refuseIf(hasPublicKeyOnly && `${path} is missing, and every node needs it: ${hint}`);
+  throwConfigErrorIf(hasPublicKeyOnly && `${path} is missing, and every node needs it: ${hint}`);
   return readKeyPair(path);
 }
 
 function checkDirectory(path: string): void {
   const stats = readOrThrow(path, () => statSync(path));
-  refuseIf(
+  throwConfigErrorIf(
     !stats.isDirectory() && `${path} is not a directory: move it away, or correct access.keys`,
   );
-  refuseIf(checkPermissions(path, stats, false));
+  throwConfigErrorIf(checkPermissions(path, stats, false));
 }
 
 function listDirectory(path: string): readonly string[] {
@@ -115,7 +120,7 @@ function readOrThrow<T>(path: string, read: () => T): T {
   try {
     return read();
   } catch (error) {
-    return refuseUnreadable(path, error);
+    return throwUnreadable(path, error);
   }
 }
 
@@ -139,13 +144,17 @@ export function readClientFile(path: string): { readonly publicKey: string; read
   const { publicKey, secretKey, metadata } = readKeyFile(path);
   const isSecret = secretKey !== null;
   const remedy = 'leave the line secret-key out';
-  refuseIf(isSecret && `${path} holds a secret that belongs to the client alone: ${remedy}`);
+  throwConfigErrorIf(
+    isSecret && `${path} holds a secret that belongs to the client alone: ${remedy}`,
+  );
   const { role: declaredRole } = metadata;
   const role = ROLES.find((known) => known === declaredRole?.toLowerCase());
   if (role !== undefined) return { publicKey, role };
   const found = declaredRole === undefined ? 'no role' : `role ${JSON.stringify(declaredRole)}`;
   const others = ROLES.slice(1).join(' or ');
-  return refuse(`${path} says ${found}: write role = "read" under metadata, or ${others}`);
+  return throwConfigError(
+    `${path} says ${found}: write role = "read" under metadata, or ${others}`,
+  );
 }
 
 /**
@@ -215,7 +224,7 @@ export function readClientCredentials(file: string): ClientCredentials {
   const serverKey =
     readSiblingKey(CLUSTER_KEY_NAME) ??
     metadata['server-key'] ??
-    refuse(`${file} does not say which cluster it is for: ${remedy}`);
+    throwConfigError(`${file} does not say which cluster it is for: ${remedy}`);
   const next = readSiblingKey('next');
   return {
     name: metadata['name'] ?? basename(file).replace(/\.key_secret$/, ''),

@@ -1,26 +1,26 @@
 import { describeSettings } from '../../config/descriptions.ts';
-import type { Arguments } from './arguments.ts';
+import type { ParsedArgs } from './arguments.ts';
 import {
-  ASK,
   BENCH,
   CONFIG_OPTIONS,
-  describeOptions,
+  CONNECTION_OPTIONS,
+  formatOptions,
   hasValues,
-  jsonOf,
+  jsonOption,
   KEYS,
   LOG,
   type OptionTable,
-  optionsOf,
-  REACH,
   RECORD,
   REPLAY,
+  REQUEST_OPTIONS,
+  requestOptionsFor,
   SIMULATE,
   TIMEOUT,
   TYPED,
 } from './options.ts';
-import { program } from './program.ts';
+import { programName } from './program.ts';
 import { LINE_COMMANDS, type LineCommand, usage, WATCH } from './request-parser.ts';
-import { listing } from './terminal.ts';
+import { formatListing } from './terminal.ts';
 
 /** One command of the binary. Its module is only loaded when it is used. */
 export type Command = {
@@ -29,10 +29,10 @@ export type Command = {
   readonly summary: string;
   readonly options: OptionTable;
   /** It takes no settings, and no `--config`. */
-  readonly isBare?: true;
+  readonly isStandalone?: true;
   readonly manual?: string;
   /** @returns a module whose `run` gives the exit code. */
-  load(): Promise<{ readonly run: (given: Arguments) => Promise<number> }>;
+  load(): Promise<{ readonly run: (args: ParsedArgs) => Promise<number> }>;
 };
 
 /** All that it takes, in the order in which it is typed. docs/security.md has the rest. */
@@ -65,7 +65,7 @@ With --typed, a value is JSON with tags for the types that JSON lacks, so it can
 VALUE and EXPECT can then be - (standard input) or @FILE. docs/commands.md lists all tags.
 `;
 
-const LINES_MANUAL = `\n${listing(LINE_COMMANDS.map((line) => [usage(line), line.help]))}`;
+const REQUESTS_MANUAL = `\n${formatListing(LINE_COMMANDS.map((line) => [usage(line), line.help]))}`;
 
 /** What begins with the data of another cluster must not be taken for it. */
 const NEW_NAME_MANUAL = `
@@ -98,28 +98,28 @@ const TABLE: Readonly<Record<string, Omit<Command, 'name'>>> = {
   client: {
     synopsis: '< COMMANDS',
     summary: 'carry out commands from standard input, one a line',
-    options: { ...ASK, json: jsonOf('each reply'), typed: TYPED },
-    manual: LINES_MANUAL,
+    options: { ...REQUEST_OPTIONS, json: jsonOption('each reply'), typed: TYPED },
+    manual: REQUESTS_MANUAL,
     load: () => import('./commands/client.ts'),
   },
   events: {
     synopsis: '[TOPIC...]',
     summary:
       'show who leads, who came and went, what was written; or topics that start so (raft. kv.a)',
-    options: { ...REACH, json: jsonOf('each event') },
+    options: { ...CONNECTION_OPTIONS, json: jsonOption('each event') },
     load: () => import('./commands/events.ts'),
   },
   watch: {
     synopsis: '[PREFIX]',
     summary: 'show every change of the keys that start so, once and in order',
     options: {
-      ...REACH,
+      ...CONNECTION_OPTIONS,
       since: ['REV', 'begin with the change after this rev; 0 for all (from now on)'],
       reread: [
         null,
         'where changes that are next are gone, print all keys and go on from there (fail)',
       ],
-      json: jsonOf('each change'),
+      json: jsonOption('each change'),
       typed: TYPED,
     },
     load: () => import('./commands/watch.ts'),
@@ -128,12 +128,12 @@ const TABLE: Readonly<Record<string, Omit<Command, 'name'>>> = {
     synopsis: '',
     summary: 'type commands, with completion, history and help',
     options: {
-      ...REACH,
+      ...CONNECTION_OPTIONS,
       timeout: TIMEOUT,
       typed: TYPED,
       history: ['FILE', 'where typed lines are kept (~/.raftmq_history); none to keep none'],
     },
-    manual: LINES_MANUAL,
+    manual: REQUESTS_MANUAL,
     load: () => import('./shell/shell.ts'),
   },
   keys: {
@@ -150,7 +150,7 @@ const TABLE: Readonly<Record<string, Omit<Command, 'name'>>> = {
         'LIST',
         'after list: ask these nodes whether they go by the same keys, tcp://HOST:PORT,…',
       ],
-      json: jsonOf('each key'),
+      json: jsonOption('each key'),
     },
     manual: KEYS_MANUAL,
     load: () => import('./commands/keys.ts'),
@@ -159,20 +159,20 @@ const TABLE: Readonly<Record<string, Omit<Command, 'name'>>> = {
     synopsis: 'FILE|DIR',
     summary: 'take the steps of a flight recording (--record) again, and show them',
     options: REPLAY,
-    isBare: true,
+    isStandalone: true,
     load: () => import('./commands/replay.ts'),
   },
   doctor: {
     synopsis: 'DIR|DIR/N',
     summary: 'check data directories without changing them, and say what to do',
-    options: { json: jsonOf('each finding') },
+    options: { json: jsonOption('each finding') },
     load: () => import('./commands/doctor.ts'),
   },
   log: {
     synopsis: 'DIR|DIR/N|DIR/N/wal',
     summary: 'print the write-ahead log of a node without changing it',
     options: LOG,
-    isBare: true,
+    isStandalone: true,
     load: () => import('./commands/log.ts'),
   },
   backup: {
@@ -185,7 +185,7 @@ const TABLE: Readonly<Record<string, Omit<Command, 'name'>>> = {
         'take the newest snapshot as it is, without asking a running node for another',
       ],
       keys: KEYS,
-      json: jsonOf('what was written'),
+      json: jsonOption('what was written'),
     },
     load: () => import('./commands/backup.ts'),
   },
@@ -195,7 +195,7 @@ const TABLE: Readonly<Record<string, Omit<Command, 'name'>>> = {
     options: {
       in: ['FILE', 'the backup'],
       id: ['N', 'only the directory of this node (all nodes of the configuration)'],
-      json: jsonOf('each directory'),
+      json: jsonOption('each directory'),
     },
     manual: NEW_NAME_MANUAL,
     load: () => import('./commands/restore.ts'),
@@ -217,7 +217,7 @@ const TABLE: Readonly<Record<string, Omit<Command, 'name'>>> = {
     synopsis: '[--seed N]',
     summary: 'play whole clusters in trouble, each under a seed',
     options: SIMULATE,
-    isBare: true,
+    isStandalone: true,
     load: () => import('./commands/simulate.ts'),
   },
 };
@@ -226,69 +226,77 @@ export const COMMANDS: readonly Command[] = Object.entries(TABLE).map(([name, co
   return { name, ...command };
 });
 
-export const ASKING: readonly Command[] = LINE_COMMANDS.filter(({ op }) => op !== WATCH).map(
-  (command) => ({
-    name: command.name,
-    synopsis: usage(command).slice(command.name.length + 1),
-    summary: command.help,
-    options: optionsOf(command),
-    ...(hasValues(command) && { manual: TYPED_MANUAL }),
-    load: () => loadAsk(command),
-  }),
-);
+export const REQUEST_COMMANDS: readonly Command[] = LINE_COMMANDS.filter(
+  ({ op }) => op !== WATCH,
+).map((command) => ({
+  name: command.name,
+  synopsis: usage(command).slice(command.name.length + 1),
+  summary: command.help,
+  options: requestOptionsFor(command),
+  ...(hasValues(command) && { manual: TYPED_MANUAL }),
+  load: () => loadRequestCommand(command),
+}));
 
 /** A request as JSON, in the place of a name: `raftmq '{"op":"txn",…}'`. */
 export function rawCommand(request: string): Command {
   const summary = 'any request of the protocol, as JSON';
-  const options = { ...ASK, typed: TYPED };
-  return { name: '{"op":…}', synopsis: '', summary, options, load: () => loadAsk(request) };
+  const options = { ...REQUEST_OPTIONS, typed: TYPED };
+  return {
+    name: '{"op":…}',
+    synopsis: '',
+    summary,
+    options,
+    load: () => loadRequestCommand(request),
+  };
 }
 
-async function loadAsk(what: LineCommand | string) {
-  const { ask } = await import('./commands/request.ts');
-  return { run: (given: Arguments) => ask(what, given) };
+async function loadRequestCommand(request: LineCommand | string) {
+  const { runRequest } = await import('./commands/request.ts');
+  return { run: (args: ParsedArgs) => runRequest(request, args) };
 }
 
-export function help(command: Command | null): string {
+export function formatHelp(command: Command | null): string {
   if (command === null) {
     return `raftmq: a replicated log and key-value database (Raft over ZeroMQ)
 
-Usage: ${program()} COMMAND [OPTIONS]
+Usage: ${programName()} COMMAND [OPTIONS]
 
-${linesOf(COMMANDS)}
+${formatCommandList(COMMANDS)}
 For a running cluster (VALUE is JSON or else text, - reads it from standard input):
 
-${linesOf([...ASKING, rawCommand('')])}
-${program()} help COMMAND     the options of a command
-${program()} help settings    all settings, their defaults and limits
-${program()} --version        the version
+${formatCommandList([...REQUEST_COMMANDS, rawCommand('')])}
+${programName()} help COMMAND     the options of a command
+${programName()} help settings    all settings, their defaults and limits
+${programName()} --version        the version
 `;
   }
-  const { name, synopsis, summary, options, isBare, manual = '' } = command;
+  const { name, synopsis, summary, options, isStandalone, manual = '' } = command;
   // whoever asks a cluster needs to know where it is, and no more of the configuration
-  const asks = 'endpoints' in options;
+  const isClient = 'endpoints' in options;
   const { config } = CONFIG_OPTIONS;
-  const common = isBare ? {} : asks && config ? { config } : CONFIG_OPTIONS;
+  const common = isStandalone ? {} : isClient && config ? { config } : CONFIG_OPTIONS;
   const settings =
-    !isBare && !asks
+    !isStandalone && !isClient
       ? `
 Every setting is an option by its path, such as --raft.heartbeat 40, and a variable of the
-environment, such as RAFTMQ_raft__heartbeat=40. ${program()} help settings lists them.
+environment, such as RAFTMQ_raft__heartbeat=40. ${programName()} help settings lists them.
 `
       : '';
   return `raftmq ${name}: ${summary}
 
-Usage: ${program()} ${name} ${synopsis === '' ? '' : `${synopsis} `}[OPTIONS]
+Usage: ${programName()} ${name} ${synopsis === '' ? '' : `${synopsis} `}[OPTIONS]
 ${manual}
-${describeOptions(options, common)}${settings}`;
+${formatOptions(options, common)}${settings}`;
 }
 
-function linesOf(commands: readonly Command[]): string {
-  return listing(commands.map(({ name, synopsis, summary }) => [`${name} ${synopsis}`, summary]));
+function formatCommandList(commands: readonly Command[]): string {
+  return formatListing(
+    commands.map(({ name, synopsis, summary }) => [`${name} ${synopsis}`, summary]),
+  );
 }
 
 /** Returns the output of `raftmq help settings`. */
-export function settingsHelp(): string {
+export function formatSettingsHelp(): string {
   const blocks = describeSettings().map(({ path, defaultValue, description, expected }) => {
     return `${path} = ${defaultValue}\n    ${description}\n    Allowed: ${expected}.\n`;
   });

@@ -2,60 +2,60 @@ import type { ClientAuth } from '../client/auth.ts';
 import { EventSource } from '../client/event-source.ts';
 import { type DecodedEvent, decodeEvent } from '../protocol/events.ts';
 import { toText } from '../protocol/msgpack/to-text.ts';
-import { distinct, printable } from '../util/characters.ts';
-import { stopWith } from './processes.ts';
+import { printable, unambiguous } from '../util/characters.ts';
+import { onStopSignal } from './processes.ts';
 import { type Paint, type Style, timeOfDay, warn } from './terminal.ts';
 
 /** Silence may mean that nothing happens, or that nobody is there: says so if it is the latter. */
-const PATIENCE_MS = 2000;
-const NOTHING = Buffer.alloc(0);
+const CONNECT_WARNING_MS = 2000;
+const EMPTY_FRAME = Buffer.alloc(0);
 
 /** @returns the exit code: 1 if nobody lets us listen. */
-export function hearEvents(
+export function subscribeToEvents(
   endpoints: readonly string[],
   topics: readonly string[],
   auth: ClientAuth,
-  take: (decoded: DecodedEvent) => void,
+  onEvent: (decoded: DecodedEvent) => void,
 ): Promise<number> {
-  const last = new Map<number, number>();
+  const lastSeq = new Map<number, number>();
   const onMessage = ([topic, body]: readonly Buffer[]): void => {
-    const decoded = decodeEvent(topic ?? NOTHING, body ?? NOTHING);
+    const decoded = decodeEvent(topic ?? EMPTY_FRAME, body ?? EMPTY_FRAME);
     if (typeof decoded === 'string') return warn(`what came is no event: ${decoded}`);
     // whoever asked for a few topics does not get, and does not miss, the others
-    if (topics.length === 0) tellGap(decoded.event, last);
-    take(decoded);
+    if (topics.length === 0) warnAboutGap(decoded.event, lastSeq);
+    onEvent(decoded);
   };
   return new Promise((resolve) => {
     let isUp = false;
-    const refusals = new Map<string, string>();
-    const wanted = topics.length === 0 ? [''] : topics; // the prefix of every topic
+    const rejections = new Map<string, string>();
+    const prefixes = topics.length === 0 ? [''] : topics; // the prefix of every topic
     const sources = endpoints.map((endpoint) => {
       const onUp = (): void => {
         isUp = true;
       };
       const onAuthRejected = (cause: string): void => {
-        refusals.set(endpoint, cause);
-        if (refusals.size === endpoints.length) judge();
+        rejections.set(endpoint, cause);
+        if (rejections.size === endpoints.length) checkConnected();
       };
-      return new EventSource({ endpoint, topics: wanted, auth, onMessage, onUp, onAuthRejected });
+      return new EventSource({ endpoint, topics: prefixes, auth, onMessage, onUp, onAuthRejected });
     });
     const stop = (code: number): void => {
-      clearTimeout(waiting);
+      clearTimeout(timer);
       for (const source of sources) source.close();
       resolve(code);
     };
     // once nobody lets us in, it is said why; silence of the others may mean that they are down
-    const judge = (): void => {
-      const [refusal] = refusals.values();
+    const checkConnected = (): void => {
+      const [rejection] = rejections.values();
       if (isUp) return;
-      if (!refusal) {
+      if (!rejection) {
         return warn(`no node could be reached yet at ${endpoints.join(', ')}; still trying`);
       }
-      warn(`${refusal} (${[...refusals.keys()].join(', ')})`);
+      warn(`${rejection} (${[...rejections.keys()].join(', ')})`);
       stop(1);
     };
-    const waiting = setTimeout(judge, PATIENCE_MS);
-    stopWith(() => stop(0));
+    const timer = setTimeout(checkConnected, CONNECT_WARNING_MS);
+    onStopSignal(() => stop(0));
   });
 }
 
@@ -64,12 +64,12 @@ export function hearEvents(
  *
  * @param last the number of the newest event of each node.
  */
-function tellGap({ node, seq }: Event, last: Map<number, number>): void {
-  const before = last.get(node);
-  last.set(node, seq);
+function warnAboutGap({ node, seq }: Event, lastSeq: Map<number, number>): void {
+  const previous = lastSeq.get(node);
+  lastSeq.set(node, seq);
   // a node that was started again counts from 1
-  if (before === undefined || seq <= before + 1) return;
-  warn(`node ${node}: ${seq - before - 1} events were missed (${before + 1} to ${seq - 1})`);
+  if (previous === undefined || seq <= previous + 1) return;
+  warn(`node ${node}: ${seq - previous - 1} events were missed (${previous + 1} to ${seq - 1})`);
 }
 
 type Event = DecodedEvent['event'];
@@ -87,25 +87,25 @@ const STYLES: readonly (readonly [string, Style])[] = [
 ];
 
 /** On every event, or of no use to people. */
-const NOT_SHOWN: readonly string[] = ['node', 'at', 'seq', 'cluster', 'incarnation', 'check'];
+const HIDDEN_FIELDS: readonly string[] = ['node', 'at', 'seq', 'cluster', 'incarnation', 'check'];
 
-export function showEvent(topic: string, event: Event, paint: Paint): string {
+export function formatEvent(topic: string, event: Event, paint: Paint): string {
   const style = STYLES.find(([start]) => topic.startsWith(start))?.[1];
   // a key may hold anything, but an event is one line
-  const written = distinct(topic) === topic ? topic : distinct(JSON.stringify(topic));
-  const name = style === undefined ? written : paint(style, written);
-  const fields = topic.startsWith('kv.') ? showChange(event) : showFields(event);
+  const escaped = unambiguous(topic) === topic ? topic : unambiguous(JSON.stringify(topic));
+  const name = style === undefined ? escaped : paint(style, escaped);
+  const fields = topic.startsWith('kv.') ? formatChange(event) : formatFields(event);
   return `${paint('dim', timeOfDay(event.at))} node ${event.node}  ${name}  ${fields}`;
 }
 
 /** The key is in the topic. */
-function showChange({ rev, value, deleted }: Event): string {
+function formatChange({ rev, value, deleted }: Event): string {
   return `${deleted === true ? 'deleted' : `= ${toText(value)}`}  rev ${rev}`;
 }
 
-function showFields(event: Event): string {
+function formatFields(event: Event): string {
   return Object.entries(event)
-    .filter(([name]) => !NOT_SHOWN.includes(name))
+    .filter(([name]) => !HIDDEN_FIELDS.includes(name))
     .map(([name, value]) => {
       return `${name} ${typeof value === 'string' ? printable(value) : toText(value)}`;
     })
@@ -113,7 +113,7 @@ function showFields(event: Event): string {
 }
 
 /** Every node publishes most of what happens to a cluster: each thing is told once, by whoever is first. */
-export class News {
+export class EventDeduplicator {
   /** What was told last: of revs, terms and configurations the number, of each peer whether it is up. */
   readonly #last = new Map<unknown, number | string>();
 
@@ -124,14 +124,14 @@ export class News {
     if (topic === 'raft.leader') return leader !== null && this.#isLater('term', term);
     if (topic === 'raft.members') return this.#isLater('members', index);
     if (!/^peer\.(?:up|down)$/.test(topic)) return /^node\.(?:start|stop)$/.test(topic);
-    const before = this.#last.get(peer);
+    const previous = this.#last.get(peer);
     this.#last.set(peer, topic);
-    return before !== topic;
+    return previous !== topic;
   }
 
-  #isLater(what: string, number: unknown): boolean {
-    if (Number(number) <= Number(this.#last.get(what) ?? -1)) return false;
-    this.#last.set(what, Number(number));
+  #isLater(kind: string, number: unknown): boolean {
+    if (Number(number) <= Number(this.#last.get(kind) ?? -1)) return false;
+    this.#last.set(kind, Number(number));
     return true;
   }
 }

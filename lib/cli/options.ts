@@ -8,21 +8,25 @@ import {
   type ValueType,
 } from '../../config/values.ts';
 import { findOperation } from '../protocol/client/operations.ts';
-import { refuse } from '../util/config-errors.ts';
+import { throwConfigError } from '../util/config-errors.ts';
 import { type LineCommand, takesValue } from './request-parser.ts';
-import { listing } from './terminal.ts';
+import { formatListing } from './terminal.ts';
 
 /** The options of one command, besides those that every command with a configuration has. */
-export type OptionTable = Readonly<Record<string, Option>>;
+export type OptionTable = Readonly<Record<string, OptionSpec>>;
 
 /**
  * A switch takes no `value`. What may stand alone has the last text for its value then, and takes another only as
  * --name=VALUE. Of others the last says what they must be.
  */
-export type Option = readonly [value: string | null, means: string, more?: string | ValueType];
+export type OptionSpec = readonly [
+  value: string | null,
+  description: string,
+  extra?: string | ValueType,
+];
 
 /** What was given of them: a switch is true, the others are text or what their kind makes of it. */
-export type Values<Table> = {
+export type OptionValues<Table> = {
   readonly [Name in keyof Table]?: Table[Name] extends readonly [null, ...unknown[]]
     ? true
     : Table[Name] extends readonly [string, string, ValueType<infer Value>]
@@ -31,22 +35,22 @@ export type Values<Table> = {
 };
 
 /** @throws {ConfigError} with all that are not what they must be. */
-export function valuesOf<Table extends OptionTable>(
-  given: Readonly<Record<string, string>>,
+export function parseOptionValues<Table extends OptionTable>(
+  options: Readonly<Record<string, string>>,
   table: Table,
-): Values<Table> {
+): OptionValues<Table> {
   const problems: string[] = [];
   const values = Object.entries(table).flatMap(([name, [value, , kind]]) => {
-    const written = given[name];
-    if (written === undefined) return [];
-    if (typeof kind !== 'object') return [[name, value === null || written]];
-    const read = kind.parse(written);
-    if (kind.validate(read).length > 0) {
-      problems.push(`--${name} ${written}: allowed is ${kind.expected}`);
+    const text = options[name];
+    if (text === undefined) return [];
+    if (typeof kind !== 'object') return [[name, value === null || text]];
+    const parsed = kind.parse(text);
+    if (kind.validate(parsed).length > 0) {
+      problems.push(`--${name} ${text}: allowed is ${kind.expected}`);
     }
-    return [[name, read]];
+    return [[name, parsed]];
   });
-  if (problems.length > 0) refuse(...problems);
+  if (problems.length > 0) throwConfigError(...problems);
   return Object.fromEntries(values);
 }
 
@@ -62,7 +66,7 @@ export const KEYS = [
   'FILE',
   'the key to come in with, NAME.key_secret (RAFTMQ_KEYS, or that of access.keys)',
 ] as const;
-export const REACH = {
+export const CONNECTION_OPTIONS = {
   endpoints: [
     'LIST',
     'where to connect, as tcp://HOST:PORT,… (RAFTMQ_ENDPOINTS, or the nodes of the configuration)',
@@ -77,8 +81,8 @@ export const RECORD = [
   String(64 << 20),
 ] as const;
 
-export function jsonOf(what: string) {
-  return [null, `print ${what} as a line of JSON`] as const;
+export function jsonOption(subject: string) {
+  return [null, `print ${subject} as a line of JSON`] as const;
 }
 
 export const TYPED = [
@@ -86,29 +90,33 @@ export const TYPED = [
   'read and print values as typed JSON, which represents any value exactly',
 ] as const;
 
-export const ASK = { ...REACH, json: jsonOf('the reply'), timeout: TIMEOUT };
+export const REQUEST_OPTIONS = {
+  ...CONNECTION_OPTIONS,
+  json: jsonOption('the reply'),
+  timeout: TIMEOUT,
+};
 
 /** Of entries, turns, terms and the like. */
-const NUMBER = integer(1, Number.MAX_SAFE_INTEGER);
-export const TTL = ['MS', 'let the key end after so long (it stays)', NUMBER] as const;
+const POSITIVE_INTEGER = integer(1, Number.MAX_SAFE_INTEGER);
+export const TTL = ['MS', 'let the key end after so long (it stays)', POSITIVE_INTEGER] as const;
 
 export const REPLAY = {
   at: ['MS', 'show the turn at MS since the recording began, or at a time of the log'],
-  turn: ['N', 'show turn N: inputs, decisions, state, and why', NUMBER],
-  from: ['N', 'tell all turns from N on, a line each thing', NUMBER],
-  to: ['N', 'tell all turns up to N', NUMBER],
+  turn: ['N', 'show turn N: inputs, decisions, state, and why', POSITIVE_INTEGER],
+  from: ['N', 'tell all turns from N on, a line each thing', POSITIVE_INTEGER],
+  to: ['N', 'tell all turns up to N', POSITIVE_INTEGER],
   find: ['TEXT', 'tell what says TEXT, such as alarm, candidate or term=7'],
-  json: jsonOf('each turn, or the summary,'),
+  json: jsonOption('each turn, or the summary,'),
 } as const satisfies OptionTable;
 
 export const LOG = {
   batches: [null, 'a line each batch: what one sync made durable'],
   entries: [null, 'a line each entry, and what it asks for'],
-  from: ['INDEX', 'entries from this one on', NUMBER],
-  to: ['INDEX', 'entries up to this one', NUMBER],
-  term: ['T', 'only entries of this term', NUMBER],
-  limit: ['N', 'at most so many lines of entries or batches', NUMBER],
-  json: jsonOf('the summary, and each line,'),
+  from: ['INDEX', 'entries from this one on', POSITIVE_INTEGER],
+  to: ['INDEX', 'entries up to this one', POSITIVE_INTEGER],
+  term: ['T', 'only entries of this term', POSITIVE_INTEGER],
+  limit: ['N', 'at most so many lines of entries or batches', POSITIVE_INTEGER],
+  json: jsonOption('the summary, and each line,'),
 } as const satisfies OptionTable;
 
 export const BENCH = {
@@ -142,7 +150,7 @@ export const BENCH = {
   curve: [null, 'compare a cluster with CURVE encryption to one without'],
   rounds: ['N', 'pairs of samples per level in a comparison (default: 5)', integer(1, 999)],
   data: ['DIR', 'where to create the temporary work directory (default: .)'],
-  json: jsonOf('each result'),
+  json: jsonOption('each result'),
 } as const satisfies OptionTable;
 
 export const SEED_MAX = 2 ** 32 - 1;
@@ -173,16 +181,16 @@ export const SIMULATE = {
   ],
   from: ['MS', 'where the diagram begins (shortly before the end)', integer(0, 1e9)],
   to: ['MS', 'where it ends (at the end)', integer(0, 1e9)],
-  json: jsonOf('the outcome'),
+  json: jsonOption('the outcome'),
 } as const satisfies OptionTable;
 
-export function describeOptions(own: OptionTable, common: OptionTable): string {
-  const all = Object.entries({ ...own, ...common, ...own });
-  const rows = all.map(([name, [value, means, more]]) => {
-    const shown = typeof more !== 'string' ? ` ${value ?? ''}` : `[=${value}]`;
-    return [`--${name}${shown}`, means];
+export function formatOptions(commandOptions: OptionTable, common: OptionTable): string {
+  const entries = Object.entries({ ...commandOptions, ...common, ...commandOptions });
+  const rows = entries.map(([name, [value, description, extra]]) => {
+    const placeholder = typeof extra !== 'string' ? ` ${value ?? ''}` : `[=${value}]`;
+    return [`--${name}${placeholder}`, description];
   });
-  return listing(rows);
+  return formatListing(rows);
 }
 
 /** Returns whether a command reads or prints the values of keys. */
@@ -191,10 +199,10 @@ export function hasValues(command: LineCommand): boolean {
 }
 
 /** Those of a command for a running cluster. */
-export function optionsOf(command: LineCommand): OptionTable {
+export function requestOptionsFor(command: LineCommand): OptionTable {
   const { name, op } = command;
   return {
-    ...ASK,
+    ...REQUEST_OPTIONS,
     ...(findOperation(op)?.kind === 'read' && {
       stale: [null, 'what the node has, without a majority too; it may be old'],
     }),

@@ -6,9 +6,9 @@ import { fileURLToPath } from 'node:url';
 
 /** How a process is told to stop. Neither promise ever rejects; the reasons are for the log. */
 export type StopSignals = {
-  readonly toStop: Promise<string>;
+  readonly stopRequested: Promise<string>;
   /** Somebody asked again, or the clean stop took too long: end now. */
-  readonly toEnd: Promise<string>;
+  readonly exitForced: Promise<string>;
   close(): void;
 };
 
@@ -16,72 +16,76 @@ export type StopSignals = {
 export const STOP_MESSAGE = 'stop';
 
 /** From the terminal, which signals the whole group, and from npm, which passes it on to its script. */
-const SAME_PRESS_MS = 500;
+const DUPLICATE_SIGNAL_MS = 500;
 
-type Source = EventEmitter & { readonly connected?: boolean };
+type SignalSource = EventEmitter & { readonly connected?: boolean };
 
 /** A parent may repeat itself; only a person's second signal is impatience. */
 export function listenForStop(
-  source: Source,
-  boundMs: number,
+  source: SignalSource,
+  timeoutMs: number,
   now: () => number = performance.now.bind(performance),
 ): StopSignals {
-  const told = new EventEmitter();
-  const toldTo = (what: string): Promise<string> => once(told, what).then(([reason]) => reason);
+  const emitter = new EventEmitter();
+  const reasonFor = (event: string): Promise<string> =>
+    once(emitter, event).then(([reason]) => reason);
   let stoppingSince: number | null = null;
-  let bound: NodeJS.Timeout | undefined;
+  let timer: NodeJS.Timeout | undefined;
 
-  const begin = (reason: string): void => {
+  const requestStop = (reason: string): void => {
     if (stoppingSince !== null) return;
     stoppingSince = now();
-    if (boundMs < Infinity) {
-      bound = setTimeout(() => told.emit('end', `not done after ${boundMs / 1000} s`), boundMs);
+    if (timeoutMs < Infinity) {
+      timer = setTimeout(
+        () => emitter.emit('end', `not done after ${timeoutMs / 1000} s`),
+        timeoutMs,
+      );
     }
-    told.emit('stop', reason);
+    emitter.emit('stop', reason);
   };
   const onSignal = (signal: string): void => {
-    const isAgain = stoppingSince !== null && now() - stoppingSince > SAME_PRESS_MS;
-    if (isAgain) told.emit('end', `${signal} again`);
-    else begin(signal);
+    const isRepeated = stoppingSince !== null && now() - stoppingSince > DUPLICATE_SIGNAL_MS;
+    if (isRepeated) emitter.emit('end', `${signal} again`);
+    else requestStop(signal);
   };
   const listeners: readonly (readonly [string, (value: string) => void])[] = [
     ['SIGINT', onSignal],
     ['SIGTERM', onSignal],
-    ['message', (message) => message === STOP_MESSAGE && begin('its parent stops')],
-    ['disconnect', () => begin('its parent is gone')],
+    ['message', (message) => message === STOP_MESSAGE && requestStop('its parent stops')],
+    ['disconnect', () => requestStop('its parent is gone')],
   ];
-  const [toStop, toEnd] = [toldTo('stop'), toldTo('end')];
+  const [stopRequested, exitForced] = [reasonFor('stop'), reasonFor('end')];
   for (const [name, listener] of listeners) source.on(name, listener);
   // a parent that died while this process was still being loaded is not told any more
-  if (source.connected === false) begin('its parent is gone');
+  if (source.connected === false) requestStop('its parent is gone');
   return {
-    toStop,
-    toEnd,
+    stopRequested,
+    exitForced,
     close: () => {
-      clearTimeout(bound);
+      clearTimeout(timer);
       for (const [name, listener] of listeners) source.off(name, listener);
     },
   };
 }
 
 /** Told again, the process ends at once. */
-export function stopWith(stop: () => void): void {
-  const told = listenForStop(process, Infinity);
-  void told.toStop.then(stop);
-  void told.toEnd.then(() => process.exit(1));
+export function onStopSignal(stop: () => void): void {
+  const emitter = listenForStop(process, Infinity);
+  void emitter.stopRequested.then(stop);
+  void emitter.exitForced.then(() => process.exit(1));
 }
 
-export type Child = {
+export type NodeProcess = {
   readonly id: number;
   /** Of its process; undefined if that could not be started. */
   readonly pid: number | undefined;
   /** Settles once the process is gone and its last line has been handed over. Never rejects. */
-  readonly ended: Promise<Ending>;
+  readonly exited: Promise<ExitStatus>;
   stop(): void;
   kill(): void;
 };
 
-export type Ending = { readonly code: number | null; readonly signal: NodeJS.Signals | null };
+export type ExitStatus = { readonly code: number | null; readonly signal: NodeJS.Signals | null };
 
 const MAIN = fileURLToPath(new URL('./main.js', import.meta.url));
 
@@ -91,7 +95,7 @@ export function spawnNode(
   argv: readonly string[],
   onLine: (line: string) => void,
   main: string = MAIN,
-): Child {
+): NodeProcess {
   const child = fork(main, ['node', '--id', String(id), ...argv], {
     stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
   });
@@ -102,7 +106,7 @@ export function spawnNode(
   return {
     id,
     pid: child.pid,
-    ended: once(child, 'exit').then(async ([code, signal]) => {
+    exited: once(child, 'exit').then(async ([code, signal]) => {
       await outputs;
       return { code, signal };
     }),

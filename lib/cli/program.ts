@@ -2,18 +2,18 @@
 const SCRIPTS: readonly string[] = ['node', 'client', 'events', 'watch', 'shell'];
 
 /** How its user calls this program: through npm in a checkout, npx in a project, or by its own name. */
-export function program(): string {
-  const { npm_lifecycle_event: through, npm_package_name: project } = process.env;
-  if (through === undefined) return 'raftmq';
+export function programName(): string {
+  const { npm_lifecycle_event: script, npm_package_name: project } = process.env;
+  if (script === undefined) return 'raftmq';
   // npx says so, also where it is typed in a checkout
-  return through === 'npx' || project !== 'raftmq' ? 'npx raftmq' : 'npm run -s raftmq --';
+  return script === 'npx' || project !== 'raftmq' ? 'npx raftmq' : 'npm run -s raftmq --';
 }
 
-export function command(name: string, argv: readonly string[] = []): string {
-  const typed = argv.map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word}'`));
-  const by = program();
-  if (!by.startsWith('npm ')) return [by, name, ...typed].join(' ');
-  const script = SCRIPTS.includes(name) ? `npm run ${name}` : `npm run -s raftmq ${name}`;
-  const words = typed.length > 0 ? ['--', ...typed] : [];
-  return [name === 'start' ? 'npm start' : script, ...words].join(' ');
+export function formatInvocation(name: string, argv: readonly string[] = []): string {
+  const quoted = argv.map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word}'`));
+  const prefix = programName();
+  if (!prefix.startsWith('npm ')) return [prefix, name, ...quoted].join(' ');
+  const invocation = SCRIPTS.includes(name) ? `npm run ${name}` : `npm run -s raftmq ${name}`;
+  const words = quoted.length > 0 ? ['--', ...quoted] : [];
+  return [name === 'start' ? 'npm start' : invocation, ...words].join(' ');
 }

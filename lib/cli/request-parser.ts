@@ -6,28 +6,28 @@ import {
   type OperationSpec,
   takesMemberIdOnly,
 } from '../protocol/client/operations.ts';
-import { refuse } from '../util/config-errors.ts';
+import { throwConfigError } from '../util/config-errors.ts';
 import type { Undecodable } from '../util/decode.ts';
 import { ConfigError } from '../util/errors.ts';
 import { readJson } from '../util/json.ts';
 import { nearest } from '../util/suggest.ts';
-import { expectOf, jsonOrText, type Word, Words } from './tokenizer.ts';
+import { parseExpectation, parseJsonOrText, Tokenizer, type Word } from './tokenizer.ts';
 import { convertTypedFields, parseTypedExpectation, parseTypedValue } from './typed-input.ts';
 
-export type CommandLine =
+export type ParsedLine =
   | Request
   /** Nothing but white space, or a comment (`# …`). */
   | { readonly kind: 'Blank' }
-  | { readonly kind: 'Problem'; readonly message: string };
+  | { readonly kind: 'Invalid'; readonly message: string };
 
 type Request = {
   readonly kind: 'Request';
   readonly op: string;
-  readonly args: Arguments;
+  readonly args: RequestArgs;
   readonly id?: number;
 };
 
-type Arguments = { readonly [name: string]: unknown };
+type RequestArgs = { readonly [name: string]: unknown };
 
 /** One command that people type: the table is parser, help and completion at once. */
 export type LineCommand = {
@@ -35,7 +35,7 @@ export type LineCommand = {
   readonly parameters: readonly Parameter[];
   readonly help: string;
   readonly op: OperationName | typeof WATCH;
-  readonly args: (...given: readonly unknown[]) => Arguments;
+  readonly args: (...values: readonly unknown[]) => RequestArgs;
 };
 
 type Parameter = {
@@ -45,17 +45,17 @@ type Parameter = {
   readonly type: keyof typeof READERS;
 };
 /** Reads an argument off the line; undefined if there is none left. */
-type Reader = (words: Source, name: string, isTyped: boolean) => unknown;
+type Reader = (words: WordSource, name: string, isTyped: boolean) => unknown;
 /** Where arguments come from: a line, or what a program was started with. */
-type Source = Pick<Words, 'next' | 'rest' | 'isAtEnd'>;
+type WordSource = Pick<Tokenizer, 'next' | 'rest' | 'isAtEnd'>;
 
 const text: Reader = (words) => words.next()?.text;
-const count: Reader = (words, name) => {
-  const written = words.next()?.text;
-  if (written === undefined) return undefined;
-  const number = /^\d+$/.test(written) ? Number(written) : Number.NaN;
+const integer: Reader = (words, name) => {
+  const digits = words.next()?.text;
+  if (digits === undefined) return undefined;
+  const number = /^\d+$/.test(digits) ? Number(digits) : Number.NaN;
   if (Number.isSafeInteger(number)) return number;
-  return refuse(`${name} must be a whole number, found ${JSON.stringify(written)}`);
+  return throwConfigError(`${name} must be a whole number, found ${JSON.stringify(digits)}`);
 };
 const withWord = (word: Word | null, read: (word: Word) => unknown): unknown => {
   return word === null ? undefined : read(word);
@@ -66,15 +66,18 @@ const READERS = {
   key: text,
   bound: text,
   endpoint: text,
-  uint: count,
-  member: count,
-  expect: (words, _, isTyped) => withWord(words.next(), isTyped ? parseTypedExpectation : expectOf),
-  value: (words, _, isTyped) => withWord(words.rest(), isTyped ? parseTypedValue : jsonOrText),
+  uint: integer,
+  member: integer,
+  expect: (words, _, isTyped) =>
+    withWord(words.next(), isTyped ? parseTypedExpectation : parseExpectation),
+  value: (words, _, isTyped) => withWord(words.rest(), isTyped ? parseTypedValue : parseJsonOrText),
 } as const satisfies Readonly<Partial<Record<keyof ArgumentValues, Reader>>>;
 
 /** An operation as its row has it: by the last part of its name, with the arguments that it needs. */
-function lineOf(op: OperationName, args: ArgumentTable, help: string): LineCommand {
-  const needed = Object.entries(args).filter(([, one]) => !one.optional || one.type === 'member');
+function deriveCommand(op: OperationName, args: ArgumentTable, help: string): LineCommand {
+  const needed = Object.entries(args).filter(
+    ([, argument]) => !argument.optional || argument.type === 'member',
+  );
   return {
     op,
     help,
@@ -84,9 +87,9 @@ function lineOf(op: OperationName, args: ArgumentTable, help: string): LineComma
       optional: optional === true && defaultFrom === undefined,
       type: type as Parameter['type'],
     })),
-    args: (...given) => {
-      const named = needed.map(([name], place) => [name, given[place]] as const);
-      return Object.fromEntries(named.filter(([, one]) => one !== undefined));
+    args: (...values) => {
+      const named = needed.map(([name], index) => [name, values[index]] as const);
+      return Object.fromEntries(named.filter(([, argument]) => argument !== undefined));
     },
   };
 }
@@ -95,11 +98,11 @@ function lineOf(op: OperationName, args: ArgumentTable, help: string): LineComma
 export const WATCH = 'watch';
 
 /** What is typed in another way than its row has it. */
-const OTHERS: readonly LineCommand[] = [
+const CUSTOM_COMMANDS: readonly LineCommand[] = [
   {
     op: 'range',
     name: 'range',
-    parameters: typed({ FROM: 'key', TO: 'bound' }),
+    parameters: toParameters({ FROM: 'key', TO: 'bound' }),
     help: 'list the keys from FROM on and before TO, in the order of their bytes; "" is an open end',
     // no key is empty, so that end is open
     args: (from, to) => ({ from: from || undefined, to: to || undefined }),
@@ -107,45 +110,53 @@ const OTHERS: readonly LineCommand[] = [
   {
     op: 'range',
     name: 'prefix',
-    parameters: typed({ P: 'key' }),
+    parameters: toParameters({ P: 'key' }),
     help: 'list the keys that start with P',
     args: (prefix) => ({ prefix }),
   },
   {
     op: WATCH,
     name: 'watch',
-    parameters: typed({ PREFIX: 'key', SINCE: 'uint' }, true),
+    parameters: toParameters({ PREFIX: 'key', SINCE: 'uint' }, true),
     help: 'show changes of the keys that start with PREFIX, from now or the rev SINCE on',
     args: (prefix, since) => ({ prefix, since }),
   },
   {
     op: 'put',
     name: 'lease',
-    parameters: typed({ LEASE: 'uint', KEY: 'key', VALUE: 'value' }),
+    parameters: toParameters({ LEASE: 'uint', KEY: 'key', VALUE: 'value' }),
     help: 'write VALUE under KEY until the lease LEASE ends',
     args: (lease, key, value) => ({ key, value, lease }),
   },
   {
     op: 'member.add',
     name: 'add',
-    parameters: typed({ ID: 'uint', PEER: 'endpoint', CLIENT: 'endpoint', EVENTS: 'endpoint' }),
+    parameters: toParameters({
+      ID: 'uint',
+      PEER: 'endpoint',
+      CLIENT: 'endpoint',
+      EVENTS: 'endpoint',
+    }),
     help: 'add the node ID, which listens on these three endpoints; it votes once it has caught up',
     args: (id, peer, client, events) => ({ node: { id, peer, client, events } }),
   },
 ];
 
-function typed(types: Readonly<Record<string, Parameter['type']>>, optional = false) {
+function toParameters(types: Readonly<Record<string, Parameter['type']>>, optional = false) {
   return Object.entries(types).map(([name, type]) => ({ name, type, optional }));
 }
 
 /** Behind which operation these are listed, if it is not their own. */
-const BEHIND: Readonly<Record<string, OperationName>> = { watch: 'changes', lease: 'lease.grant' };
+const LISTED_AFTER: Readonly<Record<string, OperationName>> = {
+  watch: 'changes',
+  lease: 'lease.grant',
+};
 
 export const LINE_COMMANDS: readonly LineCommand[] = Object.entries(
   OPERATIONS as Readonly<Record<string, OperationSpec>>,
 ).flatMap(([op, { args, help }]) => {
-  const others = OTHERS.filter((other) => (BEHIND[other.name] ?? other.op) === op);
-  return help === undefined ? others : [lineOf(op as OperationName, args, help), ...others];
+  const others = CUSTOM_COMMANDS.filter((other) => (LISTED_AFTER[other.name] ?? other.op) === op);
+  return help === undefined ? others : [deriveCommand(op as OperationName, args, help), ...others];
 });
 
 export function findCommand(name: string): LineCommand | null {
@@ -164,50 +175,58 @@ export function takesValue({ parameters }: LineCommand): boolean {
 }
 
 /** Reads one line: a command, or a raw request as JSON. Never throws. */
-export function parseLine(line: string | Undecodable, isTyped = false): CommandLine {
-  if (typeof line !== 'string') return { kind: 'Problem', message: line.problem };
+export function parseLine(line: string | Undecodable, isTyped = false): ParsedLine {
+  if (typeof line !== 'string') return { kind: 'Invalid', message: line.problem };
   const trimmed = line.trim();
   if (trimmed === '' || trimmed.startsWith('#')) return { kind: 'Blank' };
   try {
     return trimmed.startsWith('{')
       ? parseRaw(line, isTyped)
-      : parseCommand(new Words(line), isTyped);
+      : parseCommand(new Tokenizer(line), isTyped);
   } catch (reason) {
     if (!(reason instanceof ConfigError)) throw reason;
-    return { kind: 'Problem', message: reason.message };
+    return { kind: 'Invalid', message: reason.message };
   }
 }
 
-function parseCommand(words: Words, isTyped: boolean): Request {
+function parseCommand(words: Tokenizer, isTyped: boolean): Request {
   const name = words.next()?.text ?? '';
-  return readArguments(findCommand(name.toLowerCase()) ?? refuseUnknown(name), words, isTyped);
+  return readArguments(
+    findCommand(name.toLowerCase()) ?? throwUnknownCommand(name),
+    words,
+    isTyped,
+  );
 }
 
 /** The same for a command whose arguments a shell has taken apart. */
 export function parseWords(
   command: LineCommand,
-  given: readonly string[],
+  values: readonly string[],
   isTyped = false,
 ): Request {
-  const left = given.map((text): Word => ({ text, quote: '', column: 1 }));
-  const next = (): Word | null => left.shift() ?? null;
-  return readArguments(command, { next, rest: next, isAtEnd: () => left.length === 0 }, isTyped);
+  const remaining = values.map((text): Word => ({ text, quote: '', column: 1 }));
+  const next = (): Word | null => remaining.shift() ?? null;
+  return readArguments(
+    command,
+    { next, rest: next, isAtEnd: () => remaining.length === 0 },
+    isTyped,
+  );
 }
 
-function readArguments(command: LineCommand, words: Source, isTyped: boolean): Request {
+function readArguments(command: LineCommand, words: WordSource, isTyped: boolean): Request {
   try {
-    const given = command.parameters.map(({ name, optional, type }) => {
+    const values = command.parameters.map(({ name, optional, type }) => {
       const value = READERS[type](words, name, isTyped);
-      return value === undefined && !optional ? refuse(`${name} is missing`) : value;
+      return value === undefined && !optional ? throwConfigError(`${name} is missing`) : value;
     });
     if (!words.isAtEnd()) {
-      const more = JSON.stringify(words.rest()?.text);
-      refuse(`${more} is too much (quote what holds white space)`);
+      const extra = JSON.stringify(words.rest()?.text);
+      throwConfigError(`${extra} is too much (quote what holds white space)`);
     }
-    return { kind: 'Request', op: command.op, args: command.args(...given) };
+    return { kind: 'Request', op: command.op, args: command.args(...values) };
   } catch (reason) {
     if (!(reason instanceof ConfigError)) throw reason;
-    return refuse(`${command.name}: ${reason.message}; usage: ${usage(command)}`);
+    return throwConfigError(`${command.name}: ${reason.message}; usage: ${usage(command)}`);
   }
 }
 
@@ -216,23 +235,24 @@ export function parseRaw(line: string, isTyped = false): Request {
   // of white space JSON knows little, and places must stay as they are
   const read = readJson(line.trimEnd().replace(/^\s+/, (space) => ' '.repeat(space.length)));
   if ('problem' in read) {
-    return refuse(`a line that starts with { must be a request as JSON: ${read.problem}`);
+    return throwConfigError(`a line that starts with { must be a request as JSON: ${read.problem}`);
   }
   const request = read.value as Record<string, unknown>;
   const { op, id, ...others } = isTyped ? convertTypedFields(request) : request;
-  if (typeof op !== 'string') return refuse('a request as JSON needs an "op", such as "get"');
+  if (typeof op !== 'string')
+    return throwConfigError('a request as JSON needs an "op", such as "get"');
   // the requests that are about a member may name it by their id, and get one of their own
-  const isOfMember = takesMemberIdOnly(op) && others['node'] === undefined;
-  const args = isOfMember ? { node: id, ...others } : others;
+  const idNamesMember = takesMemberIdOnly(op) && others['node'] === undefined;
+  const args = idNamesMember ? { node: id, ...others } : others;
   if (id === undefined) return { kind: 'Request', op, args };
   if (typeof id === 'number' && Number.isSafeInteger(id) && id >= 0) {
     return { kind: 'Request', op, args, id };
   }
-  return refuse('the "id" of a request must be a whole number');
+  return throwConfigError('the "id" of a request must be a whole number');
 }
 
 /** What people type who know other databases. */
-const ELSEWHERE: Readonly<Record<string, string>> = {
+const SYNONYMS: Readonly<Record<string, string>> = {
   set: 'put',
   write: 'put',
   read: 'get',
@@ -246,16 +266,18 @@ const ELSEWHERE: Readonly<Record<string, string>> = {
 };
 
 /** The one of `names` that goes by this word elsewhere, or is spelled nearly so; or null. */
-export function meantBy(word: string, names: readonly string[]): string | null {
+export function suggestCommand(word: string, names: readonly string[]): string | null {
   const name = word.toLowerCase();
-  return Object.hasOwn(ELSEWHERE, name) ? (ELSEWHERE[name] as string) : nearest(word, names);
+  return Object.hasOwn(SYNONYMS, name) ? (SYNONYMS[name] as string) : nearest(word, names);
 }
 
-function refuseUnknown(word: string): never {
+function throwUnknownCommand(word: string): never {
   const names = LINE_COMMANDS.map(({ name }) => name);
-  const meant = findCommand(meantBy(word, names) ?? '');
-  const isEnd = /^(?:exit|quit|bye)$/i.test(word);
-  const end = isEnd ? 'the end of the input (Ctrl-D) ends; ' : '';
-  const hint = meant ? `did you mean ${usage(meant)}?` : `${end}there are ${names.join(', ')}`;
-  return refuse(`${JSON.stringify(word)} is no command; ${hint}`);
+  const suggested = findCommand(suggestCommand(word, names) ?? '');
+  const isExit = /^(?:exit|quit|bye)$/i.test(word);
+  const exitHint = isExit ? 'the end of the input (Ctrl-D) ends; ' : '';
+  const hint = suggested
+    ? `did you mean ${usage(suggested)}?`
+    : `${exitHint}there are ${names.join(', ')}`;
+  return throwConfigError(`${JSON.stringify(word)} is no command; ${hint}`);
 }

@@ -1,42 +1,51 @@
 import { printable } from '../util/characters.ts';
-import { refuse } from '../util/config-errors.ts';
+import { throwConfigError } from '../util/config-errors.ts';
 import { ConfigError } from '../util/errors.ts';
 import { version } from '../util/version.ts';
-import { readArguments } from './arguments.ts';
-import { ASKING, COMMANDS, type Command, help, rawCommand, settingsHelp } from './commands.ts';
-import { complain, faultOf } from './errors.ts';
-import { command as typed } from './program.ts';
-import { meantBy } from './request-parser.ts';
+import { parseCommandLine } from './arguments.ts';
+import {
+  COMMANDS,
+  type Command,
+  formatHelp,
+  formatSettingsHelp,
+  REQUEST_COMMANDS,
+  rawCommand,
+} from './commands.ts';
+import { printError, toErrorReport } from './errors.ts';
+import { formatInvocation as typed } from './program.ts';
+import { suggestCommand } from './request-parser.ts';
 import { warn } from './terminal.ts';
 
 /** @returns the exit code: 0 done or cleanly stopped, 1 failed, 2 bad usage or configuration. */
 export async function runCommand(argv: readonly string[]): Promise<number> {
   try {
-    return await carryOut(argv);
+    return await dispatch(argv);
   } catch (error) {
-    return fail(error);
+    return reportFailure(error);
   }
 }
 
-async function carryOut(argv: readonly string[]): Promise<number> {
+async function dispatch(argv: readonly string[]): Promise<number> {
   const [name = '', ...rest] = argv;
   if (name === '') {
-    process.stderr.write(help(null));
+    process.stderr.write(formatHelp(null));
     return 2;
   }
   if (name === '--version' || name === '-v') return print(`${version()}\n`);
-  if (name === 'help' || name === '--help' || name === '-h') return helpWith(rest[0]);
-  const command = find(name);
-  if (rest.includes('--help') || rest.includes('-h')) return print(help(command));
+  if (name === 'help' || name === '--help' || name === '-h') return printHelp(rest[0]);
+  const command = lookUpCommand(name);
+  if (rest.includes('--help') || rest.includes('-h')) return print(formatHelp(command));
   const { run } = await command.load();
   // a synopsis that begins with an option, or with nothing, has no place for words
-  const takesWords = /^\[?\w/.test(command.synopsis);
-  return await run(readArguments(rest, command.options, takesWords, !command.isBare));
+  const allowPositionals = /^\[?\w/.test(command.synopsis);
+  return await run(
+    parseCommandLine(rest, command.options, allowPositionals, !command.isStandalone),
+  );
 }
 
-function helpWith(topic: string | undefined): number {
-  if (topic === undefined) return print(help(null));
-  return print(topic === 'settings' ? settingsHelp() : help(find(topic)));
+function printHelp(topic: string | undefined): number {
+  if (topic === undefined) return print(formatHelp(null));
+  return print(topic === 'settings' ? formatSettingsHelp() : formatHelp(lookUpCommand(topic)));
 }
 
 function print(text: string): number {
@@ -44,22 +53,22 @@ function print(text: string): number {
   return 0;
 }
 
-function find(name: string): Command {
+function lookUpCommand(name: string): Command {
   if (name.trimStart().startsWith('{')) return rawCommand(name);
-  const commands = [...COMMANDS, ...ASKING];
+  const commands = [...COMMANDS, ...REQUEST_COMMANDS];
   const command = commands.find((known) => known.name === name);
   if (command !== undefined) return command;
   const names = commands.map((known) => known.name);
-  const meant = meantBy(name, names);
-  const hint = meant === null ? `${typed('help')} lists them` : `did you mean ${meant}?`;
-  return refuse(`${JSON.stringify(name)} is no command; ${hint}`);
+  const suggested = suggestCommand(name, names);
+  const hint = suggested === null ? `${typed('help')} lists them` : `did you mean ${suggested}?`;
+  return throwConfigError(`${JSON.stringify(name)} is no command; ${hint}`);
 }
 
-function fail(error: unknown): number {
+function reportFailure(error: unknown): number {
   if (error instanceof ConfigError) {
     for (const problem of error.problems) warn(`raftmq: ${printable(problem)}`);
     return 2;
   }
-  complain(faultOf(error));
+  printError(toErrorReport(error));
   return 1;
 }

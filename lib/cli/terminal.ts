@@ -3,35 +3,35 @@ import { styleText } from 'node:util';
 import { printable } from '../util/characters.ts';
 
 /** Whoever wrote it: of control characters only line ends and styles reach a terminal. */
-export function screened(text: string): string {
+export function sanitize(text: string): string {
   if (/^[ -~\n]*$/.test(text)) return text;
   return text
-    .split(LEFT)
-    .map((part, place) => (place % 2 === 1 ? part : printable(part)))
+    .split(ALLOWED_CONTROLS)
+    .map((part, index) => (index % 2 === 1 ? part : printable(part)))
     .join('');
 }
 
 // biome-ignore lint/suspicious/noControlCharactersInRegex: styles begin with one
-const LEFT = /(\n|\u001b\[\d{1,2}m)/;
+const ALLOWED_CONTROLS = /(\n|\u001b\[\d{1,2}m)/;
 
-export function say(text: string): void {
-  process.stdout.write(`${screened(text)}\n`);
+export function printLine(text: string): void {
+  process.stdout.write(`${sanitize(text)}\n`);
 }
 
 /** For people, beside what is printed for whoever reads that. */
 export function warn(text: string): void {
-  process.stderr.write(`${screened(text)}\n`);
+  process.stderr.write(`${sanitize(text)}\n`);
 }
 
 /** Collected before they are handed over: a line each would be a system call each. */
 const BLOCK_CHARACTERS = 64 * 1024;
 
 /** No faster than lines are read: however much is printed, little of it is in memory. */
-export class Output {
+export class BufferedOutput {
   #block = '';
 
   async line(text: string): Promise<void> {
-    this.#block += `${screened(text)}\n`;
+    this.#block += `${sanitize(text)}\n`;
     if (this.#block.length >= BLOCK_CHARACTERS) await this.flush();
   }
 
@@ -47,15 +47,15 @@ export type Style = 'bold' | 'dim' | 'red' | 'green' | 'yellow' | 'blue' | 'mage
 
 export type Paint = (style: Style, text: string) => string;
 
-export const coloured: Paint = (style, text) => styleText(style, text, { validateStream: false });
+export const colored: Paint = (style, text) => styleText(style, text, { validateStream: false });
 export const plain: Paint = (_style, text) => text;
 
 /** How to paint for a stream: NO_COLOR and FORCE_COLOR decide before the kind of the stream does. */
 export function paintFor(stream: { readonly isTTY?: boolean }): Paint {
   if (process.env['NO_COLOR']) return plain;
   const forced = process.env['FORCE_COLOR'];
-  if (forced !== undefined) return forced === '0' ? plain : coloured;
-  return stream.isTTY === true ? coloured : plain;
+  if (forced !== undefined) return forced === '0' ? plain : colored;
+  return stream.isTTY === true ? colored : plain;
 }
 
 export function timeOfDay(at: string | number): string {
@@ -64,7 +64,7 @@ export function timeOfDay(at: string | number): string {
   return `${time.toTimeString().slice(0, 8)}.${`${time.getMilliseconds()}`.padStart(3, '0')}`;
 }
 
-export function table(rows: readonly (readonly string[])[]): readonly string[] {
+export function formatTable(rows: readonly (readonly string[])[]): readonly string[] {
   const widths = (rows[0] ?? []).map((_, column) =>
     Math.max(...rows.map((row) => (row[column] ?? '').length)),
   );
@@ -76,8 +76,8 @@ export function table(rows: readonly (readonly string[])[]): readonly string[] {
   );
 }
 
-export function listing(rows: readonly (readonly string[])[]): string {
-  return table(rows)
+export function formatListing(rows: readonly (readonly string[])[]): string {
+  return formatTable(rows)
     .map((line) => `  ${line}\n`)
     .join('');
 }

@@ -3,17 +3,17 @@ import { buffer } from 'node:stream/consumers';
 import { isObject } from '../protocol/msgpack/decode.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
 import { fromTypedJson } from '../protocol/typed-json/parse.ts';
-import { refuse } from '../util/config-errors.ts';
+import { throwConfigError } from '../util/config-errors.ts';
 import { decodeText } from '../util/decode.ts';
 import { readJson } from '../util/json.ts';
-import { expectOf, type Word } from './tokenizer.ts';
+import { parseExpectation, type Word } from './tokenizer.ts';
 
 /** Parses a VALUE under `--typed`. Unlike a plain value, it never falls back to text. */
 export function parseTypedValue({ text, quote, column }: Word, name = 'VALUE'): Raw {
   if (quote === '"') return new Raw(fromTypedJson(text, name));
   const read = readJson(text, column - 1);
   if ('value' in read) return new Raw(fromTypedJson(read.value, name));
-  return refuse(
+  return throwConfigError(
     `with --typed, ${name} must be JSON (a string needs double quotes): ${read.problem}`,
   );
 }
@@ -24,7 +24,7 @@ export function parseTypedValue({ text, quote, column }: Word, name = 'VALUE'): 
  */
 export function parseTypedExpectation(word: Word): object {
   const isKeyword = word.quote === '' && /^(?:absent|rev:\d+)$/.test(word.text);
-  return isKeyword ? expectOf(word) : { value: parseTypedValue(word, 'EXPECT') };
+  return isKeyword ? parseExpectation(word) : { value: parseTypedValue(word, 'EXPECT') };
 }
 
 /** The fields of a request that can contain further values. */
@@ -58,7 +58,7 @@ export async function loadTypedArguments(
   isValue: (index: number) => boolean,
 ): Promise<readonly string[]> {
   if (words.filter((word, i) => word === '-' && isValue(i)).length > 1) {
-    refuse('only one argument can be - (standard input); pass the other as @FILE');
+    throwConfigError('only one argument can be - (standard input); pass the other as @FILE');
   }
   return await Promise.all(words.map((word, i) => (isValue(i) ? loadArgument(word) : word)));
 }
@@ -68,10 +68,10 @@ async function loadArgument(word: string): Promise<string> {
   const name = word === '-' ? 'standard input' : word;
   const reading = word === '-' ? buffer(process.stdin) : readFile(word.slice(1));
   const bytes = await reading.catch(({ message }: Error) =>
-    refuse(`cannot read ${name}: ${message}`),
+    throwConfigError(`cannot read ${name}: ${message}`),
   );
   const decoded = decodeText(bytes);
-  if ('problem' in decoded) return refuse(`${name}: ${decoded.problem}`);
+  if ('problem' in decoded) return throwConfigError(`${name}: ${decoded.problem}`);
   const text = decoded.text.trimEnd();
-  return text === '' ? refuse(`${name} is empty; expected a value as typed JSON`) : text;
+  return text === '' ? throwConfigError(`${name} is empty; expected a value as typed JSON`) : text;
 }

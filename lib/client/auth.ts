@@ -2,7 +2,7 @@ import { statSync } from 'node:fs';
 import { capability } from 'zeromq';
 import { type ClientCredentials, readClientCredentials } from '../auth/keyring.ts';
 import type * as Dial from '../transport/dial.ts';
-import { distinct } from '../util/characters.ts';
+import { unambiguous } from '../util/characters.ts';
 import { ConfigError } from '../util/errors.ts';
 import { type MechanismProbe, probeMechanism } from './probe.ts';
 
@@ -146,7 +146,7 @@ const KEYS_NOT_ENABLED =
   'the cluster takes no keys: leave them out, or add --plain (plain: true of connect) while it is moved to keys';
 
 function formatUnknownKey({ name }: ClientCredentials, file: string): string {
-  return `the nodes do not know the key of ${distinct(name)} in ${file}: have it added there (raftmq keys add), on every node`;
+  return `the nodes do not know the key of ${unambiguous(name)} in ${file}: have it added there (raftmq keys add), on every node`;
 }
 
 function formatClusterKeyMismatch(file: string): string {

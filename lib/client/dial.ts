@@ -1,14 +1,14 @@
 import { Context, type Dealer, type Socket, type SocketOptions, type Subscriber } from 'zeromq';
 import { Dial, type DialOptions, HANDSHAKE_TIMEOUT_MS } from '../transport/dial.ts';
 import { createSocket } from '../transport/sockets.ts';
-import { Hosts } from '../util/hosts.ts';
+import { HostResolver } from '../util/hosts.ts';
 import type { ClientDialStrategy } from './auth.ts';
 import { warn } from './warning.ts';
 
 /** That of all clients of this thread: the one that zeromq.js brings ends at 1023 sockets. */
 let context: Context | null = null;
 
-const HOSTS = new Hosts(3);
+const HOSTS = new HostResolver(3);
 
 /**
  * The kernel finds nodes that vanish without a word. With heartbeats of ZeroMQ, libzmq 4.3.5 aborts

@@ -1,4 +1,4 @@
-import { endpointProblem } from '../util/endpoint.ts';
+import { validateEndpoint } from '../util/endpoint.ts';
 import type { ClientAuth } from './auth.ts';
 import { type ClusterIdentity, Connection, type ConnectionListener } from './connection.ts';
 import { type ClientErrorReply, clientErrorReply } from './error.ts';
@@ -251,7 +251,7 @@ export class NodePool {
   #connect(endpoint: string): Connection | null {
     const { endpoints, follow } = this.#settings;
     const max = endpoints.length + (follow ? DISCOVERED_MAX : 0);
-    if (this.#connections.size >= max || endpointProblem(endpoint) !== null) return null;
+    if (this.#connections.size >= max || validateEndpoint(endpoint) !== null) return null;
     return this.#add(endpoint, false);
   }
 

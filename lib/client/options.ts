@@ -1,7 +1,7 @@
 import { KEY_BYTES_MAX } from '../protocol/client/arguments.ts';
 import { findOperation } from '../protocol/client/operations.ts';
 import { isUint } from '../protocol/codec.ts';
-import { endpointProblem } from '../util/endpoint.ts';
+import { validateEndpoint } from '../util/endpoint.ts';
 import { ConfigError } from '../util/errors.ts';
 import { suggestion } from '../util/suggest.ts';
 import { clientError, isTimeout, TIMEOUT_RANGE } from './request.ts';
@@ -172,7 +172,7 @@ export function checkEndpoints(endpoints: readonly string[]): readonly string[] 
   if (!Array.isArray(endpoints)) {
     throw new ConfigError(['endpoints: a list is needed, such as ["tcp://10.0.0.1:7201"]']);
   }
-  const errors = endpoints.flatMap((endpoint) => endpointProblem(endpoint) ?? []);
+  const errors = endpoints.flatMap((endpoint) => validateEndpoint(endpoint) ?? []);
   if (endpoints.length === 0) errors.push('none given, name at least one node to connect to');
   if (errors.length > 0) throw new ConfigError(errors.map((error) => `endpoints: ${error}`));
   return [...new Set(endpoints)];

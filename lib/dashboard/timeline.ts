@@ -1,5 +1,5 @@
 import type { LogEvent, TracedMessage } from '../protocol/dashboard-events.ts';
-import { sentence } from '../util/log-messages.ts';
+import { formatLogMessage } from '../util/log-messages.ts';
 import { capitalize, formatCount, formatDuration } from './format.ts';
 import type { DashboardModel } from './model.ts';
 
@@ -246,7 +246,7 @@ function eventItems(events: readonly NodeEvent[]): readonly TimelineItem[] {
     if (!kind || SKIPPED_EVENTS.includes(event)) continue;
     const id = groupBy ? `${event} ${fields[groupBy]}` : `${event} ${node} ${at}`;
     // nodes keep to themselves where that is
-    const { text } = sentence(event, { data: 'its directory', ...fields });
+    const { text } = formatLogMessage(event, { data: 'its directory', ...fields });
     const label = groupBy
       ? capitalize(text)
       : `Node ${node}${kind === 'warning' ? ':' : ''} ${text}`;

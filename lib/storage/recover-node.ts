@@ -1,6 +1,6 @@
 import type { Snapshot } from '../raft/log/snapshot.ts';
 import type { Index } from '../raft/types.ts';
-import { Closers } from '../util/cleanup-stack.ts';
+import { CleanupStack } from '../util/cleanup-stack.ts';
 import { StorageError } from '../util/errors.ts';
 import type { Disk } from './fs/disk.ts';
 import type { RecoveredLog } from './log-store.ts';
@@ -47,7 +47,7 @@ export async function recoverNode<Machine extends RecoverableStateMachine>(
   const { snapshots, notes } = await openSnapshots(files.snapshots, options.owner.cluster);
   const positions = snapshots.files.map(({ position }) => position);
   const log = await recoverLog(files.wal, { ...options, snapshots: positions });
-  const cleanup = new Closers();
+  const cleanup = new CleanupStack();
   cleanup.add(log.store);
   try {
     const stateMachine = cleanup.add(await files.openStateMachine(log.last.index));

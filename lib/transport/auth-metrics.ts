@@ -1,5 +1,5 @@
 import type { Role } from '../protocol/client/operations.ts';
-import type { Numbers } from '../util/metrics.ts';
+import type { MetricValues } from '../util/metrics.ts';
 import { PORTS, type Port } from './ports.ts';
 
 /** Why a connection was refused that wanted to be made. */
@@ -68,6 +68,6 @@ export class AuthMetrics {
     return {
       raftmq_handshakes_refused_total: readCounters(HANDSHAKE_LABELS, 0),
       raftmq_requests_denied_total: readCounters(DENIAL_LABELS, HANDSHAKE_LABELS.length),
-    } satisfies Numbers;
+    } satisfies MetricValues;
   }
 }

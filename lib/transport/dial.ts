@@ -1,6 +1,6 @@
 import type { Dealer, Event, EventType, Subscriber } from 'zeromq';
-import type { Hosts } from '../util/hosts.ts';
-import { uninterrupted } from '../util/retry-eintr.ts';
+import type { HostResolver } from '../util/hosts.ts';
+import { retryOnEintr } from '../util/retry-eintr.ts';
 import { type MessageSource, receiveMessages } from './receive.ts';
 
 /** How long a connection may take from TCP to the end of the handshake, in ms. */
@@ -35,7 +35,7 @@ export type DialStrategy = {
 
 export type DialOptions<S> = {
   readonly endpoint: string;
-  readonly hosts: Hosts;
+  readonly hosts: HostResolver;
   /** Null without keys. */
   readonly strategy: DialStrategy | null;
   /** A new socket with its options, not connected. */
@@ -108,7 +108,7 @@ export class Dial<S extends Dealer | Subscriber> {
     try {
       const created = createSocket();
       socket = created;
-      const events = uninterrupted(() => created.events);
+      const events = retryOnEintr(() => created.events);
       this.#released = Promise.all([
         this.#released,
         this.#read<Event>(created, events, (event) => this.#onEvent(event)),

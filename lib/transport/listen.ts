@@ -1,7 +1,7 @@
 import type { Context, EventOfType, Observer, Socket } from 'zeromq';
-import { endpointProblem } from '../util/endpoint.ts';
+import { validateEndpoint } from '../util/endpoint.ts';
 import { TransportError } from '../util/errors.ts';
-import { uninterrupted } from '../util/retry-eintr.ts';
+import { retryOnEintr } from '../util/retry-eintr.ts';
 import type { AuthFailureReason } from './auth-metrics.ts';
 import type { Authenticator } from './authenticator.ts';
 import type { NodeEndpoints } from './network.ts';
@@ -33,7 +33,7 @@ export class ListenError extends TransportError {
 
 /** A sentence about an endpoint that is none, or null: ZeroMQ takes nonsense without a word. */
 export function validateNamedEndpoint({ endpoint, setting }: NamedEndpoint): string | null {
-  const problem = endpointProblem(endpoint);
+  const problem = validateEndpoint(endpoint);
   return problem === null ? null : `${setting}: ${problem}`;
 }
 
@@ -99,7 +99,7 @@ async function reportFailedHandshakes(
   port: Port,
   authenticator: Authenticator,
 ): Promise<void> {
-  const events = uninterrupted(() => socket.events);
+  const events = retryOnEintr(() => socket.events);
   for await (const event of receiveMessages(events, (event) => event)) {
     if (event.type === 'handshake:error:other') authenticator.reportRejection(port, 'broken-off');
     if (event.type !== 'handshake:error:protocol') continue;
@@ -132,7 +132,7 @@ function describeBindError(
  */
 export async function closeSocket(socket: Socket, ended?: Promise<void>): Promise<void> {
   if (socket.closed) return ended;
-  const end = ended ?? drainEvents(uninterrupted(() => socket.events));
+  const end = ended ?? drainEvents(retryOnEintr(() => socket.events));
   // A socket that is closed does not hold its context any more, and one that is collected tells no end.
   const reference = { context: socket.context };
   CLOSING_CONTEXTS.add(reference);

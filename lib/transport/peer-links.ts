@@ -1,5 +1,5 @@
 import type { Context, Dealer, Subscriber } from 'zeromq';
-import { Hosts } from '../util/hosts.ts';
+import { HostResolver } from '../util/hosts.ts';
 import { type Authenticator, PeerDialStrategy } from './authenticator.ts';
 import { Dial, type DialOptions } from './dial.ts';
 import { isIpv6, namedEndpoint, validateNamedEndpoint } from './listen.ts';
@@ -13,7 +13,7 @@ import {
 } from './sockets.ts';
 
 /** One name at a time is looked up: the others of those threads are for the disk. */
-const HOSTS = new Hosts(1);
+const HOSTS = new HostResolver(1);
 
 /** What connects us to one peer. */
 type PeerConnections = {

@@ -8,7 +8,7 @@ import {
   type XPublisher,
 } from 'zeromq';
 import { HEARTBEAT_TOPIC } from '../protocol/events.ts';
-import { uninterrupted } from '../util/retry-eintr.ts';
+import { retryOnEintr } from '../util/retry-eintr.ts';
 import type { Credentials } from './authenticator.ts';
 import { HANDSHAKE_TIMEOUT_MS } from './dial.ts';
 import type { Port } from './ports.ts';
@@ -172,7 +172,7 @@ export function createSocket<S extends Socket>(
   context: Context,
   options: Partial<S>,
 ): S {
-  const socket = uninterrupted(() => new Type({ context }));
+  const socket = retryOnEintr(() => new Type({ context }));
   try {
     return Object.assign(socket, options);
   } catch (error) {

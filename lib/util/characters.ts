@@ -2,23 +2,23 @@
 const HIDDEN =
   /(?![\u200c\u200d])[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]|(?<![\u0300-\u{10ffff}])[\u200c\u200d]|[\u200c\u200d](?![\u0300-\u{10ffff}])/gu;
 /** Besides them: what looks like a blank but is none, and joiners anywhere. */
-const ALIKE = /[\u200c\u200d]|(?! )\p{Zs}/gu;
-const ORDINARY = /^[ -~]*$/;
+const LOOKALIKES = /[\u200c\u200d]|(?! )\p{Zs}/gu;
+const PRINTABLE_ASCII = /^[ -~]*$/;
 
 /** A text as it may be shown: what HIDDEN names is spelled as in JSON. */
 export function printable(text: string): string {
-  return ORDINARY.test(text) ? text : text.replace(HIDDEN, spelled);
+  return PRINTABLE_ASCII.test(text) ? text : text.replace(HIDDEN, unicodeEscape);
 }
 
 /** The same for names: two that differ look different, so a mark of a letter is spelled. */
-export function distinct(text: string): string {
-  if (ORDINARY.test(text)) return text;
-  const shown = printable(text).replace(ALIKE, spelled);
-  return shown.normalize('NFC') === shown ? shown : shown.replace(/\p{M}/gu, spelled);
+export function unambiguous(text: string): string {
+  if (PRINTABLE_ASCII.test(text)) return text;
+  const escaped = printable(text).replace(LOOKALIKES, unicodeEscape);
+  return escaped.normalize('NFC') === escaped ? escaped : escaped.replace(/\p{M}/gu, unicodeEscape);
 }
 
 /** As in JSON: `\u00e9`. */
-export function spelled(characters: string): string {
+export function unicodeEscape(characters: string): string {
   return [...Array(characters.length).keys()]
     .map((at) => `\\u${characters.charCodeAt(at).toString(16).padStart(4, '0')}`)
     .join('');
@@ -41,13 +41,13 @@ const NAMES: Readonly<Record<string, string>> = {
 };
 
 /** A character in a message, so that one finds it: `a no-break space (U+00A0)`, `“ (U+201C)`. */
-export function nameOf(character: string): string {
+export function describeCharacter(character: string): string {
   if (/^[!-~]$/.test(character)) return character;
   const code = `U+${(character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0')}`;
   const name = NAMES[character];
   if (name !== undefined) return `${name} (${code})`;
   if (/\p{Zs}/u.test(character)) return `another kind of blank (${code})`;
-  return distinct(character) === character ? `${character} (${code})` : code;
+  return unambiguous(character) === character ? `${character} (${code})` : code;
 }
 
 /** Quotes of typography, and what stands for them elsewhere: “ „ « ‘ ‹ ＂ and the like. */
@@ -61,18 +61,18 @@ const NOT_UTF8 = `holds bytes that are not UTF-8, shown as ${REPLACEMENT}`;
 const STRAY = /^[\s"'\p{Cc}\p{Cf}]|[\s"'\p{Cc}\p{Cf}]$/u;
 
 /** What was copied along with a value, or null. It completes the sentence "it …". */
-export function strayIn(value: string): string | null {
+export function findStrayCharacter(value: string): string | null {
   const quoted = /^(["'])(.*)\1$/su.exec(value);
   if (quoted) return `is in quotes, which are taken as part of it: leave them out`;
-  if (TYPOGRAPHIC_QUOTE.test(value)) return `begins with ${nameOf([...value][0] ?? '')}`;
+  if (TYPOGRAPHIC_QUOTE.test(value)) return `begins with ${describeCharacter([...value][0] ?? '')}`;
   const stray = STRAY.exec(value);
   if (stray !== null) {
     const where = stray.index === 0 ? 'begins' : 'ends';
-    const name = stray[0] === ' ' ? 'a blank' : nameOf(stray[0]);
-    const why = stray[0] === '\r' ? ': the file that it comes from has line ends of Windows' : '';
-    return `${where} with ${name}${why}`;
+    const name = stray[0] === ' ' ? 'a blank' : describeCharacter(stray[0]);
+    const hint = stray[0] === '\r' ? ': the file that it comes from has line ends of Windows' : '';
+    return `${where} with ${name}${hint}`;
   }
   const hidden = value.match(HIDDEN)?.[0];
-  if (hidden !== undefined) return `holds ${nameOf(hidden)}`;
+  if (hidden !== undefined) return `holds ${describeCharacter(hidden)}`;
   return value.includes(REPLACEMENT) ? NOT_UTF8 : null;
 }

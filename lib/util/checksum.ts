@@ -8,7 +8,7 @@ export function checksum(bytes: Uint8Array, seed = 0): number {
 const SHORT_BYTES = 256;
 
 /** The same of short pieces. Written out: a call for each byte would cost more than the sum. */
-export function checksumOf(bytes: Uint8Array, start: number, end: number): number {
+export function checksumRange(bytes: Uint8Array, start: number, end: number): number {
   if (end - start > SHORT_BYTES) return crc32(bytes.subarray(start, end));
   let sum = -1;
   let at = start;
@@ -28,7 +28,7 @@ export function checksumOf(bytes: Uint8Array, start: number, end: number): numbe
 }
 
 /** What a byte adds to the sum if `after` bytes of eight come after it. */
-function tableOf(after: number): Int32Array {
+function createTable(after: number): Int32Array {
   return Int32Array.from({ length: 256 }, (_, value) => {
     let sum = value;
     for (let bit = 8 * (after + 1); bit > 0; bit -= 1) {
@@ -38,11 +38,11 @@ function tableOf(after: number): Int32Array {
   });
 }
 
-const T0 = tableOf(0);
-const T1 = tableOf(1);
-const T2 = tableOf(2);
-const T3 = tableOf(3);
-const T4 = tableOf(4);
-const T5 = tableOf(5);
-const T6 = tableOf(6);
-const T7 = tableOf(7);
+const T0 = createTable(0);
+const T1 = createTable(1);
+const T2 = createTable(2);
+const T3 = createTable(3);
+const T4 = createTable(4);
+const T5 = createTable(5);
+const T6 = createTable(6);
+const T7 = createTable(7);

@@ -1,16 +1,16 @@
 /** What was opened, to be closed in the opposite order. */
-export class Closers {
-  readonly #closers: (() => Promise<void> | void)[] = [];
+export class CleanupStack {
+  readonly #cleanups: (() => Promise<void> | void)[] = [];
 
-  add<T extends { close(): Promise<void> | void }>(opened: T): T {
-    this.#closers.push(() => opened.close());
-    return opened;
+  add<T extends { close(): Promise<void> | void }>(resource: T): T {
+    this.#cleanups.push(() => resource.close());
+    return resource;
   }
 
   /** Closes everything, the last opened first. @throws what failed first, once all were closed. */
   async close(): Promise<void> {
     const failures: unknown[] = [];
-    for (const close of this.#closers.splice(0).reverse()) {
+    for (const close of this.#cleanups.splice(0).reverse()) {
       try {
         await close();
       } catch (reason) {

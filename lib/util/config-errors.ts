@@ -1,21 +1,21 @@
 import { ConfigError } from './errors.ts';
 
 /** Says what is wrong with what somebody has written. */
-export function refuse(...problems: readonly string[]): never {
+export function throwConfigError(...problems: readonly string[]): never {
   throw new ConfigError(problems);
 }
 
-export function refuseIf(problem: string | false | null): void {
-  if (problem) refuse(problem);
+export function throwConfigErrorIf(problem: string | false | null): void {
+  if (problem) throwConfigError(problem);
 }
 
 /** Says why nothing can be read at a path that somebody has named. */
-export function refuseUnreadable(path: string, reason: unknown): never {
+export function throwUnreadable(path: string, reason: unknown): never {
   const { code = '', message } = reason as NodeJS.ErrnoException;
-  return refuse(`${path} cannot be read: ${WHY_UNREADABLE[code] ?? message}`);
+  return throwConfigError(`${path} cannot be read: ${UNREADABLE_REASONS[code] ?? message}`);
 }
 
-const WHY_UNREADABLE: Readonly<Record<string, string>> = {
+const UNREADABLE_REASONS: Readonly<Record<string, string>> = {
   ENOENT: 'there is no such file or directory',
   ENOTDIR: 'that is no directory; name one such as data/1',
   EISDIR: 'it is a directory',
@@ -23,9 +23,11 @@ const WHY_UNREADABLE: Readonly<Record<string, string>> = {
 };
 
 /** Reads one part after the other, and refuses all that is wrong at once. */
-export function readAll<const Parts extends Readonly<Record<string, () => unknown>>>(parts: Parts) {
+export function parseAll<const Parts extends Readonly<Record<string, () => unknown>>>(
+  parts: Parts,
+) {
   const problems: string[] = [];
-  const read = Object.entries(parts).map(([name, part]) => {
+  const results = Object.entries(parts).map(([name, part]) => {
     try {
       return [name, part()];
     } catch (reason) {
@@ -34,6 +36,6 @@ export function readAll<const Parts extends Readonly<Record<string, () => unknow
       return [name, undefined];
     }
   });
-  if (problems.length > 0) refuse(...problems);
-  return Object.fromEntries(read) as { readonly [Name in keyof Parts]: ReturnType<Parts[Name]> };
+  if (problems.length > 0) throwConfigError(...problems);
+  return Object.fromEntries(results) as { readonly [Name in keyof Parts]: ReturnType<Parts[Name]> };
 }

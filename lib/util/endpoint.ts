@@ -1,21 +1,21 @@
 import { isIP, isIPv4, isIPv6 } from 'node:net';
-import { distinct, strayIn } from './characters.ts';
+import { findStrayCharacter, unambiguous } from './characters.ts';
 
 export type Endpoint = { readonly host: string; readonly port: number };
 
-const SHAPE = /^tcp:\/\/(?:\[(?<v6>[^\]]*)\]|(?<name>[^\s:/[\]]+)):(?<port>\d{1,5})$/;
+const ENDPOINT_PATTERN = /^tcp:\/\/(?:\[(?<v6>[^\]]*)\]|(?<name>[^\s:/[\]]+)):(?<port>\d{1,5})$/;
 const HOST_NAME = /^(?!-)[\w-]{1,63}(?:\.[\w-]{1,63})*\.?$/;
 const HOST_NAME_LENGTH_MAX = 253;
 const PORT_MAX = 65_535;
 
 /** Addresses that stand for all of a machine's: one can listen there, but nobody can connect. */
-const ANYWHERE: readonly string[] = ['*', '0.0.0.0', '::'];
+const WILDCARD_HOSTS: readonly string[] = ['*', '0.0.0.0', '::'];
 
 /** The parts of `tcp://HOST:PORT`, or what is wrong: ZeroMQ takes port 99999 without a word. */
 export function parseEndpoint(endpoint: string): Endpoint | string {
-  const stray = strayIn(endpoint);
-  const found = `found ${distinct(JSON.stringify(endpoint))}`;
-  const groups = SHAPE.exec(endpoint)?.groups;
+  const stray = findStrayCharacter(endpoint);
+  const found = `found ${unambiguous(JSON.stringify(endpoint))}`;
+  const groups = ENDPOINT_PATTERN.exec(endpoint)?.groups;
   if (!groups || stray !== null) {
     const hint = stray === null ? '' : `; it ${stray}`;
     return `${found}, allowed is tcp://HOST:PORT, such as tcp://10.0.0.1:7201${hint}`;
@@ -24,7 +24,7 @@ export function parseEndpoint(endpoint: string): Endpoint | string {
   const host = v6 ?? name ?? '';
   const port = Number(groups['port']);
   if (port < 1 || port > PORT_MAX) return `${found}, but a port is a number from 1 to ${PORT_MAX}`;
-  if (ANYWHERE.includes(host)) {
+  if (WILDCARD_HOSTS.includes(host)) {
     return `${found}, but nobody can connect to ${host}: name an address or a host that the others reach`;
   }
   if (v6 === undefined ? !isHost(host) : !isIPv6(v6)) {
@@ -33,7 +33,7 @@ export function parseEndpoint(endpoint: string): Endpoint | string {
   return { host, port };
 }
 
-export function endpointProblem(endpoint: string): string | null {
+export function validateEndpoint(endpoint: string): string | null {
   const parsed = parseEndpoint(endpoint);
   return typeof parsed === 'string' ? parsed : null;
 }

@@ -1,12 +1,12 @@
 import { lookup } from 'node:dns/promises';
 import { setTimeout } from 'node:timers/promises';
 import { isAddress } from './endpoint.ts';
-import { uninterrupted } from './retry-eintr.ts';
+import { retryOnEintr } from './retry-eintr.ts';
 
 /** No name is looked up again sooner, in ms. */
-const AGAIN_MS = 1000;
+const LOOKUP_INTERVAL_MS = 1000;
 
-type Connecting = { readonly closed: boolean; connect(endpoint: string): void };
+type Connectable = { readonly closed: boolean; connect(endpoint: string): void };
 /** The addresses that a name stands for, at least one. */
 type Lookup = (name: string) => Promise<readonly string[]>;
 
@@ -15,85 +15,89 @@ type Host = {
   addresses: readonly string[];
   /** Where nobody could be reached since they were looked up. */
   failed: string | null;
-  looking: Promise<void> | null;
-  readonly waiting: Map<Connecting, string>;
+  lookup: Promise<void> | null;
+  readonly waiting: Map<Connectable, string>;
 };
 
 /**
  * Connects sockets to hosts that have names. ZeroMQ would look these up in the thread that moves
  * all its messages: while a name server does not answer, no node would be heard.
  */
-export class Hosts {
+export class HostResolver {
   readonly #hosts = new Map<string, Host>();
-  readonly #dialled = new WeakMap<Connecting, string>();
+  readonly #dialed = new WeakMap<Connectable, string>();
   readonly #lookup: Lookup;
-  readonly #againMs: number;
-  #free: number;
+  readonly #intervalMs: number;
+  #freeSlots: number;
   readonly #queue: (() => void)[] = [];
 
   /** @param atOnce how many names: each takes one of the four threads that also read and write files. */
-  constructor(atOnce: number, look: Lookup = addressesOf, againMs = AGAIN_MS) {
-    this.#free = atOnce;
-    this.#lookup = look;
-    this.#againMs = againMs;
+  constructor(
+    concurrency: number,
+    resolve: Lookup = lookUpAddresses,
+    intervalMs = LOOKUP_INTERVAL_MS,
+  ) {
+    this.#freeSlots = concurrency;
+    this.#lookup = resolve;
+    this.#intervalMs = intervalMs;
   }
 
   /** At once if an address is known, else as soon as there is one, for as long as `socket` is open. */
-  connect(socket: Connecting, endpoint: string): void {
-    const name = nameIn(endpoint);
+  connect(socket: Connectable, endpoint: string): void {
+    const name = parseHostName(endpoint);
     if (name === null) {
-      uninterrupted(() => socket.connect(endpoint));
+      retryOnEintr(() => socket.connect(endpoint));
       return;
     }
-    const host = this.#hosts.get(name) ?? unknown();
+    const host = this.#hosts.get(name) ?? createHost();
     this.#hosts.set(name, host);
     const [address] = host.addresses;
     if (address === undefined) host.waiting.set(socket, endpoint);
     else this.#dial(socket, endpoint, address);
-    void this.#look(name, host);
+    void this.#refresh(name, host);
   }
 
   /** Nobody was reached with `socket`: whether its host has another address, which is for a new socket. */
-  async hasMoved(socket: Connecting, endpoint: string): Promise<boolean> {
-    const name = nameIn(endpoint);
+  async hasMoved(socket: Connectable, endpoint: string): Promise<boolean> {
+    const name = parseHostName(endpoint);
     const host = name === null ? undefined : this.#hosts.get(name);
-    const dialled = this.#dialled.get(socket);
-    if (name === null || host === undefined || dialled === undefined) return false;
-    if (host.addresses[0] === dialled) {
-      host.failed = dialled;
-      await this.#look(name, host);
+    const dialed = this.#dialed.get(socket);
+    if (name === null || host === undefined || dialed === undefined) return false;
+    if (host.addresses[0] === dialed) {
+      host.failed = dialed;
+      await this.#refresh(name, host);
     }
-    return host.addresses[0] !== dialled;
+    return host.addresses[0] !== dialed;
   }
 
-  #dial(socket: Connecting, endpoint: string, address: string): void {
-    uninterrupted(() => socket.connect(endpoint.replace(HOST, `//${address}:`)));
-    this.#dialled.set(socket, address);
+  #dial(socket: Connectable, endpoint: string, address: string): void {
+    retryOnEintr(() => socket.connect(endpoint.replace(HOST, `//${address}:`)));
+    this.#dialed.set(socket, address);
   }
 
-  #look(name: string, host: Host): Promise<void> {
-    host.looking ??= this.#ask(name, host).finally(() => {
-      host.looking = null;
+  #refresh(name: string, host: Host): Promise<void> {
+    host.lookup ??= this.#resolve(name, host).finally(() => {
+      host.lookup = null;
     });
-    return host.looking;
+    return host.lookup;
   }
 
-  async #ask(name: string, host: Host): Promise<void> {
+  async #resolve(name: string, host: Host): Promise<void> {
     do {
-      await this.#turn();
+      await this.#acquireSlot();
       const found = await this.#lookup(name).catch(() => []);
-      this.#free++;
+      this.#freeSlots++;
       this.#queue.shift()?.();
-      if (found.length > 0) host.addresses = inOrder(found, host);
+      if (found.length > 0) host.addresses = rankAddresses(found, host);
       this.#dialWaiting(host);
-      await setTimeout(this.#againMs, undefined, { ref: false });
+      await setTimeout(this.#intervalMs, undefined, { ref: false });
     } while (host.waiting.size > 0);
   }
 
   /** Resolves when a name may be looked up; those that take long line up again behind the others. */
-  async #turn(): Promise<void> {
-    while (this.#free === 0) await new Promise<void>((go) => this.#queue.push(go));
-    this.#free--;
+  async #acquireSlot(): Promise<void> {
+    while (this.#freeSlots === 0) await new Promise<void>((resume) => this.#queue.push(resume));
+    this.#freeSlots--;
   }
 
   #dialWaiting(host: Host): void {
@@ -112,17 +116,17 @@ export class Hosts {
 
 const HOST = /\/\/[^/]*:/;
 
-function nameIn(endpoint: string): string | null {
+function parseHostName(endpoint: string): string | null {
   const host = HOST.exec(endpoint)?.[0].slice(2, -1) ?? '';
   return isAddress(host) ? null : host;
 }
 
-function unknown(): Host {
-  return { addresses: [], failed: null, looking: null, waiting: new Map() };
+function createHost(): Host {
+  return { addresses: [], failed: null, lookup: null, waiting: new Map() };
 }
 
 /** Servers give several addresses in any order: the one in use stays the first until it fails. */
-function inOrder(found: readonly string[], host: Host): readonly string[] {
+function rankAddresses(found: readonly string[], host: Host): readonly string[] {
   const { failed, addresses } = host;
   host.failed = null;
   const rank = (address: string): number => {
@@ -133,7 +137,7 @@ function inOrder(found: readonly string[], host: Host): readonly string[] {
 }
 
 /** IPv4 only, as endpoints with names have always been. */
-async function addressesOf(name: string): Promise<readonly string[]> {
+async function lookUpAddresses(name: string): Promise<readonly string[]> {
   const found = await lookup(name, { family: 4, all: true });
   return found.map(({ address }) => address);
 }

@@ -1,4 +1,4 @@
-import { nameOf, TYPOGRAPHIC_QUOTE } from './characters.ts';
+import { describeCharacter, TYPOGRAPHIC_QUOTE } from './characters.ts';
 import type { Undecodable } from './decode.ts';
 
 /** Matches any token except a string, which `stringEnd` scans. */
@@ -27,7 +27,10 @@ const NAME_ENDS = /"[ \t\r\n]*:/g;
  * is twice in one map is refused. A problem begins with its place: `line 2, column 7: found …`.
  * @param before characters that stand on its first line before it: columns count them.
  */
-export function readJson(text: string, before = 0): { readonly value: unknown } | Undecodable {
+export function readJson(
+  text: string,
+  columnOffset = 0,
+): { readonly value: unknown } | Undecodable {
   // as a rule JSON.parse loses nothing, and it is several times as fast
   if (!LONG_NUMBER.test(text)) {
     try {
@@ -38,28 +41,28 @@ export function readJson(text: string, before = 0): { readonly value: unknown } 
     }
   }
   try {
-    return { value: new Reader(text, before).read() };
+    return { value: new Reader(text, columnOffset).read() };
   } catch (reason) {
-    if (!(reason instanceof Fault)) throw reason;
-    const { line, column } = placeIn(text, reason.at, before);
-    const place = text.includes('\n') ? `line ${line}, column ${column}` : `column ${column}`;
-    return { problem: `${place}: ${reason.message}` };
+    if (!(reason instanceof JsonSyntaxError)) throw reason;
+    const { line, column } = locate(text, reason.offset, columnOffset);
+    const location = text.includes('\n') ? `line ${line}, column ${column}` : `column ${column}`;
+    return { problem: `${location}: ${reason.message}` };
   }
 }
 
-class Fault extends Error {
-  readonly at: number;
+class JsonSyntaxError extends Error {
+  readonly offset: number;
 
-  constructor(at: number, problem: string) {
+  constructor(offset: number, problem: string) {
     super(problem);
-    this.at = at;
+    this.offset = offset;
   }
 }
 
-function placeIn(text: string, at: number, before: number) {
+function locate(text: string, at: number, columnOffset: number) {
   const lines = text.slice(0, at).split('\n');
   const column = (lines.at(-1) ?? '').length + 1;
-  return { line: lines.length, column: lines.length === 1 ? before + column : column };
+  return { line: lines.length, column: lines.length === 1 ? columnOffset + column : column };
 }
 
 /** Counts the names in all maps of a value. Returns NaN if the value is nested too deeply. */
@@ -74,21 +77,21 @@ function countNames(value: unknown, depth = 1): number {
 
 class Reader {
   readonly #text: string;
-  readonly #before: number;
+  readonly #columnOffset: number;
   /** Where the token begins that was taken last, and where it ends. */
   #start = 0;
   #end = 0;
   #depth = 0;
 
-  constructor(text: string, before: number) {
+  constructor(text: string, columnOffset: number) {
     this.#text = text;
-    this.#before = before;
+    this.#columnOffset = columnOffset;
   }
 
   read(): unknown {
     const value = this.#value(VALUE);
     this.#skip();
-    return this.#start < this.#text.length ? this.#refuse(END) : value;
+    return this.#start < this.#text.length ? this.#fail(END) : value;
   }
 
   #skip(): void {
@@ -98,36 +101,39 @@ class Reader {
   }
 
   /** @param allowed what may come next, for a message. */
-  #next(allowed: string): Token {
+  #next(expected: string): Token {
     this.#skip();
     if (this.#text[this.#start] === '"') {
       const end = stringEnd(this.#text, this.#start);
-      if (end instanceof Fault) throw end;
+      if (end instanceof JsonSyntaxError) throw end;
       this.#end = end;
       return { text: this.#text.slice(this.#start, end) };
     }
     TOKEN.lastIndex = this.#start;
     const token: Token | undefined = TOKEN.exec(this.#text)?.groups;
     this.#end = TOKEN.lastIndex;
-    return token ?? this.#refuse(allowed);
+    return token ?? this.#fail(expected);
   }
 
-  #refuse(allowed: string): never {
-    throw diagnose(this.#text, this.#start, allowed);
+  #fail(expected: string): never {
+    throw diagnose(this.#text, this.#start, expected);
   }
 
-  #value(allowed: string, { mark, text, number, word } = this.#next(allowed)): unknown {
+  #value(expected: string, { mark, text, number, word } = this.#next(expected)): unknown {
     if (mark === '[' || mark === '{') return this.#nested(mark);
-    if (mark !== undefined) return this.#refuse(allowed);
+    if (mark !== undefined) return this.#fail(expected);
     if (number === undefined) return JSON.parse(text ?? word ?? 'null');
-    const value = exactly(number);
-    if (typeof value === 'string') throw new Fault(this.#start, value);
+    const value = parseNumber(number);
+    if (typeof value === 'string') throw new JsonSyntaxError(this.#start, value);
     return value;
   }
 
   #nested(mark: '[' | '{'): unknown {
     if (this.#depth === DEPTH_MAX) {
-      throw new Fault(this.#start, `lists and maps are nested more than ${DEPTH_MAX} levels deep`);
+      throw new JsonSyntaxError(
+        this.#start,
+        `lists and maps are nested more than ${DEPTH_MAX} levels deep`,
+      );
     }
     this.#depth += 1;
     const value = mark === '[' ? this.#list() : this.#map();
@@ -139,29 +145,29 @@ class Reader {
     const items: unknown[] = [];
     let token = this.#next(VALUE_OR_END);
     if (token.mark === ']') return items;
-    for (let allowed = VALUE_OR_END; ; allowed = VALUE) {
-      items.push(this.#value(allowed, token));
+    for (let expected = VALUE_OR_END; ; expected = VALUE) {
+      items.push(this.#value(expected, token));
       if (this.#isClosed(']')) return items;
       token = this.#next(VALUE);
     }
   }
 
   #map(): Record<string, unknown> {
-    const members: Record<string, unknown> = {};
+    const fields: Record<string, unknown> = {};
     /** Where each name was found first. */
-    const places = new Map<string, number>();
+    const offsets = new Map<string, number>();
     let token = this.#next(NAME_OR_END);
-    if (token.mark === '}') return members;
-    for (let allowed = NAME_OR_END; ; allowed = NAME) {
-      const name = token.text === undefined ? this.#refuse(allowed) : JSON.parse(token.text);
-      const first = places.get(name);
-      if (first !== undefined) this.#refuseTwice(name, first);
-      places.set(name, this.#start);
-      if (this.#next('":"').mark !== ':') this.#refuse('":"');
-      const own = { writable: true, enumerable: true, configurable: true };
+    if (token.mark === '}') return fields;
+    for (let expected = NAME_OR_END; ; expected = NAME) {
+      const name = token.text === undefined ? this.#fail(expected) : JSON.parse(token.text);
+      const first = offsets.get(name);
+      if (first !== undefined) this.#failDuplicate(name, first);
+      offsets.set(name, this.#start);
+      if (this.#next('":"').mark !== ':') this.#fail('":"');
+      const attributes = { writable: true, enumerable: true, configurable: true };
       // assignment would take `__proto__` for the prototype
-      Object.defineProperty(members, name, { value: this.#value(VALUE), ...own });
-      if (this.#isClosed('}')) return members;
+      Object.defineProperty(fields, name, { value: this.#value(VALUE), ...attributes });
+      if (this.#isClosed('}')) return fields;
       token = this.#next(NAME);
     }
   }
@@ -169,18 +175,18 @@ class Reader {
   /** After a value in a list or a map: whether that was the last one. */
   #isClosed(end: string): boolean {
     const { mark } = this.#next(`"," or "${end}"`);
-    if (mark !== end && mark !== ',') this.#refuse(`"," or "${end}"`);
+    if (mark !== end && mark !== ',') this.#fail(`"," or "${end}"`);
     return mark === end;
   }
 
-  #refuseTwice(name: string, first: number): never {
-    const [a, b] = [first, this.#start].map((at) => placeIn(this.#text, at, this.#before));
+  #failDuplicate(name: string, first: number): never {
+    const [a, b] = [first, this.#start].map((at) => locate(this.#text, at, this.#columnOffset));
     const where =
       a?.line === b?.line
         ? `columns ${a?.column} and ${b?.column}`
         : `lines ${a?.line} and ${b?.line}`;
     const problem = `${JSON.stringify(name)} is there twice (${where}), and only one can count: make one of both`;
-    throw new Fault(this.#start, problem);
+    throw new JsonSyntaxError(this.#start, problem);
   }
 }
 
@@ -188,49 +194,49 @@ const SPACE = /[ \t\r\n]*/y;
 const [INT64_MIN, UINT64_MAX] = [-(2n ** 63n), 2n ** 64n - 1n];
 
 /** The number that is written there, or a sentence about why there is none. */
-function exactly(written: string): number | bigint | string {
-  const number = Number(written);
+function parseNumber(literal: string): number | bigint | string {
+  const number = Number(literal);
   if (Number.isSafeInteger(number)) return number;
-  if (!/^-?\d+$/.test(written)) {
+  if (!/^-?\d+$/.test(literal)) {
     if (Number.isFinite(number)) return number;
-    return `${written} is too large for a number: write it in double quotes`;
+    return `${literal} is too large for a number: write it in double quotes`;
   }
-  const integer = BigInt(written);
+  const integer = BigInt(literal);
   if (Number.isFinite(number) && BigInt(number) === integer) return number;
   if (integer >= INT64_MIN && integer <= UINT64_MAX) return integer;
-  return `${written} has more than 64 bits: write it in double quotes`;
+  return `${literal} has more than 64 bits: write it in double quotes`;
 }
 
 /** Why there is no token at `at`, or none that is allowed: as a rule, the habits of other notations. */
-function diagnose(text: string, at: number, allowed: string): Fault {
+function diagnose(text: string, at: number, expected: string): JsonSyntaxError {
   const rest = text.slice(at, at + 200);
   const [first = ''] = rest;
-  const wanted = `where ${allowed} is expected`;
-  const say = (found: string, remedy = ''): Fault =>
-    new Fault(at, `found ${found} ${wanted}${remedy && `: ${remedy}`}`);
+  const expectation = `where ${expected} is expected`;
+  const fail = (found: string, remedy = ''): JsonSyntaxError =>
+    new JsonSyntaxError(at, `found ${found} ${expectation}${remedy && `: ${remedy}`}`);
   const end = first === '"' ? stringEnd(text, at) : null;
-  if (end instanceof Fault) return end;
-  if (first === '') return say('the end of the text');
-  if (TYPOGRAPHIC_QUOTE.test(first)) return say(nameOf(first), 'write "');
-  if (first === "'") return say(first, 'JSON has double quotes only');
-  if (/^(?:\/[/*]|#)/.test(rest)) return say('a comment', 'JSON has none, leave it out');
-  if (rest.startsWith('```')) return say('```', 'leave out the fence around it');
-  if ('}]'.includes(first) && (allowed === NAME || allowed === VALUE)) {
+  if (end instanceof JsonSyntaxError) return end;
+  if (first === '') return fail('the end of the text');
+  if (TYPOGRAPHIC_QUOTE.test(first)) return fail(describeCharacter(first), 'write "');
+  if (first === "'") return fail(first, 'JSON has double quotes only');
+  if (/^(?:\/[/*]|#)/.test(rest)) return fail('a comment', 'JSON has none, leave it out');
+  if (rest.startsWith('```')) return fail('```', 'leave out the fence around it');
+  if ('}]'.includes(first) && (expected === NAME || expected === VALUE)) {
     const isAfterComma = text.slice(0, at).trimEnd().endsWith(',');
-    return say(first, isAfterComma ? 'leave out the comma before it' : '');
+    return fail(first, isAfterComma ? 'leave out the comma before it' : '');
   }
-  if (first === ',' && allowed === END) return say(first, 'leave it out');
+  if (first === ',' && expected === END) return fail(first, 'leave it out');
   const word = /^[\p{L}\p{N}_$.+-]{1,30}/u.exec(rest)?.[0];
   if (word === undefined) {
-    if (/[!-~]/.test(first)) return say(/^"[^"\n]{0,30}"?/.exec(rest)?.[0] ?? first);
-    return say(nameOf([...rest][0] ?? ''), 'leave it out');
+    if (/[!-~]/.test(first)) return fail(/^"[^"\n]{0,30}"?/.exec(rest)?.[0] ?? first);
+    return fail(describeCharacter([...rest][0] ?? ''), 'leave it out');
   }
-  if (allowed === NAME || allowed === NAME_OR_END) return say(word, `write "${word}"`);
-  const meant = Object.hasOwn(WORDS, word) ? WORDS[word] : undefined;
-  return say(word, meant === undefined ? '' : `write ${meant}`);
+  if (expected === NAME || expected === NAME_OR_END) return fail(word, `write "${word}"`);
+  const replacement = Object.hasOwn(FOREIGN_LITERALS, word) ? FOREIGN_LITERALS[word] : undefined;
+  return fail(word, replacement === undefined ? '' : `write ${replacement}`);
 }
 
-const WORDS: Readonly<Record<string, string>> = {
+const FOREIGN_LITERALS: Readonly<Record<string, string>> = {
   True: 'true',
   False: 'false',
   None: 'null',
@@ -242,7 +248,7 @@ const WORDS: Readonly<Record<string, string>> = {
  * Returns the offset after the string that begins at `start`, or the reason why the string is invalid.
  * A regular expression would overflow its backtracking stack on a string of several megabytes.
  */
-function stringEnd(text: string, start: number): number | Fault {
+function stringEnd(text: string, start: number): number | JsonSyntaxError {
   for (let at = start + 1; at < text.length; at++) {
     const char = text[at] ?? '';
     if (char === '"') return at + 1;
@@ -250,14 +256,17 @@ function stringEnd(text: string, start: number): number | Fault {
       ESCAPE.lastIndex = at;
       if (ESCAPE.test(text)) at++;
       else {
-        const problem = `the backslash before ${nameOf(text[at + 1] ?? '"')} means nothing in JSON: write \\\\, or / in a path`;
-        return new Fault(at, problem);
+        const problem = `the backslash before ${describeCharacter(text[at + 1] ?? '"')} means nothing in JSON: write \\\\, or / in a path`;
+        return new JsonSyntaxError(at, problem);
       }
     } else if (char === '\n') break;
     else if (char < ' ') {
-      const spelled = JSON.stringify(char).slice(1, -1);
-      return new Fault(at, `found ${nameOf(char)} inside of quotes: write ${spelled}`);
+      const escaped = JSON.stringify(char).slice(1, -1);
+      return new JsonSyntaxError(
+        at,
+        `found ${describeCharacter(char)} inside of quotes: write ${escaped}`,
+      );
     }
   }
-  return new Fault(start, 'a double quote is not closed on its line');
+  return new JsonSyntaxError(start, 'a double quote is not closed on its line');
 }

@@ -8,10 +8,10 @@ type Variants = {
   readonly [value: string]: string;
 };
 
-type Line = string | Variants;
+type Template = string | Variants;
 
 /** What each event says. Fields that the sentence does not mention follow it as name=value. */
-const LINES: Readonly<Record<string, Line | ((fields: LogFields) => Line)>> = {
+const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Template)>> = {
   // life of the process
   'node.start': {
     by: 'isNew',
@@ -38,7 +38,7 @@ const LINES: Readonly<Record<string, Line | ((fields: LogFields) => Line)>> = {
   leader: 'follows node {leader}, the leader of term {term}',
   'leader.lost': ({ former }) =>
     typeof former === 'number'
-      ? LOST
+      ? LEADER_LOST
       : { by: 'former', otherwise: 'knows no leader in term {term}' },
   'leader.left': {
     by: 'why',
@@ -186,7 +186,7 @@ const LINES: Readonly<Record<string, Line | ((fields: LogFields) => Line)>> = {
   },
 };
 
-const LOST: Variants = {
+const LEADER_LOST: Variants = {
   by: 'why',
   term: 'follows nobody for now: term {term} has begun, and node {former} led the one before',
   silent:
@@ -196,35 +196,35 @@ const LOST: Variants = {
   otherwise: 'has lost its leader, node {former} (term {term})',
 };
 
-export const EVENTS: readonly string[] = Object.keys(LINES);
+export const LOG_EVENTS: readonly string[] = Object.keys(TEMPLATES);
 
 const SUPPRESSED = ' ({suppressed} more like this were not shown)';
 
-export type Sentence = {
+export type LogMessage = {
   readonly text: string;
   readonly rest: readonly (readonly [name: string, value: unknown])[];
 };
 
-export function sentence(event: string, fields: LogFields): Sentence {
-  const known = LINES[event] ?? event;
-  const line = typeof known === 'function' ? known(fields) : known;
-  const isOne = typeof line === 'string';
-  const template = isOne ? line : (line[String(fields[line.by])] ?? line.otherwise);
-  const said = new Set(isOne ? [] : [line.by]);
-  const more = fields['suppressed'] === undefined ? '' : SUPPRESSED;
-  const text = (template + more).replace(/\{(\w+)\}/g, (_, name: string) => {
-    said.add(name);
-    return show(fields[name]);
+export function formatLogMessage(event: string, fields: LogFields): LogMessage {
+  const known = TEMPLATES[event] ?? event;
+  const entry = typeof known === 'function' ? known(fields) : known;
+  const isPlain = typeof entry === 'string';
+  const template = isPlain ? entry : (entry[String(fields[entry.by])] ?? entry.otherwise);
+  const usedFields = new Set(isPlain ? [] : [entry.by]);
+  const suffix = fields['suppressed'] === undefined ? '' : SUPPRESSED;
+  const text = (template + suffix).replace(/\{(\w+)\}/g, (_, name: string) => {
+    usedFields.add(name);
+    return formatLogValue(fields[name]);
   });
   const rest = Object.entries(fields).filter(
-    ([name, value]) => !said.has(name) && value !== undefined,
+    ([name, value]) => !usedFields.has(name) && value !== undefined,
   );
   return { text, rest };
 }
 
 /** A value in a line of text: one from another machine must not command the terminal. */
-export function show(value: unknown): string {
-  if (Array.isArray(value)) return value.map(show).join(',');
+export function formatLogValue(value: unknown): string {
+  if (Array.isArray(value)) return value.map(formatLogValue).join(',');
   const text = typeof value === 'string' ? value : (JSON.stringify(value) ?? 'nothing');
   return printable(text);
 }

@@ -18,7 +18,7 @@ export type LogFields = Readonly<Record<string, unknown>>;
 export const RESERVED_FIELDS = ['level', 'time', 'node', 'event', 'msg'] as const;
 
 /** A logger that takes all levels in one way. */
-export function loggerOf(
+export function createLogger(
   write: (level: LogLevel, event: string, fields: LogFields) => void,
 ): Logger {
   const at =
@@ -28,14 +28,14 @@ export function loggerOf(
   return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
 }
 
-export const SILENT = loggerOf(() => {});
+export const SILENT = createLogger(() => {});
 
 /** Most kinds remembered at once; beyond it the one whose interval began first is forgotten. */
 const KINDS_MAX = 1024;
 
 const INTERVAL_MS = 10_000;
 
-type Options = {
+type RateLimitOptions = {
   /** Fields that tell apart what may each be said once in an interval, such as `peer`. */
   readonly by: readonly string[];
   readonly intervalMs?: number;
@@ -48,11 +48,11 @@ type Options = {
  * Passes the first events of a kind (those with the same `by` fields), and later ones in the next
  * interval, where `suppressed` says how many were not. It has no timer.
  */
-export function rateLimited(logger: Logger, options: Options): Logger {
+export function rateLimited(logger: Logger, options: RateLimitOptions): Logger {
   const { by, intervalMs = INTERVAL_MS, burst = 1, now = () => performance.now() } = options;
   const kinds = new Map<string, { since: number; logged: number; suppressed: number }>();
 
-  return loggerOf((level, event, fields) => {
+  return createLogger((level, event, fields) => {
     const kind = JSON.stringify([level, event, ...by.map((name) => fields[name])]);
     const known = kinds.get(kind);
     const since = now();

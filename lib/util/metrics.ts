@@ -66,68 +66,71 @@ export const METRICS = {
 } as const;
 
 /** What they are at the moment: one number, or one for each set of labels. */
-export type Numbers = { readonly [Name in keyof typeof METRICS]?: Value | readonly Labelled[] };
-export type Labelled = readonly [labels: Labels, value: Value];
-type Value = number | Durations;
+export type MetricValues = {
+  readonly [Name in keyof typeof METRICS]?: Value | readonly LabeledValue[];
+};
+export type LabeledValue = readonly [labels: Labels, value: Value];
+type Value = number | Histogram;
 type Labels = Readonly<Record<string, string | number>>;
 
 /** Each with its name as that label. */
-export function by(label: string, named: Iterable<readonly [string | number, Value]>) {
-  return [...named].map(([name, value]): Labelled => [{ [label]: name }, value]);
+export function labelBy(label: string, values: Iterable<readonly [string | number, Value]>) {
+  return [...values].map(([name, value]): LabeledValue => [{ [label]: name }, value]);
 }
 
 /** Where the steps of each histogram end, in seconds. */
-const BOUNDS = [
+const BUCKET_BOUNDS = [
   0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
 ] as const;
-const SUM = BOUNDS.length + 1;
+const SUM_INDEX = BUCKET_BOUNDS.length + 1;
 
 /** A histogram as it is at the moment. */
-export type DurationsRead = ReturnType<typeof Durations.read>;
+export type HistogramData = ReturnType<typeof Histogram.read>;
 
 /** How long something took, each time: a histogram. One thread counts, any may read. */
-export class Durations {
-  static readonly PLACES = BOUNDS.length + 2;
-  readonly #numbers: Float64Array;
+export class Histogram {
+  static readonly SLOTS = BUCKET_BOUNDS.length + 2;
+  readonly #slots: Float64Array;
 
   /** @param numbers all 0 at first; memory that threads share, if several look at it. */
-  constructor(numbers: Float64Array = new Float64Array(Durations.PLACES)) {
-    this.#numbers = numbers;
+  constructor(slots: Float64Array = new Float64Array(Histogram.SLOTS)) {
+    this.#slots = slots;
   }
 
   /** @param times how many took so long: those of a run are counted together. */
   add(ms: number, times = 1): void {
     const seconds = ms / 1000;
-    let step = 0;
-    while (step < BOUNDS.length && seconds > (BOUNDS[step] as number)) step += 1;
-    (this.#numbers[step] as number) += times;
-    (this.#numbers[SUM] as number) += seconds * times;
+    let bucket = 0;
+    while (bucket < BUCKET_BOUNDS.length && seconds > (BUCKET_BOUNDS[bucket] as number))
+      bucket += 1;
+    (this.#slots[bucket] as number) += times;
+    (this.#slots[SUM_INDEX] as number) += seconds * times;
   }
 
   get count(): number {
-    return Durations.read([this]).count;
+    return Histogram.read([this]).count;
   }
 
   /** Several together. The last of `counts` is that of an open step. */
-  static read(parts: readonly Durations[]) {
-    const numbers = Array.from({ length: Durations.PLACES }, (_, place) =>
-      parts.reduce((sum, part) => sum + (part.#numbers[place] as number), 0),
+  static read(parts: readonly Histogram[]) {
+    const slots = Array.from({ length: Histogram.SLOTS }, (_, index) =>
+      parts.reduce((sum, part) => sum + (part.#slots[index] as number), 0),
     );
-    const counts = numbers.slice(0, SUM);
+    const counts = slots.slice(0, SUM_INDEX);
     const count = counts.reduce((sum, times) => sum + times, 0);
-    return { count, sum: numbers[SUM] as number, bounds: BOUNDS, counts };
+    return { count, sum: slots[SUM_INDEX] as number, bounds: BUCKET_BOUNDS, counts };
   }
 
   /** As a histogram is written: what took no longer than each step, the sum, and how many there were. */
   samples(name: string, labels: Labels) {
-    const { count, sum, counts } = Durations.read([this]);
-    let below = 0;
-    const steps = [...BOUNDS, '+Inf'].map((le, i) => {
-      below += counts[i] as number;
-      return { metricName: `${name}_bucket`, labels: { ...labels, le }, value: below };
+    const { count, sum, counts } = Histogram.read([this]);
+    let cumulative = 0;
+    const buckets = [...BUCKET_BOUNDS, '+Inf'].map((le, i) => {
+      cumulative += counts[i] as number;
+      return { metricName: `${name}_bucket`, labels: { ...labels, le }, value: cumulative };
     });
     return [
-      ...steps,
+      ...buckets,
       { metricName: `${name}_sum`, labels, value: sum },
       { metricName: `${name}_count`, labels, value: count },
     ];

@@ -2,7 +2,7 @@
  * What `call` gives, however often a signal interrupts it: calls of ZeroMQ that open, join or watch
  * a socket throw EINTR before they have done anything.
  */
-export function uninterrupted<T>(call: () => T): T {
+export function retryOnEintr<T>(call: () => T): T {
   for (;;) {
     try {
       return call();

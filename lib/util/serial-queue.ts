@@ -1,5 +1,5 @@
 /** Runs jobs one after another, in the order in which they came. */
-export class InTurn {
+export class SerialQueue {
   #last: Promise<unknown> = Promise.resolve();
 
   /** @returns what the job returns, once it has had its turn. */

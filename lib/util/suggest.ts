@@ -19,10 +19,10 @@ export function nearest(word: string, names: Iterable<string>): string | null {
 export function suggestion(
   word: string,
   names: readonly string[],
-  otherwise = `there are ${names.join(', ')}`,
+  fallback = `there are ${names.join(', ')}`,
 ): string {
-  const near = nearest(word, names);
-  return near === null ? otherwise : `did you mean ${near}?`;
+  const closest = nearest(word, names);
+  return closest === null ? fallback : `did you mean ${closest}?`;
 }
 
 /** Letters to insert, remove, change or swap with a neighbour to turn `a` into `b`. */
@@ -43,4 +43,4 @@ function editDistance(a: string, b: string): number {
   return at(last, b.length);
 }
 
-const at = (row: readonly number[], place: number): number => row[place] ?? 0;
+const at = (row: readonly number[], index: number): number => row[index] ?? 0;

@@ -19,7 +19,7 @@ import {
 import { RpcChannel, type RpcMessage, serializeError } from '../../lib/server/worker/rpc.ts';
 import type { Applied, StateMachine } from '../../lib/storage/state-machine.ts';
 import { assert } from '../../lib/util/assert.ts';
-import { type Logger, loggerOf } from '../../lib/util/logger.ts';
+import { createLogger, type Logger } from '../../lib/util/logger.ts';
 import { primaryLinks } from '../inbound.ts';
 import { fromSocket } from '../operators/from-socket.ts';
 import { createLocalService, type ServiceSnapshots } from '../service.ts';
@@ -61,7 +61,7 @@ export class ServiceHost {
   ) {
     this.#close = close;
     this.#channel = new RpcChannel(port, clock, { ...this.#methods, ...extraMethods });
-    this.logger = loggerOf((level, event, fields) => {
+    this.logger = createLogger((level, event, fields) => {
       this.#channel.send({ name: 'log', payload: { level, event, fields } });
     });
   }

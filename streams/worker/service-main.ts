@@ -13,13 +13,13 @@ import {
 import { AuthMetrics } from '../../lib/transport/auth-metrics.ts';
 import type { ServiceThreadNetwork } from '../../lib/transport/network.ts';
 import { openServiceNetwork } from '../../lib/transport/open-network.ts';
-import { Closers } from '../../lib/util/cleanup-stack.ts';
+import { CleanupStack } from '../../lib/util/cleanup-stack.ts';
 import { version } from '../../lib/util/version.ts';
 import { ServiceHost } from './service-host.ts';
 
 const port = parentPort as MessagePort;
 const workerOptions = workerData as WorkerOptions;
-const cleanup = new Closers();
+const cleanup = new CleanupStack();
 let network: ServiceThreadNetwork | null = null;
 let isClosing = false;
 

@@ -256,7 +256,7 @@ test.serial('a node that was killed left a recording that replays bit for bit', 
   await load.close();
   await cluster.signal(1, 'SIGTERM');
 
-  const { code, stderr, lines } = await command('replay', cluster.dataOf(1), '--json').ended();
+  const { code, stderr, lines } = await command('replay', cluster.dataOf(1), '--json').finish();
   t.deepEqual([code, stderr, lines.length], [0, '', 2]);
   const [killed, stopped] = lines.map((line) => JSON.parse(line));
   t.regex(killed.end, /^no end: .* kill -9/, cluster.log(1).slice(-12_000));
@@ -264,7 +264,7 @@ test.serial('a node that was killed left a recording that replays bit for bit', 
   t.deepEqual([killed.alarms, stopped.alarms, killed.missing], [[], [], 0]);
   t.true(killed.inputs.Proposed > 0 && killed.inputs.AppendEntriesReply > 0);
   const elected = killed.roles.find(({ what }: { what: string }) => what.startsWith('leader'));
-  const moment = await command('replay', cluster.dataOf(1), '--turn', `${elected.turn}`).ended();
+  const moment = await command('replay', cluster.dataOf(1), '--turn', `${elected.turn}`).finish();
   for (const line of [
     /^ {2}(?:in)? +Received from=n\d RequestVoteReply term=\d+ granted$/m,
     /^ {2}out {4}write entries=\d+\/\d+ /m,

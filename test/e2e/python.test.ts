@@ -5,7 +5,7 @@ import test, { type ExecutionContext } from 'ava';
 import { addClient, createClusterKeys } from '../../lib/auth/edit-keys.ts';
 import { startInProcessCluster } from '../support/in-process-cluster.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
-import { started } from '../unit/cli/process.ts';
+import { startProcess } from '../unit/cli/process.ts';
 import { type FakeNode, fakeCluster, fakeErrorReply } from '../unit/client/fake-node.ts';
 
 /** The interpreter that Debian's packages are for; others may not have them. */
@@ -20,7 +20,7 @@ async function start(t: ExecutionContext, count: number) {
   const run = async (known: number, ...argv: string[]) => {
     const endpoints = nodes.slice(0, known).map(({ endpoint }) => endpoint);
     const script = ['examples/python/client.py', '--endpoints', endpoints.join(',')];
-    return await started(t, PYTHON, [...script, ...argv]).ended();
+    return await startProcess(t, PYTHON, [...script, ...argv]).finish();
   };
   return { nodes, run };
 }
@@ -82,13 +82,13 @@ test('watches: every change once and in order, of one node or of several', pytho
   const reach = ['--endpoints', ports('client'), '--events', ports('events')];
   await client.put('a', 0);
   const watch = ['examples/python/client.py', ...reach, 'watch', 'ä'];
-  const { child, said, ended } = started(t, PYTHON, watch);
-  await said('watching from rev 1 on');
+  const { child, waitForStdout, finish } = startProcess(t, PYTHON, watch);
+  await waitForStdout('watching from rev 1 on');
   for (let i = 1; i <= 50; i += 1) await client.put(i % 2 === 0 ? 'other' : `ä${i}`, i);
   await client.delete('ä1');
-  await said('ä1 deleted');
+  await waitForStdout('ä1 deleted');
   child.kill();
-  const { stdout } = await ended();
+  const { stdout } = await finish();
   const revs = [...stdout.matchAll(/^rev (\d+): ä(\d+) \d+$/gm)].map(([, rev]) => Number(rev));
   t.deepEqual(
     revs,

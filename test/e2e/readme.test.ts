@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { freePorts } from '../../lib/cli/bench/ports.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
-import { started } from '../unit/cli/process.ts';
+import { startProcess } from '../unit/cli/process.ts';
 
 test('npm start, a pipe of commands, the event feed, and Ctrl-C', async (t) => {
   const directory = temporaryDirectory(t);
@@ -13,21 +13,21 @@ test('npm start, a pipe of commands, the event feed, and Ctrl-C', async (t) => {
   await writeFile(file, JSON.stringify({ nodes, data: join(directory, 'data') }));
   /** What a newcomer types, with ports of the test's own. */
   const npm = (...words: readonly string[]) =>
-    started(t, 'npm', [...words, '--config', file], true);
+    startProcess(t, 'npm', [...words, '--config', file], true);
   const cluster = npm('start', '--');
-  await cluster.said(/node 1 leads/);
+  await cluster.waitForStdout(/node 1 leads/);
 
   const feed = npm('run', '-s', 'events', '--', '--json', 'raft.');
-  t.is(JSON.parse(await feed.said(/"topic":"raft\.heartbeat".*\}$/)).leader, 1);
+  t.is(JSON.parse(await feed.waitForStdout(/"topic":"raft\.heartbeat".*\}$/)).leader, 1);
   feed.signal('SIGINT');
-  await feed.ended();
+  await feed.finish();
 
   const asking = npm('run', '-s', 'client', '--', '--json');
-  const { code, lines } = await asking.ended('put a 1\nget a\n');
+  const { code, lines } = await asking.finish('put a 1\nget a\n');
   t.like(JSON.parse(lines[0] ?? ''), { ok: true, rev: 1 });
   t.like(JSON.parse(lines[1] ?? ''), { ok: true, found: true, value: 1 });
   t.is(code, 0);
 
   cluster.signal('SIGINT');
-  await cluster.said(/all nodes have stopped/);
+  await cluster.waitForStdout(/all nodes have stopped/);
 });

@@ -82,7 +82,7 @@ test.serial(
 
     const out = join(old.directory, 'backup');
     const from = ['--config', old.configFile, '--out', out, '--json'];
-    const backup = await command('backup', old.dataOf(follower), ...from).ended();
+    const backup = await command('backup', old.dataOf(follower), ...from).finish();
     t.deepEqual([backup.code, backup.stderr], [0, '']);
     const { rev, cluster } = JSON.parse(backup.stdout) as { rev: number; cluster: string };
     t.is(cluster, 'e2e');
@@ -95,7 +95,7 @@ test.serial(
       settings: { cluster: 'e2e-2' },
       deferStart: true,
     });
-    const restore = await command('restore', '--in', out, '--config', fresh.configFile).ended();
+    const restore = await command('restore', '--in', out, '--config', fresh.configFile).finish();
     t.deepEqual([restore.code, restore.stderr, restore.lines.length], [0, '', 1]);
     fresh.boot(1);
 
@@ -140,7 +140,7 @@ test.serial(
     await writeFile(config, JSON.stringify({ cluster: 'e2e-3', data, nodes }));
     const root = cluster.dataOf(SURVIVOR);
     const before = fingerprint(root);
-    const done = await command('recover', root, '--yes', '--config', config).ended();
+    const done = await command('recover', root, '--yes', '--config', config).finish();
     t.deepEqual([done.code, done.stderr], [0, '']);
     t.is(fingerprint(root), before, 'its old directory stays as it is');
 

@@ -40,10 +40,10 @@ const VALUES = {
 test.serial('put and cas accept the output of get --typed for any value', async (t) => {
   for (const [name, hex] of Object.entries(VALUES)) {
     await store('source', hex);
-    const { stdout } = await typed('get', 'source').ended();
-    t.like(await typed('put', 'copy', '-').ended(stdout), { code: 0 }, name);
+    const { stdout } = await typed('get', 'source').finish();
+    t.like(await typed('put', 'copy', '-').finish(stdout), { code: 0 }, name);
     t.is(await storedHex('copy'), hex, name);
-    t.like(await typed('cas', 'copy', stdout.trim(), '1').ended(), { code: 0 }, name);
+    t.like(await typed('cas', 'copy', stdout.trim(), '1').finish(), { code: 0 }, name);
   }
 });
 
@@ -53,8 +53,8 @@ test.serial(
     const hex = `df00000001a161db00030000${'61'.repeat(0x30000)}`;
     await store('large', hex);
     const file = join(cluster.directory, 'large.json');
-    writeFileSync(file, (await typed('get', 'large').ended()).stdout);
-    t.is((await typed('cas', 'large', `@${file}`, '-').ended('{"$float32": 1}')).code, 0);
+    writeFileSync(file, (await typed('get', 'large').finish()).stdout);
+    t.is((await typed('cas', 'large', `@${file}`, '-').finish('{"$float32": 1}')).code, 0);
     t.is(await storedHex('large'), 'ca3f800000');
   },
 );
@@ -72,25 +72,25 @@ test.serial('--typed applies to lists, transactions, client, shell and watch', a
     [['client', '--json'], `put t/c ${TIME}\nget t/c\n`],
     [['shell'], `cas t/c ${TIME} [${TIME}]\nget t/c\n`],
   ] as const) {
-    const { stdout } = await typed(...argv).ended(input);
+    const { stdout } = await typed(...argv).finish(input);
     t.true(stdout.includes(TIME), `${argv[0]} printed ${stdout}`);
   }
   t.is(await storedHex('t/c'), '91d7ff0000000400000001');
 
   const watch = typed('watch', 't/', '--since', `${rev - 1}`, '--json');
-  await watch.said(`"key":"t/a","value":${TIME}`);
+  await watch.waitForStdout(`"key":"t/a","value":${TIME}`);
   await store('t/d', 'ca3f800000');
-  await watch.said('"key":"t/d","value":{"$float32":1}');
+  await watch.waitForStdout('"key":"t/d","value":{"$float32":1}');
   watch.signal('SIGINT');
-  t.is((await watch.ended()).code, 0);
+  t.is((await watch.finish()).code, 0);
 });
 
 test.serial('tags have no meaning without --typed', async (t) => {
-  await plain('put', 'plain', '{"$bytes":""}').ended();
+  await plain('put', 'plain', '{"$bytes":""}').finish();
   t.is(await storedHex('plain'), VALUES['a map that looks like a tag']);
   await store('plain', 'd6ff00000005');
   t.regex(
-    (await plain('get', 'plain', '--json').ended()).stdout,
+    (await plain('get', 'plain', '--json').finish()).stdout,
     /"value":"1970-01-01T00:00:05.000Z"/,
   );
 });
@@ -108,7 +108,7 @@ test.serial('--typed rejects malformed input with exit code 2 and writes nothing
       /then\[0\]\.value: unknown tag/,
     ],
   ] as const) {
-    const { code, stderr } = await typed(...argv).ended();
+    const { code, stderr } = await typed(...argv).finish();
     t.is(code, 2);
     t.regex(stderr, message);
   }

@@ -3,12 +3,12 @@ import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { Raw } from '../../lib/protocol/msgpack/raw.ts';
-import { started } from '../unit/cli/process.ts';
+import { startProcess } from '../unit/cli/process.ts';
 import { retryUntilDone, testCluster } from './cluster.ts';
 
 function runExample(t: ExecutionContext, name: string, ...argv: readonly string[]) {
   const path = fileURLToPath(new URL(`../../examples/${name}.js`, import.meta.url));
-  return started(t, process.execPath, [path, ...argv]);
+  return startProcess(t, process.execPath, [path, ...argv]);
 }
 
 const COMMANDS = [
@@ -36,14 +36,14 @@ test('the dealer and subscriber examples work against a node and report when it 
   const write = () => retryUntilDone(() => client.put('extension', new Raw(Buffer.of(0xd4, 5, 1))));
   let isSubscribed = false;
   const subscribed = Promise.all(
-    [all, filtered].map(({ said }) => said('kv.extension cannot be decoded')),
+    [all, filtered].map(({ waitForStdout }) => waitForStdout('kv.extension cannot be decoded')),
   ).finally(() => {
     isSubscribed = true;
   });
   while (!isSubscribed) await Promise.race([subscribed, write().then(() => setTimeout(50))]);
   await subscribed;
 
-  const mixed = await runExample(t, 'dealer', requests).ended(COMMANDS.join('\n'));
+  const mixed = await runExample(t, 'dealer', requests).finish(COMMANDS.join('\n'));
   t.like(
     mixed.lines.map((line) => JSON.parse(line)),
     [
@@ -58,11 +58,11 @@ test('the dealer and subscriber examples work against a node and report when it 
     /^line 4: expected put .*\nline 5: .*JSON.*\nline 6: UNKNOWN_OP \(rejected\).*\nline 7: /,
   );
   t.is(mixed.code, 1);
-  t.like(await runExample(t, 'dealer', requests).ended('status\n'), { code: 0, stderr: '' });
+  t.like(await runExample(t, 'dealer', requests).finish('status\n'), { code: 0, stderr: '' });
 
-  await all.said(/^kv\.greeting \{.*"deleted":true/);
+  await all.waitForStdout(/^kv\.greeting \{.*"deleted":true/);
   filtered.signal('SIGINT');
-  const interrupted = await filtered.ended();
+  const interrupted = await filtered.finish();
   t.is(interrupted.code, 0);
   t.notRegex(interrupted.stdout, /greeting/);
 
@@ -70,9 +70,9 @@ test('the dealer and subscriber examples work against a node and report when it 
   const dealer = runExample(t, 'dealer', requests);
   dealer.child.stdin.write('get a\nget b\n');
   const ended = await Promise.all([
-    all.ended(),
-    runExample(t, 'subscriber', events).ended(),
-    dealer.ended(),
+    all.finish(),
+    runExample(t, 'subscriber', events).finish(),
+    dealer.finish(),
   ]);
   for (const { code, stderr } of ended) {
     t.is(code, 1);
@@ -92,7 +92,7 @@ for (const [name, field] of [
   });
 
   test(`the ${name} example reports a malformed endpoint`, async (t) => {
-    const { code, stderr } = await runExample(t, name, 'not-an-endpoint').ended('status\n');
+    const { code, stderr } = await runExample(t, name, 'not-an-endpoint').finish('status\n');
     t.is(code, 1);
     t.regex(stderr, /^not-an-endpoint: .+\n$/);
   });

@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import type { NodeAddress } from '../../../config/values.ts';
 import { type Client, connect } from '../../client/client.ts';
-import { argvOf } from '../arguments.ts';
-import { type Child, spawnNode } from '../processes.ts';
+import { toArgv } from '../arguments.ts';
+import { type NodeProcess, spawnNode } from '../processes.ts';
 import { BenchError } from './errors.ts';
 import { freePorts } from './ports.ts';
 
@@ -40,7 +40,7 @@ export class RaftmqCluster implements BenchCluster {
   readonly system = 'raftmq';
   readonly addresses: readonly NodeAddress[];
   readonly #options: RaftmqClusterOptions;
-  readonly #children = new Map<number, Child>();
+  readonly #children = new Map<number, NodeProcess>();
   readonly #recentOutput = new Map<number, string[]>();
   readonly #client: Client;
   readonly keyFile: string | undefined;
@@ -83,7 +83,7 @@ export class RaftmqCluster implements BenchCluster {
   startNode(id: number): void {
     const { spawn = spawnNode, directory: data, settings, configFile } = this.#options;
     const overrides = { nodes: JSON.stringify(this.addresses), data };
-    const argv = argvOf({ configFile, settings: { cluster: 'bench', ...settings } }, overrides);
+    const argv = toArgv({ configFile, settings: { cluster: 'bench', ...settings } }, overrides);
     const lines: string[] = [];
     this.#recentOutput.set(id, lines);
     const child = spawn(id, argv, (line) => {
@@ -91,7 +91,7 @@ export class RaftmqCluster implements BenchCluster {
       if (lines.length > MAX_OUTPUT_LINES) lines.shift();
     });
     this.#children.set(id, child);
-    void child.ended.then(({ code, signal }) => {
+    void child.exited.then(({ code, signal }) => {
       if (this.#children.get(id) !== child) return;
       const status = signal === null ? `exit code ${code}` : signal;
       this.#onCrash(
@@ -140,7 +140,7 @@ export class RaftmqCluster implements BenchCluster {
     const child = this.#children.get(id);
     this.#children.delete(id);
     child?.[method]();
-    await child?.ended;
+    await child?.exited;
   }
 
   /** Waits until the given node replies to requests, for example after a restart. */
@@ -159,7 +159,7 @@ export class RaftmqCluster implements BenchCluster {
     const timer = setTimeout(() => {
       for (const child of children) child.kill();
     }, STOP_TIMEOUT_MS);
-    await Promise.all(children.map(({ ended }) => ended));
+    await Promise.all(children.map(({ exited }) => exited));
     clearTimeout(timer);
   }
 }

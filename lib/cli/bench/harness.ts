@@ -1,6 +1,6 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { Closers } from '../../util/cleanup-stack.ts';
+import { CleanupStack } from '../../util/cleanup-stack.ts';
 import { listenForStop } from '../processes.ts';
 import { type BenchCluster, RaftmqCluster, type RaftmqClusterOptions } from './cluster.ts';
 import { BenchError } from './errors.ts';
@@ -41,7 +41,7 @@ export class Harness {
   readonly directory: string;
   readonly options: BenchOptions;
   readonly #abort = new AbortController();
-  readonly #resources = new Closers();
+  readonly #resources = new CleanupStack();
 
   constructor(directory: string, options: BenchOptions) {
     this.directory = directory;
@@ -148,7 +148,7 @@ export async function withHarness(
   const directory = createWorkDirectory(options.data);
   const harness = new Harness(directory, options);
   const signals = listenForStop(process, SHUTDOWN_TIMEOUT_MS);
-  const interrupted = signals.toStop.then((reason) => {
+  const interrupted = signals.stopRequested.then((reason) => {
     harness.warn(`\nstopping (${reason})`);
     return EXIT_INTERRUPTED;
   });
@@ -165,7 +165,7 @@ export async function withHarness(
     return 1;
   } finally {
     const closed = harness.close().finally(() => removeWorkDirectory(directory));
-    await Promise.race([closed, signals.toEnd]);
+    await Promise.race([closed, signals.exitForced]);
     signals.close();
   }
 }

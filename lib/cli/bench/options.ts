@@ -1,6 +1,6 @@
-import { readAll, refuse } from '../../util/config-errors.ts';
-import { type Arguments, configOf } from '../arguments.ts';
-import { BENCH, type Values, valuesOf } from '../options.ts';
+import { parseAll, throwConfigError } from '../../util/config-errors.ts';
+import { type ParsedArgs, resolveConfig } from '../arguments.ts';
+import { BENCH, type OptionValues, parseOptionValues } from '../options.ts';
 
 const DEFAULTS = {
   op: 'put',
@@ -34,11 +34,11 @@ export type Variant = {
  * @param defaults option defaults that differ from those of `raftmq bench`.
  * @throws {ConfigError} listing every invalid option and node setting.
  */
-export function parseBenchOptions(args: Arguments, defaults: Values<typeof BENCH> = {}) {
-  const { values, config } = readAll({
-    values: () => valuesOf(args.options, BENCH),
+export function parseBenchOptions(args: ParsedArgs, defaults: OptionValues<typeof BENCH> = {}) {
+  const { values, config } = parseAll({
+    values: () => parseOptionValues(args.options, BENCH),
     // Validating the settings here gives one clear error instead of one from each node.
-    config: () => configOf(args),
+    config: () => resolveConfig(args),
   });
   const { runtime = '', library, curve, keys, ...rest } = { ...DEFAULTS, ...defaults, ...values };
   const { access, client } = config;
@@ -55,7 +55,7 @@ export function parseBenchOptions(args: Arguments, defaults: Values<typeof BENCH
       '--curve cannot be combined with access.keys, because it generates its own keys',
     keys.length > 1 && keys[0] === keys[1] && `--keys ${keys}: the two key counts must differ`,
   ].filter((problem) => problem !== false);
-  if (problems.length > 0) refuse(...problems);
+  if (problems.length > 0) throwConfigError(...problems);
   return {
     ...rest,
     keys: keys[0] as number,

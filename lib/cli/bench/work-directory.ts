@@ -1,6 +1,6 @@
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { refuse } from '../../util/config-errors.ts';
+import { throwConfigError } from '../../util/config-errors.ts';
 import { detectFileSystem } from './host-info.ts';
 
 /**
@@ -18,7 +18,9 @@ export function createWorkDirectory(parent: string): string {
     }
     return mkdtempSync(join(resolve(parent), `.raftmq-bench-${process.pid}-`));
   } catch (error) {
-    refuse(`--data ${parent}: cannot create a work directory: ${(error as Error).message}`);
+    throwConfigError(
+      `--data ${parent}: cannot create a work directory: ${(error as Error).message}`,
+    );
   }
 }
 
@@ -37,11 +39,11 @@ function isProcessAlive(pid: number): boolean {
 
 function validateParent(parent: string): void {
   if (!statSync(parent, { throwIfNoEntry: false })?.isDirectory()) {
-    refuse(`--data ${parent}: no such directory`);
+    throwConfigError(`--data ${parent}: no such directory`);
   }
   const fileSystem = detectFileSystem(parent);
   if (fileSystem === 'tmpfs' || fileSystem === 'ramfs') {
-    refuse(
+    throwConfigError(
       `--data ${parent}: ${fileSystem} is an in-memory file system, where fsync costs nothing; choose a directory on a disk`,
     );
   }

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { createClusterKeys } from '../../auth/edit-keys.ts';
-import type { Arguments } from '../arguments.ts';
+import type { ParsedArgs } from '../arguments.ts';
 import { type Harness, withHarness } from '../bench/harness.ts';
 import { compareInterleaved, type Side } from '../bench/interleaved.ts';
 import { hasFailed, measureLevels } from '../bench/measure.ts';
@@ -13,7 +13,7 @@ import { type BenchOptions, parseBenchOptions, type Variant } from '../bench/opt
  * @returns the exit code, which is 1 if even one request failed.
  * @throws {ConfigError} if an option is invalid, or the data directory is not on a disk.
  */
-export function run(args: Arguments): Promise<number> {
+export function run(args: ParsedArgs): Promise<number> {
   return withHarness(parseBenchOptions(args), runBenchmark);
 }
 

@@ -1,10 +1,10 @@
 import { connect } from '../../client/client.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
-import { linesOf } from '../../util/decode.ts';
-import type { Arguments } from '../arguments.ts';
-import { accessOf, endpointsOf, timeoutOf } from '../connection-options.ts';
-import { onOneLine } from '../format/reply.ts';
-import { type AnsweredLine, answerLines, showAnswer } from '../request-runner.ts';
+import { readLines } from '../../util/decode.ts';
+import type { ParsedArgs } from '../arguments.ts';
+import { parseTimeout, resolveCredentials, resolveEndpoints } from '../connection-options.ts';
+import { toSingleLine } from '../format/reply.ts';
+import { formatResult, type LineResult, runLines } from '../request-runner.ts';
 import { paintFor, warn } from '../terminal.ts';
 
 /**
@@ -15,26 +15,26 @@ import { paintFor, warn } from '../terminal.ts';
  *
  * Exit code 0 if every command succeeded, 1 if any failed, 2 if it could not start.
  */
-export async function run(given: Arguments): Promise<number> {
-  const endpoints = endpointsOf(given, 'client');
-  const isTyped = given.options['typed'] !== undefined;
+export async function run(args: ParsedArgs): Promise<number> {
+  const endpoints = resolveEndpoints(args, 'client');
+  const isTyped = args.options['typed'] !== undefined;
   const client = connect({
     endpoints,
-    ...accessOf(given),
-    ...timeoutOf(given),
+    ...resolveCredentials(args),
+    ...parseTimeout(args),
     rawValues: isTyped,
   });
-  const isJson = given.options['json'] !== undefined;
+  const isJson = args.options['json'] !== undefined;
   const paint = paintFor(process.stdout);
   if (process.stdin.isTTY) warn(HINT);
-  const print = (answered: AnsweredLine): void => {
-    const { id, reply } = answered;
-    const line = isJson ? toJson({ id, ...reply }) : onOneLine(showAnswer(answered, paint));
+  const print = (result: LineResult): void => {
+    const { id, reply } = result;
+    const line = isJson ? toJson({ id, ...reply }) : toSingleLine(formatResult(result, paint));
     process.stdout.write(`${line}\n`);
   };
   try {
-    const isDone = await answerLines(linesOf(process.stdin), client, print, isTyped);
-    return isDone ? 0 : 1;
+    const allSucceeded = await runLines(readLines(process.stdin), client, print, isTyped);
+    return allSucceeded ? 0 : 1;
   } finally {
     await client.close();
   }

@@ -1,8 +1,8 @@
 import { ClientAuth } from '../../client/auth.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
-import type { Arguments } from '../arguments.ts';
-import { accessOf, endpointsOf } from '../connection-options.ts';
-import { hearEvents, News, showEvent } from '../events.ts';
+import type { ParsedArgs } from '../arguments.ts';
+import { resolveCredentials, resolveEndpoints } from '../connection-options.ts';
+import { EventDeduplicator, formatEvent, subscribeToEvents } from '../events.ts';
 import { paintFor, warn } from '../terminal.ts';
 
 /**
@@ -15,19 +15,19 @@ import { paintFor, warn } from '../terminal.ts';
  *
  * Topics are prefixes. Complaints, and gaps where events were missed, go to standard error.
  */
-export async function run(given: Arguments): Promise<number> {
-  const { words: topics, options } = given;
-  const { keys = null, plain = false } = accessOf(given);
+export async function run(args: ParsedArgs): Promise<number> {
+  const { positionals: topics, options } = args;
+  const { keys = null, plain = false } = resolveCredentials(args);
   const isJson = options['json'] !== undefined;
   const paint = paintFor(process.stdout);
-  const news = topics.length === 0 && !isJson ? new News() : null;
-  if (news !== null && process.stderr.isTTY) warn(HINT);
+  const deduplicator = topics.length === 0 && !isJson ? new EventDeduplicator() : null;
+  if (deduplicator !== null && process.stderr.isTTY) warn(HINT);
   const access = new ClientAuth({ file: keys, plain });
-  return await hearEvents(endpointsOf(given, 'events'), topics, access, (decoded) => {
-    if (news?.isNew(decoded) === false) return;
+  return await subscribeToEvents(resolveEndpoints(args, 'events'), topics, access, (decoded) => {
+    if (deduplicator?.isNew(decoded) === false) return;
     const { topic, event } = decoded;
     process.stdout.write(
-      `${isJson ? toJson({ topic, ...event }) : showEvent(topic, event, paint)}\n`,
+      `${isJson ? toJson({ topic, ...event }) : formatEvent(topic, event, paint)}\n`,
     );
   });
 }

@@ -9,22 +9,22 @@ import { readEntries } from '../../storage/wal/segment-files.ts';
 import { describeMembership } from '../../tools/doctor/check-snapshots.ts';
 import { countLiveEntries, type ReadableLog, readLog } from '../../tools/doctor/read-log.ts';
 import { printable } from '../../util/characters.ts';
-import { readAll, refuse } from '../../util/config-errors.ts';
+import { parseAll, throwConfigError } from '../../util/config-errors.ts';
 import { StorageError } from '../../util/errors.ts';
-import type { Arguments } from '../arguments.ts';
-import { shownKey } from '../format/reply.ts';
-import { namesAt, nodesAt, onlyOf } from '../node-paths.ts';
-import { LOG, valuesOf } from '../options.ts';
-import { Output, type Paint, paintFor, warn } from '../terminal.ts';
+import type { ParsedArgs } from '../arguments.ts';
+import { formatKey } from '../format/reply.ts';
+import { listDirectory, resolveNodeDirectories, singlePositional } from '../node-paths.ts';
+import { LOG, parseOptionValues } from '../options.ts';
+import { BufferedOutput, type Paint, paintFor, warn } from '../terminal.ts';
 
-type Question = ReturnType<typeof readQuestion>;
+type LogOptions = ReturnType<typeof parseOptions>;
 
 /** @returns 1 if there is no log, or it cannot be read to its end; what comes before is printed. */
-export async function run(given: Arguments): Promise<number> {
-  const question = readQuestion(given);
+export async function run(args: ParsedArgs): Promise<number> {
+  const options = parseOptions(args);
   let code = 0;
-  for (const path of question.paths) {
-    const problem = await print(path, question).catch((reason: unknown) => {
+  for (const path of options.paths) {
+    const problem = await printLog(path, options).catch((reason: unknown) => {
       if (reason instanceof StorageError) return reason.message;
       throw reason;
     });
@@ -36,27 +36,30 @@ export async function run(given: Arguments): Promise<number> {
 }
 
 /** @returns why it cannot be read to its end, or null. */
-async function print(path: string, question: Question): Promise<string | null> {
-  const { json, lines } = question;
+async function printLog(path: string, options: LogOptions): Promise<string | null> {
+  const { json, lines } = options;
   const log = await readLog(path);
   if (log === null) return `${path} holds no log`;
   const { scan } = log;
-  const out = new Output();
+  const out = new BufferedOutput();
   try {
-    const told = tellSummary(path, log);
-    await out.line(json ? JSON.stringify(told) : showSummary(told, paintFor(process.stdout)));
-    let left = question.limit;
+    const summary = summarizeLog(path, log);
+    await out.line(
+      json ? JSON.stringify(summary) : formatSummary(summary, paintFor(process.stdout)),
+    );
+    let remaining = options.limit;
     if (scan !== null && lines === 'batches') {
       await log.batches(async (batch) => {
-        const told = tellBatch(batch, countLiveEntries(batch, scan));
-        await out.line(json ? JSON.stringify(told) : showBatch(told));
-        left -= 1;
-        return left > 0;
+        const summary = summarizeBatch(batch, countLiveEntries(batch, scan));
+        await out.line(json ? JSON.stringify(summary) : formatBatch(summary));
+        remaining -= 1;
+        return remaining > 0;
       });
     }
     if (scan !== null && lines === 'entries') {
-      for await (const entries of readEntries(scan, ...rangeOf(scan, question))) {
-        for (const entry of entries) await out.line(json ? tellEntry(entry) : showEntry(entry));
+      for await (const entries of readEntries(scan, ...selectRange(scan, options))) {
+        for (const entry of entries)
+          await out.line(json ? formatEntryJson(entry) : formatEntry(entry));
       }
     }
     return log.error?.message ?? null;
@@ -67,46 +70,56 @@ async function print(path: string, question: Question): Promise<string | null> {
 }
 
 /** Terms never fall, so the entries of one lie together. */
-function rangeOf({ entryIndex }: LogScan, { from, to, term, limit }: Question) {
+function selectRange({ entryIndex }: LogScan, { from, to, term, limit }: LogOptions) {
   const { base, last, terms } = entryIndex;
-  const place = terms.findIndex((start) => term === 0 || start.term === term);
-  const start = terms[place];
+  const termIndex = terms.findIndex((start) => term === 0 || start.term === term);
+  const start = terms[termIndex];
   if (start === undefined) return [1, 0] as const;
-  const next = term === 0 ? undefined : terms[place + 1]?.first;
+  const next = term === 0 ? undefined : terms[termIndex + 1]?.first;
   const first = Math.max(from, base.index + 1, start.first);
   return [first, Math.min(to, (next ?? last.index + 1) - 1, first + limit - 1)] as const;
 }
 
-function readQuestion({ words, options }: Arguments) {
-  const { given, ...asked } = readAll({
-    given: () => valuesOf(options, LOG),
-    paths: () => logsAt(onlyOf(words, 'which log? Name a directory such as data/1')),
-    lines: () => linesIn(options),
+function parseOptions({ positionals, options }: ParsedArgs) {
+  const { given: values, ...parsed } = parseAll({
+    given: () => parseOptionValues(options, LOG),
+    paths: () =>
+      findLogs(singlePositional(positionals, 'which log? Name a directory such as data/1')),
+    lines: () => parseListingMode(options),
   });
   // a term of 0 stands for all
-  const { from = 1, to = Infinity, term = 0, limit = Infinity, json = false } = given;
-  return { ...asked, from, to, term, limit, json };
+  const { from = 1, to = Infinity, term = 0, limit = Infinity, json = false } = values;
+  return { ...parsed, from, to, term, limit, json };
 }
 
 /** A directory of a log, or those of the nodes. */
-function logsAt(path: string): readonly string[] {
-  const isLog = namesAt(path).some((name) => segmentId(name) !== null);
-  return isLog ? [path] : nodesAt(path).map((root) => nodePaths(root).walPath);
+function findLogs(path: string): readonly string[] {
+  const isLog = listDirectory(path).some((name) => segmentId(name) !== null);
+  return isLog ? [path] : resolveNodeDirectories(path).map((root) => nodePaths(root).walPath);
 }
 
-function linesIn({ batches, entries, from, to, term, limit }: Readonly<Record<string, string>>) {
-  const isOfEntries = [entries, from, to, term].some((option) => option !== undefined);
-  if (batches !== undefined && isOfEntries) {
-    refuse('--batches, and --entries with --from, --to and --term: one at a time');
+function parseListingMode({
+  batches,
+  entries,
+  from,
+  to,
+  term,
+  limit,
+}: Readonly<Record<string, string>>) {
+  const wantsEntries = [entries, from, to, term].some((option) => option !== undefined);
+  if (batches !== undefined && wantsEntries) {
+    throwConfigError('--batches, and --entries with --from, --to and --term: one at a time');
   }
-  if (isOfEntries) return 'entries';
+  if (wantsEntries) return 'entries';
   if (batches !== undefined) return 'batches';
-  return limit === undefined ? 'none' : refuse('--limit: of what? Say --entries or --batches');
+  return limit === undefined
+    ? 'none'
+    : throwConfigError('--limit: of what? Say --entries or --batches');
 }
 
-function tellSummary(path: string, log: ReadableLog) {
+function summarizeLog(path: string, log: ReadableLog) {
   const { scan, segments, owner, holder, torn, error: fault } = log;
-  const { base, last, terms } = scan?.entryIndex ?? NOTHING;
+  const { base, last, terms } = scan?.entryIndex ?? EMPTY_LOG;
   return {
     kind: 'log',
     path,
@@ -131,55 +144,55 @@ function tellSummary(path: string, log: ReadableLog) {
     vote: scan?.hard.vote ?? null,
     /** The last batch is a mark: all before it is known to be durable. */
     marked: scan?.hasMark ?? false,
-    snapshots: log.snapshotFiles.map(tellSnapshot),
+    snapshots: log.snapshotFiles.map(summarizeSnapshot),
     torn,
     fault: fault?.message ?? null,
   };
 }
 
-type LogSummary = ReturnType<typeof tellSummary>;
+type LogSummary = ReturnType<typeof summarizeLog>;
 
-function tellSnapshot({
+function summarizeSnapshot({
   metadata: { snapshot, isReceived },
 }: ReadableLog['snapshotFiles'][number]) {
   const { index, term, rev, bytes } = snapshot;
   return { index, term, rev, bytes, received: isReceived, members: describeMembership(snapshot) };
 }
 
-function showSnapshot(told: ReturnType<typeof tellSnapshot>): string {
-  const { index, term, rev, bytes, received, members } = told;
+function formatSnapshot(summary: ReturnType<typeof summarizeSnapshot>): string {
+  const { index, term, rev, bytes, received, members } = summary;
   const from = received ? 'received' : 'taken here';
   return `  snapshot  entry ${index} of term ${term}, rev ${rev}, ${bytes} bytes, ${from}; ${members}`;
 }
 
-const NOTHING = { base: { index: 0 }, last: { index: 0, term: 0 }, terms: [] };
+const EMPTY_LOG = { base: { index: 0 }, last: { index: 0, term: 0 }, terms: [] };
 
-function showSummary(told: LogSummary, paint: Paint): string {
-  const { node, cluster, incarnation, segments, bytes, batches, empty, first, last } = told;
+function formatSummary(summary: LogSummary, paint: Paint): string {
+  const { node, cluster, incarnation, segments, bytes, batches, empty, first, last } = summary;
   const owner =
     node === null
-      ? `${told.path}: whose log it is cannot be told, since no identity.json beside it can be read`
-      : `${told.path}: log of node ${node} of cluster ${JSON.stringify(cluster)}, incarnation ${incarnation}`;
-  const held = last < first ? 'none' : `${span(first, last)}, terms: ${told.terms}`;
-  const mark = told.marked ? 'the last batch is a mark' : 'the last batch is covered by no mark';
+      ? `${summary.path}: whose log it is cannot be told, since no identity.json beside it can be read`
+      : `${summary.path}: log of node ${node} of cluster ${JSON.stringify(cluster)}, incarnation ${incarnation}`;
+  const range = last < first ? 'none' : `${formatRange(first, last)}, terms: ${summary.terms}`;
+  const mark = summary.marked ? 'the last batch is a mark' : 'the last batch is covered by no mark';
   return [
     paint('bold', owner),
-    ...(told.held_by === null
+    ...(summary.held_by === null
       ? []
       : [
-          `  running   held by pid ${told.held_by || 'unknown'}: it may write on, and its very end is not judged`,
+          `  running   held by pid ${summary.held_by || 'unknown'}: it may write on, and its very end is not judged`,
         ]),
-    ...told.snapshots.map(showSnapshot),
-    `  segments  ${segments}, ${bytes} bytes in all; the last one is written up to offset ${told.end}`,
+    ...summary.snapshots.map(formatSnapshot),
+    `  segments  ${segments}, ${bytes} bytes in all; the last one is written up to offset ${summary.end}`,
     `  batches   ${batches}, of which ${empty} say nothing new; ${mark}`,
-    `  entries   ${held}`,
-    ...(last === 0 ? [] : [`  last      entry ${last} of term ${told.last_term}`]),
-    `  term      ${told.term}, ${told.vote === null ? 'no vote' : `vote for node ${told.vote}`}`,
-    `  end       ${endOf(told)}`,
+    `  entries   ${range}`,
+    ...(last === 0 ? [] : [`  last      entry ${last} of term ${summary.last_term}`]),
+    `  term      ${summary.term}, ${summary.vote === null ? 'no vote' : `vote for node ${summary.vote}`}`,
+    `  end       ${describeEnd(summary)}`,
   ].join('\n');
 }
 
-function endOf({ torn, fault, held_by }: LogSummary): string {
+function describeEnd({ torn, fault, held_by }: LogSummary): string {
   if (fault !== null) return 'it cannot be read any further';
   if (torn !== null) {
     return `torn: ${torn.bytes} bytes of an unfinished batch (${torn.why}), which a start drops`;
@@ -187,7 +200,7 @@ function endOf({ torn, fault, held_by }: LogSummary): string {
   return held_by === null ? 'nothing follows' : 'in motion';
 }
 
-function tellBatch({ header, isMark }: ReplayedBatch, kept: number) {
+function summarizeBatch({ header, isMark }: ReplayedBatch, kept: number) {
   const { position, bytes, sequence, first, count, previous, hard, mark, nextSegment } = header;
   return {
     kind: 'batch',
@@ -209,78 +222,78 @@ function tellBatch({ header, isMark }: ReplayedBatch, kept: number) {
   };
 }
 
-type BatchSummary = ReturnType<typeof tellBatch>;
+type BatchSummary = ReturnType<typeof summarizeBatch>;
 
-function showBatch(told: BatchSummary): string {
-  const { segment, offset, bytes, sequence, term, vote, durable } = told;
+function formatBatch(summary: BatchSummary): string {
+  const { segment, offset, bytes, sequence, term, vote, durable } = summary;
   return [
     `${segment}@${offset}`.padEnd(14),
     `batch ${sequence}`.padEnd(12),
     `${bytes} bytes`,
     `term ${term} vote ${vote ?? 'none'}`,
     `mark ${durable.segment}@${durable.offset}`,
-    contentOf(told),
+    describeContent(summary),
   ].join('  ');
 }
 
-function contentOf(told: BatchSummary): string {
-  const { sequence, first, entries, kept, replaces, mark, next } = told;
+function describeContent(summary: BatchSummary): string {
+  const { sequence, first, entries, kept, replaces, mark, next } = summary;
   if (sequence === 1) return 'the log begins';
   if (next !== null) return `goes on in segment ${next}`;
   if (entries === 0) return mark ? 'a mark' : 'term and vote';
   const last = first + entries - 1;
   return [
-    `${last === first ? 'entry' : 'entries'} ${span(first, last)}`,
-    ...(replaces === null ? [] : [`replaces ${span(first, replaces)}`]),
-    ...(kept === entries ? [] : [`of which ${span(first + kept, last)} was replaced later`]),
+    `${last === first ? 'entry' : 'entries'} ${formatRange(first, last)}`,
+    ...(replaces === null ? [] : [`replaces ${formatRange(first, replaces)}`]),
+    ...(kept === entries ? [] : [`of which ${formatRange(first + kept, last)} was replaced later`]),
   ].join(', ');
 }
 
-function span(first: number, last: number): string {
+function formatRange(first: number, last: number): string {
   return first === last ? `${first}` : `${first} to ${last}`;
 }
 
-function tellEntry(entry: Entry): string {
+function formatEntryJson(entry: Entry): string {
   const { index, term, kind, record } = entry;
-  const asked = kind === 'command' ? unpackMap(payloadOf(entry)) : null;
+  const parsed = kind === 'command' ? unpackMap(payloadOf(entry)) : null;
   const bytes = record.length;
-  const told = { kind: 'entry', index, term, type: kind, bytes };
+  const summary = { kind: 'entry', index, term, type: kind, bytes };
   return toJson(
-    typeof asked === 'string' ? { ...told, fault: asked } : { ...told, request: asked },
+    typeof parsed === 'string' ? { ...summary, fault: parsed } : { ...summary, request: parsed },
   );
 }
 
-function showEntry(entry: Entry): string {
+function formatEntry(entry: Entry): string {
   const { index, term, kind, record } = entry;
   const bytes = record.length - RECORD_HEADER_BYTES;
-  return `${`${index}/${term}`.padEnd(12)}  ${kind.padEnd(7)}  ${`${bytes} bytes`.padStart(11)}  ${showCommand(entry)}`;
+  return `${`${index}/${term}`.padEnd(12)}  ${kind.padEnd(7)}  ${`${bytes} bytes`.padStart(11)}  ${formatCommand(entry)}`;
 }
 
 /** More than this of one command is cut off. */
-const SHOWN_CHARACTERS_MAX = 100;
+const COMMAND_LENGTH_MAX = 100;
 
 /** What an entry asks for, on one short line of printable characters: `put a 1`. */
-export function showCommand(entry: Entry): string {
+export function formatCommand(entry: Entry): string {
   if (entry.kind === 'noop') return 'opens its term';
   if (entry.kind === 'config') return printable(`configuration ${payloadOf(entry)}`);
   if (entry.kind === 'clock') return `${decodeClock(payloadOf(entry))} ms have passed`;
   const request = unpackMap(payloadOf(entry));
   if (typeof request === 'string') return `no request: ${request}`;
-  const shown = printable(inWords(request));
-  return shown.length > SHOWN_CHARACTERS_MAX ? `${shown.slice(0, SHOWN_CHARACTERS_MAX)}…` : shown;
+  const text = printable(formatRequest(request));
+  return text.length > COMMAND_LENGTH_MAX ? `${text.slice(0, COMMAND_LENGTH_MAX)}…` : text;
 }
 
 /** Of its way through the cluster, not of what is asked. */
-const OF_DELIVERY: ReadonlySet<string> = new Set(['id', 'timeout', 'history', 'acked']);
+const DELIVERY_FIELDS: ReadonlySet<string> = new Set(['id', 'timeout', 'history', 'acked']);
 
-function inWords({ op, key, value, expect, session, seq, ...rest }: Record<string, unknown>) {
-  const others = Object.entries(rest).filter(([name]) => !OF_DELIVERY.has(name));
+function formatRequest({ op, key, value, expect, session, seq, ...rest }: Record<string, unknown>) {
+  const others = Object.entries(rest).filter(([name]) => !DELIVERY_FIELDS.has(name));
   const words = [typeof op === 'string' ? op : toText(op)];
-  if (key !== undefined) words.push(typeof key === 'string' ? shownKey(key) : toText(key));
+  if (key !== undefined) words.push(typeof key === 'string' ? formatKey(key) : toText(key));
   if (expect !== undefined) words.push(toText(expect));
   if (value !== undefined) words.push(toText(value));
   if (others.length > 0) words.push(toText(Object.fromEntries(others)));
-  const place = seq === undefined ? '' : `, seq ${toText(seq)}`;
-  if (session !== undefined) words.push(`(session ${toText(session)}${place})`);
+  const seqText = seq === undefined ? '' : `, seq ${toText(seq)}`;
+  if (session !== undefined) words.push(`(session ${toText(session)}${seqText})`);
   return words.join(' ');
 }

@@ -8,41 +8,43 @@ import {
   inspectRecoverySource,
   type RecoverySource,
 } from '../../tools/backup/force-new-cluster.ts';
-import { refuse } from '../../util/config-errors.ts';
-import { type Arguments, configOf } from '../arguments.ts';
-import { nodeAt } from '../node-paths.ts';
-import { say } from '../terminal.ts';
+import { throwConfigError } from '../../util/config-errors.ts';
+import { type ParsedArgs, resolveConfig } from '../arguments.ts';
+import { findNodeDirectory } from '../node-paths.ts';
+import { printLine } from '../terminal.ts';
 
 /** Makes a new cluster of what one node still has. Without --yes it only says what it would do. */
-export async function run(given: Arguments): Promise<number> {
-  const config = configOf(given);
-  const whose = 'which node has survived? Name its directory, such as data/1';
+export async function run(args: ParsedArgs): Promise<number> {
+  const config = resolveConfig(args);
+  const missingMessage = 'which node has survived? Name its directory, such as data/1';
   const advice = 'name the one whose log is longest (raftmq log)';
-  const root = nodeAt(given.words, whose, advice);
+  const root = findNodeDirectory(args.positionals, missingMessage, advice);
 
-  const survivor = await inspectRecoverySource(root);
-  const self = config.nodes.filter(({ id }) => id === survivor.node);
+  const source = await inspectRecoverySource(root);
+  const self = config.nodes.filter(({ id }) => id === source.node);
   if (self.length === 0) {
-    refuse(`the configuration does not name node ${survivor.node}: it must say where that listens`);
+    throwConfigError(
+      `the configuration does not name node ${source.node}: it must say where that listens`,
+    );
   }
-  const target = join(config.data, `${survivor.node}`);
-  checkNewClusterName(root, survivor, config.cluster);
+  const target = join(config.data, `${source.node}`);
+  checkNewClusterName(root, source, config.cluster);
   checkEmpty(target);
-  checkVersionSupported(root, survivor.version, config.clusterVersion);
-  say(plan(survivor, config, target));
-  if (given.options['yes'] === undefined) {
-    say('Nothing was done. Say --yes to do it.');
+  checkVersionSupported(root, source.version, config.clusterVersion);
+  printLine(formatPlan(source, config, target));
+  if (args.options['yes'] === undefined) {
+    printLine('Nothing was done. Say --yes to do it.');
     return 0;
   }
   const { cluster, clusterVersion: maxSupportedVersion } = config;
-  const founded = { cluster, members: toInitialMembers(self), maxSupportedVersion };
+  const newCluster = { cluster, members: toInitialMembers(self), maxSupportedVersion };
   const limits = computeDatabaseLimits(config);
-  const { snapshot } = await forceNewCluster(survivor, config.data, founded, limits);
-  say(`Done: ${target} begins with entry ${snapshot.index}, rev ${snapshot.rev}.`);
+  const { snapshot } = await forceNewCluster(source, config.data, newCluster, limits);
+  printLine(`Done: ${target} begins with entry ${snapshot.index}, rev ${snapshot.rev}.`);
   return 0;
 }
 
-function plan(
+function formatPlan(
   { root, cluster, node, snapshot, last }: RecoverySource,
   config: Config,
   target: string,

@@ -5,32 +5,32 @@ import {
   readRecording,
 } from '../../diagnostics/recorder/read-recording.ts';
 import { type ReplayedTurn, replay } from '../../diagnostics/recorder/replay.ts';
-import { readAll, refuse } from '../../util/config-errors.ts';
-import type { Arguments } from '../arguments.ts';
+import { parseAll, throwConfigError } from '../../util/config-errors.ts';
+import type { ParsedArgs } from '../arguments.ts';
 import {
   elapsed,
-  Summary,
-  showMoment,
-  showRun,
-  storyOf,
-  tellMoment,
-  wallOf,
+  formatRun,
+  formatTurn,
+  formatTurnLines,
+  RecordingSummary,
+  summarizeTurn,
+  toWallTime,
 } from '../format/replay-summary.ts';
-import { onlyOf } from '../node-paths.ts';
-import { REPLAY, type Values, valuesOf } from '../options.ts';
-import { Output, paintFor, warn } from '../terminal.ts';
+import { singlePositional } from '../node-paths.ts';
+import { type OptionValues, parseOptionValues, REPLAY } from '../options.ts';
+import { BufferedOutput, paintFor, warn } from '../terminal.ts';
 
 /** What is asked of a recording. @returns the exit code. */
-type Question = (asked: Asked) => Promise<number>;
+type Query = (context: QueryContext) => Promise<number>;
 /** Which recording it is, and where the answer goes. */
-type Asked = { readonly path: string; readonly json: boolean; readonly out: Output };
+type QueryContext = { readonly path: string; readonly json: boolean; readonly out: BufferedOutput };
 
 /** @returns 1 if it cannot be replayed, differs from what was recorded, or has no such turn. */
-export async function run(given: Arguments): Promise<number> {
-  const { path, question, json } = readQuestion(given);
-  const out = new Output();
+export async function run(args: ParsedArgs): Promise<number> {
+  const { path, question: query, json } = parseOptions(args);
+  const out = new BufferedOutput();
   try {
-    return await question({ path, json, out });
+    return await query({ path, json, out });
   } catch (reason) {
     if (!(reason instanceof RecordingError)) throw reason;
     return fail(reason.message);
@@ -39,44 +39,46 @@ export async function run(given: Arguments): Promise<number> {
   }
 }
 
-async function summarise({ path, json, out }: Asked): Promise<number> {
+async function printSummary({ path, json, out }: QueryContext): Promise<number> {
   const paint = paintFor(process.stdout);
-  const summary = new Summary();
-  for (const moment of replay(shownTo(summary, readRecording(path)))) summary.add(moment);
+  const summary = new RecordingSummary();
+  for (const moment of replay(recordSegments(summary, readRecording(path))))
+    summary.addTurn(moment);
   if (summary.runs.length === 0) return fail(`${path} is empty`);
-  for (const run of summary.runs) await out.line(json ? JSON.stringify(run) : showRun(run, paint));
+  for (const run of summary.runs)
+    await out.line(json ? JSON.stringify(run) : formatRun(run, paint));
   return 0;
 }
 
-function* shownTo(
-  summary: Summary,
+function* recordSegments(
+  summary: RecordingSummary,
   segments: Iterable<RecordingSegment>,
 ): Generator<RecordingSegment> {
   for (const segment of segments) {
-    summary.begin(segment);
+    summary.addSegment(segment);
     yield segment;
   }
 }
 
-async function showTurn({ path, json, out }: Asked, turn: number): Promise<number> {
+async function printTurn({ path, json, out }: QueryContext, turn: number): Promise<number> {
   let last = 0;
-  for (const { moment, since } of timed(path)) {
+  for (const { moment, since } of replayWithStartTime(path)) {
     last = moment.number;
     if (last !== turn) continue;
-    const told = tellMoment(moment, since);
-    await out.line(json ? JSON.stringify(told) : showMoment(told, paintFor(process.stdout)));
+    const summary = summarizeTurn(moment, since);
+    await out.line(json ? JSON.stringify(summary) : formatTurn(summary, paintFor(process.stdout)));
     return 0;
   }
   return fail(`${path} has ${last} turns, and no turn ${turn}`);
 }
 
 /** The last turn at or before a moment; the first if all are later. */
-function turnAt(path: string, ms: number, isTime: boolean): number {
+function findTurnAt(path: string, ms: number, isTime: boolean): number {
   let since: number | null = null;
   let turn = 0;
   for (const segment of readRecording(path)) {
     for (const { turn: recorded } of segment.turns) {
-      const at = wallOf(segment, recorded.now);
+      const at = toWallTime(segment, recorded.now);
       since ??= at;
       if (turn > 0 && (isTime ? at : elapsed(at, since)) > ms) return turn;
       turn += 1;
@@ -85,27 +87,32 @@ function turnAt(path: string, ms: number, isTime: boolean): number {
   return turn;
 }
 
-async function tellAll({ path, json, out }: Asked, from: number, to: number, text: string) {
-  let shown = 0;
-  for (const { moment, since } of timed(path)) {
+async function printTurns(
+  { path, json, out }: QueryContext,
+  from: number,
+  to: number,
+  text: string,
+) {
+  let printed = 0;
+  for (const { moment, since } of replayWithStartTime(path)) {
     if (moment.number > to) break;
     if (moment.number < from) continue;
-    const told = tellMoment(moment, since);
-    const lines = storyOf(told).filter((line) => line.includes(text));
+    const summary = summarizeTurn(moment, since);
+    const lines = formatTurnLines(summary).filter((line) => line.includes(text));
     if (lines.length === 0) continue;
-    shown += 1;
-    await out.line(json ? JSON.stringify(told) : lines.join('\n'));
+    printed += 1;
+    await out.line(json ? JSON.stringify(summary) : lines.join('\n'));
   }
-  if (shown > 0) return 0;
+  if (printed > 0) return 0;
   return fail(
     text === '' ? `${path} has no such turns` : `nothing in ${path} says ${JSON.stringify(text)}`,
   );
 }
 
-function* timed(path: string): Generator<{ moment: ReplayedTurn; since: number }> {
+function* replayWithStartTime(path: string): Generator<{ moment: ReplayedTurn; since: number }> {
   let since: number | null = null;
   for (const moment of replay(readRecording(path))) {
-    since ??= wallOf(moment.segment, moment.turn.now);
+    since ??= toWallTime(moment.segment, moment.turn.now);
     yield { moment, since };
   }
 }
@@ -115,29 +122,33 @@ function fail(problem: string): number {
   return 1;
 }
 
-function readQuestion({ words, options }: Arguments) {
-  const which = 'which recording? Name a file of it, or a directory such as data/1';
-  const question = readAll({
+function parseOptions({ positionals, options }: ParsedArgs) {
+  const missingMessage = 'which recording? Name a file of it, or a directory such as data/1';
+  const question = parseAll({
     path: () => {
-      const path = onlyOf(words, which, 'recording');
-      return existsSync(path) ? path : refuse(`${path}: there is no such file or directory`);
+      const path = singlePositional(positionals, missingMessage, 'recording');
+      return existsSync(path)
+        ? path
+        : throwConfigError(`${path}: there is no such file or directory`);
     },
-    question: () => questionIn(valuesOf(options, REPLAY)),
+    question: () => parseQuery(parseOptionValues(options, REPLAY)),
   });
   return { ...question, json: options['json'] !== undefined };
 }
 
-function questionIn({ at, turn, from, to, find }: Values<typeof REPLAY>): Question {
-  const asked = [at, turn, from ?? to, find].filter((option) => option !== undefined);
-  if (asked.length > 1) refuse('--at, --turn, --from with --to, and --find: one at a time');
-  if (turn !== undefined) return (asked) => showTurn(asked, turn);
+function parseQuery({ at, turn, from, to, find }: OptionValues<typeof REPLAY>): Query {
+  const context = [at, turn, from ?? to, find].filter((option) => option !== undefined);
+  if (context.length > 1)
+    throwConfigError('--at, --turn, --from with --to, and --find: one at a time');
+  if (turn !== undefined) return (context) => printTurn(context, turn);
   if ((from ?? to ?? find) !== undefined) {
-    return (asked) => tellAll(asked, from ?? 1, to ?? Infinity, find ?? '');
+    return (context) => printTurns(context, from ?? 1, to ?? Infinity, find ?? '');
   }
-  if (at === undefined) return summarise;
+  if (at === undefined) return printSummary;
   const isTime = !/^\d+(\.\d+)?$/.test(at);
   const ms = isTime ? Date.parse(at) : Number(at);
-  if (!Number.isNaN(ms)) return (asked) => showTurn(asked, turnAt(asked.path, ms, isTime));
+  if (!Number.isNaN(ms))
+    return (context) => printTurn(context, findTurnAt(context.path, ms, isTime));
   const allowed = 'ms since the recording began, or a time such as 2026-03-04T14:03:07.512Z';
-  return refuse(`--at ${at}: allowed are ${allowed}`);
+  return throwConfigError(`--at ${at}: allowed are ${allowed}`);
 }

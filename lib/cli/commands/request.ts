@@ -4,83 +4,90 @@ import type { ChangesResult, Member, RangeResult, Status } from '../../client/op
 import { findOperation } from '../../protocol/client/operations.ts';
 import { StoredValue } from '../../protocol/client/stored-value.ts';
 import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
-import { printable, REPLACEMENT, spelled } from '../../util/characters.ts';
-import { refuse } from '../../util/config-errors.ts';
+import { printable, REPLACEMENT, unicodeEscape } from '../../util/characters.ts';
+import { throwConfigError } from '../../util/config-errors.ts';
 import { decodeText } from '../../util/decode.ts';
 import type { ConfigError } from '../../util/errors.ts';
-import type { Arguments } from '../arguments.ts';
-import { accessOf, endpointsOf, timeoutOf } from '../connection-options.ts';
-import { showFailure, showReply } from '../format/reply.ts';
-import { TTL, valuesOf } from '../options.ts';
-import { command } from '../program.ts';
+import type { ParsedArgs } from '../arguments.ts';
+import { parseTimeout, resolveCredentials, resolveEndpoints } from '../connection-options.ts';
+import { formatFailure, formatReply } from '../format/reply.ts';
+import { parseOptionValues, TTL } from '../options.ts';
+import { formatInvocation } from '../program.ts';
 import { type LineCommand, parseRaw, parseWords, takesValue } from '../request-parser.ts';
-import { type Asked, spelledOut } from '../request-runner.ts';
-import { paintFor, table, warn } from '../terminal.ts';
-import { jsonOrText } from '../tokenizer.ts';
+import { type CliRequest, formatKeyEscapes } from '../request-runner.ts';
+import { formatTable, paintFor, warn } from '../terminal.ts';
+import { parseJsonOrText } from '../tokenizer.ts';
 import { loadTypedArguments } from '../typed-input.ts';
 
 /**
  * @param line a command, or a request as JSON.
  * @returns 1 if it did not do what it says: the key is missing, a swap found another value, an error.
  */
-export async function ask(line: LineCommand | string, given: Arguments): Promise<number> {
-  const { ttl } = valuesOf(given.options, { ttl: TTL });
-  const asked = await readAsked(line, given);
-  const { op, args } = asked;
-  const endpoints = endpointsOf(given, 'client');
-  const reach = { ...accessOf(given), ...timeoutOf(given) };
-  const rawValues = given.options['typed'] !== undefined;
-  await using client = connect({ endpoints, ...reach, awaitStart: false, rawValues });
-  const isJson = given.options['json'] !== undefined;
+export async function runRequest(line: LineCommand | string, cliArgs: ParsedArgs): Promise<number> {
+  const { ttl } = parseOptionValues(cliArgs.options, { ttl: TTL });
+  const request = await readRequest(line, cliArgs);
+  const { op, args } = request;
+  const endpoints = resolveEndpoints(cliArgs, 'client');
+  const connection = { ...resolveCredentials(cliArgs), ...parseTimeout(cliArgs) };
+  const rawValues = cliArgs.options['typed'] !== undefined;
+  await using client = connect({ endpoints, ...connection, awaitStart: false, rawValues });
+  const isJson = cliArgs.options['json'] !== undefined;
   try {
     if (op === 'members' && !isJson) {
-      print(await tableOf(client, reach));
+      print(await formatMemberTable(client, connection));
       return 0;
     }
     const reply: Result = ttl
       ? await client.put(String(args['key']), args['value'], { ttlMs: ttl })
       : await client.request(op, args);
     // a request as JSON is answered as it is written: by one page
-    const pages = typeof line === 'string' ? [reply] : pagesOf(client, asked, reply);
-    if (isJson) print(toJson({ id: 1, ...(await joined(op, pages)) }));
-    else if (typeof line !== 'string' && 'more' in reply) await showItems(op, pages);
-    else show(asked, reply, given.options['bytes'] !== undefined);
-    return isDone(reply) ? 0 : 1;
+    const pages = typeof line === 'string' ? [reply] : fetchPages(client, request, reply);
+    if (isJson) print(toJson({ id: 1, ...(await mergePages(op, pages)) }));
+    else if (typeof line !== 'string' && 'more' in reply) await printItems(op, pages);
+    else printReply(request, reply, cliArgs.options['bytes'] !== undefined);
+    return isSuccess(reply) ? 0 : 1;
   } catch (reason) {
     if (!(reason instanceof RaftmqError)) throw reason;
     if (isJson) print(toJson({ id: 1, ...reason.reply }));
-    else complain(reason, asked, given);
+    else printFailure(reason, request, cliArgs);
     return 1;
   }
 }
 
-function complain({ reply, code }: RaftmqError, { op, args }: Asked, { options }: Arguments): void {
-  const { head } = showFailure(reply, paintFor(process.stderr));
-  const isNamed = options['endpoints'] ?? process.env['RAFTMQ_ENDPOINTS'];
+function printFailure(
+  { reply, code }: RaftmqError,
+  { op, args }: CliRequest,
+  { options }: ParsedArgs,
+): void {
+  const { head } = formatFailure(reply, paintFor(process.stderr));
+  const hasEndpoints = options['endpoints'] ?? process.env['RAFTMQ_ENDPOINTS'];
   const isStale = args['read'] === 'stale';
   let advice = '';
-  if (code === 'UNREACHABLE' && !isNamed) advice = `. To start a cluster: ${command('start')}`;
+  if (code === 'UNREACHABLE' && !hasEndpoints)
+    advice = `. To start a cluster: ${formatInvocation('start')}`;
   else if (code === 'NO_LEADER' && findOperation(op)?.kind === 'read' && !isStale) {
     advice = '. --stale reads what a node has all the same, though it may be old';
   }
   warn(`${head}${advice}`);
 }
 
-async function readAsked(
+async function readRequest(
   command: LineCommand | string,
-  { words, options }: Arguments,
-): Promise<Asked> {
+  { positionals, options }: ParsedArgs,
+): Promise<CliRequest> {
   const isRaw = typeof command === 'string';
   const isTyped = options['typed'] !== undefined;
   const isBytes = options['bytes'] !== undefined;
-  if (isTyped && isBytes) refuse('--typed and --bytes cannot be combined; choose one');
-  const line = isRaw ? parseRaw(command, isTyped) : await parseArguments(command, words, isTyped);
+  if (isTyped && isBytes) throwConfigError('--typed and --bytes cannot be combined; choose one');
+  const line = isRaw
+    ? parseRaw(command, isTyped)
+    : await parseArguments(command, positionals, isTyped);
   if (options['stale'] !== undefined) return { op: line.op, args: { ...line.args, read: 'stale' } };
   if (isRaw || isTyped || !takesValue(command)) return line;
-  if (words.at(-1) === '-') {
+  if (positionals.at(-1) === '-') {
     return { op: line.op, args: { ...line.args, value: await readValue(isBytes) } };
   }
-  if (isBytes) refuse('--bytes: only with - as VALUE, which is standard input');
+  if (isBytes) throwConfigError('--bytes: only with - as VALUE, which is standard input');
   return line;
 }
 
@@ -88,7 +95,7 @@ async function parseArguments(
   command: LineCommand,
   words: readonly string[],
   isTyped: boolean,
-): Promise<Asked> {
+): Promise<CliRequest> {
   const isValue = (i: number): boolean =>
     ['value', 'expect'].includes(command.parameters[i]?.type ?? '');
   return parseWords(command, isTyped ? await loadTypedArguments(words, isValue) : words, isTyped);
@@ -100,43 +107,45 @@ async function readValue(isBytes: boolean): Promise<unknown> {
   if (isBytes) return bytes;
   const decoded = decodeText(bytes);
   if ('problem' in decoded) {
-    return refuse(`standard input: ${decoded.problem}, or store the very bytes with --bytes`);
+    return throwConfigError(
+      `standard input: ${decoded.problem}, or store the very bytes with --bytes`,
+    );
   }
   try {
-    return jsonOrText({ text: decoded.text.replace(/\r?\n$/, ''), quote: '', column: 1 });
+    return parseJsonOrText({ text: decoded.text.replace(/\r?\n$/, ''), quote: '', column: 1 });
   } catch (reason) {
-    return refuse(`standard input: ${(reason as ConfigError).message}`);
+    return throwConfigError(`standard input: ${(reason as ConfigError).message}`);
   }
 }
 
-function isDone({ found, swapped }: Result): boolean {
+function isSuccess({ found, swapped }: Result): boolean {
   return found !== false && swapped !== false;
 }
 
-function show({ op, args }: Asked, reply: Result, isBytes: boolean): void {
+function printReply({ op, args }: CliRequest, reply: Result, isBytes: boolean): void {
   if (op === 'get' && reply['found']) {
     const { value } = reply;
     const isPlain = typeof value === 'string' || value instanceof Uint8Array;
     if (isBytes && isPlain) process.stdout.write(value);
-    else print(shownValue(value));
+    else print(formatValue(value));
     return;
   }
-  const { head, items } = showReply(op, reply, paintFor(process.stdout));
-  const how = head === 'absent' ? spelledOut(args['key']) : '';
-  if (op !== 'get') print([`${head}${how}`, ...items].join('\n'));
-  else if (how !== '') warn(`${head}${how}`);
+  const { head, items } = formatReply(op, reply, paintFor(process.stdout));
+  const keyHint = head === 'absent' ? formatKeyEscapes(args['key']) : '';
+  if (op !== 'get') print([`${head}${keyHint}`, ...items].join('\n'));
+  else if (keyHint !== '') warn(`${head}${keyHint}`);
 }
 
 /** Text as it is, but for a terminal, which would obey some of it. */
-function shownValue(value: unknown): string {
+function formatValue(value: unknown): string {
   // An argument with a literal U+FFFD is rejected as invalid UTF-8, so it could not be passed back.
-  if (value instanceof StoredValue) return toText(value).replaceAll(REPLACEMENT, spelled);
+  if (value instanceof StoredValue) return toText(value).replaceAll(REPLACEMENT, unicodeEscape);
   if (typeof value !== 'string') return toText(value);
   if (!process.stdout.isTTY) return value;
   return value.split('\n').map(printable).join('\n');
 }
 
-async function* pagesOf(client: Client, { op, args }: Asked, first: Result) {
+async function* fetchPages(client: Client, { op, args }: CliRequest, first: Result) {
   for (let page = first; ; ) {
     yield page;
     const { more, entries, changes } = page as Partial<RangeResult & ChangesResult>;
@@ -147,23 +156,23 @@ async function* pagesOf(client: Client, { op, args }: Asked, first: Result) {
 }
 
 /** All pages as one. Keys may have changed between them: go on from the `at` of the first. */
-async function joined(op: string, pages: AsyncIterable<Result> | readonly Result[]) {
-  const all: Result[] = [];
-  for await (const page of pages) all.push(page);
-  const [first = {}, last = first] = [all[0], all.at(-1)];
-  if (all.length < 2) return first;
+async function mergePages(op: string, pages: AsyncIterable<Result> | readonly Result[]) {
+  const replies: Result[] = [];
+  for await (const page of pages) replies.push(page);
+  const [first = {}, last = first] = [replies[0], replies.at(-1)];
+  if (replies.length < 2) return first;
   const list = op === 'range' ? 'entries' : 'changes';
   return {
     ...(op === 'range' ? first : last),
     more: false,
-    [list]: all.flatMap((page) => page[list]),
+    [list]: replies.flatMap((page) => page[list]),
   };
 }
 
-async function showItems(op: string, pages: AsyncIterable<Result> | Iterable<Result>) {
+async function printItems(op: string, pages: AsyncIterable<Result> | Iterable<Result>) {
   const paint = paintFor(process.stdout);
   for await (const page of pages) {
-    const { items } = showReply(op, page, paint);
+    const { items } = formatReply(op, page, paint);
     if (items.length > 0) print(items.join('\n'));
   }
 }
@@ -173,29 +182,33 @@ function print(text: string): void {
 }
 
 /** How long a node is waited for before it counts as down, in ms. */
-const PATIENCE_MS = 1000;
+const STATUS_TIMEOUT_MS = 1000;
 
-type Reach = Omit<Parameters<typeof connect>[0], 'endpoints'>;
+type ConnectionOptions = Omit<Parameters<typeof connect>[0], 'endpoints'>;
 
-async function tableOf(client: Client, reach: Reach): Promise<string> {
-  const { joint, members: all } = await client.members();
-  const members = [...all].sort((a, b) => a.id - b.id);
-  const statuses = await Promise.all(members.map((member) => statusOf(member, reach)));
-  const end = statuses.find((status) => status?.role === 'leader')?.last;
-  const rows = members.map(({ id, role, client: endpoint }, place) => {
-    const status = statuses[place] ?? null;
-    const behind = status === null || end === undefined ? '-' : Math.max(0, end - status.last);
-    return [`${id}`, role, stateOf(status), `${behind}`, printable(endpoint)];
+async function formatMemberTable(client: Client, connection: ConnectionOptions): Promise<string> {
+  const { joint, members: unsorted } = await client.members();
+  const members = [...unsorted].sort((a, b) => a.id - b.id);
+  const statuses = await Promise.all(members.map((member) => fetchStatus(member, connection)));
+  const leaderLast = statuses.find((status) => status?.role === 'leader')?.last;
+  const rows = members.map(({ id, role, client: endpoint }, index) => {
+    const status = statuses[index] ?? null;
+    const behind =
+      status === null || leaderLast === undefined ? '-' : Math.max(0, leaderLast - status.last);
+    return [`${id}`, role, describeState(status), `${behind}`, printable(endpoint)];
   });
-  const lines = table([['NODE', 'ROLE', 'STATE', 'BEHIND', 'CLIENTS'], ...rows]);
+  const lines = formatTable([['NODE', 'ROLE', 'STATE', 'BEHIND', 'CLIENTS'], ...rows]);
   return [...lines, ...(joint ? ['the voters are being changed'] : [])].join('\n');
 }
 
 /** Null if another node answers, or none. */
-async function statusOf({ id, client: endpoint }: Member, reach: Reach): Promise<Status | null> {
-  await using client = connect({ ...reach, endpoints: [endpoint], session: false });
+async function fetchStatus(
+  { id, client: endpoint }: Member,
+  connection: ConnectionOptions,
+): Promise<Status | null> {
+  await using client = connect({ ...connection, endpoints: [endpoint], session: false });
   try {
-    const status = await client.status({ timeoutMs: PATIENCE_MS });
+    const status = await client.status({ timeoutMs: STATUS_TIMEOUT_MS });
     return status.node === id ? status : null;
   } catch (reason) {
     if (!(reason instanceof RaftmqError)) throw reason;
@@ -203,7 +216,7 @@ async function statusOf({ id, client: endpoint }: Member, reach: Reach): Promise
   }
 }
 
-function stateOf(status: Status | null): string {
+function describeState(status: Status | null): string {
   if (status === null) return 'does not answer';
   if (status.role === 'leader') return 'leads';
   return status.leader === null ? 'knows no leader' : `follows ${status.leader}`;

@@ -7,28 +7,28 @@ import { runSeed } from '../../sim/run-seed.ts';
 import { formatReplayFlags } from '../../sim/shrink.ts';
 import { renderRun, summarizeRun } from '../../sim/trace/trace-run.ts';
 import { TranscriptTracer } from '../../sim/trace/tracer.ts';
-import { readAll, refuse } from '../../util/config-errors.ts';
+import { parseAll, throwConfigError } from '../../util/config-errors.ts';
 import { suggestion } from '../../util/suggest.ts';
-import type { Arguments } from '../arguments.ts';
-import { SEED_MAX, SIMULATE, valuesOf } from '../options.ts';
-import { say, warn } from '../terminal.ts';
+import type { ParsedArgs } from '../arguments.ts';
+import { parseOptionValues, SEED_MAX, SIMULATE } from '../options.ts';
+import { printLine, warn } from '../terminal.ts';
 
 /** Between two lines of progress. */
-const PROGRESS_MS = 2000;
+const PROGRESS_INTERVAL_MS = 2000;
 /** The last of what happened, of a run that failed. */
-const STORY_LINES = 60;
+const TRACE_LINES = 60;
 
 /** @returns 1 if a run broke a rule or was not the same twice, or if faults hardly ever took effect. */
-export async function run(given: Arguments): Promise<number> {
-  const options = readSimulateOptions(given);
-  const { firstSeed: seed, changes, shown, span } = options;
-  if (shown === null) return simulate(options);
-  if (shown === 'transcript') {
-    const { violation } = await runSeed(seed, changes, [new TranscriptTracer(say)]);
-    if (violation) say(`${violation.kind}: ${violation.message}`);
-  } else if (shown === 'story')
-    say((await summarizeRun({ seed, changes }, STORY_LINES)).join('\n'));
-  else say(await renderRun({ seed, changes }, shown === 'svg' ? 'svg' : 'text', span));
+export async function run(args: ParsedArgs): Promise<number> {
+  const options = readSimulateOptions(args);
+  const { firstSeed: seed, changes, watchMode, span } = options;
+  if (watchMode === null) return simulate(options);
+  if (watchMode === 'transcript') {
+    const { violation } = await runSeed(seed, changes, [new TranscriptTracer(printLine)]);
+    if (violation) printLine(`${violation.kind}: ${violation.message}`);
+  } else if (watchMode === 'story')
+    printLine((await summarizeRun({ seed, changes }, TRACE_LINES)).join('\n'));
+  else printLine(await renderRun({ seed, changes }, watchMode === 'svg' ? 'svg' : 'text', span));
   return 0;
 }
 
@@ -39,27 +39,27 @@ async function simulate(options: SimulateOptions): Promise<number> {
   const failed = await campaign.run(kvSystem, options, ({ seed, violation }) => {
     if (json) return;
     if (violation)
-      return say(`seed ${seed} breaks a rule: ${violation.message}\nmaking it small …`);
-    if (performance.now() - progressMs < PROGRESS_MS) return;
+      return printLine(`seed ${seed} breaks a rule: ${violation.message}\nmaking it small …`);
+    if (performance.now() - progressMs < PROGRESS_INTERVAL_MS) return;
     progressMs = performance.now();
-    say(`seed ${seed}: ${headOf(campaign)}`);
+    printLine(`seed ${seed}: ${formatTotals(campaign)}`);
   });
   if (failed) {
-    const { text, ...told } = await tellFailure(failed, options.changes);
-    say(json ? JSON.stringify({ ok: false, failed: told, ...campaign.summary() }) : text);
+    const { text, ...details } = await describeFailure(failed, options.changes);
+    printLine(json ? JSON.stringify({ ok: false, failed: details, ...campaign.summary() }) : text);
     return 1;
   }
   const rare = [...campaign.idleFaults, ...campaign.missedCoverage];
   const ok = rare.length === 0;
-  say(json ? JSON.stringify({ ok, ...campaign.summary() }) : summaryOf(campaign));
+  printLine(json ? JSON.stringify({ ok, ...campaign.summary() }) : formatSummary(campaign));
   if (!ok) warn(`too rare to prove anything: ${rare.join(', ')}`);
   return ok ? 0 : 1;
 }
 
-async function tellFailure({ whole, small }: SimulationFailure, changes: PlanChanges) {
+async function describeFailure({ whole, small }: SimulationFailure, changes: PlanChanges) {
   const { seed, violation } = whole;
   const { turns } = small.played.tally;
-  const trace = await summarizeRun({ seed, changes: small.changes }, STORY_LINES);
+  const trace = await summarizeRun({ seed, changes: small.changes }, TRACE_LINES);
   const replay = `npm run simulate -- ${formatReplayFlags(seed, small.changes)}`;
   const replay_whole = `npm run simulate -- ${formatReplayFlags(seed, changes)}`;
   return {
@@ -80,111 +80,122 @@ add --watch transcript, story, diagram or svg to look at it; the whole run:
   };
 }
 
-function headOf({ total, seconds }: Campaign): string {
+function formatTotals({ total, seconds }: Campaign): string {
   const { seeds, events, operations, elections, simulatedMs } = total;
   const hours = (simulatedMs / 3_600_000).toFixed(2);
-  return `${seeds} runs, ${grouped(events)} events, ${grouped(operations)} requests, ${grouped(elections)} leaders, ${hours} simulated hours in ${seconds.toFixed(1)} s`;
+  return `${seeds} runs, ${formatCount(events)} events, ${formatCount(operations)} requests, ${formatCount(elections)} leaders, ${hours} simulated hours in ${seconds.toFixed(1)} s`;
 }
 
-function summaryOf(campaign: Campaign): string {
+function formatSummary(campaign: Campaign): string {
   const { seeds, events, elections } = campaign.total;
-  const minute = (count: number): string => grouped((count / campaign.cpuSeconds) * 60);
+  const perMinute = (count: number): string => formatCount((count / campaign.cpuSeconds) * 60);
   const faults = FAULT_NAMES.map((name) => {
-    const part = `${Math.round(campaign.faultRate(name) * 100)} %`;
-    return `  ${name.padEnd(10)} ${grouped(campaign.faults[name]).padStart(10)}  in ${part.padStart(5)} of the runs`;
+    const share = `${Math.round(campaign.faultRate(name) * 100)} %`;
+    return `  ${name.padEnd(10)} ${formatCount(campaign.faults[name]).padStart(10)}  in ${share.padStart(5)} of the runs`;
   });
   const places = COVERAGE_POINT_NAMES.map((name) => {
-    return `  ${grouped(campaign.coverage[name]).padStart(9)}  ${COVERAGE_POINTS[name]}`;
+    return `  ${formatCount(campaign.coverage[name]).padStart(9)}  ${COVERAGE_POINTS[name]}`;
   });
-  return `no rule was broken: ${headOf(campaign)}
-a minute of one processor: ${minute(events)} events, ${minute(seeds)} seeds, ${minute(elections)} leaders
+  return `no rule was broken: ${formatTotals(campaign)}
+a minute of one processor: ${perMinute(events)} events, ${perMinute(seeds)} seeds, ${perMinute(elections)} leaders
 faults that took effect:
 ${faults.join('\n')}
 what runs came to:
 ${places.join('\n')}`;
 }
 
-function grouped(count: number): string {
+function formatCount(count: number): string {
   return Math.round(count).toLocaleString('en');
 }
 
 /** Played if nothing else is asked for, in s. */
-const SECONDS = 20;
+const DEFAULT_SECONDS = 20;
 
 type SimulateOptions = ReturnType<typeof readSimulateOptions>;
 
-export function readSimulateOptions({ options }: Pick<Arguments, 'options'>) {
-  const { given, without } = readAll({
-    given: () => valuesOf(options, SIMULATE),
-    without: () => withoutIn(options),
+export function readSimulateOptions({ options }: Pick<ParsedArgs, 'options'>) {
+  const { given: values, without } = parseAll({
+    given: () => parseOptionValues(options, SIMULATE),
+    without: () => parseDisabledFaults(options),
   });
-  const { seed, seeds, seconds, watch: shown = null, from: fromMs, to: toMs } = given;
-  const { nodes: size, trouble: troubleMs, connections, calm } = given;
-  const keep = given.keep?.split(',').flatMap((place) => (place === 'none' ? [] : Number(place)));
-  const changes = defined({ size, without, keep, troubleMs, connections, calm });
-  const isOne = seed !== undefined && seeds === undefined && seconds === undefined;
-  const problems = findConflicts(options, shown, isOne);
+  const { seed, seeds, seconds, watch: watchMode = null, from: fromMs, to: toMs } = values;
+  const { nodes: size, trouble: troubleMs, connections, calm } = values;
+  const keep = values.keep?.split(',').flatMap((index) => (index === 'none' ? [] : Number(index)));
+  const changes = omitUndefined({ size, without, keep, troubleMs, connections, calm });
+  const isSingleRun = seed !== undefined && seeds === undefined && seconds === undefined;
+  const problems = findConflicts(options, watchMode, isSingleRun);
   if (seed !== undefined && seeds !== undefined && seed + seeds - 1 > SEED_MAX)
     problems.push(`--seeds ${seeds}: the last seed is ${SEED_MAX}`);
-  if (problems.length === 0 && seed !== undefined) problems.push(...findMissing(seed, changes));
+  if (problems.length === 0 && seed !== undefined)
+    problems.push(...findUnknownActions(seed, changes));
   if ((fromMs ?? -1) >= (toMs ?? Infinity))
     problems.push(`--from ${fromMs}: it has to be before --to ${toMs}`);
-  if (problems.length > 0) refuse(...problems);
+  if (problems.length > 0) throwConfigError(...problems);
   return {
     firstSeed: seed ?? 1,
-    seeds: seeds ?? (isOne || shown !== null ? 1 : Infinity),
-    seconds: seconds ?? (seeds !== undefined || isOne ? Infinity : SECONDS),
+    seeds: seeds ?? (isSingleRun || watchMode !== null ? 1 : Infinity),
+    seconds: seconds ?? (seeds !== undefined || isSingleRun ? Infinity : DEFAULT_SECONDS),
     changes,
-    json: given.json ?? false,
-    twice: given.twice ?? false,
-    shown,
-    span: defined({ fromMs, toMs }),
+    json: values.json ?? false,
+    twice: values.twice ?? false,
+    watchMode,
+    span: omitUndefined({ fromMs, toMs }),
   };
 }
 
-function defined<T extends object>(record: T): { [Name in keyof T]?: NonNullable<T[Name]> } {
-  const members = Object.entries(record).filter(([, value]) => value !== undefined);
-  return Object.fromEntries(members) as { [Name in keyof T]?: NonNullable<T[Name]> };
+function omitUndefined<T extends object>(record: T): { [Name in keyof T]?: NonNullable<T[Name]> } {
+  const fields = Object.entries(record).filter(([, value]) => value !== undefined);
+  return Object.fromEntries(fields) as { [Name in keyof T]?: NonNullable<T[Name]> };
 }
 
 /** Options that say nothing with what else was asked for. */
 function findConflicts(
   options: Readonly<Record<string, string>>,
-  shown: string | null,
-  isOne: boolean,
+  watchMode: string | null,
+  isSingleRun: boolean,
 ): string[] {
-  const isDrawn = shown === 'diagram' || shown === 'svg';
-  const conflicts: readonly (readonly [is: boolean, names: readonly string[], why: string])[] = [
+  const isDiagram = watchMode === 'diagram' || watchMode === 'svg';
+  const conflicts: readonly (readonly [
+    applies: boolean,
+    names: readonly string[],
+    reason: string,
+  ])[] = [
     [
-      shown !== null,
+      watchMode !== null,
       ['seeds', 'seconds', 'twice', 'json'],
       'not with --watch, which shows one run',
     ],
-    [!isDrawn, ['from', 'to'], 'only with --watch diagram or svg'],
-    [!isOne, ['keep'], 'places count in the script of one seed: --seed says which, alone'],
+    [!isDiagram, ['from', 'to'], 'only with --watch diagram or svg'],
+    [!isSingleRun, ['keep'], 'places count in the script of one seed: --seed says which, alone'],
   ];
-  return conflicts.flatMap(([is, names, why]) =>
-    names.filter((name) => is && options[name] !== undefined).map((name) => `--${name}: ${why}`),
+  return conflicts.flatMap(([applies, names, reason]) =>
+    names
+      .filter((name) => applies && options[name] !== undefined)
+      .map((name) => `--${name}: ${reason}`),
   );
 }
 
 /** Places that the script of a seed does not have. */
-function findMissing(seed: number, { size, keep = [] }: PlanChanges): readonly string[] {
+function findUnknownActions(seed: number, { size, keep = [] }: PlanChanges): readonly string[] {
   const { length } = generatePlan(seed, size === undefined ? {} : { size }).actions;
   return keep
-    .filter((place) => place >= length)
-    .map((place) => `--keep ${place}: the script of seed ${seed} has places 0 to ${length - 1}`);
+    .filter((index) => index >= length)
+    .map((index) => `--keep ${index}: the script of seed ${seed} has places 0 to ${length - 1}`);
 }
 
 /** What earlier versions called mail that comes late, once more or to the next process. */
-const FORMER = ['replay', 'stale'];
+const LATE_FAULT_ALIASES = ['replay', 'stale'];
 
 /** Only the named classes of faults are left. */
-function withoutIn({ faults }: Readonly<Record<string, string>>): readonly Fault[] | undefined {
+function parseDisabledFaults({
+  faults,
+}: Readonly<Record<string, string>>): readonly Fault[] | undefined {
   if (faults === undefined) return undefined;
-  const given = faults === 'none' ? [] : faults.split(',');
-  const names = given.map((name) => (FORMER.includes(name) ? 'late' : name));
+  const listed = faults === 'none' ? [] : faults.split(',');
+  const names = listed.map((name) => (LATE_FAULT_ALIASES.includes(name) ? 'late' : name));
   const unknown = names.filter((name) => !FAULT_NAMES.some((known) => known === name));
   if (unknown.length === 0) return FAULT_NAMES.filter((name) => !names.includes(name));
-  return refuse(...unknown.map((name) => `--faults ${name}: ${suggestion(name, FAULT_NAMES)}`));
+  return throwConfigError(
+    ...unknown.map((name) => `--faults ${name}: ${suggestion(name, FAULT_NAMES)}`),
+  );
 }

@@ -1,11 +1,11 @@
 import { connect, RaftmqError, type WatchOptions } from '../../client/client.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
-import { refuse } from '../../util/config-errors.ts';
-import type { Arguments } from '../arguments.ts';
-import { accessOf, endpointsOf } from '../connection-options.ts';
-import { showItem } from '../format/reply.ts';
-import { stopWith } from '../processes.ts';
-import { Output, paintFor, warn } from '../terminal.ts';
+import { throwConfigError } from '../../util/config-errors.ts';
+import type { ParsedArgs } from '../arguments.ts';
+import { resolveCredentials, resolveEndpoints } from '../connection-options.ts';
+import { formatWatchItem } from '../format/reply.ts';
+import { onStopSignal } from '../processes.ts';
+import { BufferedOutput, paintFor, warn } from '../terminal.ts';
 
 /**
  * Prints every change of some keys, once and in order, one a line, until Ctrl-C.
@@ -16,32 +16,32 @@ import { Output, paintFor, warn } from '../terminal.ts';
  * It waits for its reader: nothing is lost when that one is slow. Afterwards it says on standard
  * error where to go on. Exit code 0 when it was told to stop, 1 if changes that are next are gone.
  */
-export async function run(given: Arguments): Promise<number> {
-  const options = watchOptions(given);
-  const endpoints = endpointsOf(given, 'client');
-  const rawValues = given.options['typed'] !== undefined;
-  const client = connect({ endpoints, ...accessOf(given), rawValues });
+export async function run(args: ParsedArgs): Promise<number> {
+  const options = parseWatchOptions(args);
+  const endpoints = resolveEndpoints(args, 'client');
+  const rawValues = args.options['typed'] !== undefined;
+  const client = connect({ endpoints, ...resolveCredentials(args), rawValues });
   const watch = client.watch(options);
-  stopWith(() => watch.close());
-  client.status({ timeoutMs: PATIENCE_MS }).catch(({ code }: RaftmqError) => {
+  onStopSignal(() => watch.close());
+  client.status({ timeoutMs: CONNECT_WARNING_MS }).catch(({ code }: RaftmqError) => {
     // a refusal ends the watch, which is told below
     if (code !== 'UNAUTHORIZED')
       warn(`no node could be reached yet at ${endpoints.join(', ')}; still trying`);
   });
 
-  const isJson = given.options['json'] !== undefined;
+  const isJson = args.options['json'] !== undefined;
   const paint = paintFor(process.stdout);
-  const output = new Output();
+  const output = new BufferedOutput();
   try {
     for await (const item of watch) {
-      await output.line(isJson ? toJson(item) : showItem(item, paint));
+      await output.line(isJson ? toJson(item) : formatWatchItem(item, paint));
       // what comes in one go is printed in one go, but never waits for more to come
       if (watch.isIdle) await output.flush();
     }
   } catch (reason) {
     if (!(reason instanceof RaftmqError)) throw reason;
     await output.flush();
-    warn(faultIn(reason));
+    warn(describeWatchError(reason));
     return 1;
   } finally {
     await client.close();
@@ -51,17 +51,20 @@ export async function run(given: Arguments): Promise<number> {
   return 0;
 }
 
-const PATIENCE_MS = 2000;
+const CONNECT_WARNING_MS = 2000;
 
-function faultIn({ code, message, reply }: RaftmqError): string {
+function describeWatchError({ code, message, reply }: RaftmqError): string {
   if (code !== 'COMPACTED') return message;
   return `${message}; --since ${reply.oldest} is the oldest that is left, and --reread begins with the keys as they are`;
 }
 
 /** @throws {ConfigError} if they cannot be used. */
-function watchOptions({ options, words }: Arguments): WatchOptions & { onCompacted: 'reread' } {
+function parseWatchOptions({
+  options,
+  positionals,
+}: ParsedArgs): WatchOptions & { onCompacted: 'reread' } {
   const { since, reread } = options;
-  const [prefix = '', ...others] = words;
+  const [prefix = '', ...others] = positionals;
   const problems: string[] = [];
   if (others.length > 0) {
     problems.push(`${JSON.stringify(others[0])}: a watch takes one prefix; quote white space`);
@@ -69,7 +72,7 @@ function watchOptions({ options, words }: Arguments): WatchOptions & { onCompact
   if (since !== undefined && !/^\d{1,15}$/.test(since)) {
     problems.push(`--since ${since}: a rev is a whole number; 0 is before the first change`);
   }
-  if (problems.length > 0) refuse(...problems);
+  if (problems.length > 0) throwConfigError(...problems);
   return {
     prefix,
     ...(since !== undefined && { since: Number(since) }),

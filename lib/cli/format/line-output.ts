@@ -1,15 +1,15 @@
 import { constants, openSync, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
-import { screened } from '../terminal.ts';
+import { sanitize } from '../terminal.ts';
 
 /** Lines that wait for room on a disk, or for their reader. */
-const WAITING_BYTES_MAX = 1 << 20;
+const QUEUED_BYTES_MAX = 1 << 20;
 /** How long what waits lies before it is tried again. */
-const AGAIN_MS = 20;
+const RETRY_MS = 20;
 /** How long a process that ends waits for a reader that is slow. */
-const LAST_MS = 500;
+const EXIT_FLUSH_TIMEOUT_MS = 500;
 
-export type Lost = { readonly lines: number; readonly reason: string };
+export type DroppedLines = { readonly lines: number; readonly reason: string };
 
 /**
  * A line is written before `write` returns, so that none is lost however the process ends. Where a disk is
@@ -17,71 +17,71 @@ export type Lost = { readonly lines: number; readonly reason: string };
  */
 export class LineOutput {
   readonly #fd: number;
-  readonly #tell: (lost: Lost) => void;
-  readonly #waiting: Buffer[] = [];
-  #waitingBytes = 0;
-  #lost = 0;
+  readonly #onDropped: (dropped: DroppedLines) => void;
+  readonly #queue: Buffer[] = [];
+  #queuedBytes = 0;
+  #dropped = 0;
   #reason = '';
   #timer: NodeJS.Timeout | undefined;
 
   /** @param tell writes a line about those that are lost, once lines can be written again. */
-  constructor(tell: (lost: Lost) => void, fd = openStdout()) {
+  constructor(onDropped: (dropped: DroppedLines) => void, fd = openStdout()) {
     this.#fd = fd;
-    this.#tell = tell;
-    process.on('exit', () => this.#flushLast());
+    this.#onDropped = onDropped;
+    process.on('exit', () => this.#flushOnExit());
   }
 
   write(text: string): void {
     this.#flush();
-    const bytes = Buffer.from(screened(text));
-    const isFull = this.#waitingBytes > 0 && this.#waitingBytes + bytes.length > WAITING_BYTES_MAX;
+    const bytes = Buffer.from(sanitize(text));
+    const isFull = this.#queuedBytes > 0 && this.#queuedBytes + bytes.length > QUEUED_BYTES_MAX;
     // none overtakes those before it, not even the line that tells of the lost
-    if (isFull || this.#lost > 0) {
-      this.#lost += 1;
+    if (isFull || this.#dropped > 0) {
+      this.#dropped += 1;
       return;
     }
-    this.#waiting.push(bytes);
-    this.#waitingBytes += bytes.length;
+    this.#queue.push(bytes);
+    this.#queuedBytes += bytes.length;
     this.#flush();
   }
 
   #flush(): void {
-    while (this.#waiting.length > 0) if (!this.#writeSome()) return this.#tryLater();
-    if (this.#lost === 0) return;
-    const lost = { lines: this.#lost, reason: this.#reason };
-    this.#lost = 0;
-    this.#tell(lost);
+    while (this.#queue.length > 0) if (!this.#writeSome()) return this.#scheduleRetry();
+    if (this.#dropped === 0) return;
+    const dropped = { lines: this.#dropped, reason: this.#reason };
+    this.#dropped = 0;
+    this.#onDropped(dropped);
   }
 
   /** @returns false if nothing can be written now. */
   #writeSome(): boolean {
-    const bytes = this.#waiting[0] as Buffer;
+    const bytes = this.#queue[0] as Buffer;
     try {
       const written = writeSync(this.#fd, bytes);
-      this.#waitingBytes -= written;
-      if (written === bytes.length) this.#waiting.shift();
-      else this.#waiting[0] = bytes.subarray(written);
+      this.#queuedBytes -= written;
+      if (written === bytes.length) this.#queue.shift();
+      else this.#queue[0] = bytes.subarray(written);
       return true;
-    } catch (fault) {
-      const { code = '', message } = fault as NodeJS.ErrnoException;
+    } catch (error) {
+      const { code = '', message } = error as NodeJS.ErrnoException;
       this.#reason = REASONS[code] ?? message;
       return false;
     }
   }
 
-  #tryLater(): void {
+  #scheduleRetry(): void {
     this.#timer ??= setTimeout(() => {
       this.#timer = undefined;
       this.#flush();
-    }, AGAIN_MS).unref();
+    }, RETRY_MS).unref();
   }
 
-  #flushLast(): void {
-    const end = performance.now() + LAST_MS;
+  #flushOnExit(): void {
+    const deadline = performance.now() + EXIT_FLUSH_TIMEOUT_MS;
     const clock = new Int32Array(new SharedArrayBuffer(4));
-    while (this.#waiting.length > 0) {
+    while (this.#queue.length > 0) {
       if (this.#writeSome()) continue;
-      if (this.#reason !== REASONS['EAGAIN'] || performance.now() > end) return;
+      if (this.#reason !== REASONS['EAGAIN'] || performance.now() > deadline) return;
       Atomics.wait(clock, 0, 0, 10);
     }
   }

@@ -1,12 +1,16 @@
 import { type DestinationStream, pino } from 'pino';
 import type { Config } from '../../../config/schema.ts';
-import { sentence, show } from '../../util/log-messages.ts';
-import { type LogFields, type Logger, loggerOf, RESERVED_FIELDS } from '../../util/logger.ts';
+import { formatLogMessage, formatLogValue } from '../../util/log-messages.ts';
+import { createLogger, type LogFields, type Logger, RESERVED_FIELDS } from '../../util/logger.ts';
 import { type Paint, paintFor, plain, type Style, timeOfDay } from '../terminal.ts';
 import { LineOutput } from './line-output.ts';
 
-export function openLogger(config: Config['log'], node: number, given?: DestinationStream): Logger {
-  const output = given ?? new LineOutput((lost) => logger.error('log.lost', lost));
+export function openLogger(
+  config: Config['log'],
+  node: number,
+  destination?: DestinationStream,
+): Logger {
+  const output = destination ?? new LineOutput((dropped) => logger.error('log.lost', dropped));
   const paint = isPretty(config) ? paintFor(process.stdout) : null;
   const options = {
     level: config.level,
@@ -15,11 +19,12 @@ export function openLogger(config: Config['log'], node: number, given?: Destinat
     formatters: { level: (level: string) => ({ level }) },
   };
   const log = pino(options, output);
-  const logger = loggerOf((level, event, fields) => {
+  const logger = createLogger((level, event, fields) => {
     if (!log.isLevelEnabled(level)) return;
-    if (paint === null) return log[level]({ event, ...fields }, sentence(event, fields).text);
+    if (paint === null)
+      return log[level]({ event, ...fields }, formatLogMessage(event, fields).text);
     const record = { level, time: new Date().toISOString(), node, event, fields };
-    output.write(`${prettyLine(record, paint, true)}\n`);
+    output.write(`${formatLogRecord(record, paint, true)}\n`);
   });
   return logger;
 }
@@ -37,7 +42,7 @@ export type LogRecord = {
 };
 
 /** Reads a line of a JSON log; null if it is something else, such as a message of Node.js itself. */
-export function readRecord(line: string): LogRecord | null {
+export function parseLogRecord(line: string): LogRecord | null {
   if (!line.startsWith('{')) return null;
   let parsed: Record<string, unknown>;
   try {
@@ -62,7 +67,7 @@ const LEVEL_STYLES: Readonly<Record<string, Style>> = {
 };
 
 /** Events that a reader looks for. */
-const HEADLINES: ReadonlySet<string> = new Set([
+const HIGHLIGHTED_EVENTS: ReadonlySet<string> = new Set([
   'role',
   'leader',
   'leader.lost',
@@ -71,25 +76,29 @@ const HEADLINES: ReadonlySet<string> = new Set([
 ]);
 
 /** `14:03:07.512 info  node 1  LEADER of term 3`, and a stack below it if there is one. */
-export function prettyLine(record: LogRecord, paint: Paint, withNode: boolean): string {
+export function formatLogRecord(record: LogRecord, paint: Paint, withNode: boolean): string {
   const { level, event, node } = record;
   const { stack, ...fields } = record.fields;
-  const { text, rest } = sentence(event, fields);
+  const { text, rest } = formatLogMessage(event, fields);
   const style = LEVEL_STYLES[level] ?? 'dim';
   const parts = [
     paint('dim', timeOfDay(record.time)),
     paint(style, level.padEnd(5)),
     ...(withNode ? [`node ${node} `] : []),
-    HEADLINES.has(event) ? paint('bold', text) : level === 'info' ? text : paint(style, text),
-    ...rest.map(([name, value]) => paint('dim', `${name}=${show(value)}`)),
+    HIGHLIGHTED_EVENTS.has(event)
+      ? paint('bold', text)
+      : level === 'info'
+        ? text
+        : paint(style, text),
+    ...rest.map(([name, value]) => paint('dim', `${name}=${formatLogValue(value)}`)),
   ];
   return parts.join(' ') + (typeof stack === 'string' ? `\n${stack}` : '');
 }
 
-export function stamped(said: LogRecord | string): string {
-  const isRecord = typeof said !== 'string';
-  const time = isRecord ? said.time : new Date().toISOString();
+export function formatWithDate(line: LogRecord | string): string {
+  const isRecord = typeof line !== 'string';
+  const time = isRecord ? line.time : new Date().toISOString();
   // Swedes write 2026-03-04
   const date = new Date(time).toLocaleDateString('sv');
-  return `${date} ${isRecord ? prettyLine(said, plain, true) : `${timeOfDay(time)} ${said}`}`;
+  return `${date} ${isRecord ? formatLogRecord(line, plain, true) : `${timeOfDay(time)} ${line}`}`;
 }

@@ -6,7 +6,7 @@ import type { Input } from '../../raft/input.ts';
 import type { Paint } from '../terminal.ts';
 
 /** More changes of role, or alarms, than this are counted only. */
-const SHOWN_MAX = 100;
+const LISTED_MAX = 100;
 
 /** The keys of `inputs` in the output of `replay --json`. Scripts parse them, so keep the values when renaming a kind. */
 const INPUT_LABELS: Readonly<Record<Exclude<Input['kind'], 'Received'>, string>> = {
@@ -25,14 +25,14 @@ const INPUT_LABELS: Readonly<Record<Exclude<Input['kind'], 'Received'>, string>>
 };
 
 /** Something that a reader looks for, and the turn to look at. */
-type Event = { readonly turn: number; readonly ms: number; readonly what: string };
+type TurnEvent = { readonly turn: number; readonly ms: number; readonly what: string };
 
-type RunSummary = ReturnType<typeof runOf>;
+type RunSummary = ReturnType<typeof createRunSummary>;
 
 /** One run of a node, from its start or the oldest segment that is left to its end. */
-function runOf({ start, turns, isOlder }: RecordingSegment, firstTurn: number) {
+function createRunSummary({ start, turns, isOlder }: RecordingSegment, firstTurn: number) {
   const { node, cluster, version, now } = start;
-  const from = timeOf(wallOf({ start }, turns[0]?.turn.now ?? now));
+  const from = formatTime(toWallTime({ start }, turns[0]?.turn.now ?? now));
   return {
     node,
     cluster,
@@ -48,35 +48,35 @@ function runOf({ start, turns, isOlder }: RecordingSegment, firstTurn: number) {
     /** Turns between the first and the last that are in no file. */
     missing: 0,
     inputs: {} as Record<string, number>,
-    roles: [] as Event[],
-    alarms: [] as Event[],
+    roles: [] as TurnEvent[],
+    alarms: [] as TurnEvent[],
     end: '',
   };
 }
 
 /** What a whole recording is about. Told of each segment, and then of its turns. */
-export class Summary {
+export class RecordingSummary {
   readonly runs: RunSummary[] = [];
   #since: number | null = null;
   #segment: RecordingSegment | null = null;
   #turns = 0;
   #role = '';
 
-  begin(segment: RecordingSegment): void {
+  addSegment(segment: RecordingSegment): void {
     const { start, turns, bytes, end } = segment;
-    const before = this.#segment?.start.startedAt === start.startedAt ? this.#segment : null;
+    const previous = this.#segment?.start.startedAt === start.startedAt ? this.#segment : null;
     this.#segment = segment;
-    if (!before) {
-      this.runs.push(runOf(segment, this.#turns + 1));
+    if (!previous) {
+      this.runs.push(createRunSummary(segment, this.#turns + 1));
       this.#role = '';
     }
     const run = this.#run;
     run.segments += 1;
     run.bytes += bytes;
-    run.end = endOf(end);
-    run.to = timeOf(wallOf(segment, turns.at(-1)?.turn.now ?? start.now));
-    if (before) {
-      run.missing += start.turnsBefore - before.start.turnsBefore - before.turns.length;
+    run.end = describeEnd(end);
+    run.to = formatTime(toWallTime(segment, turns.at(-1)?.turn.now ?? start.now));
+    if (previous) {
+      run.missing += start.turnsBefore - previous.start.turnsBefore - previous.turns.length;
     }
   }
 
@@ -84,8 +84,8 @@ export class Summary {
     return this.runs.at(-1) as RunSummary;
   }
 
-  add({ segment, turn, number, state, result, hasDigest }: ReplayedTurn): void {
-    const at = wallOf(segment, turn.now);
+  addTurn({ segment, turn, number, state, result, hasDigest }: ReplayedTurn): void {
+    const at = toWallTime(segment, turn.now);
     this.#since ??= at;
     const ms = Math.round(at - this.#since);
     const run = this.#run;
@@ -101,14 +101,14 @@ export class Summary {
     const alarms = 'outcome' in result ? result.outcome.protocolErrors : [String(result.thrown)];
     for (const what of alarms) run.alarms.push({ turn: number, ms, what });
     if ('thrown' in result) {
-      const who = segment.isOlder ? 'this program cannot go on' : 'the node ended';
-      run.end = `${who} in turn ${number}: ${result.thrown.name}`;
+      const subject = segment.isOlder ? 'this program cannot go on' : 'the node ended';
+      run.end = `${subject} in turn ${number}: ${result.thrown.name}`;
     } else if (!hasDigest && !segment.isOlder)
       run.end = `the node ended in turn ${number}, which does not end it here`;
   }
 }
 
-function endOf(end: SegmentEnd): string {
+function describeEnd(end: SegmentEnd): string {
   switch (end.kind) {
     case 'closed':
       return 'the node closed it in order';
@@ -121,7 +121,7 @@ function endOf(end: SegmentEnd): string {
   }
 }
 
-export function showRun(run: RunSummary, paint: Paint): string {
+export function formatRun(run: RunSummary, paint: Paint): string {
   const last = run.first_turn + run.turns - 1;
   const seconds = ((Date.parse(run.to) - Date.parse(run.from)) / 1000).toFixed(1);
   const inputs = Object.entries(run.inputs)
@@ -133,91 +133,93 @@ export function showRun(run: RunSummary, paint: Paint): string {
       `node ${run.node} of cluster ${JSON.stringify(run.cluster)}, raftmq ${run.version}`,
     ),
     `  ${run.from} to ${run.to} (${seconds} s), ${run.segments} files, ${run.bytes} bytes`,
-    `  turns ${run.first_turn} to ${last}, ${run.older ? OLDER : 'every one as recorded'}${run.missing > 0 ? `; ${run.missing} are missing between them` : ''}`,
+    `  turns ${run.first_turn} to ${last}, ${run.older ? OLDER_VERSION_NOTE : 'every one as recorded'}${run.missing > 0 ? `; ${run.missing} are missing between them` : ''}`,
     `  end: ${run.end}`,
     paint('bold', 'inputs'),
     ...inputs,
     paint('bold', 'roles'),
-    ...shown(run.roles),
+    ...formatEvents(run.roles),
     paint('bold', 'alarms'),
-    ...(run.alarms.length === 0 ? ['  none'] : shown(run.alarms)),
+    ...(run.alarms.length === 0 ? ['  none'] : formatEvents(run.alarms)),
   ].join('\n');
 }
 
-function shown(events: readonly Event[]): readonly string[] {
+function formatEvents(events: readonly TurnEvent[]): readonly string[] {
   const lines = events
-    .slice(0, SHOWN_MAX)
+    .slice(0, LISTED_MAX)
     .map(({ turn, ms, what }) => `  turn ${String(turn).padEnd(8)} +${ms} ms  ${what}`);
   const more = events.length - lines.length;
   return more > 0 ? [...lines, `  and ${more} more`] : lines;
 }
 
 /** A turn in words, true after the replay has gone on. `since` is when the recording began. */
-export function tellMoment(moment: ReplayedTurn, since: number) {
+export function summarizeTurn(moment: ReplayedTurn, since: number) {
   const { number, segment, turn, before, state, result, isVerified } = moment;
-  const at = wallOf(segment, turn.now);
-  const ended = 'thrown' in result ? `the node ended in this turn: ${result.thrown}` : null;
+  const at = toWallTime(segment, turn.now);
+  const crash = 'thrown' in result ? `the node ended in this turn: ${result.thrown}` : null;
   return {
     turn: number,
     ms: elapsed(at, since),
-    time: timeOf(at),
+    time: formatTime(at),
     in: turn.inputs.map(formatInput),
     out: 'outcome' in result ? formatOutput(result.outcome) : [],
     state: formatState(state),
-    why: 'outcome' in result ? explainTurn(before, turn, result.outcome) : [ended ?? ''],
+    why: 'outcome' in result ? explainTurn(before, turn, result.outcome) : [crash ?? ''],
     /** False if the node ended before it could say what came of the turn, or ran an older program. */
     proven: isVerified,
     older: segment.isOlder,
   };
 }
 
-type TurnSummary = ReturnType<typeof tellMoment>;
+type TurnSummary = ReturnType<typeof summarizeTurn>;
 
 export function elapsed(at: number, since: number): number {
   return Math.round((at - since) * 1000) / 1000;
 }
 
 /** When it was, in ms since the epoch, at `now` of the node's own clock. */
-export function wallOf({ start }: Pick<RecordingSegment, 'start'>, now: number): number {
+export function toWallTime({ start }: Pick<RecordingSegment, 'start'>, now: number): number {
   return start.wall + (now - start.now);
 }
 
 /** `2026-03-04T14:03:07.512Z`, as in a JSON log; what cannot be a time is shown as it is. */
-function timeOf(wall: number): string {
+function formatTime(wall: number): string {
   const time = new Date(wall);
   return Number.isNaN(time.getTime()) ? `${wall} ms` : time.toISOString();
 }
 
-export function showMoment(told: TurnSummary, paint: Paint): string {
+export function formatTurn(summary: TurnSummary, paint: Paint): string {
   const rows: readonly (readonly [string, readonly string[]])[] = [
-    ['in', told.in],
-    ['out', told.out.length === 0 ? ['nothing'] : told.out],
-    ['state', [told.state]],
-    ['why', told.why.length === 0 ? ['nothing changed'] : told.why],
-    ['proof', [proofOf(told)]],
+    ['in', summary.in],
+    ['out', summary.out.length === 0 ? ['nothing'] : summary.out],
+    ['state', [summary.state]],
+    ['why', summary.why.length === 0 ? ['nothing changed'] : summary.why],
+    ['proof', [describeVerification(summary)]],
   ];
-  const head = paint('bold', `turn ${told.turn}`);
+  const head = paint('bold', `turn ${summary.turn}`);
   const lines = rows.flatMap(([name, sentences]) =>
-    sentences.map((one, i) => `  ${paint('dim', (i === 0 ? name : '').padEnd(5))}  ${one}`),
+    sentences.map(
+      (sentence, i) => `  ${paint('dim', (i === 0 ? name : '').padEnd(5))}  ${sentence}`,
+    ),
   );
-  return [`${head}  ${told.time}  +${told.ms} ms`, ...lines].join('\n');
+  return [`${head}  ${summary.time}  +${summary.ms} ms`, ...lines].join('\n');
 }
 
-function proofOf({ proven, older }: TurnSummary): string {
-  if (older) return OLDER;
+function describeVerification({ proven, older }: TurnSummary): string {
+  if (older) return OLDER_VERSION_NOTE;
   return proven
     ? 'as recorded'
     : 'not verified: the turn has no digest, or several of its messages were reworded';
 }
 
-const OLDER = 'recorded by an older program: steps are shown, not proven';
+const OLDER_VERSION_NOTE = 'recorded by an older program: steps are shown, not proven';
 
-export function storyOf(told: TurnSummary): readonly string[] {
-  const head = `${told.turn} +${told.ms} ms`;
+export function formatTurnLines(summary: TurnSummary): readonly string[] {
+  const head = `${summary.turn} +${summary.ms} ms`;
   return [
-    ...told.in.map((line) => `${head} < ${line}`),
-    ...told.out.map((line) => `${head} > ${line}`),
-    `${head} = ${told.state}`,
-    ...told.why.map((line) => `${head} ? ${line}`),
+    ...summary.in.map((line) => `${head} < ${line}`),
+    ...summary.out.map((line) => `${head} > ${line}`),
+    `${head} = ${summary.state}`,
+    ...summary.why.map((line) => `${head} ? ${line}`),
   ];
 }

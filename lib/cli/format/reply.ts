@@ -4,27 +4,30 @@ import type * as Op from '../../client/operations.ts';
 import { findOperation, type OperationName } from '../../protocol/client/operations.ts';
 import { toText } from '../../protocol/msgpack/to-text.ts';
 import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
-import { distinct, printable, TYPOGRAPHIC_QUOTE } from '../../util/characters.ts';
+import { printable, TYPOGRAPHIC_QUOTE, unambiguous } from '../../util/characters.ts';
 import type { Paint } from '../terminal.ts';
 
 /** A reply for people: one line, and the entries of a list if it is one. */
-export type Shown = { readonly head: string; readonly items: readonly string[] };
+export type FormattedReply = { readonly head: string; readonly items: readonly string[] };
 
-type Reply = { readonly [member: string]: unknown };
-type Show = (reply: Reply, paint: Paint) => Shown;
+type Reply = { readonly [field: string]: unknown };
+type Formatter = (reply: Reply, paint: Paint) => FormattedReply;
 
-export function onOneLine({ head, items }: Shown): string {
+export function toSingleLine({ head, items }: FormattedReply): string {
   return items.length === 0 ? head : `${head}: ${items.join(', ')}`;
 }
 
-export function showReply(op: string, reply: Reply, paint: Paint): Shown {
+export function formatReply(op: string, reply: Reply, paint: Paint): FormattedReply {
   const kind = findOperation(op)?.kind;
-  if (kind === 'change') return showMembership(reply, paint);
-  const show = kind === undefined ? undefined : SHOWS[op as OperationName];
-  return (show ?? showAll)(reply, paint);
+  if (kind === 'change') return formatMembership(reply, paint);
+  const formatter = kind === undefined ? undefined : FORMATTERS[op as OperationName];
+  return (formatter ?? formatFields)(reply, paint);
 }
 
-export function showFailure({ code, outcome, message }: ClientErrorReply, paint: Paint): Shown {
+export function formatFailure(
+  { code, outcome, message }: ClientErrorReply,
+  paint: Paint,
+): FormattedReply {
   const label = `error ${code} (${outcome})`;
   return {
     head: `${paint(outcome === 'unknown' ? 'yellow' : 'red', label)} ${printable(message)}`,
@@ -32,7 +35,7 @@ export function showFailure({ code, outcome, message }: ClientErrorReply, paint:
   };
 }
 
-const SHOWS: Readonly<Partial<Record<OperationName, Show>>> = {
+const FORMATTERS: Readonly<Partial<Record<OperationName, Formatter>>> = {
   put: ({ rev }, paint) => line(`ok  ${paint('dim', `rev ${rev}`)}`),
   delete: ({ deleted, rev }, paint) =>
     line(deleted === true ? `deleted  ${paint('dim', `rev ${rev}`)}` : 'absent'),
@@ -49,43 +52,46 @@ const SHOWS: Readonly<Partial<Record<OperationName, Show>>> = {
   },
   range: (reply, paint) => {
     const { entries, more } = reply as Partial<Op.RangeResult>;
-    const items = listOf(entries).map((entry) => {
+    const items = asArray(entries).map((entry) => {
       const { key, value, rev } = entry as Op.KeyValue;
-      return `${shownKey(key)} = ${toText(value)}  ${paint('dim', `rev ${rev}`)}`;
+      return `${formatKey(key)} = ${toText(value)}  ${paint('dim', `rev ${rev}`)}`;
     });
     return list(items, 'key', more);
   },
   changes: (reply, paint) => {
     const { changes, more } = reply as Partial<Op.ChangesResult>;
-    const items = listOf(changes).map((change) => showChange(change as Op.Change, paint));
+    const items = asArray(changes).map((change) => formatChange(change as Op.Change, paint));
     return list(items, 'change', more);
   },
-  'lease.grant': showLease,
-  'lease.keep': showLease,
+  'lease.grant': formatLease,
+  'lease.keep': formatLease,
   'lease.revoke': ({ lease, rev }, paint) =>
     line(`revoked lease ${lease}  ${paint('dim', `rev ${rev}`)}`),
   status: (reply, paint) => {
     const { node, cluster, role, term, leader, commit, applied, uptime } = reply;
     const { version, clusterVersion = OLDEST_VERSION } = reply;
-    const who = role === 'leader' ? 'leads' : leader ? `follows node ${leader}` : 'knows no leader';
+    const state =
+      role === 'leader' ? 'leads' : leader ? `follows node ${leader}` : 'knows no leader';
     const rest = printable(
-      `commit ${commit}, applied ${applied}, up ${seconds(uptime)}, version ${version}, cluster version ${clusterVersion}`,
+      `commit ${commit}, applied ${applied}, up ${formatSeconds(uptime)}, version ${version}, cluster version ${clusterVersion}`,
     );
-    return line(`node ${node} of ${toText(cluster)} ${who} in term ${term}  ${paint('dim', rest)}`);
+    return line(
+      `node ${node} of ${toText(cluster)} ${state} in term ${term}  ${paint('dim', rest)}`,
+    );
   },
   page: ({ link }) => line(String(link)),
   snapshot: ({ index, bytes }, paint) =>
     line(`snapshot up to entry ${index}  ${paint('dim', `${bytes} bytes`)}`),
-  members: showMembership,
+  members: formatMembership,
   transfer: ({ leader, term }, paint) =>
     line(`node ${leader} leads  ${paint('dim', `term ${term}`)}`),
 };
 
-function showMembership(reply: Reply, paint: Paint): Shown {
+function formatMembership(reply: Reply, paint: Paint): FormattedReply {
   const { members, joint, catchingUp } = reply as Partial<Op.MembersResult>;
-  const items = listOf(members).map((member) => {
+  const items = asArray(members).map((member) => {
     const { id, role, client, version = OLDEST_VERSION } = member as Op.Member;
-    const behind = listOf(catchingUp).find((one) => (one as Op.LearnerProgress).id === id);
+    const behind = asArray(catchingUp).find((entry) => (entry as Op.LearnerProgress).id === id);
     const rest = printable(`${client}, speaks version ${version}`);
     return `${id} ${role}${behind ? ', catches up' : ''}  ${paint('dim', rest)}`;
   });
@@ -93,48 +99,50 @@ function showMembership(reply: Reply, paint: Paint): Shown {
   return { head: joint === true ? `${head} (changing)` : head, items };
 }
 
-function showAll(reply: Reply, paint: Paint): Shown {
-  const members = Object.entries(reply).filter(([name]) => name !== 'ok');
-  if (members.length === 0) return line('ok');
-  return line(members.map(([name, value]) => `${paint('dim', name)} ${toText(value)}`).join('  '));
+function formatFields(reply: Reply, paint: Paint): FormattedReply {
+  const fields = Object.entries(reply).filter(([name]) => name !== 'ok');
+  if (fields.length === 0) return line('ok');
+  return line(fields.map(([name, value]) => `${paint('dim', name)} ${toText(value)}`).join('  '));
 }
 
-function showLease({ lease, ttl }: Reply, paint: Paint): Shown {
-  return line(`lease ${lease}  ${paint('dim', `lives for ${seconds(ttl)} unless it is kept`)}`);
+function formatLease({ lease, ttl }: Reply, paint: Paint): FormattedReply {
+  return line(
+    `lease ${lease}  ${paint('dim', `lives for ${formatSeconds(ttl)} unless it is kept`)}`,
+  );
 }
 
-function line(head: string): Shown {
+function line(head: string): FormattedReply {
   return { head, items: [] };
 }
 
-function list(items: readonly string[], what: string, more: unknown): Shown {
-  const count = `${items.length} ${what}${items.length === 1 ? '' : 's'}`;
+function list(items: readonly string[], noun: string, more: unknown): FormattedReply {
+  const count = `${items.length} ${noun}${items.length === 1 ? '' : 's'}`;
   return { head: more === true ? `${count}, and more` : count, items };
 }
 
-function listOf(items: readonly unknown[] | undefined): readonly unknown[] {
+function asArray(items: readonly unknown[] | undefined): readonly unknown[] {
   return Array.isArray(items) ? items : [];
 }
 
-function seconds(ms: unknown): string {
+function formatSeconds(ms: unknown): string {
   return `${(Number(ms) / 1000).toFixed(1)} s`;
 }
 
-export function showItem(item: WatchItem, paint: Paint): string {
-  if (!('reread' in item)) return showChange(item, paint);
+export function formatWatchItem(item: WatchItem, paint: Paint): string {
+  if (!('reread' in item)) return formatChange(item, paint);
   const { reread, rev, oldest } = item;
   return reread === 'begin'
     ? paint('yellow', `changes up to rev ${oldest} are gone; all keys, as they are at rev ${rev}:`)
     : paint('yellow', `changes after rev ${rev}:`);
 }
 
-function showChange(change: Change, paint: Paint): string {
-  const what = change.deleted ? 'deleted' : `= ${toText(change.value)}`;
-  return `${shownKey(change.key)} ${what}  ${paint('dim', `rev ${change.rev}`)}`;
+function formatChange(change: Change, paint: Paint): string {
+  const effect = change.deleted ? 'deleted' : `= ${toText(change.value)}`;
+  return `${formatKey(change.key)} ${effect}  ${paint('dim', `rev ${change.rev}`)}`;
 }
 
 /** Keys are shown as they would be typed, and so that two that differ look different. */
-export function shownKey(key: string): string {
+export function formatKey(key: string): string {
   const isWord = /^[^\s"'{[#\p{C}]+$/u.test(key) && !TYPOGRAPHIC_QUOTE.test(key);
-  return isWord && distinct(key) === key ? key : distinct(JSON.stringify(key));
+  return isWord && unambiguous(key) === key ? key : unambiguous(JSON.stringify(key));
 }

@@ -4,17 +4,17 @@ import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { Interface } from 'node:readline';
 import type { Client } from '../../client/client.ts';
-import { linesOf } from '../../util/decode.ts';
-import { shownKey } from '../format/reply.ts';
+import { readLines } from '../../util/decode.ts';
+import { formatKey } from '../format/reply.ts';
 import { findCommand, LINE_COMMANDS } from '../request-parser.ts';
 
-export type Lines = EventEmitter & Pick<Interface, 'close' | 'prompt' | 'write'>;
+export type LineReader = EventEmitter & Pick<Interface, 'close' | 'prompt' | 'write'>;
 
 /** Lines that nobody types: decoded strictly, which readline does not do. */
-export function pipedLines(input: AsyncIterable<Uint8Array>): Lines {
+export function pipedLines(input: AsyncIterable<Uint8Array>): LineReader {
   const lines = Object.assign(new EventEmitter(), { close() {}, prompt() {}, write() {} });
   const read = async (): Promise<void> => {
-    for await (const line of linesOf(input)) lines.emit('line', line);
+    for await (const line of readLines(input)) lines.emit('line', line);
   };
   // an input that breaks has ended
   void read()
@@ -29,10 +29,13 @@ export const HISTORY_MAX = 1000;
 export function openHistory(option: string | undefined) {
   if (option === 'none') return { lines: [], save: () => null };
   const file = option ?? join(homedir(), '.raftmq_history');
-  return { lines: read(file), save: (lines: readonly string[]) => write(file, lines) };
+  return {
+    lines: readHistory(file),
+    save: (lines: readonly string[]) => writeHistory(file, lines),
+  };
 }
 
-function read(file: string): string[] {
+function readHistory(file: string): string[] {
   try {
     const lines = readFileSync(file, 'utf8').split('\n').filter(Boolean);
     return lines.reverse().slice(0, HISTORY_MAX);
@@ -42,7 +45,7 @@ function read(file: string): string[] {
 }
 
 /** The file is in the order of time, and for its owner's eyes: values may be private. */
-function write(file: string, lines: readonly string[]): string | null {
+function writeHistory(file: string, lines: readonly string[]): string | null {
   const kept = lines.slice(0, HISTORY_MAX).reverse();
   try {
     mkdirSync(dirname(file), { recursive: true });
@@ -54,16 +57,16 @@ function write(file: string, lines: readonly string[]): string | null {
 }
 
 /** What readline wants: the candidates, and the part of the line that they would replace. */
-type Completed = [candidates: string[], replaced: string];
+type Completion = [candidates: string[], replaced: string];
 
 const KEYS_MAX = 50;
 /** A pause in typing is worth less than a complete list. */
-const KEYS_MS = 500;
+const COMPLETION_TIMEOUT_MS = 500;
 
 /** The names of the shell's own commands, besides those of the database. */
 const SHELL_COMMANDS = ['help', 'exit'] as const;
 
-export async function complete(line: string, client: Client): Promise<Completed> {
+export async function complete(line: string, client: Client): Promise<Completion> {
   const [, command = '', word] = /^\s*(\S*)(?:\s+(\S*))?$/.exec(line) ?? [];
   const names = [...LINE_COMMANDS.map(({ name }) => name), ...SHELL_COMMANDS];
   if (word === undefined) return [startingWith(command, names), command];
@@ -71,13 +74,13 @@ export async function complete(line: string, client: Client): Promise<Completed>
   const type = findCommand(command)?.parameters[0]?.type;
   try {
     if (type === 'key') {
-      const options = { limit: KEYS_MAX, read: 'stale', timeoutMs: KEYS_MS } as const;
+      const options = { limit: KEYS_MAX, read: 'stale', timeoutMs: COMPLETION_TIMEOUT_MS } as const;
       const { entries } = await client.prefix(word, options);
       // keys that need quotes would not fit onto what is typed already
-      return [entries.map(({ key }) => key).filter((key) => shownKey(key) === key), word];
+      return [entries.map(({ key }) => key).filter((key) => formatKey(key) === key), word];
     }
     if (type === 'member') {
-      const { members } = await client.members({ timeoutMs: KEYS_MS });
+      const { members } = await client.members({ timeoutMs: COMPLETION_TIMEOUT_MS });
       return [members.map(({ id }) => `${id}`).filter((id) => id.startsWith(word)), word];
     }
   } catch {

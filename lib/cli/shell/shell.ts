@@ -10,24 +10,24 @@ import {
   type WatchOptions,
 } from '../../client/client.ts';
 import { ConfigError } from '../../util/errors.ts';
-import type { Arguments as Given } from '../arguments.ts';
-import { accessOf, endpointsOf, timeoutOf } from '../connection-options.ts';
-import { showFailure, showItem } from '../format/reply.ts';
+import type { ParsedArgs as Given } from '../arguments.ts';
+import { parseTimeout, resolveCredentials, resolveEndpoints } from '../connection-options.ts';
+import { formatFailure, formatWatchItem } from '../format/reply.ts';
 import { findCommand, LINE_COMMANDS, parseLine, usage, WATCH } from '../request-parser.ts';
-import { type Asked, answerTo, showAnswer } from '../request-runner.ts';
-import { type Paint, paintFor, say, table, warn } from '../terminal.ts';
-import { complete, HISTORY_MAX, type Lines, openHistory, pipedLines } from './lines.ts';
+import { type CliRequest, formatResult, sendRequest } from '../request-runner.ts';
+import { formatTable, type Paint, paintFor, printLine, warn } from '../terminal.ts';
+import { complete, HISTORY_MAX, type LineReader, openHistory, pipedLines } from './lines.ts';
 
-export async function run(given: Given): Promise<number> {
-  const endpoints = endpointsOf(given, 'client');
+export async function run(args: Given): Promise<number> {
+  const endpoints = resolveEndpoints(args, 'client');
   const isTerminal = process.stdin.isTTY === true;
-  const isTyped = given.options['typed'] !== undefined;
-  const reach = { ...accessOf(given), ...timeoutOf(given) };
+  const isTyped = args.options['typed'] !== undefined;
+  const connection = { ...resolveCredentials(args), ...parseTimeout(args) };
   // a script may be quicker than the cluster that it has started
-  const client = connect({ endpoints, ...reach, awaitStart: !isTerminal, rawValues: isTyped });
-  const history = openHistory(isTerminal ? given.options['history'] : 'none');
-  let typed: readonly string[] = history.lines;
-  const typing = (): Lines =>
+  const client = connect({ endpoints, ...connection, awaitStart: !isTerminal, rawValues: isTyped });
+  const history = openHistory(isTerminal ? args.options['history'] : 'none');
+  let historyLines: readonly string[] = history.lines;
+  const openTerminal = (): LineReader =>
     createInterface({
       input: process.stdin,
       output: process.stdout,
@@ -39,41 +39,46 @@ export async function run(given: Given): Promise<number> {
       completer: (line: string, done: (error: null, completed: [string[], string]) => void) => {
         void complete(line, client).then((completed) => done(null, completed));
       },
-    }).on('history', (all: string[]) => {
-      typed = all;
+    }).on('history', (lines: string[]) => {
+      historyLines = lines;
     });
-  if (isTerminal) say(`${endpoints.join(', ')}\nhelp lists the commands; Ctrl-D leaves`);
-  await converse(isTerminal ? typing() : pipedLines(process.stdin), client, isTerminal, isTyped);
-  if (isTerminal) say('');
+  if (isTerminal) printLine(`${endpoints.join(', ')}\nhelp lists the commands; Ctrl-D leaves`);
+  await runRepl(
+    isTerminal ? openTerminal() : pipedLines(process.stdin),
+    client,
+    isTerminal,
+    isTyped,
+  );
+  if (isTerminal) printLine('');
   await client.close();
-  const problem = history.save(typed);
+  const problem = history.save(historyLines);
   if (problem !== null) warn(problem);
   return 0;
 }
 
 /** One line after another: they may come faster than answers, from a pipe or the clipboard. */
-async function converse(
-  lines: Lines,
+async function runRepl(
+  lines: LineReader,
   client: Client,
   isTerminal: boolean,
   isTyped: boolean,
 ): Promise<void> {
   const paint = paintFor(process.stdout);
-  let running: { readonly over: AbortController; readonly isWatch: boolean } | null = null;
-  let isEnded = false;
-  let [came, taken, dropped] = [0, 0, 0];
+  let running: { readonly abort: AbortController; readonly isWatch: boolean } | null = null;
+  let isClosed = false;
+  let [received, handled, dropped] = [0, 0, 0];
   lines.on('line', () => {
-    came += 1;
+    received += 1;
   });
   lines.on('close', () => {
-    isEnded = true;
-    if (running?.isWatch) running.over.abort();
+    isClosed = true;
+    if (running?.isWatch) running.abort.abort();
   });
   // Ctrl-C: away with what is typed, or with the waiting, but not with the shell
   lines.on('SIGINT', () => {
-    say('^C');
-    dropped = came;
-    if (running) return running.over.abort();
+    printLine('^C');
+    dropped = received;
+    if (running) return running.abort.abort();
     // the same as deleting what is left and right of the cursor by hand
     lines.write(null, { ctrl: true, name: 'e' });
     lines.write(null, { ctrl: true, name: 'u' });
@@ -81,55 +86,61 @@ async function converse(
   });
   lines.prompt();
   for await (const [line] of on(lines, 'line', { close: ['close'] })) {
-    taken += 1;
-    if (taken <= dropped) continue;
+    handled += 1;
+    if (handled <= dropped) continue;
     const [first = '', topic] = typeof line === 'string' ? line.trim().split(/\s+/) : [];
     if (first === 'exit' || first === 'quit') return lines.close();
     const command = parseLine(line, isTyped);
-    if (first === 'help' || first === '?') say(help(topic));
-    else if (command.kind === 'Problem') say(paint('red', command.message));
+    if (first === 'help' || first === '?') printLine(formatHelp(topic));
+    else if (command.kind === 'Invalid') printLine(paint('red', command.message));
     else if (command.kind === 'Request') {
-      running = { over: new AbortController(), isWatch: command.op === WATCH };
-      const talk = { client, paint, isTerminal, over: running.over.signal };
-      if (!running.isWatch) await carryOut(command, talk);
-      else if (!isEnded) await showChanges(command.args, talk);
+      running = { abort: new AbortController(), isWatch: command.op === WATCH };
+      const context = { client, paint, isTerminal, abort: running.abort.signal };
+      if (!running.isWatch) await runRequest(command, context);
+      else if (!isClosed) await printChanges(command.args, context);
       running = null;
     }
-    if (!isEnded && taken === came) lines.prompt();
+    if (!isClosed && handled === received) lines.prompt();
   }
 }
 
-type Talk = {
+type ShellContext = {
   readonly client: Client;
   readonly paint: Paint;
   readonly isTerminal: boolean;
   /** Nobody wants to wait any longer. */
-  readonly over: AbortSignal;
+  readonly abort: AbortSignal;
 };
 
-async function carryOut(asked: Asked, { client, paint, isTerminal, over }: Talk): Promise<void> {
-  const gaveUp = once(over, 'abort').then(() => null);
-  const answer = await Promise.race([answerTo(asked, client), gaveUp]);
-  if (answer === null) return say('not waiting any longer; it may still be carried out');
-  const { head, items } = showAnswer(answer, paint);
-  for (const text of [head, ...items.map((item) => `  ${item}`)]) say(text);
-  if (answer.reply['ok'] !== true || !isTerminal || asked.op !== 'member.add') return;
-  await Promise.race([followMember(client, asked.args, over), gaveUp]);
+async function runRequest(
+  request: CliRequest,
+  { client, paint, isTerminal, abort }: ShellContext,
+): Promise<void> {
+  const aborted = once(abort, 'abort').then(() => null);
+  const result = await Promise.race([sendRequest(request, client), aborted]);
+  if (result === null) return printLine('not waiting any longer; it may still be carried out');
+  const { head, items } = formatResult(result, paint);
+  for (const text of [head, ...items.map((item) => `  ${item}`)]) printLine(text);
+  if (result.reply['ok'] !== true || !isTerminal || request.op !== 'member.add') return;
+  await Promise.race([printJoinProgress(client, request.args, abort), aborted]);
 }
 
 /** Until it is over, or what it cannot go on without is gone. */
-async function showChanges(options: WatchOptions, { client, paint, over }: Talk): Promise<void> {
+async function printChanges(
+  options: WatchOptions,
+  { client, paint, abort }: ShellContext,
+): Promise<void> {
   try {
-    const watch = client.watch({ ...options, signal: over });
-    for await (const change of watch) say(showItem(change, paint));
+    const watch = client.watch({ ...options, signal: abort });
+    for await (const change of watch) printLine(formatWatchItem(change, paint));
   } catch (error) {
-    if (error instanceof ConfigError) say(paint('red', error.message));
-    else if (error instanceof RaftmqError) say(showFailure(error.reply, paint).head);
+    if (error instanceof ConfigError) printLine(paint('red', error.message));
+    else if (error instanceof RaftmqError) printLine(formatFailure(error.reply, paint).head);
     else throw error;
   }
 }
 
-function help(topic: string | undefined): string {
+function formatHelp(topic: string | undefined): string {
   const command = topic === undefined ? null : findCommand(topic.toLowerCase());
   if (command !== null) return `${usage(command)}: ${command.help}`;
   const rows = [
@@ -138,52 +149,52 @@ function help(topic: string | undefined): string {
     ['help [COMMAND]', 'this list, or what one command does'],
     ['exit', 'leave, as Ctrl-D does'],
   ];
-  return table(rows).join('\n');
+  return formatTable(rows).join('\n');
 }
 
-const LOOK_EVERY_MS = 300;
-const LOOK_MS = 2000;
+const POLL_INTERVAL_MS = 300;
+const POLL_TIMEOUT_MS = 2000;
 
 /**
  * How a node gets on that was added, a line each time that there is something new to say. One that stays a learner has
  * nowhere to get to.
  */
-async function followMember(
+async function printJoinProgress(
   client: Pick<Client, 'members'>,
   { node, learner }: Arguments,
-  over: AbortSignal,
+  abort: AbortSignal,
 ): Promise<void> {
   const id = (node as { readonly id?: unknown } | undefined)?.id;
   if (learner === true || typeof id !== 'number') return;
-  for (let said = ''; ; ) {
-    const [line, isEnd = false] = await stateOf(client, id);
-    if (over.aborted) return;
-    if (line !== said) say(line);
-    if (isEnd) return;
-    said = line;
-    await pause(LOOK_EVERY_MS);
+  for (let previous = ''; ; ) {
+    const [line, isFinal = false] = await fetchJoinState(client, id);
+    if (abort.aborted) return;
+    if (line !== previous) printLine(line);
+    if (isFinal) return;
+    previous = line;
+    await pause(POLL_INTERVAL_MS);
   }
 }
 
 /** How a node gets on, and whether there is more to come. */
-type State = readonly [line: string, isEnd?: true];
+type JoinState = readonly [line: string, isFinal?: true];
 
-async function stateOf(client: Pick<Client, 'members'>, id: number): Promise<State> {
+async function fetchJoinState(client: Pick<Client, 'members'>, id: number): Promise<JoinState> {
   try {
-    return tell(await client.members({ timeoutMs: LOOK_MS }), id);
+    return describeJoinState(await client.members({ timeoutMs: POLL_TIMEOUT_MS }), id);
   } catch (reason) {
     if (!(reason instanceof RaftmqError)) throw reason;
     return [`nobody says how node ${id} gets on: ${reason.reply.message}`];
   }
 }
 
-function tell({ members, catchingUp, joint }: MembersResult, id: number): State {
-  const member = members.find((one) => one.id === id);
+function describeJoinState({ members, catchingUp, joint }: MembersResult, id: number): JoinState {
+  const member = members.find((entry) => entry.id === id);
   if (!member) return [`node ${id} is no member any more`, true];
   if (member.role === 'voter') {
     return joint ? [`node ${id} is about to vote`] : [`node ${id} votes`, true];
   }
-  const behind = catchingUp.find((one) => one.id === id);
+  const behind = catchingUp.find((entry) => entry.id === id);
   if (!behind) return [`node ${id} is a learner`];
   const { match, target, round } = behind;
   return match === 0

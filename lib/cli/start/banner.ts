@@ -1,24 +1,24 @@
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
-import { type Arguments, clientArgvOf } from '../arguments.ts';
-import { command } from '../program.ts';
-import { type Paint, table } from '../terminal.ts';
-import type { Console } from './console.ts';
-import type { Lineup } from './plan.ts';
+import { type ParsedArgs, toClientArgv } from '../arguments.ts';
+import { formatInvocation } from '../program.ts';
+import { formatTable, type Paint } from '../terminal.ts';
+import type { StartConsole } from './console.ts';
+import type { StartPlan } from './plan.ts';
 
-export function banner(config: Config, lineup: Lineup, paint: Paint): string {
+export function formatBanner(config: Config, plan: StartPlan, paint: Paint): string {
   const { cluster, nodes } = config;
-  const { starting, joining, running, removed } = lineup;
+  const { starting, joining, running, removed } = plan;
   const count = `${starting.length} ${starting.length === 1 ? 'node' : 'nodes'}`;
   const title = nodes.some(({ http }) => http !== undefined) ? 'page' : '';
-  const [head = '', ...lines] = table([
+  const [head = '', ...lines] = formatTable([
     ['node', 'client', 'events', title],
     ...nodes.map(({ id, client, events, http = '' }) => [`${id}`, client, events, http]),
   ]);
   const others = starting.filter((id) => !nodes.some((node) => node.id === id));
   return [
-    `${paint('bold', `cluster ${cluster}`)}: ${count}, ${whereData(config, starting)}`,
+    `${paint('bold', `cluster ${cluster}`)}: ${count}, ${describeDataDirectory(config, starting)}`,
     '',
     paint('dim', head),
     ...lines,
@@ -31,36 +31,40 @@ export function banner(config: Config, lineup: Lineup, paint: Paint): string {
 }
 
 /** Which directory it is, and who does not go on from there: a path that is a little wrong is new. */
-function whereData({ data }: Config, ids: readonly number[]): string {
+function describeDataDirectory({ data }: Config, ids: readonly number[]): string {
   const path = resolve(data);
   const fresh = ids.filter((id) => !existsSync(join(path, `${id}`, 'identity.json')));
   if (fresh.length === 0) return `data in ${path}`;
-  const who = fresh.length === 1 ? `node ${fresh[0]} begins` : `nodes ${fresh.join(', ')} begin`;
-  return `data in ${path}, where ${fresh.length === ids.length ? 'all begin' : who} anew`;
+  const subject =
+    fresh.length === 1 ? `node ${fresh[0]} begins` : `nodes ${fresh.join(', ')} begin`;
+  return `data in ${path}, where ${fresh.length === ids.length ? 'all begin' : subject} anew`;
 }
 
-export function invitation(
+export function formatUsageHints(
   { nodes, access }: Config,
-  given: Arguments,
-  { paint, details }: Pick<Console, 'paint' | 'details'>,
+  args: ParsedArgs,
+  { paint, logPath }: Pick<StartConsole, 'paint' | 'logPath'>,
 ): string {
-  const settings = clientArgvOf(given);
+  const settings = toClientArgv(args);
   const http = nodes.find((node) => node.http !== undefined)?.http;
   // a cluster with keys shows it to whoever comes by a link
-  const page = access.keys === '' ? http : http && command('page', settings);
-  const shows = access.keys === '' ? 'shows the cluster, live' : 'links to its live page';
+  const page = access.keys === '' ? http : http && formatInvocation('page', settings);
+  const description = access.keys === '' ? 'shows the cluster, live' : 'links to its live page';
   const rows = [
-    ...(page === undefined ? [] : [[page, shows]]),
-    [command('put greeting hello', settings), 'writes'],
-    [command('get greeting', settings), 'reads'],
-    [command('help', []), 'lists all commands'],
+    ...(page === undefined ? [] : [[page, description]]),
+    [formatInvocation('put greeting hello', settings), 'writes'],
+    [formatInvocation('get greeting', settings), 'reads'],
+    [formatInvocation('help', []), 'lists all commands'],
     ['Ctrl-C', 'stops all nodes'],
   ];
-  const width = Math.max(...rows.map(([typed = '']) => typed.length));
+  const width = Math.max(...rows.map(([invocation = '']) => invocation.length));
   return [
     '',
-    ...rows.map(([typed = '', does]) => `${paint('cyan', typed.padEnd(width))}  ${does}`),
+    ...rows.map(
+      ([invocation = '', description]) =>
+        `${paint('cyan', invocation.padEnd(width))}  ${description}`,
+    ),
     '',
-    ...(details === null ? [] : [`What the nodes log is in ${details}; here are warnings only.`]),
+    ...(logPath === null ? [] : [`What the nodes log is in ${logPath}; here are warnings only.`]),
   ].join('\n');
 }

@@ -14,7 +14,7 @@ import { isUsedByConnectionsOnly } from '../../transport/bind-retry.ts';
 import { ListenError } from '../../transport/listen.ts';
 import { StorageError } from '../../util/errors.ts';
 
-export type Lineup = {
+export type StartPlan = {
   /** To be started: nodes of the configuration, and those that joined their cluster later. */
   readonly starting: readonly number[];
   /** Those of them that the cluster knows nothing of yet: they have to be added. */
@@ -26,42 +26,46 @@ export type Lineup = {
 };
 
 /** Nodes whose parent was killed need a moment to notice and to stop. */
-const STOPPING_MS = 1000;
-const LOOK_MS = 100;
+const SHUTDOWN_WAIT_MS = 1000;
+const POLL_INTERVAL_MS = 100;
 
 /** @param isWhole false if only some nodes are wanted: then no other is started either. */
-export async function lineUp(config: Config, isWhole: boolean): Promise<Lineup> {
+export async function planStart(config: Config, includeJoined: boolean): Promise<StartPlan> {
   const data = resolve(config.data);
-  const named = config.nodes.map(({ id }) => id);
-  const kept = await identitiesIn(data, config.cluster);
-  const isPresent = (id: number): boolean => kept.get(id)?.removed === null;
-  const others = [...kept.keys()].filter((id) => !named.includes(id) && isPresent(id));
-  const wanted = isWhole ? [...named, ...others] : named;
+  const configured = config.nodes.map(({ id }) => id);
+  const identities = await readIdentities(data, config.cluster);
+  const isPresent = (id: number): boolean => identities.get(id)?.removed === null;
+  const others = [...identities.keys()].filter((id) => !configured.includes(id) && isPresent(id));
+  const wanted = includeJoined ? [...configured, ...others] : configured;
 
-  const removed = wanted.filter((id) => kept.has(id) && !isPresent(id));
-  const running = await runningIn(data, wanted);
+  const removed = wanted.filter((id) => identities.has(id) && !isPresent(id));
+  const running = await findRunningNodes(data, wanted);
   const starting = wanted.filter((id) => !running.has(id) && !removed.includes(id));
-  return { starting, joining: strangers(data, starting, kept), running, removed };
+  return { starting, joining: findJoiningNodes(data, starting, identities), running, removed };
 }
 
 /** Those with whom the cluster did not begin, and that have never been in it. */
-function strangers(data: string, ids: readonly number[], kept: ReadonlyMap<number, Identity>) {
+function findJoiningNodes(
+  data: string,
+  ids: readonly number[],
+  identities: ReadonlyMap<number, Identity>,
+) {
   // a cluster has its history soon after its first leader; what was begun without one counts for less
-  const all = [...kept.values()];
-  const settled = all.filter(({ history }) => history !== null);
-  const known = settled.length > 0 ? settled : all;
-  const founders = new Set(known.flatMap(({ members }) => members.map(({ id }) => id)));
+  const stored = [...identities.values()];
+  const bootstrapped = stored.filter(({ history }) => history !== null);
+  const known = bootstrapped.length > 0 ? bootstrapped : stored;
+  const initialMembers = new Set(known.flatMap(({ members }) => members.map(({ id }) => id)));
   const isNew = (id: number): boolean => {
-    const identity = kept.get(id);
+    const identity = identities.get(id);
     if (identity === undefined) return listNames(join(data, `${id}`)).length === 0;
     return identity.history === null && identity.members.length > 0;
   };
-  return ids.filter((id) => founders.size > 0 && !founders.has(id) && isNew(id));
+  return ids.filter((id) => initialMembers.size > 0 && !initialMembers.has(id) && isNew(id));
 }
 
-async function identitiesIn(data: string, cluster: string): Promise<Map<number, Identity>> {
+async function readIdentities(data: string, cluster: string): Promise<Map<number, Identity>> {
   const found = new Map<number, Identity>();
-  for (const name of listNames(data).filter((one) => /^[1-9]\d*$/.test(one))) {
+  for (const name of listNames(data).filter((entry) => /^[1-9]\d*$/.test(entry))) {
     const identity = await readIdentity(join(data, name)).catch((reason: unknown) => {
       if (reason instanceof StorageError) return null; // the node says what is wrong when it starts
       throw reason;
@@ -73,22 +77,25 @@ async function identitiesIn(data: string, cluster: string): Promise<Map<number, 
   return new Map([...found].sort(([a], [b]) => a - b));
 }
 
-async function runningIn(data: string, ids: readonly number[]): Promise<Map<number, string>> {
-  for (const end = performance.now() + STOPPING_MS; ; await pause(LOOK_MS)) {
+async function findRunningNodes(
+  data: string,
+  ids: readonly number[],
+): Promise<Map<number, string>> {
+  for (const deadline = performance.now() + SHUTDOWN_WAIT_MS; ; await pause(POLL_INTERVAL_MS)) {
     const holders = ids.map((id) => [id, lockHolder(join(data, `${id}`))] as const);
     const running = new Map(holders.flatMap(([id, pid]) => (pid === null ? [] : [[id, pid]])));
-    if (running.size === 0 || performance.now() >= end) return running;
+    if (running.size === 0 || performance.now() >= deadline) return running;
   }
 }
 
 /** Looked at before there is any node: each would end as soon as it starts, and say the same. */
-export async function checkRights({ data, nodes }: Config): Promise<void> {
-  const top = resolve(data);
-  const kept = nodes.map(({ id }) => join(top, `${id}`)).filter((path) => existsSync(path));
-  let path = top;
+export async function checkPermissions({ data, nodes }: Config): Promise<void> {
+  const root = resolve(data);
+  const existing = nodes.map(({ id }) => join(root, `${id}`)).filter((path) => existsSync(path));
+  let path = root;
   try {
-    await makeDirectory(top);
-    for (path of [top, ...kept]) {
+    await makeDirectory(root);
+    for (path of [root, ...existing]) {
       accessSync(path, constants.R_OK | constants.W_OK | constants.X_OK);
     }
   } catch (reason) {
@@ -101,12 +108,12 @@ const PORTS = ['peer', 'client', 'events', 'http'] as const;
 
 /** The same of ports. @throws {ListenError} for what does not pass by itself: nodes wait for the rest. */
 export async function checkPorts(nodes: readonly NodeAddress[]): Promise<void> {
-  const places = nodes.flatMap((node) =>
+  const listeners = nodes.flatMap((node) =>
     PORTS.map((port) => ({ endpoint: node[port] ?? '', setting: `${port} of node ${node.id}` })),
   );
-  for (const place of places.filter(({ endpoint }) => endpoint !== '')) {
-    const { protocol, hostname, port: given } = new URL(place.endpoint);
-    const port = Number(given || (protocol === 'http:' ? 80 : 0));
+  for (const listener of listeners.filter(({ endpoint }) => endpoint !== '')) {
+    const { protocol, hostname, port: portText } = new URL(listener.endpoint);
+    const port = Number(portText || (protocol === 'http:' ? 80 : 0));
     const host = hostname.replace(/^\[(.*)\]$/, '$1');
     const server = createServer().listen({ port, host, exclusive: true });
     try {
@@ -114,8 +121,8 @@ export async function checkPorts(nodes: readonly NodeAddress[]): Promise<void> {
       await once(server.close(), 'close');
     } catch (reason) {
       const { code } = reason as NodeJS.ErrnoException;
-      const isTaken = code === 'EADDRINUSE' && !(await isUsedByConnectionsOnly(port));
-      if (isTaken || code === 'EACCES') throw new ListenError(place, reason);
+      const isInUse = code === 'EADDRINUSE' && !(await isUsedByConnectionsOnly(port));
+      if (isInUse || code === 'EACCES') throw new ListenError(listener, reason);
     }
   }
 }

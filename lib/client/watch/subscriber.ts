@@ -6,7 +6,7 @@ import {
   PROGRESS_TOPIC_PREFIX,
   progressTopic,
 } from '../../protocol/events.ts';
-import { endpointProblem } from '../../util/endpoint.ts';
+import { validateEndpoint } from '../../util/endpoint.ts';
 import type { ClientAuth } from '../auth.ts';
 import { EventSource } from '../event-source.ts';
 import { warn } from '../warning.ts';
@@ -166,7 +166,7 @@ function pickNextPublisher(
   known: readonly PublisherAddress[],
   previous: PublisherAddress | null,
 ): PublisherAddress | null {
-  const usable = known.filter(({ events }) => endpointProblem(events) === null);
+  const usable = known.filter(({ events }) => validateEndpoint(events) === null);
   const inOrder = usable.sort((a, b) => a.id - b.id);
   if (previous === null) return inOrder[Math.floor(Math.random() * inOrder.length)] ?? null;
   return inOrder.find(({ id }) => id > previous.id) ?? inOrder[0] ?? null;

@@ -1,5 +1,5 @@
 import type { Member } from '../../raft/types.ts';
-import { endpointProblem } from '../../util/endpoint.ts';
+import { validateEndpoint } from '../../util/endpoint.ts';
 import type { Raw } from '../msgpack/raw.ts';
 import {
   isNil,
@@ -118,7 +118,7 @@ const ARGUMENT_TYPES: {
     expected: 'an endpoint such as tcp://10.0.0.1:7101',
     read(raw, context, name) {
       const endpoint = readString(raw);
-      const problem = endpoint === null ? null : endpointProblem(endpoint);
+      const problem = endpoint === null ? null : validateEndpoint(endpoint);
       return problem === null ? endpoint : throwInvalid(context, `${name}: ${problem}`);
     },
   },

@@ -3,8 +3,8 @@ import { readRecords } from '../../raft/log/entry.ts';
 import { NEWEST_VERSION, OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { Envelope, Message } from '../../raft/message.ts';
 import type { Index, NodeId } from '../../raft/types.ts';
-import { checksum, checksumOf } from '../../util/checksum.ts';
-import { putU32, u32At } from '../../util/little-endian.ts';
+import { checksum, checksumRange } from '../../util/checksum.ts';
+import { readU32, writeU32 } from '../../util/little-endian.ts';
 import * as is from '../codec.ts';
 import { unpackAt } from '../msgpack/decode.ts';
 import { pack } from '../msgpack/encode.ts';
@@ -183,12 +183,12 @@ export function encodePeerMessage<Name extends Kind>(
   const fields: unknown[] = [version, cluster, node, to, incarnation, opcode];
   CODECS[kind].encode(fields, value as never);
   const header = Buffer.concat([pack(fields), EMPTY_CHECKSUM]);
-  putU32(header, header.length - CHECKSUM_BYTES, computeChecksum(header, opcode, body));
+  writeU32(header, header.length - CHECKSUM_BYTES, computeChecksum(header, opcode, body));
   return body ? [header, body] : [header];
 }
 
 function computeChecksum(header: Buffer, opcode: unknown, body?: Uint8Array | null): number {
-  const sum = checksumOf(header, 0, header.length - CHECKSUM_BYTES);
+  const sum = checksumRange(header, 0, header.length - CHECKSUM_BYTES);
   return body && CHECKSUM_COVERS_BODY.has(opcode) ? checksum(body, sum) : sum;
 }
 
@@ -291,7 +291,7 @@ function decodeHeader(
   if (!is.isUint(version) || version < OLDEST_VERSION || version > maxSupportedVersion) {
     return `mail of version ${quote(version)}, where this program speaks up to ${maxSupportedVersion}: its sender runs a newer one`;
   }
-  const isIntact = u32At(header, end) === computeChecksum(header, value[OPCODE_INDEX], body);
+  const isIntact = readU32(header, end) === computeChecksum(header, value[OPCODE_INDEX], body);
   return isIntact ? value : 'mail with a wrong checksum';
 }
 

@@ -1,4 +1,4 @@
-import { refuse } from '../../util/config-errors.ts';
+import { throwConfigError } from '../../util/config-errors.ts';
 import { suggestion } from '../../util/suggest.ts';
 import { readHeader } from '../msgpack/header.ts';
 import { DEPTH_MAX, describeScanError, TOO_DEEP, valueEnd } from '../msgpack/walk.ts';
@@ -39,7 +39,7 @@ function enter({ path, depth }: Location, step: string): Location {
 }
 
 function throwTooDeep(path: string): never {
-  return refuse(`${path} is nested deeper than ${DEPTH_MAX} levels`);
+  return throwConfigError(`${path} is nested deeper than ${DEPTH_MAX} levels`);
 }
 
 function encode(json: unknown, location: Location): Buffer {
@@ -57,7 +57,9 @@ function encode(json: unknown, location: Location): Buffer {
   if (tagged === undefined) return encodeMap(entries, location, (i) => `.${entries[i]?.[0]}`);
   if (entries.length === 1) return encodeTag(...tagged, location);
   const tag = JSON.stringify(tagged[0]);
-  return refuse(`${location.path}: the tag ${tag} must be the only key of its object. ${ESCAPE}`);
+  return throwConfigError(
+    `${location.path}: the tag ${tag} must be the only key of its object. ${ESCAPE}`,
+  );
 }
 
 const ESCAPE = 'Write a map with a key that starts with $ as {"$map": [[KEY, VALUE], …]}';
@@ -69,7 +71,9 @@ function encodeNumber(number: number): Buffer {
 
 function encodeString(text: string, { path }: Location): Buffer {
   if (text.isWellFormed()) return withHeader('str', Buffer.from(text));
-  return refuse(`${path}: UTF-8 cannot encode an unpaired surrogate; use {"$str": BASE64}`);
+  return throwConfigError(
+    `${path}: UTF-8 cannot encode an unpaired surrogate; use {"$str": BASE64}`,
+  );
 }
 
 function withHeader(type: 'str' | 'bin', payload: Buffer): Buffer {
@@ -94,11 +98,15 @@ function encodeTag(name: string, content: unknown, location: Location): Buffer {
   const tag = TAGS.get(name);
   if (tag === undefined) {
     const hint = suggestion(name, [...TAGS.keys()], 'docs/commands.md lists the tags.');
-    return refuse(`${location.path}: unknown tag ${JSON.stringify(name)}; ${hint} ${ESCAPE}`);
+    return throwConfigError(
+      `${location.path}: unknown tag ${JSON.stringify(name)}; ${hint} ${ESCAPE}`,
+    );
   }
   const bytes = tag.encode(content, enter(location, `.${name}`));
   if (bytes !== null) return bytes;
-  return refuse(`${location.path}: ${name} must be ${tag.expected}, found ${describe(content)}`);
+  return throwConfigError(
+    `${location.path}: ${name} must be ${tag.expected}, found ${describe(content)}`,
+  );
 }
 
 function describe(content: unknown): string {
@@ -132,7 +140,7 @@ function validateMsgpack(bytes: Buffer, { path }: Location): Buffer {
   const end = valueEnd(bytes, 0);
   if (end === bytes.length) return bytes;
   const reason = end < 0 ? describeScanError(end) : 'bytes follow the end of the value';
-  return refuse(`${path} must hold exactly one msgpack value: ${reason}`);
+  return throwConfigError(`${path} must hold exactly one msgpack value: ${reason}`);
 }
 
 const MAP: Tag = {

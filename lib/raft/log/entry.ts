@@ -1,5 +1,5 @@
-import { checksumOf } from '../../util/checksum.ts';
-import { putU32, putU48, u32At, u48At } from '../../util/little-endian.ts';
+import { checksumRange } from '../../util/checksum.ts';
+import { readU32, readU48, writeU32, writeU48 } from '../../util/little-endian.ts';
 import type { Index, Term } from '../types.ts';
 
 /**
@@ -112,14 +112,14 @@ export function makeEntries(
 
 /** Completes a record whose payload is there. */
 function writeHeader({ index, term, kind, run, start, end }: Entry): void {
-  putU32(run, start, end - start);
+  writeU32(run, start, end - start);
   run[start + 8] = ENTRY_KINDS.indexOf(kind);
   run[start + 9] = RECORD_FORMAT;
   run[start + 10] = 0;
   run[start + 11] = 0;
-  putU48(run, start + 12, term);
-  putU48(run, start + 18, index);
-  putU32(run, start + 4, checksumOf(run, start + 8, end));
+  writeU48(run, start + 12, term);
+  writeU48(run, start + 18, index);
+  writeU32(run, start + 4, checksumRange(run, start + 8, end));
 }
 
 const EMPTY_PAYLOAD = new Uint8Array(0);
@@ -143,18 +143,18 @@ export function readRecord(
   recordBytesMax: number,
 ): Entry | RecordError {
   if (bytes.length - offset < RECORD_HEADER_BYTES) return 'short';
-  const length = u32At(bytes, offset);
+  const length = readU32(bytes, offset);
   if (length < RECORD_HEADER_BYTES || length > recordBytesMax) return 'length';
   if (bytes.length - offset < length) return 'short';
   const end = offset + length;
-  if (u32At(bytes, offset + 4) !== checksumOf(bytes, offset + 8, end)) {
+  if (readU32(bytes, offset + 4) !== checksumRange(bytes, offset + 8, end)) {
     return 'checksum';
   }
   const kind = ENTRY_KINDS[bytes[offset + 8] as number];
   if (kind === undefined) return 'kind';
   if (bytes[offset + 9] !== RECORD_FORMAT) return 'format';
-  const term = u48At(bytes, offset + 12);
-  return new Entry(u48At(bytes, offset + 18), term, kind, bytes, offset, end);
+  const term = readU48(bytes, offset + 12);
+  return new Entry(readU48(bytes, offset + 18), term, kind, bytes, offset, end);
 }
 
 /**
@@ -163,19 +163,19 @@ export function readRecord(
  */
 export function peekRecord(bytes: Buffer, offset: number) {
   return {
-    bytes: u32At(bytes, offset),
+    bytes: readU32(bytes, offset),
     /** Undefined for one that this version does not know. */
     kind: ENTRY_KINDS[bytes[offset + 8] as number],
-    term: u48At(bytes, offset + 12),
-    index: u48At(bytes, offset + 18),
+    term: readU48(bytes, offset + 12),
+    index: readU48(bytes, offset + 18),
   };
 }
 
 /** The entry whose record lies in `run` from `start` on, and was checked when it came. */
 export function decodeEntry(run: Buffer, start: number): Entry {
   const kind = ENTRY_KINDS[run[start + 8] as number] as EntryKind;
-  const end = start + u32At(run, start);
-  return new Entry(u48At(run, start + 18), u48At(run, start + 12), kind, run, start, end);
+  const end = start + readU32(run, start);
+  return new Entry(readU48(run, start + 18), readU48(run, start + 12), kind, run, start, end);
 }
 
 /** The `count` entries whose records lie there one behind the other. */

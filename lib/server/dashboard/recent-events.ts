@@ -7,7 +7,7 @@ import type {
 import type { Envelope, Message } from '../../raft/message.ts';
 import type { Output } from '../../raft/output.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
-import { type LogFields, type Logger, type LogLevel, loggerOf } from '../../util/logger.ts';
+import { createLogger, type LogFields, type Logger, type LogLevel } from '../../util/logger.ts';
 
 const MAX_LOG_EVENTS = 500;
 /** Fields that are of use on the machine of the node only, and nobody else's business. */
@@ -53,7 +53,7 @@ export class RecentEvents {
 
   /** The same logger, with a memory. */
   wrapLogger(logger: Logger): Logger {
-    return loggerOf((level, event, fields) => {
+    return createLogger((level, event, fields) => {
       if (level !== 'debug') this.#recordLogEvent(level, event, fields);
       logger[level](event, fields);
     });

@@ -15,7 +15,7 @@ import type { Member, Millis, NodeId } from '../../raft/types.ts';
 import type { LogStore } from '../../storage/log-store.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
 import type { LinkEvent, RaftNetwork } from '../../transport/network.ts';
-import { Durations } from '../../util/metrics.ts';
+import { Histogram } from '../../util/metrics.ts';
 import type { RaftMetrics } from '../metrics/raft.ts';
 import type { ServiceMetrics } from '../metrics/requests.ts';
 import type { DashboardAuth } from './auth.ts';
@@ -143,7 +143,7 @@ function readHistograms({
   raftMetrics,
 }: ReporterContext): LatencyHistograms | null {
   if (!serviceMetrics || !raftMetrics) return null;
-  const { bounds, counts: syncs } = Durations.read([raftMetrics.syncs]);
+  const { bounds, counts: syncs } = Histogram.read([raftMetrics.syncs]);
   const [writes, reads] = [
     serviceMetrics.requests.read('write'),
     serviceMetrics.requests.read('read'),

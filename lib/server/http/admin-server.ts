@@ -1,7 +1,7 @@
 import type { DataDirectory } from '../../storage/data-dir/data-directory.ts';
-import type { Closers } from '../../util/cleanup-stack.ts';
+import type { CleanupStack } from '../../util/cleanup-stack.ts';
 import type { Logger } from '../../util/logger.ts';
-import { by, type Numbers } from '../../util/metrics.ts';
+import { labelBy, type MetricValues } from '../../util/metrics.ts';
 import { realClock } from '../clock.ts';
 import type { RaftContext } from '../context.ts';
 import { DASHBOARD_ROUTES } from '../dashboard/assets.ts';
@@ -50,7 +50,7 @@ export class AdminServer {
   }
 
   /** @throws {TransportError} if the address cannot be bound. */
-  async open(directory: DataDirectory, logger: Logger, cleanup: Closers): Promise<void> {
+  async open(directory: DataDirectory, logger: Logger, cleanup: CleanupStack): Promise<void> {
     this.#readDiskMetrics = createDiskMetricsReader(directory);
     cleanup.add(await openHttp(this.#address, this.#routes, logger));
     const sample = (now: number): void => {
@@ -76,10 +76,13 @@ export class AdminServer {
     return this.#context && state ? buildStatusReply(this.#context, state.status) : {};
   }
 
-  async #collectMetrics(): Promise<Numbers> {
+  async #collectMetrics(): Promise<MetricValues> {
     return {
       ...this.#health.metrics,
-      raftmq_log_messages_total: by('level', Object.entries(this.#recentEvents.logCountsByLevel)),
+      raftmq_log_messages_total: labelBy(
+        'level',
+        Object.entries(this.#recentEvents.logCountsByLevel),
+      ),
       ...(this.#context && collectMetrics(this.#context, this.#status())),
       ...collectProcessMetrics(),
       ...(this.#context && (await collectConnectionMetrics(this.#context.endpoints))),

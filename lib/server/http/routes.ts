@@ -1,7 +1,7 @@
 import type { ServerResponse } from 'node:http';
 import { createRequire } from 'node:module';
 import type { Registry as PrometheusRegistry } from 'prom-client';
-import { Durations, type Labelled, METRICS, type Numbers } from '../../util/metrics.ts';
+import { Histogram, type LabeledValue, METRICS, type MetricValues } from '../../util/metrics.ts';
 import { type Routes, send, sendJson } from './server.ts';
 
 /** One thing that has to be well. */
@@ -18,7 +18,7 @@ export type AdminSources = {
   status(): Record<string, unknown>;
   /** True while the node knows a leader and takes requests. */
   healthy(): boolean;
-  metrics(): Promise<Numbers>;
+  metrics(): Promise<MetricValues>;
   /** Whether the process does its work at all: nobody asks this of one that does not answer. */
   live(): readonly HealthCheck[];
   /** Whether requests can be served now. */
@@ -77,16 +77,16 @@ const Registry: typeof PrometheusRegistry = createRequire(import.meta.url)(
 const METRICS_TYPE = Registry.PROMETHEUS_CONTENT_TYPE;
 
 /** In the text format of Prometheus. */
-export function formatMetrics(metrics: Numbers): Promise<string> {
+export function formatMetrics(metrics: MetricValues): Promise<string> {
   const registry = new Registry();
   for (const [name, samples] of Object.entries(metrics)) {
-    const series: readonly Labelled[] = Array.isArray(samples) ? samples : [[{}, samples]];
+    const series: readonly LabeledValue[] = Array.isArray(samples) ? samples : [[{}, samples]];
     const values = series.flatMap(([labels, value]) =>
-      value instanceof Durations ? value.samples(name, labels) : [{ labels, value }],
+      value instanceof Histogram ? value.samples(name, labels) : [{ labels, value }],
     );
     const otherType = /_(?:duration|delay)_seconds$/.test(name) ? 'histogram' : 'gauge';
     const type = name.endsWith('_total') ? 'counter' : otherType;
-    const metric = { name, type, help: METRICS[name as keyof Numbers], values };
+    const metric = { name, type, help: METRICS[name as keyof MetricValues], values };
     const collected = { ...metric, get: async () => metric };
     registry.registerMetric(collected as unknown as Parameters<typeof registry.registerMetric>[0]);
   }

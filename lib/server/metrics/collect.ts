@@ -1,6 +1,6 @@
 import { BATCH_TOPIC_PREFIX, KEY_TOPIC_PREFIX, parseBatchTopic } from '../../protocol/events.ts';
 import { NEWEST_VERSION } from '../../raft/membership/cluster-version.ts';
-import type { Numbers } from '../../util/metrics.ts';
+import type { MetricValues } from '../../util/metrics.ts';
 import type { RaftContext } from '../context.ts';
 import type { buildStatusReply } from '../requests/local-queries.ts';
 import { collectRaftMetrics } from './raft.ts';
@@ -10,7 +10,7 @@ import type { ServiceMetrics } from './requests.ts';
 export type PartialStatus = Partial<ReturnType<typeof buildStatusReply>>;
 
 /** What a node that runs tells in numbers. */
-export function collectMetrics(context: RaftContext, status: PartialStatus): Numbers {
+export function collectMetrics(context: RaftContext, status: PartialStatus): MetricValues {
   const { accessMetrics, serviceMetrics, raftMetrics, clock, identity, version } = context;
   const { cluster, node } = identity;
   const sending = [...(context.snapshots?.traffic.outgoing.values() ?? [])];
@@ -26,7 +26,7 @@ export function collectMetrics(context: RaftContext, status: PartialStatus): Num
   };
 }
 
-function statusMetrics(status: PartialStatus): Numbers {
+function statusMetrics(status: PartialStatus): MetricValues {
   return {
     raftmq_term: status.term ?? 0,
     raftmq_commit_index: status.commit ?? 0,
@@ -56,7 +56,7 @@ function countWatchedPrefixes(network: RaftContext['network']): number {
 }
 
 /** What clients ask, and how busy that keeps the threads. */
-function collectServiceMetrics({ limits }: RaftContext, metrics: ServiceMetrics): Numbers {
+function collectServiceMetrics({ limits }: RaftContext, metrics: ServiceMetrics): MetricValues {
   const threads = Object.entries(metrics.loops).filter(([, loop]) => loop.isMonitored);
   return {
     ...metrics.requests.metrics,

@@ -1,5 +1,5 @@
 import { GCProfiler, type GCProfilerResult } from 'node:v8';
-import { Durations } from '../../util/metrics.ts';
+import { Histogram } from '../../util/metrics.ts';
 
 /** How often the event loop is looked at, in ms: seldom, so that a node with nothing to do sleeps. */
 const SAMPLE_INTERVAL_MS = 200;
@@ -19,17 +19,17 @@ const KINDS = Object.keys(GC_TYPES) as readonly GcKind[];
 
 /** How busy one thread is: its event loop, and its garbage. */
 export class EventLoopMetrics {
-  static readonly SLOTS = (1 + KINDS.length) * Durations.PLACES + 2;
+  static readonly SLOTS = (1 + KINDS.length) * Histogram.SLOTS + 2;
   /** By how much timers were late. */
-  readonly delays: Durations;
-  readonly collections: ReadonlyMap<GcKind, Durations>;
+  readonly delays: Histogram;
+  readonly collections: ReadonlyMap<GcKind, Histogram>;
   readonly #activeSeconds: Float64Array;
   readonly #sampledAt: Float64Array;
 
   constructor(allocate: (slots: number) => Float64Array) {
-    this.delays = new Durations(allocate(Durations.PLACES));
+    this.delays = new Histogram(allocate(Histogram.SLOTS));
     this.collections = new Map(
-      KINDS.map((kind) => [kind, new Durations(allocate(Durations.PLACES))]),
+      KINDS.map((kind) => [kind, new Histogram(allocate(Histogram.SLOTS))]),
     );
     this.#activeSeconds = allocate(1);
     this.#sampledAt = allocate(1);

@@ -1,6 +1,6 @@
 import type { RaftState } from '../../raft/state/state.ts';
 import type { Millis } from '../../raft/types.ts';
-import { by, type Numbers } from '../../util/metrics.ts';
+import { labelBy, type MetricValues } from '../../util/metrics.ts';
 import type { Clock, RaftContext } from '../context.ts';
 import type { HealthCheck } from '../http/routes.ts';
 
@@ -51,11 +51,11 @@ export class NodeHealth {
     return [start, stop, ...checks];
   }
 
-  get metrics(): Numbers {
+  get metrics(): MetricValues {
     const checks = this.ready().map(({ name, failure }) => [name, failure ? 0 : 1] as const);
     return {
       raftmq_ready: checks.every(([, passed]) => passed) ? 1 : 0,
-      raftmq_ready_check: by('check', checks),
+      raftmq_ready_check: labelBy('check', checks),
     };
   }
 

@@ -5,7 +5,7 @@ import type { DataDirectory } from '../../storage/data-dir/data-directory.ts';
 import { countConnections } from '../../transport/bind-retry.ts';
 import { countFiles, readFileLimit } from '../../transport/connection-gate.ts';
 import { parseEndpoint } from '../../util/endpoint.ts';
-import { by, type Numbers } from '../../util/metrics.ts';
+import { labelBy, type MetricValues } from '../../util/metrics.ts';
 import type { Endpoints } from '../context.ts';
 
 /**
@@ -13,7 +13,7 @@ import type { Endpoints } from '../context.ts';
  * prom-client collects by itself take a timer that rings a hundred times a second, and two observers
  * for each node that cannot be ended.
  */
-export function collectProcessMetrics(): Numbers {
+export function collectProcessMetrics(): MetricValues {
   const { user, system } = process.cpuUsage();
   const { rss, heapTotal, heapUsed, external } = process.memoryUsage();
   const open = countFiles();
@@ -30,7 +30,7 @@ export function collectProcessMetrics(): Numbers {
   };
 }
 
-export async function collectConnectionMetrics(endpoints: Endpoints): Promise<Numbers> {
+export async function collectConnectionMetrics(endpoints: Endpoints): Promise<MetricValues> {
   const names = ['client', 'events', 'peer'] as const;
   const ports = names.map((name) => {
     const parsed = parseEndpoint(endpoints[name]);
@@ -39,17 +39,17 @@ export async function collectConnectionMetrics(endpoints: Endpoints): Promise<Nu
   const counts = await countConnections(ports);
   if (counts.length === 0) return {};
   const byPort = names.map((name, i) => [name, counts[i] ?? 0] as const);
-  return { raftmq_connections: by('port', byPort) };
+  return { raftmq_connections: labelBy('port', byPort) };
 }
 
 /** How long whoever asks waits for a disk that may have stalled; then what was seen last is shown. */
 const DISK_TIMEOUT_MS = 200;
 
 /** @returns what looks at the disk of a node each time that it is called. */
-export function createDiskMetricsReader(directory: DataDirectory): () => Promise<Numbers> {
+export function createDiskMetricsReader(directory: DataDirectory): () => Promise<MetricValues> {
   const { path, walPath: log, dbPath: database, snapshotsPath: snapshots } = directory;
   const parts = Object.entries({ log, database, snapshots, recordings: directory.flightPath });
-  let latest: Numbers = {};
+  let latest: MetricValues = {};
   let pending: Promise<void> | null = null;
   const measure = async (): Promise<void> => {
     const sizes = parts.map(
@@ -57,7 +57,7 @@ export function createDiskMetricsReader(directory: DataDirectory): () => Promise
     );
     const { bavail, blocks, bsize } = await statfs(path);
     latest = {
-      raftmq_disk_used_bytes: by('part', await Promise.all(sizes)),
+      raftmq_disk_used_bytes: labelBy('part', await Promise.all(sizes)),
       raftmq_disk_free_bytes: bavail * bsize,
       raftmq_disk_size_bytes: blocks * bsize,
     };

@@ -7,7 +7,7 @@ import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
 import type { LinkEvent } from '../../transport/network.ts';
 import { majority } from '../../util/majority.ts';
-import { by, Durations, type Numbers } from '../../util/metrics.ts';
+import { Histogram, labelBy, type MetricValues } from '../../util/metrics.ts';
 import type { SnapshotEvent } from '../snapshots/events.ts';
 
 type SnapshotEventKind = SnapshotEvent['kind'];
@@ -18,9 +18,9 @@ export class RaftMetrics {
   leaderChanges = 0;
   elections = 0;
   /** Syncs of the log, each of all that waited for the one before. */
-  readonly syncs = new Durations();
+  readonly syncs = new Histogram();
   /** Of a leader: how long it took from an entry in its log to one that is committed. */
-  readonly commits = new Durations();
+  readonly commits = new Histogram();
   readonly snapshots: Record<SnapshotEventKind, number> = {
     taken: 0,
     failed: 0,
@@ -95,7 +95,7 @@ export class RaftMetrics {
   }
 }
 
-export function collectRaftMetrics(metrics: RaftMetrics, now: Millis): Numbers {
+export function collectRaftMetrics(metrics: RaftMetrics, now: Millis): MetricValues {
   const { links, state } = metrics;
   // a node that was removed is none that anybody misses
   const peers = state ? peersOf(state.configuration, state.id) : [];
@@ -104,14 +104,14 @@ export function collectRaftMetrics(metrics: RaftMetrics, now: Millis): Numbers {
     raftmq_elections_total: metrics.elections,
     raftmq_log_sync_duration_seconds: metrics.syncs,
     raftmq_commit_duration_seconds: metrics.commits,
-    raftmq_snapshots_total: by('event', Object.entries(metrics.snapshots)),
+    raftmq_snapshots_total: labelBy('event', Object.entries(metrics.snapshots)),
     raftmq_link_up: peers.map((peer) => [{ peer }, links.get(peer)?.up ? 1 : 0]),
     raftmq_link_breaks_total: peers.map((peer) => [{ peer }, links.get(peer)?.breaks ?? 0]),
     ...(state && stateMetrics(state, now)),
   };
 }
 
-function stateMetrics(state: RaftState, now: Millis): Numbers {
+function stateMetrics(state: RaftState, now: Millis): MetricValues {
   const { configuration, role, log, settings } = state;
   const followers = role.name === 'leader' ? [...role.progress] : [];
   const sinceContact = new Map(
@@ -125,7 +125,7 @@ function stateMetrics(state: RaftState, now: Millis): Numbers {
     raftmq_follower_lag_entries: followers.map(([follower, progress]) => {
       return [{ follower }, log.last.index - trustedMatch(progress)];
     }),
-    raftmq_follower_silence_seconds: by('follower', sinceContact),
+    raftmq_follower_silence_seconds: labelBy('follower', sinceContact),
     raftmq_failures_tolerated: role.name === 'leader' ? failuresTolerated(state, isReachable) : [],
   };
 }

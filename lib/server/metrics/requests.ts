@@ -1,7 +1,7 @@
 import { findOperation, OPERATIONS } from '../../protocol/client/operations.ts';
 import { ERROR_CODES, type ErrorReply, type Reply } from '../../protocol/client/request.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
-import { Durations, type DurationsRead, type Numbers } from '../../util/metrics.ts';
+import { Histogram, type HistogramData, type MetricValues } from '../../util/metrics.ts';
 import { EventLoopMetrics } from './event-loop.ts';
 
 /** Those of a user's state machine are told as one: they may have any name. */
@@ -12,17 +12,17 @@ const CODE_LABELS = Object.keys(ERROR_CODES);
 
 /** What came of the requests of this node's clients, since it started. */
 class RequestMetrics {
-  static readonly SLOTS = OPS.length * (RESULTS.length + Durations.PLACES) + CODE_LABELS.length + 1;
+  static readonly SLOTS = OPS.length * (RESULTS.length + Histogram.SLOTS) + CODE_LABELS.length + 1;
   readonly #results: Float64Array;
   readonly #errors: Float64Array;
   readonly #exceptions: Float64Array;
-  readonly #durations: readonly Durations[];
+  readonly #durations: readonly Histogram[];
 
   constructor(allocate: (slots: number) => Float64Array) {
     this.#results = allocate(OPS.length * RESULTS.length);
     this.#errors = allocate(CODE_LABELS.length);
     this.#exceptions = allocate(1);
-    this.#durations = OPS.map(() => new Durations(allocate(Durations.PLACES)));
+    this.#durations = OPS.map(() => new Histogram(allocate(Histogram.SLOTS)));
   }
 
   /** @param ms since the request arrived at this node. @param times how many of a run ended so. */
@@ -41,13 +41,13 @@ class RequestMetrics {
   }
 
   /** Writes, or reads, and how long they took, without those that were rejected. */
-  read(kind: 'write' | 'read'): DurationsRead {
-    return Durations.read(
+  read(kind: 'write' | 'read'): HistogramData {
+    return Histogram.read(
       this.#durations.filter((_, i) => findOperation(OPS[i] as string)?.kind === kind),
     );
   }
 
-  get metrics(): Numbers {
+  get metrics(): MetricValues {
     return {
       raftmq_requests_total: OPS.flatMap((op, opIndex) =>
         RESULTS.map((result, i) => {
@@ -68,7 +68,7 @@ class RequestMetrics {
 
 const GAUGES = ['pendingRequests', 'pendingBytes', 'sessions', 'leases'] as const;
 type Gauge = (typeof GAUGES)[number];
-const SLOTS = RequestMetrics.SLOTS + 2 * EventLoopMetrics.SLOTS + Durations.PLACES + GAUGES.length;
+const SLOTS = RequestMetrics.SLOTS + 2 * EventLoopMetrics.SLOTS + Histogram.SLOTS + GAUGES.length;
 
 /**
  * What was done for clients since the start of the node. The threads of a node count in the same memory, each number in
@@ -80,7 +80,7 @@ export class ServiceMetrics {
   /** By the thread: `raft` is the one that has the loop of the node, and `service` that of clients. */
   readonly loops: { readonly raft: EventLoopMetrics; readonly service: EventLoopMetrics };
   /** Transactions of the database, each of a batch of entries. */
-  readonly applies: Durations;
+  readonly applies: Histogram;
   readonly #gauges: Float64Array;
 
   /** @param memory of the counts that another thread has made. */
@@ -94,7 +94,7 @@ export class ServiceMetrics {
     };
     this.requests = new RequestMetrics(allocate);
     this.loops = { raft: new EventLoopMetrics(allocate), service: new EventLoopMetrics(allocate) };
-    this.applies = new Durations(allocate(Durations.PLACES));
+    this.applies = new Histogram(allocate(Histogram.SLOTS));
     this.#gauges = allocate(GAUGES.length);
   }
 

@@ -2,7 +2,7 @@ import type { Snapshot } from '../../raft/log/snapshot.ts';
 import { configurationAt } from '../../raft/state/configurations.ts';
 import type { Index, Millis } from '../../raft/types.ts';
 import { StorageError } from '../../util/errors.ts';
-import { InTurn } from '../../util/serial-queue.ts';
+import { SerialQueue } from '../../util/serial-queue.ts';
 import { Timer } from '../timer.ts';
 import type { SnapshotContext } from './context.ts';
 import { computeRetentionIndex } from './retention.ts';
@@ -20,7 +20,7 @@ const COOLDOWN_FACTOR = 9;
 export class Snapshotter {
   readonly #context: SnapshotContext;
   /** Copying the state and replacing it take turns. */
-  readonly #queue = new InTurn();
+  readonly #queue = new SerialQueue();
   #inProgress: Promise<Snapshot | null> | null = null;
   /** Where the last one was not taken: it is tried again when as much has happened once more. */
   #failedAt: Index = 0;

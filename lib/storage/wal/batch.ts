@@ -7,8 +7,8 @@ import {
 } from '../../raft/log/entry.ts';
 import { decodeConfiguration } from '../../raft/membership/codec.ts';
 import type { ConfigurationAt, EntryId, HardState, Index, Term } from '../../raft/types.ts';
-import { checksum, checksumOf } from '../../util/checksum.ts';
-import { putU32, putU48, u32At, u48At } from '../../util/little-endian.ts';
+import { checksum, checksumRange } from '../../util/checksum.ts';
+import { readU32, readU48, writeU32, writeU48 } from '../../util/little-endian.ts';
 import { corruptLogError, type LogPosition, SECTOR_BYTES } from './segment.ts';
 
 /**
@@ -73,34 +73,34 @@ export function encodeBatch(header: NewHeader, entries: readonly Entry[], into: 
   const end = into.length - FOOTER_BYTES;
   into.fill(0, offset, end);
   const sum = checksum(into.subarray(0, end));
-  putU32(into, end, sum);
-  putU48(into, end + 4, header.sequence);
+  writeU32(into, end, sum);
+  writeU48(into, end + 4, header.sequence);
   into[end + 10] = 0;
   into[end + 11] = 0;
-  putU32(into, end + 12, FOOTER_MAGIC);
+  writeU32(into, end + 12, FOOTER_MAGIC);
   return sum;
 }
 
 function encodeHeader(header: NewHeader, entries: readonly Entry[], into: Buffer): void {
   const { position, previous, hard } = header;
-  putU32(into, 0, MAGIC);
-  putU32(into, 8, header.owner);
-  putU32(into, 12, entries.length);
-  putU48(into, 16, position.segment);
-  putU48(into, 22, position.offset);
-  putU48(into, 28, into.length);
-  putU48(into, 34, header.sequence);
-  putU32(into, 40, header.previousChecksum);
-  putU48(into, 44, entries[0]?.index ?? previous.index + 1);
-  putU48(into, 50, hard.term);
-  putU48(into, 56, hard.vote ?? 0);
-  putU48(into, 62, header.nextSegment);
-  putU48(into, 68, position.segment);
-  putU48(into, 74, position.offset);
-  putU48(into, 80, previous.index);
-  putU48(into, 86, previous.term);
-  putU32(into, 92, header.startsLog ? 1 : 0);
-  putU32(into, 4, checksumOf(into, 8, HEADER_BYTES));
+  writeU32(into, 0, MAGIC);
+  writeU32(into, 8, header.owner);
+  writeU32(into, 12, entries.length);
+  writeU48(into, 16, position.segment);
+  writeU48(into, 22, position.offset);
+  writeU48(into, 28, into.length);
+  writeU48(into, 34, header.sequence);
+  writeU32(into, 40, header.previousChecksum);
+  writeU48(into, 44, entries[0]?.index ?? previous.index + 1);
+  writeU48(into, 50, hard.term);
+  writeU48(into, 56, hard.vote ?? 0);
+  writeU48(into, 62, header.nextSegment);
+  writeU48(into, 68, position.segment);
+  writeU48(into, 74, position.offset);
+  writeU48(into, 80, previous.index);
+  writeU48(into, 86, previous.term);
+  writeU32(into, 92, header.startsLog ? 1 : 0);
+  writeU32(into, 4, checksumRange(into, 8, HEADER_BYTES));
 }
 
 /** Null if that is no header of a batch of `owner` written to exactly `place`. */
@@ -111,33 +111,33 @@ export function decodeHeader(
   position: LogPosition,
 ): BatchHeader | null {
   // Cheapest first: this is asked of every sector when a log is searched for later batches.
-  if (bytes.length - offset < HEADER_BYTES || u32At(bytes, offset) !== MAGIC) return null;
-  if (u32At(bytes, offset + 4) !== checksumOf(bytes, offset + 8, offset + HEADER_BYTES))
+  if (bytes.length - offset < HEADER_BYTES || readU32(bytes, offset) !== MAGIC) return null;
+  if (readU32(bytes, offset + 4) !== checksumRange(bytes, offset + 8, offset + HEADER_BYTES))
     return null;
-  if (u48At(bytes, offset + 16) !== position.segment) return null;
-  if (u48At(bytes, offset + 22) !== position.offset) return null;
-  if (u32At(bytes, offset + 8) !== owner) return null;
+  if (readU48(bytes, offset + 16) !== position.segment) return null;
+  if (readU48(bytes, offset + 22) !== position.offset) return null;
+  if (readU32(bytes, offset + 8) !== owner) return null;
   return {
     owner,
     position,
-    count: u32At(bytes, offset + 12),
-    bytes: u48At(bytes, offset + 28),
-    sequence: u48At(bytes, offset + 34),
-    previousChecksum: u32At(bytes, offset + 40),
-    first: u48At(bytes, offset + 44),
-    hard: { term: u48At(bytes, offset + 50), vote: u48At(bytes, offset + 56) || null },
-    nextSegment: u48At(bytes, offset + 62),
-    mark: { segment: u48At(bytes, offset + 68), offset: u48At(bytes, offset + 74) },
-    previous: { index: u48At(bytes, offset + 80), term: u48At(bytes, offset + 86) },
-    startsLog: u32At(bytes, offset + 92) === 1,
+    count: readU32(bytes, offset + 12),
+    bytes: readU48(bytes, offset + 28),
+    sequence: readU48(bytes, offset + 34),
+    previousChecksum: readU32(bytes, offset + 40),
+    first: readU48(bytes, offset + 44),
+    hard: { term: readU48(bytes, offset + 50), vote: readU48(bytes, offset + 56) || null },
+    nextSegment: readU48(bytes, offset + 62),
+    mark: { segment: readU48(bytes, offset + 68), offset: readU48(bytes, offset + 74) },
+    previous: { index: readU48(bytes, offset + 80), term: readU48(bytes, offset + 86) },
+    startsLog: readU32(bytes, offset + 92) === 1,
   };
 }
 
 /** Null if the batch is not complete, or not as it was written. */
 export function verifyBatch(batch: Buffer): number | null {
   const end = batch.length - FOOTER_BYTES;
-  const sum = checksumOf(batch, 0, end);
-  return sum === u32At(batch, end) ? sum : null;
+  const sum = checksumRange(batch, 0, end);
+  return sum === readU32(batch, end) ? sum : null;
 }
 
 /**
@@ -146,8 +146,8 @@ export function verifyBatch(batch: Buffer): number | null {
  */
 export function matchFooter(sector: Buffer, sequence: number): 'whole' | 'part' | 'none' {
   const end = sector.length - FOOTER_BYTES;
-  const hasSequence = u48At(sector, end + 4) === sequence;
-  const hasMagic = u32At(sector, end + 12) === FOOTER_MAGIC;
+  const hasSequence = readU48(sector, end + 4) === sequence;
+  const hasMagic = readU32(sector, end + 12) === FOOTER_MAGIC;
   if (hasSequence && hasMagic) return 'whole';
   return hasSequence || hasMagic ? 'part' : 'none';
 }

@@ -1,5 +1,5 @@
 import { deepEqual, match, rejects } from 'node:assert/strict';
-import { ASKING, COMMANDS } from '../../../lib/cli/commands.ts';
+import { COMMANDS, REQUEST_COMMANDS } from '../../../lib/cli/commands.ts';
 import { allocateAddress, Cluster } from './cluster.ts';
 import { type Child, eventually, type Project } from './project.ts';
 
@@ -123,7 +123,7 @@ export async function checkBenchAndSimulate(project: Project): Promise<void> {
 
 /** Fails when the command table has a command that no check above has run. */
 export function checkAllCommandsRan(project: Project): void {
-  const names = [...COMMANDS, ...ASKING].map(({ name }) => name);
+  const names = [...COMMANDS, ...REQUEST_COMMANDS].map(({ name }) => name);
   const missing = names.filter((name) => !project.usedCommands.has(name));
   deepEqual(missing, [], `these commands did not run; add a check for each: ${missing.join(', ')}`);
 }

@@ -291,7 +291,7 @@ test('raftmq keys makes them, and says which nodes go by them', async (t) => {
   const { here, keys } = start(t);
   const raftmq = async (directory: string, ...argv: readonly string[]): Promise<string> => {
     const given = ['keys', ...argv, '--access.keys', join(here, directory)];
-    const { code, stdout } = await command(...given).ended();
+    const { code, stdout } = await command(...given).finish();
     return `${code} ${stdout}`;
   };
   const cluster = await startInProcessCluster(t, 1);

@@ -1,5 +1,5 @@
 import test, { type ExecutionContext } from 'ava';
-import { readArguments } from '../../../lib/cli/arguments.ts';
+import { parseCommandLine } from '../../../lib/cli/arguments.ts';
 import { ClosedLoop } from '../../../lib/cli/bench/closed-loop.ts';
 import type {
   BenchCluster,
@@ -19,7 +19,7 @@ import { temporaryDirectory } from '../../support/temporary.ts';
 import { FakeNode, FakeStore, fakeErrorReply } from '../client/fake-node.ts';
 
 const parse = (argv: readonly string[]): BenchOptions =>
-  parseBenchOptions(readArguments(argv, BENCH));
+  parseBenchOptions(parseCommandLine(argv, BENCH));
 
 /** A single in-process node that replies immediately. */
 async function fakeCluster(): Promise<RaftmqCluster & FakeNode> {

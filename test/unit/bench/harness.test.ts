@@ -5,18 +5,19 @@ import { existsSync, mkdirSync, readdirSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { basename, join } from 'node:path';
 import test from 'ava';
-import { readArguments } from '../../../lib/cli/arguments.ts';
+import { parseCommandLine } from '../../../lib/cli/arguments.ts';
 import { type BenchCluster, RaftmqCluster } from '../../../lib/cli/bench/cluster.ts';
 import { withHarness } from '../../../lib/cli/bench/harness.ts';
 import { describeHost, readCpuMicros, readMemoryUsage } from '../../../lib/cli/bench/host-info.ts';
 import { parseBenchOptions } from '../../../lib/cli/bench/options.ts';
 import { freePorts } from '../../../lib/cli/bench/ports.ts';
 import { BENCH } from '../../../lib/cli/options.ts';
-import type { Child, Ending } from '../../../lib/cli/processes.ts';
+import type { ExitStatus, NodeProcess } from '../../../lib/cli/processes.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
-const inDirectory = (parent: string) => parseBenchOptions(readArguments(['--data', parent], BENCH));
+const inDirectory = (parent: string) =>
+  parseBenchOptions(parseCommandLine(['--data', parent], BENCH));
 
 test('describeHost reports cores, Node.js version, OS, file system and fsync latency', (t) => {
   const line = describeHost(temporaryDirectory(t));
@@ -99,10 +100,10 @@ test.serial('freePorts keeps a port reserved while no server listens on it', asy
 });
 
 /** Spawns fake nodes. Node `failingId` logs a line and exits; the others run until they are stopped. */
-function fakeSpawn(failingId: number, ending: Ending) {
-  return (id: number, _: readonly string[], onLine: (line: string) => void): Child => {
-    let end: (ending: Ending) => void = () => {};
-    const ended = new Promise<Ending>((resolve) => {
+function fakeSpawn(failingId: number, ending: ExitStatus) {
+  return (id: number, _: readonly string[], onLine: (line: string) => void): NodeProcess => {
+    let end: (ending: ExitStatus) => void = () => {};
+    const exited = new Promise<ExitStatus>((resolve) => {
       end = resolve;
     });
     const kill = (): void => end({ code: null, signal: 'SIGKILL' });
@@ -110,7 +111,7 @@ function fakeSpawn(failingId: number, ending: Ending) {
       onLine('fatal: no space');
       end(ending);
     }
-    return { id, pid: undefined, ended, stop: kill, kill };
+    return { id, pid: undefined, exited, stop: kill, kill };
   };
 }
 

@@ -1,11 +1,11 @@
 import test from 'ava';
-import { readArguments } from '../../../lib/cli/arguments.ts';
+import { parseCommandLine } from '../../../lib/cli/arguments.ts';
 import { type BenchOptions, parseBenchOptions } from '../../../lib/cli/bench/options.ts';
 import { BENCH } from '../../../lib/cli/options.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
 
 const parse = (argv: readonly string[]): BenchOptions =>
-  parseBenchOptions(readArguments(argv, BENCH));
+  parseBenchOptions(parseCommandLine(argv, BENCH));
 
 test('the defaults measure puts at four concurrency levels on three nodes', (t) => {
   t.like(parse([]), {

@@ -18,7 +18,7 @@ import { encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
 import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
 import { openDataDirectory } from '../../../lib/storage/data-dir/data-directory.ts';
 import { toInitialMembers } from '../../../lib/storage/data-dir/identity.ts';
-import { Closers } from '../../../lib/util/cleanup-stack.ts';
+import { CleanupStack } from '../../../lib/util/cleanup-stack.ts';
 import { fingerprint } from '../../support/fingerprint.ts';
 import { generatedEntries } from '../../support/generated-log.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -27,7 +27,7 @@ import { createMemoryStateMachine } from '../kv/state-machine-fixture.ts';
 import { hard, write } from '../storage/wal-fixture.ts';
 import { recoverDirectory } from '../tools/node-directory.ts';
 import { command } from './command.ts';
-import { crampedRaftmq } from './process.ts';
+import { raftmqWithFileLimit } from './process.ts';
 
 const OLD = { cluster: 'old', node: 1, members: founders([1, 2, 3]) };
 /** The entry by which the old cluster has switched to version 2. */
@@ -59,7 +59,7 @@ function agreed(from: number, to: number) {
 /** A node of it that has stored and applied all that, and taken a snapshot on the way if it `takes` one. */
 async function oldNode(t: ExecutionContext, takes = true): Promise<string> {
   const root = join(temporaryDirectory(t), 'data', '1');
-  const opened = new Closers();
+  const opened = new CleanupStack();
   const directory = opened.add(await openDataDirectory(root, OLD));
   const owner = { ...OLD, incarnation: directory.incarnation };
   const { log, stateMachine, snapshots } = await recoverDirectory(directory, owner);
@@ -91,7 +91,7 @@ function newCluster(t: ExecutionContext, ids: readonly number[], cluster = 'new'
 /** What a start makes of the directory of a node of the new cluster. */
 async function started(data: string, node: number, voters: readonly number[]) {
   const root = join(data, `${node}`);
-  const opened = new Closers();
+  const opened = new CleanupStack();
   const applicant = { cluster: 'new', node, members: founders(voters) };
   const directory = opened.add(await openDataDirectory(root, applicant));
   const owner = { ...applicant, incarnation: directory.incarnation };
@@ -114,7 +114,7 @@ function begun(last: number, voters: readonly number[]) {
 
 async function backUp(t: ExecutionContext, root: string): Promise<string> {
   const out = join(temporaryDirectory(t), 'backup');
-  const { code, stdout, stderr } = await command('backup', root, '--out', out).ended();
+  const { code, stdout, stderr } = await command('backup', root, '--out', out).finish();
   t.deepEqual([code, stderr], [0, '']);
   t.regex(stdout, /backup: cluster "old" as of entry 60 of term 1, rev \d+, \d+ bytes/);
   return out;
@@ -128,12 +128,12 @@ test('O03: a backup restored to a new cluster begins with the same state on ever
 
   const { file, data } = newCluster(t, [1, 2]);
   const restore = ['restore', '--in', out, '--config', file];
-  const older = await command(...restore, '--clusterVersion', '1').ended();
+  const older = await command(...restore, '--clusterVersion', '1').finish();
   t.is(older.code, 1);
   t.regex(older.stderr, /switched to version 2, and this program speaks version 1 at most/);
   t.false(existsSync(data));
 
-  const { code, stderr, lines } = await command(...restore).ended();
+  const { code, stderr, lines } = await command(...restore).finish();
   t.deepEqual([code, stderr, lines.length], [0, '', 2]);
   for (const id of [1, 2]) {
     t.deepEqual(await started(data, id, [1, 2]), begun(SNAPSHOT, [1, 2]));
@@ -149,20 +149,20 @@ test('O05: what one node has left becomes a cluster of one; without --yes it is 
   const root = await oldNode(t);
   const before = fingerprint(root);
   const { file, data } = newCluster(t, [1]);
-  const dry = await command('recover', root, '--config', file).ended();
+  const dry = await command('recover', root, '--config', file).finish();
   t.deepEqual([dry.code, dry.stderr], [0, '']);
   t.regex(dry.stdout, /its snapshot of entry 60 and its log, up to entry 100 of term 1/);
   t.regex(dry.stdout, /May be lost: .*\n.*\n.*\nNothing was done/);
   t.false(existsSync(data));
 
-  const done = await command('recover', root, '--config', file, '--yes').ended();
+  const done = await command('recover', root, '--config', file, '--yes').finish();
   t.deepEqual([done.code, done.stderr], [0, '']);
   t.is(fingerprint(root), before);
   t.deepEqual(readdirSync(data), ['1']);
 
-  const doctor = await command('doctor', join(data, '1')).ended();
+  const doctor = await command('doctor', join(data, '1')).finish();
   t.regex(doctor.stdout, /identity +node 1 of cluster "new", .*, cluster version 4/);
-  const held = await command('doctor', join(data, '1'), '--clusterVersion', '1').ended();
+  const held = await command('doctor', join(data, '1'), '--clusterVersion', '1').finish();
   t.is(held.code, 1);
   t.regex(held.stdout, /refuses +identity .*version 4, and this program speaks version 1/);
   t.deepEqual(await started(data, 1, [1]), begun(LAST, [1]));
@@ -177,10 +177,10 @@ for (const [what, spoil] of [
     spoil?.(root);
     const { file, data } = newCluster(t, [1]);
     const recover = ['recover', root, '--yes', '--config', file];
-    const older = await command(...recover, '--clusterVersion', '1').ended();
+    const older = await command(...recover, '--clusterVersion', '1').finish();
     t.is(older.code, 1);
     t.regex(older.stderr, /switched to version 2, and this program speaks version 1 at most/);
-    const done = await command(...recover).ended();
+    const done = await command(...recover).finish();
     t.deepEqual([done.code, done.stderr], [0, '']);
     t.regex(done.stdout, /its whole log, up to entry 100/);
     t.deepEqual(await started(data, 1, [1]), begun(LAST, [1]));
@@ -224,7 +224,7 @@ test('what cannot be backed up, restored or recovered is told, and nothing is ma
     [['recover', root, '--config', other.file], 2, /does not name node 1/],
     [['recover', root, '--yes', '--config', same.file], 1, /needs a name of its own/],
   ] as const) {
-    const ended = await command(...argv).ended();
+    const ended = await command(...argv).finish();
     t.is(ended.code, code, argv.join(' '));
     t.regex(ended.stderr, says, argv.join(' '));
   }
@@ -243,13 +243,13 @@ test('of several directories all are made, or none', async (t) => {
   ] as const) {
     make();
     const before = readdirSync(data, { recursive: true });
-    const ended = await command('restore', '--in', out, '--config', file).ended();
+    const ended = await command('restore', '--in', out, '--config', file).finish();
     t.deepEqual([ended.code, ended.stdout], [1, '']);
     t.regex(ended.stderr, says);
     t.deepEqual(readdirSync(data, { recursive: true }), before);
     rmSync(inTheWay);
   }
-  t.is((await command('restore', '--in', out, '--config', file).ended()).code, 0);
+  t.is((await command('restore', '--in', out, '--config', file).finish()).code, 0);
 });
 
 test('a node that runs is not recovered, and is asked for a snapshot before it is backed up', async (t) => {
@@ -274,7 +274,7 @@ test('a node that runs is not recovered, and is asked for a snapshot before it i
     [[...backup, '--config', mistaken], 2, /there is node 1 of cluster "fake"/],
     [[...backup, '--as-is'], 0, /^$/],
   ] as const) {
-    const ended = await command(...argv).ended();
+    const ended = await command(...argv).finish();
     t.is(ended.code, code, argv.join(' '));
     t.regex(ended.stderr, says, argv.join(' '));
   }
@@ -292,7 +292,7 @@ test('a disk that takes no more ends each of them, and nothing is left of it', a
     ['restore', '--in', out, '--config', file],
     ['recover', root, '--yes', '--config', file],
   ]) {
-    const { code, stderr } = await crampedRaftmq(t, ...argv).ended();
+    const { code, stderr } = await raftmqWithFileLimit(t, ...argv).finish();
     t.is(code, 1, `${argv.join(' ')}: ${stderr}`);
     t.regex(stderr, /too large/, argv.join(' '));
     t.notRegex(stderr, /a bug in raftmq/, argv.join(' '));

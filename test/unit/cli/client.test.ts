@@ -2,7 +2,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
-import { InOrder } from '../../../lib/cli/request-runner.ts';
+import { KeyedSerialQueue } from '../../../lib/cli/request-runner.ts';
 import { complete, HISTORY_MAX, openHistory } from '../../../lib/cli/shell/lines.ts';
 import { connect } from '../../../lib/client/client.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -19,7 +19,7 @@ async function start(t: ExecutionContext) {
     node,
     reach,
     client: (...argv: string[]) => command('client', ...reach, ...argv),
-    shell: (input: string | Buffer) => command('shell', ...reach).ended(input),
+    shell: (input: string | Buffer) => command('shell', ...reach).finish(input),
   };
 }
 
@@ -27,32 +27,32 @@ const parsed = (lines: string[]) => lines.map((line) => JSON.parse(line));
 
 test('each command gets one reply, as a JSON map with its number, and all good is exit code 0', async (t) => {
   const { client } = await start(t);
-  const { code, lines } = await client('--json').ended('put a 1\n\n# comment\nget a\nprefix b');
+  const { code, lines } = await client('--json').finish('put a 1\n\n# comment\nget a\nprefix b');
   t.deepEqual(parsed(lines), [
     { id: 1, ok: true, rev: 1, index: 1 },
     { id: 2, ok: true, found: true, value: 1, rev: 1, created: 1, version: 1, at: 1 },
     { id: 3, ok: true, entries: [], more: false, at: 1 },
   ]);
   t.is(code, 0);
-  t.deepEqual(await client().ended(), { code: 0, stdout: '', stderr: '', lines: [] });
+  t.deepEqual(await client().finish(), { code: 0, stdout: '', stderr: '', lines: [] });
 });
 
 test('without --json replies are short lines for people', async (t) => {
   const { client } = await start(t);
-  const { stdout } = await client().ended('put a {"b":1}\nget a\nnonsense\n');
+  const { stdout } = await client().finish('put a {"b":1}\nget a\nnonsense\n');
   t.regex(stdout, /^ok {2}rev 1\n\{"b":1\} {2}rev 1, version 1\nerror BAD_REQUEST .*\n$/);
 });
 
 test('a key that is absent is spelled out, as one may be there that looks the same', async (t) => {
   const { client } = await start(t);
-  const { lines } = await client().ended('put cafe\u0301 1\nget café\nget cafe\nprefix c\n');
+  const { lines } = await client().finish('put cafe\u0301 1\nget café\nget cafe\nprefix c\n');
   const held = '1 key: "cafe\\u0301" = 1  rev 1';
   t.deepEqual(lines.slice(1), ['absent under "caf\\u00e9"', 'absent', held]);
 });
 
 test('what stands behind a value is part of it, and that is said', async (t) => {
   const { client } = await start(t);
-  const { lines } = await client().ended('put a 1 --ttl 10\nput a tea # mine\nput a #1 --\n');
+  const { lines } = await client().finish('put a 1 --ttl 10\nput a tea # mine\nput a #1 --\n');
   t.deepEqual(lines, [
     'ok  rev 1; all of this is the value: "1 --ttl 10"',
     'ok  rev 2; all of this is the value: "tea # mine"',
@@ -62,7 +62,7 @@ test('what stands behind a value is part of it, and that is said', async (t) => 
 
 test('a line that does not parse fails in its place, and the others are carried out: exit code 1', async (t) => {
   const { client } = await start(t);
-  const { code, lines } = await client('--json').ended('put a 1\nput a\nwatch a\nget a\n');
+  const { code, lines } = await client('--json').finish('put a 1\nput a\nwatch a\nget a\n');
   const [, bad, endless, good] = parsed(lines);
   t.like(bad, { id: 2, ok: false, code: 'BAD_REQUEST', outcome: 'rejected' });
   t.regex(bad.message, /usage: put KEY VALUE/);
@@ -75,7 +75,7 @@ test('a refusal is printed as it came, and makes the exit code 1', async (t) => 
   const { node, client } = await start(t);
   node.behaviour = ({ op }) =>
     op === 'changes' ? { ...fakeErrorReply('COMPACTED', 'gone'), oldest: 5 } : undefined;
-  const { code, lines } = await client('--json').ended('changes 1\nsnapshot\n');
+  const { code, lines } = await client('--json').finish('changes 1\nsnapshot\n');
   t.like(parsed(lines)[0], { ok: false, code: 'COMPACTED', outcome: 'rejected', oldest: 5 });
   t.like(parsed(lines)[1], { ok: false, code: 'UNKNOWN_OP' });
   t.is(code, 1);
@@ -88,7 +88,7 @@ test('commands are pipelined, replies keep their order, and one key is written i
     op === 'put' && key === 'k3' && delayed++ < 3 ? fakeErrorReply('BUSY') : undefined;
   const puts = Array.from({ length: 1000 }, (_, i) => `put k${i % 100} ${i}\n`);
   const gets = Array.from({ length: 100 }, (_, i) => `get k${i}\n`);
-  const { code, lines } = await client('--json').ended([...puts, ...gets].join(''));
+  const { code, lines } = await client('--json').finish([...puts, ...gets].join(''));
   const replies = parsed(lines);
   t.deepEqual(
     replies.map(({ id }) => id),
@@ -104,15 +104,15 @@ test('commands are pipelined, replies keep their order, and one key is written i
 
 test('replies come while standard input is still open, and a reader that had enough ends it quietly', async (t) => {
   const { reach } = await start(t);
-  const { child, said, ended } = raftmq(t, 'client', ...reach, '--json');
+  const { child, waitForStdout, finish } = raftmq(t, 'client', ...reach, '--json');
   child.stdin.write('put a 1\n');
-  await said('"id":1');
+  await waitForStdout('"id":1');
   child.stdin.write('get a\n');
-  await said('"id":2');
+  await waitForStdout('"id":2');
 
   child.stdout.destroy();
   child.stdin.on('error', () => {}); // it may be gone before it has read all of this
-  const { code, stderr } = await ended('put b 1\n'.repeat(100));
+  const { code, stderr } = await finish('put b 1\n'.repeat(100));
   t.deepEqual([code, stderr], [0, '']);
 });
 
@@ -125,7 +125,7 @@ test('a cluster that is not there fails every command by its deadline', async (t
     '--timeout',
     '200',
   );
-  const { code, lines } = await client.ended('put a 1\nget a\n');
+  const { code, lines } = await client.finish('put a 1\nget a\n');
   t.like(parsed(lines)[0], { code: 'UNREACHABLE', outcome: 'rejected' });
   t.deepEqual([lines.length, code], [2, 1]);
 });
@@ -201,7 +201,7 @@ test('shell: history is kept from one session to the next, bounded, and for its 
 
 /** Which of the operations, each given as `op key`, have begun before any has ended. */
 async function begun(...operations: string[]): Promise<string[]> {
-  const inOrder = new InOrder();
+  const inOrder = new KeyedSerialQueue();
   const began: string[] = [];
   for (const operation of operations) {
     const [op = '', key] = operation.split(' ');
@@ -248,7 +248,7 @@ test('writes begin in their order, even if only the first of them has to wait', 
 });
 
 test('what waits runs when what it waits for is done, or has failed', async (t) => {
-  const inOrder = new InOrder();
+  const inOrder = new KeyedSerialQueue();
   let isDone = false;
   const failed = inOrder.run('put', { key: 'a' }, async () => {
     await new Promise(setImmediate);

@@ -7,7 +7,7 @@ process.env['NO_COLOR'] = '1';
 type Output = 'stdout' | 'stderr';
 
 /** The streams of this process belong to one command at a time. */
-let before: Promise<unknown> = Promise.resolve();
+let previous: Promise<unknown> = Promise.resolve();
 
 /**
  * A command of the binary with its streams, but without a process of its own (process.ts has that): quick
@@ -16,27 +16,27 @@ let before: Promise<unknown> = Promise.resolve();
 export function command(...argv: readonly string[]) {
   const stdin = new PassThrough();
   const printed = { stdout: '', stderr: '' };
-  const news = new EventEmitter();
-  const hear = (output: Output, text: string): void => {
+  const emitter = new EventEmitter();
+  const onOutput = (output: Output, text: string): void => {
     printed[output] += text;
-    news.emit(output);
+    emitter.emit(output);
   };
-  const ran = before.then(() => withStreams(stdin, hear, () => runCommand(argv)));
-  before = ran.catch(() => {});
+  const exitCode = previous.then(() => withStreams(stdin, onOutput, () => runCommand(argv)));
+  previous = exitCode.catch(() => {});
   const until = async (output: Output, text: string): Promise<void> => {
-    while (!printed[output].includes(text)) await once(news, output);
+    while (!printed[output].includes(text)) await once(emitter, output);
   };
   return {
     stdin,
     /** Types `input` and waits for the end. */
-    async ended(input: string | Buffer = '') {
+    async finish(input: string | Buffer = '') {
       stdin.end(input);
-      const code = await ran;
+      const code = await exitCode;
       return { code, ...printed, lines: printed.stdout.split('\n').slice(0, -1) };
     },
     /** Waits until standard output holds `text`. */
-    said: (text: string) => until('stdout', text),
-    complained: (text: string) => until('stderr', text),
+    waitForStdout: (text: string) => until('stdout', text),
+    waitForStderr: (text: string) => until('stderr', text),
     /** Lets it hear a signal, as if this process had got it. */
     signal: (name: NodeJS.Signals) => process.emit(name, name),
   };
@@ -44,30 +44,30 @@ export function command(...argv: readonly string[]) {
 
 async function withStreams(
   stdin: PassThrough,
-  hear: (output: Output, text: string) => void,
+  onOutput: (output: Output, text: string) => void,
   run: () => Promise<number>,
 ): Promise<number> {
   const ownStdin = Object.getOwnPropertyDescriptor(process, 'stdin') ?? {};
-  const giveBack = [
-    take('stdout', hear),
-    take('stderr', hear),
-    keepListeners('SIGINT'),
-    keepListeners('SIGTERM'),
+  const restorers = [
+    capture('stdout', onOutput),
+    capture('stderr', onOutput),
+    saveListeners('SIGINT'),
+    saveListeners('SIGTERM'),
   ];
   Object.defineProperty(process, 'stdin', { configurable: true, value: stdin });
   try {
     return await run();
   } finally {
     Object.defineProperty(process, 'stdin', ownStdin);
-    for (const undo of giveBack) undo();
+    for (const undo of restorers) undo();
   }
 }
 
-function take(output: Output, hear: (output: Output, text: string) => void): () => void {
+function capture(output: Output, onOutput: (output: Output, text: string) => void): () => void {
   const stream = process[output];
   const { write } = stream;
   stream.write = (text: string | Uint8Array): boolean => {
-    hear(output, String(text));
+    onOutput(output, String(text));
     return true;
   };
   return () => {
@@ -76,7 +76,7 @@ function take(output: Output, hear: (output: Output, text: string) => void): () 
 }
 
 /** A command may leave its listeners to the end of its process. */
-function keepListeners(signal: 'SIGINT' | 'SIGTERM'): () => void {
+function saveListeners(signal: 'SIGINT' | 'SIGTERM'): () => void {
   const own = process.listeners(signal);
   return () => {
     for (const listener of process.listeners(signal)) {

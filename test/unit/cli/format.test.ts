@@ -13,21 +13,26 @@ import {
 import { join, relative } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import test from 'ava';
-import { configOf, readArguments } from '../../../lib/cli/arguments.ts';
-import { showCommand } from '../../../lib/cli/commands/log.ts';
-import { News, showEvent } from '../../../lib/cli/events.ts';
-import { LineOutput, type Lost } from '../../../lib/cli/format/line-output.ts';
-import { openLogger, prettyLine, readRecord } from '../../../lib/cli/format/log.ts';
-import { onOneLine, showFailure, shownKey, showReply } from '../../../lib/cli/format/reply.ts';
-import { banner } from '../../../lib/cli/start/banner.ts';
+import { parseCommandLine, resolveConfig } from '../../../lib/cli/arguments.ts';
+import { formatCommand } from '../../../lib/cli/commands/log.ts';
+import { EventDeduplicator, formatEvent } from '../../../lib/cli/events.ts';
+import { type DroppedLines, LineOutput } from '../../../lib/cli/format/line-output.ts';
+import { formatLogRecord, openLogger, parseLogRecord } from '../../../lib/cli/format/log.ts';
+import {
+  formatFailure,
+  formatKey,
+  formatReply,
+  toSingleLine,
+} from '../../../lib/cli/format/reply.ts';
+import { formatBanner } from '../../../lib/cli/start/banner.ts';
 import { openLogFile } from '../../../lib/cli/start/console.ts';
-import { coloured, plain, screened } from '../../../lib/cli/terminal.ts';
+import { colored, plain, sanitize } from '../../../lib/cli/terminal.ts';
 import { encodeRequest } from '../../../lib/protocol/client/request.ts';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
 import { toJson } from '../../../lib/protocol/msgpack/to-text.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import { encodeClock } from '../../../lib/raft/log-clock.ts';
-import { EVENTS, sentence } from '../../../lib/util/log-messages.ts';
+import { formatLogMessage, LOG_EVENTS } from '../../../lib/util/log-messages.ts';
 import type { LogFields } from '../../../lib/util/logger.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
@@ -50,7 +55,7 @@ test(json, [new Raw(Buffer.from([0xc1]))], '[{"$msgpack":"wQ=="}]');
 
 const shows = test.macro({
   exec(t, op: string, reply: object, expected: string) {
-    t.is(onOneLine(showReply(op, { ok: true, ...reply }, plain)), expected);
+    t.is(toSingleLine(formatReply(op, { ok: true, ...reply }, plain)), expected);
   },
   title: (_, op, __, expected) => `${op}: ${expected}`,
 });
@@ -149,12 +154,12 @@ test('nothing that others wrote reaches a terminal as it is, and JSON means the 
   const failure = { ok: false, code: 'BUSY', outcome: 'rejected', message: nasty } as const;
   const event = { node: 1, at: 0, seq: 1, value: nasty, alarm: nasty };
   const printed = [
-    ...ops.map((op) => screened(onOneLine(showReply(op, reply, plain)))),
-    showFailure(failure, plain).head,
-    showEvent(`kv.${nasty}`, event, plain),
-    showEvent('raft.alarm', event, plain),
-    sentence('alarm', { alarm: nasty }).text,
-    screened(nasty.replace('\u001b[31m', '\u001b')).trimEnd(),
+    ...ops.map((op) => sanitize(toSingleLine(formatReply(op, reply, plain)))),
+    formatFailure(failure, plain).head,
+    formatEvent(`kv.${nasty}`, event, plain),
+    formatEvent('raft.alarm', event, plain),
+    formatLogMessage('alarm', { alarm: nasty }).text,
+    sanitize(nasty.replace('\u001b[31m', '\u001b')).trimEnd(),
     toJson(reply),
   ];
   for (const text of printed) t.notRegex(text, /[\p{Cc}\p{Cf}\u2028]/u);
@@ -163,9 +168,9 @@ test('nothing that others wrote reaches a terminal as it is, and JSON means the 
 
 test('a start says which directory it is, and who begins anew', (t) => {
   const data = temporaryDirectory(t);
-  const given = readArguments(['--nodes', '3', '--data', relative('', data)], {});
+  const given = parseCommandLine(['--nodes', '3', '--data', relative('', data)], {});
   const lineup = { starting: [1, 2, 3], joining: [], running: new Map(), removed: [] };
-  const first = () => banner(configOf(given), lineup, plain).split('\n')[0];
+  const first = () => formatBanner(resolveConfig(given), lineup, plain).split('\n')[0];
   const keep = (id: number): void => {
     mkdirSync(join(data, `${id}`));
     writeFileSync(join(data, `${id}`, 'identity.json'), '');
@@ -177,32 +182,38 @@ test('a start says which directory it is, and who begins anew', (t) => {
   t.is(first(), `cluster local: 3 nodes, data in ${data}, where node 3 begins anew`);
   keep(3);
   t.is(first(), `cluster local: 3 nodes, data in ${data}`);
-  const said = sentence('node.start', { version: '1', isNew: true, data, term: 0, last: 0 });
+  const said = formatLogMessage('node.start', {
+    version: '1',
+    isNew: true,
+    data,
+    term: 0,
+    last: 0,
+  });
   t.is(said.text, `starts raftmq 1 anew: there was no data in ${data}`);
 });
 
 test('keys that look the same are shown differently', (t) => {
-  t.is(shownKey('café'), 'café');
-  t.is(shownKey('cafe\u0301'), '"cafe\\u0301"');
-  t.is(shownKey('a\u00a0b'), '"a\\u00a0b"');
-  t.is(shownKey('“a'), '"“a"');
+  t.is(formatKey('café'), 'café');
+  t.is(formatKey('cafe\u0301'), '"cafe\\u0301"');
+  t.is(formatKey('a\u00a0b'), '"a\\u00a0b"');
+  t.is(formatKey('“a'), '"“a"');
 });
 
 test('a failure says its code, its outcome and why', (t) => {
   const failure = { ok: false, code: 'BUSY', outcome: 'rejected', message: 'later' } as const;
-  t.is(showFailure(failure, plain).head, 'error BUSY (rejected) later');
+  t.is(formatFailure(failure, plain).head, 'error BUSY (rejected) later');
 });
 
 test('an outcome that is unknown has another colour than one that is not', (t) => {
   const colour = (outcome: 'rejected' | 'unknown') =>
-    showFailure({ ok: false, code: 'TIMEOUT', outcome, message: '' }, coloured).head.slice(0, 5);
+    formatFailure({ ok: false, code: 'TIMEOUT', outcome, message: '' }, colored).head.slice(0, 5);
   t.not(colour('rejected'), colour('unknown'));
 });
 
 const event = test.macro({
   exec(t, topic: string, fields: object, expected: RegExp) {
     const at = Date.UTC(2024, 0, 1);
-    t.regex(showEvent(topic, { node: 2, at, seq: 1, ...fields }, plain), expected);
+    t.regex(formatEvent(topic, { node: 2, at, seq: 1, ...fields }, plain), expected);
   },
   title: (_, topic, __, expected: RegExp) => `${JSON.stringify(topic)} shows as ${expected.source}`,
 });
@@ -223,15 +234,15 @@ test(event, 'raft.leader', { leader: null, term: 3, at: 1e300 }, /leader null, t
 test('an entry of a session says where it stands, and a clock entry how much time it brings', (t) => {
   const args = { key: 'a', value: 1, lease: 3, session: 9, seq: 2, acked: 1 };
   const put = makeEntry(10, 1, 'command', encodeRequest(1, 'put', args));
-  t.is(showCommand(put), 'put a 1 {"lease":3} (session 9, seq 2)');
+  t.is(formatCommand(put), 'put a 1 {"lease":3} (session 9, seq 2)');
   const keep = makeEntry(11, 1, 'command', encodeRequest(1, 'session.keep', { session: 9 }));
-  t.is(showCommand(keep), 'session.keep (session 9)');
-  t.is(showCommand(makeEntry(12, 1, 'clock', encodeClock(150))), '150 ms have passed');
+  t.is(formatCommand(keep), 'session.keep (session 9)');
+  t.is(formatCommand(makeEntry(12, 1, 'clock', encodeClock(150))), '150 ms have passed');
 });
 
 const says = test.macro({
   exec(t, event: string, fields: LogFields, text: string, rest?: string) {
-    const found = sentence(event, fields);
+    const found = formatLogMessage(event, fields);
     t.is(found.text, text);
     t.is(found.rest.map(([name, value]) => `${name}=${String(value)}`).join(' '), rest ?? '');
   },
@@ -273,7 +284,7 @@ test('whatever a node logs has a sentence', (t) => {
     .map(([, event = '']) => event);
   t.true(logged.includes('raft.notice'), 'the sources are found');
   t.deepEqual(
-    logged.filter((event) => !EVENTS.includes(event)),
+    logged.filter((event) => !LOG_EVENTS.includes(event)),
     [],
   );
 });
@@ -314,22 +325,22 @@ const RECORD = {
 };
 
 test('colours mark the level and what a reader looks for', (t) => {
-  const line = prettyLine(RECORD, coloured, false);
-  const parts = [coloured('green', 'info '), coloured('bold', 'LEADER of term 3')];
-  t.true(line.endsWith([...parts, coloured('dim', 'last=9')].join(' ')));
+  const line = formatLogRecord(RECORD, colored, false);
+  const parts = [colored('green', 'info '), colored('bold', 'LEADER of term 3')];
+  t.true(line.endsWith([...parts, colored('dim', 'last=9')].join(' ')));
 });
 
 test('a stack stands below its line', (t) => {
   const fields = { reason: 'a bug', stack: 'Error: a bug\n    at x' };
-  const line = prettyLine({ ...RECORD, level: 'error', event: 'fatal', fields }, plain, true);
+  const line = formatLogRecord({ ...RECORD, level: 'error', event: 'fatal', fields }, plain, true);
   t.regex(line, /error node 2 {2}cannot go on: a bug\nError: a bug\n {4}at x$/);
 });
 
 test('a line of a JSON log is read back; anything else is not taken for one', (t) => {
   const [line = ''] = logged('debug', 'json');
-  t.like(readRecord(line), { level: 'debug', node: 2, event: 'peer.up', fields: { peer: 1 } });
+  t.like(parseLogRecord(line), { level: 'debug', node: 2, event: 'peer.up', fields: { peer: 1 } });
   for (const other of ['', 'Segmentation fault', '{', '{"level":"info"}', '[1]', 'null']) {
-    t.is(readRecord(other), null);
+    t.is(parseLogRecord(other), null);
   }
 });
 
@@ -355,7 +366,7 @@ test('lines that nobody reads wait, then are counted; when somebody reads again 
   execFileSync('mkfifo', [path]);
   const reader = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
   const writer = openSync(path, constants.O_WRONLY | constants.O_NONBLOCK);
-  const told: Lost[] = [];
+  const told: DroppedLines[] = [];
   const output = new LineOutput((lost) => {
     told.push(lost);
     output.write(`lost ${lost.lines}\n`);
@@ -389,7 +400,7 @@ test('lines that nobody reads wait, then are counted; when somebody reads again 
 });
 
 test('of what every node publishes people are told the news, each once', (t) => {
-  const news = new News();
+  const news = new EventDeduplicator();
   const told = [
     ['raft.heartbeat', { term: 1 }],
     ['raft.leader', { leader: null, term: 1 }],

@@ -31,7 +31,7 @@ async function look(
   ...options: string[]
 ) {
   const before = fingerprint(path);
-  const ended = await command(name, path, ...options).ended();
+  const ended = await command(name, path, ...options).finish();
   t.is(fingerprint(path), before);
   return ended;
 }
@@ -88,7 +88,7 @@ test('doctor: a configuration is held against the directory: cluster and node', 
     t.is(code, expected);
     t.regex(stdout, says);
   }
-  const named = await command('doctor', '--config', config('test', [1, 2, 3])).ended();
+  const named = await command('doctor', '--config', config('test', [1, 2, 3])).finish();
   t.is(named.code, 0, 'the directory of the configuration is the one that is meant');
 });
 
@@ -270,7 +270,7 @@ test('log: of a node that runs it is read up to its moving end', async (t) => {
   const owner = { ...NODE, incarnation: directory.incarnation };
   const { store } = await openLog(realDisk(directory.walPath), { owner });
   let isDone = false;
-  const printing = command('log', root, '--entries').ended();
+  const printing = command('log', root, '--entries').finish();
   void printing.then(() => {
     isDone = true;
   });
@@ -332,7 +332,7 @@ async function recording(t: ExecutionContext): Promise<string> {
   return file;
 }
 
-const replay = (...argv: readonly string[]) => command('replay', ...argv).ended();
+const replay = (...argv: readonly string[]) => command('replay', ...argv).finish();
 
 test('replay: --from and --to tell what happened, --find where something is said', async (t) => {
   const file = await recording(t);

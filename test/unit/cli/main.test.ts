@@ -5,20 +5,20 @@ import { command } from './command.ts';
 import { raftmq } from './process.ts';
 
 test('without a command it shows them all, and that was bad usage', async (t) => {
-  const { code, stdout, stderr } = await raftmq(t).ended();
+  const { code, stdout, stderr } = await raftmq(t).finish();
   t.is(code, 2);
   t.is(stdout, '');
   for (const { name } of COMMANDS) t.regex(stderr, new RegExp(`^  ${name} `, 'm'));
 });
 
 test('a reader that had enough is no fault', async (t) => {
-  const { child, ended } = raftmq(t, 'help', 'settings');
+  const { child, finish } = raftmq(t, 'help', 'settings');
   child.stdout.destroy();
-  t.is((await ended()).code, 0);
+  t.is((await finish()).code, 0);
 });
 
 test('help shows the commands, and of each command its options', async (t) => {
-  const { code, stdout } = await command('help').ended();
+  const { code, stdout } = await command('help').finish();
   t.is(code, 0);
   t.true(stdout.includes('help settings'));
   for (const argv of [
@@ -26,7 +26,7 @@ test('help shows the commands, and of each command its options', async (t) => {
     ['node', '--help'],
     ['node', '--id', '1', '-h'],
   ]) {
-    const shown = await command(...argv).ended();
+    const shown = await command(...argv).finish();
     t.is(shown.code, 0);
     t.regex(shown.stdout, /^ {2}--id N +which node/m);
   }
@@ -40,19 +40,19 @@ test('every command describes itself', (t) => {
 });
 
 test('help settings lists every setting with its default', async (t) => {
-  const { stdout } = await command('help', 'settings').ended();
+  const { stdout } = await command('help', 'settings').finish();
   t.regex(stdout, /^raft\.election = \[300, 600\]$/m);
   t.regex(stdout, /^log\.level = info$/m);
 });
 
 test('--version is that of the package', async (t) => {
   const { version } = JSON.parse(readFileSync('package.json', 'utf8'));
-  t.is((await command('--version').ended()).stdout, `${version}\n`);
+  t.is((await command('--version').finish()).stdout, `${version}\n`);
 });
 
 const refuses = test.macro({
   async exec(t, argv: string, ...problems: readonly RegExp[]) {
-    const { code, stdout, stderr } = await command(...argv.split(' ')).ended();
+    const { code, stdout, stderr } = await command(...argv.split(' ')).finish();
     t.deepEqual([code, stdout], [2, '']);
     t.is(stderr.match(/^raftmq: .+$/gm)?.length, problems.length, 'a line for each problem');
     for (const problem of problems) t.regex(stderr, problem);
@@ -128,7 +128,7 @@ test.serial(
   async (t) => {
     process.env['RAFTMQ_CONFIG'] = 'cluster.json';
     t.teardown(() => delete process.env['RAFTMQ_CONFIG']);
-    const { code, stderr } = await command('log', 'docs').ended();
+    const { code, stderr } = await command('log', 'docs').finish();
     t.is(code, 2);
     t.regex(stderr, /docs holds no/);
   },

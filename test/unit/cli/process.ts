@@ -5,22 +5,22 @@ import type { ExecutionContext } from 'ava';
 
 const MAIN = fileURLToPath(new URL('../../../lib/cli/main.js', import.meta.url));
 /** A bound that only a hang exceeds. */
-const BOUND_MS = 90_000;
+const TIMEOUT_MS = 90_000;
 
 /** The binary with these arguments. */
 export function raftmq(t: ExecutionContext, ...argv: string[]) {
-  return started(t, process.execPath, [MAIN, ...argv]);
+  return startProcess(t, process.execPath, [MAIN, ...argv]);
 }
 
 /** The same in a process group of its own, as a terminal would run it. */
 export function raftmqInTerminal(t: ExecutionContext, ...argv: string[]) {
-  return started(t, process.execPath, [MAIN, ...argv], true);
+  return startProcess(t, process.execPath, [MAIN, ...argv], true);
 }
 
 /** The same, but it cannot write a file of more than 64 KiB: it fails in the middle, as on a full disk. */
-export function crampedRaftmq(t: ExecutionContext, ...argv: string[]) {
+export function raftmqWithFileLimit(t: ExecutionContext, ...argv: string[]) {
   const script = 'ulimit -f 64; exec "$@"';
-  return started(t, 'bash', ['-c', script, 'bash', process.execPath, MAIN, ...argv]);
+  return startProcess(t, 'bash', ['-c', script, 'bash', process.execPath, MAIN, ...argv]);
 }
 
 /**
@@ -28,7 +28,7 @@ export function crampedRaftmq(t: ExecutionContext, ...argv: string[]) {
  *
  * @param isGroup it has a process group of its own, and is ended with all of that.
  */
-export function started(
+export function startProcess(
   t: ExecutionContext,
   program: string,
   argv: readonly string[],
@@ -42,10 +42,10 @@ export function started(
       printed[output] += text;
     });
   }
-  const closed = once(child, 'close', { signal: AbortSignal.timeout(BOUND_MS) });
-  let isOver = false;
+  const closed = once(child, 'close', { signal: AbortSignal.timeout(TIMEOUT_MS) });
+  let isClosed = false;
   child.once('close', () => {
-    isOver = true;
+    isClosed = true;
   });
   /** Signals all of its group, as a terminal does; 0 to ask whether there is any of it. */
   const signal = (name: NodeJS.Signals | 0): boolean => {
@@ -56,14 +56,15 @@ export function started(
     }
   };
   t.teardown(() => signal('SIGKILL'));
-  const until = async (output: 'stdout' | 'stderr', wanted: string | RegExp): Promise<string> => {
-    const isWanted = (line: string): boolean =>
-      typeof wanted === 'string' ? line.includes(wanted) : wanted.test(line);
+  const until = async (output: 'stdout' | 'stderr', pattern: string | RegExp): Promise<string> => {
+    const matches = (line: string): boolean =>
+      typeof pattern === 'string' ? line.includes(pattern) : pattern.test(line);
     for (;;) {
-      const line = printed[output].split('\n').find(isWanted);
+      const line = printed[output].split('\n').find(matches);
       if (line !== undefined) return line;
-      if (isOver) throw new Error(`ended without ${wanted}:\n${printed.stdout}${printed.stderr}`);
-      const more = once(child[output], 'data', { signal: AbortSignal.timeout(BOUND_MS) });
+      if (isClosed)
+        throw new Error(`ended without ${pattern}:\n${printed.stdout}${printed.stderr}`);
+      const more = once(child[output], 'data', { signal: AbortSignal.timeout(TIMEOUT_MS) });
       await Promise.race([more, closed]);
     }
   };
@@ -71,13 +72,13 @@ export function started(
     child,
     signal,
     /** Types `input` and waits for the end. */
-    async ended(input?: string | Buffer) {
+    async finish(input?: string | Buffer) {
       if (input !== undefined) child.stdin.end(input);
       const [code] = await closed;
       return { code, ...printed, lines: printed.stdout.split('\n').slice(0, -1) };
     },
     /** Waits for a line like that on standard output. */
-    said: (wanted: string | RegExp) => until('stdout', wanted),
-    complained: (wanted: string | RegExp) => until('stderr', wanted),
+    waitForStdout: (pattern: string | RegExp) => until('stdout', pattern),
+    waitForStderr: (pattern: string | RegExp) => until('stderr', pattern),
   };
 }

@@ -1,7 +1,12 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import test from 'ava';
-import { argvOf, configOf, readArguments, withoutPipe } from '../../../lib/cli/arguments.ts';
+import {
+  inlinePipedConfig,
+  parseCommandLine,
+  resolveConfig,
+  toArgv,
+} from '../../../lib/cli/arguments.ts';
 import { LINE_COMMANDS, parseLine, usage } from '../../../lib/cli/request-parser.ts';
 import { toJson } from '../../../lib/protocol/msgpack/to-text.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
@@ -104,8 +109,8 @@ test(blank, '# put a 1');
 const refuses = test.macro({
   exec(t, line: string, message: RegExp) {
     const parsed = parseLine(line);
-    t.is(parsed.kind, 'Problem');
-    t.regex(parsed.kind === 'Problem' ? parsed.message : '', message);
+    t.is(parsed.kind, 'Invalid');
+    t.regex(parsed.kind === 'Invalid' ? parsed.message : '', message);
   },
   title: (_, line, message: RegExp) => `${line} is refused: ${message.source}`,
 });
@@ -168,9 +173,9 @@ const OWN = {
 
 const readsOptions = test.macro({
   exec(t, argv: string, expected: object) {
-    const none = { options: {}, settings: {}, configFile: null, words: [] };
+    const none = { options: {}, settings: {}, configFile: null, positionals: [] };
     const typed = argv.split(' ').filter(Boolean);
-    t.deepEqual(readArguments(typed, OWN), { ...none, ...expected });
+    t.deepEqual(parseCommandLine(typed, OWN), { ...none, ...expected });
   },
   title: (_, argv) => `readsOptions "${argv}"`,
 });
@@ -192,14 +197,16 @@ test(readsOptions, '--raft.diskStall -5', { settings: { 'raft.diskStall': '-5' }
 test(readsOptions, '--data=--odd', { settings: { data: '--odd' } });
 
 test('words are kept in their order where a command takes them', (t) => {
-  const { words, options } = readArguments(['raft.', '--json', 'kv.a'], OWN, true);
-  t.deepEqual(words, ['raft.', 'kv.a']);
+  const { positionals, options } = parseCommandLine(['raft.', '--json', 'kv.a'], OWN, true);
+  t.deepEqual(positionals, ['raft.', 'kv.a']);
   t.deepEqual(options, { json: '' });
 });
 
 const refusesOptions = test.macro({
   exec(t, argv: string, ...problems: string[]) {
-    const error = t.throws(() => readArguments(argv.split(' '), OWN), { instanceOf: ConfigError });
+    const error = t.throws(() => parseCommandLine(argv.split(' '), OWN), {
+      instanceOf: ConfigError,
+    });
     t.deepEqual(error?.problems, problems);
   },
   title: (_, argv, ...problems) => `refusesOptions "${argv}": ${problems.join('; ')}`,
@@ -238,7 +245,7 @@ test(
 test(refusesOptions, '--constructor 1', '--constructor is no option; --help lists them');
 
 test('--nodes K takes the first K nodes of the configuration', (t) => {
-  const config = configOf(readArguments(['--nodes', '3'], {}));
+  const config = resolveConfig(parseCommandLine(['--nodes', '3'], {}));
   t.deepEqual(
     config.nodes.map(({ id }) => id),
     [1, 2, 3],
@@ -247,12 +254,14 @@ test('--nodes K takes the first K nodes of the configuration', (t) => {
 
 test('--nodes takes whole nodes as well', (t) => {
   const node = { id: 9, peer: 'tcp://h:1', client: 'tcp://h:2', events: 'tcp://h:3' };
-  t.deepEqual(configOf(readArguments(['--nodes', JSON.stringify([node])], {})).nodes, [node]);
+  t.deepEqual(resolveConfig(parseCommandLine(['--nodes', JSON.stringify([node])], {})).nodes, [
+    node,
+  ]);
 });
 
 for (const count of ['0', '6']) {
   test(`--nodes ${count} of five says how many there are`, (t) => {
-    const error = t.throws(() => configOf(readArguments(['--nodes', count], {})), {
+    const error = t.throws(() => resolveConfig(parseCommandLine(['--nodes', count], {})), {
       instanceOf: ConfigError,
     });
     t.regex(
@@ -272,10 +281,10 @@ test('a configuration that comes through a pipe is read once, and said in settin
   const file = { cluster: 'piped', nodes, raft: { heartbeat: 40, election: [300, 500] } };
   spawn('sh', ['-c', 'printf %s "$1" > "$2"', 'sh', JSON.stringify(file), pipe]);
 
-  const given = readArguments(['--config', pipe, '--nodes', '1', '--raft.heartbeat', '30'], {});
-  const config = configOf(given);
+  const given = parseCommandLine(['--config', pipe, '--nodes', '1', '--raft.heartbeat', '30'], {});
+  const config = resolveConfig(given);
   t.like(config, { cluster: 'piped', nodes: nodes.slice(0, 1), raft: { heartbeat: 30 } });
-  const again = readArguments(argvOf(withoutPipe(given, config)), {});
+  const again = parseCommandLine(toArgv(inlinePipedConfig(given, config)), {});
   t.is(again.configFile, null);
-  t.deepEqual(configOf(again), config);
+  t.deepEqual(resolveConfig(again), config);
 });

@@ -66,7 +66,7 @@ test('a command as arguments prints the answer alone, and its exit code says whe
   t.teardown(() => delete process.env['RAFTMQ_ENDPOINTS']);
   for (const [typed, stdin, code, stdout, stderr = /^$/] of ROWS) {
     const argv = typed.split(' ').map((word) => word.replaceAll('_', ' '));
-    const ended = await command(...argv).ended(stdin);
+    const ended = await command(...argv).finish(stdin);
     t.is(ended.code, code, typed);
     if (typeof stdout === 'string') t.is(ended.stdout, stdout, typed);
     else t.regex(ended.stdout, stdout, typed);
@@ -85,7 +85,7 @@ test('a list is printed to its end, however many replies it takes', async (t) =>
     const list = op === 'range' ? 'entries' : 'changes';
     return { ok: true, [list]: [next], more: left.length > 0, at: next?.rev };
   };
-  const ask = (...argv: string[]) => command(...argv, '--endpoints', node.endpoint).ended();
+  const ask = (...argv: string[]) => command(...argv, '--endpoints', node.endpoint).finish();
   for (const [argv, list, at] of [
     [['range', '', ''], 'entries', 1],
     [['changes', '0'], 'changes', 3],

@@ -45,24 +45,28 @@ async function start(t: ExecutionContext, nodes: number, ...argv: string[]) {
 test.serial(
   'it says where to connect and when there is a leader, misses those that end, and Ctrl-C stops all',
   async (t) => {
-    const { signal, config, again, pidOf, said, ended } = await start(t, 4);
-    await said(/^raftmq │ node \d leads; the cluster is ready after \d+\.\d s$/);
+    const { signal, config, again, pidOf, waitForStdout, finish } = await start(t, 4);
+    await waitForStdout(/^raftmq │ node \d leads; the cluster is ready after \d+\.\d s$/);
     const client = connect({ endpoints: config.nodes.map((node) => node.client) });
     t.teardown(() => client.close());
-    const second = await again().ended();
+    const second = await again().finish();
     t.deepEqual([second.code, second.stdout], [1, '']);
     t.regex(
       second.stderr,
       /^raftmq: .* running already, as the nodes 1, 2, 3, 4\. .* kill \d+.*\n$/,
     );
     await client.removeMember(4);
-    t.regex(await said(/^raftmq │ node 4 has stopped/), /the others go on$/, 'it cannot come back');
+    t.regex(
+      await waitForStdout(/^raftmq │ node 4 has stopped/),
+      /the others go on$/,
+      'it cannot come back',
+    );
     process.kill(pidOf(2), 'SIGKILL');
-    const killed = await said(/^raftmq │ node 2 was ended by SIGKILL; the others go on/);
+    const killed = await waitForStdout(/^raftmq │ node 2 was ended by SIGKILL; the others go on/);
     t.regex(killed, /To start it again: .*node .*--id 2 --config=/);
 
     signal('SIGINT'); // a terminal signals the whole group
-    const { code, stdout } = await ended();
+    const { code, stdout } = await finish();
     t.is(code, 0);
     t.notRegex(stdout, /^node .* info /m, 'only what needs care is shown');
     const details = readFileSync(join(config.data, 'start.log'), 'utf8');
@@ -80,10 +84,10 @@ test.serial(
   'SIGTERM to the parent alone stops all, in threads too; --nodes K is a cluster of the first K, and grows when all are started',
   async (t) => {
     const options = ['--nodes', '1', '--runtime', 'threaded', '--log.format', 'json'];
-    const { child, signal, again, said, ended } = await start(t, 2, ...options);
-    await said(/"event":"role".*"role":"leader"/);
+    const { child, signal, again, waitForStdout, finish } = await start(t, 2, ...options);
+    await waitForStdout(/"event":"role".*"role":"leader"/);
     child.kill('SIGTERM');
-    const { code, stdout, stderr } = await ended();
+    const { code, stdout, stderr } = await finish();
     t.is(code, 0);
     // with log.format json standard output is the JSON of the nodes and nothing else
     for (const line of stdout.trimEnd().split('\n')) t.is(JSON.parse(line).node, 1);
@@ -91,10 +95,10 @@ test.serial(
     t.false(signal(0));
 
     const whole = again('--verbose');
-    await whole.said(/^raftmq │ node 2 has joined the cluster, and votes$/);
-    await whole.said(/^node 2 │ \S+ info {2}starts raftmq /);
+    await whole.waitForStdout(/^raftmq │ node 2 has joined the cluster, and votes$/);
+    await whole.waitForStdout(/^node 2 │ \S+ info {2}starts raftmq /);
     whole.child.kill('SIGTERM');
-    t.is((await whole.ended()).code, 0);
+    t.is((await whole.finish()).code, 0);
   },
 );
 
@@ -109,33 +113,33 @@ test.serial('what is in the way is said before any node is started', async (t) =
     client: 'tcp://127.0.0.1:1',
     events: 'tcp://127.0.0.1:2',
   };
-  const { ended, again } = await start(t, 1, '--nodes', JSON.stringify([taken]));
-  const { code, stdout, stderr } = await ended();
+  const { finish, again } = await start(t, 1, '--nodes', JSON.stringify([taken]));
+  const { code, stdout, stderr } = await finish();
   t.deepEqual([code, stdout], [1, '']);
   t.regex(
     stderr,
     new RegExp(`^raftmq: .*:${port} \\(peer of node 1\\): the port is in use; stop .*\\n$`),
   );
-  const elsewhere = await again('--data', '/dev/null').ended();
+  const elsewhere = await again('--data', '/dev/null').finish();
   t.deepEqual([elsewhere.code, elsewhere.stdout], [1, '']);
   t.regex(elsewhere.stderr, /^raftmq: .*cannot write to \/dev\/null: .*--data DIR\n$/);
 });
 
 test.serial('a node that fails is named with its reason, and makes the exit code 1', async (t) => {
-  const { child, config, again, said, ended } = await start(t, 1);
-  await said(/is ready/);
+  const { child, config, again, waitForStdout, finish } = await start(t, 1);
+  await waitForStdout(/is ready/);
   child.kill('SIGTERM');
-  await ended();
+  await finish();
   writeFileSync(join(config.data, '1', 'identity.json'), 'nothing');
-  const { code, stdout } = await again().ended();
+  const { code, stdout } = await again().finish();
   t.is(code, 1);
   t.regex(stdout, /^node 1 │ .* cannot go on: .*identity\.json/m);
   t.regex(stdout, /^raftmq │ node 1 has failed with exit code 1$/m);
 });
 
 test.serial('if the parent dies at once, its nodes stop by themselves', async (t) => {
-  const { child, signal, said } = await start(t, 1);
-  await said(/is ready/);
+  const { child, signal, waitForStdout } = await start(t, 1);
+  await waitForStdout(/is ready/);
   child.kill('SIGKILL');
   const boundMs = performance.now() + BOUND_MS;
   while (signal(0) && performance.now() < boundMs) await wait(20);
@@ -143,14 +147,14 @@ test.serial('if the parent dies at once, its nodes stop by themselves', async (t
 });
 
 test.serial('a second Ctrl-C ends at once whatever hangs, and that is a 1', async (t) => {
-  const { child, signal, pidOf, said, ended } = await start(t, 1);
-  await said(/is ready/);
+  const { child, signal, pidOf, waitForStdout, finish } = await start(t, 1);
+  await waitForStdout(/is ready/);
   process.kill(pidOf(1), 'SIGSTOP'); // it will not answer
   child.kill('SIGINT');
-  await said(/^raftmq │ stopping \(SIGINT\)/);
+  await waitForStdout(/^raftmq │ stopping \(SIGINT\)/);
   await wait(600); // less would be taken for the same press
   child.kill('SIGINT');
-  const { code, stdout } = await ended();
+  const { code, stdout } = await finish();
   t.is(code, 1);
   t.regex(stdout, /^raftmq │ ends at once \(SIGINT again\)$/m);
   t.false(signal(0));

@@ -2,7 +2,7 @@ import { EventEmitter } from 'node:events';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import { serve } from '../../../lib/cli/commands/node.ts';
-import { faultOf } from '../../../lib/cli/errors.ts';
+import { toErrorReport } from '../../../lib/cli/errors.ts';
 import { listenForStop, STOP_MESSAGE, type StopSignals } from '../../../lib/cli/processes.ts';
 import { InvariantViolation, StorageError } from '../../../lib/util/errors.ts';
 import type { LogFields, Logger } from '../../../lib/util/logger.ts';
@@ -13,7 +13,7 @@ function telling(t: ExecutionContext, boundMs = 60_000) {
   const told = listenForStop(source, boundMs, () => clock.now);
   t.teardown(told.close);
   let ended = false;
-  void told.toEnd.then(() => {
+  void told.exitForced.then(() => {
     ended = true;
   });
   const hasEnded = async (): Promise<boolean> => {
@@ -28,7 +28,7 @@ test('a second signal ends at once', async (t) => {
   source.emit('SIGINT', 'SIGINT');
   clock.now = 501;
   source.emit('SIGINT', 'SIGINT');
-  t.is(await told.toEnd, 'SIGINT again');
+  t.is(await told.exitForced, 'SIGINT again');
 });
 
 test('one press of Ctrl-C that arrives twice, by way of npm, is one signal', async (t) => {
@@ -43,7 +43,7 @@ test('a child stops when its parent says so or is gone, and neither is impatienc
   const { source, clock, told, hasEnded } = telling(t);
   source.emit('message', { kind: 'something else' });
   source.emit('message', STOP_MESSAGE);
-  t.is(await told.toStop, 'its parent stops');
+  t.is(await told.stopRequested, 'its parent stops');
   clock.now = 9_000;
   source.emit('message', STOP_MESSAGE);
   source.emit('disconnect');
@@ -53,7 +53,7 @@ test('a child stops when its parent says so or is gone, and neither is impatienc
 test('a stop that takes longer than its bound ends', async (t) => {
   const { source, told } = telling(t, 10);
   source.emit('SIGTERM', 'SIGTERM');
-  t.is(await told.toEnd, 'not done after 0.01 s');
+  t.is(await told.exitForced, 'not done after 0.01 s');
 });
 
 test('the bound only runs once a stop was asked for', async (t) => {
@@ -72,7 +72,7 @@ test('a parent that died before anybody listened is noticed, too', async (t) => 
   const source = Object.assign(new EventEmitter(), { connected: false });
   const told = listenForStop(source, 60_000);
   t.teardown(told.close);
-  t.is(await told.toStop, 'its parent is gone');
+  t.is(await told.stopRequested, 'its parent is gone');
 });
 
 const FULL = new StorageError('FULL', 'the disk is full: make room');
@@ -89,7 +89,7 @@ function recorder() {
 }
 
 function toldThat(promises: Partial<StopSignals>): StopSignals {
-  return { toStop: NEVER, toEnd: NEVER, close: () => {}, ...promises };
+  return { stopRequested: NEVER, exitForced: NEVER, close: () => {}, ...promises };
 }
 
 test('told to stop while the node still starts, it says so at once and stops it afterwards', async (t) => {
@@ -99,13 +99,16 @@ test('told to stop while the node still starts, it says so at once and stops it 
     logger.info('node starts');
     return { ended: NEVER, stop: async () => logger.info('node stops') };
   };
-  t.is(await serve(start, logger, toldThat({ toStop: Promise.resolve('SIGINT') }), onFault), 0);
+  t.is(
+    await serve(start, logger, toldThat({ stopRequested: Promise.resolve('SIGINT') }), onFault),
+    0,
+  );
   t.deepEqual(events(), ['stopping', 'node starts', 'node stops', 'stopped']);
 });
 
 test('a node that still waits for its port when it is told to stop has stopped', async (t) => {
   const { events, logger, onFault } = recorder();
-  const told = toldThat({ toStop: Promise.resolve('SIGTERM') });
+  const told = toldThat({ stopRequested: Promise.resolve('SIGTERM') });
   t.is(await serve(() => NEVER, logger, told, onFault), 0);
   t.deepEqual(events(), ['stopping', 'stopped']);
 });
@@ -121,15 +124,17 @@ test('a node that dies is a fault, and a 1', async (t) => {
 });
 
 test('a stack is shown for a bug only, and causes are told once', (t) => {
-  const bug = faultOf(new InvariantViolation('commit went back'));
+  const bug = toErrorReport(new InvariantViolation('commit went back'));
   t.regex(bug.reason, /^commit went back \(a bug in raftmq/);
   t.regex(bug.stack ?? '', /InvariantViolation: commit went back\n {4}at /);
   const cause = new Error('EIO: i/o error', { cause: new Error('sector 7') });
-  const disk = faultOf(new StorageError('IO', 'cannot sync 1.wal', { cause }));
+  const disk = toErrorReport(new StorageError('IO', 'cannot sync 1.wal', { cause }));
   t.deepEqual(disk, { reason: 'cannot sync 1.wal (EIO: i/o error: sector 7)' });
-  const quoted = faultOf(new StorageError('IO', 'cannot sync: sector 7', { cause: cause.cause }));
+  const quoted = toErrorReport(
+    new StorageError('IO', 'cannot sync: sector 7', { cause: cause.cause }),
+  );
   t.deepEqual(quoted, { reason: 'cannot sync: sector 7' });
-  t.deepEqual(faultOf('text'), { reason: 'text' });
+  t.deepEqual(toErrorReport('text'), { reason: 'text' });
 });
 
 test('an addon that does not load here is told with what the program needs', (t) => {
@@ -139,7 +144,7 @@ test('an addon that does not load here is told with what the program needs', (t)
     'No compatible zeromq.js addon found',
     "The requested module 'node:zlib' does not provide an export named 'crc32'",
   ]) {
-    const { reason, stack } = faultOf(new Error(message));
+    const { reason, stack } = toErrorReport(new Error(message));
     t.true(reason.startsWith(`${message.split('\n')[0]}: this system`));
     t.regex(reason, /needs Node .* glibc 2\.34/);
     t.is(stack, undefined);
@@ -153,7 +158,7 @@ test('a stop that fails is a fault', async (t) => {
     await serve(
       async () => node,
       logger,
-      toldThat({ toStop: Promise.resolve('SIGTERM') }),
+      toldThat({ stopRequested: Promise.resolve('SIGTERM') }),
       onFault,
     ),
     1,

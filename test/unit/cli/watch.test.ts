@@ -31,9 +31,9 @@ test('events: each is one JSON object a line with its topic; what is none is sai
   await socket.send(['kv.a', Buffer.from([0xc1])]);
   await socket.send('alone');
   await publish('kv.a', { node: 1, at: 6, seq: 2, rev: 1, key: 'a', value: { b: [1] } });
-  await script.said('kv.a');
+  await script.waitForStdout('kv.a');
   script.signal('SIGINT');
-  const { code, lines, stderr } = await script.ended();
+  const { code, lines, stderr } = await script.finish();
   t.deepEqual(subscriptions, ['']);
   t.deepEqual(
     lines.map((line) => JSON.parse(line)),
@@ -51,9 +51,9 @@ test('events: topics are subscribed to by their prefixes, and gaps are then no n
   await publish('peer.up', { node: 1, at: 0, seq: 1, peer: 2 });
   await publish('kv.a1', { node: 1, at: 0, seq: 5, rev: 1, key: 'a1', deleted: true });
   await publish('raft.leader', { node: 1, at: 0, seq: 9, leader: 1, term: 1 });
-  await script.said('raft.leader');
+  await script.waitForStdout('raft.leader');
   script.signal('SIGTERM');
-  const { lines, stderr, code } = await script.ended();
+  const { lines, stderr, code } = await script.finish();
   t.deepEqual(subscriptions.sort(), ['kv.a', 'raft.']);
   t.deepEqual(
     lines.map((line) => line.split('  ')[1]),
@@ -76,9 +76,9 @@ test('events: those that were missed are reported, a node that starts anew is no
     await publish('peer.up', { node, at: 0, seq, peer: 3 });
   }
   await publish('node.stop', { node: 1, at: 0, seq: 3, version: '1' });
-  await script.said('node.stop');
+  await script.waitForStdout('node.stop');
   script.signal('SIGINT');
-  const { stderr, lines } = await script.ended();
+  const { stderr, lines } = await script.finish();
   t.is(stderr, 'node 1: 3 events were missed (9 to 11)\n');
   t.is(lines.length, 2, 'and the news are told once');
 });
@@ -88,9 +88,9 @@ for (const name of ['events', 'watch']) {
     const endpoint = await unusedEndpoint();
     // a process of its own: it waits by the clock
     const script = raftmq(t, name, '--endpoints', endpoint);
-    await script.complained(`no node could be reached yet at ${endpoint}; still trying`);
+    await script.waitForStderr(`no node could be reached yet at ${endpoint}; still trying`);
     script.child.kill('SIGINT');
-    t.is((await script.ended()).code, 0);
+    t.is((await script.finish()).code, 0);
   });
 }
 
@@ -108,13 +108,13 @@ test.serial('watch: each change is one line, and the end says where to go on', a
   await client.put('orders/1', { apples: 3 });
   await client.put('other', 1);
   const script = command('watch', 'orders/', '--since', '0', '--json', ...reach);
-  await script.said('"rev":1');
+  await script.waitForStdout('"rev":1');
   await client.delete('orders/1');
-  await script.said('"rev":3');
+  await script.waitForStdout('"rev":3');
   script.signal('SIGINT');
   // npm passes on what the terminal has told the whole group
   script.signal('SIGINT');
-  const { code, lines, stderr } = await script.ended();
+  const { code, lines, stderr } = await script.finish();
   t.deepEqual(
     lines.map((line) => JSON.parse(line)),
     [
@@ -125,20 +125,20 @@ test.serial('watch: each change is one line, and the end says where to go on', a
   t.deepEqual([code, stderr], [0, '--since 3 goes on from here\n']);
 
   const people = command('watch', 'orders/', '--since', '0', ...reach);
-  await people.said('deleted');
+  await people.waitForStdout('deleted');
   people.signal('SIGTERM');
   const shown = ['orders/1 = {"apples":3}  rev 1', 'orders/1 deleted  rev 3'];
-  t.deepEqual((await people.ended()).lines, shown);
+  t.deepEqual((await people.finish()).lines, shown);
 });
 
 test.serial('watch: in the shell it goes on until the input ends', async (t) => {
   const { client, reach } = await one();
   const shell = command('shell', ...reach);
   shell.stdin.write(`watch ${'x'.repeat(1025)}\nwatch a b\nwatch ot 0\n`);
-  await shell.said('rev 2');
+  await shell.waitForStdout('rev 2');
   await client.put('other', 2);
-  await shell.said('rev 4');
-  const [tooLong, since, ...changes] = (await shell.ended()).lines;
+  await shell.waitForStdout('rev 4');
+  const [tooLong, since, ...changes] = (await shell.finish()).lines;
   t.regex(tooLong ?? '', /prefix must be a string of at most 1024 bytes/);
   t.is(since, 'watch: SINCE must be a whole number, found "b"; usage: watch [PREFIX] [SINCE]');
   t.deepEqual(changes, ['other = 1  rev 2', 'other = 2  rev 4']);
@@ -151,14 +151,14 @@ test.serial(
     for (let i = 0; i < 2; i += 1) {
       await Promise.all(Array.from({ length: 500 }, () => client.put('a', 1)));
     }
-    const { code, stderr } = await command('watch', 'o', '--since', '0', ...reach).ended();
+    const { code, stderr } = await command('watch', 'o', '--since', '0', ...reach).finish();
     t.is(code, 1);
     t.regex(stderr, /no longer kept.* --since \d+ is the oldest that is left, and --reread begins/);
 
     const script = command('watch', 'o', '--since', '0', '--reread', ...reach);
-    await script.said('changes after rev 1004:');
+    await script.waitForStdout('changes after rev 1004:');
     script.signal('SIGINT');
-    const [first, key] = (await script.ended()).lines;
+    const [first, key] = (await script.finish()).lines;
     t.regex(first ?? '', /changes up to rev \d+ are gone; all keys, as they are at rev 1004:/);
     t.is(key, 'other = 2  rev 4');
   },

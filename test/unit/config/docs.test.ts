@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { describeSettings } from '../../../config/descriptions.ts';
 import { LINE_COMMANDS, usage } from '../../../lib/cli/request-parser.ts';
-import { EVENTS } from '../../../lib/util/log-messages.ts';
+import { LOG_EVENTS } from '../../../lib/util/log-messages.ts';
 
 test('docs/settings.md lists the default, description and valid values of every setting', (t) => {
   const manual = readFileSync('docs/settings.md', 'utf8');
@@ -16,7 +16,8 @@ test('docs/settings.md lists the default, description and valid values of every 
 
 test('docs/logging.md has a row for every log event', (t) => {
   const logs = readFileSync('docs/logging.md', 'utf8');
-  for (const event of EVENTS) t.regex(logs, new RegExp(`^\\| .*\`${event}\`.* \\|`, 'm'), event);
+  for (const event of LOG_EVENTS)
+    t.regex(logs, new RegExp(`^\\| .*\`${event}\`.* \\|`, 'm'), event);
 });
 
 test('docs/commands.md lists every command of the client and the shell', (t) => {

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { Summary } from '../../../lib/cli/format/replay-summary.ts';
+import { RecordingSummary } from '../../../lib/cli/format/replay-summary.ts';
 import { compareDigest, computeDigest } from '../../../lib/diagnostics/recorder/digest.ts';
 import {
   type RecordingSegment,
@@ -98,10 +98,10 @@ test('the start block of a format 7 recording is decoded and encoded with its st
 });
 
 test('the JSON summary of a replay keeps its released names for inputs', (t) => {
-  const summary = new Summary();
+  const summary = new RecordingSummary();
   for (const { segment } of readFixtures(t, 7)) {
-    summary.begin(segment);
-    for (const moment of replay([segment])) summary.add(moment);
+    summary.addSegment(segment);
+    for (const moment of replay([segment])) summary.addTurn(moment);
   }
   const names = new Set(summary.runs.flatMap(({ inputs }) => Object.keys(inputs)));
   t.is(

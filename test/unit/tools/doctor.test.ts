@@ -29,7 +29,7 @@ import {
 } from '../../../lib/tools/doctor/check-files.ts';
 import type { Finding } from '../../../lib/tools/doctor/finding.ts';
 import { findLostIdentity, readLog } from '../../../lib/tools/doctor/read-log.ts';
-import { Closers } from '../../../lib/util/cleanup-stack.ts';
+import { CleanupStack } from '../../../lib/util/cleanup-stack.ts';
 import { fingerprint } from '../../support/fingerprint.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { OPTIONS, SECOND } from '../storage/wal-corruption.ts';
@@ -312,7 +312,7 @@ test('what a node that starts while its log is read does to it is not taken for 
   const path = join(root, 'wal');
   // as one that was made in advance: a start removes it
   writeFileSync(join(path, segmentName(4)), '');
-  const running = new Closers();
+  const running = new CleanupStack();
   t.teardown(() => running.close());
   const disk = readOnlyDisk(path);
   const seen: Disk = {

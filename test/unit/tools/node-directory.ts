@@ -20,7 +20,7 @@ import type { StateMachine } from '../../../lib/storage/state-machine.ts';
 import type { LogOwner } from '../../../lib/storage/wal/segment.ts';
 import { checkDirectory, type DoctorOptions } from '../../../lib/tools/doctor/check-directory.ts';
 import type { Finding } from '../../../lib/tools/doctor/finding.ts';
-import { Closers } from '../../../lib/util/cleanup-stack.ts';
+import { CleanupStack } from '../../../lib/util/cleanup-stack.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
 import { fingerprint } from '../../support/fingerprint.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -91,7 +91,7 @@ async function makeTemplates(): Promise<void> {
 async function compact(): Promise<void> {
   const root = join(templates, 'compacted');
   cpSync(join(templates, 'closed'), root, { recursive: true });
-  const opened = new Closers();
+  const opened = new CleanupStack();
   const directory = opened.add(await openDataDirectory(root, NODE));
   const owner = { ...NODE, incarnation: directory.incarnation };
   const { log, stateMachine, snapshots } = await recoverDirectory(directory, owner);
@@ -157,7 +157,7 @@ export function recoverDirectory(
  * @returns why it does not start, or null.
  */
 export async function tryStart(root: string, last?: number): Promise<StorageError | null> {
-  const opened = new Closers();
+  const opened = new CleanupStack();
   try {
     const directory = opened.add(await openDataDirectory(root, NODE));
     const owner = { ...NODE, incarnation: directory.incarnation };

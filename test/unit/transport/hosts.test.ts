@@ -2,12 +2,12 @@ import { setTimeout } from 'node:timers/promises';
 import test from 'ava';
 import { Dealer, Router } from 'zeromq';
 import { freePorts } from '../../../lib/cli/bench/ports.ts';
-import { Hosts } from '../../../lib/util/hosts.ts';
+import { HostResolver } from '../../../lib/util/hosts.ts';
 
 test('a name without an answer holds up no other, and a host that has moved is found', async (t) => {
   const [port] = await freePorts(1);
   const there = { gone: new Promise<never>(() => {}), here: ['127.0.0.2', '127.0.0.1'] };
-  const hosts = new Hosts(2, async (name) => there[name as keyof typeof there], 1);
+  const hosts = new HostResolver(2, async (name) => there[name as keyof typeof there], 1);
   const endpoint = `tcp://here:${port}`;
   const router = new Router({ linger: 0 });
   await router.bind(`tcp://127.0.0.1:${port}`);

@@ -9,7 +9,7 @@ import {
 import { createClusterKeys } from '../../../lib/auth/edit-keys.ts';
 import { readKeyFile } from '../../../lib/auth/key-file.ts';
 import { readKeyring } from '../../../lib/auth/keyring.ts';
-import { meantBy, parseLine } from '../../../lib/cli/request-parser.ts';
+import { parseLine, suggestCommand } from '../../../lib/cli/request-parser.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
 import { readJson } from '../../../lib/util/json.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -31,14 +31,14 @@ test('parseLine reads a 12 MB string, alone or inside JSON', (t) => {
   const long = 'x'.repeat(12_000_000);
   t.is(parseLine(`put "${long}" 1`).kind, 'Request');
   t.is(parseLine(`cas k ["${long}", 1e3] 1`).kind, 'Request');
-  t.is(parseLine(`put k ["${long}`).kind, 'Problem');
+  t.is(parseLine(`put k ["${long}`).kind, 'Invalid');
 });
 
 test('suggestions do not treat the properties of Object as known words', (t) => {
   t.deepEqual(readJson('constructor'), {
     problem: 'column 1: found constructor where a value is expected',
   });
-  t.is(meantBy('constructor', ['get']), null);
+  t.is(suggestCommand('constructor', ['get']), null);
 });
 
 test('linesOf detects UTF-16 when the first chunk has only one byte', async (t) => {

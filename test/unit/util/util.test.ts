@@ -1,12 +1,17 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { distinct, nameOf, printable, strayIn } from '../../../lib/util/characters.ts';
-import { checksum, checksumOf } from '../../../lib/util/checksum.ts';
-import { decodeText, linesOf } from '../../../lib/util/decode.ts';
-import { endpointProblem, parseEndpoint } from '../../../lib/util/endpoint.ts';
+import {
+  describeCharacter,
+  findStrayCharacter,
+  printable,
+  unambiguous,
+} from '../../../lib/util/characters.ts';
+import { checksum, checksumRange } from '../../../lib/util/checksum.ts';
+import { decodeText, readLines } from '../../../lib/util/decode.ts';
+import { parseEndpoint, validateEndpoint } from '../../../lib/util/endpoint.ts';
 import { readJson } from '../../../lib/util/json.ts';
 import { type LogFields, type Logger, rateLimited, SILENT } from '../../../lib/util/logger.ts';
-import { uninterrupted } from '../../../lib/util/retry-eintr.ts';
+import { retryOnEintr } from '../../../lib/util/retry-eintr.ts';
 import { nearest } from '../../../lib/util/suggest.ts';
 
 const ENDPOINTS = {
@@ -18,7 +23,7 @@ const ENDPOINTS = {
 
 test('an endpoint is a host and a port', (t) => {
   for (const [endpoint, [host, port]] of Object.entries(ENDPOINTS)) {
-    t.deepEqual([parseEndpoint(endpoint), endpointProblem(endpoint)], [{ host, port }, null]);
+    t.deepEqual([parseEndpoint(endpoint), validateEndpoint(endpoint)], [{ host, port }, null]);
   }
 });
 
@@ -40,7 +45,7 @@ const NO_ENDPOINTS: readonly (readonly [says: RegExp, ...endpoints: string[]])[]
 test('what is no endpoint is shown, with what it should be', (t) => {
   for (const [says, ...endpoints] of NO_ENDPOINTS) {
     for (const endpoint of endpoints) {
-      const problem = endpointProblem(endpoint) ?? '';
+      const problem = validateEndpoint(endpoint) ?? '';
       t.regex(problem, says);
       t.true(problem.includes(JSON.stringify(endpoint)), problem);
     }
@@ -113,7 +118,7 @@ test('levels are limited apart: a warning does not hide an error', (t) => {
 
 test('a call that signals interrupt is made again until it is through', (t) => {
   let calls = 0;
-  const result = uninterrupted(() => {
+  const result = retryOnEintr(() => {
     calls += 1;
     if (calls < 3) throw Object.assign(new Error('Interrupted system call'), { code: 'EINTR' });
     return 'through';
@@ -125,7 +130,7 @@ test('a call that signals interrupt is made again until it is through', (t) => {
 test('any other failure is the caller’s', (t) => {
   const failure = Object.assign(new Error('Address in use'), { code: 'EADDRINUSE' });
   const thrown = t.throws(() =>
-    uninterrupted(() => {
+    retryOnEintr(() => {
       throw failure;
     }),
   );
@@ -148,7 +153,7 @@ test('JSON means the same once it is printable', (t) => {
     fc.property(texts, (text) => {
       const json = JSON.stringify(text);
       t.is(JSON.parse(printable(json)), text);
-      t.is(JSON.parse(distinct(json)), text);
+      t.is(JSON.parse(unambiguous(json)), text);
       t.notRegex(printable(json), /[\p{Cc}\u202a-\u202e\u2066-\u2069]/u);
     }),
   );
@@ -156,15 +161,15 @@ test('JSON means the same once it is printable', (t) => {
 
 test('names that differ are shown differently', (t) => {
   const names = ['café', 'cafe\u0301', 'caf\u00e9\u200d', 'a b', 'a\u00a0b', 'a\u200db'];
-  t.is(new Set(names.map(distinct)).size, names.length);
-  t.is(distinct('cafe\u0301'), 'cafe\\u0301');
-  t.is(distinct('café'), 'café');
+  t.is(new Set(names.map(unambiguous)).size, names.length);
+  t.is(unambiguous('cafe\u0301'), 'cafe\\u0301');
+  t.is(unambiguous('café'), 'café');
 });
 
 test('a character is named so that one finds it', (t) => {
-  t.is(nameOf('\u00a0'), 'a no-break space (U+00A0)');
-  t.is(nameOf('“'), '“ (U+201C)');
-  t.is(nameOf('\u202e'), 'U+202E');
+  t.is(describeCharacter('\u00a0'), 'a no-break space (U+00A0)');
+  t.is(describeCharacter('“'), '“ (U+201C)');
+  t.is(describeCharacter('\u202e'), 'U+202E');
 });
 
 test('what came along by accident is named', (t) => {
@@ -179,7 +184,7 @@ test('what came along by accident is named', (t) => {
     ['“a”', 'begins with “ (U+201C)'],
     ['"a"', 'is in quotes, which are taken as part of it: leave them out'],
   ] as const) {
-    t.is(strayIn(value), stray);
+    t.is(findStrayCharacter(value), stray);
   }
 });
 
@@ -216,7 +221,7 @@ async function linesIn(bytes: Buffer, cuts: readonly number[] = []): Promise<unk
     }
   }
   const lines: unknown[] = [];
-  for await (const line of linesOf(chunks())) lines.push(line);
+  for await (const line of readLines(chunks())) lines.push(line);
   return lines;
 }
 
@@ -332,6 +337,6 @@ function rounded(value: unknown): string {
 test('short pieces and long ones have the checksum that zlib gives them', (t) => {
   const bytes = Buffer.from(Array.from({ length: 700 }, (_, i) => (i * 167) ^ (i >> 3)));
   for (const length of [0, 1, 7, 8, 9, 16, 23, 511, 512, 513, 690]) {
-    t.is(checksumOf(bytes, 3, 3 + length), checksum(bytes.subarray(3, 3 + length)), `${length}`);
+    t.is(checksumRange(bytes, 3, 3 + length), checksum(bytes.subarray(3, 3 + length)), `${length}`);
   }
 });

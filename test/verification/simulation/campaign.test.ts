@@ -4,7 +4,7 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import { Counter } from '../../../examples/counter.ts';
 import { createCounterSystem } from '../../../examples/simulate.ts';
-import { readArguments } from '../../../lib/cli/arguments.ts';
+import { parseCommandLine } from '../../../lib/cli/arguments.ts';
 import { readSimulateOptions } from '../../../lib/cli/commands/simulate.ts';
 import { SIMULATE } from '../../../lib/cli/options.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
@@ -120,7 +120,7 @@ test.serial(
     }
     const options = formatReplayFlags(seed, small.changes).split(' ');
     const again: RunResult = await runPlan(
-      generatePlan(seed, readSimulateOptions(readArguments(options, SIMULATE)).changes),
+      generatePlan(seed, readSimulateOptions(parseCommandLine(options, SIMULATE)).changes),
       system,
     );
     t.is(again.hash, small.played.hash);
@@ -144,7 +144,7 @@ test.serial('nobody may blame a disk that is well', async (t) => {
 
 test('faults are left by the names that earlier versions gave them, too', (t) => {
   const leave = (names: string) =>
-    readSimulateOptions(readArguments(['--faults', names], SIMULATE)).changes.without;
+    readSimulateOptions(parseCommandLine(['--faults', names], SIMULATE)).changes.without;
   t.deepEqual(leave('stale,replay,kill'), leave('late,kill'));
   t.false(leave('stale')?.includes('late'));
 });
@@ -174,7 +174,7 @@ const WRONG: readonly (readonly [line: string, problem: RegExp])[] = [
 
 for (const [line, problem] of WRONG) {
   test(`${line} cannot be played`, (t) => {
-    const read = (): unknown => readSimulateOptions(readArguments(line.split(' '), SIMULATE));
+    const read = (): unknown => readSimulateOptions(parseCommandLine(line.split(' '), SIMULATE));
     const error = t.throws(read, { instanceOf: ConfigError });
     const [first = '', ...others] = error?.problems ?? [];
     t.regex(first, problem);

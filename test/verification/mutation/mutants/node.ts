@@ -207,7 +207,7 @@ export const FAILOVER = {
 export const WIRE = {
   'checksums-are-not-compared': replace(() => import('../../../../lib/util/checksum.ts'), {
     checksum: () => 0,
-    checksumOf: () => 0,
+    checksumRange: () => 0,
   }),
   'mail-of-who-is-no-member-taken': replace(
     () => import('../../../../lib/server/peers/address-book.ts'),

@@ -1,5 +1,5 @@
 import { deepEqual, ok } from 'node:assert/strict';
-import { showCommand } from '../../../../../lib/cli/commands/log.ts';
+import { formatCommand } from '../../../../../lib/cli/commands/log.ts';
 import { encodeRequest } from '../../../../../lib/protocol/client/request.ts';
 import {
   concatRecords,
@@ -98,7 +98,7 @@ async function inspectLog(disk: MemoryDisk): Promise<void> {
   });
   const { base, last } = scan.entryIndex;
   for await (const entries of readEntries(scan, base.index + 1, last.index))
-    entries.map(showCommand);
+    entries.map(formatCommand);
 }
 
 const wal: FuzzTarget = {
@@ -149,7 +149,8 @@ const records: FuzzTarget = {
       const entries = readRecords(input, 1 << 20);
       if (typeof entries === 'string') return;
       ok(recordBytes(entries) === input.length, 'the records cover the input exactly');
-      for (const entry of entries) ok(!/\p{Cc}/u.test(showCommand(entry)), 'the line is printable');
+      for (const entry of entries)
+        ok(!/\p{Cc}/u.test(formatCommand(entry)), 'the line is printable');
     },
   }),
 };

@@ -1,6 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
-import { Summary, showRun, tellMoment } from '../../../../../lib/cli/format/replay-summary.ts';
+import {
+  formatRun,
+  RecordingSummary,
+  summarizeTurn,
+} from '../../../../../lib/cli/format/replay-summary.ts';
 import {
   RecordingError,
   readSegment,
@@ -65,13 +69,13 @@ function withDamagedBlock(file: Buffer, random: Prng): Buffer {
 /** Replays and formats a recording as `raftmq replay` does. */
 function showRecording(file: Buffer): void {
   const segment = readSegment(file, 'fuzzed.flight');
-  const summary = new Summary();
-  summary.begin(segment);
+  const summary = new RecordingSummary();
+  summary.addSegment(segment);
   for (const moment of replay([segment])) {
-    summary.add(moment);
-    tellMoment(moment, 0);
+    summary.addTurn(moment);
+    summarizeTurn(moment, 0);
   }
-  for (const run of summary.runs) showRun(run, (_, text) => text);
+  for (const run of summary.runs) formatRun(run, (_, text) => text);
 }
 
 export const RECORDING_TARGET: FuzzTarget = {

@@ -12,7 +12,7 @@ import { readClientCredentials, readKeyring } from '../../../../../lib/auth/keyr
 import { parseLine } from '../../../../../lib/cli/request-parser.ts';
 import { MemoryDisk } from '../../../../../lib/sim/env/disk-memory.ts';
 import { findIdentity, IDENTITY_FILE } from '../../../../../lib/storage/data-dir/identity.ts';
-import { decodeText, linesOf } from '../../../../../lib/util/decode.ts';
+import { decodeText, readLines } from '../../../../../lib/util/decode.ts';
 import { parseEndpoint } from '../../../../../lib/util/endpoint.ts';
 import { ConfigError, StorageError } from '../../../../../lib/util/errors.ts';
 import { readJson } from '../../../../../lib/util/json.ts';
@@ -115,7 +115,7 @@ export async function collectLines(chunks: readonly Buffer[]): Promise<readonly 
   const input = (async function* () {
     yield* chunks;
   })();
-  for await (const line of linesOf(input)) lines.push(line);
+  for await (const line of readLines(input)) lines.push(line);
   return lines;
 }
 

@@ -68,7 +68,7 @@ export class Campaign {
       const isSame = !twice || played.violation || (await runWith(changes)).hash === played.hash;
       const nondeterminism = new Violation(
         'determinism',
-        `seed ${seed} does not play the same twice`,
+        `seed ${seed} produced two different runs`,
       );
       const whole = isSame ? played : { ...played, violation: nondeterminism };
       onResult(whole);

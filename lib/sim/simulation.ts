@@ -164,7 +164,7 @@ export class Simulation {
   /** A process ended by itself. @param reason null if it was asked to. */
   onProcessExit(node: SimNode, reason: unknown): void {
     const { id } = node;
-    this.trace('onNote', id, reason === null ? 'has stopped' : `ends: ${String(reason)}`);
+    this.trace('onNote', id, reason === null ? 'has shut down' : `exits: ${String(reason)}`);
     if (isVersionError(reason)) {
       this.checker.oracle.versions.checkRejection(id);
       this.checker.coverage.refusedOld += 1;
@@ -182,7 +182,10 @@ export class Simulation {
   #canRestart({ id, storage }: SimNode, reason: unknown): boolean {
     const { checker, unrecoverable } = this;
     if (reason instanceof IdentityError) {
-      invariant(checker.untrusted.has(id), `n${id} is not taken for itself: ${reason.message}`);
+      invariant(
+        checker.untrusted.has(id),
+        `n${id} failed an identity check without an identity fault: ${reason.message}`,
+      );
       const point = checker.rolledBack.has(id) ? 'refusedOlder' : 'refusedWiped';
       checker.coverage[id === DUPLICATE_ID ? 'refusedTwin' : point] += 1;
       return false;
@@ -190,10 +193,10 @@ export class Simulation {
     if (!isStorageError(reason)) throw reason;
     invariant(
       storage.hasFailed || unrecoverable.has(id),
-      `n${id} blames its disk, which is well: ${reason}`,
+      `n${id} reported a storage error without a disk fault: ${reason}`,
     );
     if (reason.code === 'IO' || reason.code === 'FULL') return true;
-    invariant(unrecoverable.has(id), `n${id} refuses its own disk: ${reason.message}`);
+    invariant(unrecoverable.has(id), `n${id} rejected its own undamaged data: ${reason.message}`);
     checker.coverage.refusedDisk += 1;
     unrecoverable.set(id, reason.message);
     return false;
@@ -212,7 +215,7 @@ function decodeCommitted(entry: Entry): CommittedEntry<unknown> {
   }
   if (kind !== 'command') return none;
   const fields = unpackMap(payloadOf(entry));
-  invariant(typeof fields !== 'string', `entry ${index}: ${fields}`);
+  invariant(typeof fields !== 'string', `cannot decode entry ${index}: ${fields}`);
   const { id, timeout: _, ...ask } = fields;
   return { index, id: id as number, ask };
 }

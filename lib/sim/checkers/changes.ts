@@ -27,7 +27,7 @@ export class CommittedChanges {
     else
       invariant(
         isSame(this.#changes[rev - 1], change),
-        `rev ${rev} is not the same on all servers`,
+        `nodes applied different changes at rev ${rev}`,
       );
   }
 
@@ -81,7 +81,7 @@ export class WatchChecker {
     if ('reread' in item) {
       invariant(
         item.rev >= (this.#deliveredRev ?? 0),
-        `${this.#name} reads a state that is older than it has`,
+        `${this.#name} rereads a state older than the last rev it delivered`,
       );
       if (item.reread === 'begin') this.#reread = { rev: item.rev, keys: new Map() };
       else this.#checkRereadEnd(item.rev);
@@ -91,16 +91,16 @@ export class WatchChecker {
 
   #checkChange(change: Change): void {
     const expected = this.#changes.next(this.#deliveredRev ?? 0, this.#prefix);
-    const prefix = `${this.#name} hands over ${change.rev} after ${this.#deliveredRev}`;
-    invariant(isSame(expected, change), `${prefix}, where ${expected?.rev} comes next`);
+    const prefix = `${this.#name} delivered rev ${change.rev} after rev ${this.#deliveredRev}`;
+    invariant(isSame(expected, change), `${prefix}, expected rev ${expected?.rev}`);
     this.#deliveredRev = change.rev;
   }
 
   #checkRereadKey(rev: number, change: Change): void {
-    invariant(change.rev <= rev, `${this.#name} reads rev ${change.rev} in a state at ${rev}`);
+    invariant(change.rev <= rev, `${this.#name} read rev ${change.rev} in the state at rev ${rev}`);
     invariant(
       isSame(this.#changes.at(change.rev), change),
-      `${this.#name} reads what nobody wrote`,
+      `${this.#name} read a value that was never written`,
     );
     this.#reread?.keys.set(change.key, change);
   }
@@ -114,25 +114,25 @@ export class WatchChecker {
     for (const [key, change] of keys) {
       invariant(
         stateAt.get(key)?.rev === change.rev,
-        `${this.#name} reads ${key} at ${change.rev}`,
+        `${this.#name} read ${key} at outdated rev ${change.rev}`,
       );
     }
     for (const [key, { rev: written }] of stateAt) {
       const isRead = keys.has(key) || this.#changes.isWrittenAfter(rev, key);
-      invariant(isRead, `${this.#name} does not read ${key}, written at ${written}`);
+      invariant(isRead, `${this.#name} did not read ${key}, which was written at rev ${written}`);
     }
   }
 
   get missing(): string | null {
-    if (this.#reread) return `${this.#name} still reads`;
+    if (this.#reread) return `${this.#name} has not finished rereading`;
     const next = this.#changes.next(this.#deliveredRev ?? 0, this.#prefix);
-    return next === null ? null : `${this.#name} has not handed over rev ${next.rev}`;
+    return next === null ? null : `${this.#name} has not delivered rev ${next.rev}`;
   }
 }
 
 function decodeValue(bytes: Uint8Array): unknown {
   const unpacked = unpack(bytes);
-  invariant(typeof unpacked !== 'string', `a value that is none: ${unpacked}`);
+  invariant(typeof unpacked !== 'string', `cannot decode an applied value: ${unpacked}`);
   return unpacked.value;
 }
 

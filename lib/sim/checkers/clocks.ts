@@ -34,7 +34,10 @@ export class LogTimeChecker {
         const ms = decodeClock(payloadOf(entry));
         const elapsed = now - this.#accountedUntil;
         const isAccurate = ms <= elapsed && ms > elapsed - ROUNDING_MS;
-        invariant(isAccurate, `n${id} writes that ${ms} ms have passed; it was ${elapsed}`);
+        invariant(
+          isAccurate,
+          `n${id} appended a clock entry of ${ms} ms, but ${elapsed} ms had elapsed`,
+        );
         this.#accountedUntil += ms;
       } else if (entry.kind === 'clock' || (entry.kind === 'noop' && !isOwn))
         this.#accountedUntil = now;
@@ -55,7 +58,7 @@ export function checkLeaderLease({ id, state }: SimNode, nodes: readonly SimNode
   const canElect = isQuorum(state.configuration, (voter) =>
     available.some((node) => node.id === voter),
   );
-  invariant(!canElect, `n${id} may read by its lease, while enough others may elect another`);
+  invariant(!canElect, `n${id} holds a leader lease while a quorum could elect another leader`);
 }
 
 /** True if it has not heard a leader so lately that it would not vote for another. */

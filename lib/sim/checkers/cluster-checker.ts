@@ -98,7 +98,10 @@ export class ClusterChecker {
     const [latest] = log.configurationsSince(at);
     const isKnown = latest !== undefined && latest.index > 0 && at <= committed;
     const isRemoved = isKnown && !isMember(latest.configuration, id);
-    invariant(isRemoved, `n${id} is told that ${at} has removed it, and it has not`);
+    invariant(
+      isRemoved,
+      `n${id} was notified of its removal at index ${at}, but is still a member`,
+    );
     this.coverage.removed += 1;
   }
 
@@ -110,7 +113,7 @@ export class ClusterChecker {
   /** The state of a machine was copied: whoever has applied as much has the same. */
   recordSnapshot(index: Index, digest: string): void {
     const known = this.#digests.get(index) ?? digest;
-    invariant(known === digest, `two states that have applied ${index} entries differ`);
+    invariant(known === digest, `two state machines differ at applied index ${index}`);
     this.#digests.set(index, digest);
   }
 
@@ -118,7 +121,10 @@ export class ClusterChecker {
   checkRestore(id: NodeId, index: Index, digest: string): void {
     if (this.untrusted.has(id)) return;
     const known = this.#digests.get(index);
-    invariant(known === digest, `n${id} installs up to ${index} what nobody has had there`);
+    invariant(
+      known === digest,
+      `n${id} restored a snapshot at index ${index} that no node has taken`,
+    );
     this.coverage.installed += 1;
   }
 
@@ -127,14 +133,14 @@ export class ClusterChecker {
     const sum = reply === null ? 0 : checksum(pack(reply));
     this.#replies[index] ??= sum;
     const isSame = this.#replies[index] === sum;
-    invariant(isSame, `n${id} replies to entry ${index} other than those before it`);
+    invariant(isSame, `n${id} produced a different reply to entry ${index} than other nodes`);
   }
 
   /** All entries up to one that a snapshot ends with. */
   committedPrefix({ index, term }: EntryId): HashedLog {
     const log = this.oracle.log.upTo(index);
     const isKnown = log.last === index && log.termAt(index) === term;
-    invariant(isKnown, `a snapshot ends with ${index}/${term}, which nobody has committed`);
+    invariant(isKnown, `a snapshot ends at ${index}/${term}, which is not a committed entry`);
     return log;
   }
 }
@@ -178,7 +184,7 @@ class NodeChecker implements ObservedNode {
       isBefore || actual === maximum || isReplacedBySnapshot([disk, after], found, base);
     invariant(
       isValid,
-      `n${this.id} recovers ${actual}; its disk had promised ${minimum}, and at most ${maximum}`,
+      `n${this.id} recovered ${actual}; expected ${minimum}, or at most ${maximum}`,
     );
     if (notes.some((note) => note.includes('dropped'))) coverage.tornTail += 1;
     if (!isBefore) coverage.survivingWrite += 1;
@@ -212,7 +218,10 @@ class NodeChecker implements ObservedNode {
     // whoever could say what is not true is a stranger, and strangers are not heard
     const isExplained = logRegressions.every((follower) => rolledBack.has(follower.id));
     const isExpected = isExplained && protocolErrors.length === logRegressions.length;
-    invariant(isExpected, `n${id} is told what cannot be true: ${protocolErrors.join()}`);
+    invariant(
+      isExpected,
+      `n${id} reported a protocol error that no fault explains: ${protocolErrors.join()}`,
+    );
     if (applyBatch?.install) {
       this.log = this.#checker.committedPrefix(applyBatch.install);
       this.#snapshotRevs.push(applyBatch.install.rev);
@@ -246,13 +255,13 @@ class NodeChecker implements ObservedNode {
     const { envelope } = outgoing ?? {};
     invariant(
       outgoing !== undefined && envelope?.to === to && OPCODES[envelope.message.kind] === kind,
-      `n${id} sends n${to} sworn mail that it has not decided, or not in the order it decided`,
+      `n${id} sent n${to} a message that requires fsync out of order, or without deciding it`,
     );
     const incarnation = initialIncarnation(id, this.#checker.disksBefore);
     const identity = { cluster: CLUSTER, node: id, incarnation };
     const [header = Buffer.alloc(0)] = encodeRaftMessage(envelope, identity, outgoing.version);
     const isDecided = frames[0] !== undefined && Buffer.compare(frames[0], header) === 0;
-    invariant(isDecided, `n${id} sends n${to} other than it has decided`);
+    invariant(isDecided, `n${id} sent n${to} a different message than its Raft core produced`);
     this.#checker.oracle.checkSend(this, outgoing);
   }
 
@@ -260,18 +269,18 @@ class NodeChecker implements ObservedNode {
   checkPublish(topic: string, body: Uint8Array): void {
     if (!topic.startsWith('kv.')) return;
     const event = decodeEvent(Buffer.from(topic), body);
-    invariant(typeof event !== 'string', `n${this.id} publishes what is no event`);
+    invariant(typeof event !== 'string', `n${this.id} published an event that cannot be decoded`);
     const rev = Number(event.event['rev']);
     const last = this.#published ?? rev - 1;
     const isNext = rev === last + 1 || (rev > last && this.#snapshotRevs.includes(rev - 1));
-    invariant(isNext, `n${this.id} publishes rev ${rev} after ${last}`);
+    invariant(isNext, `n${this.id} published rev ${rev} after rev ${last}`);
     this.#published = rev;
   }
 
   onWriteStart(writes: readonly LogWrite[]): void {
     invariant(
       this.#pendingWrites.length === 0,
-      `n${this.id} begins a commit before the last one is over`,
+      `n${this.id} started a log write before the previous one finished`,
     );
     this.#pendingWrites = writes;
   }
@@ -297,12 +306,15 @@ class NodeChecker implements ObservedNode {
     const { id } = this;
     const results = expandApplied(batch);
     const isComplete = results.length === entries.length;
-    invariant(isComplete, `n${id} applies ${entries.length} entries as ${results.length}`);
+    invariant(
+      isComplete,
+      `n${id} returned ${results.length} results for ${entries.length} entries`,
+    );
     entries.forEach((entry, i) => {
       const result = results[i] as Applied;
       invariant(
         result.index === entry.index,
-        `n${id} applies entry ${entry.index} as ${result.index}`,
+        `n${id} applied entry ${entry.index} as index ${result.index}`,
       );
       this.#checker.oracle.checkApply(this, result.index);
       this.#checker.checkReply(id, result);
@@ -330,5 +342,5 @@ function isReplacedBySnapshot(
 /** The same words only for the same. */
 function formatDurableState({ hard, log }: DurableState): string {
   const name = log.hashAt(log.last)?.toString(16);
-  return `term ${hard.term}, vote ${hard.vote} and ${log.last} entries (${name})`;
+  return `term ${hard.term}, vote ${hard.vote} and ${log.last} entries (hash ${name})`;
 }

@@ -21,7 +21,8 @@ export class HashedLog {
   put(entries: readonly Entry[]): void {
     const [first] = entries;
     if (!first) return;
-    if (first.index > this.last + 1) throw new Error(`a gap before entry ${first.index}`);
+    if (first.index > this.last + 1)
+      throw new Error(`the log has a gap before entry ${first.index}`);
     this.entries.length = first.index - 1;
     this.#hashes.length = first.index;
     while (this.latestConfiguration.index >= first.index) this.configurations.pop();

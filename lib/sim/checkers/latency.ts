@@ -7,11 +7,11 @@ import type { HealedCluster } from './liveness.ts';
 
 /** What takes users some time though no write is lost; each has a bound. */
 export const LATENCY_BOUNDS = {
-  alone: 'each of several requests, one after another,',
-  crowd: 'answering requests that came all at once',
-  followers: 'bringing followers all that was written',
-  leaderless: 'electing another in place of a leader that was cut off',
-  cutOff: 'telling clients what became of requests that were cut off with their leader',
+  alone: 'the average sequential request',
+  crowd: 'serving a burst of requests',
+  followers: 'replicating all entries to the followers',
+  leaderless: 'replacing a partitioned leader',
+  cutOff: 'replying to the requests pending at a partitioned leader',
 } as const;
 
 export type LatencyBound = keyof typeof LATENCY_BOUNDS;
@@ -77,7 +77,7 @@ function checkBound(
 ): void {
   sim.latencyRatios[bound] = Math.max(sim.latencyRatios[bound], ms / limitMs);
   if (ms <= limitMs) return;
-  const times = `${Math.round(ms)} ms; ${Math.round(limitMs)} are enough`;
+  const times = `${Math.round(ms)} ms; the limit is ${Math.round(limitMs)} ms`;
   throw new Violation('service', `${LATENCY_BOUNDS[bound]} took ${times}`);
 }
 
@@ -156,7 +156,7 @@ async function checkRequestsSucceed(
     const isAllowed = answer.kind === 'rejected' && allowed.includes(answer.code);
     if (answer.kind === 'ok' || isAllowed || !requestIds.includes(id)) continue;
     const result = JSON.stringify(answer);
-    throw new Violation('service', `request ${id} is answered ${result}, and nothing is wrong`);
+    throw new Violation('service', `request ${id} ended with ${result} in a healthy cluster`);
   }
 }
 
@@ -184,7 +184,10 @@ async function restartFollower(cluster: HealedCluster, prng: Prng): Promise<void
     ({ id, answer }) => id >= first && id < first + IN_FLIGHT_REQUESTS && answer.kind === 'unknown',
   );
   if (lost)
-    throw new Violation('liveness', `n${follower.id} loses the answer to ${lost.id} in peace`);
+    throw new Violation(
+      'liveness',
+      `n${follower.id} lost the reply to request ${lost.id} in a healthy cluster`,
+    );
   await cluster.healDisks();
 }
 
@@ -214,26 +217,28 @@ async function partitionPartially(cluster: HealedCluster, prng: Prng): Promise<v
   const heal = sim.network.connections.cut(links.filter(([a, b]) => a !== b && prng.happens(0.4)));
   const findLeaderProblem = (): string | null => {
     const leaders = healthy.filter(({ isLeader }) => isLeader);
-    if (leaders.length !== 1) return `${leaders.length} servers lead`;
-    return hub.state?.status.leader === leaders[0]?.id ? null : `n${hub.id} follows nobody`;
+    if (leaders.length !== 1) return `there are ${leaders.length} leaders`;
+    return hub.state?.status.leader === leaders[0]?.id
+      ? null
+      : `n${hub.id} does not follow the leader`;
   };
   // a leader that has lost its quorum does not know it yet
   await cluster.run(sim.plan.network.detectMs + cluster.electionTimeouts(STEP_DOWN_ELECTIONS));
   await cluster.run(cluster.leaderDeadlineMs, () => findLeaderProblem() === null);
   const problem = findLeaderProblem();
   if (problem !== null)
-    throw new Violation('service', `${problem} while n${hub.id} reaches all the others`);
+    throw new Violation('service', `${problem}, although n${hub.id} can reach all other nodes`);
   await cluster.checkTermsStable(
     [hub],
     cluster.electionTimeouts(STABLE_ELECTIONS),
-    'while links are gone',
+    'during a partial partition',
   );
   await checkRequestsSucceed(cluster, [hub], 1);
   heal();
   await cluster.checkTermsStable(
     [hub],
     cluster.electionTimeouts(STABLE_ELECTIONS),
-    'because links are back',
+    'after a partial partition healed',
   );
 }
 
@@ -294,7 +299,7 @@ async function resetLeaderConnections(cluster: HealedCluster): Promise<void> {
   await cluster.checkTermsStable(
     cluster.healthy,
     delayMs + reconnectMs,
-    'because connections broke for a moment',
+    'after a brief connection reset',
   );
 }
 

@@ -38,7 +38,7 @@ export class HealedCluster {
   get leader(): SimNode {
     const leader = this.healthy.find(({ isLeader }) => isLeader);
     if (leader) return leader;
-    throw new Violation('service', 'nobody leads, and nothing is wrong');
+    throw new Violation('service', 'a healthy cluster has no leader');
   }
 
   without(node: SimNode): readonly SimNode[] {
@@ -76,7 +76,7 @@ export class HealedCluster {
     return this.sim.waitFor(
       ms,
       () => findProblem() === null,
-      () => `${findProblem()}, ${Math.round(ms)} ms after all was healed`,
+      () => `${findProblem()}, ${Math.round(ms)} ms after the faults ended`,
     );
   }
 
@@ -108,7 +108,7 @@ export class HealedCluster {
     nodes.forEach(({ id, state }, i) => {
       if (state?.hard.term === terms[i]) return;
       const change = `from term ${terms[i]} to ${state?.hard.term}`;
-      throw new Violation('service', `n${id} goes ${change} ${when}`);
+      throw new Violation('service', `n${id} moved ${change} ${when}`);
     });
   }
 
@@ -121,7 +121,8 @@ export class HealedCluster {
       ({ stateMachine }) => stateMachine && system.digest(stateMachine),
     );
     const other = this.healthy[digests.findIndex((digest) => digest !== digests[0])];
-    if (other) throw new Violation('invariant', `the database of n${other.id} is another one`);
+    if (other)
+      throw new Violation('invariant', `the database of n${other.id} differs from the others`);
   }
 }
 
@@ -140,7 +141,7 @@ export async function runLivenessPhase(
   await cluster.run(lateMs + detectMs + reconnectMs);
   await cluster.waitUntilResolved(cluster.leaderDeadlineMs, () => {
     const { length } = healthy.filter(({ isLeader }) => isLeader);
-    return length === 1 ? null : `${length} servers lead`;
+    return length === 1 ? null : `there are ${length} leaders`;
   });
   sim.clients.stop();
   for (const workload of sim.recipes) await workload.checkLiveness();
@@ -163,7 +164,11 @@ export async function runLivenessPhase(
 
 async function checkHealedCluster(cluster: HealedCluster): Promise<void> {
   const { sim, healthy } = cluster;
-  await cluster.checkTermsStable(healthy, cluster.electionTimeouts(STABLE_ELECTIONS), 'in peace');
+  await cluster.checkTermsStable(
+    healthy,
+    cluster.electionTimeouts(STABLE_ELECTIONS),
+    'in a healthy cluster',
+  );
   await checkExpiry(cluster);
   await checkAvailability(cluster);
   await cluster.checkDatabasesEqual();
@@ -191,7 +196,7 @@ async function checkExpiry({ sim, leader }: HealedCluster): Promise<void> {
   await sim.waitFor(
     (due - time.now) * (1 + drift) + settings.electionMsMax,
     () => time.next === null || time.next > due,
-    () => `what is due at ${due} by log time has not ended; it is ${time.now}`,
+    () => `a TTL due at log time ${due} has not expired; log time is ${time.now}`,
   );
 }
 
@@ -208,7 +213,8 @@ function chooseHealthyNodes(sim: Simulation, operator: MembershipOperator): read
     ({ id }) => !unrecoverable.has(id) && !(isSpare(id) && offline.has(id)),
   );
   const surplus = recoverable.length - majority(plan.size);
-  if (surplus < 0) throw new Error(`only ${recoverable.length} servers can come back`);
+  if (surplus < 0)
+    throw new Error(`only ${recoverable.length} nodes can recover, which is not a majority`);
   const possible = checker
     .possibleConfigurations()
     .flatMap((candidate) => operator.withVoteChanges(candidate))
@@ -222,7 +228,7 @@ function chooseHealthyNodes(sim: Simulation, operator: MembershipOperator): read
   for (const node of nodes.filter((candidate) => !healthy.includes(candidate))) {
     node.kill();
     offline.add(node.id);
-    unrecoverable.set(node.id, 'never comes back');
+    unrecoverable.set(node.id, 'stays down permanently');
   }
   return healthy;
 }
@@ -231,27 +237,28 @@ function chooseHealthyNodes(sim: Simulation, operator: MembershipOperator): read
 function findConvergenceProblem({ sim, healthy }: HealedCluster): string | null {
   const leader = healthy.find(({ isLeader }) => isLeader);
   const state = leader?.state;
-  if (state?.role.name !== 'leader') return 'nobody leads';
-  if (state.configuration.outgoing.length > 0) return 'the configuration is joint';
-  if (hasLostVote(state)) return `n${leader?.id} is out, and hands over`;
-  if (sim.clients.pendingCount > 0) return `${sim.clients.pendingCount} requests have no answer`;
+  if (state?.role.name !== 'leader') return 'there is no leader';
+  if (state.configuration.outgoing.length > 0) return 'the configuration is still joint';
+  if (hasLostVote(state)) return `n${leader?.id} was removed and has not stepped down`;
+  if (sim.clients.pendingCount > 0) return `${sim.clients.pendingCount} requests have no reply`;
   for (const node of healthy) {
     const { id, state: nodeState, stateMachine, isServing } = node;
     if (isSpare(id) && !isMember(state.configuration, id)) continue;
-    if (!node.isVersionRecordedIn(state)) return `what n${id} speaks is not written down`;
-    if (!isServing || !nodeState || node.isShuttingDown) return `n${id} does not serve`;
-    if (nodeState.status.leader !== leader?.id) return `n${id} knows no leader`;
+    if (!node.isVersionRecordedIn(state))
+      return `the version of n${id} is not recorded in the configuration`;
+    if (!isServing || !nodeState || node.isShuttingDown) return `n${id} is not serving`;
+    if (nodeState.status.leader !== leader?.id) return `n${id} does not know the leader`;
     const { last } = nodeState.log;
     if (nodeState.hard.term !== state.hard.term) return `n${id} is in term ${nodeState.hard.term}`;
     if (last.index !== state.log.last.index) return `the log of n${id} ends at ${last.index}`;
     if (nodeState.commit !== last.index)
-      return `n${id} has committed ${nodeState.commit} of ${last.index}`;
+      return `n${id} has committed ${nodeState.commit} of ${last.index} entries`;
     if (stateMachine?.applied !== nodeState.commit)
-      return `n${id} has applied ${stateMachine?.applied}`;
+      return `n${id} has applied only ${stateMachine?.applied} entries`;
     const progress = state.role.progress.get(id);
     if (progress && progress.match !== last.index)
-      return `the leader knows of n${id} ${progress.match}`;
-    if (progress && progress.inflight.length > 0) return `messages to n${id} stay in flight`;
+      return `the leader's match index for n${id} is ${progress.match}`;
+    if (progress && progress.inflight.length > 0) return `messages to n${id} are still in flight`;
   }
   return null;
 }

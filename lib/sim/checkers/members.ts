@@ -24,7 +24,10 @@ export function checkChangeComplete(
   const hasIndex = isInSnapshot(index, state.log) ? at.index <= index : at.index === index;
   const hasLeftJoint = at.configuration.outgoing.length === 0;
   const isComplete = index <= state.commit && hasIndex && hasLeftJoint;
-  invariant(isComplete, `n${id} calls the change at ${index} complete`);
+  invariant(
+    isComplete,
+    `n${id} reported an incomplete membership change at index ${index} as complete`,
+  );
 }
 
 /** What a turn did to the configurations of a server follows the rules of the thesis, chapter 4. */
@@ -39,15 +42,18 @@ export function checkMembership(
   const isIndexUnknown =
     isInSnapshot(index, state.log) && !isFeatureEnabled(configuration, 'configurationIndex');
   const hasIndex = isIndexUnknown ? index >= known.index : index === known.index;
-  invariant(hasIndex, `n${id} goes by the configuration of ${index}, its log by another`);
+  invariant(
+    hasIndex,
+    `n${id} uses the configuration at index ${index}, which is not the latest in its log`,
+  );
   const isSameContent = known.index === 0 || isEquivalent(configuration, known.configuration);
-  invariant(isSameContent, `n${id} goes by another configuration than the entry ${index} has`);
+  invariant(isSameContent, `n${id} uses a configuration that differs from entry ${index}`);
   const wasMember = log.configurations.some(
     (item) => item.index <= state.commit && isMember(item.configuration, id),
   );
   invariant(
     !state.status.isRemoved || wasMember,
-    `n${id} takes itself for removed, and never was a member`,
+    `n${id} considers itself removed, but was never a member`,
   );
   if (state.role.name !== 'leader' || before.role !== 'leader') return;
   if (before.hard.term !== state.hard.term || index <= before.last.index) return;
@@ -72,16 +78,19 @@ function checkTransition(
   const recordsVersions = !isSame(now, forSnapshot(now));
   invariant(
     recordsVersions || !isSame(previous, now),
-    `the configuration at ${index} changes nothing`,
+    `the configuration at index ${index} changes nothing`,
   );
   if (previous.outgoing.length > 0) {
     const hasLeftJoint = now.outgoing.length === 0 && isSameSet(previous.voters, now.voters);
-    invariant(hasLeftJoint, `the configuration at ${index} does not leave the joint one before it`);
+    invariant(
+      hasLeftJoint,
+      `the configuration at index ${index} does not leave the preceding joint configuration`,
+    );
     return;
   }
   const deciding = now.outgoing.length === 0 ? now.voters : now.outgoing;
   const includesOldVoters = isSameSet(previous.voters, deciding);
-  invariant(includesOldVoters, `the voters change at ${index} without those before having a say`);
+  invariant(includesOldVoters, `the voters change at index ${index} without a joint configuration`);
 }
 
 function isSameSet(a: readonly NodeId[], b: readonly NodeId[]): boolean {
@@ -146,21 +155,21 @@ export class VersionChecker {
   /** A leader appends a configuration after another. */
   checkAppend(previous: Configuration, { index, configuration }: ConfigurationAt): void {
     const [before, version] = [enabledVersion(previous), enabledVersion(configuration)];
-    const prefix = `the configuration at ${index} has version ${version}`;
+    const prefix = `the configuration at index ${index} has version ${version}`;
     for (const member of configuration.members) {
       const { id } = member;
       const supported = maxSupportedVersion(member);
       const isReported = member.version !== undefined;
       invariant(
         version === before || isReported,
-        `${prefix}, and n${id} has not told what it speaks`,
+        `${prefix}, but n${id} has not reported its version`,
       );
       // whoever is not heard to say more is taken for the oldest
       const didSupport =
         supported === OLDEST_VERSION || this.#supported.get(id)?.includes(supported);
       invariant(
         !isReported || didSupport === true,
-        `n${id} speaks ${supported} at ${index}, and never did`,
+        `n${id} is recorded with version ${supported} at index ${index}, which it never supported`,
       );
     }
     this.#appended = Math.max(this.#appended, version);
@@ -174,18 +183,27 @@ export class VersionChecker {
   checkUse(id: NodeId, version: number): void {
     invariant(version <= this.#committed, `n${id} uses version ${version} before it is committed`);
     const supported = this.#supported.get(id)?.at(-1) ?? OLDEST_VERSION;
-    invariant(version <= supported, `n${id} uses version ${version}, and speaks ${supported}`);
+    invariant(
+      version <= supported,
+      `n${id} uses version ${version}, but supports only version ${supported}`,
+    );
   }
 
   /** Before version 2 programs make the label of a snapshot anew without what members speak. */
   checkSnapshot(id: NodeId, { configuration, index }: Snapshot): void {
     const hasNoVersions = configuration.members.every(({ version }) => version === undefined);
     const isReadable = enabledVersion(configuration) > OLDEST_VERSION || hasNoVersions;
-    invariant(isReadable, `the snapshot of n${id} at ${index} holds what members speak`);
+    invariant(
+      isReadable,
+      `the snapshot of n${id} at index ${index} records member versions before version 2 is enabled`,
+    );
   }
 
   checkRejection(id: NodeId): void {
     const supported = this.#supported.get(id)?.at(-1) ?? OLDEST_VERSION;
-    invariant(supported < this.#appended, `n${id} speaks ${supported}, and is refused for it`);
+    invariant(
+      supported < this.#appended,
+      `n${id} was rejected as too old, but its version ${supported} is sufficient`,
+    );
   }
 }

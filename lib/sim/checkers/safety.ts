@@ -70,7 +70,7 @@ export class Oracle {
     const { id } = node;
     const { role } = state;
     const leader = role.name === 'follower' ? role.leader : role.name === 'leader' ? id : null;
-    invariant(status.leader === leader, `n${id} tells that n${status.leader} leads`);
+    invariant(status.leader === leader, `n${id} wrongly reports n${status.leader} as the leader`);
     if (state.hard.term > before.hard.term) this.#checkTerm(id, state.hard);
     for (const { message } of messages) {
       if (message.kind === 'AppendEntries') this.#checkSingleLeader(id, message.term);
@@ -89,7 +89,7 @@ export class Oracle {
     this.#checkMatchIndexes(node, before, state);
     for (let index = before.commit + 1; index <= state.commit; index += 1) {
       if (index > this.committed) this.#recordCommit(node, index, before, state);
-      this.#checkCommittedPrefix(node.log, index, `the log of n${id} that it calls committed`);
+      this.#checkCommittedPrefix(node.log, index, `the committed log of n${id}`);
     }
   }
 
@@ -98,12 +98,15 @@ export class Oracle {
     if (vote === id) this.#lastElectionTerm = Math.max(this.#lastElectionTerm, term);
     const stored = [...this.#nodes.values()].map(({ disk }) => disk.hard.term);
     const known = Math.max(this.#lastElectionTerm, ...stored);
-    invariant(term <= known, `n${id} enters term ${term}; nobody ever stood for election in it`);
+    invariant(term <= known, `n${id} entered term ${term}, in which no node started an election`);
   }
 
   #checkSingleLeader(id: NodeId, term: Term): void {
     const other = this.#leaders.get(term) ?? id;
-    invariant(other === id, `election safety: n${other} and n${id} both lead term ${term}`);
+    invariant(
+      other === id,
+      `election safety: n${other} and n${id} are both leader of term ${term}`,
+    );
     this.#leaders.set(term, id);
   }
 
@@ -116,16 +119,19 @@ export class Oracle {
     };
     // or nobody has committed yet that it does not vote
     const mayLead = log.configurationsSince(commit).some((item) => isVoter(item.configuration, id));
-    invariant(mayLead, `n${id}, which does not vote, leads term ${term}`);
+    invariant(mayLead, `n${id} became leader of term ${term}, but is not a voter`);
     const { configuration } = log.latestConfiguration;
-    invariant(isQuorum(configuration, hasVoted), `n${id} leads term ${term} without the votes`);
+    invariant(
+      isQuorum(configuration, hasVoted),
+      `n${id} became leader of term ${term} without a quorum of votes`,
+    );
   }
 
   #checkLogMatching({ id, log }: ObservedNode, index: Index, term: Term): void {
     const hash = log.hashAt(index) as number;
     const name = `${index}/${term}`;
     const known = this.#prefixHashes.get(name) ?? hash;
-    invariant(known === hash, `log matching: n${id} holds ${name} after another history`);
+    invariant(known === hash, `log matching: n${id} has entry ${name} with a different prefix`);
     this.#prefixHashes.set(name, hash);
   }
 
@@ -140,7 +146,10 @@ export class Oracle {
       if (match === (before.matches.get(peer) ?? 0) || this.#untrusted.has(peer)) continue;
       const { disk } = this.#nodes.get(peer) as ObservedNode;
       const holds = disk.hard.term > hard.term || disk.log.hashAt(match) === log.hashAt(match);
-      invariant(holds, `n${id} believes that n${peer} has ${match} entries of its log`);
+      invariant(
+        holds,
+        `n${id} has match index ${match} for n${peer}, whose disk lacks those entries`,
+      );
     }
   }
 
@@ -161,7 +170,10 @@ export class Oracle {
     { role, hard, commit }: RaftState,
   ): void {
     const wasLeader = role.name === 'leader' || before.role === 'leader';
-    invariant(wasLeader, `n${id}, a ${role.name}, is the first to call ${index} committed`);
+    invariant(
+      wasLeader,
+      `n${id} committed index ${index} as a ${role.name}, before any leader did`,
+    );
     const hash = log.hashAt(commit) as number;
     const holds = (voter: NodeId): boolean =>
       this.#nodes.get(voter)?.disk.log.hashAt(commit) === hash;
@@ -169,7 +181,7 @@ export class Oracle {
     const isDurable = log
       .configurationsSince(before.last.index)
       .some(({ configuration }) => isQuorum(configuration, holds));
-    invariant(isDurable, `n${id} commits ${commit}, which is not on the disks of a quorum`);
+    invariant(isDurable, `n${id} committed index ${commit}, which is not on the disks of a quorum`);
     this.log.put(log.entries.slice(index - 1, index));
     this.#commitTerms[index] = hard.term;
     const changed = log.configurations.find((item) => item.index === index);
@@ -180,7 +192,7 @@ export class Oracle {
     const isSame = log.hashAt(index) === this.log.hashAt(index);
     invariant(
       isSame,
-      `${description} does not hold the committed entry ${index}/${this.log.termAt(index)}`,
+      `${description} lacks the committed entry ${index}/${this.log.termAt(index)}`,
     );
   }
 
@@ -191,16 +203,19 @@ export class Oracle {
   ): void {
     if (!DISK_DEPENDENT_KINDS.has(m.kind)) return;
     const { hard, log } = disk;
-    invariant(hard.term >= m.term, `n${id} speaks in term ${m.term}, its disk is in ${hard.term}`);
+    invariant(
+      hard.term >= m.term,
+      `n${id} sent a message in term ${m.term}, but its disk is in term ${hard.term}`,
+    );
     const candidate = m.kind === 'RequestVote' ? id : to;
     if (m.kind === 'RequestVote' || (m.kind === 'RequestVoteReply' && m.granted)) {
       this.#recordVote(id, candidate, m.term);
       const isOnDisk = hard.term > m.term || hard.vote === candidate;
-      invariant(isOnDisk, `n${id} votes for n${candidate} without the vote on its disk`);
+      invariant(isOnDisk, `n${id} voted for n${candidate} before the vote was durable`);
     }
     if (m.kind === 'AppendEntriesReply' && m.result === 'matched') {
       const isOnDisk = hard.term > m.term || log.hashAt(m.index) === ackedHash;
-      invariant(isOnDisk, `n${id} acknowledges ${m.index}, which its disk lacks`);
+      invariant(isOnDisk, `n${id} acknowledged index ${m.index}, which its disk lacks`);
     }
   }
 
@@ -209,19 +224,19 @@ export class Oracle {
     const other = this.#votes.get(name) ?? candidate;
     invariant(
       other === candidate,
-      `n${voter} votes for n${other} and for n${candidate} in ${term}`,
+      `n${voter} voted for both n${other} and n${candidate} in term ${term}`,
     );
     this.#votes.set(name, candidate);
   }
 
   /** A server applies an entry that it has on disk. */
   checkApply({ id, disk }: ObservedNode, index: Index): void {
-    invariant(index <= this.committed, `n${id} applies ${index}, which nobody has committed`);
+    invariant(index <= this.committed, `n${id} applied index ${index}, which is not committed`);
     this.#checkCommittedPrefix(disk.log, index, `state machine safety: the disk of n${id}`);
   }
 
   /** All that was acknowledged is in the log of this server. */
   checkHasCommitted({ id, log }: ObservedNode): void {
-    this.#checkCommittedPrefix(log, this.committed, `after all, n${id}`);
+    this.#checkCommittedPrefix(log, this.committed, `durability: the final log of n${id}`);
   }
 }

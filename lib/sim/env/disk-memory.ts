@@ -95,7 +95,7 @@ export class MemoryDisk implements Disk {
   async create(name: string): Promise<DiskFile> {
     this.#startOperation({ kind: 'create', name });
     if (this.#directory.names.has(name))
-      throw new StorageError('IO', `${this.path}/${name} exists already`);
+      throw new StorageError('IO', `${this.path}/${name} already exists`);
     const file = new MemoryFile();
     this.#recordChange({ removed: null, added: name, file });
     return this.#createHandle(name, file);
@@ -184,7 +184,8 @@ export class MemoryDisk implements Disk {
   }
 
   #startOperation(operation: DiskOperation, file?: MemoryFile): void {
-    if (this.#isDetached) throw new StorageError('IO', 'the process that had this disk has ended');
+    if (this.#isDetached)
+      throw new StorageError('IO', 'the process that owned this disk has exited');
     const fault = this.#options.fault?.(operation) ?? null;
     if (fault === null) return;
     if (fault === 'lie') file?.failSync(this.#options.random ?? (() => 1));

@@ -251,18 +251,21 @@ export class SimNode {
       const isExplained = event !== 'snapshot.damaged' || this.storage.mayBeDamaged;
       invariant(
         isExplained,
-        `n${this.id} says that a snapshot is damaged, and its disk was always well`,
+        `n${this.id} reported a corrupt snapshot, but no fault damaged its disk`,
       );
       const isSame = event !== 'database.differs';
-      invariant(isSame, `server ${this.id} has another database than the others`);
-      invariant(event !== 'request.failed', `server ${this.id} threw an exception on a request`);
+      invariant(isSame, `n${this.id} reported that its database differs from the others`);
+      invariant(
+        event !== 'request.failed',
+        `n${this.id} threw an exception while handling a request`,
+      );
     });
   }
 
   #onRemoved(index: Index): void {
     this.#sim.observe(() => {
       this.#sim.checker.checkRemoval(this.id, index);
-      this.#sim.trace('onNote', this.id, 'is told that it was removed');
+      this.#sim.trace('onNote', this.id, 'learns that it was removed');
       this.#sim.offline.add(this.id);
     });
     this.shutDown();

@@ -132,7 +132,7 @@ export class SimStorage {
     const offset = Math.floor((at % 1) * disk.sizeOf(name));
     this.mayBeDamaged ||= newest !== undefined;
     disk.flipBit(name, offset, bit);
-    return `${name} at ${offset}`;
+    return `${name} at offset ${offset}`;
   }
 
   #options(): MemoryDiskOptions {

@@ -24,9 +24,9 @@ export class MemoryTables implements Tables {
   #undo: (() => void)[] | null = null;
 
   open(name: string): Table {
-    assert(this.#undo === null, 'a table is opened outside of transactions');
+    assert(this.#undo === null, 'cannot open a table inside a transaction');
     const recordUndo = (undo: () => void): void => {
-      assert(this.#undo !== null, 'a write needs a transaction');
+      assert(this.#undo !== null, 'cannot write outside a transaction');
       this.#undo.push(undo);
     };
     const table = this.#tables.get(name) ?? new MemoryTable(recordUndo);
@@ -35,7 +35,7 @@ export class MemoryTables implements Tables {
   }
 
   transaction(work: () => undefined, settle?: () => undefined): void {
-    assert(this.#undo === null, 'transactions do not nest');
+    assert(this.#undo === null, 'cannot nest transactions');
     const undo: (() => void)[] = [];
     this.#undo = undo;
     try {
@@ -50,7 +50,7 @@ export class MemoryTables implements Tables {
   }
 
   image(): Buffer {
-    assert(this.#undo === null, 'tables are copied outside of transactions');
+    assert(this.#undo === null, 'cannot serialize the tables inside a transaction');
     const tables = [...this.#tables].map(([name, table]) => {
       return [name, [...table.rows(null, null)].map(({ key, value }) => [key, value])];
     });
@@ -70,7 +70,7 @@ export class MemoryTables implements Tables {
   }
 
   async close(): Promise<void> {
-    assert(this.#undo === null, 'the tables are closed outside of transactions');
+    assert(this.#undo === null, 'cannot close the tables inside a transaction');
   }
 }
 
@@ -105,7 +105,7 @@ class MemoryTable implements Table {
   *rows(from: Uint8Array | null, to: Uint8Array | null, order?: ScanOrder): Iterable<Row> {
     for (const name of this.#between(from, to, order)) {
       const value = this.#values.get(name);
-      assert(value !== undefined, 'a table is not written to while it is read');
+      assert(value !== undefined, 'cannot write to a table while iterating over it');
       yield { key: Buffer.from(name, 'latin1'), value: Buffer.from(value) };
     }
   }
@@ -142,7 +142,10 @@ class MemoryTable implements Table {
 }
 
 function encodeKey(key: Uint8Array): string {
-  assert(key.length > 0 && key.length <= KEY_BYTES_MAX, `a key has 1 to ${KEY_BYTES_MAX} bytes`);
+  assert(
+    key.length > 0 && key.length <= KEY_BYTES_MAX,
+    `a key must have 1 to ${KEY_BYTES_MAX} bytes`,
+  );
   return latin1(key);
 }
 
@@ -169,7 +172,7 @@ export function openInMemory(tables: MemoryTables, limits: KvLimits): Snapshotta
       const parts: Uint8Array[] = [];
       for await (const part of content) parts.push(Uint8Array.from(part));
       if (!tables.restore(Buffer.concat(parts))) {
-        throw new StorageError('CORRUPT', 'a snapshot holds no tables');
+        throw new StorageError('CORRUPT', 'the snapshot does not contain serialized tables');
       }
       store = new WriteBackStore(tables, WRITE_BACK_LIMITS);
       machine = openKvStateMachine(store, limits);

@@ -16,7 +16,7 @@ const THINK_MS = 200;
 
 export function wipeDisk(sim: Simulation, node: SimNode): void {
   node.wipe();
-  markUntrusted(sim, node, 'wipe', 'has lost its disk');
+  markUntrusted(sim, node, 'wipe', 'loses its disk');
 }
 
 /** What a server says from now on is nobody's promise. */
@@ -60,7 +60,7 @@ export async function checkDiskRollback(cluster: HealedCluster): Promise<void> {
   node.kill();
   node.storage.copyFrom(backup);
   sim.checker.rolledBack.add(node.id);
-  markUntrusted(sim, node, 'older', 'has the disk that it had before');
+  markUntrusted(sim, node, 'older', 'has its disk rolled back');
   node.start();
   const { detectMs, reconnectMs } = plan.network;
   // a snapshot that comes before the leader is certain brings it all that it lacks
@@ -72,7 +72,7 @@ export async function checkDiskRollback(cluster: HealedCluster): Promise<void> {
   );
   // who leads since then knows nothing of it, and brings it what it lacks
   if (isResolved() || leader.state?.hard.term !== term) return;
-  throw new Violation('liveness', `n${node.id} has an older disk, and nobody finds out`);
+  throw new Violation('liveness', `the leader did not detect the disk rollback of n${node.id}`);
 }
 
 /** A second process runs with a copy of the data of a server: it must be refused, and nothing be lost by its word. */
@@ -91,12 +91,12 @@ export async function checkDuplicateProcess(cluster: HealedCluster): Promise<voi
   duplicate.copyDataFrom(original);
   duplicate.start();
   faults.twin += 1;
-  sim.trace('onNote', original.id, 'runs twice: another process has a copy of its data');
+  sim.trace('onNote', original.id, 'is duplicated: a second process runs with a copy of its data');
   const endMs = eventQueue.now + REJECTION_MS;
   while (duplicate.isUp && eventQueue.now < endMs) {
     cluster.sendRequests(prng.pick(healthy), 1, REJECTION_MS);
     await cluster.run(prng.between(0, 2 * THINK_MS));
   }
   if (checker.coverage.refusedTwin > 0) return;
-  throw new Violation('liveness', `two processes run as n${original.id}, and nobody refuses one`);
+  throw new Violation('liveness', `two processes run as n${original.id}, and neither was rejected`);
 }

@@ -117,7 +117,7 @@ export class FaultInjector {
     blackout: (_, action) => this.#losePower(this.#sim.nodes, action),
     boundary: (node, { fault, operations, losesPower, downMs }) => {
       const crash = (): void => {
-        this.#sim.trace('onNote', node.id, 'ends before an operation of its disk');
+        this.#sim.trace('onNote', node.id, 'crashes just before a disk operation');
         if (losesPower) node.losePower({ kept: 0.5, torn: 0.3 });
         else node.kill();
         this.#restart(node, downMs);
@@ -235,8 +235,8 @@ export class FaultInjector {
     const node = leader ?? this.#pickExpendableNode(place);
     const location = node?.storage.flipRandomBit(place, bit);
     if (!node || !location) return false;
-    unrecoverable.set(node.id, 'a bit of its disk has flipped');
-    this.#sim.trace('onNote', node.id, `rot in ${location}`);
+    unrecoverable.set(node.id, 'has a flipped bit on its disk');
+    this.#sim.trace('onNote', node.id, `has a flipped bit in ${location}`);
     return true;
   }
 

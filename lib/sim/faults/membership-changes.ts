@@ -52,9 +52,9 @@ export class MembershipOperator {
     for (const node of nodes.filter(({ id }) => isSpare(id))) {
       const { id } = node;
       if (!this.#toRemove.has(id)) {
-        if (!this.#isVoter(id)) return `n${id} does not vote yet`;
-      } else if (this.#isMember(id)) return `n${id} is not removed`;
-      else if (this.#awaitsRemovalNotice(node)) return `n${id} does not know that it is out`;
+        if (!this.#isVoter(id)) return `n${id} is not a voter yet`;
+      } else if (this.#isMember(id)) return `n${id} has not been removed yet`;
+      else if (this.#awaitsRemovalNotice(node)) return `n${id} has not learned of its removal`;
     }
     return null;
   }

@@ -34,27 +34,28 @@ export async function checkRebootstrap(old: Simulation): Promise<void> {
   for (const peer of others) peer.start();
   const knowEachOther = (): boolean =>
     others.every((peer) => others.every((other) => peer.knowsIncarnation(other)));
-  await waitFor(next, knowEachOther, 'they know each other');
+  await waitFor(next, knowEachOther, 'the nodes to record each other');
   await checkStaleRequestsFail(next, others, requests);
   node.copyDataFrom(staleNode);
   node.start();
-  await waitFor(next, () => next.offline.has(id), `n${id} ends, which has data of before`);
+  await waitFor(next, () => next.offline.has(id), `n${id}, which has stale data, to exit`);
   await checkStaleRequestsFail(next, others, requests);
 
   node.wipe();
   next.checker.untrusted.delete(id);
   next.offline.delete(id);
   node.start();
-  await waitFor(next, () => getClusterId(next) !== null, 'it has a history');
-  invariant(
-    getClusterId(next) !== clusterId,
-    'the cluster that was founded anew has the old history',
-  );
+  await waitFor(next, () => getClusterId(next) !== null, 'a cluster ID to be assigned');
+  invariant(getClusterId(next) !== clusterId, 'the re-created cluster has the old cluster ID');
   await openSessionsAndLeases(next, others);
   await checkStaleRequestsFail(next, next.nodes, requests);
   old.faults.relic += 1;
   old.checker.coverage.refusedRelic += 1;
-  old.trace('onNote', id, `the cluster was founded anew: ${next.fingerprint.hash}`);
+  old.trace(
+    'onNote',
+    id,
+    `was rejected by the re-created cluster (fingerprint ${next.fingerprint.hash})`,
+  );
 }
 
 /** Null if some server that runs knows of none yet. */
@@ -121,7 +122,7 @@ function waitFor(sim: Simulation, condition: () => boolean, description: string)
   return sim.waitFor(
     DEADLINE_MS,
     condition,
-    () => `after the cluster was founded anew: not that ${description}`,
+    () => `after re-creating the cluster, timed out waiting for ${description}`,
   );
 }
 
@@ -130,7 +131,7 @@ async function openSessionsAndLeases(sim: Simulation, [node]: readonly SimNode[]
     const request = { op: i % 2 === 0 ? 'session.open' : 'lease.grant', ttl: 10 * DEADLINE_MS };
     sim.clients.sendOnce(node?.id ?? 1, request, DEADLINE_MS);
   }
-  await waitFor(sim, () => sim.clients.pendingCount === 0, 'new clients are answered');
+  await waitFor(sim, () => sim.clients.pendingCount === 0, 'replies to new clients');
 }
 
 /** Old clients ask every server, as if nothing had happened. */
@@ -144,8 +145,8 @@ async function checkStaleRequestsFail(
   const timeoutMs = plan.settings.electionMsMax * 20;
   for (const { id } of nodes)
     for (const request of requests) clients.sendOnce(id, request, timeoutMs);
-  await waitFor(sim, () => clients.pendingCount === 0, 'old clients are answered');
+  await waitFor(sim, () => clients.pendingCount === 0, 'replies to old clients');
   const succeeded = clients.operations.slice(before).find(({ answer }) => answer.kind === 'ok');
-  const description = `what was meant for the cluster of before is done: ${JSON.stringify(succeeded?.ask)}`;
+  const description = `a request meant for the previous cluster succeeded: ${JSON.stringify(succeeded?.ask)}`;
   if (succeeded) throw new Violation('history', description);
 }

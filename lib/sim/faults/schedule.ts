@@ -181,5 +181,5 @@ export function formatFault({ at: _, whom: __, fault, ...rest }: FaultAction): s
     const text = typeof value === 'number' ? Math.round(value * 100) / 100 : JSON.stringify(value);
     return ` ${name}=${text}`;
   });
-  return `is struck: ${fault}${details.join('')}`;
+  return `fault: ${fault}${details.join('')}`;
 }

@@ -58,11 +58,11 @@ export function checkWitness<A>(
 
 function assertWellFormed(operations: readonly Operation<unknown>[]): void {
   const ids = operations.map(({ id }) => id);
-  assert(new Set(ids).size === ids.length, 'two operations have one id');
+  assert(new Set(ids).size === ids.length, 'two operations have the same id');
   const events = operations.flatMap(({ calledAt, returnedAt }) =>
     returnedAt === null ? [calledAt] : [calledAt, returnedAt],
   );
-  assert(new Set(events).size === events.length, 'two events have one place');
+  assert(new Set(events).size === events.length, 'two events have the same timestamp');
   for (const { id, calledAt, returnedAt } of operations) {
     const isLater = returnedAt === null || returnedAt > calledAt;
     assert(isLater, `operation ${id} returns before it is called`);
@@ -109,7 +109,7 @@ class Witness<A> {
     if (answer.kind !== 'ok' || !this.#replay.freshness(request)) return [];
     const at = answer.reply['at'];
     if (typeof at === 'number') return [{ operation, reply: answer.reply, at }];
-    this.#reportOperation('reply', operation, 'was not told which rev it saw');
+    this.#reportOperation('reply', operation, 'has a reply without the rev that it read');
     return [];
   }
 
@@ -132,7 +132,7 @@ class Witness<A> {
       this.#reportOperation(
         'reply',
         operation,
-        `saw rev ${at}; the log ends with rev ${this.#replay.rev}`,
+        `read rev ${at}, but the log ends at rev ${this.#replay.rev}`,
       );
     }
     for (const operation of this.#operations) {
@@ -142,7 +142,7 @@ class Witness<A> {
       this.#reportOperation(
         'acknowledged',
         operation,
-        `was told index ${index}; no entry holds it`,
+        `was acknowledged with index ${index}, but is not in the log`,
       );
     }
   }
@@ -157,26 +157,35 @@ class Witness<A> {
     const reply = this.#replay.apply(request, index);
     const operation = byId.get(id);
     if (!operation)
-      return this.#report('log', [id], `entry ${index} is request ${id}, which nobody asked`);
+      return this.#report(
+        'log',
+        [id],
+        `entry ${index} contains request ${id}, which no client sent`,
+      );
     if (request !== operation.ask && !isDeepStrictEqual(request, operation.ask))
-      this.#reportOperation('log', operation, `is ${formatRequest(request)} in entry ${index}`);
+      this.#reportOperation(
+        'log',
+        operation,
+        `appears as ${formatRequest(request)} in entry ${index}`,
+      );
     const before = this.#ranges.get(id);
     if (before) {
       if (this.#replay.mayRepeat?.(request)) return;
       return this.#reportOperation(
         'once',
         operation,
-        `is in the log at ${before.first} and at ${index}`,
+        `is in the log twice, at index ${before.first} and ${index}`,
       );
     }
     this.#ranges.set(id, { first: index, last: index });
     const { answer } = operation;
-    if (answer.kind === 'ok') this.#compare(operation, answer.reply, reply, `entry ${index} gives`);
+    if (answer.kind === 'ok')
+      this.#compare(operation, answer.reply, reply, `replaying entry ${index} gives`);
     else if (answer.kind === 'rejected' && reply['code'] !== answer.code)
       this.#reportOperation(
         'rejected',
         operation,
-        `was told ${answer.code}, and took effect at ${index}`,
+        `was rejected with ${answer.code}, but took effect at index ${index}`,
       );
   }
 
@@ -191,7 +200,7 @@ class Witness<A> {
         this.#reportOperation(
           'reply',
           operation,
-          `saw rev ${at}, a state in the middle of entry ${index}`,
+          `read rev ${at}, an intermediate state of entry ${index}`,
         );
         continue;
       }
@@ -212,11 +221,11 @@ class Witness<A> {
     );
     if (wrong.length === 0) return;
     const formatFields = (fields: ReplyFields): string =>
-      wrong.map((name) => `${name} ${JSON.stringify(fields[name]) ?? 'left out'}`).join(', ');
+      wrong.map((name) => `${name} ${JSON.stringify(fields[name]) ?? 'missing'}`).join(', ');
     this.#reportOperation(
       'reply',
       operation,
-      `was told ${formatFields(actual)}; ${source} ${formatFields(expected)}`,
+      `returned ${formatFields(actual)}, but ${source} ${formatFields(expected)}`,
     );
   }
 
@@ -252,11 +261,16 @@ class Witness<A> {
           this.#reportOperation(
             'monotone',
             operation,
-            `goes back in time at ${servedBy}`,
+            `read an older state than an earlier read at ${servedBy}`,
             observed,
           );
       } else if (highest && range.first <= highest.index)
-        this.#reportOperation('real time', operation, `took effect at ${range.first}`, highest);
+        this.#reportOperation(
+          'real time',
+          operation,
+          `took effect at index ${range.first}`,
+          highest,
+        );
     }
   }
 
@@ -267,11 +281,16 @@ class Witness<A> {
     highest: ObservedIndex | undefined,
   ): void {
     const at = read.answer.kind === 'ok' ? Number(read.answer.reply['at']) : 0;
-    const saw = `saw rev ${at}`;
+    const saw = `read rev ${at}`;
     if (at < atLeast)
-      this.#reportOperation('fresh', read, `${saw}; it asked for ${atLeast} at least`);
+      this.#reportOperation('fresh', read, `${saw}, but required at least rev ${atLeast}`);
     if (!isStale && highest && last < highest.index)
-      this.#reportOperation('real time', read, `${saw}, which ends with entry ${last}`, highest);
+      this.#reportOperation(
+        'real time',
+        read,
+        `${saw}, which was current only up to entry ${last}`,
+        highest,
+      );
   }
 
   #reportOperation(
@@ -282,7 +301,7 @@ class Witness<A> {
   ): void {
     const ids = observed ? [operation.id, observed.by.id] : [operation.id];
     const before = observed
-      ? `; before it was asked, ${formatOperation(observed.by)} had shown entry ${observed.index}`
+      ? `; before it started, ${formatOperation(observed.by)} had observed entry ${observed.index}`
       : '';
     this.#report(rule, ids, `${formatOperation(operation)} ${problem}${before}`);
   }

@@ -27,26 +27,28 @@ text { font: 11px ui-sans-serif, system-ui, Helvetica, Arial, sans-serif; fill: 
 .title { font-size: 15px; font-weight: 600 }
 .grid { stroke: #94a3b8; stroke-opacity: 0.3 }
 .fault { fill: #ef4444 }
-.blow, .cross { stroke: #ef4444; stroke-width: 1.5; fill: none }
+.note, .cross { stroke: #ef4444; stroke-width: 1.5; fill: none }
 .commit { stroke: #0f172a; stroke-width: 1.6 }
 .role { fill: #94a3b8 }
 .role.leader { fill: #16a34a }
 .role.precandidate { fill: #fcd34d }
 .role.candidate { fill: #f97316 }
 .role.down { fill: none; stroke: #94a3b8; stroke-dasharray: 2 4 }
-.mail { stroke: #a16207; stroke-width: 1.1 }
-.mail.lost { stroke-dasharray: 4 3 }
-.mail.votes { stroke: #c026d3 }
-.mail.append { stroke: #3b82f6 }
-.mail.snapshot { stroke: #8b5cf6 }
-.mail.beats { stroke: #94a3b8; stroke-width: 0.7 }
-.mail.damaged { stroke: #ef4444 }
+.message { stroke: #a16207; stroke-width: 1.1 }
+.message.lost { stroke-dasharray: 4 3 }
+.message.votes { stroke: #c026d3 }
+.message.append { stroke: #3b82f6 }
+.message.snapshot { stroke: #8b5cf6 }
+.message.heartbeats { stroke: #94a3b8; stroke-width: 0.7 }
+.message.damaged { stroke: #ef4444 }
 @media (prefers-color-scheme: dark) {
 .paper { fill: #0b1220 } text { fill: #e2e8f0 } .commit { stroke: #e2e8f0 } .fault { fill: #f87171 }
 }`;
 
 const LEGEND =
-  'green leads, orange stands for election, dotted is down; mail: pink votes, blue appends, violet snapshots, grey beats, brown requests and introductions; × never arrives; strokes in lanes are commits';
+  'Roles: green leader, orange candidate, dotted down. Messages: pink votes, blue appends, ' +
+  'violet snapshots, grey heartbeats, brown forwarded requests and handshakes, × lost. ' +
+  'Ticks in a lane are commits.';
 
 /** Where things are: time goes to the right, every server has a lane. */
 type Layout = { readonly x: (at: Millis) => number; readonly y: (id: NodeId) => number };
@@ -78,7 +80,7 @@ export function renderSvg(diagram: Diagram, title: string, violation: string | n
       const [x, y] = [layout.x(at), layout.y(id)];
       if (kind === 'commit') return line('commit', [x, y - HALF + 2], [x, y + HALF - 2], text);
       const top = y - 20 - 12 * (i % ROWS);
-      return [line('blow', [x, top], [x, y + HALF], text), label(x + 3, top, 'fault', text)];
+      return [line('note', [x, top], [x, y + HALF], text), label(x + 3, top, 'fault', text)];
     }),
   ];
   const size = `viewBox="0 0 ${width} ${height}" width="${width}" height="${height}"`;
@@ -99,7 +101,7 @@ function renderLane(diagram: Diagram, { x, y }: Layout, id: NodeId): readonly st
   return [
     label(SIDE - 56, y(id) + 4, 'title', `n${id}`),
     ...pieces,
-    ...leaderships.map(({ at, term }) => label(x(at), y(id) + HALF + 12, '', `leads ${term}`)),
+    ...leaderships.map(({ at, term }) => label(x(at), y(id) + HALF + 12, '', `term ${term}`)),
   ];
 }
 
@@ -114,7 +116,7 @@ function renderMessage(
   const side = Math.sign(y(message.to) - y(message.from)) * HALF;
   const start = [x(sentAt ?? until - delayMs), y(message.from) + side] as const;
   const end = [x(until), y(message.to) - side] as const;
-  const kinds = `mail ${classifyMessage(description.kind)}`;
+  const kinds = `message ${classifyMessage(description.kind)}`;
   if (at !== null) return line(kinds, start, end, formatDiagramMessage(message));
   const [cx, cy] = [(start[0] + end[0]) / 2, (start[1] + end[1]) / 2];
   const svg = line(`${kinds} lost`, start, [cx, cy], formatDiagramMessage(message));
@@ -126,8 +128,8 @@ function classifyMessage(kind: DiagramMessageKind): string {
   if (/Vote|TimeoutNow/.test(kind)) return 'votes';
   if (kind.startsWith('Append')) return 'append';
   if (kind.startsWith('Install')) return 'snapshot';
-  if (kind.startsWith('Heartbeat')) return 'beats';
-  return kind === 'Unreadable' ? 'damaged' : 'passed';
+  if (kind.startsWith('Heartbeat')) return 'heartbeats';
+  return kind === 'Unreadable' ? 'damaged' : 'forwarded';
 }
 
 type Point = readonly [x: number, y: number];

@@ -24,7 +24,7 @@ const ROLE_SYMBOLS: Readonly<Record<RoleChange['role'], readonly [lane: string, 
   };
 
 const LEGEND =
-  'L leads, F follows, c candidate, p precandidate, X down, ● commits, ! fault or end, ✗ never arrives';
+  'L leader, F follower, c candidate, p pre-candidate, X down, ● commit, ! fault or exit, ✗ lost';
 
 /** A line to be: what is drawn over the lanes, and what is said beside them. */
 type DiagramRow = {
@@ -69,7 +69,7 @@ export function renderDiagram({ from, to, nodes, marks, messages, roleChanges }:
   const names = nodes.map((id) => `n${id}`.padStart(MIDDLE + 2).padEnd(LANE_WIDTH));
   return [
     LEGEND,
-    ...(omitted > 0 ? [`${omitted} lines before are left out`] : []),
+    ...(omitted > 0 ? [`${omitted} earlier lines omitted`] : []),
     `${' '.repeat(TIME_WIDTH)} ${names.join('')}`,
     ...lines.slice(omitted),
   ]

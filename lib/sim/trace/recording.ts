@@ -171,7 +171,7 @@ function describeFrames(
 ): { kind: DiagramMessageKind; text: string } {
   const identity = { cluster: CLUSTER, node: to, incarnation: 0 };
   const [topic, body] = frames;
-  const heartbeat = topic && body ? decodeHeartbeat(topic, body, identity) : 'no beat';
+  const heartbeat = topic && body ? decodeHeartbeat(topic, body, identity) : 'not a heartbeat';
   if (typeof heartbeat !== 'string')
     return { kind: 'Heartbeat', text: formatFields(heartbeat.heartbeat) };
   const decoded = decodePeerMessage(frames, identity, LIMITS);
@@ -182,7 +182,9 @@ function describeFrames(
 
 export function formatRoleChange({ id, role, term }: RoleChange): string {
   if (role === 'down') return `n${id} is down`;
-  return role === 'leader' ? `n${id} leads term ${term}` : `n${id} is a ${role} in term ${term}`;
+  return role === 'leader'
+    ? `n${id} is leader of term ${term}`
+    : `n${id} is a ${role} in term ${term}`;
 }
 
 /** Whose mail it is, what it says and how it fared. */
@@ -196,7 +198,7 @@ export function formatDiagramMessage({
   isInFlight,
 }: DiagramMessage): string {
   const head = `n${from} → n${to}  ${description.text}`;
-  if (at === null) return `${head}  (${isInFlight ? 'under way' : 'never arrives'})`;
-  const sent = sentAt === null ? 'not sent like this' : `sent ${sentAt.toFixed(2)}`;
-  return `${head}  (${sent}${isDuplicate ? ', once more' : ''})`;
+  if (at === null) return `${head}  (${isInFlight ? 'in flight' : 'lost'})`;
+  const sent = sentAt === null ? 'corrupted or injected' : `sent ${sentAt.toFixed(2)}`;
+  return `${head}  (${sent}${isDuplicate ? ', duplicate' : ''})`;
 }

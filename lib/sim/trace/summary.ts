@@ -55,7 +55,7 @@ export class RunSummary implements Tracer {
     this.#previous.set(id, summarizeState(state));
     const voted = vote === null ? 'no vote' : `a vote for n${vote}`;
     const holds = index === 0 ? 'an empty log' : `a log that ends at ${index}/${log.last.term}`;
-    this.#addLine(at, 'event', `n${id} begins in term ${term} with ${voted} and ${holds}`);
+    this.#addLine(at, 'event', `n${id} starts in term ${term} with ${voted} and ${holds}`);
   }
 
   onStop(at: Millis, id: NodeId): void {
@@ -80,7 +80,8 @@ export class RunSummary implements Tracer {
     const reasons = explainChanges(before, turn, outcome);
     for (const reason of reasons)
       this.#addLine(at, isEvent ? 'event' : 'step', `${label}: ${reason}`);
-    for (const error of protocolErrors) this.#addLine(at, 'event', `n${id} is alarmed: ${error}`);
+    for (const error of protocolErrors)
+      this.#addLine(at, 'event', `n${id} reports a protocol error: ${error}`);
     for (const line of formatOutput(outcome)) {
       // beats repeat what is said of entries elsewhere
       if (!line.includes('Heartbeat')) this.#addLine(at, 'detail', `n${id} ${line}`);
@@ -91,7 +92,7 @@ export class RunSummary implements Tracer {
   onClient(at: Millis, client: number, node: NodeId, text: () => string): void {
     const description = text();
     this.#addLine(at, 'detail', `client ${client} ${description}, at n${node}`);
-    if (description.startsWith('has answer')) this.#replies += 1;
+    if (description.startsWith('receives reply')) this.#replies += 1;
   }
 
   /**
@@ -117,9 +118,9 @@ export class RunSummary implements Tracer {
     const selected = ranked.slice(0, budget).sort((a, b) => a.order - b.order);
     const omitted = ranked.length - selected.length;
     return [
-      ...(omitted > 0 ? [`(${omitted} lines that matter less are left out)`] : []),
+      ...(omitted > 0 ? [`(${omitted} less important lines omitted)`] : []),
       ...selected.map(({ at, text }) => `${at.toFixed(2).padStart(9)}  ${text}`),
-      ...(last.length > 0 ? ['the last moments in full:'] : []),
+      ...(last.length > 0 ? ['last events in full:'] : []),
       ...last.map((line) => `  ${line}`),
     ].map((line) => (line.length > WIDTH ? `${line.slice(0, WIDTH - 1)}…` : line));
   }
@@ -135,7 +136,7 @@ export class RunSummary implements Tracer {
   #flushProgress(at: Millis): void {
     if (this.#commits.size === 0 && this.#replies < MIN_REPLIES_TO_REPORT) return;
     const commits = [...this.#commits].map(([id, index]) => `n${id} commits up to ${index}; `);
-    const text = `meanwhile ${commits.join('')}${this.#replies} answers to clients`;
+    const text = `meanwhile ${commits.join('')}${this.#replies} replies to clients`;
     pushBounded(this.#lines, { at, importance: 'step', text, order: this.#order - 0.5 });
     this.#commits.clear();
     this.#replies = 0;

@@ -16,10 +16,10 @@ export async function renderRun(
   const recorder = new TraceRecorder(generatePlan(seed, changes));
   const { plan, violation } = await runSeed(seed, changes, [recorder]);
   const diagram = recorder.toDiagram(range, format === 'svg');
-  const title = `seed ${seed}, ${plan.size} servers, ${diagram.from.toFixed(0)} to ${diagram.to.toFixed(0)} ms`;
+  const title = `seed ${seed}, ${plan.size} nodes, ${diagram.from.toFixed(0)} to ${diagram.to.toFixed(0)} ms`;
   const failure = violation && `${violation.kind}: ${violation.message}`;
   if (format === 'svg') return renderSvg(diagram, title, failure);
-  return [`${title}, without beats`, renderDiagram(diagram), failure ?? []].flat().join('\n');
+  return [`${title}, heartbeats omitted`, renderDiagram(diagram), failure ?? []].flat().join('\n');
 }
 
 /** Plays one seed and tells in at most so many lines how it came to its end, for a person. */
@@ -30,7 +30,9 @@ export async function summarizeRun({ seed, changes }: Seed, linesMax: number) {
     summary.transcript,
   ]);
   const { electionMsMin, electionMsMax } = plan.settings;
-  const head = `seed ${seed}: ${plan.size} servers, elections after ${electionMsMin} to ${electionMsMax} ms, trouble until ${plan.troubleMs.toFixed(0)} ms, over at ${simulatedMs.toFixed(0)} ms`;
-  const end = violation ? `${violation.kind}: ${violation.message}` : 'no rule was broken';
+  const head =
+    `seed ${seed}: ${plan.size} nodes, election timeout ${electionMsMin} to ${electionMsMax} ms, ` +
+    `faults until ${plan.troubleMs.toFixed(0)} ms, finished at ${simulatedMs.toFixed(0)} ms`;
+  const end = violation ? `${violation.kind}: ${violation.message}` : 'no violations';
   return [head, ...summary.format(Math.max(3, linesMax - 2), violation), end];
 }

@@ -71,7 +71,7 @@ export class TranscriptTracer implements Tracer {
   }
 
   onStart(at: Millis, id: NodeId, state: RaftState): void {
-    this.onNote(at, id, `begins: ${formatState(state)}`);
+    this.onNote(at, id, `starts: ${formatState(state)}`);
   }
 
   onTurn(at: Millis, id: NodeId, { inputs }: Turn, outcome: Output): void {

@@ -190,9 +190,9 @@ export class SimClients {
     const { id, client, ask, timeoutMs, attempts } = pending;
     const { number, node } = client;
     const { eventQueue } = this.#sim;
-    this.#sim.trace('onClient', number, node, () => `asks ${id}: ${formatRequest(ask)}`);
+    this.#sim.trace('onClient', number, node, () => `sends ${id}: ${formatRequest(ask)}`);
     pending.node = node;
-    pending.life = `n${node} in life ${this.#sim.node(node).host.generation}`;
+    pending.life = `n${node} (generation ${this.#sim.node(node).host.generation})`;
     pending.askedMs = eventQueue.now;
     eventQueue.after(clientTimeoutMs(timeoutMs), () => this.#onTimeout(id, attempts));
     const isFresh = attempts === 1 && this.#workload.isFresh?.(ask) === true;
@@ -286,7 +286,7 @@ export class SimClients {
       if (typeof decoded === 'string' || decoded.id === null) continue;
       const { id, reply } = decoded;
       if (this.#replied.has(id) && !this.#retried.has(id))
-        this.#reportViolation(`request ${id} is answered twice`);
+        this.#reportViolation(`request ${id} received two replies`);
       this.#replied.add(id);
       const [requestId = 0, received = null] = this.#quorumReads.onReply(id, reply) ?? [];
       const pending = this.#pending.get(requestId);
@@ -300,7 +300,9 @@ export class SimClients {
     const place = COVERAGE_POINT_BY_ERROR[reply.code];
     if (place) this.#sim.checker.coverage[place] += 1;
     if (reply.code === 'UNAUTHORIZED')
-      this.#reportViolation(`request ${pending.id} is refused to somebody whose key allows it`);
+      this.#reportViolation(
+        `request ${pending.id} was rejected as unauthorized, but its client has permission`,
+      );
     this.#onAttemptFailed(pending, reply);
   }
 
@@ -323,7 +325,7 @@ export class SimClients {
     const { isServing, host } = this.#sim.node(node);
     const wasAvailable = host.unavailableUntil < eventQueue.now - clientTimeoutMs(timeoutMs);
     if (isServing && wasAvailable && !this.#quorumReads.hasReply(id))
-      this.#reportViolation(`n${node} never answers request ${id}`);
+      this.#reportViolation(`n${node} never replied to request ${id}`);
     client.node = this.#pickNode(client);
     this.#onAttemptFailed(pending, null);
   }
@@ -336,7 +338,12 @@ export class SimClients {
     const operation = { id, client: number, ask, calledAt, returnedAt: this.#logicalTime, answer };
     const isLocal = this.#workload.isLocal(ask);
     this.operations.push(isLocal ? { ...operation, servedBy: life } : operation);
-    this.#sim.trace('onClient', number, node, () => `has answer ${id}: ${JSON.stringify(answer)}`);
+    this.#sim.trace(
+      'onClient',
+      number,
+      node,
+      () => `receives reply ${id}: ${JSON.stringify(answer)}`,
+    );
     // nobody else meddles with the keys and leases of who waits for this answer
     if (onReply) onReply(received);
     else this.#sessionWorkload.learn(number, ask, answer);

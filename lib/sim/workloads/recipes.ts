@@ -57,20 +57,20 @@ export class RecipeWorkload {
       sim.waitFor(
         ms,
         condition,
-        () => `nobody has the ${kind}${detail} within ${Math.round(ms)} ms`,
+        () => `no client acquired the ${kind}${detail} within ${Math.round(ms)} ms`,
       );
     const findHolder = () => this.#contenders.find(({ isHolder }) => isHolder);
     await waitFor(() => findHolder() !== undefined, '');
     const fence = this.#latestFence;
     findHolder()?.host.stop();
-    await waitFor(() => this.#latestFence > fence, ' after a dead program');
+    await waitFor(() => this.#latestFence > fence, ' after its holder crashed');
     for (const { host } of this.#contenders) host.stop();
   }
 
   onAcquire(fence: number): void {
     invariant(
       fence > this.#latestFence,
-      `the ${this.kind} has fence ${fence} after ${this.#latestFence}`,
+      `the ${this.kind} issued fence ${fence} after fence ${this.#latestFence}`,
     );
     this.#latestFence = fence;
   }
@@ -85,7 +85,7 @@ export class RecipeWorkload {
     const isLast = fence === this.#latestFence || !clients.hasLeaseReads || drift > DRIFT_MAX;
     invariant(
       isLast,
-      `a program works by the ${this.kind} ${fence}, and another by ${this.#latestFence}`,
+      `two clients hold the ${this.kind}, with fences ${fence} and ${this.#latestFence}`,
     );
   }
 }

@@ -91,7 +91,7 @@ class SimWatch {
     this.checker = new WatchChecker(
       changes,
       prefix,
-      `the watch of ${JSON.stringify(prefix)}`,
+      `the watch on ${JSON.stringify(prefix)}`,
       since,
     );
     this.#listensTo = this.#prng.happens(0.3) ? null : this.#pickNode();
@@ -104,7 +104,7 @@ class SimWatch {
       bufferBytes: this.#prng.pick([1, 500, 1 << 20]),
       deliver: (item, bytes) => this.#waiting.push({ item: item as WatchItem, bytes }),
       onFailure: (failure) =>
-        sim.fail(new Error(`a watch is refused for good: ${JSON.stringify(failure)}`)),
+        sim.fail(new Error(`a watch failed permanently: ${JSON.stringify(failure)}`)),
     });
   }
 

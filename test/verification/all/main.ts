@@ -32,7 +32,7 @@ type StageResult = {
 
 const seconds = Number(values.minutes) * 60;
 if (!(seconds > 0)) {
-  process.stderr.write(`--minutes ${values.minutes}: allowed is a number above 0\n`);
+  process.stderr.write(`invalid --minutes ${values.minutes}: expected a number greater than 0\n`);
   process.exit(2);
 }
 const results: StageResult[] = [];
@@ -43,7 +43,7 @@ for (const stage of STAGES) {
   process.stdout.write(`${formatVerdict(result)} in ${Math.round(result.seconds)} s\n`);
   writeFileSync(values.out, told());
 }
-process.stdout.write(`covered, and told in full by ${values.out}:\n`);
+process.stdout.write(`summary (see ${values.out} for the full report):\n`);
 for (const result of results) {
   const { stage, report } = result;
   const covered = Object.entries(extractCoverage(stage, report));

@@ -6,10 +6,10 @@ import { extractCoverage, STAGES, type StageReport } from './parts.ts';
 
 const PROJECT = fileURLToPath(new URL('../../../..', import.meta.url));
 /** Takes far longer than a moment; and the program of another part. */
-const LEFT_OUT = ['planted bugs', 'the same twice'];
+const LEFT_OUT = ['mutation testing', 'determinism'];
 
 for (const { name, argv, covered } of STAGES.filter((stage) => !LEFT_OUT.includes(stage.name))) {
-  test.serial(`${name}: a moment of it holds, and reports what it has covered`, async (t) => {
+  test.serial(`a short run of the ${name} stage passes and reports its coverage`, async (t) => {
     const run = promisify(execFile);
     const { stdout } = await run(process.execPath, argv(1), { cwd: PROJECT });
     const report = JSON.parse(stdout) as StageReport;
@@ -17,12 +17,12 @@ for (const { name, argv, covered } of STAGES.filter((stage) => !LEFT_OUT.include
   });
 }
 
-test('the shares of all parts are all the time there is', (t) => {
+test('the time shares of all stages add up to one', (t) => {
   const all = STAGES.reduce((sum, { share }) => sum + share, 0);
   t.true(Math.abs(all - 1) < 1e-9, `${all}`);
 });
 
-test('of a part that broke off its last words are told', (t) => {
+test('the raw output of a stage is reported if it is not JSON', (t) => {
   for (const stage of STAGES)
     t.deepEqual(extractCoverage(stage, { output: 'oh' }), { output: 'oh' });
 });

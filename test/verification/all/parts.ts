@@ -25,36 +25,36 @@ const CRASH_STATES = ['dist/test/verification/crash-states/main.js', '--json', '
 /** Everything that is proved, the most telling first. */
 export const STAGES: readonly Stage[] = [
   {
-    name: 'whole nodes',
-    claim: 'shipped nodes in simulated trouble and peace break no rule',
+    name: 'simulation',
+    claim: 'simulated clusters stay safe under faults and recover afterwards',
     share: 0.45,
     argv: (seconds) => [...SIMULATE, '--seed', '1', '--seconds', `${seconds}`],
     covered: [...SIMULATION_FIELDS, 'idle_faults', 'missed_places'],
   },
   {
-    name: 'the same twice',
-    claim: 'every seed plays the same run again',
+    name: 'determinism',
+    claim: 'each seed produces the same run twice',
     share: 0.05,
     argv: (seconds) => [...SIMULATE, '--twice', '--seed', '1000001', '--seconds', `${seconds}`],
     covered: SIMULATION_FIELDS,
   },
   {
     name: 'exploration',
-    claim: 'no order of events within the bounds breaks a rule of the core',
+    claim: 'no event order within the bounds violates an invariant of the Raft core',
     share: 0.15,
     argv: (seconds) => [...MODEL_CHECK, '--seconds', `${seconds}`],
     covered: ['bounds', 'states', 'transitions', 'depth', 'isExhausted'],
   },
   {
-    name: 'crash states of the log',
-    claim: 'whatever a crash at any step leaves of the log is recovered as it was promised',
+    name: 'crash states',
+    claim: 'the log recovers all acknowledged writes after a crash at any step',
     share: 0.1,
     argv: (seconds) => [...CRASH_STATES, '--seconds', `${seconds}`],
     covered: ['sequences', 'states', 'distinct', 'exhaustiveTo'],
   },
   {
-    name: 'planted bugs',
-    claim: 'every planted bug is found',
+    name: 'mutation testing',
+    claim: 'every mutant is detected',
     share: 0.25,
     argv: (seconds) => [
       'dist/test/verification/mutation/main.js',

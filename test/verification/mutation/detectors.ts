@@ -22,7 +22,7 @@ export const detectWithSimulation = createSeedDetector(async (seed) => {
   const { violation, hash } = await runSeed(seed);
   if (violation || seed % DETERMINISM_CHECK_EVERY !== 1 || hash === (await runSeed(seed)).hash)
     return violation;
-  return new Violation('determinism', 'one seed plays two runs');
+  return new Violation('determinism', 'the same seed produced two different runs');
 });
 
 /** Hunts with programs that take turns, while their clocks are true and hardly anybody else asks. */
@@ -99,7 +99,7 @@ type WatchSample = typeof watchScenario extends fc.Arbitrary<infer T> ? T : neve
 
 function checkWatchSample({ steps, prefix, bufferBytes }: WatchSample): Finding | null {
   const changes = new CommittedChanges();
-  const checker = new WatchChecker(changes, prefix, `the watch of ${JSON.stringify(prefix)}`, 0);
+  const checker = new WatchChecker(changes, prefix, `the watch on ${JSON.stringify(prefix)}`, 0);
   const player = new ScenarioRunner(prefix, 0, bufferBytes, true);
   const check = (): void => {
     for (const change of player.cluster.changeLog.slice(changes.rev)) changes.add(change);

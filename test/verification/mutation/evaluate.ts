@@ -72,7 +72,8 @@ export async function checkBaseline(
   const names = mutants.flatMap((mutant) => selectDetectors(mutant, options));
   for (const detector of new Set(names)) {
     const { finding } = await runDetector(detector, null, options);
-    if (finding) throw new Error(`${detector} finds a bug where none is planted: ${finding.rule}`);
+    if (finding)
+      throw new Error(`detector ${detector} reports a bug without any mutant: ${finding.rule}`);
   }
 }
 
@@ -96,7 +97,7 @@ async function runDetector(
   if (last.startsWith('{"finding"')) return JSON.parse(last) as DetectorResult;
   const finding: Finding =
     exitSignal === 'SIGXCPU' || exitSignal === 'SIGKILL'
-      ? { kind: 'liveness', rule: 'a turn never ends' }
+      ? { kind: 'liveness', rule: 'the detector exceeded its CPU time limit' }
       : { kind: 'crash', rule: lastLine(stderr) };
   return { finding, isReached: true, cpuMs: limitSeconds * 1000 };
 }

@@ -61,7 +61,8 @@ if (values.json)
     JSON.stringify({ ...score, left: waiting.length, mutants: results.map(toJson) }, null, 2),
   );
 for (const line of formatScore(score)) print(line);
-if (waiting.length > 0) print(`time was over before ${waiting.length} others`);
+if (waiting.length > 0)
+  print(`${waiting.length} mutants were not run because the time limit was reached`);
 if (score.survivors.length > 0) process.exitCode ??= 1;
 
 /** Chases what is waiting, one after the other. */

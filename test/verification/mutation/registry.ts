@@ -58,7 +58,7 @@ export function selectMutants(wanted: readonly string[]): readonly Mutant[] {
   const isNamed = ({ name, group }: Mutant, selector: string): boolean =>
     name === selector || group === selector;
   const unknown = wanted.filter((selector) => !MUTANTS.some((mutant) => isNamed(mutant, selector)));
-  if (unknown.length > 0) throw new Error(`no mutant is called ${unknown.join(', ')}`);
+  if (unknown.length > 0) throw new Error(`unknown mutant or group: ${unknown.join(', ')}`);
   return MUTANTS.filter((mutant) => wanted.some((selector) => isNamed(mutant, selector)));
 }
 

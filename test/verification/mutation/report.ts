@@ -13,9 +13,9 @@ export function formatResult({
 }: MutantResult): string {
   const seconds = (cpuMs / 1000).toFixed(1).padStart(6);
   const head = `${mutant.name.padEnd(56)} ${seconds}`;
-  if (detectors.length === 0) return `${head} NOBODY HUNTS here`;
-  if (!isReached) return `${head} NOBODY COMES BY: ${detectors.join(', ')}`;
-  if (finding === null) return `${head} SURVIVES ${detectors.join(', ')}`;
+  if (detectors.length === 0) return `${head} NO DETECTOR`;
+  if (!isReached) return `${head} NOT REACHED by ${detectors.join(', ')}`;
+  if (finding === null) return `${head} SURVIVED ${detectors.join(', ')}`;
   const rule = summarizeRule(finding.rule).slice(0, RULE_CHARACTERS);
   return `${head} ${detectors.at(-1)} ${finding.kind}: ${rule}`;
 }
@@ -61,9 +61,9 @@ export function formatScore(score: ReturnType<typeof computeScore>): readonly st
       .join(', ');
   const lines = [
     `${killed} of ${planted} killed: ${formatCounts(score.kinds)}; by ${formatCounts(score.detectors)}`,
-    `processor time until killed: median ${medianCpuSeconds.toFixed(1)} s, at most ${maxCpuSeconds.toFixed(1)} s`,
+    `CPU time to kill: median ${medianCpuSeconds.toFixed(1)} s, max ${maxCpuSeconds.toFixed(1)} s`,
   ];
-  if (survivors.length > 0) lines.push(`survive: ${survivors.join(', ')}`);
-  if (unreached.length > 0) lines.push(`nobody comes by: ${unreached.join(', ')}`);
+  if (survivors.length > 0) lines.push(`survived: ${survivors.join(', ')}`);
+  if (unreached.length > 0) lines.push(`not reached: ${unreached.join(', ')}`);
   return lines;
 }

@@ -28,7 +28,8 @@ const { positionals, values } = parseArgs({
 });
 const [name = ''] = positionals;
 const load = DETECTORS[name];
-if (!load) throw new Error(`no hunter is called ${name}: ${Object.keys(DETECTORS).join(', ')}`);
+if (!load)
+  throw new Error(`unknown detector ${name}; use one of ${Object.keys(DETECTORS).join(', ')}`);
 
 const finding = await runDetector();
 const result: DetectorResult = { finding, isReached: isReached(), cpuMs: Math.round(cpuUsedMs()) };

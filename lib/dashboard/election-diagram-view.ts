@@ -11,12 +11,12 @@ const LANE_HEIGHT = 36;
 const ASSUMED_DELAY_MS = 12;
 
 const LABELS: Readonly<Record<TracedMessageKind, (arrow: MessageArrow) => string>> = {
-  PreVote: ({ term }) => `would you vote for me in term ${term}?`,
-  PreVoteReply: ({ detail }) => (detail === 1 ? 'I would' : 'I would not'),
-  RequestVote: ({ term }) => `vote for me in term ${term}`,
-  RequestVoteReply: ({ detail }) => (detail === 1 ? 'you have my vote' : 'you do not get my vote'),
-  TimeoutNow: () => 'lead after me',
-  Heartbeat: ({ term }) => `I lead term ${term}`,
+  PreVote: ({ term }) => `pre-vote request for term ${term}`,
+  PreVoteReply: ({ detail }) => (detail === 1 ? 'pre-vote granted' : 'pre-vote rejected'),
+  RequestVote: ({ term }) => `vote request for term ${term}`,
+  RequestVoteReply: ({ detail }) => (detail === 1 ? 'vote granted' : 'vote rejected'),
+  TimeoutNow: () => 'leadership transfer (TimeoutNow)',
+  Heartbeat: ({ term }) => `heartbeat in term ${term}`,
 };
 
 export function renderElectionDiagram(
@@ -31,7 +31,7 @@ export function renderElectionDiagram(
   const elected = x(leadership.from);
   const gapFrom = x(Math.max(from, leadership.from - (leadership.gapMs ?? 0)));
   const leaderBar = (id: number, start: number, end: number) =>
-    svg`<rect class="reign" x=${start} y=${y(id) - 4} width=${end - start} height="8" rx="4" />`;
+    svg`<rect class="leader-bar" x=${start} y=${y(id) - 4} width=${end - start} height="8" rx="4" />`;
   return html`<svg viewBox="0 0 ${WIDTH} ${height}" role="img">
     <title>${describeDiagram(diagram)}</title>
     <rect class="gap" x=${gapFrom} y=${TOP_MARGIN - 6}
@@ -63,9 +63,9 @@ function renderArrow(arrow: MessageArrow, x: (at: number) => number, y: (id: num
   const [x1, y1] = [x(startAt), y(from)];
   const [x2, y2] = [round(x1 + (x(endAt) - x1) * fraction), round(y1 + (y(to) - y1) * fraction)];
   const isRejection = kind.endsWith('Reply') && detail === 0;
-  const suffix = receivedAt === null ? ', which never arrives' : '';
+  const suffix = receivedAt === null ? ' (not delivered)' : '';
   const end = kind === 'Heartbeat' ? nothing : svg`<circle cx=${x2} cy=${y2} r="2.5" />`;
-  return svg`<g class="flight ${kind}${isRejection ? ' no' : ''}">
+  return svg`<g class="arrow ${kind}${isRejection ? ' rejected' : ''}">
     <title>node ${from} to node ${to}: ${LABELS[kind](arrow)}${suffix}</title>
     <line x1=${x1} y1=${y1} x2=${x2} y2=${y2} />
     ${receivedAt === null ? svg`<path d="M${x2 - 3} ${y2 - 3}l6 6m0-6l-6 6" />` : end}
@@ -82,7 +82,7 @@ function tickOffsets({ from, to }: ElectionDiagram): readonly number[] {
 
 function describeDiagram({ leadership, former }: ElectionDiagram): string {
   const { node, term, gapMs } = leadership;
-  const before = former ? `Node ${former.node} led term ${former.term}. ` : '';
+  const before = former ? `Node ${former.node} was the leader in term ${former.term}. ` : '';
   const gap = gapMs === null ? '' : ` after ${formatDuration(gapMs)} without a leader`;
   return `${before}Node ${node} was elected for term ${term}${gap}.`;
 }

@@ -12,13 +12,14 @@ import type { RateKind } from './rates.ts';
 import { formatNodeShare, type Timeline } from './timeline.ts';
 
 export function formatHeadline(model: DashboardModel): string {
-  if (model.error !== null) return model.error.needsLogin ? 'This cluster has keys' : 'Not yet';
+  if (model.error !== null)
+    return model.error.needsLogin ? 'Authentication required' : 'Dashboard unavailable';
   const members = model.memberNodes;
-  if (members.length === 0) return 'Looking for the cluster';
-  if (!model.isConnected) return `Node ${model.hello?.node} does not answer any more`;
+  if (members.length === 0) return 'Connecting to the cluster';
+  if (!model.isConnected) return `Lost connection to node ${model.hello?.node}`;
   const up = members.filter((node) => model.isReachable(node)).length;
   const leader = model.leader;
-  const leaderText = leader ? `Node ${leader.id} leads` : 'Nobody leads';
+  const leaderText = leader ? `Node ${leader.id} is the leader` : 'No leader';
   return `${leaderText}, ${formatNodeShare(up, members.length)} ${up === 1 ? 'is' : 'are'} up`;
 }
 
@@ -32,14 +33,14 @@ export function renderSummary(model: DashboardModel, timeline: Timeline) {
   const isChanging = members.outgoing.length > 0;
   return html`Cluster <b>${hello.cluster}</b>${term && `, term ${formatInteger(term)}${sinceText}`}.
     ${leader && formatFaultTolerance(model.failuresTolerated)}
-    ${isChanging ? `The voters are being changed to ${formatNodes(members.voters)}.` : nothing}
-    Seen from node ${hello.node}.`;
+    ${isChanging ? `A membership change to ${formatNodes(members.voters)} is in progress.` : nothing}
+    Served by node ${hello.node}.`;
 }
 
 function formatFaultTolerance(spare: number): string {
-  if (spare < 0) return 'Nothing can be written: too few voters are up.';
-  if (spare === 0) return 'If one more voter fails, nothing can be written.';
-  return `${capitalize(formatCount(spare, 'more voter'))} may fail before writes stop.`;
+  if (spare < 0) return 'Quorum is lost: the cluster cannot accept writes.';
+  if (spare === 0) return 'The cluster will lose quorum if one more voter fails.';
+  return `The cluster can tolerate ${formatCount(spare, 'more voter failure')}.`;
 }
 
 /** What the page itself lacks: its node, or the way of that to the others. */
@@ -54,12 +55,14 @@ export function renderNotice(model: DashboardModel) {
   const reachedText =
     reached.length === 0 ? 'no other node' : formatNodes(reached.map(({ id }) => id));
   const notice = isCutOff
-    ? `Node ${hello.node}, which shows this page, is cut off: it reaches ${reachedText}. The others may well have a leader.`
-    : `What you see is as node ${hello.node} told it last. The page goes on once it answers.`;
+    ? `Node ${hello.node}, which serves this dashboard, cannot reach a quorum. It is ` +
+      `connected to ${reachedText}. The other nodes may still have a leader.`
+    : `Showing the last data received from node ${hello.node}. The dashboard will reconnect ` +
+      'automatically.';
   const links = others.map(({ id, report }) =>
     report?.http ? html`<a href="${report.http}/">node ${id}</a> ` : nothing,
   );
-  return html`<p>${notice}</p><p>Ask another node: ${links}</p>`;
+  return html`<p>${notice}</p><p>Try another node: ${links}</p>`;
 }
 
 /** A sentence of ours; what stands between backticks in it is to be typed. */
@@ -76,19 +79,11 @@ export function renderStats({ rates, now }: DashboardModel): readonly TemplateRe
     return ms === null ? '–' : formatDuration(ms);
   };
   return [
-    renderStat(
-      formatRate(rates.current('writes', now)),
-      'writes a second',
-      rates.series('writes', now),
-    ),
-    renderStat(
-      formatRate(rates.current('reads', now)),
-      'reads a second',
-      rates.series('reads', now),
-    ),
-    renderStat(latency(0.5), 'a write takes, median'),
-    renderStat(latency(0.99), 'the slowest of a hundred'),
-    renderStat(latency(0.5, 'syncs'), 'a disk takes to sync'),
+    renderStat(formatRate(rates.current('writes', now)), 'writes/s', rates.series('writes', now)),
+    renderStat(formatRate(rates.current('reads', now)), 'reads/s', rates.series('reads', now)),
+    renderStat(latency(0.5), 'write latency, p50'),
+    renderStat(latency(0.99), 'write latency, p99'),
+    renderStat(latency(0.5, 'syncs'), 'fsync latency, p50'),
   ];
 }
 

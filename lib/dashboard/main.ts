@@ -95,7 +95,7 @@ function renderCluster(): void {
   const headline = formatHeadline(model);
   document.title = `${headline} · ${model.hello?.cluster ?? 'raftmq'}`;
   renderInto('headline', headline);
-  renderInto('about', renderSummary(model, timeline));
+  renderInto('summary', renderSummary(model, timeline));
   renderInto('notice', renderNotice(model));
   element('cluster').hidden = model.memberNodes.length === 0;
   renderInto('nodes', renderNodes(model));
@@ -105,14 +105,14 @@ function renderCluster(): void {
 
 /** The time line stays at its end unless somebody has scrolled back; the list follows what is seen of it. */
 function renderTimelineSection(): void {
-  const container = element('ribbon');
+  const container = element('timeline');
   // clocks differ: what has happened is not in the future
   const now = Math.max(Date.now(), timeline.items[0]?.at ?? 0);
   const isAtEnd = container.scrollLeft + container.clientWidth >= container.scrollWidth - 2;
   const extent = chooseTimeRange(timeline, selection.span, now);
   const ids = model.memberNodes.map(({ id }) => id);
   renderInto('spans', renderSpanButtons(selection.span));
-  renderInto('ribbon', renderTimeline(timeline, ids, extent, selectedElection()?.term ?? null));
+  renderInto('timeline', renderTimeline(timeline, ids, extent, selectedElection()?.term ?? null));
   if (isAtEnd) container.scrollLeft = container.scrollWidth;
   const visibleFraction = (container.scrollLeft + container.clientWidth) / container.scrollWidth;
   const until = isAtEnd ? now : extent.from + visibleFraction * (extent.to - extent.from);
@@ -131,20 +131,20 @@ function renderElection(): void {
   const previous = timeline.leaderships[timeline.leaderships.indexOf(leadership) - 1] ?? null;
   const isLast = leadership === timeline.leaderships.at(-1);
   const { term, node, gapMs } = leadership;
-  const title = isLast ? 'The last change of leader' : `How node ${node} came to lead term ${term}`;
-  const gap = gapMs === null ? '' : `${formatDuration(gapMs)} without a leader. `;
+  const title = isLast ? 'Latest election' : `Election of node ${node}`;
+  const gap = gapMs === null ? '' : `No leader for ${formatDuration(gapMs)}. `;
   const reason = previous?.endReason
-    ? `Node ${previous.node} led before: ${previous.endReason}.`
+    ? `The previous leader was node ${previous.node}: ${previous.endReason}.`
     : '';
-  renderInto('change', `${title}, message by message`);
-  renderInto('marks', capitalize(`${gap}${reason}`));
+  renderInto('election-title', `${title} (term ${term})`);
+  renderInto('election-summary', capitalize(`${gap}${reason}`));
   const ids = model.memberNodes.map(({ id }) => id);
   renderInto(
-    'scene',
+    'diagram',
     renderElectionDiagram(buildElectionDiagram(model, leadership, previous), ids),
   );
   // where there is no room for all of it, how it ended comes first
-  if (renderedTerm !== term) element('scene').scrollLeft = element('scene').scrollWidth;
+  if (renderedTerm !== term) element('diagram').scrollLeft = element('diagram').scrollWidth;
   renderedTerm = term;
 }
 
@@ -153,7 +153,8 @@ function renderKeyBrowser(): void {
   element('prefix').hidden = model.hello?.seesKeys === false;
   if (model.hello?.seesKeys === false) {
     const hint =
-      'Keys are shown on the machine of the node, and to whoever comes by a link of `raftmq page`.';
+      "To browse keys, open the dashboard on the node's host, or use a login link from " +
+      '`raftmq page`.';
     return renderInto('keys', renderInlineCode(hint));
   }
   renderInto('keys', renderKeys(model));
@@ -184,7 +185,7 @@ function refreshKeys(): void {
 const ACTIONS: Readonly<Record<string, (data: DOMStringMap) => void>> = {
   span: ({ ms }) => {
     selection.span = Number(ms);
-    element('ribbon').scrollLeft = element('ribbon').scrollWidth;
+    element('timeline').scrollLeft = element('timeline').scrollWidth;
   },
   election: ({ term }) => {
     selection.term = Number(term);
@@ -207,6 +208,6 @@ document.addEventListener('click', ({ target }) => {
   renderAll(true);
 });
 element('prefix').addEventListener('input', () => void queryKeys());
-element('ribbon').addEventListener('scroll', renderTimelineSection);
+element('timeline').addEventListener('scroll', renderTimelineSection);
 setInterval(scheduleRender, REFRESH_MS);
 await live.open();

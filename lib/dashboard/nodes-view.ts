@@ -29,8 +29,8 @@ export function renderLegend(model: DashboardModel): TemplateResult {
   const { from, to } = chooseLogWindow(model);
   return html`<span class="sample applied">applied</span>
     <span class="sample committed">committed</span>
-    <span class="sample stored">stored</span>
-    <span class="sample commit">committed by the cluster</span>
+    <span class="sample stored">appended</span>
+    <span class="sample commit">cluster commit index</span>
     <span>${to === 0 ? '' : `entries ${formatInteger(from + 1)} to ${formatInteger(to)}`}</span>`;
 }
 
@@ -62,14 +62,14 @@ type RowContext = {
 function renderNode(node: NodeModel, role: DisplayRole, context: RowContext): TemplateResult {
   const { id, report } = node;
   return html`<article class="node" data-node=${id} data-role=${role}>
-    <div class="who">
+    <div class="identity">
       <span class="dot" aria-hidden="true"></span>
       <h3>Node ${id}</h3>
       <span class="role">${ROLE_LABELS[role]}</span>
-      <p>${report ? describeNode(report, context) : 'nothing is known of it'}</p>
+      <p>${report ? describeNode(report, context) : 'no data'}</p>
     </div>
     ${renderLogBar(node, role, context)}
-    <div class="how">
+    <div class="progress">
       <p>${describeProgress(node, role, context)}</p>
       <p>${listDetails(node, role, context).join(' · ')}</p>
     </div>
@@ -82,11 +82,11 @@ function describeNode({ term, logBytes, version }: NodeReport, { model }: RowCon
 }
 
 const ROLE_LABELS: Readonly<Record<DisplayRole, string>> = {
-  leader: 'leads',
-  follower: 'follows',
-  learner: 'learns',
-  candidate: 'asks for votes',
-  down: 'not reached',
+  leader: 'leader',
+  follower: 'follower',
+  learner: 'learner',
+  candidate: 'candidate',
+  down: 'unreachable',
 };
 
 function renderLogBar(
@@ -110,14 +110,14 @@ function renderLogBar(
   const bar = (kind: string, from: number, to: number): TemplateResult =>
     svg`<rect class=${kind} x=${from} y="9" width=${Math.max(0, to - from)} height="12" />`;
   return html`<svg class="log" viewBox="0 0 ${WIDTH} 30" preserveAspectRatio="none" role="img">
-    <title>${report ? describeLog(report) : 'nothing is known of its log'}</title>
+    <title>${report ? describeLog(report) : 'No log data'}</title>
     ${bar('track', 0, WIDTH)}
     ${
       report && [
         bar('stored', first, position(report.last)),
         bar('committed', first, position(report.commit)),
         bar('applied', first, position(report.applied)),
-        bar('gone', 0, first),
+        bar('compacted', 0, first),
       ]
     }
     ${to > 0 ? svg`<line class="commit" x1=${line} x2=${line} y1="0" y2="30" />` : nothing}
@@ -125,22 +125,25 @@ function renderLogBar(
 }
 
 function describeLog({ first, applied, commit, last }: NonNullable<NodeModel['report']>): string {
-  if (last === 0) return 'its log is empty';
-  return `has entries ${formatInteger(first)} to ${formatInteger(last)}, committed up to ${formatInteger(commit)}, applied up to ${formatInteger(applied)}`;
+  if (last === 0) return 'The log is empty';
+  return (
+    `Entries ${formatInteger(first)} to ${formatInteger(last)}, commit index ` +
+    `${formatInteger(commit)}, applied index ${formatInteger(applied)}`
+  );
 }
 
 function describeProgress(node: NodeModel, role: DisplayRole, { lag, model }: RowContext): string {
   const { report, lastReportAt } = node;
   if (role === 'down') {
-    if (!report) return 'has not been heard yet';
-    return `last heard ${formatDuration(Math.max(1000, model.now - lastReportAt))} ago`;
+    if (!report) return 'no report received';
+    return `last seen ${formatDuration(Math.max(1000, model.now - lastReportAt))} ago`;
   }
-  if (!report) return 'runs an older program, which tells pages nothing';
-  if (role === 'leader') return `${formatInteger(report.last)} entries`;
-  if (model.leader === null) return 'knows no leader';
+  if (!report) return 'no reports (older version)';
+  if (role === 'leader') return `last index ${formatInteger(report.last)}`;
+  if (model.leader === null) return 'no leader';
   if (lag === 0) return 'up to date';
   const isKeepingUp = lag <= (model.rates.current('writes', model.now) ?? 0) * IN_FLIGHT_SECONDS;
-  if (isKeepingUp) return `keeps up, ${formatInteger(lag)} on their way`;
+  if (isKeepingUp) return `replicating, ${formatInteger(lag)} in flight`;
   return `${formatCount(lag, 'entry', 'entries')} behind`;
 }
 
@@ -148,10 +151,10 @@ function listDetails(node: NodeModel, role: DisplayRole, context: RowContext): r
   const { report, rates } = node;
   const { delay, lag, model } = context;
   if (!report) return [];
-  if (role === 'down') return lag === 0 ? [] : [`lacks ${formatCount(lag, 'entry', 'entries')}`];
+  if (role === 'down') return lag === 0 ? [] : [`${formatCount(lag, 'entry', 'entries')} behind`];
   const sync = rates.quantile('syncs', 0.5, model.now);
   return [
-    ...(delay ? [`delay ${formatDuration(delay)}`] : []),
-    ...(sync === null ? [] : [`sync ${formatDuration(sync)}`]),
+    ...(delay ? [`RTT ${formatDuration(delay)}`] : []),
+    ...(sync === null ? [] : [`fsync ${formatDuration(sync)}`]),
   ];
 }

@@ -6,9 +6,9 @@ import type { Leadership, Outage, Timeline, TimelineItem } from './timeline.ts';
 /** How much time is seen at once, if there is so much to tell of: a label and ms. */
 export const SPANS: readonly (readonly [string, number])[] = [
   ['10 minutes', 600_000],
-  ['hour', 3_600_000],
-  ['day', 86_400_000],
-  ['week', 604_800_000],
+  ['1 hour', 3_600_000],
+  ['1 day', 86_400_000],
+  ['1 week', 604_800_000],
 ];
 /** A leadership has its name on it if it takes that part of what is seen. */
 const MIN_LABELED_FRACTION = 0.07;
@@ -45,8 +45,8 @@ export function renderTimeline(
     );
     return html`<div class="lane"><b>${id}</b>
       ${outages.map((period) => {
-        const title = `not reached since ${formatTime(period.from)}`;
-        return html`<i class="absence" title=${title} .style=${style(period)}></i>`;
+        const title = `Unreachable since ${formatTime(period.from)}`;
+        return html`<i class="outage" title=${title} .style=${style(period)}></i>`;
       })}
       ${leaderships.map((period) => renderLeadership(period, style(period), range, selected))}
     </div>`;
@@ -69,9 +69,11 @@ function renderLeadership(
   selected: number | null,
 ): TemplateResult {
   const isWide = (until ?? to) - from > span * MIN_LABELED_FRACTION;
-  const label = `Node ${node} led term ${term} from ${formatTime(from)}${until ? ` to ${formatTime(until)}` : ''}`;
+  const label =
+    `Node ${node} was the leader in term ${term} from ` +
+    `${formatTime(from)}${until ? ` to ${formatTime(until)}` : ''}`;
   return html`<button type="button" class="leadership" data-do="election" data-term=${term}
-    title=${label} aria-label="${label}: show its election" aria-pressed=${term === selected}
+    title=${label} aria-label="${label}. Show this election." aria-pressed=${term === selected}
     .style=${style}>${isWide ? html`<span>term ${term}</span>` : nothing}</button>`;
 }
 
@@ -109,5 +111,5 @@ export function renderEventList(items: readonly TimelineItem[], until: number, n
 }
 
 function renderElectionButton(term: number): TemplateResult {
-  return html`<button type="button" data-do="election" data-term=${term}>messages</button>`;
+  return html`<button type="button" data-do="election" data-term=${term}>show election</button>`;
 }

@@ -143,9 +143,9 @@ function explainEnd(
     return kind === 'TimeoutNow' && direction === 'to' && isNear(at);
   });
   if (near.some((record) => record.event === 'stopping' && record.node === node)) {
-    return 'it was stopped, and handed over';
+    return 'it transferred leadership while shutting down';
   }
-  if (sentTimeoutNow) return 'it handed over';
+  if (sentTimeoutNow) return 'it transferred leadership';
   const left = near.find((record) => record.event === 'leader.left' && record.node === node);
   const own = STEP_DOWN_REASONS[String(left?.fields['why'])];
   if (own) return own;
@@ -155,19 +155,19 @@ function explainEnd(
   const reasons = lost.map(({ fields }) => fields['why']);
   // whoever saw most of it
   const cause = ['gone', 'silent', 'paused'].find((reason) => reasons.includes(reason));
-  return LEADER_LOST_REASONS[cause ?? ''] ?? 'others had not heard it in time';
+  return LEADER_LOST_REASONS[cause ?? ''] ?? 'its heartbeats did not arrive in time';
 }
 
 /** What a leader says itself, and what others say of it (`why` in their logs). */
 const STEP_DOWN_REASONS: Readonly<Record<string, string>> = {
-  disk: 'its disk had stalled',
-  gone: 'it was cut off from the majority',
-  paused: 'its process had stood still',
+  disk: 'its disk stalled',
+  gone: 'it lost contact with the quorum',
+  paused: 'its process was paused',
 };
 const LEADER_LOST_REASONS: Readonly<Record<string, string>> = {
-  gone: 'its process or its machine ended, and all connections to it broke',
-  silent: 'it was connected but silent: busy or stopped, or its disk was',
-  paused: 'another node had stood still itself, and so not heard it',
+  gone: 'all connections to it closed (process or host failure)',
+  silent: 'it was connected but unresponsive (overloaded, paused or waiting for its disk)',
+  paused: 'a follower was paused and missed its heartbeats',
 };
 
 function leadershipItems({
@@ -178,11 +178,11 @@ function leadershipItems({
   endReason,
   gapMs,
 }: Leadership): readonly TimelineItem[] {
-  const gap = gapMs === null ? '' : `, after ${formatDuration(gapMs)} without a leader`;
-  const text = `Node ${node} leads term ${term}${gap}`;
+  const gap = gapMs === null ? '' : ` after ${formatDuration(gapMs)} without a leader`;
+  const text = `Node ${node} became leader in term ${term}${gap}`;
   const elected: TimelineItem = { id: `leads ${term}`, at: from, kind: 'leader', text, term };
   if (until === null) return [elected];
-  const endText = `Node ${node} leads no longer, after ${formatDuration(until - from)}: ${endReason}`;
+  const endText = `Node ${node} lost leadership after ${formatDuration(until - from)}: ${endReason}`;
   return [elected, { id: `left ${term}`, at: until, kind: 'warning', text: endText }];
 }
 
@@ -208,10 +208,10 @@ function findOutages(events: readonly NodeEvent[]): readonly Outage[] {
 
 function outageItems({ node, from, until }: Outage): readonly TimelineItem[] {
   const id = `${node} ${from}`;
-  const text = `Node ${node} cannot be reached`;
+  const text = `Node ${node} is unreachable`;
   const gone: TimelineItem = { id: `gone ${id}`, at: from, kind: 'warning', text };
   if (until === null) return [gone];
-  const endText = `Node ${node} can be reached again, after ${formatDuration(until - from)}`;
+  const endText = `Node ${node} is reachable again after ${formatDuration(until - from)}`;
   return [gone, { id: `back ${id}`, at: until, kind: 'node', text: endText }];
 }
 
@@ -246,10 +246,8 @@ function eventItems(events: readonly NodeEvent[]): readonly TimelineItem[] {
     if (!kind || SKIPPED_EVENTS.includes(event)) continue;
     const id = groupBy ? `${event} ${fields[groupBy]}` : `${event} ${node} ${at}`;
     // nodes keep to themselves where that is
-    const { text } = formatLogMessage(event, { data: 'its directory', ...fields });
-    const label = groupBy
-      ? capitalize(text)
-      : `Node ${node}${kind === 'warning' ? ':' : ''} ${text}`;
+    const { text } = formatLogMessage(event, { data: 'its data directory', ...fields });
+    const label = groupBy ? capitalize(text) : `Node ${node}: ${text}`;
     if (!items.has(id)) items.set(id, { id, at, kind, text: label });
   }
   return [...items.values()];

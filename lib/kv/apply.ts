@@ -14,9 +14,10 @@ import type { Index } from '../raft/types.ts';
 import type { Applied } from '../storage/state-machine.ts';
 import { applyClusterVersion } from './applied-version.ts';
 import { AppliedPuts, applyFastPut, READ_AHEAD_ENTRIES, readAhead } from './apply-fast-put.ts';
-import { advanceLogTime, type KvDatabase, renewSession, sessionExpired } from './expiry.ts';
+import { advanceLogTime, type KvDatabase, renewSession } from './expiry.ts';
 import type { ResultFields } from './reads.ts';
 import { applyClusterId, idForEntry } from './session-ids.ts';
+import { notAWrite, rewordForClient, sessionExpired } from './stored-errors.ts';
 import { cacheReply, findCachedReply } from './tables/sessions.ts';
 import { executeWrite } from './writes.ts';
 
@@ -58,6 +59,7 @@ function applyEntry(database: KvDatabase, entry: Entry): Applied {
   if (entry.kind === 'command') reply = applyCommand(database, entry);
   else if (entry.kind === 'clock') advanceLogTime(database, decodeClock(payloadOf(entry)));
   else if (entry.kind === 'config') applyConfiguration(database, entry);
+  if (reply?.ok === false) reply = rewordForClient(reply);
   return { index: entry.index, reply, changes: database.state.drainChanges() };
 }
 
@@ -105,14 +107,16 @@ function applyDeduplicated(
 
 /** Whether it took effect is not known any more; but it does not now. */
 function replyEvictedError(session: number, seq: number): ErrorReply {
-  const message = `the reply to seq ${seq} of session ${session} is no longer kept: it may have been done`;
+  const message =
+    `the reply to seq ${seq} of session ${session} is no longer cached, so the write was ` +
+    'not repeated; an earlier attempt may have taken effect';
   return errorReply('TIMEOUT', message);
 }
 
 function applyRequest(database: KvDatabase, request: Request, index: Index): Reply | ErrorReply {
   const command = parseCommand(request);
   if ('ok' in command) return command;
-  if (!isWrite(command)) return errorReply('BAD_REQUEST', `${command.op} is not a write`);
+  if (!isWrite(command)) return notAWrite(command.op);
   const result = executeWrite(database, command, idForEntry(database.clusterId, index));
   return isErrorReply(result) ? result : { ok: true, ...result, index };
 }

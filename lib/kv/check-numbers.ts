@@ -5,8 +5,7 @@ import {
   type Request,
   STORED_NUMBER_MAX,
 } from '../protocol/client/request.ts';
-import { sessionExpired } from './expiry.ts';
-import { leaseExpired } from './writes.ts';
+import { leaseExpired, rewordForClient, sessionExpired } from './stored-errors.ts';
 
 /**
  * Rejects a write with a session ID, lease ID or `seq` that does not fit in the 48 bits of the database.
@@ -22,11 +21,11 @@ export function checkStoredNumbers({ session, seq }: Request, command: Command):
     return errorReply('BAD_REQUEST', message);
   }
   const sessionId = [session, 'session' in command ? command.session : null].find(isTooLarge);
-  if (sessionId !== undefined) return sessionExpired(sessionId);
+  if (sessionId !== undefined) return rewordForClient(sessionExpired(sessionId));
   const steps =
     command.op === 'txn' ? [...(command.then ?? []), ...(command.else ?? [])] : [command];
   const leaseId = steps.map((step) => ('lease' in step ? step.lease : null)).find(isTooLarge);
-  return leaseId === undefined ? null : leaseExpired(leaseId);
+  return leaseId === undefined ? null : rewordForClient(leaseExpired(leaseId));
 }
 
 function isTooLarge(value: unknown): value is number {

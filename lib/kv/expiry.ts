@@ -1,4 +1,3 @@
-import { type ErrorReply, errorReply } from '../protocol/client/request.ts';
 import { CLOCK_STEP_MS } from '../raft/log-clock.ts';
 import type { LogTime } from '../storage/state-machine.ts';
 import type { Digests } from './digests.ts';
@@ -32,11 +31,6 @@ export function expiryTime(now: number, ttlMs: number): number {
 /** A session lives for its ttl after it was heard of last. */
 export function renewSession(session: KvSession, now: number): void {
   session.expiresAt = expiryTime(now, session.ttlMs);
-}
-
-export function sessionExpired(session: number): ErrorReply {
-  const message = `there is no session ${session}: it has ended, or never was`;
-  return errorReply('SESSION_EXPIRED', message);
 }
 
 /** Sessions, leases and keys of leases that one clock entry may end; one always may. */

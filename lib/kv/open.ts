@@ -75,25 +75,28 @@ export async function findRebuildReason(
 ): Promise<string | null> {
   const marker = await readMarker(readOnlyDisk(directory)).catch(unreadableMarkerReason);
   const exists = existsSync(join(directory, FILE_NAME));
-  if (marker === null) return exists ? 'nothing says how it was left' : null;
+  if (marker === null) return exists ? `${MARKER_NAME} is missing` : null;
   if (typeof marker === 'string') return marker;
   if (marker.format > FORMAT) {
     throw new StorageError(
       'TOO_NEW',
-      `the database ${directory} has format ${marker.format}, and this version knows ${FORMAT}: run the version that wrote it, or remove the directory to rebuild it from the log`,
+      `the database ${directory} has format ${marker.format}, but this version supports ` +
+        `formats up to ${FORMAT}; run the version that wrote it, or remove the directory to ` +
+        'rebuild it from the log',
     );
   }
   if (marker.format !== FORMAT && !isOlderFormat(marker.format))
-    return `it has format ${marker.format}, and this version writes ${FORMAT}`;
+    return `its format ${marker.format} is not supported (the current format is ${FORMAT})`;
   if (!exists) return `${FILE_NAME} is missing`;
-  if (marker.state === 'opening') return 'the process died while it opened it';
+  if (marker.state === 'opening') return 'the previous process died while opening it';
   if (marker.state === 'closed') return null;
   if (cache.boot === null || cache.mount === null)
-    return 'it was not closed cleanly, and nothing here tells whether machine and volume stayed up since';
-  if (marker.boot !== cache.boot) return 'the machine was restarted before it was closed';
+    return `it was not closed cleanly, and this system cannot detect a reboot or remount`;
+  if (marker.boot !== cache.boot) return 'it was not closed cleanly, and the host has rebooted';
   if (marker.mount === null)
-    return 'it was not closed cleanly, and a version wrote it that did not note the mount of its volume';
-  if (marker.mount !== cache.mount) return 'its volume was mounted anew before it was closed';
+    return `it was not closed cleanly, and the version that wrote it did not record the mount`;
+  if (marker.mount !== cache.mount)
+    return 'it was not closed cleanly, and its volume has been remounted';
   return null;
 }
 
@@ -121,7 +124,7 @@ async function discard(directory: string, reason: string, notes: string[]): Prom
   for (const name of [FILE_NAME, MARKER_NAME]) {
     await removeFile(join(directory, name));
   }
-  notes.push(`discarded the database ${directory}, to be rebuilt from the log: ${reason}`);
+  notes.push(`discarded the database ${directory} and will rebuild it from the log: ${reason}`);
 }
 
 async function throwIfAheadOfLog(
@@ -143,6 +146,8 @@ export function checkAheadOfLog(
   if (applied <= lastLogIndex) return null;
   return new StorageError(
     'CORRUPT',
-    `the database ${directory} has applied entry ${applied}, but the log ends at ${lastLogIndex}: the log has lost entries that were acknowledged. Bring the whole data directory back as it was, or remove this node and add it again under a new id`,
+    `the database ${directory} has applied entry ${applied}, but the log ends at ` +
+      `${lastLogIndex}: the log has lost acknowledged entries. Restore the whole data ` +
+      'directory, or remove this node from the cluster and add it again with a new ID',
   );
 }

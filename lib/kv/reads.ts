@@ -74,7 +74,9 @@ function executeChanges(
   const { rev, changeLog } = state;
   const oldest = changeLog.oldest(rev) - 1;
   if (command.since < oldest) {
-    const message = `the changes after rev ${command.since} are no longer kept: read the keys as they are, then go on from their rev`;
+    const message =
+      `the changes after rev ${command.since} have been compacted; read the current keys, ` +
+      'then resume from the rev of that read';
     return { ...errorReply('COMPACTED', message), oldest };
   }
   if (command.since >= rev) return { changes: [], at: rev, more: false };

@@ -46,7 +46,8 @@ export class SnapshottableKvStateMachine extends KvStateMachine {
   }
 
   #assertOpen(): void {
-    if (this.#isClosing) throw new InvariantViolation('the database was closed meanwhile');
+    if (this.#isClosing)
+      throw new InvariantViolation('the database was closed during a snapshot operation');
   }
 
   /** Breaks off what copies or replaces the state, which may take long: both can be done anew. */

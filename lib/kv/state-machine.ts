@@ -158,7 +158,7 @@ export class KvStateMachine implements StateMachine {
     let last = this.context.applied;
     for (const entry of entries) {
       if (entry.index !== last.index + 1) {
-        assert(false, `entry ${entry.index} does not follow ${last.index}`);
+        assert(false, `cannot apply entry ${entry.index} after entry ${last.index}`);
       }
       last = entry;
     }
@@ -190,7 +190,7 @@ export class KvStateMachine implements StateMachine {
   read(request: Request): Reply | ErrorReply {
     const command = parseCommand(request);
     if ('ok' in command) return command;
-    if (isWrite(command)) return errorReply('BAD_REQUEST', `${command.op} is not a read`);
+    if (isWrite(command)) return errorReply('BAD_REQUEST', `${command.op} is not a read operation`);
     return executeRead(this.#state, command);
   }
 
@@ -218,10 +218,16 @@ export class KvStateMachine implements StateMachine {
   #checkCapacity({ op }: Command): ErrorReply | null {
     const { sessions, leases } = this.context.limits;
     if (op === 'session.open' && this.#database.sessions.count >= sessions) {
-      return errorReply('BUSY', `${sessions} sessions are open, which is client.sessions`);
+      return errorReply(
+        'BUSY',
+        `cannot open a session: the limit of ${sessions} is reached; close unused sessions or ` +
+          'raise client.sessions',
+      );
     }
     if (op === 'lease.grant' && this.#state.leases.count >= leases) {
-      const message = `${leases} leases are granted, which is client.leases: revoke some, or raise it`;
+      const message =
+        `cannot grant a lease: the limit of ${leases} is reached; revoke unused leases or ` +
+        'raise client.leases';
       return { ...errorReply('BUSY', message), limit: 'client.leases' };
     }
     return null;

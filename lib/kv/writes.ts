@@ -1,12 +1,13 @@
 import type { WriteCommand } from '../protocol/client/command.ts';
 import type { Expectation, ParsedOperation, TxnStep } from '../protocol/client/operations.ts';
-import { type ErrorReply, errorReply } from '../protocol/client/request.ts';
+import type { ErrorReply } from '../protocol/client/request.ts';
 import { sameValue } from '../protocol/msgpack/equal.ts';
 import { unreachable } from '../util/assert.ts';
 import { equalityRules } from './applied-version.ts';
-import { expiryTime, type KvDatabase, renewSession, sessionExpired } from './expiry.ts';
+import { expiryTime, type KvDatabase, renewSession } from './expiry.ts';
 import { executeGet, executeRange, type ResultFields, STEP_REPLY_BYTES } from './reads.ts';
 import type { KvState } from './state.ts';
+import { leaseExpired, leaseFull, sessionExpired, txnReplyTooLarge } from './stored-errors.ts';
 import type { KeyValue } from './tables/keys.ts';
 import { LEASE_KEYS_MAX, type Lease } from './tables/leases.ts';
 import type { KvSession } from './tables/sessions.ts';
@@ -104,10 +105,7 @@ function txn(database: KvDatabase, command: ParsedOperation<'txn'>): ResultField
     conditionHolds(database, state.get(key), expect),
   );
   const steps = (succeeded ? command.then : command.else) ?? [];
-  if (isReplyTooLarge(state, steps)) {
-    const message = `the results of this txn could hold more than ${TXN_REPLY_BYTES} bytes: read less in one txn`;
-    return errorReply('TOO_LARGE', message);
-  }
+  if (isReplyTooLarge(state, steps)) return txnReplyTooLarge(TXN_REPLY_BYTES);
   const error = checkLeases(state, steps);
   if (error) return error;
   return { succeeded, results: steps.map((step) => executeStep(database, step)), rev: state.rev };
@@ -155,15 +153,9 @@ function checkLeases(
     const added = addedKeys.get(lease) ?? new Set();
     addedKeys.set(lease, added);
     if (state.values.leaseOf(key.bytes) !== lease) added.add(key.text);
-    if (found.keys + added.size > LEASE_KEYS_MAX) {
-      return errorReply('TOO_LARGE', `lease ${lease} would hold more than ${LEASE_KEYS_MAX} keys`);
-    }
+    if (found.keys + added.size > LEASE_KEYS_MAX) return leaseFull(lease, LEASE_KEYS_MAX);
   }
   return null;
-}
-
-export function leaseExpired(lease: number): ErrorReply {
-  return errorReply('LEASE_EXPIRED', `there is no lease ${lease}: it has ended, or never was`);
 }
 
 /**

@@ -47,10 +47,10 @@ export class Journal {
   replay(memtable: Memtable): number {
     let bytes = 0;
     for (const { key, value } of this.#table.rows(null, null)) {
-      if (key.length !== U48_BYTES) throw corrupt(`a run has a key of ${key.length} bytes`);
+      if (key.length !== U48_BYTES) throw corrupt(`a batch has a key of ${key.length} bytes`);
       const number = readU48(key, 0);
       if (bytes === 0) this.first = number;
-      else if (number !== this.next) throw corrupt(`run ${this.next} is missing`);
+      else if (number !== this.next) throw corrupt(`batch ${this.next} is missing`);
       this.next = number + 1;
       replayBatch(number, value, memtable);
       bytes += value.length;
@@ -107,14 +107,14 @@ const MAX_BATCHES_REMOVED = 4;
 function replayBatch(number: number, batch: Buffer, memtable: Memtable): void {
   for (let at = 0; at < batch.length; ) {
     const keyAt = at + HEADER_BYTES;
-    if (keyAt > batch.length) throw corrupt(`run ${number} ends inside a row header`);
+    if (keyAt > batch.length) throw corrupt(`batch ${number} ends inside a row header`);
     const keyEnd = keyAt + batch.readUInt16BE(at);
     const bytes = batch.readUInt32BE(at + 2);
     const key = batch.subarray(keyAt, keyEnd);
     at = bytes >= WRITTEN_THROUGH ? keyEnd : keyEnd + bytes;
-    if (at > batch.length) throw corrupt(`run ${number} ends inside a row`);
+    if (at > batch.length) throw corrupt(`batch ${number} ends inside a row`);
     if (key.length < 1 || key.length > KEY_BYTES_MAX) {
-      throw corrupt(`run ${number} has a row with a key of ${key.length} bytes`);
+      throw corrupt(`batch ${number} has a row with a key of ${key.length} bytes`);
     }
     if (bytes === WRITTEN_THROUGH) memtable.markWrittenThrough(key);
     else memtable.write(key, bytes === TOMBSTONE ? null : batch.subarray(keyEnd, at));
@@ -122,5 +122,5 @@ function replayBatch(number: number, batch: Buffer, memtable: Memtable): void {
 }
 
 function corrupt(reason: string): StorageError {
-  return new StorageError('CORRUPT', `the journal of the database is damaged: ${reason}`);
+  return new StorageError('CORRUPT', `the database journal is corrupt: ${reason}`);
 }

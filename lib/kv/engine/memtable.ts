@@ -365,5 +365,6 @@ export class Memtable {
 }
 
 function checkKeyLength(bytes: number): void {
-  if (bytes < 1 || bytes > KEY_BYTES_MAX) assert(false, `a key has 1 to ${KEY_BYTES_MAX} bytes`);
+  if (bytes < 1 || bytes > KEY_BYTES_MAX)
+    assert(false, `a key must have 1 to ${KEY_BYTES_MAX} bytes`);
 }

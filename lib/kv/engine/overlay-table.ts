@@ -118,7 +118,7 @@ export abstract class OverlayTable implements Table {
   }
 
   #countWrite(bytes: number): void {
-    assert(this.#shared.inTransaction, 'a write needs a transaction');
+    assert(this.#shared.inTransaction, 'a write requires a transaction');
     this.#shared.rows += 1;
     this.#shared.bytes += bytes;
   }

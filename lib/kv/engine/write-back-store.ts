@@ -95,7 +95,8 @@ export class WriteBackStore implements Tables {
         while (table.isFlushing) {
           this.#flush(table, this.#flushBatchRows);
           await pause();
-          if (this.#isClosed) throw new InvariantViolation('the database was closed meanwhile');
+          if (this.#isClosed)
+            throw new InvariantViolation('the database was closed during a checkpoint');
         }
       }
       return onReady();
@@ -151,8 +152,8 @@ export class WriteBackStore implements Tables {
   }
 
   #write(work: () => undefined): void {
-    assert(!this.#shared.inTransaction, 'transactions do not nest');
-    assert(!this.#hasFailed, 'nothing is written after a transaction that failed');
+    assert(!this.#shared.inTransaction, 'transactions cannot be nested');
+    assert(!this.#hasFailed, 'cannot write after a failed transaction');
     this.#hasFailed = true;
     this.#shared.inTransaction = true;
     try {

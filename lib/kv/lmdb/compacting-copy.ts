@@ -130,9 +130,9 @@ class LmdbCopy {
   #markUsed(number: number, count: number): number {
     const end = number + count;
     if (number < FIRST_PAGE || end > this.#newNumbers.length || count < 1)
-      throw this.#source.damaged(`page ${number} is beyond its end`);
+      throw this.#source.damaged(`page ${number} is out of range`);
     for (let page = number; page < end; page += 1) {
-      if (this.#newNumbers[page]) throw this.#source.damaged(`page ${page} is in use twice`);
+      if (this.#newNumbers[page]) throw this.#source.damaged(`page ${page} is referenced twice`);
     }
     this.#newNumbers.fill(1, number, end);
     return number;
@@ -174,7 +174,7 @@ class LmdbCopy {
         const page = bytes.subarray(at, at + pageBytes);
         if (overflowLeft === 0) {
           if (!renumber(page, number, this.#newNumber(number)))
-            throw this.#source.damaged(`page ${number} is another one`);
+            throw this.#source.damaged(`page ${number} has the wrong page number in its header`);
           overflowLeft = this.#checkedLength(page, number);
           rewriteReferences(page, visitor);
         }
@@ -198,7 +198,7 @@ class LmdbCopy {
 
   #newNumber(page: number): number {
     const number = this.#newNumbers[page];
-    if (!number) throw this.#source.damaged(`page ${page} is in use, and was free`);
+    if (!number) throw this.#source.damaged(`page ${page} is referenced but not in use`);
     return number;
   }
 

@@ -80,7 +80,7 @@ export class LmdbDatabaseFile implements DatabaseFile {
   }
 
   #opened(): OpenFile {
-    assert(this.#open !== null, 'the database is open');
+    assert(this.#open !== null, 'the database must be open');
     return this.#open;
   }
 }

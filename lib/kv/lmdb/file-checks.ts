@@ -32,7 +32,7 @@ export function findHeaderError(path: string): string | null {
   const fd = openSync(path, 'r');
   try {
     const stats = fstatSync(fd);
-    if (!stats.isFile()) return 'it is no file';
+    if (!stats.isFile()) return 'it is not a regular file';
     if (stats.size === 0) return null;
     const first = readHeader(fd, 0);
     const pageBytes = first.readUInt32LE(PAGE_BYTES_AT);
@@ -43,7 +43,7 @@ export function findHeaderError(path: string): string | null {
       second.readUInt32LE(MAGIC_AT) === MAGIC &&
       second.readUInt32LE(VERSION_AT) === first.readUInt32LE(VERSION_AT);
     if (!isPair || !isSupportedLayout(first) || second.readUInt32LE(PAGE_BYTES_AT) !== pageBytes) {
-      return 'its first two pages do not describe an LMDB file';
+      return 'its meta pages are invalid';
     }
     const pages = Math.max(pageCountOf(first), pageCountOf(second));
     const isPlausible = pages * pageBytes <= stats.size + MAX_UNWRITTEN_BYTES;

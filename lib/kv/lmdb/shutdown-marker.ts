@@ -27,7 +27,7 @@ export const TEMPORARY_NAME = `${MARKER_NAME}.new`;
  */
 export async function readMarker(disk: Disk): Promise<ShutdownMarker | string | null> {
   const bytes = await readFile(disk, MARKER_NAME);
-  return bytes && (parseMarker(String(bytes)) ?? `${MARKER_NAME} is damaged`);
+  return bytes && (parseMarker(String(bytes)) ?? `${MARKER_NAME} is corrupt`);
 }
 
 /**

@@ -59,14 +59,14 @@ export class LmdbStore implements Tables {
       const bytes = (lastPageNumber + 1) * root.pageSize;
       if (!readOnly) extendFile(path, bytes);
       else if (isShorter(path, bytes))
-        throw corruptionError(path, 'pages are missing at its end', onCorruption);
+        throw corruptionError(path, 'the file is truncated', onCorruption);
     } catch (error) {
       throw translateError(error);
     }
   }
 
   open(name: string): Table {
-    assert(!this.#writing, 'a table is opened outside of transactions');
+    assert(!this.#writing, 'cannot open a table inside a transaction');
     try {
       const store = this.#env.openDB<Buffer, Buffer>({ name, ...BYTES });
       // A read-only environment cannot create a table, and returns undefined for a missing one.
@@ -79,7 +79,7 @@ export class LmdbStore implements Tables {
 
   /** @param work done once more in rare cases, when nothing is left of the first time. */
   transaction(work: () => undefined, flush?: () => undefined): void {
-    assert(!this.#writing, 'transactions do not nest');
+    assert(!this.#writing, 'transactions cannot be nested');
     this.#writing = true;
     let isWritten = false;
     const write = (): undefined => {
@@ -111,7 +111,7 @@ export class LmdbStore implements Tables {
    * @throws {StorageError} IO, or what `write` throws.
    */
   copy(write: (bytes: Uint8Array) => Promise<void>): Promise<void> {
-    assert(!this.#writing, 'the tables are copied outside of transactions');
+    assert(!this.#writing, 'cannot copy the store inside a transaction');
     const { root, lastPageNumber } = this.#env.getStats() as Stats;
     const reader = this.#env.useReadTransaction();
     const source = {
@@ -131,7 +131,7 @@ export class LmdbStore implements Tables {
 
   /** Waits for a copy that is under way. */
   async close(): Promise<void> {
-    assert(!this.#writing, 'the tables are closed outside of transactions');
+    assert(!this.#writing, 'cannot close the store inside a transaction');
     // how it ends is told to who asked for it
     await this.#copying.catch(() => {});
     await this.#env.close();
@@ -157,7 +157,7 @@ class LmdbTable implements Table {
 
   put(key: Uint8Array, value: Uint8Array): void {
     // Outside of a transaction LMDB would write later, in a thread of its own.
-    assert(this.#writing(), 'a put needs a transaction');
+    assert(this.#writing(), 'put requires a transaction');
     this.#call(() => this.#store.putSync(key as Buffer, value as Buffer));
   }
 
@@ -166,7 +166,7 @@ class LmdbTable implements Table {
   }
 
   remove(key: Uint8Array): void {
-    assert(this.#writing(), 'a remove needs a transaction');
+    assert(this.#writing(), 'remove requires a transaction');
     this.#call(() => this.#store.removeSync(key as Buffer));
   }
 
@@ -239,7 +239,7 @@ function corruptionError(path: string, reason: string, onCorruption: () => void)
   onCorruption();
   return new StorageError(
     'CORRUPT',
-    `the database ${path} is damaged: ${reason}; start the node again, which will rebuild it from the log`,
+    `the database ${path} is corrupt: ${reason}; restart the node to rebuild it from the log`,
   );
 }
 

@@ -47,12 +47,11 @@ export function writeMeta(table: Table, meta: Meta): void {
 export function readMeta(meta: Table, keys: Table): Meta {
   const row = meta.get(KEY);
   if (row === null) {
-    for (const _ of keys.keys(null, null))
-      throw corrupt('has keys, but no record of what was applied');
+    for (const _ of keys.keys(null, null)) throw corrupt('has keys but no applied index');
     return { applied: ORIGIN, rev: 0, changeLogBytes: 0, logTime: 0, ...NO_CLUSTER_FIELDS };
   }
   if (row.length !== META_BYTES && row.length < CURSOR_AT)
-    throw corrupt(`has ${row.length} bytes where ${META_BYTES} say what was applied`);
+    throw corrupt(`has a meta row of invalid length (${row.length} bytes)`);
   return {
     applied: { index: readU48(row, 0), term: readU48(row, U48_BYTES) },
     rev: readU48(row, 2 * U48_BYTES),

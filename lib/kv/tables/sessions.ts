@@ -123,7 +123,7 @@ export function findCachedReply({ replies }: KvSession, seq: number): Reply | Er
   // The reply to a txn nests values more deeply than a request may.
   const [reply, rawFields] = [unpackMap(bytes), scanMap(bytes, MESSAGE_DEPTH_MAX)];
   if (typeof reply === 'string' || typeof rawFields === 'string') {
-    throw new TypeError(`a kept reply cannot be read: ${reply}`);
+    throw new TypeError(`cannot decode a cached reply: ${reply}`);
   }
   if (reply['ok'] !== true) return reply as ErrorReply;
   return { ...Object.fromEntries(rawFields), ok: true };

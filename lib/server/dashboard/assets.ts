@@ -46,7 +46,7 @@ const serveAsset: HttpHandler = (request, response) => {
     return void response.writeHead(500, HEADERS).end(message);
   }
   const file = assets.get((request.url ?? '').split('?')[0] as string);
-  if (!file) return void response.writeHead(404, HEADERS).end('There is no such file.\n');
+  if (!file) return void response.writeHead(404, HEADERS).end('File not found.\n');
   const headers = { ...HEADERS, 'content-type': file.type, etag: file.etag };
   if (request.headers['if-none-match'] === file.etag) {
     return void response.writeHead(304, headers).end();
@@ -69,7 +69,9 @@ export function createLazyDashboard(...args: ConstructorParameters<typeof Dashbo
     server
       .then((loaded) => loaded.handle(request, response))
       // such as a package that was replaced while the node runs
-      .catch((reason: unknown) => sendJson(response, 503, { error: `no page: ${reason}` }));
+      .catch((reason: unknown) =>
+        sendJson(response, 503, { error: `cannot load the dashboard: ${reason}` }),
+      );
   };
   return {
     routes: { '/live': handler, 'POST /session': handler, 'POST /look': handler } satisfies Routes,

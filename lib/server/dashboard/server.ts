@@ -21,7 +21,8 @@ import { KeyReader } from './key-reader.ts';
 import type { Reporter } from './reporter.ts';
 
 const LOGIN_REQUIRED =
-  'whoever may read comes in by a link: `raftmq page` prints one, on the machine of a node or with --keys FILE';
+  'open the dashboard with a login link: run `raftmq page` on the host of a node, or ' +
+  'elsewhere with --keys FILE';
 /** How often it is looked who takes part, and who may still see the page, in ms. */
 const CHECK_INTERVAL_MS = 400;
 /** Pages at a time; the port has to have room for tools as well. */
@@ -57,7 +58,10 @@ export class DashboardServer {
 
   constructor(context: RaftContext, { access }: Config, keys: KeyringWatcher | null) {
     const { identity, endpoints, page, reporter } = context;
-    assert(page !== undefined && reporter !== undefined, 'a page has an address and a reporter');
+    assert(
+      page !== undefined && reporter !== undefined,
+      'the dashboard requires an HTTP address and a reporter',
+    );
     this.#context = context;
     this.#reporter = reporter;
     const redeem = createTicketRedeemer(page.secret, identity.node);
@@ -78,7 +82,7 @@ export class DashboardServer {
     const ticket = request.headers.authorization?.split(' ')[1] ?? '';
     const session = this.#redeemTicket(ticket);
     if (session !== null) return sendJson(response, 200, { session });
-    const error = 'this link was used, or is older than a minute: make a new one';
+    const error = `this login link was already used or has expired; create a new one with \`raftmq page\``;
     sendJson(response, 401, { error });
   }
 
@@ -100,7 +104,11 @@ export class DashboardServer {
     if (level === 'none') return sendJson(response, 401, { error: LOGIN_REQUIRED });
     if (request.method === 'HEAD') return void response.end();
     if (this.#browsers.size >= MAX_BROWSERS) {
-      return sendJson(response, 503, { error: `this node shows ${MAX_BROWSERS} pages already` });
+      return sendJson(response, 503, {
+        error:
+          `too many open dashboards on this node (limit ${MAX_BROWSERS}); close one or use ` +
+          'another node',
+      });
     }
     try {
       this.#start();
@@ -127,7 +135,7 @@ export class DashboardServer {
 
   async #queryKeys(request: IncomingMessage, response: ServerResponse): Promise<void> {
     if (!this.#active || this.#accessLevel(request) !== 'keys') {
-      return sendJson(response, 403, { error: 'this page is shown no keys' });
+      return sendJson(response, 403, { error: 'not authorized to read keys' });
     }
     const params = new URL(request.url ?? '', 'http://node').searchParams;
     const query = { prefix: params.get('prefix') ?? '', key: params.get('key') };

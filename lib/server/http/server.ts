@@ -65,10 +65,10 @@ function dispatch(request: IncomingMessage, response: ServerResponse, routes: Ro
   const route = Object.hasOwn(routes, routeKey) ? routeKey : prefixRoute;
   if (route !== undefined) return routes[route]?.(request, response);
   if (isGet || !paths.includes(path)) {
-    return sendJson(response, 404, { error: `there are ${paths.join(', ')}` });
+    return sendJson(response, 404, { error: `not found; available paths: ${paths.join(', ')}` });
   }
   response.setHeader('allow', 'GET, HEAD');
-  sendJson(response, 405, { error: 'this only shows: use GET' });
+  sendJson(response, 405, { error: 'method not allowed; use GET or HEAD' });
 }
 
 export function sendJson(response: ServerResponse, code: number, body: object): void {

@@ -43,7 +43,10 @@ export class NodeHealth {
     const state = this.#node?.raftMetrics?.state ?? null;
     const start = { name: 'start', failure: state ? null : this.#describeStartup() };
     if (!this.#node || !state) return [start];
-    const stop = { name: 'stop', failure: this.#isShuttingDown ? 'this node is stopping' : null };
+    const stop = {
+      name: 'stop',
+      failure: this.#isShuttingDown ? 'this node is shutting down' : null,
+    };
     const now = this.#clock.now();
     const checks = Object.entries(CHECKS).map(([name, check]) => {
       return { name, failure: check(state, this.#node as HealthContext, now) };
@@ -61,7 +64,7 @@ export class NodeHealth {
 
   #describeStartup(): string {
     const since = formatSeconds(this.#clock.now() - this.#startedAt);
-    return `it has been reading back its log and its database for ${since}`;
+    return `still loading the log and the database after ${since}`;
   }
 }
 
@@ -71,15 +74,18 @@ const CHECKS: Readonly<Record<string, ReadinessCheck>> = {
   member: ({ configuration }, { identity }) =>
     configuration.members.some(({ id }) => id === identity.node)
       ? null
-      : 'it is no member of the cluster, and waits to be added',
+      : 'this node is not a cluster member and is waiting to be added',
 
   leader: ({ status: { leader } }, { identity, raftMetrics }, now) => {
     if (leader === null) {
       const since = formatSeconds(now - (raftMetrics?.leaderlessSince ?? now));
-      return `it has known of no leader for ${since}: fewer than a majority of the voters reach each other, or they are electing`;
+      return (
+        `no leader for ${since}: an election is in progress, or a majority of the voters ` +
+        'cannot reach each other'
+      );
     }
     if (leader === identity.node || raftMetrics?.links.get(leader)?.up !== false) return null;
-    return `server ${leader} leads, and there is no connection to it`;
+    return `not connected to the leader (node ${leader})`;
   },
 
   database: ({ commit, leaderCommit, log }, { stateMachine, raftMetrics }, now) => {
@@ -87,22 +93,22 @@ const CHECKS: Readonly<Record<string, ReadinessCheck>> = {
     if (stalenessMs <= MAX_STALENESS_MS) return null;
     const { applied } = stateMachine;
     if (stalenessMs === Number.POSITIVE_INFINITY) {
-      return `it is being rebuilt: entry ${applied} of ${log.last.index} is applied`;
+      return `replaying the log: applied ${applied} of ${log.last.index} entries`;
     }
     const known = Math.max(commit, leaderCommit.index);
-    return `its state is that of ${formatSeconds(stalenessMs)} ago: entry ${applied} of ${known} is applied`;
+    return `${formatSeconds(stalenessMs)} behind: applied ${applied} of ${known} committed entries`;
   },
 
   thread: (_, { serviceMetrics }) => {
     const seconds = serviceMetrics?.loops.service.stalledSeconds ?? 0;
     if (seconds < MAX_STALL_SECONDS) return null;
-    return `the thread that serves clients has stood still for ${formatSeconds(seconds * 1000)}`;
+    return `the client service thread has been blocked for ${formatSeconds(seconds * 1000)}`;
   },
 
   disk: ({ unpersistedSince, settings }, _, now) => {
     const waitedMs = now - (unpersistedSince ?? now);
     if (waitedMs < settings.diskStallMs) return null;
-    return `its disk has not stored what it was given ${formatSeconds(waitedMs)} ago`;
+    return `a log write has been waiting for the disk for ${formatSeconds(waitedMs)}`;
   },
 };
 

@@ -67,13 +67,13 @@ test.serial('shows text of users as text, and asks nobody but its node', shown, 
   const { page, http, asked, faults } = await open(t);
   await page.fill('#prefix', 'orders/');
   await page.getByRole('button', { name: MARKUP }).click(WAIT);
-  await page.waitForSelector('.chosen pre', WAIT);
-  t.is(await page.textContent('.chosen h3'), `orders/${MARKUP}`);
-  t.deepEqual(JSON.parse((await page.textContent('.chosen pre')) ?? ''), { item: MARKUP });
+  await page.waitForSelector('.selected pre', WAIT);
+  t.is(await page.textContent('.selected h3'), `orders/${MARKUP}`);
+  t.deepEqual(JSON.parse((await page.textContent('.selected pre')) ?? ''), { item: MARKUP });
   // the value changes as one looks, and what it was is told
   await cluster.client().put(`orders/${MARKUP}`, 'paid');
-  await page.locator('.chosen li', { hasText: 'item' }).waitFor(WAIT);
-  t.is(await page.textContent('.chosen pre'), '"paid"');
+  await page.locator('.selected li', { hasText: 'item' }).waitFor(WAIT);
+  t.is(await page.textContent('.selected pre'), '"paid"');
   t.is(await page.locator('img').count(), 0);
   t.deepEqual([...new Set(asked)], [http]);
   t.deepEqual(faults, []);
@@ -102,11 +102,11 @@ async function useKeyboard(t: ExecutionContext, page: Page): Promise<void> {
     const what = 'document.activeElement.dataset.do ?? document.activeElement.id';
     reached.push(await page.evaluate<string>(what));
   }
-  for (const part of ['span', 'ribbon', 'election', 'scene', 'prefix', 'key']) {
+  for (const part of ['span', 'timeline', 'election', 'diagram', 'prefix', 'key']) {
     t.true(reached.includes(part), `${part} is not among ${reached}`);
   }
   await page.keyboard.press('Enter');
-  await page.waitForSelector('.chosen pre', WAIT);
+  await page.waitForSelector('.selected pre', WAIT);
 }
 
 test.serial('shows that the leader was killed, who leads now, and why', shown, async (t) => {
@@ -119,16 +119,21 @@ test.serial('shows that the leader was killed, who leads now, and why', shown, a
   t.log(
     `down after ${downMs.toFixed()} ms, another leader after ${(performance.now() - killedAt).toFixed()} ms`,
   );
-  await page.getByText(`Node ${leader} leads no longer`).first().waitFor(WAIT);
-  await page.waitForSelector('#scene .RequestVoteReply', WAIT);
-  t.regex((await page.textContent('#headline')) ?? '', /^Node \d leads, 2 of 3 nodes are up$/);
+  await page.getByText(`Node ${leader} lost leadership`).first().waitFor(WAIT);
+  await page.waitForSelector('#diagram .RequestVoteReply', WAIT);
+  t.regex(
+    (await page.textContent('#headline')) ?? '',
+    /^Node \d is the leader, 2 of 3 nodes are up$/,
+  );
 });
 
 test.serial('says so when its own node is cut off, and names the others', shown, async (t) => {
   const { page, own, killLeader } = await open(t);
   await killLeader();
-  await page.getByText(`Node ${own}, which shows this page, is cut off`).waitFor(WAIT);
+  await page
+    .getByText(`Node ${own}, which serves this dashboard, cannot reach a quorum`)
+    .waitFor(WAIT);
   t.true((await page.locator('#notice a').count()) > 0);
   await cluster.kill(own);
-  await page.getByText(`Node ${own} does not answer any more`).waitFor(WAIT);
+  await page.getByText(`Lost connection to node ${own}`).waitFor(WAIT);
 });

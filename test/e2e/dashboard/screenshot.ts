@@ -39,7 +39,7 @@ try {
   await cluster.kill(now.leader === shown ? next : now.leader);
   await pause(AFTER_MS);
   // down to the end of the election; the lists below go on and on
-  const { y = 0, height = 0 } = (await page.locator('#scene').boundingBox()) ?? {};
+  const { y = 0, height = 0 } = (await page.locator('#diagram').boundingBox()) ?? {};
   const clip = { x: 0, y: 0, width: SIZE.width, height: Math.ceil(y + height + MARGIN) };
   await writeFile(FILE, await page.screenshot({ clip }));
   over.abort();

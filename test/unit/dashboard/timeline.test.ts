@@ -47,16 +47,16 @@ function model(): DashboardModel {
 test('what several nodes have told is one story: who led, until when, and why no longer', (t) => {
   const { leaderships, absences, items } = buildTimeline(model());
   t.like(leaderships[0], { node: 1, term: 3, from: 1000, until: 9000 });
-  t.regex(leaderships[0]?.endReason ?? '', /its process or its machine ended/);
+  t.regex(leaderships[0]?.endReason ?? '', /all connections to it closed/);
   t.like(leaderships[1], { node: 2, term: 4, from: 9400, until: null, gapMs: 400 });
   t.deepEqual(absences, [{ node: 1, from: 9010, until: null }]);
   t.deepEqual(
     items.map(({ text }) => text.replace(/:.*/, '')),
     [
-      'Node 2 leads term 4, after 400 ms without a leader',
-      'Node 1 cannot be reached',
-      'Node 1 leads no longer, after 8 s',
-      'Node 1 leads term 3',
+      'Node 2 became leader in term 4 after 400 ms without a leader',
+      'Node 1 is unreachable',
+      'Node 1 lost leadership after 8 s',
+      'Node 1 became leader in term 3',
     ],
   );
 });

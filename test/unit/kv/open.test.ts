@@ -147,7 +147,7 @@ test('whoever died while it opened the database may have died of it', async (t) 
   );
   const { machine, notes } = await reopen(directory);
   t.is(machine.applied, 0);
-  t.regex(notes[0] ?? '', /died while it opened it/);
+  t.regex(notes[0] ?? '', /died while opening it/);
   await machine.close();
 });
 

@@ -75,7 +75,7 @@ test('with keys, only who comes by a link sees anything, once, and for as long a
   const { link } = await client.request('page');
   t.true(String(link).startsWith(`${page}/#`), 'no server on the way sees what is behind the #');
   const { session } = await enter(String(link));
-  t.regex((await enter(String(link))).error ?? '', /was used/);
+  t.regex((await enter(String(link))).error ?? '', /was already used/);
   const authorization = `Bearer ${session}`;
   const { response, seesKeys } = await hello(t, page, { authorization });
   t.true(seesKeys);

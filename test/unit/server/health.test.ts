@@ -44,31 +44,31 @@ const COMMITTED = { leaderCommit: { index: 9, term: 1 } };
 
 test('a node is ready when it can serve, and says what keeps it from that', (t) => {
   const { service, raftMetrics, shutdown, turn, begin, problems } = patient();
-  t.regex(problems().join(), /^start: it has been reading back its log/);
+  t.regex(problems().join(), /^start: still loading the log/);
   begin();
   t.regex(problems().join(), /^start: /);
   turn({ now: 9900 });
   t.deepEqual(problems(), []);
   raftMetrics.onLink({ peer: 2, up: false });
-  t.deepEqual(problems(), ['leader: server 2 leads, and there is no connection to it']);
+  t.deepEqual(problems(), ['leader: not connected to the leader (node 2)']);
   raftMetrics.onLink({ peer: 2, up: true });
   service.stalledSeconds = 5;
-  t.deepEqual(problems(), ['thread: the thread that serves clients has stood still for 5.0 s']);
+  t.deepEqual(problems(), ['thread: the client service thread has been blocked for 5.0 s']);
   service.stalledSeconds = 0;
   turn({ now: 9000 }, null);
-  t.regex(problems().join(), /^leader: it has known of no leader for 1\.0 s/);
+  t.regex(problems().join(), /^leader: no leader for 1\.0 s/);
   turn({ now: 9950, configuration: idleOutput().state.configuration });
   t.regex(problems().join(), /^member: /);
   turn({ now: 9950, unpersistedSince: 4000 });
-  t.deepEqual(problems(), ['disk: its disk has not stored what it was given 6.0 s ago']);
+  t.deepEqual(problems(), ['disk: a log write has been waiting for the disk for 6.0 s']);
   shutdown.request();
   turn({ now: 9950 });
-  t.deepEqual(problems(), ['stop: this node is stopping']);
+  t.deepEqual(problems(), ['stop: this node is shutting down']);
 });
 
 test('a node whose database lacks what was committed for long is not ready', (t) => {
   const { turn, begin, problems } = patient();
   begin();
   for (const now of [4000, 5000, 5050, 9950]) turn({ now, ...(now > 4000 && COMMITTED) });
-  t.deepEqual(problems(), ['database: its state is that of 6.0 s ago: entry 0 of 9 is applied']);
+  t.deepEqual(problems(), ['database: 6.0 s behind: applied 0 of 9 committed entries']);
 });

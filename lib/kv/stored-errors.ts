@@ -1,0 +1,56 @@
+/**
+ * The errors that applying a write can produce.
+ *
+ * Their messages are frozen. Replies are cached in the replicated session table, and their size
+ * decides when older replies are evicted. With different text, nodes that run different releases
+ * would store different state, and could disagree about whether to apply a retried write. To
+ * improve a message for clients, add it to `REWORDINGS` instead.
+ */
+import { type ErrorReply, errorReply } from '../protocol/client/request.ts';
+
+export function sessionExpired(session: number): ErrorReply {
+  const message = `there is no session ${session}: it has ended, or never was`;
+  return errorReply('SESSION_EXPIRED', message);
+}
+
+export function leaseExpired(lease: number): ErrorReply {
+  return errorReply('LEASE_EXPIRED', `there is no lease ${lease}: it has ended, or never was`);
+}
+
+export function leaseFull(lease: number, maxKeys: number): ErrorReply {
+  return errorReply('TOO_LARGE', `lease ${lease} would hold more than ${maxKeys} keys`);
+}
+
+export function txnReplyTooLarge(maxBytes: number): ErrorReply {
+  const message = `the results of this txn could hold more than ${maxBytes} bytes: read less in one txn`;
+  return errorReply('TOO_LARGE', message);
+}
+
+export function notAWrite(op: string): ErrorReply {
+  return errorReply('BAD_REQUEST', `${op} is not a write`);
+}
+
+const REWORDINGS: readonly (readonly [stored: RegExp, forClients: string])[] = [
+  [
+    /^there is no session (\d+): .*/,
+    'session $1 has expired or does not exist; open a new session',
+  ],
+  [/^there is no lease (\d+): .*/, 'lease $1 has expired or does not exist; grant a new lease'],
+  [
+    /^lease (\d+) would hold more than (\d+) keys$/,
+    'lease $1 cannot hold more than $2 keys; use another lease for the rest',
+  ],
+  [
+    /^the results of this txn could hold more than (\d+) bytes: .*/,
+    'the results of this txn could exceed $1 bytes; read less data in one txn',
+  ],
+];
+
+/** Replaces a frozen message with the one that clients see. The result must never be stored. */
+export function rewordForClient(error: ErrorReply): ErrorReply {
+  for (const [stored, forClients] of REWORDINGS) {
+    if (!stored.test(error.message)) continue;
+    return { ...error, message: error.message.replace(stored, forClients) };
+  }
+  return error;
+}

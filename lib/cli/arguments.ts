@@ -8,7 +8,7 @@ import { nearest } from '../util/suggest.ts';
 import { CONFIG_OPTIONS, type OptionSpec, type OptionTable } from './options.ts';
 
 export type ParsedArgs = {
-  /** The command's own options that were given. A switch has the value ''. */
+  /** The command's own options, by name. A boolean flag has the value ''. */
   readonly options: Readonly<Record<string, string>>;
   readonly settings: Readonly<Record<string, string>>;
   readonly configFile: string | null;
@@ -18,8 +18,10 @@ export type ParsedArgs = {
 const ALIASES: Readonly<Record<string, string>> = { log: 'log.level', record: 'record.bytes' };
 
 /**
- * Every setting is an option by its path: `--raft.heartbeat 40`.
- * @throws {ConfigError} with all that cannot be understood.
+ * Parses the arguments that follow the command name. Every setting is also accepted as an option
+ * named after its path, such as `--raft.heartbeat 40`.
+ *
+ * @throws {ConfigError} listing every invalid argument.
  */
 export function parseCommandLine(
   argv: readonly string[],
@@ -47,13 +49,13 @@ export function parseCommandLine(
     isAfterTerminator ||= token.kind === 'option-terminator';
     if (token.kind === 'positional' && !isAfterTerminator && TYPOGRAPHIC_DASH.test(token.value)) {
       problems.push(
-        `${quote(token.value)} begins with ${describeCharacter(token.value[0] ?? '')}: write --`,
+        `${quote(token.value)} starts with ${describeCharacter(token.value[0] ?? '')}; options start with two hyphens (--)`,
       );
       continue;
     }
     if (token.kind === 'positional' && !maybeValue) {
       if (allowPositionals) positionals.push(token.value);
-      else problems.push(`${quote(token.value)}: nothing is expected here`);
+      else problems.push(`unexpected argument ${quote(token.value)}`);
     }
     if (token.kind !== 'option') continue;
     const { name, rawName, value } = token;
@@ -72,7 +74,7 @@ export function parseCommandLine(
   return { options, settings, configFile, positionals };
 }
 
-/** What editors and web pages make of the two hyphens of an option. */
+/** Matches the dashes that editors and web pages substitute for the two hyphens of an option. */
 const TYPOGRAPHIC_DASH = /^[\u2010-\u2015\u2212]/;
 
 type OptionToken = Extract<ReturnType<typeof tokenize>[number], { readonly kind: 'option' }>;
@@ -84,10 +86,10 @@ function tokenize(argv: readonly string[], commandOptions: OptionTable, names: r
     return [name, { type: isSwitch ? ('boolean' as const) : ('string' as const) }] as const;
   });
   const { tokens: parsed } = parseArgs({
-    // a number is a word, whatever it begins with
+    // Mark negative numbers, so that parseArgs does not mistake them for options.
     args: argv.map((arg) => (/^-\.?\d/.test(arg) ? NUMBER_MARKER + arg : arg)),
     options: Object.fromEntries(types),
-    strict: false, // it would stop at the first fault, and knows no near names
+    strict: false, // Strict mode stops at the first error and cannot suggest similar names.
     tokens: true,
   });
   return parsed.map((token) => {
@@ -96,7 +98,7 @@ function tokenize(argv: readonly string[], commandOptions: OptionTable, names: r
   });
 }
 
-/** No argument of a program can hold it. */
+/** A NUL character, which cannot occur in a real command-line argument. */
 const NUMBER_MARKER = '\0';
 
 function validateOption(
@@ -105,24 +107,27 @@ function validateOption(
   isRepeated: boolean,
 ): string | null {
   const { rawName, value, inlineValue } = token;
-  if (isRepeated) return `${rawName} is given twice`;
+  if (isRepeated) return `${rawName} is specified more than once`;
   const [expected = 'VALUE', , extra] = commandOptions ?? [];
   if (expected === null) {
-    return value === undefined ? null : `${rawName} takes no value; found ${quote(value)}`;
+    return value === undefined ? null : `${rawName} does not take a value; found ${quote(value)}`;
   }
   if (typeof extra === 'string' && value === undefined) return null;
   if (value === undefined || value === '' || (inlineValue !== true && value.startsWith('--'))) {
-    return `${rawName} needs a value: ${rawName} ${expected}`;
+    return `${rawName} requires a value: ${rawName} ${expected}`;
   }
   return null;
 }
 
 function formatUnknownOption(rawName: string, names: readonly string[]): string {
   const closest = nearest(rawName.replace(/^-+/, ''), names);
-  return `${rawName} is no option${closest === null ? '; --help lists them' : `; did you mean --${closest}?`}`;
+  return `unknown option ${rawName}; ${closest === null ? 'use --help to list the options' : `did you mean --${closest}?`}`;
 }
 
-/** What came through a pipe (`--config <(…)`) can be read only once: others are told it in settings. */
+/**
+ * Converts a config file that is a pipe (`--config <(…)`) into explicit settings. A pipe can be
+ * read only once, so child processes cannot read it themselves.
+ */
 export function inlinePipedConfig(args: ParsedArgs, config: Config): ParsedArgs {
   const { configFile } = args;
   if (configFile === null || !isPipe(configFile)) return args;
@@ -147,7 +152,7 @@ export function toArgv(
   ];
 }
 
-/** What a client needs to know of them: where the nodes are, and with which key it comes in. */
+/** Returns only the arguments that a client needs: the node list and the credentials. */
 export function toClientArgv({ settings, configFile }: ParsedArgs): readonly string[] {
   const needed = Object.entries(settings).filter(([path]) => /^(?:nodes$|access\.)/.test(path));
   return toArgv({ settings: Object.fromEntries(needed), configFile });
@@ -165,7 +170,8 @@ export function resolveConfig(args: ParsedArgs): Config {
     return { ...config, nodes: config.nodes.slice(0, count) };
   }
   throwConfigError(
-    `--nodes ${nodes}: the configuration has ${config.nodes.length} nodes; allowed is a number from 1 to ${config.nodes.length}, or the nodes themselves as JSON`,
+    `--nodes ${nodes}: the configuration has ${config.nodes.length} nodes; ` +
+      `expected a count from 1 to ${config.nodes.length}, or a node list as JSON`,
   );
 }
 

@@ -22,36 +22,38 @@ import { programName } from './program.ts';
 import { LINE_COMMANDS, type LineCommand, usage, WATCH } from './request-parser.ts';
 import { formatListing } from './terminal.ts';
 
-/** One command of the binary. Its module is only loaded when it is used. */
+/** A subcommand of `raftmq`. Its module is loaded on demand, which keeps startup fast. */
 export type Command = {
   readonly name: string;
   readonly synopsis: string;
   readonly summary: string;
   readonly options: OptionTable;
-  /** It takes no settings, and no `--config`. */
+  /** True if the command accepts neither settings nor `--config`. */
   readonly isStandalone?: true;
   readonly manual?: string;
-  /** @returns a module whose `run` gives the exit code. */
+  /** Loads the command's module, whose `run` function returns the exit code. */
   load(): Promise<{ readonly run: (args: ParsedArgs) => Promise<number> }>;
 };
 
-/** All that it takes, in the order in which it is typed. docs/security.md has the rest. */
+/** The steps to enable authentication, in order. docs/security.md has the details. */
 const KEYS_MANUAL = `
-Without keys whoever reaches a port of a node may do everything. To let in only who has a key:
+Without keys, any client that can reach a node has full access. To require authentication:
 
-  raftmq keys new                            the key of the cluster, in the directory keys
-  raftmq keys add shop --role write          a client, and shop.key_secret for it
-  copy the directory keys to every node
-  raftmq node --id 1 --access.keys keys      the same on every node
-  raftmq shell --keys shop.key_secret
+  raftmq keys new                            create the cluster key in the directory "keys"
+  raftmq keys add shop --role write          authorize a client and create shop.key_secret for it
+  copy the directory "keys" to every node
+  raftmq node --id 1 --access.keys keys      start every node with this setting
+  raftmq shell --keys shop.key_secret        connect as that client
 
-  new            makes cluster.key_secret: whoever has it is a node. --next makes the one that is to follow it
-  add NAME       lets a client in, without a restart: nodes look at their directory every 2 s
-  remove NAME    takes its key away, on old connections too
-  list           who may come in; --endpoints also asks nodes whether they go by the same keys
-  switch         the next key becomes that of the cluster, from the next start of each node on
+Actions:
 
-A cluster that runs without keys moves to them node by node, with --access.plain: docs/security.md says how.
+  new            create cluster.key_secret, which authenticates nodes; with --next, create its replacement
+  add NAME       authorize a client; nodes reload the directory every 2 s, so no restart is needed
+  remove NAME    revoke a key, including on open connections
+  list           list the authorized keys; with --endpoints, also check that nodes have the same keys
+  switch         make the next key the cluster key; each node uses it after a restart
+
+To enable keys on a running cluster one node at a time, use --access.plain (see docs/security.md).
 `;
 
 const TYPED_MANUAL = `
@@ -67,37 +69,45 @@ VALUE and EXPECT can then be - (standard input) or @FILE. docs/commands.md lists
 
 const REQUESTS_MANUAL = `\n${formatListing(LINE_COMMANDS.map((line) => [usage(line), line.help]))}`;
 
-/** What begins with the data of another cluster must not be taken for it. */
+/**
+ * A restored or recovered cluster needs a new name, so that it is not mistaken for the original.
+ */
 const NEW_NAME_MANUAL = `
-The new cluster needs a name of its own: --cluster NAME, or the setting cluster.
+The new cluster must have a different name from the old one. Set it with --cluster NAME.
 `;
 
 const TABLE: Readonly<Record<string, Omit<Command, 'name'>>> = {
   start: {
     synopsis: '[--nodes K]',
-    summary: 'start all nodes of the configuration on this machine',
-    options: { verbose: [null, 'show all that nodes log (warnings and errors)'], record: RECORD },
+    summary: 'start all configured nodes on this host',
+    options: {
+      verbose: [null, 'show all node logs (default: only warnings and errors)'],
+      record: RECORD,
+    },
     load: () => import('./commands/start.ts'),
   },
   node: {
     synopsis: '--id N',
-    summary: 'run one node',
+    summary: 'run a single node',
     options: {
-      id: ['N', 'which node this is: one of the configuration, or a new one'],
-      join: [
-        'LIST',
-        'add it to the cluster of which these are client endpoints: tcp://HOST:PORT,…',
+      id: ['N', 'the ID of this node: a configured ID, or a new one with --join'],
+      join: ['LIST', 'join a running cluster through these client endpoints: tcp://HOST:PORT,…'],
+      peer: [
+        'ENDPOINT',
+        'the endpoint to listen on for other nodes (default: from the configuration)',
       ],
-      peer: ['ENDPOINT', 'where it listens for other nodes (as the configuration)'],
-      client: ['ENDPOINT', 'where it listens for clients'],
-      events: ['ENDPOINT', 'where it publishes events'],
+      client: [
+        'ENDPOINT',
+        'the endpoint to listen on for clients (default: from the configuration)',
+      ],
+      events: ['ENDPOINT', 'the endpoint to publish events on (default: from the configuration)'],
       record: RECORD,
     },
     load: () => import('./commands/node.ts'),
   },
   client: {
     synopsis: '< COMMANDS',
-    summary: 'carry out commands from standard input, one a line',
+    summary: 'run commands from standard input, one per line',
     options: { ...REQUEST_OPTIONS, json: jsonOption('each reply'), typed: TYPED },
     manual: REQUESTS_MANUAL,
     load: () => import('./commands/client.ts'),
@@ -105,19 +115,19 @@ const TABLE: Readonly<Record<string, Omit<Command, 'name'>>> = {
   events: {
     synopsis: '[TOPIC...]',
     summary:
-      'show who leads, who came and went, what was written; or topics that start so (raft. kv.a)',
+      'stream leader, membership and key events, or the topics with these prefixes (raft. kv.a)',
     options: { ...CONNECTION_OPTIONS, json: jsonOption('each event') },
     load: () => import('./commands/events.ts'),
   },
   watch: {
     synopsis: '[PREFIX]',
-    summary: 'show every change of the keys that start so, once and in order',
+    summary: 'stream every change to the keys with this prefix, exactly once and in order',
     options: {
       ...CONNECTION_OPTIONS,
-      since: ['REV', 'begin with the change after this rev; 0 for all (from now on)'],
+      since: ['REV', 'start after this revision; 0 starts with the first change (default: now)'],
       reread: [
         null,
-        'where changes that are next are gone, print all keys and go on from there (fail)',
+        'if the next revision has been compacted, print all keys and resume (default: exit with an error)',
       ],
       json: jsonOption('each change'),
       typed: TYPED,
@@ -126,29 +136,32 @@ const TABLE: Readonly<Record<string, Omit<Command, 'name'>>> = {
   },
   shell: {
     synopsis: '',
-    summary: 'type commands, with completion, history and help',
+    summary: 'open an interactive shell with completion and history',
     options: {
       ...CONNECTION_OPTIONS,
       timeout: TIMEOUT,
       typed: TYPED,
-      history: ['FILE', 'where typed lines are kept (~/.raftmq_history); none to keep none'],
+      history: [
+        'FILE',
+        'the history file, or none to disable history (default: ~/.raftmq_history)',
+      ],
     },
     manual: REQUESTS_MANUAL,
     load: () => import('./shell/shell.ts'),
   },
   keys: {
     synopsis: 'new|add|remove|list|switch',
-    summary: 'make the keys of a cluster and of its clients, and take them away',
+    summary: 'create, list, rotate and revoke authentication keys',
     options: {
-      role: ['ROLE', 'of a new client: read, write or admin'],
-      public: ['FILE', 'the public key of a client that has made its own pair (a new pair)'],
-      next: [
-        null,
-        'make the next key of the cluster, which is to take the place of the present one',
+      role: ['ROLE', 'with add: the role of the client, which is read, write or admin'],
+      public: [
+        'FILE',
+        "with add: use the client's existing public key (default: generate a key pair)",
       ],
+      next: [null, 'with new: create the next cluster key, for key rotation'],
       endpoints: [
         'LIST',
-        'after list: ask these nodes whether they go by the same keys, tcp://HOST:PORT,…',
+        'with list: check that these nodes have the same keys: tcp://HOST:PORT,…',
       ],
       json: jsonOption('each key'),
     },
@@ -157,44 +170,44 @@ const TABLE: Readonly<Record<string, Omit<Command, 'name'>>> = {
   },
   replay: {
     synopsis: 'FILE|DIR',
-    summary: 'take the steps of a flight recording (--record) again, and show them',
+    summary: 'replay and inspect a flight recording made with --record',
     options: REPLAY,
     isStandalone: true,
     load: () => import('./commands/replay.ts'),
   },
   doctor: {
     synopsis: 'DIR|DIR/N',
-    summary: 'check data directories without changing them, and say what to do',
+    summary: 'check data directories without modifying them, and suggest fixes',
     options: { json: jsonOption('each finding') },
     load: () => import('./commands/doctor.ts'),
   },
   log: {
     synopsis: 'DIR|DIR/N|DIR/N/wal',
-    summary: 'print the write-ahead log of a node without changing it',
+    summary: "print a node's write-ahead log without modifying it",
     options: LOG,
     isStandalone: true,
     load: () => import('./commands/log.ts'),
   },
   backup: {
     synopsis: 'DIR/N --out FILE',
-    summary: 'write the state of a node, which may run, to one file',
+    summary: 'back up a running or stopped node to a single file',
     options: {
-      out: ['FILE', 'the file to write; it must not exist yet'],
+      out: ['FILE', 'the backup file to create; it must not exist'],
       'as-is': [
         null,
-        'take the newest snapshot as it is, without asking a running node for another',
+        'use the latest existing snapshot instead of requesting a new one from the node',
       ],
       keys: KEYS,
-      json: jsonOption('what was written'),
+      json: jsonOption('the result'),
     },
     load: () => import('./commands/backup.ts'),
   },
   restore: {
     synopsis: '--in FILE',
-    summary: 'make the data directories of a new cluster that begins with a backup',
+    summary: 'create the data directories of a new cluster from a backup',
     options: {
-      in: ['FILE', 'the backup'],
-      id: ['N', 'only the directory of this node (all nodes of the configuration)'],
+      in: ['FILE', 'the backup file to restore'],
+      id: ['N', 'restore only this node (default: all configured nodes)'],
       json: jsonOption('each directory'),
     },
     manual: NEW_NAME_MANUAL,
@@ -202,8 +215,8 @@ const TABLE: Readonly<Record<string, Omit<Command, 'name'>>> = {
   },
   recover: {
     synopsis: 'DIR/N [--yes]',
-    summary: 'make a new cluster of what one node has left, when a majority is lost for good',
-    options: { yes: [null, 'do it; without, it is only said what would be done'] },
+    summary: 'create a new cluster from one surviving node after a majority is permanently lost',
+    options: { yes: [null, 'perform the recovery (default: only print the plan)'] },
     manual: NEW_NAME_MANUAL,
     load: () => import('./commands/recover.ts'),
   },
@@ -215,7 +228,7 @@ const TABLE: Readonly<Record<string, Omit<Command, 'name'>>> = {
   },
   simulate: {
     synopsis: '[--seed N]',
-    summary: 'play whole clusters in trouble, each under a seed',
+    summary: 'run deterministic cluster simulations with fault injection',
     options: SIMULATE,
     isStandalone: true,
     load: () => import('./commands/simulate.ts'),
@@ -237,9 +250,9 @@ export const REQUEST_COMMANDS: readonly Command[] = LINE_COMMANDS.filter(
   load: () => loadRequestCommand(command),
 }));
 
-/** A request as JSON, in the place of a name: `raftmq '{"op":"txn",…}'`. */
+/** Returns the command that sends a raw JSON request: `raftmq '{"op":"txn",…}'`. */
 export function rawCommand(request: string): Command {
-  const summary = 'any request of the protocol, as JSON';
+  const summary = 'send any protocol request as JSON';
   const options = { ...REQUEST_OPTIONS, typed: TYPED };
   return {
     name: '{"op":…}',
@@ -262,24 +275,24 @@ export function formatHelp(command: Command | null): string {
 Usage: ${programName()} COMMAND [OPTIONS]
 
 ${formatCommandList(COMMANDS)}
-For a running cluster (VALUE is JSON or else text, - reads it from standard input):
+Requests to a running cluster (VALUE is JSON or plain text; - reads it from standard input):
 
 ${formatCommandList([...REQUEST_COMMANDS, rawCommand('')])}
-${programName()} help COMMAND     the options of a command
-${programName()} help settings    all settings, their defaults and limits
-${programName()} --version        the version
+${programName()} help COMMAND     show the options of a command
+${programName()} help settings    list all settings with their defaults and limits
+${programName()} --version        print the version
 `;
   }
   const { name, synopsis, summary, options, isStandalone, manual = '' } = command;
-  // whoever asks a cluster needs to know where it is, and no more of the configuration
+  // A client command uses the configuration only to find the nodes, so its help omits the settings.
   const isClient = 'endpoints' in options;
   const { config } = CONFIG_OPTIONS;
   const common = isStandalone ? {} : isClient && config ? { config } : CONFIG_OPTIONS;
   const settings =
     !isStandalone && !isClient
       ? `
-Every setting is an option by its path, such as --raft.heartbeat 40, and a variable of the
-environment, such as RAFTMQ_raft__heartbeat=40. ${programName()} help settings lists them.
+Any setting can be passed as an option, such as --raft.heartbeat 40, or as an environment variable,
+such as RAFTMQ_raft__heartbeat=40. To list the settings, run: ${programName()} help settings
 `
       : '';
   return `raftmq ${name}: ${summary}

@@ -6,7 +6,10 @@ import { isTimeout, TIMEOUT_RANGE } from '../client/request.ts';
 import { throwConfigError } from '../util/config-errors.ts';
 import { type ParsedArgs, resolveConfig } from './arguments.ts';
 
-/** What `--endpoints` lists, or `RAFTMQ_ENDPOINTS` for clients, else that port of every node. */
+/**
+ * Returns the endpoints to connect to: `--endpoints`, then `RAFTMQ_ENDPOINTS` (client port only),
+ * then the given port of every configured node.
+ */
 export function resolveEndpoints(args: ParsedArgs, port: 'client' | 'events'): readonly string[] {
   const listed =
     args.options['endpoints'] ?? (port === 'client' ? endpointsFromEnvironment() : undefined);
@@ -18,22 +21,25 @@ function endpointsFromEnvironment(): string | undefined {
   return process.env['RAFTMQ_ENDPOINTS'] || undefined;
 }
 
-/** `--keys`, `RAFTMQ_KEYS`, or the key of the cluster itself where the settings name its directory. */
+/**
+ * Returns the credentials to connect with: `--keys`, then `RAFTMQ_KEYS`, then the cluster key if
+ * `access.keys` is set.
+ */
 export function resolveCredentials(args: ParsedArgs): {
   readonly keys?: string;
   readonly plain?: boolean;
 } {
   const { keys = process.env['RAFTMQ_KEYS'], plain, endpoints } = args.options;
   if (keys) return { keys, plain: plain !== undefined };
-  if (plain !== undefined) throwConfigError('--plain: only beside --keys FILE');
-  // whoever names the nodes needs no settings
+  if (plain !== undefined) throwConfigError('--plain requires --keys FILE');
+  // With explicit endpoints, the configuration is not needed and is not loaded.
   const skipsConfig =
     (endpoints ?? endpointsFromEnvironment()) !== undefined &&
     args.settings['access.keys'] === undefined;
   return skipsConfig ? {} : nodeCredentials(resolveConfig(args));
 }
 
-/** As whoever runs a node comes in to others: with the key of the cluster, if it has one. */
+/** Returns the credentials that a node uses: the cluster key, if `access.keys` is set. */
 export function nodeCredentials({
   access,
 }: Pick<Config, 'access'>): ReturnType<typeof resolveCredentials> {
@@ -42,10 +48,10 @@ export function nodeCredentials({
   try {
     accessSync(keys, constants.R_OK);
   } catch (reason) {
-    // whatever else is wrong with it is told where it is read
+    // Other errors are reported when the client reads the file.
     if ((reason as NodeJS.ErrnoException).code === 'EACCES') {
-      const remedy = 'come in with a key of your own, --keys NAME.key_secret';
-      throwConfigError(`${keys} is for the nodes, and this user may not read it: ${remedy}`);
+      const remedy = 'use your own client key with --keys NAME.key_secret';
+      throwConfigError(`cannot read the cluster key ${keys}: permission denied; ${remedy}`);
     }
   }
   return { keys, plain: access.plain !== 'never' };
@@ -55,5 +61,5 @@ export function parseTimeout({ options }: ParsedArgs): { readonly timeoutMs?: nu
   const { timeout } = options;
   if (timeout === undefined) return {};
   if (isTimeout(Number(timeout))) return { timeoutMs: Number(timeout) };
-  throwConfigError(`--timeout ${timeout}: it must be ${TIMEOUT_RANGE}`);
+  throwConfigError(`--timeout ${timeout}: expected ${TIMEOUT_RANGE}`);
 }

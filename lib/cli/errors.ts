@@ -4,15 +4,24 @@ import { warn } from './terminal.ts';
 
 export type ErrorReport = {
   readonly reason: string;
-  /** Of a bug only: an operator cannot do anything with the stack of a full disk. */
+  /**
+   * Set only for bugs. The stack of an expected error, such as a full disk, does not help an
+   * operator.
+   */
   readonly stack?: string;
 };
 
-/** What lmdb, zeromq, the dynamic linker, and a Node without zlib.crc32 say. */
+/**
+ * Matches the load errors of lmdb, zeromq, the dynamic linker, and Node.js versions without
+ * zlib.crc32.
+ */
 const LOAD_FAILURE =
   /^No native build was found|zeromq\.js addon|GLIBC\w*_\d|cannot open shared object|invalid ELF header|export named 'crc32'/;
 const SYSTEM_REQUIREMENTS =
-  'this system, or what is installed of raftmq, does not fit. It needs Node 20.19 or 22.2 and newer, on macOS or a Linux with glibc 2.34 (Debian 12, Ubuntu 22.04, RHEL 9) or musl. If this is one, `npm install` raftmq anew: what was installed on another system or by another Node may not run here';
+  'this system is unsupported, or the installation is broken. raftmq requires Node.js 20.19+ ' +
+  'or 22.2+, on macOS or on Linux with glibc 2.34+ (Debian 12, Ubuntu 22.04, RHEL 9) or musl. ' +
+  'If this system qualifies, reinstall raftmq with `npm install`: native modules installed on ' +
+  'another system or with another Node.js version may not load';
 
 const EXPECTED_ERRORS = [ConfigError, StorageError, IdentityError, TransportError, RaftmqError];
 
@@ -22,11 +31,14 @@ export function toErrorReport(error: unknown): ErrorReport {
   if (LOAD_FAILURE.test(error.message)) {
     return { reason: `${error.message.split('\n')[0]}: ${SYSTEM_REQUIREMENTS}` };
   }
-  const reason = `${withCauses(error)} (a bug in raftmq: please report it with the lines around this one)`;
+  const reason = `${withCauses(error)} (this is a bug in raftmq; please report it with the surrounding output)`;
   return error.stack === undefined ? { reason } : { reason, stack: error.stack };
 }
 
-/** The message, and in brackets those of its causes that it does not quote itself. */
+/**
+ * Returns the error's message, followed in parentheses by any causes that it does not already
+ * quote.
+ */
 function withCauses(error: Error): string {
   const causes: string[] = [];
   let cause = error.cause;
@@ -39,6 +51,6 @@ function withCauses(error: Error): string {
 }
 
 export function printError({ reason, stack }: ErrorReport): void {
-  const text = `cannot go on: ${reason}${stack === undefined ? '' : `\n${stack}`}`;
+  const text = `error: ${reason}${stack === undefined ? '' : `\n${stack}`}`;
   warn(`raftmq: ${text}`);
 }

@@ -6,11 +6,18 @@ import { printable, unambiguous } from '../util/characters.ts';
 import { onStopSignal } from './processes.ts';
 import { type Paint, type Style, timeOfDay, warn } from './terminal.ts';
 
-/** Silence may mean that nothing happens, or that nobody is there: says so if it is the latter. */
+/**
+ * How long to wait before warning that no node is reachable, which would otherwise look like an
+ * idle cluster.
+ */
 const CONNECT_WARNING_MS = 2000;
 const EMPTY_FRAME = Buffer.alloc(0);
 
-/** @returns the exit code: 1 if nobody lets us listen. */
+/**
+ * Subscribes to every endpoint and passes events to `onEvent` until a stop signal.
+ *
+ * @returns the exit code, which is 1 if authentication failed and no node could be reached.
+ */
 export function subscribeToEvents(
   endpoints: readonly string[],
   topics: readonly string[],
@@ -20,15 +27,15 @@ export function subscribeToEvents(
   const lastSeq = new Map<number, number>();
   const onMessage = ([topic, body]: readonly Buffer[]): void => {
     const decoded = decodeEvent(topic ?? EMPTY_FRAME, body ?? EMPTY_FRAME);
-    if (typeof decoded === 'string') return warn(`what came is no event: ${decoded}`);
-    // whoever asked for a few topics does not get, and does not miss, the others
+    if (typeof decoded === 'string') return warn(`received an invalid event: ${decoded}`);
+    // A topic filter skips sequence numbers, so gaps can be detected only without one.
     if (topics.length === 0) warnAboutGap(decoded.event, lastSeq);
     onEvent(decoded);
   };
   return new Promise((resolve) => {
     let isUp = false;
     const rejections = new Map<string, string>();
-    const prefixes = topics.length === 0 ? [''] : topics; // the prefix of every topic
+    const prefixes = topics.length === 0 ? [''] : topics; // The empty prefix matches every topic.
     const sources = endpoints.map((endpoint) => {
       const onUp = (): void => {
         isUp = true;
@@ -44,7 +51,7 @@ export function subscribeToEvents(
       for (const source of sources) source.close();
       resolve(code);
     };
-    // once nobody lets us in, it is said why; silence of the others may mean that they are down
+    // If no node is connected, a rejection is fatal. Without one, the nodes may just be down.
     const checkConnected = (): void => {
       const [rejection] = rejections.values();
       if (isUp) return;
@@ -60,21 +67,21 @@ export function subscribeToEvents(
 }
 
 /**
- * Says what a node published and we did not get: PUB drops for those who do not keep up.
+ * Warns about missed events. A PUB socket drops messages for subscribers that fall behind.
  *
- * @param last the number of the newest event of each node.
+ * @param lastSeq the sequence number of the latest event from each node.
  */
 function warnAboutGap({ node, seq }: Event, lastSeq: Map<number, number>): void {
   const previous = lastSeq.get(node);
   lastSeq.set(node, seq);
-  // a node that was started again counts from 1
+  // A restarted node starts counting at 1 again.
   if (previous === undefined || seq <= previous + 1) return;
-  warn(`node ${node}: ${seq - previous - 1} events were missed (${previous + 1} to ${seq - 1})`);
+  warn(`node ${node}: missed ${seq - previous - 1} events (${previous + 1} to ${seq - 1})`);
 }
 
 type Event = DecodedEvent['event'];
 
-/** By the beginning of the topic; what is not here is not coloured. */
+/** Colors by topic prefix. Other topics are not colored. */
 const STYLES: readonly (readonly [string, Style])[] = [
   ['raft.heartbeat', 'dim'],
   ['raft.commit', 'dim'],
@@ -86,19 +93,19 @@ const STYLES: readonly (readonly [string, Style])[] = [
   ['kv.', 'cyan'],
 ];
 
-/** On every event, or of no use to people. */
+/** Fields that are already in the line prefix, or that are useful only to programs. */
 const HIDDEN_FIELDS: readonly string[] = ['node', 'at', 'seq', 'cluster', 'incarnation', 'check'];
 
 export function formatEvent(topic: string, event: Event, paint: Paint): string {
   const style = STYLES.find(([start]) => topic.startsWith(start))?.[1];
-  // a key may hold anything, but an event is one line
+  // A key can contain any character, but each event must stay on one line.
   const escaped = unambiguous(topic) === topic ? topic : unambiguous(JSON.stringify(topic));
   const name = style === undefined ? escaped : paint(style, escaped);
   const fields = topic.startsWith('kv.') ? formatChange(event) : formatFields(event);
   return `${paint('dim', timeOfDay(event.at))} node ${event.node}  ${name}  ${fields}`;
 }
 
-/** The key is in the topic. */
+/** Formats a key change. The key is omitted because it is part of the topic. */
 function formatChange({ rev, value, deleted }: Event): string {
   return `${deleted === true ? 'deleted' : `= ${toText(value)}`}  rev ${rev}`;
 }
@@ -112,15 +119,18 @@ function formatFields(event: Event): string {
     .join(', ');
 }
 
-/** Every node publishes most of what happens to a cluster: each thing is told once, by whoever is first. */
+/**
+ * Filters events down to one report per cluster change. Most changes are published by every node,
+ * and only the first report passes.
+ */
 export class EventDeduplicator {
-  /** What was told last: of revs, terms and configurations the number, of each peer whether it is up. */
+  /** The last reported revision, term and configuration index, and the last state of each peer. */
   readonly #last = new Map<unknown, number | string>();
 
   isNew({ topic, event }: DecodedEvent): boolean {
     const { rev, term, leader, index, peer } = event;
     if (topic.startsWith('kv.')) return this.#isLater('rev', rev);
-    // one that nobody follows any more is followed by another, of a later term
+    // Skip the loss of a leader, because the next leader is reported with its higher term.
     if (topic === 'raft.leader') return leader !== null && this.#isLater('term', term);
     if (topic === 'raft.members') return this.#isLater('members', index);
     if (!/^peer\.(?:up|down)$/.test(topic)) return /^node\.(?:start|stop)$/.test(topic);

@@ -2,12 +2,12 @@
 import { runCommand } from './run-command.ts';
 
 let code: number | undefined;
-// A reader that had enough, such as head, is no fault.
+// It is not an error if the reader, such as head, closes the pipe early.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   process.exit(code ?? (error.code === 'EPIPE' ? 0 : 1));
 });
-// What nobody can be told is no reason to end.
+// A failure to write diagnostics is not a reason to exit.
 process.stderr.on('error', () => {});
 code = await runCommand(process.argv.slice(2));
-// Not left to run out: what an impatient stop leaves behind would keep the process.
+// Exit explicitly, because handles left open by a forced shutdown would keep the process alive.
 process.stdout.write('', () => process.exit(code));

@@ -2,17 +2,26 @@ import { readdirSync } from 'node:fs';
 import { findNodeDirectories } from '../tools/doctor/layout.ts';
 import { throwConfigError, throwUnreadable } from '../util/config-errors.ts';
 
-/** What words of the command line mean; what they do not is refused. */
+/**
+ * Returns the node data directories at or directly under `path`.
+ *
+ * @throws {ConfigError} if there are none.
+ */
 
 export function resolveNodeDirectories(path: string): readonly string[] {
   const found = readListing(path, findNodeDirectories);
   if (found.length > 0) return found;
   return throwConfigError(
-    `${path} holds no data of a node: name a directory such as data or data/1`,
+    `no node data found in ${path}; specify a directory such as data or data/1`,
   );
 }
 
-/** @param whose asks which it is, where none is named; `advice` says which to take of several. */
+/**
+ * Returns the single node data directory that the arguments specify.
+ *
+ * @param missingMessage the error to report if no directory is given.
+ * @param advice explains which node to choose if the directory contains several.
+ */
 export function findNodeDirectory(
   positionals: readonly string[],
   missingMessage: string,
@@ -20,7 +29,7 @@ export function findNodeDirectory(
 ): string {
   const path = singlePositional(positionals, missingMessage);
   const [root = '', ...others] = resolveNodeDirectories(path);
-  return others.length > 0 ? throwConfigError(`${path} is of several nodes: ${advice}`) : root;
+  return others.length > 0 ? throwConfigError(`${path} contains several nodes; ${advice}`) : root;
 }
 
 export function singlePositional(
@@ -32,7 +41,7 @@ export function singlePositional(
   if (first === '') throwConfigError(missingMessage);
   return extra.length === 0
     ? first
-    : throwConfigError(`${JSON.stringify(extra[0])}: one ${noun} at a time`);
+    : throwConfigError(`unexpected argument ${JSON.stringify(extra[0])}; specify only one ${noun}`);
 }
 
 export function listDirectory(path: string): readonly string[] {

@@ -12,12 +12,13 @@ import { throwConfigError } from '../util/config-errors.ts';
 import { type LineCommand, takesValue } from './request-parser.ts';
 import { formatListing } from './terminal.ts';
 
-/** The options of one command, besides those that every command with a configuration has. */
+/** The options of one command, by name. `CONFIG_OPTIONS` has those that commands share. */
 export type OptionTable = Readonly<Record<string, OptionSpec>>;
 
 /**
- * A switch takes no `value`. What may stand alone has the last text for its value then, and takes another only as
- * --name=VALUE. Of others the last says what they must be.
+ * Describes one option. `value` is the placeholder shown in the help, or null for a boolean flag.
+ * If `extra` is a type, it parses and validates the value. If it is a string, the option may be
+ * given without a value and then has that one; any other value must be written as `--name=VALUE`.
  */
 export type OptionSpec = readonly [
   value: string | null,
@@ -25,7 +26,9 @@ export type OptionSpec = readonly [
   extra?: string | ValueType,
 ];
 
-/** What was given of them: a switch is true, the others are text or what their kind makes of it. */
+/**
+ * The parsed options: true for a flag, the parsed value for a typed option, and otherwise a string.
+ */
 export type OptionValues<Table> = {
   readonly [Name in keyof Table]?: Table[Name] extends readonly [null, ...unknown[]]
     ? true
@@ -34,7 +37,11 @@ export type OptionValues<Table> = {
       : string;
 };
 
-/** @throws {ConfigError} with all that are not what they must be. */
+/**
+ * Parses and validates the options in `table`.
+ *
+ * @throws {ConfigError} listing every invalid value.
+ */
 export function parseOptionValues<Table extends OptionTable>(
   options: Readonly<Record<string, string>>,
   table: Table,
@@ -46,7 +53,7 @@ export function parseOptionValues<Table extends OptionTable>(
     if (typeof kind !== 'object') return [[name, value === null || text]];
     const parsed = kind.parse(text);
     if (kind.validate(parsed).length > 0) {
-      problems.push(`--${name} ${text}: allowed is ${kind.expected}`);
+      problems.push(`--${name} ${text}: expected ${kind.expected}`);
     }
     return [[name, parsed]];
   });
@@ -55,29 +62,35 @@ export function parseOptionValues<Table extends OptionTable>(
 }
 
 export const CONFIG_OPTIONS: OptionTable = {
-  config: ['FILE', 'a JSON file with any part of the configuration'],
-  data: ['DIR', 'directory of all data; node N keeps its files in DIR/N'],
-  nodes: ['K', 'only the first K nodes of the configuration, as a cluster of K'],
-  runtime: ['NAME', 'async (one thread) or threaded (Raft in one, the rest in another)'],
-  log: ['LEVEL', 'what is logged: debug, info, warn or error'],
+  config: ['FILE', 'a JSON file with any subset of the settings'],
+  data: ['DIR', 'the data directory; node N stores its files in DIR/N'],
+  nodes: ['K', 'use only the first K configured nodes, as a cluster of K'],
+  runtime: [
+    'NAME',
+    'async (one thread) or threaded (Raft and request handling in separate threads)',
+  ],
+  log: ['LEVEL', 'the log level: debug, info, warn or error'],
 };
 
 export const KEYS = [
   'FILE',
-  'the key to come in with, NAME.key_secret (RAFTMQ_KEYS, or that of access.keys)',
+  'the key file to authenticate with (default: RAFTMQ_KEYS, or the cluster key in access.keys)',
 ] as const;
 export const CONNECTION_OPTIONS = {
   endpoints: [
     'LIST',
-    'where to connect, as tcp://HOST:PORT,… (RAFTMQ_ENDPOINTS, or the nodes of the configuration)',
+    'the nodes to connect to: tcp://HOST:PORT,… (default: RAFTMQ_ENDPOINTS, or the configured nodes)',
   ],
   keys: KEYS,
-  plain: [null, 'while the cluster moves to keys: also ask nodes that take none yet, in the clear'],
+  plain: [
+    null,
+    'while a cluster migrates to keys, also allow plaintext connections to nodes without keys',
+  ],
 } as const;
-export const TIMEOUT = ['MS', 'how long a command may take (5000)'] as const;
+export const TIMEOUT = ['MS', 'the request timeout (default: 5000)'] as const;
 export const RECORD = [
   'BYTES',
-  'keep the newest turns on disk, for raftmq replay (64 MiB of them)',
+  'record recent Raft turns on disk for raftmq replay (default size: 64 MiB)',
   String(64 << 20),
 ] as const;
 
@@ -96,27 +109,34 @@ export const REQUEST_OPTIONS = {
   timeout: TIMEOUT,
 };
 
-/** Of entries, turns, terms and the like. */
+/** An index, turn, term, count or duration. */
 const POSITIVE_INTEGER = integer(1, Number.MAX_SAFE_INTEGER);
-export const TTL = ['MS', 'let the key end after so long (it stays)', POSITIVE_INTEGER] as const;
+export const TTL = [
+  'MS',
+  'expire the key after this many milliseconds (default: never)',
+  POSITIVE_INTEGER,
+] as const;
 
 export const REPLAY = {
-  at: ['MS', 'show the turn at MS since the recording began, or at a time of the log'],
-  turn: ['N', 'show turn N: inputs, decisions, state, and why', POSITIVE_INTEGER],
-  from: ['N', 'tell all turns from N on, a line each thing', POSITIVE_INTEGER],
-  to: ['N', 'tell all turns up to N', POSITIVE_INTEGER],
-  find: ['TEXT', 'tell what says TEXT, such as alarm, candidate or term=7'],
-  json: jsonOption('each turn, or the summary,'),
+  at: [
+    'MS',
+    'show the turn at MS after the start of the recording, or at a timestamp from the log',
+  ],
+  turn: ['N', 'show turn N with its inputs, outputs, state and reasons', POSITIVE_INTEGER],
+  from: ['N', 'list the turns starting at turn N', POSITIVE_INTEGER],
+  to: ['N', 'list the turns up to turn N', POSITIVE_INTEGER],
+  find: ['TEXT', 'list the lines that contain TEXT, such as alarm, candidate or term=7'],
+  json: jsonOption('the summary or each turn'),
 } as const satisfies OptionTable;
 
 export const LOG = {
-  batches: [null, 'a line each batch: what one sync made durable'],
-  entries: [null, 'a line each entry, and what it asks for'],
-  from: ['INDEX', 'entries from this one on', POSITIVE_INTEGER],
-  to: ['INDEX', 'entries up to this one', POSITIVE_INTEGER],
-  term: ['T', 'only entries of this term', POSITIVE_INTEGER],
-  limit: ['N', 'at most so many lines of entries or batches', POSITIVE_INTEGER],
-  json: jsonOption('the summary, and each line,'),
+  batches: [null, 'list the batches; each batch is what one fsync made durable'],
+  entries: [null, 'list the entries and their commands'],
+  from: ['INDEX', 'list the entries starting at this index', POSITIVE_INTEGER],
+  to: ['INDEX', 'list the entries up to this index', POSITIVE_INTEGER],
+  term: ['T', 'list only the entries of this term', POSITIVE_INTEGER],
+  limit: ['N', 'list at most N entries or batches', POSITIVE_INTEGER],
+  json: jsonOption('the summary and each entry or batch'),
 } as const satisfies OptionTable;
 
 export const BENCH = {
@@ -156,32 +176,48 @@ export const BENCH = {
 export const SEED_MAX = 2 ** 32 - 1;
 
 export const SIMULATE = {
-  seed: ['N', 'the first seed (1); alone: just this run', integer(0, SEED_MAX)],
-  seeds: ['N', 'how many seeds', integer(1, SEED_MAX)],
-  seconds: ['S', 'for how long (20, unless seeds are given)', integer(1, 86_400)],
-  nodes: ['K', 'servers of each cluster (as the seed has it)', integer(1, 9)],
-  faults: ['LIST', 'only these classes of faults; none for none (as the seed)'],
+  seed: [
+    'N',
+    'the first seed (default: 1); without --seeds or --seconds, run only this seed',
+    integer(0, SEED_MAX),
+  ],
+  seeds: ['N', 'the number of seeds to run', integer(1, SEED_MAX)],
+  seconds: ['S', 'how long to run (default: 20, or unlimited with --seeds)', integer(1, 86_400)],
+  nodes: ['K', 'the number of nodes per cluster (default: chosen by the seed)', integer(1, 9)],
+  faults: ['LIST', 'inject only these faults, or none (default: chosen by the seed)'],
   keep: [
     'LIST',
-    'only these actions of the script, by place; none for none',
-    matching('none, or places such as 0,3,4', /^(?:none|\d+(?:,\d+)*)$/),
+    'run only the fault script actions with these indexes, or none',
+    matching('none, or indexes such as 0,3,4', /^(?:none|\d+(?:,\d+)*)$/),
   ],
   trouble: [
     'MS',
-    'how long there is trouble, in simulated time (as the seed)',
+    'the length of the fault phase in simulated time (default: chosen by the seed)',
     integer(1, 3_600_000),
   ],
-  connections: ['N', 'connections of clients (as the seed)', integer(1, 9)],
-  calm: ['X', 'clients pause so many times as long (1)', integer(1, 10_000)],
-  twice: [null, 'play every seed twice: both runs must be the same'],
+  connections: [
+    'N',
+    'the number of client connections (default: chosen by the seed)',
+    integer(1, 9),
+  ],
+  calm: ['X', 'multiply the pauses between client requests by X (default: 1)', integer(1, 10_000)],
+  twice: [null, 'run every seed twice and check that both runs are identical'],
   watch: [
     'HOW',
     'show one run as a transcript, story, diagram or svg',
     choice(['diagram', 'svg', 'transcript', 'story']),
   ],
-  from: ['MS', 'where the diagram begins (shortly before the end)', integer(0, 1e9)],
-  to: ['MS', 'where it ends (at the end)', integer(0, 1e9)],
-  json: jsonOption('the outcome'),
+  from: [
+    'MS',
+    'the start of the diagram in simulated time (default: shortly before the end)',
+    integer(0, 1e9),
+  ],
+  to: [
+    'MS',
+    'the end of the diagram in simulated time (default: the end of the run)',
+    integer(0, 1e9),
+  ],
+  json: jsonOption('the result'),
 } as const satisfies OptionTable;
 
 export function formatOptions(commandOptions: OptionTable, common: OptionTable): string {
@@ -198,19 +234,22 @@ export function hasValues(command: LineCommand): boolean {
   return takesValue(command) || ['get', 'range', 'changes'].includes(command.op);
 }
 
-/** Those of a command for a running cluster. */
+/** Returns the options of a one-line command such as `get` or `put`. */
 export function requestOptionsFor(command: LineCommand): OptionTable {
   const { name, op } = command;
   return {
     ...REQUEST_OPTIONS,
     ...(findOperation(op)?.kind === 'read' && {
-      stale: [null, 'what the node has, without a majority too; it may be old'],
+      stale: [
+        null,
+        "read the node's local state, even without a quorum; the result may be out of date",
+      ],
     }),
     ...(name === 'get' && {
-      bytes: [null, 'print text and bytes as they are, without a line end'],
+      bytes: [null, 'print a string or binary value verbatim, without a trailing newline'],
     }),
     ...(takesValue(command) && {
-      bytes: [null, 'with - as VALUE: store the very bytes of standard input'],
+      bytes: [null, 'with - as VALUE, store standard input as raw bytes'],
     }),
     ...(hasValues(command) && { typed: TYPED }),
     ...(name === 'put' && { ttl: TTL }),

@@ -4,23 +4,37 @@ import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 
-/** How a process is told to stop. Neither promise ever rejects; the reasons are for the log. */
+/**
+ * The shutdown requests of a process. Each promise resolves with a reason for the log, and never
+ * rejects.
+ */
 export type StopSignals = {
   readonly stopRequested: Promise<string>;
-  /** Somebody asked again, or the clean stop took too long: end now. */
+  /**
+   * Resolves after a second signal or the shutdown timeout. The process must then exit immediately.
+   */
   readonly exitForced: Promise<string>;
   close(): void;
 };
 
-/** What `raftmq start` says to its nodes. A signal could not be told from one of the terminal. */
+/**
+ * The IPC message with which `raftmq start` stops its nodes. A signal would look like a second
+ * Ctrl-C, because the terminal signals the whole process group.
+ */
 export const STOP_MESSAGE = 'stop';
 
-/** From the terminal, which signals the whole group, and from npm, which passes it on to its script. */
+/**
+ * Signals within this interval count as one. A single Ctrl-C arrives twice under npm: from the
+ * terminal, and forwarded by npm.
+ */
 const DUPLICATE_SIGNAL_MS = 500;
 
 type SignalSource = EventEmitter & { readonly connected?: boolean };
 
-/** A parent may repeat itself; only a person's second signal is impatience. */
+/**
+ * Listens for stop signals and for the parent's stop message or exit. Only a repeated signal or the
+ * timeout forces an exit; the parent may repeat its request.
+ */
 export function listenForStop(
   source: SignalSource,
   timeoutMs: number,
@@ -37,7 +51,7 @@ export function listenForStop(
     stoppingSince = now();
     if (timeoutMs < Infinity) {
       timer = setTimeout(
-        () => emitter.emit('end', `not done after ${timeoutMs / 1000} s`),
+        () => emitter.emit('end', `shutdown timed out after ${timeoutMs / 1000} s`),
         timeoutMs,
       );
     }
@@ -45,19 +59,22 @@ export function listenForStop(
   };
   const onSignal = (signal: string): void => {
     const isRepeated = stoppingSince !== null && now() - stoppingSince > DUPLICATE_SIGNAL_MS;
-    if (isRepeated) emitter.emit('end', `${signal} again`);
+    if (isRepeated) emitter.emit('end', `second ${signal}`);
     else requestStop(signal);
   };
   const listeners: readonly (readonly [string, (value: string) => void])[] = [
     ['SIGINT', onSignal],
     ['SIGTERM', onSignal],
-    ['message', (message) => message === STOP_MESSAGE && requestStop('its parent stops')],
-    ['disconnect', () => requestStop('its parent is gone')],
+    [
+      'message',
+      (message) => message === STOP_MESSAGE && requestStop('the parent process is stopping'),
+    ],
+    ['disconnect', () => requestStop('the parent process exited')],
   ];
   const [stopRequested, exitForced] = [reasonFor('stop'), reasonFor('end')];
   for (const [name, listener] of listeners) source.on(name, listener);
-  // a parent that died while this process was still being loaded is not told any more
-  if (source.connected === false) requestStop('its parent is gone');
+  // If the parent died while this process was loading, the disconnect event has already fired.
+  if (source.connected === false) requestStop('the parent process exited');
   return {
     stopRequested,
     exitForced,
@@ -68,7 +85,7 @@ export function listenForStop(
   };
 }
 
-/** Told again, the process ends at once. */
+/** Calls `stop` on the first stop signal, and exits the process on the second. */
 export function onStopSignal(stop: () => void): void {
   const emitter = listenForStop(process, Infinity);
   void emitter.stopRequested.then(stop);
@@ -77,9 +94,9 @@ export function onStopSignal(stop: () => void): void {
 
 export type NodeProcess = {
   readonly id: number;
-  /** Of its process; undefined if that could not be started. */
+  /** Undefined if the process could not be spawned. */
   readonly pid: number | undefined;
-  /** Settles once the process is gone and its last line has been handed over. Never rejects. */
+  /** Resolves once the process has exited and all its output has been delivered. Never rejects. */
   readonly exited: Promise<ExitStatus>;
   stop(): void;
   kill(): void;
@@ -89,7 +106,10 @@ export type ExitStatus = { readonly code: number | null; readonly signal: NodeJS
 
 const MAIN = fileURLToPath(new URL('./main.js', import.meta.url));
 
-/** If this process dies, however it dies, the child sees its channel close and stops by itself. */
+/**
+ * Runs a node as a child process. If this process dies for any reason, the child sees its IPC
+ * channel close and stops.
+ */
 export function spawnNode(
   id: number,
   argv: readonly string[],
@@ -111,7 +131,8 @@ export function spawnNode(
       return { code, signal };
     }),
     stop: () => {
-      // The callback takes the error of a channel that closed meanwhile: then it is gone already.
+      // The callback ignores the error from a closed channel, which means that the child has
+      // exited.
       if (child.connected) child.send(STOP_MESSAGE, () => {});
     },
     kill: () => {

@@ -1,11 +1,14 @@
-/** Scripts of package.json; all other commands go through the one called raftmq. */
+/**
+ * The commands that have their own script in package.json. The others run through the `raftmq`
+ * script.
+ */
 const SCRIPTS: readonly string[] = ['node', 'client', 'events', 'watch', 'shell'];
 
-/** How its user calls this program: through npm in a checkout, npx in a project, or by its own name. */
+/** Returns how the user invokes raftmq: through npm in a checkout, through npx, or directly. */
 export function programName(): string {
   const { npm_lifecycle_event: script, npm_package_name: project } = process.env;
   if (script === undefined) return 'raftmq';
-  // npx says so, also where it is typed in a checkout
+  // npx sets the lifecycle event to "npx", even inside a checkout.
   return script === 'npx' || project !== 'raftmq' ? 'npx raftmq' : 'npm run -s raftmq --';
 }
 

@@ -16,7 +16,7 @@ import { convertTypedFields, parseTypedExpectation, parseTypedValue } from './ty
 
 export type ParsedLine =
   | Request
-  /** Nothing but white space, or a comment (`# …`). */
+  /** An empty line, whitespace or a comment (`# …`). */
   | { readonly kind: 'Blank' }
   | { readonly kind: 'Invalid'; readonly message: string };
 
@@ -29,7 +29,7 @@ type Request = {
 
 type RequestArgs = { readonly [name: string]: unknown };
 
-/** One command that people type: the table is parser, help and completion at once. */
+/** A command such as `put KEY VALUE`. These definitions drive parsing, help and completion. */
 export type LineCommand = {
   readonly name: string;
   readonly parameters: readonly Parameter[];
@@ -41,12 +41,12 @@ export type LineCommand = {
 type Parameter = {
   readonly name: string;
   readonly optional: boolean;
-  /** What it must be. Keys and members can be completed. */
+  /** Selects the parser. The shell completes parameters of the types `key` and `member`. */
   readonly type: keyof typeof READERS;
 };
-/** Reads an argument off the line; undefined if there is none left. */
+/** Consumes and parses one argument. Returns undefined if there are none left. */
 type Reader = (words: WordSource, name: string, isTyped: boolean) => unknown;
-/** Where arguments come from: a line, or what a program was started with. */
+/** A source of arguments: a tokenized line or the process arguments. */
 type WordSource = Pick<Tokenizer, 'next' | 'rest' | 'isAtEnd'>;
 
 const text: Reader = (words) => words.next()?.text;
@@ -55,13 +55,17 @@ const integer: Reader = (words, name) => {
   if (digits === undefined) return undefined;
   const number = /^\d+$/.test(digits) ? Number(digits) : Number.NaN;
   if (Number.isSafeInteger(number)) return number;
-  return throwConfigError(`${name} must be a whole number, found ${JSON.stringify(digits)}`);
+  return throwConfigError(
+    `${name} must be a non-negative integer, found ${JSON.stringify(digits)}`,
+  );
 };
 const withWord = (word: Word | null, read: (word: Word) => unknown): unknown => {
   return word === null ? undefined : read(word);
 };
 
-/** How arguments are typed, by their type; those of other types are written as JSON. */
+/**
+ * The parser for each argument type. Arguments of other types can be sent only in a JSON request.
+ */
 const READERS = {
   key: text,
   bound: text,
@@ -73,7 +77,10 @@ const READERS = {
   value: (words, _, isTyped) => withWord(words.rest(), isTyped ? parseTypedValue : parseJsonOrText),
 } as const satisfies Readonly<Partial<Record<keyof ArgumentValues, Reader>>>;
 
-/** An operation as its row has it: by the last part of its name, with the arguments that it needs. */
+/**
+ * Derives a command from an operation. The command is named after the last part of the operation's
+ * name, and its parameters are the required arguments and any member ID.
+ */
 function deriveCommand(op: OperationName, args: ArgumentTable, help: string): LineCommand {
   const needed = Object.entries(args).filter(
     ([, argument]) => !argument.optional || argument.type === 'member',
@@ -94,17 +101,17 @@ function deriveCommand(op: OperationName, args: ArgumentTable, help: string): Li
   };
 }
 
-/** The command that is no request of the protocol: it goes on until it is told to stop. */
+/** The only command that is not a protocol operation. It runs until it is canceled. */
 export const WATCH = 'watch';
 
-/** What is typed in another way than its row has it. */
+/** The commands whose syntax cannot be derived from the operation table. */
 const CUSTOM_COMMANDS: readonly LineCommand[] = [
   {
     op: 'range',
     name: 'range',
     parameters: toParameters({ FROM: 'key', TO: 'bound' }),
-    help: 'list the keys from FROM on and before TO, in the order of their bytes; "" is an open end',
-    // no key is empty, so that end is open
+    help: 'list the keys from FROM up to but excluding TO, in byte order; "" means unbounded',
+    // Keys are never empty, so an empty string can mean an unbounded end.
     args: (from, to) => ({ from: from || undefined, to: to || undefined }),
   },
   {
@@ -118,14 +125,14 @@ const CUSTOM_COMMANDS: readonly LineCommand[] = [
     op: WATCH,
     name: 'watch',
     parameters: toParameters({ PREFIX: 'key', SINCE: 'uint' }, true),
-    help: 'show changes of the keys that start with PREFIX, from now or the rev SINCE on',
+    help: 'stream changes to the keys that start with PREFIX, from now or after revision SINCE',
     args: (prefix, since) => ({ prefix, since }),
   },
   {
     op: 'put',
     name: 'lease',
     parameters: toParameters({ LEASE: 'uint', KEY: 'key', VALUE: 'value' }),
-    help: 'write VALUE under KEY until the lease LEASE ends',
+    help: 'write VALUE under KEY, and delete the key when LEASE expires',
     args: (lease, key, value) => ({ key, value, lease }),
   },
   {
@@ -137,7 +144,7 @@ const CUSTOM_COMMANDS: readonly LineCommand[] = [
       CLIENT: 'endpoint',
       EVENTS: 'endpoint',
     }),
-    help: 'add the node ID, which listens on these three endpoints; it votes once it has caught up',
+    help: 'add node ID with these three endpoints; it becomes a voter once it has caught up',
     args: (id, peer, client, events) => ({ node: { id, peer, client, events } }),
   },
 ];
@@ -146,7 +153,10 @@ function toParameters(types: Readonly<Record<string, Parameter['type']>>, option
   return Object.entries(types).map(([name, type]) => ({ name, type, optional }));
 }
 
-/** Behind which operation these are listed, if it is not their own. */
+/**
+ * The operation after which the help lists a custom command, if that differs from the command's
+ * own.
+ */
 const LISTED_AFTER: Readonly<Record<string, OperationName>> = {
   watch: 'changes',
   lease: 'lease.grant',
@@ -174,7 +184,7 @@ export function takesValue({ parameters }: LineCommand): boolean {
   return parameters.at(-1)?.type === 'value';
 }
 
-/** Reads one line: a command, or a raw request as JSON. Never throws. */
+/** Parses one line as a command or a raw JSON request. Invalid input is returned, not thrown. */
 export function parseLine(line: string | Undecodable, isTyped = false): ParsedLine {
   if (typeof line !== 'string') return { kind: 'Invalid', message: line.problem };
   const trimmed = line.trim();
@@ -198,7 +208,7 @@ function parseCommand(words: Tokenizer, isTyped: boolean): Request {
   );
 }
 
-/** The same for a command whose arguments a shell has taken apart. */
+/** Parses a command whose arguments the operating system's shell has already split. */
 export function parseWords(
   command: LineCommand,
   values: readonly string[],
@@ -221,7 +231,7 @@ function readArguments(command: LineCommand, words: WordSource, isTyped: boolean
     });
     if (!words.isAtEnd()) {
       const extra = JSON.stringify(words.rest()?.text);
-      throwConfigError(`${extra} is too much (quote what holds white space)`);
+      throwConfigError(`unexpected argument ${extra} (quote arguments that contain whitespace)`);
     }
     return { kind: 'Request', op: command.op, args: command.args(...values) };
   } catch (reason) {
@@ -230,28 +240,29 @@ function readArguments(command: LineCommand, words: WordSource, isTyped: boolean
   }
 }
 
-/** A request as it would be on the wire, with an id of its own if it likes. */
+/** Parses a raw request in the form used on the wire. The `id` field is optional. */
 export function parseRaw(line: string, isTyped = false): Request {
-  // of white space JSON knows little, and places must stay as they are
+  // JSON allows only a few whitespace characters. Replace the others with spaces to preserve
+  // columns.
   const read = readJson(line.trimEnd().replace(/^\s+/, (space) => ' '.repeat(space.length)));
   if ('problem' in read) {
-    return throwConfigError(`a line that starts with { must be a request as JSON: ${read.problem}`);
+    return throwConfigError(`a line that starts with { must be a JSON request: ${read.problem}`);
   }
   const request = read.value as Record<string, unknown>;
   const { op, id, ...others } = isTyped ? convertTypedFields(request) : request;
   if (typeof op !== 'string')
-    return throwConfigError('a request as JSON needs an "op", such as "get"');
-  // the requests that are about a member may name it by their id, and get one of their own
+    return throwConfigError('a JSON request requires an "op" field, such as "get"');
+  // In a membership request without `node`, the `id` field also names the member.
   const idNamesMember = takesMemberIdOnly(op) && others['node'] === undefined;
   const args = idNamesMember ? { node: id, ...others } : others;
   if (id === undefined) return { kind: 'Request', op, args };
   if (typeof id === 'number' && Number.isSafeInteger(id) && id >= 0) {
     return { kind: 'Request', op, args, id };
   }
-  return throwConfigError('the "id" of a request must be a whole number');
+  return throwConfigError('the "id" of a request must be a non-negative integer');
 }
 
-/** What people type who know other databases. */
+/** Command names from other databases, mapped to their raftmq equivalents. */
 const SYNONYMS: Readonly<Record<string, string>> = {
   set: 'put',
   write: 'put',
@@ -265,7 +276,7 @@ const SYNONYMS: Readonly<Record<string, string>> = {
   subscribe: 'watch',
 };
 
-/** The one of `names` that goes by this word elsewhere, or is spelled nearly so; or null. */
+/** Returns the command that `word` is a synonym or a misspelling of, or null. */
 export function suggestCommand(word: string, names: readonly string[]): string | null {
   const name = word.toLowerCase();
   return Object.hasOwn(SYNONYMS, name) ? (SYNONYMS[name] as string) : nearest(word, names);
@@ -275,9 +286,9 @@ function throwUnknownCommand(word: string): never {
   const names = LINE_COMMANDS.map(({ name }) => name);
   const suggested = findCommand(suggestCommand(word, names) ?? '');
   const isExit = /^(?:exit|quit|bye)$/i.test(word);
-  const exitHint = isExit ? 'the end of the input (Ctrl-D) ends; ' : '';
+  const exitHint = isExit ? 'press Ctrl-D to end the input; ' : '';
   const hint = suggested
     ? `did you mean ${usage(suggested)}?`
-    : `${exitHint}there are ${names.join(', ')}`;
-  return throwConfigError(`${JSON.stringify(word)} is no command; ${hint}`);
+    : `${exitHint}the commands are ${names.join(', ')}`;
+  return throwConfigError(`unknown command ${JSON.stringify(word)}; ${hint}`);
 }

@@ -20,7 +20,10 @@ export async function sendRequest({ op, args }: CliRequest, client: Client): Pro
   }
 }
 
-/** What people write behind a value, where all that is left of the line is the value. */
+/**
+ * Matches an option or a comment inside a value. A value extends to the end of the line, so the
+ * user probably did not mean to store this part.
+ */
 const TRAILING_OPTION_OR_COMMENT = /\s(?:--[a-z]|#\s)/;
 
 export function formatResult({ op, args, reply }: CliResult, paint: Paint): FormattedReply {
@@ -34,19 +37,25 @@ export function formatResult({ op, args, reply }: CliResult, paint: Paint): Form
   return { head: head === 'absent' ? `${head}${formatKeyEscapes(key)}` : head, items };
 }
 
-/** How a key is written that has more than ASCII: é is one character, or e and a mark, and keys are bytes. */
+/**
+ * Returns a suffix that shows the code points of a non-ASCII key, or ''. Keys are compared as
+ * bytes, and é can be one code point or two, so a key that looks right may not be found.
+ */
 export function formatKeyEscapes(key: unknown): string {
   const quoted = JSON.stringify(key);
   if (/^[ -~]*$/.test(quoted)) return '';
   return ` under ${quoted.replace(/[^ -~]+/g, unicodeEscape)}`;
 }
 
-/** By the number of its line, or the id that a raw request brought. */
+/** A result with the number of its command, or with the `id` that a raw request specified. */
 export type LineResult = CliResult & { readonly id: number };
 
 const IN_FLIGHT_MAX = 256;
 
-/** @returns whether all of them succeeded. */
+/**
+ * Runs the lines as pipelined requests and prints the results in input order. Returns whether all
+ * succeeded.
+ */
 export async function runLines(
   lines: AsyncIterable<string | Undecodable>,
   client: Client,
@@ -81,7 +90,12 @@ async function runLine(
 ): Promise<LineResult> {
   if (command.kind === 'Invalid') return badRequest(count, '', command.message);
   const { op, args, id = count } = command;
-  if (op === WATCH) return badRequest(id, op, 'a watch never ends: use raftmq watch, or the shell');
+  if (op === WATCH)
+    return badRequest(
+      id,
+      op,
+      'watch is not supported here because it never ends; use raftmq watch or raftmq shell',
+    );
   const result = await queue.run(op, args, () => sendRequest(command, client));
   return { id, ...result };
 }
@@ -91,9 +105,9 @@ function badRequest(id: number, op: string, message: string): LineResult {
   return { id, op, args: {}, reply };
 }
 
-/** What an operation touches, as far as its place among others matters. */
+/** The data that an operation accesses, which determines what it must be ordered after. */
 type Footprint = {
-  /** The one key, or null for anything at all. */
+  /** The single key that it accesses, or null if it may access any key. */
   readonly key: string | null;
   readonly writes: boolean;
 };
@@ -101,15 +115,18 @@ type Footprint = {
 type RunningTask = Footprint & { readonly done: Promise<unknown> };
 
 /**
- * Lets requests run side by side, with the effects they would have one after another: each waits for
- * those before it that touch its key, if one of the two writes. Writes also begin in their order, but on
- * different keys a change of leader can still turn them round. A failure keeps nothing from running.
+ * Runs requests concurrently, with the same effects as if they ran in sequence. A request waits for
+ * earlier requests on the same key unless both are reads. Writes also start in order, but a leader
+ * change can still reorder writes to different keys. A failed request does not cancel later ones.
  */
 export class KeyedSerialQueue {
   readonly #running = new Set<RunningTask>();
   #lastWriteStarted: Promise<void> | null = null;
 
-  /** Runs `task` when all that it must come after is done. Few may run at once: each is looked at. */
+  /**
+   * Runs `task` after all conflicting earlier tasks. The cost is linear in the number of unfinished
+   * tasks.
+   */
   async run<T>(op: string, args: Readonly<Record<string, unknown>>, task: () => Promise<T>) {
     const footprint = getFootprint(op, args);
     const blockers = [...this.#running].filter((other) => conflicts(footprint, other));

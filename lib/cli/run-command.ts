@@ -16,7 +16,12 @@ import { formatInvocation as typed } from './program.ts';
 import { suggestCommand } from './request-parser.ts';
 import { warn } from './terminal.ts';
 
-/** @returns the exit code: 0 done or cleanly stopped, 1 failed, 2 bad usage or configuration. */
+/**
+ * Runs a `raftmq` command line.
+ *
+ * @returns 0 after success or a clean stop, 1 after a failure, or 2 for invalid usage or
+ * configuration.
+ */
 export async function runCommand(argv: readonly string[]): Promise<number> {
   try {
     return await dispatch(argv);
@@ -36,7 +41,7 @@ async function dispatch(argv: readonly string[]): Promise<number> {
   const command = lookUpCommand(name);
   if (rest.includes('--help') || rest.includes('-h')) return print(formatHelp(command));
   const { run } = await command.load();
-  // a synopsis that begins with an option, or with nothing, has no place for words
+  // A command whose synopsis is empty or starts with an option takes no positional arguments.
   const allowPositionals = /^\[?\w/.test(command.synopsis);
   return await run(
     parseCommandLine(rest, command.options, allowPositionals, !command.isStandalone),
@@ -60,8 +65,11 @@ function lookUpCommand(name: string): Command {
   if (command !== undefined) return command;
   const names = commands.map((known) => known.name);
   const suggested = suggestCommand(name, names);
-  const hint = suggested === null ? `${typed('help')} lists them` : `did you mean ${suggested}?`;
-  return throwConfigError(`${JSON.stringify(name)} is no command; ${hint}`);
+  const hint =
+    suggested === null
+      ? `to list the commands, run: ${typed('help')}`
+      : `did you mean ${suggested}?`;
+  return throwConfigError(`unknown command ${JSON.stringify(name)}; ${hint}`);
 }
 
 function reportFailure(error: unknown): number {

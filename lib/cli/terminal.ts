@@ -2,7 +2,10 @@ import { once } from 'node:events';
 import { styleText } from 'node:util';
 import { printable } from '../util/characters.ts';
 
-/** Whoever wrote it: of control characters only line ends and styles reach a terminal. */
+/**
+ * Escapes all control characters except newlines and color codes, so that untrusted text cannot
+ * control the terminal.
+ */
 export function sanitize(text: string): string {
   if (/^[ -~\n]*$/.test(text)) return text;
   return text
@@ -11,22 +14,25 @@ export function sanitize(text: string): string {
     .join('');
 }
 
-// biome-ignore lint/suspicious/noControlCharactersInRegex: styles begin with one
+// biome-ignore lint/suspicious/noControlCharactersInRegex: color codes start with ESC
 const ALLOWED_CONTROLS = /(\n|\u001b\[\d{1,2}m)/;
 
 export function printLine(text: string): void {
   process.stdout.write(`${sanitize(text)}\n`);
 }
 
-/** For people, beside what is printed for whoever reads that. */
+/** Prints a message to standard error, so that it does not mix with output that scripts parse. */
 export function warn(text: string): void {
   process.stderr.write(`${sanitize(text)}\n`);
 }
 
-/** Collected before they are handed over: a line each would be a system call each. */
+/** Output is written in blocks of this size, to avoid one system call per line. */
 const BLOCK_CHARACTERS = 64 * 1024;
 
-/** No faster than lines are read: however much is printed, little of it is in memory. */
+/**
+ * Buffers standard output and applies backpressure, so that memory use stays bounded for any amount
+ * of output.
+ */
 export class BufferedOutput {
   #block = '';
 
@@ -38,7 +44,7 @@ export class BufferedOutput {
   async flush(): Promise<void> {
     const block = this.#block;
     this.#block = '';
-    // a reader that has gone ends the process (main.ts)
+    // If the reader closes the pipe, main.ts exits the process, so this cannot wait forever.
     if (block !== '' && !process.stdout.write(block)) await once(process.stdout, 'drain');
   }
 }
@@ -50,7 +56,10 @@ export type Paint = (style: Style, text: string) => string;
 export const colored: Paint = (style, text) => styleText(style, text, { validateStream: false });
 export const plain: Paint = (_style, text) => text;
 
-/** How to paint for a stream: NO_COLOR and FORCE_COLOR decide before the kind of the stream does. */
+/**
+ * Returns the color function for a stream. NO_COLOR and FORCE_COLOR take precedence over TTY
+ * detection.
+ */
 export function paintFor(stream: { readonly isTTY?: boolean }): Paint {
   if (process.env['NO_COLOR']) return plain;
   const forced = process.env['FORCE_COLOR'];
@@ -60,7 +69,7 @@ export function paintFor(stream: { readonly isTTY?: boolean }): Paint {
 
 export function timeOfDay(at: string | number): string {
   const time = new Date(at);
-  if (Number.isNaN(time.getTime())) return 'at no time  ';
+  if (Number.isNaN(time.getTime())) return 'invalid time';
   return `${time.toTimeString().slice(0, 8)}.${`${time.getMilliseconds()}`.padStart(3, '0')}`;
 }
 

@@ -4,15 +4,16 @@ import { readJson } from '../util/json.ts';
 
 export type Word = {
   readonly text: string;
-  /** The quotes around it, which keep it from being a keyword; '' if there are none. */
+  /** The quote character around the word, or ''. A quoted word is never a keyword. */
   readonly quote: '"' | "'" | '';
-  /** Where the text begins on its line, counted from 1. */
+  /** The 1-based column at which the text starts. */
   readonly column: number;
 };
 
 /**
- * The words of a line, one after another. A word ends at white space, unless it is in quotes or JSON brackets:
- * `"a \"b\""`, `'a b'`, `{"a": 1}`. What cannot be read is a ConfigError, here and below.
+ * Splits a line into words. A word ends at whitespace, except inside quotes or JSON brackets: `"a
+ * \"b\""`, `'a b'`, `{"a": 1}`. Like the rest of this file, it throws a ConfigError for invalid
+ * input.
  */
 export class Tokenizer {
   readonly #line: string;
@@ -27,19 +28,22 @@ export class Tokenizer {
     return this.#offset >= this.#line.length;
   }
 
-  /** Null at the end. */
+  /** Returns the next word, or null at the end of the line. */
   next(): Word | null {
     if (this.isAtEnd()) return null;
     const line = this.#line;
     const [word, end] = scanWord(line, this.#offset);
     if (/^\S/.test(line.slice(end))) {
-      return throwConfigError(`white space is missing before ${JSON.stringify(line.slice(end))}`);
+      return throwConfigError(`missing whitespace before ${JSON.stringify(line.slice(end))}`);
     }
     this.#offset = searchFrom(/\S|$/, line, end);
     return word;
   }
 
-  /** All that is left, as it was written; a single word in single quotes loses them. */
+  /**
+   * Returns the rest of the line verbatim. If that is one single-quoted word, the quotes are
+   * removed.
+   */
   rest(): Word | null {
     if (this.isAtEnd()) return null;
     const text = this.#line.slice(this.#offset);
@@ -56,19 +60,21 @@ function scanWord(line: string, start: number): readonly [word: Word, end: numbe
   const first = line[start] ?? '';
   if (first === "'") {
     const close = line.indexOf("'", start + 1);
-    if (close < 0) throwConfigError('a single quote is not closed');
+    if (close < 0) throwConfigError('unterminated single quote');
     return [{ text: line.slice(start + 1, close), quote: "'", column: start + 2 }, close + 1];
   }
   if (first === '"') {
-    const end = stringEnd(line, start) ?? throwConfigError('a double quote is not closed');
-    // only JSON can say what its escapes mean, so what it refuses has no meaning here
+    const end = stringEnd(line, start) ?? throwConfigError('unterminated double quote');
+    // A double-quoted word follows the JSON rules for escapes.
     const read = readJson(line.slice(start, end), start);
     if ('problem' in read) throwConfigError(read.problem);
     return [{ text: read.value as string, quote: '"', column: start + 1 }, end];
   }
-  // as an apostrophe one of them may begin a word
+  // U+2019 is allowed, because it is also the apostrophe and can start a word.
   if (TYPOGRAPHIC_QUOTE.test(first) && first !== '\u2019') {
-    throwConfigError(`column ${start + 1}: ${describeCharacter(first)} is no quote here: write "`);
+    throwConfigError(
+      `column ${start + 1}: ${describeCharacter(first)} is not a valid quote; use "`,
+    );
   }
   const end = '{['.includes(first) ? bracketsEnd(line, start) : searchFrom(/\s|$/, line, start);
   return [{ text: line.slice(start, end), quote: '', column: start + 1 }, end];
@@ -78,17 +84,20 @@ function searchFrom(pattern: RegExp, line: string, from: number): number {
   return from + line.slice(from).search(pattern);
 }
 
-/** They may be in any order and need not be JSON: whoever uses the word finds out. */
+/**
+ * Returns the offset after the closing bracket. It only counts brackets; the JSON is validated
+ * later.
+ */
 function bracketsEnd(line: string, start: number): number {
   let depth = 0;
   for (let at = start; at < line.length; at++) {
     const char = line[at];
     if (char === '"')
-      at = (stringEnd(line, at) ?? throwConfigError('a double quote is not closed')) - 1;
+      at = (stringEnd(line, at) ?? throwConfigError('unterminated double quote')) - 1;
     else if (char === '{' || char === '[') depth++;
     else if ((char === '}' || char === ']') && --depth === 0) return at + 1;
   }
-  return throwConfigError('a bracket is not closed');
+  return throwConfigError('unclosed bracket');
 }
 
 /**
@@ -103,7 +112,10 @@ function stringEnd(line: string, start: number): number | null {
   return null;
 }
 
-/** JSON where it is JSON, else text. What was meant as JSON and is none would be stored as text in silence. */
+/**
+ * Parses a word as JSON, and falls back to plain text. A word that looks like JSON but is invalid
+ * is an error, so that a typo is not silently stored as a string.
+ */
 export function parseJsonOrText({ text: source, column }: Word): unknown {
   const read = readJson(source, column - 1);
   if ('value' in read) return read.value;
@@ -111,15 +123,15 @@ export function parseJsonOrText({ text: source, column }: Word): unknown {
   const { problem } = read;
   if (NUMBER.test(source)) return throwConfigError(problem);
   const asText = JSON.stringify(source);
-  const remedy = asText.length > 60 ? 'write it as a JSON string' : `write ${asText}`;
-  return throwConfigError(`${problem}; to keep it as text, ${remedy}`);
+  const remedy = asText.length > 60 ? 'quote it as a JSON string' : `use ${asText}`;
+  return throwConfigError(`${problem}; to store it as text, ${remedy}`);
 }
 
 const NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
 const IN_TYPOGRAPHIC_QUOTES =
   /^[\u2018-\u201f\u00ab\u00bb][^\u2018-\u201f\u00ab\u00bb]*[\u2018-\u201f\u00ab\u00bb]$/;
 
-/** By how it begins, or by being in quotes as a whole. */
+/** Returns whether the text is a number, starts with a bracket, or is quoted as a whole. */
 function looksLikeJson(source: string): boolean {
   if (/^[{[]/.test(source) || NUMBER.test(source)) return true;
   if (!source.startsWith('"')) return IN_TYPOGRAPHIC_QUOTES.test(source);
@@ -127,7 +139,10 @@ function looksLikeJson(source: string): boolean {
   return end === null || end === source.length;
 }
 
-/** `absent`, `rev:N`, `{"value": …}` and the like, or else the value itself. */
+/**
+ * Parses the EXPECT of `cas`: `absent`, `rev:N`, an object such as `{"value": …}`, or the expected
+ * value itself.
+ */
 export function parseExpectation(word: Word): object {
   const { text: source, quote } = word;
   if (quote === '"') return { value: source };
@@ -136,7 +151,7 @@ export function parseExpectation(word: Word): object {
   const expected = rev === undefined ? parseJsonOrText(word) : { rev: Number(rev) };
   if (quote !== '' || !isExpectation(expected)) return { value: expected };
   if ('rev' in expected && !Number.isSafeInteger(expected.rev)) {
-    throwConfigError(`${rev ?? source} is beyond all revs`);
+    throwConfigError(`revision ${rev ?? source} is out of range`);
   }
   return expected;
 }

@@ -4,10 +4,13 @@ export function checksum(bytes: Uint8Array, seed = 0): number {
   return crc32(bytes, seed);
 }
 
-/** Up to so many bytes are sooner summed here than handed over to zlib: that costs a view and a call. */
+/** Up to this length, JavaScript is faster than zlib, which costs a subarray and a native call. */
 const SHORT_BYTES = 256;
 
-/** The same of short pieces. Written out: a call for each byte would cost more than the sum. */
+/**
+ * Returns the CRC-32 of a byte range, using slicing-by-8 for short ranges. The loop is unrolled
+ * because a call per byte would cost more than the checksum.
+ */
 export function checksumRange(bytes: Uint8Array, start: number, end: number): number {
   if (end - start > SHORT_BYTES) return crc32(bytes.subarray(start, end));
   let sum = -1;
@@ -27,7 +30,9 @@ export function checksumRange(bytes: Uint8Array, start: number, end: number): nu
   return ~sum >>> 0;
 }
 
-/** What a byte adds to the sum if `after` bytes of eight come after it. */
+/**
+ * Builds the lookup table for a byte that is followed by `after` more bytes in its group of eight.
+ */
 function createTable(after: number): Int32Array {
   return Int32Array.from({ length: 256 }, (_, value) => {
     let sum = value;

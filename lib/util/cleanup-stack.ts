@@ -1,4 +1,4 @@
-/** What was opened, to be closed in the opposite order. */
+/** Collects open resources and closes them in reverse order. */
 export class CleanupStack {
   readonly #cleanups: (() => Promise<void> | void)[] = [];
 
@@ -7,7 +7,10 @@ export class CleanupStack {
     return resource;
   }
 
-  /** Closes everything, the last opened first. @throws what failed first, once all were closed. */
+  /**
+   * Closes all resources, newest first. If any fail, it closes the rest and then throws the first
+   * error.
+   */
   async close(): Promise<void> {
     const failures: unknown[] = [];
     for (const close of this.#cleanups.splice(0).reverse()) {
@@ -20,7 +23,10 @@ export class CleanupStack {
     if (failures.length > 0) throw failures[0];
   }
 
-  /** The same after a failure, which says more than what then cannot be closed. @throws `reason`. */
+  /**
+   * Closes all resources and throws `reason`. Errors from closing are ignored, so that they do not
+   * hide it.
+   */
   async closeAfter(reason: unknown): Promise<never> {
     await this.close().catch(() => {});
     throw reason;

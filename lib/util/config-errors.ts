@@ -1,6 +1,6 @@
 import { ConfigError } from './errors.ts';
 
-/** Says what is wrong with what somebody has written. */
+/** Reports invalid user input, such as settings, options or arguments. */
 export function throwConfigError(...problems: readonly string[]): never {
   throw new ConfigError(problems);
 }
@@ -9,20 +9,22 @@ export function throwConfigErrorIf(problem: string | false | null): void {
   if (problem) throwConfigError(problem);
 }
 
-/** Says why nothing can be read at a path that somebody has named. */
+/** Throws a ConfigError that explains why a path given by the user cannot be read. */
 export function throwUnreadable(path: string, reason: unknown): never {
   const { code = '', message } = reason as NodeJS.ErrnoException;
-  return throwConfigError(`${path} cannot be read: ${UNREADABLE_REASONS[code] ?? message}`);
+  return throwConfigError(`cannot read ${path}: ${UNREADABLE_REASONS[code] ?? message}`);
 }
 
 const UNREADABLE_REASONS: Readonly<Record<string, string>> = {
-  ENOENT: 'there is no such file or directory',
-  ENOTDIR: 'that is no directory; name one such as data/1',
+  ENOENT: 'no such file or directory',
+  ENOTDIR: 'not a directory; specify a directory such as data/1',
   EISDIR: 'it is a directory',
-  EACCES: 'this user may not: run this as its owner, or give it to this one with chown',
+  EACCES: 'permission denied; run this command as the owner, or change the owner with chown',
 };
 
-/** Reads one part after the other, and refuses all that is wrong at once. */
+/**
+ * Runs every parser and returns the results by name. It combines their errors into one ConfigError.
+ */
 export function parseAll<const Parts extends Readonly<Record<string, () => unknown>>>(
   parts: Parts,
 ) {

@@ -1,12 +1,15 @@
 import { isUtf8 } from 'node:buffer';
 
-/** A text, or a sentence about why the bytes are none. */
+/** Decoded text, or a message that explains why decoding failed. */
 export type DecodedText = { readonly text: string } | Undecodable;
 export type Undecodable = { readonly problem: string };
 
 const UTF8_ADVICE = 'save it as UTF-8';
 
-/** The text of a file that people wrote: UTF-8, or UTF-16 if it begins so. Nothing is replaced. */
+/**
+ * Decodes a user's file as UTF-8, or as UTF-16 if its first bytes indicate that. Invalid bytes are
+ * an error and are never replaced.
+ */
 export function decodeText(bytes: Uint8Array): DecodedText {
   const encoding = sniffEncoding(bytes);
   if (encoding === 'UTF-8') {
@@ -16,11 +19,16 @@ export function decodeText(bytes: Uint8Array): DecodedText {
   try {
     return { text: new TextDecoder(encoding, { fatal: true }).decode(bytes) };
   } catch {
-    return { problem: `it begins as ${encoding.slice(0, 6)}, and cannot be read: ${UTF8_ADVICE}` };
+    return {
+      problem: `the text looks like ${encoding.slice(0, 6)} but cannot be decoded; ${UTF8_ADVICE}`,
+    };
   }
 }
 
-/** Where files come from that are not UTF-8: Notepad's "Unicode", PowerShell's `>`. */
+/**
+ * Guesses the encoding from the first four bytes. Notepad's "Unicode" and PowerShell's `>` write
+ * UTF-16.
+ */
 function sniffEncoding([a, b, c, d]: Uint8Array): string {
   const first = Buffer.from([a ?? 1, b ?? 1, c ?? 1, d ?? 1]).toString('hex');
   if (first === 'fffe0000' || first === '0000feff') return 'UTF-32';
@@ -34,7 +42,9 @@ function decodeUtf8(bytes: Uint8Array): string {
 
 const NEWLINE = 10;
 
-/** The lines of a text that is still on its way. After one that is not UTF-8 the others go on. */
+/**
+ * Yields the lines of a stream. A line with invalid UTF-8 yields an error, and reading continues.
+ */
 export async function* readLines(
   input: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<string | Undecodable> {
@@ -60,13 +70,16 @@ export async function* readLines(
   else yield* splitLines(decoded.text);
 }
 
-/** Returns null until the start of a stream is long enough to tell. A short, complete line is enough. */
+/**
+ * Returns the encoding, or null until enough bytes have arrived. A short but complete line is
+ * enough.
+ */
 function detectEncoding(start: Buffer): string | null {
   const isEnough = start.length >= 4 || (start.length >= 2 && start.includes(NEWLINE));
   return isEnough ? sniffEncoding(start) : null;
 }
 
-/** @param before how many lines there were before `bytes`. */
+/** @param linesBefore the number of lines that precede `bytes`, for error messages. */
 function decodeLines(bytes: Uint8Array, linesBefore: number): (string | Undecodable)[] {
   if (isUtf8(bytes)) return splitLines(decodeUtf8(bytes));
   const lines: (string | Undecodable)[] = [];
@@ -83,10 +96,13 @@ function describeInvalidLine(line: Uint8Array, number: number): string {
   const [validPrefix = ''] = Buffer.from(line).toString().split('\ufffd');
   const hex = line[Buffer.byteLength(validPrefix)]?.toString(16).toUpperCase();
   const column = [...validPrefix].length + 1;
-  return `line ${number} is not UTF-8 (byte ${hex}, column ${column}): ${UTF8_ADVICE}`;
+  return `line ${number} is not valid UTF-8 (byte ${hex}, column ${column}); ${UTF8_ADVICE}`;
 }
 
-/** Lines end with \n, \r\n or \r, and the last one need not. Files that were joined have marks within. */
+/**
+ * Splits at \n, \r\n and \r. It strips byte-order marks from every line, because files may have
+ * been concatenated.
+ */
 function splitLines(text: string): string[] {
   const lines = text.replace(/^\ufeff/gm, '').split(/\r?\n|\r/);
   if (lines.at(-1) === '') lines.pop();

@@ -8,27 +8,30 @@ const HOST_NAME = /^(?!-)[\w-]{1,63}(?:\.[\w-]{1,63})*\.?$/;
 const HOST_NAME_LENGTH_MAX = 253;
 const PORT_MAX = 65_535;
 
-/** Addresses that stand for all of a machine's: one can listen there, but nobody can connect. */
+/** Wildcard addresses, which are valid for listening but not for connecting. */
 const WILDCARD_HOSTS: readonly string[] = ['*', '0.0.0.0', '::'];
 
-/** The parts of `tcp://HOST:PORT`, or what is wrong: ZeroMQ takes port 99999 without a word. */
+/**
+ * Parses `tcp://HOST:PORT`, or returns an error message. ZeroMQ itself silently accepts invalid
+ * ports such as 99999.
+ */
 export function parseEndpoint(endpoint: string): Endpoint | string {
   const stray = findStrayCharacter(endpoint);
   const found = `found ${unambiguous(JSON.stringify(endpoint))}`;
   const groups = ENDPOINT_PATTERN.exec(endpoint)?.groups;
   if (!groups || stray !== null) {
     const hint = stray === null ? '' : `; it ${stray}`;
-    return `${found}, allowed is tcp://HOST:PORT, such as tcp://10.0.0.1:7201${hint}`;
+    return `${found}, expected tcp://HOST:PORT, such as tcp://10.0.0.1:7201${hint}`;
   }
   const { v6, name } = groups;
   const host = v6 ?? name ?? '';
   const port = Number(groups['port']);
-  if (port < 1 || port > PORT_MAX) return `${found}, but a port is a number from 1 to ${PORT_MAX}`;
+  if (port < 1 || port > PORT_MAX) return `${found}, but the port must be from 1 to ${PORT_MAX}`;
   if (WILDCARD_HOSTS.includes(host)) {
-    return `${found}, but nobody can connect to ${host}: name an address or a host that the others reach`;
+    return `${found}, but ${host} is a wildcard address; use an address or host name that other hosts can connect to`;
   }
   if (v6 === undefined ? !isHost(host) : !isIPv6(v6)) {
-    return `${found}, but ${JSON.stringify(host)} is neither an address nor the name of a host`;
+    return `${found}, but ${JSON.stringify(host)} is not a valid IP address or host name`;
   }
   return { host, port };
 }
@@ -39,12 +42,15 @@ export function validateEndpoint(endpoint: string): string | null {
 }
 
 function isHost(host: string): boolean {
-  // what looks like an address must be one: no name ends in a number
+  // Host names never end in a numeric label, so such a host must be a valid IPv4 address.
   if (/(?:^|\.)\d+\.?$/.test(host)) return isIPv4(host);
   return host.length <= HOST_NAME_LENGTH_MAX && HOST_NAME.test(host);
 }
 
-/** Whether the host in an endpoint is an address, in brackets if it is one of IPv6, and not a name. */
+/**
+ * Returns whether the host of an endpoint is an IP address (in brackets for IPv6) rather than a
+ * name.
+ */
 export function isAddress(host: string): boolean {
   return isIP(host) !== 0 || host.startsWith('[');
 }

@@ -1,10 +1,13 @@
-/** Each ends a stream or the process: a refusal of a request is a value. */
+/**
+ * A bug in raftmq. Like the other errors in this file, it ends a stream or the process. A rejected
+ * request is a value, not an exception.
+ */
 
 export class InvariantViolation extends Error {
   override readonly name = 'InvariantViolation';
 }
 
-/** The disk failed, or holds what this program must not guess about. The node stops. */
+/** The disk failed, or contains data that cannot be interpreted safely. The node stops. */
 export class StorageError extends Error {
   override readonly name = 'StorageError';
   readonly code: StorageCode;
@@ -21,11 +24,13 @@ export type StorageCode =
   | 'LOCKED'
   | 'FOREIGN'
   | 'REMOVED'
-  /** Bytes that were acknowledged once cannot be read back as they were written. */
+  /** Acknowledged data cannot be read back as it was written. */
   | 'CORRUPT'
   | 'TOO_NEW';
 
-/** The configuration or the command line cannot be used. Holds every problem that was found. */
+/**
+ * The configuration or the command line is invalid. `problems` lists every error that was found.
+ */
 export class ConfigError extends Error {
   override readonly name = 'ConfigError';
   readonly problems: readonly string[];
@@ -36,7 +41,7 @@ export class ConfigError extends Error {
   }
 }
 
-/** The cluster does not take this node for one of its own. Starting it again does not help. */
+/** The cluster rejects this node's identity. Restarting the node does not help. */
 export class IdentityError extends Error {
   override readonly name = 'IdentityError';
 }

@@ -3,25 +3,25 @@ import { setTimeout } from 'node:timers/promises';
 import { isAddress } from './endpoint.ts';
 import { retryOnEintr } from './retry-eintr.ts';
 
-/** No name is looked up again sooner, in ms. */
+/** The minimum time between two lookups of the same name. */
 const LOOKUP_INTERVAL_MS = 1000;
 
 type Connectable = { readonly closed: boolean; connect(endpoint: string): void };
-/** The addresses that a name stands for, at least one. */
+/** Resolves a host name to at least one address. */
 type Lookup = (name: string) => Promise<readonly string[]>;
 
 type Host = {
-  /** As known at last: the first one is dialled. */
+  /** The most recently resolved addresses. New sockets connect to the first. */
   addresses: readonly string[];
-  /** Where nobody could be reached since they were looked up. */
+  /** The address that has been unreachable since the last lookup, if any. */
   failed: string | null;
   lookup: Promise<void> | null;
   readonly waiting: Map<Connectable, string>;
 };
 
 /**
- * Connects sockets to hosts that have names. ZeroMQ would look these up in the thread that moves
- * all its messages: while a name server does not answer, no node would be heard.
+ * Resolves host names and connects sockets to the resulting addresses. ZeroMQ would resolve them on
+ * its I/O thread, where an unresponsive DNS server would block all traffic.
  */
 export class HostResolver {
   readonly #hosts = new Map<string, Host>();
@@ -31,7 +31,10 @@ export class HostResolver {
   #freeSlots: number;
   readonly #queue: (() => void)[] = [];
 
-  /** @param atOnce how many names: each takes one of the four threads that also read and write files. */
+  /**
+   * @param concurrency the limit on parallel lookups. Each occupies one of the four libuv threads
+   * that also perform file I/O.
+   */
   constructor(
     concurrency: number,
     resolve: Lookup = lookUpAddresses,
@@ -42,7 +45,10 @@ export class HostResolver {
     this.#intervalMs = intervalMs;
   }
 
-  /** At once if an address is known, else as soon as there is one, for as long as `socket` is open. */
+  /**
+   * Connects immediately if an address is known. Otherwise it retries the lookup until it succeeds
+   * or `socket` closes.
+   */
   connect(socket: Connectable, endpoint: string): void {
     const name = parseHostName(endpoint);
     if (name === null) {
@@ -57,7 +63,10 @@ export class HostResolver {
     void this.#refresh(name, host);
   }
 
-  /** Nobody was reached with `socket`: whether its host has another address, which is for a new socket. */
+  /**
+   * Reports that `socket` could not connect, and returns whether its host now has a different
+   * address. If so, the caller should create a new socket.
+   */
   async hasMoved(socket: Connectable, endpoint: string): Promise<boolean> {
     const name = parseHostName(endpoint);
     const host = name === null ? undefined : this.#hosts.get(name);
@@ -94,7 +103,10 @@ export class HostResolver {
     } while (host.waiting.size > 0);
   }
 
-  /** Resolves when a name may be looked up; those that take long line up again behind the others. */
+  /**
+   * Waits for a free lookup slot. A name that is retried queues again, so slow names cannot starve
+   * others.
+   */
   async #acquireSlot(): Promise<void> {
     while (this.#freeSlots === 0) await new Promise<void>((resume) => this.#queue.push(resume));
     this.#freeSlots--;
@@ -108,7 +120,7 @@ export class HostResolver {
         if (!socket.closed && address !== undefined) this.#dial(socket, endpoint, address);
         host.waiting.delete(socket);
       } catch {
-        // this process may open no more files: once more after the next lookup
+        // The process is out of file descriptors. Retry after the next lookup.
       }
     }
   }
@@ -125,7 +137,10 @@ function createHost(): Host {
   return { addresses: [], failed: null, lookup: null, waiting: new Map() };
 }
 
-/** Servers give several addresses in any order: the one in use stays the first until it fails. */
+/**
+ * Keeps the current address first until it fails, because DNS servers return addresses in any
+ * order.
+ */
 function rankAddresses(found: readonly string[], host: Host): readonly string[] {
   const { failed, addresses } = host;
   host.failed = null;
@@ -136,7 +151,7 @@ function rankAddresses(found: readonly string[], host: Host): readonly string[] 
   return [...found].sort((a, b) => rank(a) - rank(b));
 }
 
-/** IPv4 only, as endpoints with names have always been. */
+/** Resolves to IPv4 only, as ZeroMQ does by default. */
 async function lookUpAddresses(name: string): Promise<readonly string[]> {
   const found = await lookup(name, { family: 4, all: true });
   return found.map(({ address }) => address);

@@ -13,31 +13,37 @@ type Token = Partial<Record<'mark' | 'text' | 'number' | 'word', string>>;
 
 const VALUE = 'a value';
 const VALUE_OR_END = 'a value or "]"';
-const NAME = 'a name in double quotes';
-const NAME_OR_END = 'a name in double quotes or "}"';
+const NAME = 'a double-quoted name';
+const NAME_OR_END = 'a double-quoted name or "}"';
 const END = 'the end of the text';
 
-/** What may be a number that JSON.parse rounds. */
+/** Matches text that may contain a number that JSON.parse would round. */
 const LONG_NUMBER = /\d{16}|\d[eE]/;
-/** The end of a name; inside of texts there may be more of them. */
+/**
+ * Matches the end of a field name. It can also match inside a string, which only forces the slow
+ * path.
+ */
 const NAME_ENDS = /"[ \t\r\n]*:/g;
 
 /**
- * Reads JSON as people write it. Integers that a float would round become BigInts, and a name that
- * is twice in one map is refused. A problem begins with its place: `line 2, column 7: found …`.
- * @param before characters that stand on its first line before it: columns count them.
+ * Parses JSON written by a user, with helpful errors. Integers that a float would round become
+ * BigInts, and duplicate field names are rejected. An error starts with its position, as in `line
+ * 2, column 7: found …`.
+ *
+ * @param columnOffset the number of characters that precede `text` on its first line.
  */
 export function readJson(
   text: string,
   columnOffset = 0,
 ): { readonly value: unknown } | Undecodable {
-  // as a rule JSON.parse loses nothing, and it is several times as fast
+  // Fast path: JSON.parse is several times faster, and is exact without long numbers or duplicate
+  // names.
   if (!LONG_NUMBER.test(text)) {
     try {
       const value: unknown = JSON.parse(text);
       if (countNames(value) === (text.match(NAME_ENDS)?.length ?? 0)) return { value };
     } catch {
-      // read again below, to find the place
+      // Parse it again below to locate the error.
     }
   }
   try {
@@ -65,7 +71,7 @@ function locate(text: string, at: number, columnOffset: number) {
   return { line: lines.length, column: lines.length === 1 ? columnOffset + column : column };
 }
 
-/** Counts the names in all maps of a value. Returns NaN if the value is nested too deeply. */
+/** Counts the fields of all objects in a value. Returns NaN if the value is nested too deeply. */
 function countNames(value: unknown, depth = 1): number {
   if (typeof value !== 'object' || value === null) return 0;
   if (depth > DEPTH_MAX) return Number.NaN;
@@ -78,7 +84,7 @@ function countNames(value: unknown, depth = 1): number {
 class Reader {
   readonly #text: string;
   readonly #columnOffset: number;
-  /** Where the token begins that was taken last, and where it ends. */
+  /** The start and end offsets of the current token. */
   #start = 0;
   #end = 0;
   #depth = 0;
@@ -100,7 +106,7 @@ class Reader {
     this.#start = SPACE.lastIndex;
   }
 
-  /** @param allowed what may come next, for a message. */
+  /** @param expected describes the valid tokens, for the error message. */
   #next(expected: string): Token {
     this.#skip();
     if (this.#text[this.#start] === '"') {
@@ -132,7 +138,7 @@ class Reader {
     if (this.#depth === DEPTH_MAX) {
       throw new JsonSyntaxError(
         this.#start,
-        `lists and maps are nested more than ${DEPTH_MAX} levels deep`,
+        `arrays and objects are nested more than ${DEPTH_MAX} levels deep`,
       );
     }
     this.#depth += 1;
@@ -154,7 +160,7 @@ class Reader {
 
   #map(): Record<string, unknown> {
     const fields: Record<string, unknown> = {};
-    /** Where each name was found first. */
+    /** The offset of each field name, for reporting duplicates. */
     const offsets = new Map<string, number>();
     let token = this.#next(NAME_OR_END);
     if (token.mark === '}') return fields;
@@ -165,14 +171,14 @@ class Reader {
       offsets.set(name, this.#start);
       if (this.#next('":"').mark !== ':') this.#fail('":"');
       const attributes = { writable: true, enumerable: true, configurable: true };
-      // assignment would take `__proto__` for the prototype
+      // A plain assignment to `__proto__` would set the prototype.
       Object.defineProperty(fields, name, { value: this.#value(VALUE), ...attributes });
       if (this.#isClosed('}')) return fields;
       token = this.#next(NAME);
     }
   }
 
-  /** After a value in a list or a map: whether that was the last one. */
+  /** Consumes the separator after a value, and returns whether it closed the array or object. */
   #isClosed(end: string): boolean {
     const { mark } = this.#next(`"," or "${end}"`);
     if (mark !== end && mark !== ',') this.#fail(`"," or "${end}"`);
@@ -185,7 +191,7 @@ class Reader {
       a?.line === b?.line
         ? `columns ${a?.column} and ${b?.column}`
         : `lines ${a?.line} and ${b?.line}`;
-    const problem = `${JSON.stringify(name)} is there twice (${where}), and only one can count: make one of both`;
+    const problem = `duplicate field ${JSON.stringify(name)} (${where}); merge the two or remove one`;
     throw new JsonSyntaxError(this.#start, problem);
   }
 }
@@ -193,47 +199,49 @@ class Reader {
 const SPACE = /[ \t\r\n]*/y;
 const [INT64_MIN, UINT64_MAX] = [-(2n ** 63n), 2n ** 64n - 1n];
 
-/** The number that is written there, or a sentence about why there is none. */
+/** Parses a number without rounding integers, or returns an error message. */
 function parseNumber(literal: string): number | bigint | string {
   const number = Number(literal);
   if (Number.isSafeInteger(number)) return number;
   if (!/^-?\d+$/.test(literal)) {
     if (Number.isFinite(number)) return number;
-    return `${literal} is too large for a number: write it in double quotes`;
+    return `${literal} is too large for a number; quote it to use it as a string`;
   }
   const integer = BigInt(literal);
   if (Number.isFinite(number) && BigInt(number) === integer) return number;
   if (integer >= INT64_MIN && integer <= UINT64_MAX) return integer;
-  return `${literal} has more than 64 bits: write it in double quotes`;
+  return `${literal} does not fit in 64 bits; quote it to use it as a string`;
 }
 
-/** Why there is no token at `at`, or none that is allowed: as a rule, the habits of other notations. */
+/**
+ * Builds the error for an invalid or unexpected token, with a hint for syntax from other languages.
+ */
 function diagnose(text: string, at: number, expected: string): JsonSyntaxError {
   const rest = text.slice(at, at + 200);
   const [first = ''] = rest;
   const expectation = `where ${expected} is expected`;
   const fail = (found: string, remedy = ''): JsonSyntaxError =>
-    new JsonSyntaxError(at, `found ${found} ${expectation}${remedy && `: ${remedy}`}`);
+    new JsonSyntaxError(at, `found ${found} ${expectation}${remedy && `; ${remedy}`}`);
   const end = first === '"' ? stringEnd(text, at) : null;
   if (end instanceof JsonSyntaxError) return end;
   if (first === '') return fail('the end of the text');
-  if (TYPOGRAPHIC_QUOTE.test(first)) return fail(describeCharacter(first), 'write "');
-  if (first === "'") return fail(first, 'JSON has double quotes only');
-  if (/^(?:\/[/*]|#)/.test(rest)) return fail('a comment', 'JSON has none, leave it out');
-  if (rest.startsWith('```')) return fail('```', 'leave out the fence around it');
+  if (TYPOGRAPHIC_QUOTE.test(first)) return fail(describeCharacter(first), 'use "');
+  if (first === "'") return fail(first, 'JSON requires double quotes');
+  if (/^(?:\/[/*]|#)/.test(rest)) return fail('a comment', 'JSON does not allow comments');
+  if (rest.startsWith('```')) return fail('```', 'remove the code fence');
   if ('}]'.includes(first) && (expected === NAME || expected === VALUE)) {
     const isAfterComma = text.slice(0, at).trimEnd().endsWith(',');
-    return fail(first, isAfterComma ? 'leave out the comma before it' : '');
+    return fail(first, isAfterComma ? 'remove the trailing comma' : '');
   }
-  if (first === ',' && expected === END) return fail(first, 'leave it out');
+  if (first === ',' && expected === END) return fail(first, 'remove it');
   const word = /^[\p{L}\p{N}_$.+-]{1,30}/u.exec(rest)?.[0];
   if (word === undefined) {
     if (/[!-~]/.test(first)) return fail(/^"[^"\n]{0,30}"?/.exec(rest)?.[0] ?? first);
-    return fail(describeCharacter([...rest][0] ?? ''), 'leave it out');
+    return fail(describeCharacter([...rest][0] ?? ''), 'remove it');
   }
-  if (expected === NAME || expected === NAME_OR_END) return fail(word, `write "${word}"`);
+  if (expected === NAME || expected === NAME_OR_END) return fail(word, `use "${word}"`);
   const replacement = Object.hasOwn(FOREIGN_LITERALS, word) ? FOREIGN_LITERALS[word] : undefined;
-  return fail(word, replacement === undefined ? '' : `write ${replacement}`);
+  return fail(word, replacement === undefined ? '' : `use ${replacement}`);
 }
 
 const FOREIGN_LITERALS: Readonly<Record<string, string>> = {
@@ -256,7 +264,7 @@ function stringEnd(text: string, start: number): number | JsonSyntaxError {
       ESCAPE.lastIndex = at;
       if (ESCAPE.test(text)) at++;
       else {
-        const problem = `the backslash before ${describeCharacter(text[at + 1] ?? '"')} means nothing in JSON: write \\\\, or / in a path`;
+        const problem = `invalid escape: backslash before ${describeCharacter(text[at + 1] ?? '"')}; use \\\\, or / in a path`;
         return new JsonSyntaxError(at, problem);
       }
     } else if (char === '\n') break;
@@ -264,9 +272,12 @@ function stringEnd(text: string, start: number): number | JsonSyntaxError {
       const escaped = JSON.stringify(char).slice(1, -1);
       return new JsonSyntaxError(
         at,
-        `found ${describeCharacter(char)} inside of quotes: write ${escaped}`,
+        `found ${describeCharacter(char)} inside a string; use ${escaped}`,
       );
     }
   }
-  return new JsonSyntaxError(start, 'a double quote is not closed on its line');
+  return new JsonSyntaxError(
+    start,
+    'unterminated string: the closing double quote is missing on this line',
+  );
 }

@@ -1,4 +1,5 @@
-/** Numbers in records, batches and mail. Node's own readers and writers take ten calls for each. */
+// Little-endian integers for log records, batches and peer messages. The Buffer methods of Node.js
+// are slower, because each of them makes about ten internal calls.
 export function writeU32(target: Uint8Array, offset: number, value: number): void {
   target[offset] = value;
   target[offset + 1] = value >>> 8;

@@ -1,7 +1,7 @@
 import { printable } from './characters.ts';
 import type { LogFields } from './logger.ts';
 
-/** The sentence for each value of the field `by`. */
+/** Message templates that are selected by the value of the field named in `by`. */
 type Variants = {
   readonly by: string;
   readonly otherwise: string;
@@ -10,195 +10,230 @@ type Variants = {
 
 type Template = string | Variants;
 
-/** What each event says. Fields that the sentence does not mention follow it as name=value. */
+/**
+ * The message template of each log event. `{name}` is replaced by the value of that field. Fields
+ * that the template does not use are printed after it as name=value.
+ */
 const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Template)>> = {
-  // life of the process
+  // Process lifecycle
   'node.start': {
     by: 'isNew',
-    true: 'starts raftmq {version} anew: there was no data in {data}',
-    otherwise: 'starts raftmq {version} in term {term}, with a log up to entry {last}, from {data}',
+    true: 'starting raftmq {version} as a new node: no data found in {data}',
+    otherwise: 'starting raftmq {version} from {data}: term {term}, last log entry {last}',
   },
   'data.beside':
-    'begins anew, and there is other data of this node in {path}: if that is what it should go on from, stop all nodes, and name the directory above that one',
-  stopping: 'is stopping ({reason})',
-  ended: 'ends at once ({reason}); what it has promised is on disk',
+    'starting with an empty data directory, but found other data for this node in {path}; ' +
+    'to use that data, stop all nodes and set --data to its parent directory',
+  stopping: 'stopping ({reason})',
+  ended: 'exiting immediately ({reason}); all acknowledged votes and entries are on disk',
   stopped: 'stopped',
-  fatal: 'cannot go on: {reason}',
-  'log.lost': '{lines} lines are missing here: {reason}',
+  fatal: 'fatal error: {reason}',
+  'log.lost': 'dropped {lines} log lines: {reason}',
 
   // Raft
   role: {
     by: 'role',
-    follower: 'is a follower in term {term}',
-    precandidate: 'asks whether it would win an election after term {term}',
-    candidate: 'stands for election in term {term}',
-    leader: 'LEADER of term {term}',
-    otherwise: 'is now {role} in term {term}',
+    follower: 'became follower in term {term}',
+    precandidate: 'starting a pre-vote in term {term}',
+    candidate: 'starting an election in term {term}',
+    leader: 'became leader of term {term}',
+    otherwise: 'became {role} in term {term}',
   },
-  leader: 'follows node {leader}, the leader of term {term}',
+  leader: 'following node {leader}, the leader of term {term}',
   'leader.lost': ({ former }) =>
     typeof former === 'number'
       ? LEADER_LOST
-      : { by: 'former', otherwise: 'knows no leader in term {term}' },
+      : { by: 'former', otherwise: 'no known leader in term {term}' },
   'leader.left': {
     by: 'why',
-    term: 'no longer leads term {term}: it has handed over, or others have not heard it in time',
-    disk: 'no longer leads term {term}: its disk has stalled',
-    gone: 'no longer leads term {term}: too many nodes are gone, and the rest is no majority',
-    paused: 'no longer leads term {term}: this process stood still for {pausedMs} ms',
-    otherwise: 'no longer leads term {term}: no majority has answered it in time',
+    term:
+      'stepped down as leader of term {term}: ' +
+      'leadership was transferred, or other nodes did not receive its heartbeats in time',
+    disk: 'stepped down as leader of term {term}: the disk has stalled',
+    gone: 'stepped down as leader of term {term}: too few nodes are connected to form a quorum',
+    paused: 'stepped down as leader of term {term}: process was paused for {pausedMs} ms',
+    otherwise: 'stepped down as leader of term {term}: no quorum replied in time',
   },
   'link.slow':
-    'a round trip to node {peer} takes {ms} ms: elections may fail with raft.election = [{now}]. Set raft.heartbeat = {heartbeat} and raft.election = [{election}] on all nodes',
+    'the round trip to node {peer} takes {ms} ms, so elections may fail with ' +
+    'raft.election = [{now}]; set raft.heartbeat = {heartbeat} and ' +
+    'raft.election = [{election}] on all nodes',
   members: {
     by: 'outgoing',
-    undefined: 'the voters are {voters} (entry {index})',
-    otherwise:
-      'the voters are to be {voters}, in place of {outgoing}, and both decide until then (entry {index})',
+    undefined: 'membership at entry {index}: voters {voters}',
+    otherwise: 'joint configuration at entry {index}: changing voters from {outgoing} to {voters}',
   },
-  'cluster.version': 'the cluster has switched from version {from} to version {to}',
+  'cluster.version': 'cluster version changed from {from} to {to}',
   alarm: '{alarm}',
   'raft.notice': '{notice}',
-  'mail.refused': 'refused a message of a peer: {reason}',
-  'beat.refused': 'refused a heartbeat: {reason}',
+  'mail.refused': 'rejected a peer message: {reason}',
+  'beat.refused': 'rejected a heartbeat: {reason}',
 
-  // snapshots
-  'snapshot.taken': 'took a snapshot up to entry {index}, {bytes} bytes',
-  'snapshot.failed': 'took no snapshot: {reason}',
-  'snapshot.send': 'sends node {to} the snapshot up to entry {index}, {bytes} bytes',
+  // Snapshots
+  'snapshot.taken': 'took a snapshot at entry {index} ({bytes} bytes)',
+  'snapshot.failed': 'failed to take a snapshot: {reason}',
+  'snapshot.send': 'sending the snapshot at entry {index} to node {to} ({bytes} bytes)',
   'snapshot.again':
-    'node {to} does not catch up: sends it a snapshot for the {attempt}th time, up to entry {index}, {bytes} bytes',
-  'snapshot.sent': 'node {to} has the whole snapshot up to entry {index}',
+    'node {to} is not catching up: sending it another snapshot ' +
+    '(attempt {attempt}, entry {index}, {bytes} bytes)',
+  'snapshot.sent': 'finished sending the snapshot at entry {index} to node {to}',
   'snapshot.lost':
-    'the snapshot up to entry {index}, on its way to node {to}, is gone: sends another',
-  'snapshot.received': 'has the whole snapshot of node {from}, up to entry {index}',
+    'the snapshot at entry {index} was deleted while being sent to node {to}; sending a newer one',
+  'snapshot.received': 'received the snapshot at entry {index} from node {from}',
   'snapshot.damaged':
-    'the snapshot of node {from}, up to entry {index}, arrived damaged: asks for it again',
-  'snapshot.install': 'replaces its database by the snapshot up to entry {index}, {bytes} bytes',
+    'the snapshot at entry {index} from node {from} arrived damaged; requesting it again',
+  'snapshot.install': 'restoring the database from the snapshot at entry {index} ({bytes} bytes)',
 
-  // disk
-  'log.note': 'log: {note}',
+  // Storage
+  'log.note': 'write-ahead log: {note}',
   'database.note': 'database: {note}',
   'database.differs':
-    'the database of node {node} is not the same as this one (after entry {index}): compare both with those of the other nodes, and replace the one that stands alone: remove that node, and add it again with an empty data directory and a new id',
+    'database mismatch: node {node} differs from this node after entry {index}. ' +
+    'Compare both with the other nodes, remove the one that differs from the rest, ' +
+    'and add it again with a new ID and an empty data directory',
 
-  // limits of the process and the system
-  'listen.waiting': 'waits until it can listen on {endpoint}: {reason}',
+  // Network and operating system
+  'listen.waiting': 'cannot listen on {endpoint} yet, retrying: {reason}',
   'listen.loopback':
-    'the name {host} is {address} on this machine, which other machines cannot reach: have /etc/hosts say its address in the network',
+    'host name {host} resolves to the loopback address {address}, which other hosts cannot reach; ' +
+    "map it to this host's network address in /etc/hosts",
   'access.open':
-    'whoever reaches {endpoint} reads and writes everything; to let in only who has a key: raftmq help keys',
+    'authentication is disabled: any client that can reach {endpoint} can read and write all data; ' +
+    'to enable it, see raftmq help keys',
   'ports.outgoing':
-    'the system may give port {ports} to a connection while this node is down, and it could not start then: {remedy}',
+    'the operating system may assign port {ports} to an outgoing connection while this node is ' +
+    'down, which would prevent a restart; {remedy}',
   'files.used-up':
-    'open files are used up (the limit is {max}): turns away new clients and watchers; raise it with `ulimit -n`, LimitNOFILE of systemd or --ulimit nofile of Docker',
+    'reached the limit of {max} open files, so new clients and watchers are rejected; raise the ' +
+    'limit with `ulimit -n`, LimitNOFILE (systemd) or --ulimit nofile (Docker)',
 
-  // keys
+  // Authentication
   'access.keys': ({ added, removed }) =>
     [
-      'goes by other keys from now on',
-      ...(added === undefined ? [] : ['new or changed: {added}']),
-      ...(removed === undefined ? [] : ['gone: {removed}']),
+      'reloaded the keys in access.keys',
+      ...(added === undefined ? [] : ['added or changed: {added}']),
+      ...(removed === undefined ? [] : ['removed: {removed}']),
     ].join('; '),
-  'access.fault': 'goes on with the keys that it had: {problem}',
+  'access.fault': 'cannot reload access.keys, so the previous keys stay in use: {problem}',
   'access.moving': {
     by: 'plain',
     listen:
-      'takes connections without keys too (access.plain = listen): once every node runs so, go on with dial',
+      'migrating to keys: plaintext connections are still accepted (access.plain = listen); ' +
+      'once every node runs in this mode, set access.plain = dial',
     otherwise:
-      'takes connections with keys only, and makes some without (access.plain = dial): once every node runs so, go on without access.plain',
+      'migrating to keys: incoming connections require a key, but outgoing ones may be plaintext ' +
+      '(access.plain = dial); once every node runs in this mode, remove access.plain',
   },
   'access.restart':
-    'listens with the key that the cluster had when it started, and there is another one now: restart the nodes one after the other, and then remove the old key',
+    'the cluster key has changed, but this node still listens with the old one; ' +
+    'restart the nodes one at a time, and then remove the old key',
   'access.outdated':
-    'listens with a key of the cluster that is gone from access.keys, so that the others cannot reach it: restart it now',
+    'this node listens with a cluster key that was removed from access.keys, ' +
+    'so other nodes cannot connect to it; restart it now',
   'access.plain':
-    'somebody at {address} came to the {port} port without a key: it needs one before this node runs with access.plain = dial',
+    'accepted a plaintext connection from {address} on the {port} port; ' +
+    'give that client or node a key before setting access.plain = dial',
   'access.refused': {
     by: 'reason',
     'unknown-key':
-      'refused somebody at {address}: no file in clients/ of access.keys has the key {key} (raftmq keys add)',
+      'rejected a connection from {address}: key {key} is not in the clients/ directory of ' +
+      'access.keys; to authorize it, use raftmq keys add',
     'no-node':
-      'refused {client}, at {address}: its key is that of a client, and the {port} port is for nodes',
-    'no-key': 'refused somebody without a key at the {port} port',
+      'rejected client {client} at {address}: the {port} port accepts only the cluster key',
+    'no-key': 'rejected a connection to the {port} port: no key was presented',
     'other-cluster':
-      'refused somebody at the {port} port who takes this for a cluster with another key: give it the cluster.key of this one',
-    protocol: 'refused somebody at the {port} port who does not speak the protocol of ZeroMQ',
-    'broken-off': 'somebody went away in the middle of the greeting at the {port} port',
-    otherwise: 'refused somebody at the {port} port',
+      'rejected a connection to the {port} port: the other side expects a different cluster key; ' +
+      'give it the cluster.key file of this cluster',
+    protocol:
+      'rejected a connection to the {port} port: the other side does not use the ZeroMQ protocol',
+    'broken-off': 'connection to the {port} port closed during the handshake',
+    otherwise: 'rejected a connection to the {port} port',
   },
   'access.denied': {
     by: 'role',
-    null: 'refused {op} to {client}: its key has been taken away',
-    otherwise: 'refused {op} to {client}, whose key has the role {role}',
+    null: 'denied {op} for client {client}: its key has been revoked',
+    otherwise: 'denied {op} for client {client}: the role {role} does not allow it',
   },
   'access.failed':
-    'the node at {endpoint} takes none of the keys in access.keys: give all nodes the same files, and restart those that were started before the key of the cluster was changed',
+    'the node at {endpoint} rejected every key in access.keys; copy the same key files to all ' +
+    'nodes, and restart the nodes that were started before the cluster key changed',
 
-  // flight recorder
-  'record.start': 'records every turn in {path}',
-  'record.gap': 'the disk could not keep up: {turns} turns are missing in the recording',
-  'record.stopped': 'records no longer: {reason}',
+  // Flight recorder
+  'record.start': 'flight recorder is writing to {path}',
+  'record.gap': 'flight recorder dropped {turns} turns because the disk could not keep up',
+  'record.stopped': 'flight recorder stopped: {reason}',
 
-  // who takes part
+  // Membership
   'node.refused': {
     by: 'reason',
     wiped:
-      'refused node {id} at {peer}: it has other data than the member of that name. Its disk was wiped, or two processes have one id: remove {id} and add it anew, or give it a new id',
-    foreign: 'refused node {id} at {peer}: it is of the cluster {cluster}',
+      'rejected node {id} at {peer}: incarnation mismatch. Its data directory was wiped, or two ' +
+      'nodes use the same ID. Remove node {id} and add it again, or give it a new ID',
+    foreign: 'rejected node {id} at {peer}: it belongs to a different cluster, {cluster}',
     outdated:
-      'refused node {id} at {peer}: its program speaks version {version}, and the cluster has switched to version {switched}. Start it with the newer program, and without the setting clusterVersion',
-    twin: 'refused node {id} at {peer}: two processes run with its data, and this one was started later. Stop one of them for good',
+      'rejected node {id} at {peer}: it supports cluster version {version}, but the cluster ' +
+      'requires version {switched}. Upgrade raftmq on that node, and remove its clusterVersion setting',
+    twin:
+      'rejected node {id} at {peer}: duplicate process. Two processes are running with the same ' +
+      'data, and the rejected one started later. Stop one of them permanently',
     history:
-      'refused node {id} at {peer}: it has data of another history of the cluster, from before it was founded anew, restored or recovered, or from another backup. Start it with an empty data directory',
-    namesake: 'refused a node at {peer}: it has the id of this one, {id}',
-    otherwise: 'refused node {id} at {peer}',
+      'rejected node {id} at {peer}: cluster ID mismatch. Its data predates a re-creation, restore ' +
+      'or recovery of the cluster, or comes from a different backup. Restart it with an empty ' +
+      'data directory',
+    namesake: 'rejected the node at {peer}: it has the same ID as this node ({id})',
+    otherwise: 'rejected node {id} at {peer}',
   },
   'peer.foreign':
-    'node {id} refuses this node: at its address there is a node of the cluster {cluster}; correct the address with member.update, or remove it',
+    'the address of node {id} belongs to a node of a different cluster, {cluster}, which rejects ' +
+    'this node; correct the address with member.update, or remove node {id}',
   'peer.history':
-    'node {id} refuses this node: their clusters have one name and another history. One of the two was founded anew, restored or recovered: give it its own name or addresses, or stop it',
-  'peer.unusable': 'cannot dial a member: {problem}',
+    'cluster ID mismatch: node {id} belongs to a different cluster with the same name, and rejects ' +
+    'this node. One of the two clusters was re-created, restored or recovered; give it a ' +
+    'different name or different addresses, or stop it',
+  'peer.unusable': 'cannot connect to a member: {problem}',
   'members.differ':
-    'the configuration names the nodes {configured}, and the members of the cluster are {members}: those of the log count',
+    'the configuration lists nodes {configured}, but the cluster members are {members}; ' +
+    'using the membership in the Raft log',
   removed:
-    'was removed from the cluster (entry {index}) and stops. To bring it back: start it with --join and the client endpoint of a member',
-  'join.waiting': 'cannot reach the cluster at {endpoints} yet: {reason}',
-  'join.asking': 'asks the cluster to add it, as node {id}',
+    'this node was removed from the cluster (entry {index}) and is stopping; ' +
+    'to add it again, start it with --join and the client endpoint of a member',
+  'join.waiting': 'cannot reach the cluster at {endpoints} yet, retrying: {reason}',
+  'join.asking': 'requesting to join the cluster as node {id}',
   'members.wrong':
-    'a member is not where the cluster has written it down, and that cannot be corrected: {reason}. If that one is gone, remove it (raftmq remove ID); if not, give each an address of its own',
-  'join.moved':
-    'the cluster had another address of this node ({was}), and has been told where it is ({is})',
-  'join.refused': 'is not added yet: {reason}',
-  'join.added': 'is a learner of the cluster: it catches up, and votes when it has',
-  'join.behind': 'catches up: has entry {last}, the cluster has committed {commit}',
-  'join.promoted': 'has caught up, and votes',
+    "cannot update a member's address, which differs from the recorded one: {reason}. " +
+    'If the other member no longer exists, remove it (raftmq remove ID); ' +
+    'otherwise give each member its own address',
+  'join.moved': "updated this node's address in the cluster membership from {was} to {is}",
+  'join.refused': 'the cluster has not accepted the join request yet: {reason}',
+  'join.added': 'joined the cluster as a learner; this node becomes a voter once it has caught up',
+  'join.behind': 'catching up: last entry is {last}, cluster commit index is {commit}',
+  'join.promoted': 'caught up and became a voter',
 
-  // links
+  // Connections and requests
   'peer.up': 'link to node {peer} is up',
   'peer.down': 'link to node {peer} is down',
   'request.failed':
     'rejected a request because of an internal error: {reason}. This is a bug in raftmq or in a custom state machine: please report it with the stack',
   'reply.undelivered': {
     by: 'reason',
-    full: 'a client does not read its replies: dropped some',
-    otherwise: 'a client left before its replies came',
+    full: 'dropped replies because a client is not reading them',
+    otherwise: 'dropped replies because a client disconnected',
   },
 };
 
 const LEADER_LOST: Variants = {
   by: 'why',
-  term: 'follows nobody for now: term {term} has begun, and node {former} led the one before',
+  term: 'lost leader node {former}: term {term} has started and has no known leader yet',
   silent:
-    'did not hear its leader, node {former}, in time (term {term}), though it is connected: it is busy or stopped, or its disk is',
-  paused:
-    'did not hear its leader, node {former}, in time (term {term}): this process itself stood still for {pausedMs} ms',
-  otherwise: 'has lost its leader, node {former} (term {term})',
+    'lost leader node {former} in term {term}: it is connected but sent no heartbeat in time; ' +
+    'its process or disk may be overloaded or paused',
+  paused: 'lost leader node {former} in term {term}: this process was paused for {pausedMs} ms',
+  otherwise: 'lost leader node {former} in term {term}',
 };
 
 export const LOG_EVENTS: readonly string[] = Object.keys(TEMPLATES);
 
-const SUPPRESSED = ' ({suppressed} more like this were not shown)';
+const SUPPRESSED = ' ({suppressed} similar messages suppressed)';
 
 export type LogMessage = {
   readonly text: string;
@@ -222,7 +257,10 @@ export function formatLogMessage(event: string, fields: LogFields): LogMessage {
   return { text, rest };
 }
 
-/** A value in a line of text: one from another machine must not command the terminal. */
+/**
+ * Formats a field value. It escapes control characters, because the value may come from another
+ * host.
+ */
 export function formatLogValue(value: unknown): string {
   if (Array.isArray(value)) return value.map(formatLogValue).join(',');
   const text = typeof value === 'string' ? value : (JSON.stringify(value) ?? 'nothing');

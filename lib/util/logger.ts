@@ -1,6 +1,6 @@
 /**
- * How a node tells its operator what happens: an event by name, and the facts of it (log-lines.ts
- * has the words). Nothing that happens for each request is logged above `debug`.
+ * A structured logger. Each call passes an event name and its fields; docs/logging.md lists the
+ * events. Events that occur for every request are logged only at the `debug` level.
  */
 export interface Logger {
   debug(event: string, fields?: LogFields): void;
@@ -11,13 +11,16 @@ export interface Logger {
 
 export type LogLevel = keyof Logger;
 
-/** Numbers, strings, booleans, null, or lists of them. The names in RESERVED_FIELDS are taken. */
+/**
+ * The fields of an event: numbers, strings, booleans, null, or arrays of them. Avoid the names in
+ * `RESERVED_FIELDS`.
+ */
 export type LogFields = Readonly<Record<string, unknown>>;
 
-/** Members that every line of a JSON log has; `node` is the node that writes it. */
+/** The fields that every JSON log line has. `node` is the ID of the node that wrote it. */
 export const RESERVED_FIELDS = ['level', 'time', 'node', 'event', 'msg'] as const;
 
-/** A logger that takes all levels in one way. */
+/** Creates a logger that passes events of all levels to one function. */
 export function createLogger(
   write: (level: LogLevel, event: string, fields: LogFields) => void,
 ): Logger {
@@ -30,23 +33,31 @@ export function createLogger(
 
 export const SILENT = createLogger(() => {});
 
-/** Most kinds remembered at once; beyond it the one whose interval began first is forgotten. */
+/**
+ * The maximum number of event kinds to track. Beyond it, the kind with the oldest interval is
+ * evicted.
+ */
 const KINDS_MAX = 1024;
 
 const INTERVAL_MS = 10_000;
 
 type RateLimitOptions = {
-  /** Fields that tell apart what may each be said once in an interval, such as `peer`. */
+  /** The fields, such as `peer`, whose values each get their own rate limit. */
   readonly by: readonly string[];
   readonly intervalMs?: number;
-  /** Events of one kind that pass in an interval; 1 if left out. */
+  /**
+   * The number of events of one kind to log per interval.
+   *
+   * @default 1
+   */
   readonly burst?: number;
   readonly now?: () => number;
 };
 
 /**
- * Passes the first events of a kind (those with the same `by` fields), and later ones in the next
- * interval, where `suppressed` says how many were not. It has no timer.
+ * Limits how often each kind of event is logged. A kind is a level, an event name and the values of
+ * the `by` fields. The first event of the next interval reports the number of dropped events in
+ * `suppressed`, so no timer is needed.
  */
 export function rateLimited(logger: Logger, options: RateLimitOptions): Logger {
   const { by, intervalMs = INTERVAL_MS, burst = 1, now = () => performance.now() } = options;
@@ -62,7 +73,7 @@ export function rateLimited(logger: Logger, options: RateLimitOptions): Logger {
       known.logged += 1;
       return;
     }
-    // deleted first, so that the map's order is that of the intervals
+    // Delete before inserting, so that the map stays ordered by interval start.
     kinds.delete(kind);
     if (kinds.size === KINDS_MAX) kinds.delete(kinds.keys().next().value as string);
     kinds.set(kind, { since, logged: 1, suppressed: 0 });

@@ -1,71 +1,94 @@
 /**
- * Every number that a node tells of itself, as Prometheus takes them. The end of a name says of which kind it is:
- * `_total` only grows, `_duration_seconds` and `_delay_seconds` are histograms.
+ * The name and help string of every Prometheus metric. The suffix determines the type: `_total` is
+ * a counter, `_duration_seconds` and `_delay_seconds` are histograms, and all others are gauges.
  */
 export const METRICS = {
-  raftmq_ready: '1 if the node can serve requests now.',
-  raftmq_ready_check: '1 for each part of /readyz that is well; that says in words what is not.',
-  raftmq_log_messages_total: 'Lines in the log of the node that somebody should see to, by level.',
-  raftmq_term: 'Current term.',
-  raftmq_commit_index: 'Last log index known to be committed.',
-  raftmq_applied_index: 'Last log index applied to the state machine.',
-  raftmq_last_index: 'Last log index of this node.',
-  raftmq_first_index: 'First log index of this node; a snapshot stands for what is before.',
-  raftmq_snapshot_index: 'Last log index in the newest snapshot, 0 if there is none.',
-  raftmq_revision: 'Writes that have changed the store.',
-  raftmq_leader: 'Id of the leader, 0 if none is known.',
-  raftmq_members_index: 'Log index of the configuration of the cluster.',
-  raftmq_uptime_milliseconds: 'Time since this node started.',
-  raftmq_members: 'Nodes of the cluster, voters and learners.',
-  raftmq_is_voter: '1 if this node votes.',
-  raftmq_is_leader: '1 if this node leads.',
-  raftmq_databases_differing: 'Nodes that were found to have another database than this one.',
-  raftmq_snapshot_attempts: 'Snapshots in a row to the follower that needs most of them.',
-  raftmq_node_info: 'Which node this is, and what runs there.',
-  raftmq_cluster_version_spoken: 'Newest version of the cluster that this node speaks.',
-  raftmq_watched_prefixes: 'Different beginnings of keys that somebody watches at this node.',
-  raftmq_leader_changes_total: 'Leaders that this node has learned of.',
-  raftmq_elections_total: 'How often this node stood for election.',
-  raftmq_log_sync_duration_seconds: 'Time to write and sync what goes to the log together.',
-  raftmq_commit_duration_seconds: 'Of a leader: time until a majority has an entry on disk.',
-  raftmq_snapshots_total: 'What happened to snapshots.',
-  raftmq_link_up: '1 if this node has a connection to that one.',
-  raftmq_link_breaks_total: 'How often the connection to that node broke.',
-  raftmq_cluster_version: 'What the cluster has switched on, once all nodes could speak it.',
-  raftmq_voters: 'Nodes that vote, as the configuration of the cluster has them.',
-  raftmq_follower_lag_entries: 'Of a leader: entries that the disk of that follower lacks.',
-  raftmq_follower_silence_seconds: 'Of a leader: time since it heard from that follower.',
-  raftmq_failures_tolerated: 'Of a leader: voters that may still fail before writes stop.',
-  raftmq_requests_total: 'Requests of clients of this node. Unknown: may have been done.',
-  raftmq_requests_refused_total: 'Those that were not carried out, by the code of the reply.',
-  raftmq_request_exceptions_total: 'Requests that failed because this node threw an exception.',
-  raftmq_request_duration_seconds: 'Time from arrival to reply, without those that were rejected.',
-  raftmq_pending_requests: 'Requests that wait for their answer.',
-  raftmq_pending_requests_limit: 'How many may wait: more are refused with BUSY.',
-  raftmq_pending_request_bytes: 'Size of the requests that wait.',
-  raftmq_sessions: 'Sessions of clients.',
-  raftmq_leases: 'Leases that are granted.',
-  raftmq_apply_duration_seconds: 'Time to apply a batch of entries to the state machine.',
-  raftmq_event_loop_delay_seconds: 'By how much the event loop is late for a timer.',
-  raftmq_event_loop_active_seconds_total: 'Time in which the event loop had something to do.',
-  nodejs_gc_duration_seconds: 'Time in which garbage was collected.',
-  process_resident_memory_bytes: 'Resident memory.',
-  process_cpu_seconds_total: 'CPU time used.',
-  process_start_time_seconds: 'Start, in seconds since 1970.',
-  nodejs_heap_size_total_bytes: 'Heap of the first thread.',
-  nodejs_heap_size_used_bytes: 'What of it is used.',
-  nodejs_external_memory_bytes: 'Memory of C++ objects.',
-  process_open_fds: 'Open files and sockets.',
-  process_max_fds: 'How many there may be.',
-  raftmq_connections: 'Connections that others have made to this node, by port.',
-  raftmq_disk_used_bytes: 'What the node takes on its disk, by part of its directory.',
-  raftmq_disk_free_bytes: 'What is free on the disk of the node.',
-  raftmq_disk_size_bytes: 'Size of the disk of the node.',
-  raftmq_handshakes_refused_total: 'Connections that were refused, by port and reason.',
-  raftmq_requests_denied_total: 'Requests that the key of the client does not allow, by its role.',
+  raftmq_ready: 'Whether this node is ready to serve requests (1) or not (0).',
+  raftmq_ready_check: 'Whether each readiness check of /readyz passes (1) or fails (0), by check.',
+  raftmq_log_messages_total: 'Total number of warnings and errors logged by this node, by level.',
+  raftmq_term: 'Current Raft term of this node.',
+  raftmq_commit_index: 'Highest Raft log index that this node knows to be committed.',
+  raftmq_applied_index: 'Highest Raft log index applied to the state machine.',
+  raftmq_last_index: 'Index of the last entry in the Raft log of this node.',
+  raftmq_first_index:
+    'Index of the first entry in the Raft log of this node. Earlier entries have been compacted.',
+  raftmq_snapshot_index:
+    'Last Raft log index included in the latest snapshot, or 0 if there is no snapshot.',
+  raftmq_revision: 'Current revision of the key-value store, which increases with every change.',
+  raftmq_leader: 'Node ID of the current leader, or 0 if no leader is known.',
+  raftmq_members_index: 'Raft log index of the current membership configuration.',
+  raftmq_uptime_milliseconds: 'Time since this node started, in milliseconds.',
+  raftmq_members: 'Number of cluster members, including voters and learners.',
+  raftmq_is_voter: 'Whether this node is a voter (1) or not (0).',
+  raftmq_is_leader: 'Whether this node is the leader (1) or not (0).',
+  raftmq_databases_differing:
+    'Number of nodes whose database was found to differ from the database of this node.',
+  raftmq_snapshot_attempts:
+    'Highest number of consecutive snapshots sent to a follower that is still receiving one.',
+  raftmq_node_info:
+    'Constant 1, labeled with the cluster name, node ID, raftmq version and Node.js version.',
+  raftmq_cluster_version_spoken: 'Highest cluster version that this node supports.',
+  raftmq_watched_prefixes: 'Number of distinct key prefixes being watched on this node.',
+  raftmq_leader_changes_total: 'Total number of leader changes seen by this node.',
+  raftmq_elections_total: 'Total number of elections started by this node.',
+  raftmq_log_sync_duration_seconds:
+    'Time to write and fsync one batch to the write-ahead log, in seconds.',
+  raftmq_commit_duration_seconds:
+    'Time from appending an entry until a majority has it on disk, in seconds. Measured on the leader.',
+  raftmq_snapshots_total: 'Total number of snapshot events on this node, by event.',
+  raftmq_link_up: 'Whether this node is connected to a peer (1) or not (0), by peer.',
+  raftmq_link_breaks_total: 'Total number of lost connections to a peer, by peer.',
+  raftmq_cluster_version:
+    'Cluster version currently enabled. A version is enabled once all members support it.',
+  raftmq_voters: 'Number of voting members in the current membership configuration.',
+  raftmq_follower_lag_entries:
+    'Number of log entries that a follower has not yet persisted, by follower. Reported by the leader.',
+  raftmq_follower_silence_seconds:
+    'Time since the last message from a follower, in seconds, by follower. Reported by the leader.',
+  raftmq_failures_tolerated:
+    'Number of additional voters that can fail before the quorum is lost. Reported by the leader.',
+  raftmq_requests_total:
+    'Total number of client requests received by this node, by operation and result. A request with the result unknown may have taken effect.',
+  raftmq_requests_refused_total:
+    'Total number of client requests that returned an error, by error code.',
+  raftmq_request_exceptions_total:
+    'Total number of requests that failed because this node threw an exception.',
+  raftmq_request_duration_seconds:
+    'Time from receiving a client request to replying, in seconds, by operation. Excludes rejected requests.',
+  raftmq_pending_requests: 'Number of client requests waiting for a reply.',
+  raftmq_pending_requests_limit:
+    'Maximum number of pending client requests. Further requests are rejected with BUSY.',
+  raftmq_pending_request_bytes: 'Total size of the client requests waiting for a reply, in bytes.',
+  raftmq_sessions: 'Number of open client sessions.',
+  raftmq_leases: 'Number of active leases.',
+  raftmq_apply_duration_seconds:
+    'Time to apply one batch of entries to the state machine, in seconds.',
+  raftmq_event_loop_delay_seconds:
+    'Event loop delay, measured as the lateness of a timer, in seconds, by thread.',
+  raftmq_event_loop_active_seconds_total:
+    'Total time that the event loop was busy, in seconds, by thread.',
+  nodejs_gc_duration_seconds: 'Duration of garbage collections, in seconds, by thread and kind.',
+  process_resident_memory_bytes: 'Resident memory size of the process, in bytes.',
+  process_cpu_seconds_total: 'Total user and system CPU time used by the process, in seconds.',
+  process_start_time_seconds: 'Start time of the process, in seconds since the Unix epoch.',
+  nodejs_heap_size_total_bytes: 'Total size of the V8 heap of the main thread, in bytes.',
+  nodejs_heap_size_used_bytes: 'Used size of the V8 heap of the main thread, in bytes.',
+  nodejs_external_memory_bytes:
+    'Memory used by C++ objects that are bound to JavaScript objects, in bytes.',
+  process_open_fds: 'Number of open file descriptors.',
+  process_max_fds: 'Maximum number of open file descriptors.',
+  raftmq_connections: 'Number of open incoming connections to this node, by port.',
+  raftmq_disk_used_bytes: 'Disk space used by the data directory of this node, in bytes, by part.',
+  raftmq_disk_free_bytes:
+    'Available space on the file system that holds the data directory, in bytes.',
+  raftmq_disk_size_bytes: 'Total size of the file system that holds the data directory, in bytes.',
+  raftmq_handshakes_refused_total:
+    'Total number of connections rejected during the handshake, by port and reason.',
+  raftmq_requests_denied_total:
+    'Total number of requests denied because the client lacks permission, by client role.',
 } as const;
 
-/** What they are at the moment: one number, or one for each set of labels. */
+/** The current values of some metrics. Each has one value, or one value per label set. */
 export type MetricValues = {
   readonly [Name in keyof typeof METRICS]?: Value | readonly LabeledValue[];
 };
@@ -73,31 +96,31 @@ export type LabeledValue = readonly [labels: Labels, value: Value];
 type Value = number | Histogram;
 type Labels = Readonly<Record<string, string | number>>;
 
-/** Each with its name as that label. */
+/** Converts name-value pairs to labeled values, using each name as the value of `label`. */
 export function labelBy(label: string, values: Iterable<readonly [string | number, Value]>) {
   return [...values].map(([name, value]): LabeledValue => [{ [label]: name }, value]);
 }
 
-/** Where the steps of each histogram end, in seconds. */
+/** The upper bounds of the histogram buckets, in seconds. */
 const BUCKET_BOUNDS = [
   0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
 ] as const;
 const SUM_INDEX = BUCKET_BOUNDS.length + 1;
 
-/** A histogram as it is at the moment. */
+/** A point-in-time copy of a histogram. */
 export type HistogramData = ReturnType<typeof Histogram.read>;
 
-/** How long something took, each time: a histogram. One thread counts, any may read. */
+/** A histogram of durations. One thread records values, and any thread can read them. */
 export class Histogram {
   static readonly SLOTS = BUCKET_BOUNDS.length + 2;
   readonly #slots: Float64Array;
 
-  /** @param numbers all 0 at first; memory that threads share, if several look at it. */
+  /** @param slots zero-filled storage. Use shared memory if other threads read the histogram. */
   constructor(slots: Float64Array = new Float64Array(Histogram.SLOTS)) {
     this.#slots = slots;
   }
 
-  /** @param times how many took so long: those of a run are counted together. */
+  /** @param times the number of observations with this duration, so that a batch takes one call. */
   add(ms: number, times = 1): void {
     const seconds = ms / 1000;
     let bucket = 0;
@@ -111,7 +134,7 @@ export class Histogram {
     return Histogram.read([this]).count;
   }
 
-  /** Several together. The last of `counts` is that of an open step. */
+  /** Returns the sum of several histograms. The last element of `counts` is the +Inf bucket. */
   static read(parts: readonly Histogram[]) {
     const slots = Array.from({ length: Histogram.SLOTS }, (_, index) =>
       parts.reduce((sum, part) => sum + (part.#slots[index] as number), 0),
@@ -121,7 +144,7 @@ export class Histogram {
     return { count, sum: slots[SUM_INDEX] as number, bounds: BUCKET_BOUNDS, counts };
   }
 
-  /** As a histogram is written: what took no longer than each step, the sum, and how many there were. */
+  /** Returns the Prometheus samples: the cumulative buckets, the sum and the count. */
   samples(name: string, labels: Labels) {
     const { count, sum, counts } = Histogram.read([this]);
     let cumulative = 0;

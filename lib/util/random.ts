@@ -1,4 +1,4 @@
-/** A generator whose whole state is one unsigned 32-bit number: xorshift (Marsaglia). */
+/** Advances Marsaglia's xorshift32 generator, whose entire state is one unsigned 32-bit integer. */
 export function nextRandom(state: number): number {
   let x = state === 0 ? 0x9e3779b9 : state;
   x ^= x << 13;

@@ -1,6 +1,6 @@
 /**
- * What `call` gives, however often a signal interrupts it: calls of ZeroMQ that open, join or watch
- * a socket throw EINTR before they have done anything.
+ * Calls `call` again for as long as it throws EINTR. This is safe for the ZeroMQ calls that open,
+ * connect or monitor a socket, because they throw EINTR before they have any effect.
  */
 export function retryOnEintr<T>(call: () => T): T {
   for (;;) {

@@ -1,11 +1,12 @@
-/** Runs jobs one after another, in the order in which they came. */
+/** Runs asynchronous jobs one at a time, in the order in which they were submitted. */
 export class SerialQueue {
   #last: Promise<unknown> = Promise.resolve();
 
-  /** @returns what the job returns, once it has had its turn. */
+  /** Runs `job` after all earlier jobs have settled, and returns its result. */
   run<T>(job: () => Promise<T>): Promise<T> {
     const done = this.#last.then(job);
-    // whoever waits for the job hears of its failure; the next one has its turn all the same
+    // The caller receives any failure through `done`. It must not prevent the next job from
+    // running.
     this.#last = done.catch(() => undefined);
     return done;
   }

@@ -1,4 +1,4 @@
-/** The name that was probably meant, with at most a third of its letters wrong, or null. */
+/** Returns the name closest to `word` if at most a third of its letters differ, or else null. */
 export function nearest(word: string, names: Iterable<string>): string | null {
   let best: string | null = null;
   let bestDistance = Number.POSITIVE_INFINITY;
@@ -15,17 +15,23 @@ export function nearest(word: string, names: Iterable<string>): string | null {
   return best;
 }
 
-/** What a message says of a word that is none of `names`: the one that was probably meant, or else what there is. */
+/**
+ * Returns a hint for an unknown word: the closest name, or else `fallback`, which by default lists
+ * the names.
+ */
 export function suggestion(
   word: string,
   names: readonly string[],
-  fallback = `there are ${names.join(', ')}`,
+  fallback = `expected one of ${names.join(', ')}`,
 ): string {
   const closest = nearest(word, names);
   return closest === null ? fallback : `did you mean ${closest}?`;
 }
 
-/** Letters to insert, remove, change or swap with a neighbour to turn `a` into `b`. */
+/**
+ * Returns the number of insertions, deletions, substitutions and adjacent swaps that turn `a` into
+ * `b`.
+ */
 function editDistance(a: string, b: string): number {
   let beforeLast: number[] = [];
   let last = Array.from({ length: b.length + 1 }, (_, j) => j);

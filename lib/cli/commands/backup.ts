@@ -7,13 +7,19 @@ import { resolveCredentials } from '../connection-options.ts';
 import { findNodeDirectory } from '../node-paths.ts';
 import { printLine } from '../terminal.ts';
 
-/** A node that runs is asked for a snapshot first, so that the file is as new as can be. */
+/**
+ * `raftmq backup`: writes a node's latest snapshot to a file. A running node is asked to take a new
+ * snapshot first, so that the backup is up to date.
+ */
 export async function run(args: ParsedArgs): Promise<number> {
-  const missingMessage = 'of which node? Name its directory, such as data/1';
+  const missingMessage =
+    'no node specified; pass the data directory of the node to back up, such as data/1';
   const { out, root } = parseAll({
     out: () =>
-      args.options['out'] ?? throwConfigError('--out is missing: which file is to be written?'),
-    root: () => findNodeDirectory(args.positionals, missingMessage, 'name one, such as data/1'),
+      args.options['out'] ??
+      throwConfigError('--out is required; specify the backup file to create'),
+    root: () =>
+      findNodeDirectory(args.positionals, missingMessage, 'specify a single node, such as data/1'),
   });
 
   checkNotExists(out);
@@ -22,7 +28,9 @@ export async function run(args: ParsedArgs): Promise<number> {
   const { cluster, snapshot } = await createBackup(root, out);
   const { index, term, rev, bytes } = snapshot;
   const result = { file: out, cluster, index, term, rev, bytes };
-  const text = `${out}: cluster ${JSON.stringify(cluster)} as of entry ${index} of term ${term}, rev ${rev}, ${bytes} bytes, all checked`;
+  const text =
+    `${out}: cluster ${JSON.stringify(cluster)} as of entry ${index} of term ${term}, ` +
+    `rev ${rev}, ${bytes} bytes, checksums verified`;
   printLine(args.options['json'] === undefined ? text : JSON.stringify(result));
   return 0;
 }
@@ -33,11 +41,13 @@ async function requestSnapshot(root: string, args: ParsedArgs): Promise<void> {
   const endpoint = config.nodes.find(({ id }) => id === node)?.client;
   const fail: (problem: string) => never = (problem) =>
     throwConfigError(
-      `node ${node} of cluster ${JSON.stringify(cluster)} runs, and ${problem}: give its configuration with --config, so that it can be asked for a snapshot, or say --as-is to take its newest one as it is`,
+      `cannot request a snapshot from the running node ${node} of cluster ` +
+        `${JSON.stringify(cluster)}: ${problem}. Pass the node's configuration with --config, ` +
+        'or use --as-is to back up its latest existing snapshot',
     );
-  if (endpoint === undefined) fail('the configuration does not name it');
+  if (endpoint === undefined) fail('the configuration does not list this node');
   if (config.cluster !== cluster) {
-    fail(`the configuration is of cluster ${JSON.stringify(config.cluster)}`);
+    fail(`the configuration is for cluster ${JSON.stringify(config.cluster)}`);
   }
   await using client = connect({
     endpoints: [endpoint],
@@ -46,18 +56,16 @@ async function requestSnapshot(root: string, args: ParsedArgs): Promise<void> {
   });
   const status = await client.status({ timeoutMs: STATUS_TIMEOUT_MS }).catch((reason: unknown) => {
     if (reason instanceof RaftmqError && reason.code === 'UNREACHABLE') {
-      return fail(`does not listen at ${endpoint}`);
+      return fail(`the node is not listening on ${endpoint}`);
     }
     throw reason;
   });
   if (status.node !== node || status.cluster !== cluster) {
-    fail(
-      `at ${endpoint} there is node ${status.node} of cluster ${JSON.stringify(status.cluster)}`,
-    );
+    fail(`${endpoint} belongs to node ${status.node} of cluster ${JSON.stringify(status.cluster)}`);
   }
   await client.snapshot({ timeoutMs: SNAPSHOT_TIMEOUT_MS });
 }
 
 const STATUS_TIMEOUT_MS = 10_000;
-/** A large database takes its time. */
+/** A snapshot of a large database can take minutes. */
 const SNAPSHOT_TIMEOUT_MS = 600_000;

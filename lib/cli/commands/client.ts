@@ -8,12 +8,13 @@ import { formatResult, type LineResult, runLines } from '../request-runner.ts';
 import { paintFor, warn } from '../terminal.ts';
 
 /**
- * The DEALER script: carries out commands from standard input, one a line, and prints one reply a
- * line, in the order of the commands.
+ * `raftmq client`: runs commands from standard input, one per line, and prints one reply per line
+ * in the same order.
  *
  *     printf 'put a 1\nget a\n' | npm run -s client -- --json
  *
- * Exit code 0 if every command succeeded, 1 if any failed, 2 if it could not start.
+ * @returns 0 if every command succeeded, or 1 if any failed.
+ * @throws {ConfigError} if an option is invalid.
  */
 export async function run(args: ParsedArgs): Promise<number> {
   const endpoints = resolveEndpoints(args, 'client');
@@ -40,4 +41,5 @@ export async function run(args: ParsedArgs): Promise<number> {
   }
 }
 
-const HINT = 'commands, one a line; Ctrl-D ends. To type many, npm run shell is more comfortable';
+const HINT =
+  'Enter one command per line, and Ctrl-D to finish. For interactive use, try raftmq shell.';

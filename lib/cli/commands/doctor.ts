@@ -6,7 +6,11 @@ import { type ParsedArgs, resolveConfig } from '../arguments.ts';
 import { resolveNodeDirectories, singlePositional } from '../node-paths.ts';
 import { BufferedOutput, type Paint, paintFor, type Style } from '../terminal.ts';
 
-/** @returns 1 if something needs a hand. */
+/**
+ * `raftmq doctor`: checks data directories without modifying them.
+ *
+ * @returns 1 if any finding needs the operator's attention.
+ */
 export async function run(args: ParsedArgs): Promise<number> {
   const { paths, expected, json } = parseOptions(args);
   const out = new BufferedOutput();
@@ -32,10 +36,10 @@ export async function run(args: ParsedArgs): Promise<number> {
   return code;
 }
 
-/** What needs a hand, the worst first. */
+/** The verdicts for the levels that need attention, most severe first. */
 const VERDICTS: Readonly<Partial<Record<FindingLevel, string>>> = {
-  refuses: 'the node does not start with this directory',
-  warning: 'the node starts, but something needs a hand',
+  refuses: 'the node cannot start with this directory',
+  warning: 'the node can start, but the warnings need attention',
 };
 
 const STYLES: Readonly<Record<FindingLevel, Style>> = {
@@ -54,7 +58,10 @@ function parseOptions(args: ParsedArgs) {
   const config = hasConfig ? resolveConfig(args) : loadConfig({});
   const directories = args.positionals.length === 0 && hasConfig ? [config.data] : args.positionals;
   const paths = resolveNodeDirectories(
-    singlePositional(directories, 'which directory? Name one such as data or data/1'),
+    singlePositional(
+      directories,
+      'no directory specified; pass a data directory, such as data or data/1',
+    ),
   );
   const cluster = { name: config.cluster, nodes: toInitialMembers(config.nodes) };
   return {

@@ -6,14 +6,14 @@ import { EventDeduplicator, formatEvent, subscribeToEvents } from '../events.ts'
 import { paintFor, warn } from '../terminal.ts';
 
 /**
- * The SUB script: prints what the nodes of a cluster publish, one event a line, until Ctrl-C.
+ * `raftmq events`: prints the events that the nodes publish, one per line, until Ctrl-C.
  *
- *     npm run -s events                          who leads, who came and went, what was written
- *     npm run -s events -- --json                everything; so does '' as a topic
+ *     npm run -s events                          leader changes, membership and writes
+ *     npm run -s events -- --json                all events; so does the topic ''
  *     npm run -s events -- --json raft. peer.    roles, leaders, heartbeats and links, as JSON
- *     npm run -s events -- kv.orders/            changes of the keys that start with orders/
+ *     npm run -s events -- kv.orders/            changes to the keys that start with orders/
  *
- * Topics are prefixes. Complaints, and gaps where events were missed, go to standard error.
+ * Topics are prefixes. Errors and warnings about missed events go to standard error.
  */
 export async function run(args: ParsedArgs): Promise<number> {
   const { positionals: topics, options } = args;
@@ -32,4 +32,5 @@ export async function run(args: ParsedArgs): Promise<number> {
   });
 }
 
-const HINT = 'tells who leads, who comes and goes, what is written, as it happens; Ctrl-C ends';
+const HINT =
+  'Showing leader changes, membership changes and writes as they happen. Press Ctrl-C to stop.';

@@ -22,16 +22,23 @@ import { type ParsedArgs, resolveConfig } from '../arguments.ts';
 import { nodeCredentials, resolveEndpoints } from '../connection-options.ts';
 import { formatTable, printLine } from '../terminal.ts';
 
-/** Where keys are made if `access.keys` names no directory yet. */
+/** The key directory to use when `access.keys` is not set. */
 const DEFAULT_DIRECTORY = 'keys';
 
-/** It works on files only: nodes look at theirs every other second. */
+/**
+ * `raftmq keys`: manages the key directory. It changes only local files, which nodes reload every
+ * two seconds.
+ */
 export async function run(args: ParsedArgs): Promise<number> {
   const [action = '', ...names] = args.positionals;
   const handler = Object.hasOwn(ACTIONS, action) ? ACTIONS[action] : undefined;
   if (handler === undefined) {
     const hint = suggestion(action, Object.keys(ACTIONS));
-    throwConfigError(action === '' ? `keys: what? ${hint}` : `keys ${action}: ${hint}`);
+    throwConfigError(
+      action === ''
+        ? `keys: no action specified; ${hint}`
+        : `keys: unknown action ${JSON.stringify(action)}; ${hint}`,
+    );
   }
   const { access } = resolveConfig(args);
   const configured = access.keys;
@@ -54,7 +61,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   return await compareWithNodes(resolveEndpoints(args, 'client'), nodeAccess);
 }
 
-/** @returns 1 unless all nodes go by the same keys as the directory. */
+/** Prints whether each node has the same keys as the local directory. Returns 1 unless all do. */
 async function compareWithNodes(
   endpoints: readonly string[],
   access: Config['access'],
@@ -69,7 +76,7 @@ async function compareWithNodes(
     });
     try {
       const { keys } = await client.status();
-      return keys === digest ? null : `other keys: copy ${access.keys} there`;
+      return keys === digest ? null : `has different keys; copy ${access.keys} to this node`;
     } catch (reason) {
       if (reason instanceof RaftmqError) return reason.message;
       throw reason;
@@ -77,7 +84,7 @@ async function compareWithNodes(
   };
   const problems = await Promise.all(endpoints.map(checkNode));
   for (const [index, problem] of problems.entries()) {
-    printLine(`${endpoints[index]}  ${problem ?? 'has these keys'}`);
+    printLine(`${endpoints[index]}  ${problem ?? 'has the same keys'}`);
   }
   return problems.every((problem) => problem === null) ? 0 : 1;
 }
@@ -97,28 +104,34 @@ const ACTIONS: Readonly<Record<string, (context: ActionContext) => readonly stri
     if (isNext) {
       return [
         ...files,
-        'Copy both to all nodes, and next.key to all clients, beside their keys. Then: raftmq keys switch',
+        'Copy both files to every node, and put next.key next to the key file of every client. ' +
+          'Then run: raftmq keys switch',
       ];
     }
     const setting = isConfigured ? 'access.keys' : `--access.keys ${shellQuote(directory)}`;
     return [
       ...files,
-      `Copy ${directory} to every node, and start each with ${setting}. Whoever has cluster.key_secret is a node.`,
+      `Copy ${directory} to every node, and start each node with ${setting}. ` +
+        'Keep cluster.key_secret private: it grants full access as a node.',
     ];
   },
   add: ({ directory, names, args }) => {
     const name = expectNames(names, 1, 'keys add NAME --role ROLE');
     const publicFile = args.options['public'] ?? null;
     const files = addClient(directory, name, parseRole(args), { publicFile, outputDirectory: '.' });
-    const secretNote = publicFile === null ? [`${name}.key_secret is for ${name} alone.`] : [];
-    return [...files, ...secretNote, `${COPY_ADVICE} then ${name} may come in, without a restart.`];
+    const secretNote = publicFile === null ? [`Give ${name}.key_secret only to ${name}.`] : [];
+    return [
+      ...files,
+      ...secretNote,
+      `${COPY_ADVICE} ${name} can then connect; no restart is needed.`,
+    ];
   },
   remove: ({ directory, names }) => {
     const name = expectNames(names, 1, 'keys remove NAME');
     const files = removeKeys(directory, name);
     return [
-      ...files.map((file) => `${file} is gone`),
-      'Remove it on every node: from then on it opens nothing there, on old connections too.',
+      ...files.map((file) => `removed ${file}`),
+      'Remove it on every node too. Each node then rejects the key, even on open connections.',
     ];
   },
   list: ({ directory, names, args }) => {
@@ -131,13 +144,14 @@ const ACTIONS: Readonly<Record<string, (context: ActionContext) => readonly stri
     expectNames(names, 0, 'keys switch');
     switchClusterKeys(directory);
     return [
-      `next.key_secret is cluster.key_secret now, and that is previous.key_secret.`,
-      `Copy ${directory} to all nodes, and restart them one after the other. Then: raftmq keys remove previous`,
+      'Renamed cluster.key_secret to previous.key_secret, and next.key_secret to cluster.key_secret.',
+      `Copy ${directory} to every node, and restart the nodes one at a time. ` +
+        'Then run: raftmq keys remove previous',
     ];
   },
 };
 
-const COPY_ADVICE = 'Copy the first to the same place on every node:';
+const COPY_ADVICE = 'Copy the first file to the same path on every node.';
 
 function listKeys(directory: string) {
   const { cluster, clients } = readKeyring(directory);
@@ -158,16 +172,20 @@ function expectNames(names: readonly string[], count: 0 | 1, usage: string): str
   const [name = ''] = names;
   if (names.length === count) return name;
   const problem =
-    names.length > count ? `${JSON.stringify(names[count])} is too much` : 'whose key?';
+    names.length > count
+      ? `unexpected argument ${JSON.stringify(names[count])}`
+      : 'NAME is missing';
   throwConfigError(`${problem}; usage: raftmq ${usage}`);
 }
 
 function parseRole({ options }: ParsedArgs): Role {
   const role = ROLES.find((known) => known === options['role']);
   if (role !== undefined) return role;
-  const problems =
-    options['role'] === undefined ? 'is missing' : `${options['role']}: no such role`;
+  const problem =
+    options['role'] === undefined
+      ? '--role is required'
+      : `unknown role ${JSON.stringify(options['role'])}`;
   throwConfigError(
-    `--role ${problems}: read (and watch), write (and read), or admin (everything, members too)`,
+    `${problem}; use --role read (read and watch), write (also write) or admin (all operations)`,
   );
 }

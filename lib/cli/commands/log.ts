@@ -19,7 +19,11 @@ import { BufferedOutput, type Paint, paintFor, warn } from '../terminal.ts';
 
 type LogOptions = ReturnType<typeof parseOptions>;
 
-/** @returns 1 if there is no log, or it cannot be read to its end; what comes before is printed. */
+/**
+ * `raftmq log`: prints a write-ahead log without modifying it.
+ *
+ * @returns 1 if a log is missing or damaged. Everything before the damage is still printed.
+ */
 export async function run(args: ParsedArgs): Promise<number> {
   const options = parseOptions(args);
   let code = 0;
@@ -35,11 +39,11 @@ export async function run(args: ParsedArgs): Promise<number> {
   return code;
 }
 
-/** @returns why it cannot be read to its end, or null. */
+/** Prints one log. Returns the reason why it could not be read to the end, or null. */
 async function printLog(path: string, options: LogOptions): Promise<string | null> {
   const { json, lines } = options;
   const log = await readLog(path);
-  if (log === null) return `${path} holds no log`;
+  if (log === null) return `no log found in ${path}`;
   const { scan } = log;
   const out = new BufferedOutput();
   try {
@@ -69,7 +73,10 @@ async function printLog(path: string, options: LogOptions): Promise<string | nul
   }
 }
 
-/** Terms never fall, so the entries of one lie together. */
+/**
+ * Returns the first and last index to print. Terms never decrease, so the entries of one term are
+ * contiguous.
+ */
 function selectRange({ entryIndex }: LogScan, { from, to, term, limit }: LogOptions) {
   const { base, last, terms } = entryIndex;
   const termIndex = terms.findIndex((start) => term === 0 || start.term === term);
@@ -84,15 +91,20 @@ function parseOptions({ positionals, options }: ParsedArgs) {
   const { given: values, ...parsed } = parseAll({
     given: () => parseOptionValues(options, LOG),
     paths: () =>
-      findLogs(singlePositional(positionals, 'which log? Name a directory such as data/1')),
+      findLogs(
+        singlePositional(
+          positionals,
+          "no log specified; pass a node's data directory, such as data/1",
+        ),
+      ),
     lines: () => parseListingMode(options),
   });
-  // a term of 0 stands for all
+  // Term 0 selects all terms.
   const { from = 1, to = Infinity, term = 0, limit = Infinity, json = false } = values;
   return { ...parsed, from, to, term, limit, json };
 }
 
-/** A directory of a log, or those of the nodes. */
+/** Returns `path` if it is a log directory, or else the log directories of the nodes under it. */
 function findLogs(path: string): readonly string[] {
   const isLog = listDirectory(path).some((name) => segmentId(name) !== null);
   return isLog ? [path] : resolveNodeDirectories(path).map((root) => nodePaths(root).walPath);
@@ -108,13 +120,11 @@ function parseListingMode({
 }: Readonly<Record<string, string>>) {
   const wantsEntries = [entries, from, to, term].some((option) => option !== undefined);
   if (batches !== undefined && wantsEntries) {
-    throwConfigError('--batches, and --entries with --from, --to and --term: one at a time');
+    throwConfigError('--batches cannot be combined with --entries, --from, --to or --term');
   }
   if (wantsEntries) return 'entries';
   if (batches !== undefined) return 'batches';
-  return limit === undefined
-    ? 'none'
-    : throwConfigError('--limit: of what? Say --entries or --batches');
+  return limit === undefined ? 'none' : throwConfigError('--limit requires --entries or --batches');
 }
 
 function summarizeLog(path: string, log: ReadableLog) {
@@ -126,23 +136,25 @@ function summarizeLog(path: string, log: ReadableLog) {
     cluster: owner?.cluster ?? null,
     node: owner?.node ?? null,
     incarnation: owner?.incarnation ?? null,
-    /** Pid of the node that runs and writes to it, maybe empty; null if none does. */
+    /**
+     * The PID of the node that is writing to the log, '' if unknown, or null if it is not running.
+     */
     held_by: holder,
     segments: segments.length,
-    /** Of all segments, and how much of the last one is written. */
+    /** The total size of all segments. `end` is the write offset in the last segment. */
     bytes: segments.reduce((sum, { bytes }) => sum + bytes, 0),
     end: scan?.end ?? 0,
     batches: scan?.sequence ?? 0,
-    /** How many of them say nothing new: marks, the first one, and those that end a segment. */
+    /** The number of batches without new data: marks, the first batch and segment terminators. */
     empty: scan?.emptyBatches ?? 0,
     first: base.index + 1,
     last: last.index,
-    /** Of the last entry: what decides which log is the newest. */
+    /** The term of the last entry, which determines which node's log is the most up to date. */
     last_term: last.term,
     terms: terms.length,
     term: scan?.hard.term ?? 0,
     vote: scan?.hard.vote ?? null,
-    /** The last batch is a mark: all before it is known to be durable. */
+    /** True if the last batch is a mark, which proves that all earlier batches are durable. */
     marked: scan?.hasMark ?? false,
     snapshots: log.snapshotFiles.map(summarizeSnapshot),
     torn,
@@ -161,7 +173,7 @@ function summarizeSnapshot({
 
 function formatSnapshot(summary: ReturnType<typeof summarizeSnapshot>): string {
   const { index, term, rev, bytes, received, members } = summary;
-  const from = received ? 'received' : 'taken here';
+  const from = received ? 'received' : 'taken locally';
   return `  snapshot  entry ${index} of term ${term}, rev ${rev}, ${bytes} bytes, ${from}; ${members}`;
 }
 
@@ -171,33 +183,35 @@ function formatSummary(summary: LogSummary, paint: Paint): string {
   const { node, cluster, incarnation, segments, bytes, batches, empty, first, last } = summary;
   const owner =
     node === null
-      ? `${summary.path}: whose log it is cannot be told, since no identity.json beside it can be read`
+      ? `${summary.path}: log of an unknown node (no readable identity.json next to it)`
       : `${summary.path}: log of node ${node} of cluster ${JSON.stringify(cluster)}, incarnation ${incarnation}`;
   const range = last < first ? 'none' : `${formatRange(first, last)}, terms: ${summary.terms}`;
-  const mark = summary.marked ? 'the last batch is a mark' : 'the last batch is covered by no mark';
+  const mark = summary.marked
+    ? 'the last batch is a mark'
+    : 'the last batch is not covered by a mark';
   return [
     paint('bold', owner),
     ...(summary.held_by === null
       ? []
       : [
-          `  running   held by pid ${summary.held_by || 'unknown'}: it may write on, and its very end is not judged`,
+          `  running   locked by pid ${summary.held_by || 'unknown'}; the tail may still change and is not checked`,
         ]),
     ...summary.snapshots.map(formatSnapshot),
-    `  segments  ${segments}, ${bytes} bytes in all; the last one is written up to offset ${summary.end}`,
-    `  batches   ${batches}, of which ${empty} say nothing new; ${mark}`,
+    `  segments  ${segments}, ${bytes} bytes in total; the last segment is written up to offset ${summary.end}`,
+    `  batches   ${batches}, of which ${empty} are empty; ${mark}`,
     `  entries   ${range}`,
     ...(last === 0 ? [] : [`  last      entry ${last} of term ${summary.last_term}`]),
-    `  term      ${summary.term}, ${summary.vote === null ? 'no vote' : `vote for node ${summary.vote}`}`,
+    `  term      ${summary.term}, ${summary.vote === null ? 'no vote' : `voted for node ${summary.vote}`}`,
     `  end       ${describeEnd(summary)}`,
   ].join('\n');
 }
 
 function describeEnd({ torn, fault, held_by }: LogSummary): string {
-  if (fault !== null) return 'it cannot be read any further';
+  if (fault !== null) return 'damaged: the rest of the log cannot be read';
   if (torn !== null) {
-    return `torn: ${torn.bytes} bytes of an unfinished batch (${torn.why}), which a start drops`;
+    return `torn: ${torn.bytes} bytes of an incomplete batch (${torn.why}), which the next start discards`;
   }
-  return held_by === null ? 'nothing follows' : 'in motion';
+  return held_by === null ? 'clean' : 'still being written';
 }
 
 function summarizeBatch({ header, isMark }: ReplayedBatch, kept: number) {
@@ -209,15 +223,17 @@ function summarizeBatch({ header, isMark }: ReplayedBatch, kept: number) {
     sequence,
     first,
     entries: count,
-    /** How many of them, from the first on, no later batch has replaced. */
+    /** The number of leading entries that no later batch has overwritten. */
     kept,
-    /** Last entry of those it replaces, which begin with its first; null if it replaces none. */
+    /**
+     * The last index that this batch overwrites, starting at `first`, or null if it only appends.
+     */
     replaces: count > 0 && first <= previous.index ? previous.index : null,
     ...hard,
-    /** Everything before this place was durable when it was written. */
+    /** The position up to which the log was durable when this batch was written. */
     durable: mark,
     mark: isMark,
-    /** The segment that the log goes on in after it, or null. */
+    /** The next segment if this batch is the last of its segment, or else null. */
     next: nextSegment === 0 ? null : nextSegment,
   };
 }
@@ -238,9 +254,9 @@ function formatBatch(summary: BatchSummary): string {
 
 function describeContent(summary: BatchSummary): string {
   const { sequence, first, entries, kept, replaces, mark, next } = summary;
-  if (sequence === 1) return 'the log begins';
-  if (next !== null) return `goes on in segment ${next}`;
-  if (entries === 0) return mark ? 'a mark' : 'term and vote';
+  if (sequence === 1) return 'start of the log';
+  if (next !== null) return `continues in segment ${next}`;
+  if (entries === 0) return mark ? 'durability mark' : 'term and vote';
   const last = first + entries - 1;
   return [
     `${last === first ? 'entry' : 'entries'} ${formatRange(first, last)}`,
@@ -269,21 +285,23 @@ function formatEntry(entry: Entry): string {
   return `${`${index}/${term}`.padEnd(12)}  ${kind.padEnd(7)}  ${`${bytes} bytes`.padStart(11)}  ${formatCommand(entry)}`;
 }
 
-/** More than this of one command is cut off. */
+/** Longer commands are truncated. */
 const COMMAND_LENGTH_MAX = 100;
 
-/** What an entry asks for, on one short line of printable characters: `put a 1`. */
+/** Formats an entry's command as one short line of printable characters, such as `put a 1`. */
 export function formatCommand(entry: Entry): string {
-  if (entry.kind === 'noop') return 'opens its term';
+  if (entry.kind === 'noop') return 'start of term';
   if (entry.kind === 'config') return printable(`configuration ${payloadOf(entry)}`);
-  if (entry.kind === 'clock') return `${decodeClock(payloadOf(entry))} ms have passed`;
+  if (entry.kind === 'clock') return `log time +${decodeClock(payloadOf(entry))} ms`;
   const request = unpackMap(payloadOf(entry));
-  if (typeof request === 'string') return `no request: ${request}`;
+  if (typeof request === 'string') return `invalid request: ${request}`;
   const text = printable(formatRequest(request));
   return text.length > COMMAND_LENGTH_MAX ? `${text.slice(0, COMMAND_LENGTH_MAX)}…` : text;
 }
 
-/** Of its way through the cluster, not of what is asked. */
+/**
+ * Request fields that control delivery. They are omitted because they are not part of the command.
+ */
 const DELIVERY_FIELDS: ReadonlySet<string> = new Set(['id', 'timeout', 'history', 'acked']);
 
 function formatRequest({ op, key, value, expect, session, seq, ...rest }: Record<string, unknown>) {

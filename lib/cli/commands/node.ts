@@ -17,7 +17,7 @@ import { printError, toErrorReport } from '../errors.ts';
 import { isPretty, openLogger } from '../format/log.ts';
 import { listenForStop, type StopSignals } from '../processes.ts';
 
-/** A node answers what is pending and flushes in far less; beyond it something is stuck. */
+/** A graceful shutdown normally takes far less time, so a node that exceeds this is stuck. */
 const SHUTDOWN_TIMEOUT_MS = 10_000;
 
 export async function run(args: ParsedArgs): Promise<number> {
@@ -28,10 +28,12 @@ export async function run(args: ParsedArgs): Promise<number> {
   const onError = (error: unknown): void => {
     const report = toErrorReport(error);
     logger.error('fatal', report);
-    // a log in a file is not seen by whoever typed the command; a parent reads the log
+    // A user who redirected the log would not see the error, so print it to stderr too. A parent
+    // process reads the log, and does not need the copy.
     if (!isPretty(config.log) && process.send === undefined) printError(report);
   };
-  // besides our own bugs this is where RxJS reports what a subscriber threw, a tick later
+  // This catches bugs, including exceptions from RxJS subscribers, which RxJS rethrows a tick
+  // later.
   process.on('uncaughtException', (error) => {
     onError(error);
     process.exit(1);
@@ -40,7 +42,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   const start = async () => {
     setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`);
     preloadRxjsBundle();
-    // only loaded once it is sure that there will be a node
+    // The server code is slow to load, so import it only after the arguments are validated.
     const { runNode } = await import('../../../streams/run-node.ts');
     if (members === null) return await runNode(config, id, logger, undefined, { listens });
     const { connect } = await import('../../client/client.ts');
@@ -53,12 +55,15 @@ export async function run(args: ParsedArgs): Promise<number> {
 }
 
 /**
- * In percent. Left to itself V8 looks through the whole heap whenever 8 MB of messages have come and gone:
- * twice a second under load, 20 ms each time.
+ * How much the heap may grow before V8 runs a full collection. By default V8 runs one for every 8
+ * MB of messages, which under load is a 20 ms pause twice a second.
  */
 const HEAP_GROWTH_PERCENT = 200;
 
-/** The 220 files of RxJS hold up every start for a tenth of a second. Beside them lies one that is all of them. */
+/**
+ * Substitutes the single-file RxJS bundle for its 220 modules, which take about 100 ms to load on
+ * every start.
+ */
 function preloadRxjsBundle(): void {
   const require = createRequire(import.meta.url);
   const entryPoint = require.resolve('rxjs');
@@ -73,15 +78,16 @@ function parseNodeId({ options }: ParsedArgs, config: Config): number {
   const number = Number(id);
   const ids = config.nodes.map((node) => node.id);
   if (id === undefined)
-    throwConfigError(`--id is missing: which of the nodes ${ids.join(', ')} is this?`);
+    throwConfigError(`--id is required; the configured nodes are ${ids.join(', ')}`);
   if (!Number.isInteger(number) || number < 1 || number > NODE_MAX) {
-    throwConfigError(`--id ${id}: an id is a whole number from 1 to ${NODE_MAX}`);
+    throwConfigError(`--id ${id}: expected an integer from 1 to ${NODE_MAX}`);
   }
-  // one that has data here says itself who it is
+  // A node that joined later is not in the configuration, but its data directory identifies it.
   const isKnown = ids.includes(number) || existsSync(join(config.data, id, 'identity.json'));
   if (isKnown || members !== undefined) return number;
   return throwConfigError(
-    `--id ${id}: there is no such node; the configuration names ${ids.join(', ')}. To add one to a running cluster: --join and the client endpoint of a member`,
+    `--id ${id}: unknown node; the configured nodes are ${ids.join(', ')}. ` +
+      'To add a node to a running cluster, use --join with the client endpoint of a member',
   );
 }
 
@@ -96,7 +102,7 @@ function parseEndpointOptions({ options }: ParsedArgs) {
   const missing = Object.entries(ports).filter(([, endpoint]) => endpoint === undefined);
   if (missing.length === 1 || missing.length === 2) {
     const names = missing.map(([name]) => `--${name}`).join(' and ');
-    problems.push(`${names}: missing; --peer, --client and --events go together`);
+    problems.push(`missing ${names}; --peer, --client and --events must be specified together`);
   }
   if (problems.length > 0) throwConfigError(...problems);
   const join = members?.split(',').map((endpoint) => endpoint.trim());
@@ -106,14 +112,20 @@ function parseEndpointOptions({ options }: ParsedArgs) {
   };
 }
 
-/** So long a node that is told to stop may still take to start, to be stopped in order then. */
+/**
+ * How long to wait for startup to finish after a stop request, so that the node can shut down
+ * cleanly.
+ */
 const STARTUP_GRACE_MS = 2000;
 
 type ServedNode = Pick<RunningNode, 'ended' | 'stop'>;
 
 /**
- * @param start null if it was told to stop before there was a node.
- * @returns 1 after a fault or an impatient end: then the process is to be ended, as something may still run.
+ * Starts a node and runs it until it stops, fails or is forced to exit.
+ *
+ * @param start resolves to null if a stop was requested before the node was created.
+ * @returns 1 after an error or a forced exit. The caller must then exit the process, because work
+ * may still be running.
  */
 export async function serve(
   start: () => Promise<ServedNode | null>,
@@ -137,7 +149,7 @@ async function runUntilStopped(
   logger: Logger,
   signals: StopSignals,
 ) {
-  // said at once, even while recovery still reads the disk
+  // Log the stop request immediately, even if recovery is still reading the disk.
   const stopping = signals.stopRequested.then((reason) => logger.info('stopping', { reason }));
   const graceExpired = stopping.then(() => setTimeout(STARTUP_GRACE_MS, null));
   const node = await Promise.race([start(), graceExpired]);

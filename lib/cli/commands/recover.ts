@@ -13,18 +13,22 @@ import { type ParsedArgs, resolveConfig } from '../arguments.ts';
 import { findNodeDirectory } from '../node-paths.ts';
 import { printLine } from '../terminal.ts';
 
-/** Makes a new cluster of what one node still has. Without --yes it only says what it would do. */
+/**
+ * `raftmq recover`: creates a new single-node cluster from the data of a surviving node. Without
+ * `--yes` it only prints the plan.
+ */
 export async function run(args: ParsedArgs): Promise<number> {
   const config = resolveConfig(args);
-  const missingMessage = 'which node has survived? Name its directory, such as data/1';
-  const advice = 'name the one whose log is longest (raftmq log)';
+  const missingMessage =
+    'no node specified; pass the data directory of a surviving node, such as data/1';
+  const advice = 'specify the node with the most up-to-date log (compare them with raftmq log)';
   const root = findNodeDirectory(args.positionals, missingMessage, advice);
 
   const source = await inspectRecoverySource(root);
   const self = config.nodes.filter(({ id }) => id === source.node);
   if (self.length === 0) {
     throwConfigError(
-      `the configuration does not name node ${source.node}: it must say where that listens`,
+      `node ${source.node} is not in the configuration; add it with the endpoints it should listen on`,
     );
   }
   const target = join(config.data, `${source.node}`);
@@ -33,14 +37,14 @@ export async function run(args: ParsedArgs): Promise<number> {
   checkVersionSupported(root, source.version, config.clusterVersion);
   printLine(formatPlan(source, config, target));
   if (args.options['yes'] === undefined) {
-    printLine('Nothing was done. Say --yes to do it.');
+    printLine('Nothing was changed. Run the command again with --yes to recover.');
     return 0;
   }
   const { cluster, clusterVersion: maxSupportedVersion } = config;
   const newCluster = { cluster, members: toInitialMembers(self), maxSupportedVersion };
   const limits = computeDatabaseLimits(config);
   const { snapshot } = await forceNewCluster(source, config.data, newCluster, limits);
-  printLine(`Done: ${target} begins with entry ${snapshot.index}, rev ${snapshot.rev}.`);
+  printLine(`Recovered: ${target} starts at entry ${snapshot.index}, rev ${snapshot.rev}.`);
   return 0;
 }
 
@@ -51,13 +55,18 @@ function formatPlan(
 ) {
   const from =
     snapshot === null
-      ? 'its whole log'
-      : `its snapshot of entry ${snapshot.position.index} and its log`;
+      ? 'the complete log'
+      : `the snapshot at entry ${snapshot.position.index} and the log`;
   return [
-    `Node ${node} of cluster ${JSON.stringify(cluster)} in ${root}: ${from}, up to entry ${last.index} of term ${last.term}.`,
-    `A new cluster ${JSON.stringify(config.cluster)} of node ${node} alone would begin with that, in ${target}; ${root} stays as it is.`,
-    'May be lost: whatever the old cluster acknowledged and this node never stored. Compare the nodes that are left with raftmq log, and recover the one with the highest last term, then the highest last entry.',
-    'May appear: entries at the end of its log that were never acknowledged to anyone.',
-    `Nodes of ${JSON.stringify(cluster)} are refused by the new cluster: retire all of them, and add new ones with --join.`,
+    `Source: node ${node} of cluster ${JSON.stringify(cluster)} in ${root}, ` +
+      `using ${from}, up to entry ${last.index} of term ${last.term}.`,
+    `Result: a new cluster ${JSON.stringify(config.cluster)} in ${target}, ` +
+      `with node ${node} as its only member. ${root} is not modified.`,
+    'May be lost: writes that the old cluster acknowledged but this node never stored. ' +
+      'Compare the surviving nodes with raftmq log, and recover the one with the highest ' +
+      'last term, then the highest last entry.',
+    'May appear: writes at the end of this log that were never acknowledged to a client.',
+    `The new cluster rejects the nodes of ${JSON.stringify(cluster)}. ` +
+      'Shut all of them down, and add new nodes with --join.',
   ].join('\n');
 }

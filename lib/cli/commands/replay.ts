@@ -20,12 +20,16 @@ import { singlePositional } from '../node-paths.ts';
 import { type OptionValues, parseOptionValues, REPLAY } from '../options.ts';
 import { BufferedOutput, paintFor, warn } from '../terminal.ts';
 
-/** What is asked of a recording. @returns the exit code. */
+/** Prints the requested part of a recording and returns the exit code. */
 type Query = (context: QueryContext) => Promise<number>;
-/** Which recording it is, and where the answer goes. */
+/** The recording to query, and how to print the result. */
 type QueryContext = { readonly path: string; readonly json: boolean; readonly out: BufferedOutput };
 
-/** @returns 1 if it cannot be replayed, differs from what was recorded, or has no such turn. */
+/**
+ * `raftmq replay`: replays a flight recording and prints a summary or the selected turns.
+ *
+ * @returns 1 if the recording cannot be read, the replay diverges, or no turn matches.
+ */
 export async function run(args: ParsedArgs): Promise<number> {
   const { path, question: query, json } = parseOptions(args);
   const out = new BufferedOutput();
@@ -69,10 +73,10 @@ async function printTurn({ path, json, out }: QueryContext, turn: number): Promi
     await out.line(json ? JSON.stringify(summary) : formatTurn(summary, paintFor(process.stdout)));
     return 0;
   }
-  return fail(`${path} has ${last} turns, and no turn ${turn}`);
+  return fail(`turn ${turn} not found: ${path} has ${last} turns`);
 }
 
-/** The last turn at or before a moment; the first if all are later. */
+/** Returns the last turn at or before the given time, or the first turn if all are later. */
 function findTurnAt(path: string, ms: number, isTime: boolean): number {
   let since: number | null = null;
   let turn = 0;
@@ -105,7 +109,9 @@ async function printTurns(
   }
   if (printed > 0) return 0;
   return fail(
-    text === '' ? `${path} has no such turns` : `nothing in ${path} says ${JSON.stringify(text)}`,
+    text === ''
+      ? `${path} has no turns in this range`
+      : `no turn in ${path} contains ${JSON.stringify(text)}`,
   );
 }
 
@@ -123,13 +129,12 @@ function fail(problem: string): number {
 }
 
 function parseOptions({ positionals, options }: ParsedArgs) {
-  const missingMessage = 'which recording? Name a file of it, or a directory such as data/1';
+  const missingMessage =
+    'no recording specified; pass a recording file, or a directory such as data/1';
   const question = parseAll({
     path: () => {
       const path = singlePositional(positionals, missingMessage, 'recording');
-      return existsSync(path)
-        ? path
-        : throwConfigError(`${path}: there is no such file or directory`);
+      return existsSync(path) ? path : throwConfigError(`${path}: no such file or directory`);
     },
     question: () => parseQuery(parseOptionValues(options, REPLAY)),
   });
@@ -139,7 +144,7 @@ function parseOptions({ positionals, options }: ParsedArgs) {
 function parseQuery({ at, turn, from, to, find }: OptionValues<typeof REPLAY>): Query {
   const context = [at, turn, from ?? to, find].filter((option) => option !== undefined);
   if (context.length > 1)
-    throwConfigError('--at, --turn, --from with --to, and --find: one at a time');
+    throwConfigError('only one of --at, --turn, --from/--to and --find can be used at a time');
   if (turn !== undefined) return (context) => printTurn(context, turn);
   if ((from ?? to ?? find) !== undefined) {
     return (context) => printTurns(context, from ?? 1, to ?? Infinity, find ?? '');
@@ -149,6 +154,7 @@ function parseQuery({ at, turn, from, to, find }: OptionValues<typeof REPLAY>): 
   const ms = isTime ? Date.parse(at) : Number(at);
   if (!Number.isNaN(ms))
     return (context) => printTurn(context, findTurnAt(context.path, ms, isTime));
-  const allowed = 'ms since the recording began, or a time such as 2026-03-04T14:03:07.512Z';
-  return throwConfigError(`--at ${at}: allowed are ${allowed}`);
+  const allowed =
+    'milliseconds since the start of the recording, or a time such as 2026-03-04T14:03:07.512Z';
+  return throwConfigError(`--at ${at}: expected ${allowed}`);
 }

@@ -20,8 +20,10 @@ import { parseJsonOrText } from '../tokenizer.ts';
 import { loadTypedArguments } from '../typed-input.ts';
 
 /**
- * @param line a command, or a request as JSON.
- * @returns 1 if it did not do what it says: the key is missing, a swap found another value, an error.
+ * Runs a one-line command such as `raftmq put a 1`, and prints the result.
+ *
+ * @param line a command, or a raw request as JSON.
+ * @returns 1 if the key is missing, a `cas` did not match, or the request failed.
  */
 export async function runRequest(line: LineCommand | string, cliArgs: ParsedArgs): Promise<number> {
   const { ttl } = parseOptionValues(cliArgs.options, { ttl: TTL });
@@ -40,7 +42,7 @@ export async function runRequest(line: LineCommand | string, cliArgs: ParsedArgs
     const reply: Result = ttl
       ? await client.put(String(args['key']), args['value'], { ttlMs: ttl })
       : await client.request(op, args);
-    // a request as JSON is answered as it is written: by one page
+    // A raw request is sent exactly as written, so it returns a single page.
     const pages = typeof line === 'string' ? [reply] : fetchPages(client, request, reply);
     if (isJson) print(toJson({ id: 1, ...(await mergePages(op, pages)) }));
     else if (typeof line !== 'string' && 'more' in reply) await printItems(op, pages);
@@ -64,9 +66,9 @@ function printFailure(
   const isStale = args['read'] === 'stale';
   let advice = '';
   if (code === 'UNREACHABLE' && !hasEndpoints)
-    advice = `. To start a cluster: ${formatInvocation('start')}`;
+    advice = `. To start a cluster, run: ${formatInvocation('start')}`;
   else if (code === 'NO_LEADER' && findOperation(op)?.kind === 'read' && !isStale) {
-    advice = '. --stale reads what a node has all the same, though it may be old';
+    advice = '. Use --stale to read from a node without a leader; the result may be out of date';
   }
   warn(`${head}${advice}`);
 }
@@ -87,7 +89,8 @@ async function readRequest(
   if (positionals.at(-1) === '-') {
     return { op: line.op, args: { ...line.args, value: await readValue(isBytes) } };
   }
-  if (isBytes) throwConfigError('--bytes: only with - as VALUE, which is standard input');
+  if (isBytes)
+    throwConfigError('--bytes requires - as VALUE, to read the value from standard input');
   return line;
 }
 
@@ -101,14 +104,17 @@ async function parseArguments(
   return parseWords(command, isTyped ? await loadTypedArguments(words, isValue) : words, isTyped);
 }
 
-/** What standard input holds, as text without the line end that `get` and editors put behind it. */
+/**
+ * Reads a value from standard input. For text, it strips the trailing newline that `get` and
+ * editors add.
+ */
 async function readValue(isBytes: boolean): Promise<unknown> {
   const bytes = await buffer(process.stdin);
   if (isBytes) return bytes;
   const decoded = decodeText(bytes);
   if ('problem' in decoded) {
     return throwConfigError(
-      `standard input: ${decoded.problem}, or store the very bytes with --bytes`,
+      `standard input: ${decoded.problem}, or use --bytes to store the raw bytes`,
     );
   }
   try {
@@ -136,7 +142,10 @@ function printReply({ op, args }: CliRequest, reply: Result, isBytes: boolean): 
   else if (keyHint !== '') warn(`${head}${keyHint}`);
 }
 
-/** Text as it is, but for a terminal, which would obey some of it. */
+/**
+ * Formats a value. Strings are printed verbatim, except that control characters are escaped on a
+ * terminal.
+ */
 function formatValue(value: unknown): string {
   // An argument with a literal U+FFFD is rejected as invalid UTF-8, so it could not be passed back.
   if (value instanceof StoredValue) return toText(value).replaceAll(REPLACEMENT, unicodeEscape);
@@ -155,7 +164,10 @@ async function* fetchPages(client: Client, { op, args }: CliRequest, first: Resu
   }
 }
 
-/** All pages as one. Keys may have changed between them: go on from the `at` of the first. */
+/**
+ * Merges all pages into one reply. Keys may change between pages, so a range keeps the `at` of the
+ * first page, from which a watch can safely resume.
+ */
 async function mergePages(op: string, pages: AsyncIterable<Result> | readonly Result[]) {
   const replies: Result[] = [];
   for await (const page of pages) replies.push(page);
@@ -181,7 +193,7 @@ function print(text: string): void {
   process.stdout.write(`${text}\n`);
 }
 
-/** How long a node is waited for before it counts as down, in ms. */
+/** How long to wait for a node's status before reporting that it does not answer. */
 const STATUS_TIMEOUT_MS = 1000;
 
 type ConnectionOptions = Omit<Parameters<typeof connect>[0], 'endpoints'>;
@@ -201,7 +213,7 @@ async function formatMemberTable(client: Client, connection: ConnectionOptions):
   return [...lines, ...(joint ? ['the voters are being changed'] : [])].join('\n');
 }
 
-/** Null if another node answers, or none. */
+/** Returns a member's status, or null if it does not reply or a different node replies. */
 async function fetchStatus(
   { id, client: endpoint }: Member,
   connection: ConnectionOptions,

@@ -11,14 +11,13 @@ export async function run(args: ParsedArgs): Promise<number> {
   const ids = config.nodes.map((node) => node.id);
   const { file, wanted: nodeIds } = parseAll({
     file: () =>
-      args.options['in'] ?? throwConfigError('--in is missing: which backup is to be restored?'),
+      args.options['in'] ??
+      throwConfigError('--in is required; specify the backup file to restore'),
     wanted: () => {
       if (id === undefined) return ids;
       if (ids.includes(Number(id))) return [Number(id)];
       const names = ids.join(', ');
-      return throwConfigError(
-        `--id ${id}: there is no such node; the configuration names ${names}`,
-      );
+      return throwConfigError(`--id ${id}: unknown node; the configured nodes are ${names}`);
     },
   });
 
@@ -33,7 +32,9 @@ export async function run(args: ParsedArgs): Promise<number> {
     const node = nodeIds[i] as number;
     const { index, term, rev } = snapshot;
     const result = { directory: join(data, `${node}`), node, cluster, index, term, rev };
-    const text = `${result.directory}: node ${node} of cluster ${JSON.stringify(cluster)}, which begins with entry ${index} of term ${term}, rev ${rev}`;
+    const text =
+      `${result.directory}: restored node ${node} of cluster ${JSON.stringify(cluster)} ` +
+      `at entry ${index} of term ${term}, rev ${rev}`;
     printLine(json === undefined ? text : JSON.stringify(result));
   }
   return 0;

@@ -13,12 +13,16 @@ import type { ParsedArgs } from '../arguments.ts';
 import { parseOptionValues, SEED_MAX, SIMULATE } from '../options.ts';
 import { printLine, warn } from '../terminal.ts';
 
-/** Between two lines of progress. */
 const PROGRESS_INTERVAL_MS = 2000;
-/** The last of what happened, of a run that failed. */
+/** The number of trace lines to print from the end of a run. */
 const TRACE_LINES = 60;
 
-/** @returns 1 if a run broke a rule or was not the same twice, or if faults hardly ever took effect. */
+/**
+ * `raftmq simulate`: runs deterministic simulations, or displays one run with `--watch`.
+ *
+ * @returns 1 if a run violated an invariant or was not deterministic, or if a fault or coverage
+ * point was too rare.
+ */
 export async function run(args: ParsedArgs): Promise<number> {
   const options = readSimulateOptions(args);
   const { firstSeed: seed, changes, watchMode, span } = options;
@@ -39,7 +43,7 @@ async function simulate(options: SimulateOptions): Promise<number> {
   const failed = await campaign.run(kvSystem, options, ({ seed, violation }) => {
     if (json) return;
     if (violation)
-      return printLine(`seed ${seed} breaks a rule: ${violation.message}\nmaking it small …`);
+      return printLine(`seed ${seed} violates an invariant: ${violation.message}\nshrinking…`);
     if (performance.now() - progressMs < PROGRESS_INTERVAL_MS) return;
     progressMs = performance.now();
     printLine(`seed ${seed}: ${formatTotals(campaign)}`);
@@ -52,7 +56,7 @@ async function simulate(options: SimulateOptions): Promise<number> {
   const rare = [...campaign.idleFaults, ...campaign.missedCoverage];
   const ok = rare.length === 0;
   printLine(json ? JSON.stringify({ ok, ...campaign.summary() }) : formatSummary(campaign));
-  if (!ok) warn(`too rare to prove anything: ${rare.join(', ')}`);
+  if (!ok) warn(`insufficient coverage; these occurred too rarely: ${rare.join(', ')}`);
   return ok ? 0 : 1;
 }
 
@@ -73,9 +77,9 @@ async function describeFailure({ whole, small }: SimulationFailure, changes: Pla
     trace,
     text: `${trace.join('\n')}
 
-${turns} turns in all. To play it again:
+${turns} turns in total. To reproduce the shrunk run:
   ${replay}
-add --watch transcript, story, diagram or svg to look at it; the whole run:
+Add --watch transcript, story, diagram or svg to inspect it. To reproduce the original run:
   ${replay_whole}`,
   };
 }
@@ -91,16 +95,18 @@ function formatSummary(campaign: Campaign): string {
   const perMinute = (count: number): string => formatCount((count / campaign.cpuSeconds) * 60);
   const faults = FAULT_NAMES.map((name) => {
     const share = `${Math.round(campaign.faultRate(name) * 100)} %`;
-    return `  ${name.padEnd(10)} ${formatCount(campaign.faults[name]).padStart(10)}  in ${share.padStart(5)} of the runs`;
+    return `  ${name.padEnd(10)} ${formatCount(campaign.faults[name]).padStart(10)}  in ${share.padStart(5)} of runs`;
   });
   const places = COVERAGE_POINT_NAMES.map((name) => {
     return `  ${formatCount(campaign.coverage[name]).padStart(9)}  ${COVERAGE_POINTS[name]}`;
   });
-  return `no rule was broken: ${formatTotals(campaign)}
-a minute of one processor: ${perMinute(events)} events, ${perMinute(seeds)} seeds, ${perMinute(elections)} leaders
-faults that took effect:
+  return `no invariant was violated: ${formatTotals(campaign)}
+per CPU minute: ${perMinute(events)} events, ${perMinute(seeds)} seeds, ${perMinute(elections)} leaders
+
+faults injected:
 ${faults.join('\n')}
-what runs came to:
+
+coverage:
 ${places.join('\n')}`;
 }
 
@@ -108,7 +114,7 @@ function formatCount(count: number): string {
   return Math.round(count).toLocaleString('en');
 }
 
-/** Played if nothing else is asked for, in s. */
+/** How long to simulate if no seeds or duration are specified. */
 const DEFAULT_SECONDS = 20;
 
 type SimulateOptions = ReturnType<typeof readSimulateOptions>;
@@ -125,11 +131,11 @@ export function readSimulateOptions({ options }: Pick<ParsedArgs, 'options'>) {
   const isSingleRun = seed !== undefined && seeds === undefined && seconds === undefined;
   const problems = findConflicts(options, watchMode, isSingleRun);
   if (seed !== undefined && seeds !== undefined && seed + seeds - 1 > SEED_MAX)
-    problems.push(`--seeds ${seeds}: the last seed is ${SEED_MAX}`);
+    problems.push(`--seeds ${seeds}: the range exceeds the maximum seed, ${SEED_MAX}`);
   if (problems.length === 0 && seed !== undefined)
     problems.push(...findUnknownActions(seed, changes));
   if ((fromMs ?? -1) >= (toMs ?? Infinity))
-    problems.push(`--from ${fromMs}: it has to be before --to ${toMs}`);
+    problems.push(`--from ${fromMs} must be less than --to ${toMs}`);
   if (problems.length > 0) throwConfigError(...problems);
   return {
     firstSeed: seed ?? 1,
@@ -148,7 +154,7 @@ function omitUndefined<T extends object>(record: T): { [Name in keyof T]?: NonNu
   return Object.fromEntries(fields) as { [Name in keyof T]?: NonNullable<T[Name]> };
 }
 
-/** Options that say nothing with what else was asked for. */
+/** Returns an error for each option that has no effect in combination with the others. */
 function findConflicts(
   options: Readonly<Record<string, string>>,
   watchMode: string | null,
@@ -163,10 +169,14 @@ function findConflicts(
     [
       watchMode !== null,
       ['seeds', 'seconds', 'twice', 'json'],
-      'not with --watch, which shows one run',
+      'cannot be combined with --watch, which shows a single run',
     ],
-    [!isDiagram, ['from', 'to'], 'only with --watch diagram or svg'],
-    [!isSingleRun, ['keep'], 'places count in the script of one seed: --seed says which, alone'],
+    [!isDiagram, ['from', 'to'], 'requires --watch diagram or --watch svg'],
+    [
+      !isSingleRun,
+      ['keep'],
+      'requires --seed without --seeds or --seconds, because action indexes refer to one seed',
+    ],
   ];
   return conflicts.flatMap(([applies, names, reason]) =>
     names
@@ -175,18 +185,18 @@ function findConflicts(
   );
 }
 
-/** Places that the script of a seed does not have. */
+/** Returns an error for each `--keep` index that is not in the seed's fault script. */
 function findUnknownActions(seed: number, { size, keep = [] }: PlanChanges): readonly string[] {
   const { length } = generatePlan(seed, size === undefined ? {} : { size }).actions;
   return keep
     .filter((index) => index >= length)
-    .map((index) => `--keep ${index}: the script of seed ${seed} has places 0 to ${length - 1}`);
+    .map((index) => `--keep ${index}: the script of seed ${seed} has actions 0 to ${length - 1}`);
 }
 
-/** What earlier versions called mail that comes late, once more or to the next process. */
+/** Older names of the `late` fault, which delivers messages late, twice or to a restarted node. */
 const LATE_FAULT_ALIASES = ['replay', 'stale'];
 
-/** Only the named classes of faults are left. */
+/** Returns the faults to disable, which are those that `--faults` does not list. */
 function parseDisabledFaults({
   faults,
 }: Readonly<Record<string, string>>): readonly Fault[] | undefined {

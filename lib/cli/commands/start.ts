@@ -17,12 +17,14 @@ import { openConsole, type StartConsole } from '../start/console.ts';
 import { checkPermissions, checkPorts, planStart, type StartPlan } from '../start/plan.ts';
 import { trackProgress } from '../start/progress.ts';
 
-/** More than a node allows itself, so that each can still say what it was stuck in. */
+/** Longer than a node's own shutdown timeout, so that a stuck node can still log the reason. */
 const SHUTDOWN_TIMEOUT_MS = 12_000;
 
 /**
- * A node that ends is mourned and the others go on: that is what a cluster is for.
- * @returns 1 if a node failed, or had to be killed at the end.
+ * `raftmq start`: runs all configured nodes as child processes. If one node exits, this is reported
+ * and the others keep running.
+ *
+ * @returns 1 if a node failed or had to be killed during shutdown.
  */
 export async function run(parsed: ParsedArgs): Promise<number> {
   const config = resolveConfig(parsed);
@@ -51,18 +53,22 @@ function nothingToStartError({ data }: Config, args: ParsedArgs, plan: StartPlan
   const { running, removed } = plan;
   const where = resolve(data);
   if (running.size === 0) {
-    const message = `the cluster has removed all of these nodes (${removed.join(', ')}): move ${where} away to begin a new one`;
+    const message =
+      `no node can start: all of them (${removed.join(', ')}) were removed from the cluster; ` +
+      `move ${where} aside to create a new cluster`;
     return new StorageError('REMOVED', message);
   }
   const ids = [...running.keys()];
-  const subject = ids.length === 1 ? `node ${ids[0]}` : `the nodes ${ids.join(', ')}`;
+  const subject = ids.length === 1 ? `node ${ids[0]}` : `nodes ${ids.join(', ')}`;
   return new StorageError(
     'LOCKED',
-    `the cluster in ${where} is running already, as ${subject}. To see how it is: ${formatInvocation('members', toClientArgv(args))}. To stop it: Ctrl-C where it was started, or kill ${[...running.values()].join(' ')}`,
+    `the cluster in ${where} is already running (${subject}). ` +
+      `To check its state, run: ${formatInvocation('members', toClientArgv(args))}. ` +
+      `To stop it, press Ctrl-C in its terminal, or run: kill ${[...running.values()].join(' ')}`,
   );
 }
 
-/** What each node is started with, besides its id. */
+/** Returns a function that gives the arguments of each node, apart from `--id`. */
 function createNodeArgv(config: Config, args: ParsedArgs, { joining }: StartPlan) {
   const members = config.nodes.filter(({ id }) => !joining.includes(id));
   const join = `--join=${members.map(({ client }) => client).join(',')}`;
@@ -77,7 +83,7 @@ type StartContext = {
   readonly progress: ReturnType<typeof trackProgress>;
 };
 
-/** Until all have ended, and ends them when told to. */
+/** Runs the nodes until all have exited, and stops them on a signal. */
 async function runNodes(
   { starting, running: others }: StartPlan,
   nodeArgv: (id: number) => readonly string[],
@@ -92,7 +98,7 @@ async function runNodes(
 
   const onLine = (id: number, line: string): void => {
     const record = parseLogRecord(line);
-    // those that are left lose their leader then, one after the other
+    // During shutdown the remaining nodes lose their leader, so those warnings are expected.
     output.printNodeLine(id, line, isStopping && record?.event.startsWith('leader.') === true);
     if (record === null || isStopping) return;
     if (record.event === 'removed') removed.add(id);
@@ -101,11 +107,13 @@ async function runNodes(
   const children = starting.map((id) => spawnNode(id, nodeArgv(id), (line) => onLine(id, line)));
   void signals.stopRequested.then((reason) => {
     isStopping = true;
-    output.print(`stopping (${reason}): waits for all nodes; once more to end at once`);
+    output.print(
+      `stopping (${reason}): waiting for all nodes; press Ctrl-C again to force an exit`,
+    );
     for (const child of children) child.stop();
   });
   void signals.exitForced.then((reason) => {
-    output.print(`ends at once (${reason})`);
+    output.print(`forcing an exit (${reason})`);
     for (const child of children) child.kill();
     hasFailed = true;
   });
@@ -118,17 +126,17 @@ async function runNodes(
     const summary = `node ${id} ${describeExit(exit)}`;
     if (isStopping || running === 0) return output.print(summary);
     const start = formatInvocation('node', ['--id', String(id), ...toArgv(args)]);
-    const advice = removed.has(id) ? '' : `. To start it again: ${start}`;
+    const advice = removed.has(id) ? '' : `. To restart it, run: ${start}`;
     output.print(`${summary}; ${progress.describeQuorum(present)}${advice}`);
   });
   await Promise.all(exits);
   signals.close();
-  const summary = hasFailed ? 'ended, not all of them cleanly' : 'stopped';
+  const summary = hasFailed ? 'exited, but not all of them cleanly' : 'stopped';
   output.print(`all nodes have ${summary}`);
   return hasFailed ? 1 : 0;
 }
 
-/** Signals that say that somebody ended the node from outside, rather than that it failed. */
+/** Signals that mean the node was killed from outside and did not fail by itself. */
 const EXTERNAL_SIGNALS: readonly (NodeJS.Signals | null)[] = [
   'SIGKILL',
   'SIGTERM',
@@ -142,5 +150,5 @@ function isFailure({ code, signal }: ExitStatus): boolean {
 
 function describeExit({ code, signal }: ExitStatus): string {
   if (code === 0) return 'has stopped';
-  return signal === null ? `has failed with exit code ${code}` : `was ended by ${signal}`;
+  return signal === null ? `has failed with exit code ${code}` : `was killed by ${signal}`;
 }

@@ -8,13 +8,16 @@ import { onStopSignal } from '../processes.ts';
 import { BufferedOutput, paintFor, warn } from '../terminal.ts';
 
 /**
- * Prints every change of some keys, once and in order, one a line, until Ctrl-C.
+ * `raftmq watch`: prints every change to the keys with a prefix, exactly once and in order, until
+ * Ctrl-C.
  *
- *     npm run -s watch                               what is written from now on
- *     npm run -s watch -- orders/ --since 0 --json   of keys that start so, from the beginning
+ *     npm run -s watch                               all changes from now on
+ *     npm run -s watch -- orders/ --since 0 --json   changes under orders/, from the first revision
  *
- * It waits for its reader: nothing is lost when that one is slow. Afterwards it says on standard
- * error where to go on. Exit code 0 when it was told to stop, 1 if changes that are next are gone.
+ * A slow reader causes backpressure, so no change is lost. On exit the command prints the revision
+ * to resume from on standard error.
+ *
+ * @returns 0 after a stop signal, or 1 if the watch failed, for example because of compaction.
  */
 export async function run(args: ParsedArgs): Promise<number> {
   const options = parseWatchOptions(args);
@@ -24,9 +27,9 @@ export async function run(args: ParsedArgs): Promise<number> {
   const watch = client.watch(options);
   onStopSignal(() => watch.close());
   client.status({ timeoutMs: CONNECT_WARNING_MS }).catch(({ code }: RaftmqError) => {
-    // a refusal ends the watch, which is told below
+    // An authorization error also ends the watch, and is reported below.
     if (code !== 'UNAUTHORIZED')
-      warn(`no node could be reached yet at ${endpoints.join(', ')}; still trying`);
+      warn(`cannot reach any node at ${endpoints.join(', ')}; still trying`);
   });
 
   const isJson = args.options['json'] !== undefined;
@@ -35,7 +38,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   try {
     for await (const item of watch) {
       await output.line(isJson ? toJson(item) : formatWatchItem(item, paint));
-      // what comes in one go is printed in one go, but never waits for more to come
+      // Batch the changes that arrive together, but never delay output to wait for more.
       if (watch.isIdle) await output.flush();
     }
   } catch (reason) {
@@ -47,7 +50,7 @@ export async function run(args: ParsedArgs): Promise<number> {
     await client.close();
   }
   await output.flush();
-  if (watch.rev !== null) warn(`--since ${watch.rev} goes on from here`);
+  if (watch.rev !== null) warn(`to resume from here, use --since ${watch.rev}`);
   return 0;
 }
 
@@ -55,10 +58,10 @@ const CONNECT_WARNING_MS = 2000;
 
 function describeWatchError({ code, message, reply }: RaftmqError): string {
   if (code !== 'COMPACTED') return message;
-  return `${message}; --since ${reply.oldest} is the oldest that is left, and --reread begins with the keys as they are`;
+  return `${message}; use --since ${reply.oldest} for the oldest retained changes, or --reread to start from the current keys`;
 }
 
-/** @throws {ConfigError} if they cannot be used. */
+/** @throws {ConfigError} if an argument is invalid. */
 function parseWatchOptions({
   options,
   positionals,
@@ -67,16 +70,20 @@ function parseWatchOptions({
   const [prefix = '', ...others] = positionals;
   const problems: string[] = [];
   if (others.length > 0) {
-    problems.push(`${JSON.stringify(others[0])}: a watch takes one prefix; quote white space`);
+    problems.push(
+      `unexpected argument ${JSON.stringify(others[0])}: watch takes one prefix; quote it if it contains whitespace`,
+    );
   }
   if (since !== undefined && !/^\d{1,15}$/.test(since)) {
-    problems.push(`--since ${since}: a rev is a whole number; 0 is before the first change`);
+    problems.push(
+      `--since ${since}: expected a revision (a non-negative integer); 0 starts with the first change`,
+    );
   }
   if (problems.length > 0) throwConfigError(...problems);
   return {
     prefix,
     ...(since !== undefined && { since: Number(since) }),
-    // as a type it may be either; without --reread no item of that kind comes
+    // The cast selects the wider item type. Without --reread, no reread item is ever delivered.
     onCompacted: (reread === undefined ? 'fail' : 'reread') as 'reread',
   };
 }

@@ -2,18 +2,18 @@ import { constants, openSync, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
 import { sanitize } from '../terminal.ts';
 
-/** Lines that wait for room on a disk, or for their reader. */
+/** The limit on output that is queued for a full disk or a slow reader. */
 const QUEUED_BYTES_MAX = 1 << 20;
-/** How long what waits lies before it is tried again. */
 const RETRY_MS = 20;
-/** How long a process that ends waits for a reader that is slow. */
+/** How long an exiting process waits for a slow reader. */
 const EXIT_FLUSH_TIMEOUT_MS = 500;
 
 export type DroppedLines = { readonly lines: number; readonly reason: string };
 
 /**
- * A line is written before `write` returns, so that none is lost however the process ends. Where a disk is
- * full or a reader slow, up to 1 MiB waits, and the rest is counted. Nothing here throws or makes anybody wait.
+ * Writes log lines without blocking or throwing. Writes are synchronous when possible, so that a
+ * crash loses no lines. If the disk is full or the reader is slow, up to 1 MiB is queued, and
+ * further lines are dropped and counted.
  */
 export class LineOutput {
   readonly #fd: number;
@@ -24,7 +24,7 @@ export class LineOutput {
   #reason = '';
   #timer: NodeJS.Timeout | undefined;
 
-  /** @param tell writes a line about those that are lost, once lines can be written again. */
+  /** @param onDropped reports the dropped lines, once writing is possible again. */
   constructor(onDropped: (dropped: DroppedLines) => void, fd = openStdout()) {
     this.#fd = fd;
     this.#onDropped = onDropped;
@@ -35,7 +35,7 @@ export class LineOutput {
     this.#flush();
     const bytes = Buffer.from(sanitize(text));
     const isFull = this.#queuedBytes > 0 && this.#queuedBytes + bytes.length > QUEUED_BYTES_MAX;
-    // none overtakes those before it, not even the line that tells of the lost
+    // After a drop, keep dropping until it is reported, so that the report appears at the gap.
     if (isFull || this.#dropped > 0) {
       this.#dropped += 1;
       return;
@@ -53,7 +53,7 @@ export class LineOutput {
     this.#onDropped(dropped);
   }
 
-  /** @returns false if nothing can be written now. */
+  /** Writes from the head of the queue. Returns false if nothing can be written right now. */
   #writeSome(): boolean {
     const bytes = this.#queue[0] as Buffer;
     try {
@@ -88,15 +88,15 @@ export class LineOutput {
 }
 
 const REASONS: Readonly<Record<string, string>> = {
-  EAGAIN: 'whoever reads the log did not keep up',
-  EPIPE: 'whoever read the log was gone',
-  ENOSPC: 'the disk of the log was full',
-  EDQUOT: 'the disk quota of the log was used up',
+  EAGAIN: 'the log reader did not keep up',
+  EPIPE: 'the log reader closed the pipe',
+  ENOSPC: 'the disk that holds the log was full',
+  EDQUOT: 'the disk quota for the log was exceeded',
 };
 
 /**
- * A descriptor that never makes a writer wait. Node sees to that for pipes and sockets; a terminal in which
- * somebody has pressed Ctrl-S would, so that is opened once more.
+ * Returns a non-blocking descriptor for standard output. Node.js already makes pipes and sockets
+ * non-blocking. A terminal blocks after Ctrl-S, so it is reopened with O_NONBLOCK.
  */
 function openStdout(): number {
   const { fd } = process.stdout;
@@ -105,6 +105,6 @@ function openStdout(): number {
   try {
     return openSync(terminal, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
   } catch {
-    return fd; // such as a terminal of another user
+    return fd; // For example, the terminal belongs to another user.
   }
 }

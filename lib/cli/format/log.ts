@@ -41,14 +41,16 @@ export type LogRecord = {
   readonly fields: LogFields;
 };
 
-/** Reads a line of a JSON log; null if it is something else, such as a message of Node.js itself. */
+/**
+ * Parses a line of a JSON log. Returns null for any other line, such as output from Node.js itself.
+ */
 export function parseLogRecord(line: string): LogRecord | null {
   if (!line.startsWith('{')) return null;
   let parsed: Record<string, unknown>;
   try {
     parsed = JSON.parse(line);
   } catch {
-    return null; // it only looked like one; whoever asked shows the line as it is
+    return null; // The caller prints such a line unchanged.
   }
   const { level, time, node, event } = parsed;
   if (typeof level !== 'string' || typeof time !== 'string') return null;
@@ -66,7 +68,7 @@ const LEVEL_STYLES: Readonly<Record<string, Style>> = {
   error: 'red',
 };
 
-/** Events that a reader looks for. */
+/** Important events, which are printed in bold. */
 const HIGHLIGHTED_EVENTS: ReadonlySet<string> = new Set([
   'role',
   'leader',
@@ -75,7 +77,10 @@ const HIGHLIGHTED_EVENTS: ReadonlySet<string> = new Set([
   'fatal',
 ]);
 
-/** `14:03:07.512 info  node 1  LEADER of term 3`, and a stack below it if there is one. */
+/**
+ * Formats a record as `14:03:07.512 info  node 1  became leader of term 3`, followed by its stack
+ * trace if it has one.
+ */
 export function formatLogRecord(record: LogRecord, paint: Paint, withNode: boolean): string {
   const { level, event, node } = record;
   const { stack, ...fields } = record.fields;
@@ -98,7 +103,7 @@ export function formatLogRecord(record: LogRecord, paint: Paint, withNode: boole
 export function formatWithDate(line: LogRecord | string): string {
   const isRecord = typeof line !== 'string';
   const time = isRecord ? line.time : new Date().toISOString();
-  // Swedes write 2026-03-04
+  // The Swedish locale formats the local date as 2026-03-04.
   const date = new Date(time).toLocaleDateString('sv');
   return `${date} ${isRecord ? formatLogRecord(line, plain, true) : `${timeOfDay(time)} ${line}`}`;
 }

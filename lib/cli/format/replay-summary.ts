@@ -5,7 +5,7 @@ import type { ReplayedTurn } from '../../diagnostics/recorder/replay.ts';
 import type { Input } from '../../raft/input.ts';
 import type { Paint } from '../terminal.ts';
 
-/** More changes of role, or alarms, than this are counted only. */
+/** The maximum number of role changes or alarms to list. The rest are only counted. */
 const LISTED_MAX = 100;
 
 /** The keys of `inputs` in the output of `replay --json`. Scripts parse them, so keep the values when renaming a kind. */
@@ -24,12 +24,12 @@ const INPUT_LABELS: Readonly<Record<Exclude<Input['kind'], 'Received'>, string>>
   ExpiryDue: 'Elapsed',
 };
 
-/** Something that a reader looks for, and the turn to look at. */
+/** A role change or an alarm, and the turn in which it occurred. */
 type TurnEvent = { readonly turn: number; readonly ms: number; readonly what: string };
 
 type RunSummary = ReturnType<typeof createRunSummary>;
 
-/** One run of a node, from its start or the oldest segment that is left to its end. */
+/** Creates the summary of one process lifetime, beginning with its oldest retained segment. */
 function createRunSummary({ start, turns, isOlder }: RecordingSegment, firstTurn: number) {
   const { node, cluster, version, now } = start;
   const from = formatTime(toWallTime({ start }, turns[0]?.turn.now ?? now));
@@ -37,7 +37,7 @@ function createRunSummary({ start, turns, isOlder }: RecordingSegment, firstTurn
     node,
     cluster,
     version,
-    /** An older program recorded it: steps are shown, not proven. */
+    /** True if an older raftmq version made the recording, so its turns cannot be verified. */
     older: isOlder,
     from,
     to: from,
@@ -45,7 +45,7 @@ function createRunSummary({ start, turns, isOlder }: RecordingSegment, firstTurn
     bytes: 0,
     first_turn: firstTurn,
     turns: 0,
-    /** Turns between the first and the last that are in no file. */
+    /** The number of turns in this range that were not recorded. */
     missing: 0,
     inputs: {} as Record<string, number>,
     roles: [] as TurnEvent[],
@@ -54,7 +54,10 @@ function createRunSummary({ start, turns, isOlder }: RecordingSegment, firstTurn
   };
 }
 
-/** What a whole recording is about. Told of each segment, and then of its turns. */
+/**
+ * Summarizes a recording. Call `addSegment` for each segment, and then `addTurn` for each of its
+ * turns.
+ */
 export class RecordingSummary {
   readonly runs: RunSummary[] = [];
   #since: number | null = null;
@@ -101,23 +104,23 @@ export class RecordingSummary {
     const alarms = 'outcome' in result ? result.outcome.protocolErrors : [String(result.thrown)];
     for (const what of alarms) run.alarms.push({ turn: number, ms, what });
     if ('thrown' in result) {
-      const subject = segment.isOlder ? 'this program cannot go on' : 'the node ended';
+      const subject = segment.isOlder ? 'the replay failed' : 'the node crashed';
       run.end = `${subject} in turn ${number}: ${result.thrown.name}`;
     } else if (!hasDigest && !segment.isOlder)
-      run.end = `the node ended in turn ${number}, which does not end it here`;
+      run.end = `the node exited in turn ${number}, but the replay of that turn succeeds`;
   }
 }
 
 function describeEnd(end: SegmentEnd): string {
   switch (end.kind) {
     case 'closed':
-      return 'the node closed it in order';
+      return 'the node closed the recording cleanly';
     case 'torn':
-      return `torn: the last ${end.bytes} bytes are no whole block, as after a power cut`;
+      return `torn: the last ${end.bytes} bytes are an incomplete block, as after a power failure`;
     case 'full':
-      return 'it goes on in a file that is not here';
+      return 'the recording continues in a file that is missing';
     case 'open':
-      return 'no end: the process was ended at once (such as by kill -9), or still records';
+      return 'no end marker: the process was killed (for example by kill -9) or is still recording';
   }
 }
 
@@ -133,7 +136,7 @@ export function formatRun(run: RunSummary, paint: Paint): string {
       `node ${run.node} of cluster ${JSON.stringify(run.cluster)}, raftmq ${run.version}`,
     ),
     `  ${run.from} to ${run.to} (${seconds} s), ${run.segments} files, ${run.bytes} bytes`,
-    `  turns ${run.first_turn} to ${last}, ${run.older ? OLDER_VERSION_NOTE : 'every one as recorded'}${run.missing > 0 ? `; ${run.missing} are missing between them` : ''}`,
+    `  turns ${run.first_turn} to ${last}, ${run.older ? OLDER_VERSION_NOTE : 'all match the recording'}${run.missing > 0 ? `; ${run.missing} turns in between were not recorded` : ''}`,
     `  end: ${run.end}`,
     paint('bold', 'inputs'),
     ...inputs,
@@ -152,11 +155,15 @@ function formatEvents(events: readonly TurnEvent[]): readonly string[] {
   return more > 0 ? [...lines, `  and ${more} more`] : lines;
 }
 
-/** A turn in words, true after the replay has gone on. `since` is when the recording began. */
+/**
+ * Describes a turn as text, which stays valid after the replay advances and mutates the state.
+ *
+ * @param since the wall-clock time at which the recording started.
+ */
 export function summarizeTurn(moment: ReplayedTurn, since: number) {
   const { number, segment, turn, before, state, result, isVerified } = moment;
   const at = toWallTime(segment, turn.now);
-  const crash = 'thrown' in result ? `the node ended in this turn: ${result.thrown}` : null;
+  const crash = 'thrown' in result ? `the node crashed in this turn: ${result.thrown}` : null;
   return {
     turn: number,
     ms: elapsed(at, since),
@@ -165,7 +172,7 @@ export function summarizeTurn(moment: ReplayedTurn, since: number) {
     out: 'outcome' in result ? formatOutput(result.outcome) : [],
     state: formatState(state),
     why: 'outcome' in result ? explainTurn(before, turn, result.outcome) : [crash ?? ''],
-    /** False if the node ended before it could say what came of the turn, or ran an older program. */
+    /** False if the node exited before it recorded the turn's digest, or ran an older version. */
     proven: isVerified,
     older: segment.isOlder,
   };
@@ -177,12 +184,15 @@ export function elapsed(at: number, since: number): number {
   return Math.round((at - since) * 1000) / 1000;
 }
 
-/** When it was, in ms since the epoch, at `now` of the node's own clock. */
+/** Converts a reading of the node's monotonic clock to milliseconds since the epoch. */
 export function toWallTime({ start }: Pick<RecordingSegment, 'start'>, now: number): number {
   return start.wall + (now - start.now);
 }
 
-/** `2026-03-04T14:03:07.512Z`, as in a JSON log; what cannot be a time is shown as it is. */
+/**
+ * Formats a time as in the JSON log, `2026-03-04T14:03:07.512Z`. An out-of-range time is printed as
+ * a number.
+ */
 function formatTime(wall: number): string {
   const time = new Date(wall);
   return Number.isNaN(time.getTime()) ? `${wall} ms` : time.toISOString();
@@ -194,7 +204,7 @@ export function formatTurn(summary: TurnSummary, paint: Paint): string {
     ['out', summary.out.length === 0 ? ['nothing'] : summary.out],
     ['state', [summary.state]],
     ['why', summary.why.length === 0 ? ['nothing changed'] : summary.why],
-    ['proof', [describeVerification(summary)]],
+    ['check', [describeVerification(summary)]],
   ];
   const head = paint('bold', `turn ${summary.turn}`);
   const lines = rows.flatMap(([name, sentences]) =>
@@ -208,11 +218,11 @@ export function formatTurn(summary: TurnSummary, paint: Paint): string {
 function describeVerification({ proven, older }: TurnSummary): string {
   if (older) return OLDER_VERSION_NOTE;
   return proven
-    ? 'as recorded'
+    ? 'matches the recording'
     : 'not verified: the turn has no digest, or several of its messages were reworded';
 }
 
-const OLDER_VERSION_NOTE = 'recorded by an older program: steps are shown, not proven';
+const OLDER_VERSION_NOTE = 'recorded by an older version, so turns are shown but not verified';
 
 export function formatTurnLines(summary: TurnSummary): readonly string[] {
   const head = `${summary.turn} +${summary.ms} ms`;

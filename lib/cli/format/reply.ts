@@ -7,7 +7,10 @@ import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { printable, TYPOGRAPHIC_QUOTE, unambiguous } from '../../util/characters.ts';
 import type { Paint } from '../terminal.ts';
 
-/** A reply for people: one line, and the entries of a list if it is one. */
+/**
+ * A reply as text: a headline, and the items if the reply is a list. Scripts parse these lines, so
+ * their wording is part of the public interface.
+ */
 export type FormattedReply = { readonly head: string; readonly items: readonly string[] };
 
 type Reply = { readonly [field: string]: unknown };
@@ -141,7 +144,9 @@ function formatChange(change: Change, paint: Paint): string {
   return `${formatKey(change.key)} ${effect}  ${paint('dim', `rev ${change.rev}`)}`;
 }
 
-/** Keys are shown as they would be typed, and so that two that differ look different. */
+/**
+ * Formats a key as a user would type it, with escapes so that different keys never look the same.
+ */
 export function formatKey(key: string): string {
   const isWord = /^[^\s"'{[#\p{C}]+$/u.test(key) && !TYPOGRAPHIC_QUOTE.test(key);
   return isWord && unambiguous(key) === key ? key : unambiguous(JSON.stringify(key));

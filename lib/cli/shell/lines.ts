@@ -10,13 +10,16 @@ import { findCommand, LINE_COMMANDS } from '../request-parser.ts';
 
 export type LineReader = EventEmitter & Pick<Interface, 'close' | 'prompt' | 'write'>;
 
-/** Lines that nobody types: decoded strictly, which readline does not do. */
+/**
+ * Reads lines from a pipe or a file. Unlike readline, it reports invalid UTF-8 instead of replacing
+ * it.
+ */
 export function pipedLines(input: AsyncIterable<Uint8Array>): LineReader {
   const lines = Object.assign(new EventEmitter(), { close() {}, prompt() {}, write() {} });
   const read = async (): Promise<void> => {
     for await (const line of readLines(input)) lines.emit('line', line);
   };
-  // an input that breaks has ended
+  // A read error counts as the end of the input.
   void read()
     .catch(() => {})
     .then(() => lines.emit('close'));
@@ -25,7 +28,10 @@ export function pipedLines(input: AsyncIterable<Uint8Array>): LineReader {
 
 export const HISTORY_MAX = 1000;
 
-/** Lines that were typed, latest first, as readline has them. `save` says why they could not be kept, or null. */
+/**
+ * Loads the shell history, newest line first as readline expects. `save` returns an error message,
+ * or null on success.
+ */
 export function openHistory(option: string | undefined) {
   if (option === 'none') return { lines: [], save: () => null };
   const file = option ?? join(homedir(), '.raftmq_history');
@@ -40,11 +46,14 @@ function readHistory(file: string): string[] {
     const lines = readFileSync(file, 'utf8').split('\n').filter(Boolean);
     return lines.reverse().slice(0, HISTORY_MAX);
   } catch {
-    return []; // there is none yet, and if the file is unreadable `save` will say so
+    return []; // The file does not exist yet. If it is inaccessible, `save` reports that.
   }
 }
 
-/** The file is in the order of time, and for its owner's eyes: values may be private. */
+/**
+ * Writes the history, oldest line first. Only the owner can read the file, because values may be
+ * secret.
+ */
 function writeHistory(file: string, lines: readonly string[]): string | null {
   const kept = lines.slice(0, HISTORY_MAX).reverse();
   try {
@@ -52,18 +61,18 @@ function writeHistory(file: string, lines: readonly string[]): string | null {
     writeFileSync(file, kept.map((line) => `${line}\n`).join(''), { mode: 0o600 });
     return null;
   } catch (error) {
-    return `the history could not be kept in ${file}: ${error instanceof Error ? error.message : error}`;
+    return `cannot save the shell history to ${file}: ${error instanceof Error ? error.message : error}`;
   }
 }
 
-/** What readline wants: the candidates, and the part of the line that they would replace. */
+/** A readline completion: the candidates, and the part of the line that they replace. */
 type Completion = [candidates: string[], replaced: string];
 
 const KEYS_MAX = 50;
-/** A pause in typing is worth less than a complete list. */
+/** The timeout is short, because a stalled prompt is worse than missing completions. */
 const COMPLETION_TIMEOUT_MS = 500;
 
-/** The names of the shell's own commands, besides those of the database. */
+/** The commands that the shell handles itself. */
 const SHELL_COMMANDS = ['help', 'exit'] as const;
 
 export async function complete(line: string, client: Client): Promise<Completion> {
@@ -76,7 +85,7 @@ export async function complete(line: string, client: Client): Promise<Completion
     if (type === 'key') {
       const options = { limit: KEYS_MAX, read: 'stale', timeoutMs: COMPLETION_TIMEOUT_MS } as const;
       const { entries } = await client.prefix(word, options);
-      // keys that need quotes would not fit onto what is typed already
+      // Skip keys that need quotes, because they cannot be appended to the unquoted prefix.
       return [entries.map(({ key }) => key).filter((key) => formatKey(key) === key), word];
     }
     if (type === 'member') {
@@ -84,7 +93,7 @@ export async function complete(line: string, client: Client): Promise<Completion
       return [members.map(({ id }) => `${id}`).filter((id) => id.startsWith(word)), word];
     }
   } catch {
-    // no cluster, no candidates: typing goes on as if nothing had been asked
+    // Completion is best effort, so an unreachable cluster just yields no candidates.
   }
   return [[], word];
 }

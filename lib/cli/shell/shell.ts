@@ -23,7 +23,7 @@ export async function run(args: Given): Promise<number> {
   const isTerminal = process.stdin.isTTY === true;
   const isTyped = args.options['typed'] !== undefined;
   const connection = { ...resolveCredentials(args), ...parseTimeout(args) };
-  // a script may be quicker than the cluster that it has started
+  // A script may run before the cluster that it started is ready, so wait unless a user is typing.
   const client = connect({ endpoints, ...connection, awaitStart: !isTerminal, rawValues: isTyped });
   const history = openHistory(isTerminal ? args.options['history'] : 'none');
   let historyLines: readonly string[] = history.lines;
@@ -42,7 +42,8 @@ export async function run(args: Given): Promise<number> {
     }).on('history', (lines: string[]) => {
       historyLines = lines;
     });
-  if (isTerminal) printLine(`${endpoints.join(', ')}\nhelp lists the commands; Ctrl-D leaves`);
+  if (isTerminal)
+    printLine(`${endpoints.join(', ')}\nType help to list the commands. Press Ctrl-D to exit.`);
   await runRepl(
     isTerminal ? openTerminal() : pipedLines(process.stdin),
     client,
@@ -56,7 +57,10 @@ export async function run(args: Given): Promise<number> {
   return 0;
 }
 
-/** One line after another: they may come faster than answers, from a pipe or the clipboard. */
+/**
+ * Runs the lines one at a time. Piped or pasted lines can arrive faster than replies, so they are
+ * queued.
+ */
 async function runRepl(
   lines: LineReader,
   client: Client,
@@ -74,12 +78,13 @@ async function runRepl(
     isClosed = true;
     if (running?.isWatch) running.abort.abort();
   });
-  // Ctrl-C: away with what is typed, or with the waiting, but not with the shell
+  // Ctrl-C discards queued lines and cancels the current wait or input, but does not exit the
+  // shell.
   lines.on('SIGINT', () => {
     printLine('^C');
     dropped = received;
     if (running) return running.abort.abort();
-    // the same as deleting what is left and right of the cursor by hand
+    // Clear the input by sending Ctrl-E (end of line) and Ctrl-U (delete to the start).
     lines.write(null, { ctrl: true, name: 'e' });
     lines.write(null, { ctrl: true, name: 'u' });
     lines.prompt();
@@ -108,7 +113,7 @@ type ShellContext = {
   readonly client: Client;
   readonly paint: Paint;
   readonly isTerminal: boolean;
-  /** Nobody wants to wait any longer. */
+  /** Aborts when the user stops waiting for the command. */
   readonly abort: AbortSignal;
 };
 
@@ -118,14 +123,14 @@ async function runRequest(
 ): Promise<void> {
   const aborted = once(abort, 'abort').then(() => null);
   const result = await Promise.race([sendRequest(request, client), aborted]);
-  if (result === null) return printLine('not waiting any longer; it may still be carried out');
+  if (result === null) return printLine('stopped waiting; the request may still take effect');
   const { head, items } = formatResult(result, paint);
   for (const text of [head, ...items.map((item) => `  ${item}`)]) printLine(text);
   if (result.reply['ok'] !== true || !isTerminal || request.op !== 'member.add') return;
   await Promise.race([printJoinProgress(client, request.args, abort), aborted]);
 }
 
-/** Until it is over, or what it cannot go on without is gone. */
+/** Prints changes until the watch is canceled or fails, for example because of compaction. */
 async function printChanges(
   options: WatchOptions,
   { client, paint, abort }: ShellContext,
@@ -145,9 +150,9 @@ function formatHelp(topic: string | undefined): string {
   if (command !== null) return `${usage(command)}: ${command.help}`;
   const rows = [
     ...LINE_COMMANDS.map((known) => [usage(known), known.help]),
-    ['{"op": …}', 'any request as JSON, as it would be on the wire'],
-    ['help [COMMAND]', 'this list, or what one command does'],
-    ['exit', 'leave, as Ctrl-D does'],
+    ['{"op": …}', 'send any protocol request as JSON'],
+    ['help [COMMAND]', 'list the commands, or describe one'],
+    ['exit', 'exit the shell (or press Ctrl-D)'],
   ];
   return formatTable(rows).join('\n');
 }
@@ -156,8 +161,8 @@ const POLL_INTERVAL_MS = 300;
 const POLL_TIMEOUT_MS = 2000;
 
 /**
- * How a node gets on that was added, a line each time that there is something new to say. One that stays a learner has
- * nowhere to get to.
+ * Prints the progress of a newly added node until it becomes a voter. It does nothing for a node
+ * that was added as a permanent learner.
  */
 async function printJoinProgress(
   client: Pick<Client, 'members'>,
@@ -176,7 +181,7 @@ async function printJoinProgress(
   }
 }
 
-/** How a node gets on, and whether there is more to come. */
+/** A progress message, and whether it is the last one. */
 type JoinState = readonly [line: string, isFinal?: true];
 
 async function fetchJoinState(client: Pick<Client, 'members'>, id: number): Promise<JoinState> {
@@ -184,20 +189,20 @@ async function fetchJoinState(client: Pick<Client, 'members'>, id: number): Prom
     return describeJoinState(await client.members({ timeoutMs: POLL_TIMEOUT_MS }), id);
   } catch (reason) {
     if (!(reason instanceof RaftmqError)) throw reason;
-    return [`nobody says how node ${id} gets on: ${reason.reply.message}`];
+    return [`cannot get the progress of node ${id}: ${reason.reply.message}`];
   }
 }
 
 function describeJoinState({ members, catchingUp, joint }: MembersResult, id: number): JoinState {
   const member = members.find((entry) => entry.id === id);
-  if (!member) return [`node ${id} is no member any more`, true];
+  if (!member) return [`node ${id} is no longer a member`, true];
   if (member.role === 'voter') {
-    return joint ? [`node ${id} is about to vote`] : [`node ${id} votes`, true];
+    return joint ? [`node ${id} is being promoted to voter`] : [`node ${id} is a voter`, true];
   }
   const behind = catchingUp.find((entry) => entry.id === id);
   if (!behind) return [`node ${id} is a learner`];
   const { match, target, round } = behind;
   return match === 0
-    ? [`node ${id} is a learner, and was not heard yet (Ctrl-C does not wait for it)`]
-    : [`node ${id} catches up: holds ${match} of ${target} entries (round ${round})`];
+    ? [`node ${id} is a learner and has not replied yet (press Ctrl-C to stop waiting)`]
+    : [`node ${id} is catching up: ${match} of ${target} entries (round ${round})`];
 }

@@ -11,7 +11,7 @@ export function formatBanner(config: Config, plan: StartPlan, paint: Paint): str
   const { cluster, nodes } = config;
   const { starting, joining, running, removed } = plan;
   const count = `${starting.length} ${starting.length === 1 ? 'node' : 'nodes'}`;
-  const title = nodes.some(({ http }) => http !== undefined) ? 'page' : '';
+  const title = nodes.some(({ http }) => http !== undefined) ? 'dashboard' : '';
   const [head = '', ...lines] = formatTable([
     ['node', 'client', 'events', title],
     ...nodes.map(({ id, client, events, http = '' }) => [`${id}`, client, events, http]),
@@ -23,21 +23,24 @@ export function formatBanner(config: Config, plan: StartPlan, paint: Paint): str
     paint('dim', head),
     ...lines,
     '',
-    ...others.map((id) => `node ${id} joined the cluster earlier, and is started as well`),
-    ...joining.map((id) => `node ${id} is new to the cluster, and joins it`),
-    ...[...running].map(([id, pid]) => `node ${id} runs already (pid ${pid}), and is left alone`),
-    ...removed.map((id) => `node ${id} is not started: the cluster has removed it`),
+    ...others.map((id) => `node ${id} joined the cluster earlier and is started too`),
+    ...joining.map((id) => `node ${id} is new and will join the cluster`),
+    ...[...running].map(([id, pid]) => `node ${id} is already running (pid ${pid})`),
+    ...removed.map((id) => `node ${id} is not started because it was removed from the cluster`),
   ].join('\n');
 }
 
-/** Which directory it is, and who does not go on from there: a path that is a little wrong is new. */
+/**
+ * Names the data directory and the nodes that have no data in it. A mistyped path would otherwise
+ * create an empty cluster unnoticed.
+ */
 function describeDataDirectory({ data }: Config, ids: readonly number[]): string {
   const path = resolve(data);
   const fresh = ids.filter((id) => !existsSync(join(path, `${id}`, 'identity.json')));
   if (fresh.length === 0) return `data in ${path}`;
   const subject =
-    fresh.length === 1 ? `node ${fresh[0]} begins` : `nodes ${fresh.join(', ')} begin`;
-  return `data in ${path}, where ${fresh.length === ids.length ? 'all begin' : subject} anew`;
+    fresh.length === 1 ? `node ${fresh[0]} starts` : `nodes ${fresh.join(', ')} start`;
+  return `data in ${path} (${fresh.length === ids.length ? 'all nodes start' : subject} empty)`;
 }
 
 export function formatUsageHints(
@@ -47,15 +50,16 @@ export function formatUsageHints(
 ): string {
   const settings = toClientArgv(args);
   const http = nodes.find((node) => node.http !== undefined)?.http;
-  // a cluster with keys shows it to whoever comes by a link
+  // With keys, the dashboard requires a sign-in link, which `raftmq page` prints.
   const page = access.keys === '' ? http : http && formatInvocation('page', settings);
-  const description = access.keys === '' ? 'shows the cluster, live' : 'links to its live page';
+  const description =
+    access.keys === '' ? 'open the live dashboard' : 'print a link to the live dashboard';
   const rows = [
     ...(page === undefined ? [] : [[page, description]]),
-    [formatInvocation('put greeting hello', settings), 'writes'],
-    [formatInvocation('get greeting', settings), 'reads'],
-    [formatInvocation('help', []), 'lists all commands'],
-    ['Ctrl-C', 'stops all nodes'],
+    [formatInvocation('put greeting hello', settings), 'write a key'],
+    [formatInvocation('get greeting', settings), 'read it back'],
+    [formatInvocation('help', []), 'list all commands'],
+    ['Ctrl-C', 'stop all nodes'],
   ];
   const width = Math.max(...rows.map(([invocation = '']) => invocation.length));
   return [
@@ -65,6 +69,8 @@ export function formatUsageHints(
         `${paint('cyan', invocation.padEnd(width))}  ${description}`,
     ),
     '',
-    ...(logPath === null ? [] : [`What the nodes log is in ${logPath}; here are warnings only.`]),
+    ...(logPath === null
+      ? []
+      : [`Only warnings and errors are shown here. The full log is in ${logPath}.`]),
   ].join('\n');
 }

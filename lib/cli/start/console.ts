@@ -6,21 +6,22 @@ import { type DroppedLines, LineOutput } from '../format/line-output.ts';
 import { formatLogRecord, formatWithDate, type LogRecord, parseLogRecord } from '../format/log.ts';
 import { type Paint, paintFor, type Style, warn } from '../terminal.ts';
 
-/** Where `raftmq start` writes: what it says itself, and what its nodes say. */
+/** The output of `raftmq start`: its own messages and the logs of its nodes. */
 export type StartConsole = {
   readonly paint: Paint;
-  /** Where everything stands that the nodes say, if not all of it is shown. */
+  /** The file with the full node logs, or null if they are all printed. */
   readonly logPath: string | null;
   print(text: string): void;
-  /** @param isExpected true if a warning would only tell what is known anyway. */
+  /** @param isExpected true to hide the line even if it is a warning, as during shutdown. */
   printNodeLine(id: number, line: string, isExpected: boolean): void;
 };
 
 const NODE_STYLES: readonly Style[] = ['cyan', 'magenta', 'yellow', 'green', 'blue'];
 
 /**
- * For people: who says it before each line, and of nodes only warnings, unless they want to see it all.
- * For programs (`log.format` json): the lines of the nodes as they are, and our own on standard error.
+ * Opens the output. By default each line is prefixed with its source, and only the warnings and
+ * errors of nodes are shown unless `isVerbose` is set. If `log.format` is json, node logs go to
+ * standard output unchanged, and the command's own messages go to standard error.
  */
 export function openConsole(
   config: Config,
@@ -45,7 +46,7 @@ export function openConsole(
   };
   if (!isVerbose) {
     logFile = openLogFile(path, (reason) => {
-      print(`cannot keep what the nodes log in ${path} (${reason}), and shows it all`);
+      print(`cannot write node logs to ${path} (${reason}); printing them here instead`);
     });
   }
   const isFirstReport = createDeduplicator();
@@ -71,7 +72,10 @@ export function openConsole(
 const DUPLICATE_WINDOW_MS = 2000;
 const TEXTS_MAX = 100;
 
-/** Tells what all nodes say of the same thing, such as the loss of another, from what nobody said yet. */
+/**
+ * Returns a filter that drops a message if another node has just logged the same text, such as the
+ * loss of a peer.
+ */
 function createDeduplicator(): (record: LogRecord) => boolean {
   const seen = new Map<string, { readonly node: number; readonly atMs: number }>();
   return ({ event, fields, node, time }) => {
@@ -86,7 +90,10 @@ function createDeduplicator(): (record: LogRecord) => boolean {
   };
 }
 
-/** Nodes say more than is asked for, so that it is known here who leads. */
+/**
+ * Checks a record's level. Nodes always log at least at `info`, so that this process can detect the
+ * leader.
+ */
 function isAtLeast({ level }: LogRecord, minimum: string): boolean {
   return SEVERITY.indexOf(level) >= SEVERITY.indexOf(minimum);
 }
@@ -112,12 +119,12 @@ function describeDropped(dropped: DroppedLines): string {
 
 const OWN_PREFIX = 'raftmq';
 
-/** Beyond that a file is put aside, in the place of the one before it. */
+/** The size at which the log file is rotated, replacing the previous `.old` file. */
 const BYTES_MAX = 16 << 20;
 
 /**
- * The newest lines of a log, for whoever asks later what happened: up to twice as many bytes as a file may have. Once
- * one cannot be kept, no more are.
+ * Opens a log file that keeps up to twice `bytesMax` of the latest lines, in the file and one
+ * rotated copy. After a write error it calls `onError` and discards further lines.
  */
 export function openLogFile(path: string, onError: (reason: string) => void, bytesMax = BYTES_MAX) {
   let bytes: number | null = statSync(path, { throwIfNoEntry: false })?.size ?? 0;

@@ -15,21 +15,27 @@ import { ListenError } from '../../transport/listen.ts';
 import { StorageError } from '../../util/errors.ts';
 
 export type StartPlan = {
-  /** To be started: nodes of the configuration, and those that joined their cluster later. */
+  /** The nodes to start: configured nodes, and nodes that joined the cluster later. */
   readonly starting: readonly number[];
-  /** Those of them that the cluster knows nothing of yet: they have to be added. */
+  /** The starting nodes that are not members yet and must join. */
   readonly joining: readonly number[];
-  /** Started by somebody else, and still there; with their processes. */
+  /** The nodes that are already running in other processes, with their PIDs. */
   readonly running: ReadonlyMap<number, string>;
-  /** The cluster has removed them: they would end at once. */
+  /** The nodes that were removed from the cluster, and would exit immediately if started. */
   readonly removed: readonly number[];
 };
 
-/** Nodes whose parent was killed need a moment to notice and to stop. */
+/**
+ * How long to wait for running nodes to exit. Nodes whose parent was killed need a moment to stop.
+ */
 const SHUTDOWN_WAIT_MS = 1000;
 const POLL_INTERVAL_MS = 100;
 
-/** @param isWhole false if only some nodes are wanted: then no other is started either. */
+/**
+ * Decides which nodes `raftmq start` runs.
+ *
+ * @param includeJoined whether to also start members that have data here but are not configured.
+ */
 export async function planStart(config: Config, includeJoined: boolean): Promise<StartPlan> {
   const data = resolve(config.data);
   const configured = config.nodes.map(({ id }) => id);
@@ -44,13 +50,14 @@ export async function planStart(config: Config, includeJoined: boolean): Promise
   return { starting, joining: findJoiningNodes(data, starting, identities), running, removed };
 }
 
-/** Those with whom the cluster did not begin, and that have never been in it. */
+/** Returns the nodes that are not initial members of the cluster and have never joined it. */
 function findJoiningNodes(
   data: string,
   ids: readonly number[],
   identities: ReadonlyMap<number, Identity>,
 ) {
-  // a cluster has its history soon after its first leader; what was begun without one counts for less
+  // A cluster gets its ID soon after the first election. Prefer the identities that have one,
+  // because the others may never have been part of a working cluster.
   const stored = [...identities.values()];
   const bootstrapped = stored.filter(({ history }) => history !== null);
   const known = bootstrapped.length > 0 ? bootstrapped : stored;
@@ -67,7 +74,7 @@ async function readIdentities(data: string, cluster: string): Promise<Map<number
   const found = new Map<number, Identity>();
   for (const name of listNames(data).filter((entry) => /^[1-9]\d*$/.test(entry))) {
     const identity = await readIdentity(join(data, name)).catch((reason: unknown) => {
-      if (reason instanceof StorageError) return null; // the node says what is wrong when it starts
+      if (reason instanceof StorageError) return null; // The node reports the error when it starts.
       throw reason;
     });
     if (identity?.cluster === cluster && `${identity.node}` === name) {
@@ -88,7 +95,10 @@ async function findRunningNodes(
   }
 }
 
-/** Looked at before there is any node: each would end as soon as it starts, and say the same. */
+/**
+ * Checks that the data directories are writable. Doing this first gives one error instead of one
+ * per node.
+ */
 export async function checkPermissions({ data, nodes }: Config): Promise<void> {
   const root = resolve(data);
   const existing = nodes.map(({ id }) => join(root, `${id}`)).filter((path) => existsSync(path));
@@ -100,13 +110,17 @@ export async function checkPermissions({ data, nodes }: Config): Promise<void> {
     }
   } catch (reason) {
     const { code, message } = storageError('write to', path, reason);
-    throw new StorageError(code, `${message}; or keep the data elsewhere: --data DIR`);
+    throw new StorageError(code, `${message}; or choose another directory with --data DIR`);
   }
 }
 
 const PORTS = ['peer', 'client', 'events', 'http'] as const;
 
-/** The same of ports. @throws {ListenError} for what does not pass by itself: nodes wait for the rest. */
+/**
+ * Checks that the nodes' ports are available.
+ *
+ * @throws {ListenError} for permanent errors only, because the nodes retry transient ones.
+ */
 export async function checkPorts(nodes: readonly NodeAddress[]): Promise<void> {
   const listeners = nodes.flatMap((node) =>
     PORTS.map((port) => ({ endpoint: node[port] ?? '', setting: `${port} of node ${node.id}` })),

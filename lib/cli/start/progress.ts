@@ -2,15 +2,18 @@ import { majority } from '../../util/majority.ts';
 import type { LogRecord } from '../format/log.ts';
 
 /**
- * Tells how the cluster gets on, from what its nodes log.
- * @param present nodes that are there: started here, or running already.
+ * Reports leader changes, joins and missing members, based on the log records of the nodes.
+ *
+ * @param present the nodes that were started here or were already running.
  */
 export function trackProgress(
   present: readonly number[],
   print: (text: string) => void,
   onReady: (leader: number) => void,
 ) {
-  /** As the cluster has said; those that are there until then. */
+  /**
+   * The voters according to the cluster. Until it reports them, assume that the present nodes vote.
+   */
   let voters = present;
   let newestTerm = -1;
   let missing = '';
@@ -18,15 +21,15 @@ export function trackProgress(
     onRecord({ event, fields, node }: LogRecord): void {
       const { role, leader = node, term, members } = fields;
       if (event === 'members') voters = fields['voters'] as readonly number[];
-      if (event === 'join.promoted') print(`node ${node} has joined the cluster, and votes`);
-      // the leader need not be one of those that are heard here
+      if (event === 'join.promoted') print(`node ${node} has joined the cluster as a voter`);
+      // The leader may not be a child of this process, so use the reports of followers too.
       const namesLeader = event === 'leader' || (event === 'role' && role === 'leader');
       if (namesLeader && Number(term) > newestTerm) {
         if (newestTerm < 0) onReady(Number(leader));
-        else print(`node ${leader} leads now`);
+        else print(`node ${leader} is the new leader`);
         newestTerm = Number(term);
       }
-      // each node says so, where that is not what the configuration says
+      // Every node logs this event if the membership differs from the configuration.
       if (event !== 'members.differ' || !Array.isArray(members)) return;
       voters = members;
       const absent = voters.filter((id) => !present.includes(id));
@@ -34,12 +37,12 @@ export function trackProgress(
       missing = `${absent}`;
       print(describeMissing(voters.length, absent));
     },
-    /** What is possible with those that are left. */
+    /** Describes whether the remaining nodes still form a quorum. */
     describeQuorum(remaining: ReadonlySet<number>): string {
       const alive = voters.filter((id) => remaining.has(id)).length;
       const needed = majority(voters.length);
-      if (alive >= needed) return 'the others go on';
-      return `${alive} of ${voters.length} are left, and nothing can be written until ${needed} run`;
+      if (alive >= needed) return 'the cluster still has a quorum';
+      return `only ${alive} of ${voters.length} voters are running, and writes require ${needed}`;
     },
   };
 }
@@ -47,10 +50,10 @@ export function trackProgress(
 function describeMissing(members: number, absent: readonly number[]): string {
   const spare = members - absent.length - majority(members);
   const subject = absent.length === 1 ? `node ${absent[0]} is` : `nodes ${absent.join(', ')} are`;
-  const most = spare === 0 ? 'None' : `No more than ${spare}`;
+  const most = spare === 0 ? 'None' : `At most ${spare}`;
   const effect =
     spare < 0
-      ? `Nothing can be written until ${-spare} more ${spare === -1 ? 'is' : 'are'} there`
-      : `${most} of the others may fail`;
-  return `the cluster has ${members} members, and ${subject} not started here. ${effect}`;
+      ? `Writes will fail until ${-spare} more ${spare === -1 ? 'is' : 'are'} running`
+      : `${most} of the others can fail without losing the quorum`;
+  return `the cluster has ${members} members, but ${subject} not running here. ${effect}`;
 }

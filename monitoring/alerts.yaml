@@ -1,13 +1,13 @@
-# Alerts for raftmq, for `rule_files` of Prometheus. One job of its configuration is one cluster.
+# Prometheus alerting rules for raftmq. Add this file to `rule_files`, and use one job per cluster.
 #
-#   severity critical  clients are not served, or the next fault can cost service or data: now, at any hour
-#   severity warning   something will become that, or one node is in trouble: on the next working day
+#   severity critical  Clients are affected, or the next failure can cause an outage or data loss. Act immediately.
+#   severity warning   One node has a problem, or a critical one is developing. Act by the next working day.
 #
-# None of them fires while the nodes of a healthy cluster are restarted or upgraded one after the other.
+# No alert fires during a rolling restart or upgrade of a healthy cluster.
 groups:
   - name: raftmq
     rules:
-      # ── service
+      # Availability
 
       - alert: RaftmqNoLeader
         expr: |
@@ -16,12 +16,12 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.job }} has no leader: nothing is written, and reads fail'
+          summary: '{{ $labels.job }} has no leader, so writes and linearizable reads fail'
           runbook: >-
-            Fewer than a majority of the voters reach each other. What was acknowledged is kept. Start the
-            nodes that are down (RaftmqNodeDown names them; the last error line of each log says why it
-            ended). If all run, ask one for /readyz and look for peer.down in the logs: the network or a
-            firewall is between them. Only if a majority of the disks is lost for good: raftmq recover.
+            No majority of the voters can reach each other. Acknowledged writes are safe. Start the nodes that are
+            down: RaftmqNodeDown names them, and the last error in each log gives the reason. If all nodes are
+            running, check /readyz and look for peer.down in the logs, which points to the network or a firewall.
+            Use raftmq recover only if a majority of the disks is permanently lost.
 
       - alert: RaftmqRequestsFail
         expr: |
@@ -33,12 +33,12 @@ groups:
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $value | humanizePercentage }} of the requests to {{ $labels.job }} end in {{ $labels.code }}'
+          summary: '{{ $value | humanizePercentage }} of requests to {{ $labels.job }} fail with {{ $labels.code }}'
           runbook: >-
-            BUSY: more is asked than disks and followers take; find the slow node by the time of its syncs
-            and by what it lacks, and slow the clients down. TIMEOUT: the same, or no majority answers.
-            NO_LEADER, LEADERSHIP_LOST: leaders change; see RaftmqLeaderChanges. NOT_READY: a node is asked
-            that is still starting; let the load balancer ask /readyz.
+            BUSY means that the load exceeds what the disks and followers can handle. Find the slow node by its
+            fsync latency and follower lag, and reduce the load. TIMEOUT has the same causes, or there is no quorum.
+            For NO_LEADER and LEADERSHIP_LOST, see RaftmqLeaderChanges. NOT_READY means that requests reach a node
+            that is still starting, so configure the load balancer to check /readyz.
 
       - alert: RaftmqLeaderChanges
         expr: |
@@ -46,24 +46,24 @@ groups:
             > 2 * max by (job) (raftmq_members)
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.job }} has changed its leader {{ $value | humanize }} times in half an hour'
+          summary: '{{ $labels.job }} had {{ $value | humanize }} leader changes in 30 minutes'
           runbook: >-
-            Each change stops writes for a moment. Beats come too late: look at RaftmqLoopStalls and
-            RaftmqSlowSyncs, at what else runs on these machines, and at the network between them. Where it
-            is as slow as that, raise raft.election and raft.heartbeat, node by node.
+            Each leader change briefly interrupts writes. The usual cause is late heartbeats. Check RaftmqLoopStalls
+            and RaftmqSlowSyncs, other workloads on the hosts, and the network. If the latency cannot be reduced,
+            raise raft.election and raft.heartbeat, one node at a time.
 
-      # ── nodes
+      # Nodes
 
       - alert: RaftmqNodeDown
         expr: up == 0 and on (job) count by (job) (last_over_time(raftmq_node_info[1d]))
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'the node {{ $labels.instance }} of {{ $labels.job }} does not answer'
+          summary: 'Node {{ $labels.instance }} of {{ $labels.job }} is down'
           runbook: >-
-            The others serve as long as they are a majority. Read the last error line of its log, which says
-            why it ended and what to do; raftmq doctor DATA/N says whether it would start. Start it again.
-            If its disk or machine is gone, remove the node and add another one under a new id.
+            The cluster stays available while a majority is running. The last error in the node's log explains why
+            it exited and what to do, and raftmq doctor DATA/N checks whether it can start. Restart the node. If its
+            disk or host is lost, remove it and add a node with a new ID.
 
       - alert: RaftmqNodeRestarts
         expr: |
@@ -71,11 +71,10 @@ groups:
             and on (job, instance) last_over_time(raftmq_ready[30m])
         labels: { severity: warning }
         annotations:
-          summary: 'the node {{ $labels.instance }} was started {{ $value }} times in half an hour'
+          summary: 'Node {{ $labels.instance }} restarted {{ $value }} times in 30 minutes'
           runbook: >-
-            Something ends it again and again, and a restart does not mend that. Read the last error line
-            before each start in its log. Without one, the system ended it: look for want of memory, and
-            for a liveness probe that is less patient than the machine is slow.
+            The node is in a crash loop. Read the last error before each start in its log. If there is none, the
+            process was killed: check for out-of-memory kills, and for a liveness probe whose timeout is too short.
 
       - alert: RaftmqMajorityAtRisk
         expr: |
@@ -84,11 +83,10 @@ groups:
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: 'one more node of {{ $labels.job }} that fails stops the cluster'
+          summary: '{{ $labels.job }} will lose its quorum if one more node fails'
           runbook: >-
-            So many voters are out of reach of the leader that the rest is a bare majority. Bring back the
-            ones that are down or cut off before anything else, and restart no node that runs. Those that
-            are gone for good are to be removed, and others added.
+            The leader can reach only a bare majority of the voters. Restore the nodes that are down or partitioned
+            first, and do not restart any running node. Remove and replace nodes that are permanently lost.
 
       - alert: RaftmqNodeCutOff
         expr: |
@@ -97,12 +95,12 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} runs, and takes no part in {{ $labels.job }} ({{ $labels.check }})'
+          summary: '{{ $labels.instance }} is running but cut off from {{ $labels.job }} (check: {{ $labels.check }})'
           runbook: >-
-            The cluster has a leader, and this node does not know it or does not reach it, or was never
-            added. /readyz of the node says which. Look for peer.down, node.refused and mail.refused in its
-            log: a firewall, an address that has changed, a key that is out of date, or another cluster. If it is
-            thread, the node hangs with its clients: keep its log for a report, and restart it.
+            The cluster has a leader, but this node does not know it, cannot reach it, or was never added. /readyz
+            on the node shows which. Look for peer.down, node.refused and mail.refused in its log. Typical causes
+            are a firewall, a changed address, an outdated key or a different cluster. If the failing check is
+            thread, the thread that serves clients is stuck: save the log for a bug report and restart the node.
 
       - alert: RaftmqLinkDown
         expr: |
@@ -111,88 +109,90 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} cannot reach node {{ $labels.peer }}, which runs'
+          summary: '{{ $labels.instance }} cannot reach node {{ $labels.peer }}, which is running'
           runbook: >-
-            Try the address that raftmq members shows for that node, from the machine of this one. A rule of
-            a firewall for one direction does this, and a name that stands for another address here.
+            From this node's host, try to connect to the address that raftmq members shows for the other node.
+            Typical causes are a one-way firewall rule, or a host name that resolves differently on this host.
 
       - alert: RaftmqNodeBehind
         expr: raftmq_ready_check{check=~"start|database"} == 0
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: 'the database of {{ $labels.instance }} has been behind for a quarter of an hour'
+          summary: 'The database of {{ $labels.instance }} has been lagging for 15 minutes'
           runbook: >-
-            /readyz of the node says how far it is. If that moves on, wait: it is rebuilding a large
-            database. If not, entries come faster than this node applies them: compare its disk and
-            processor with those of the others, and relieve it or slow the writers down.
+            /readyz on the node shows its progress. If it advances, wait, because the node is rebuilding a large
+            database. Otherwise entries arrive faster than the node can apply them. Compare its disk and CPU with
+            those of the other nodes, and reduce its load or the write rate.
 
       - alert: RaftmqSnapshotsRepeated
         expr: raftmq_snapshot_attempts >= 3
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'a follower in {{ $labels.job }} gets snapshot after snapshot and does not catch up'
+          summary: 'A follower in {{ $labels.job }} keeps receiving snapshots without catching up'
           runbook: >-
-            While it receives one, the leader lets go of what comes next. Raise snapshot.keepEntries on all
-            nodes, so that the log reaches back further than a snapshot takes to arrive, or slow the writers
-            down until it has caught up. snapshot.again in the log of the leader names the follower.
+            While the follower receives a snapshot, the leader compacts the entries that it needs next. Raise
+            snapshot.keepEntries on all nodes so that the log covers the duration of a transfer, or reduce the write
+            rate until the follower has caught up. The event snapshot.again in the leader's log names the follower.
 
-      # ── data
+      # Data
 
       - alert: RaftmqDatabasesDiffer
         expr: raftmq_databases_differing > 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.instance }} has another database than {{ $value }} of the other nodes'
+          summary: 'The database of {{ $labels.instance }} differs from that of {{ $value }} other nodes'
           runbook: >-
-            This must never happen: a disk or memory that changes what it holds, or a fault in raftmq. Look at
-            differing in /status of all nodes: the one that all others name is wrong. Keep a copy of its directory
-            for a report, remove it from the cluster (after raftmq transfer, if it leads), and add a node with an
-            empty directory and a new id. Test the memory and the disk of that machine.
+            This indicates disk or memory corruption, or a bug in raftmq. Check the field differing in /status on
+            all nodes: the node that all others list is the damaged one. Keep a copy of its data directory for a bug
+            report. If it is the leader, run raftmq transfer. Then remove it from the cluster, and add a node with a
+            new ID and an empty directory. Test the memory and disk of that host.
 
       - alert: RaftmqSnapshotsFail
         expr: increase(raftmq_snapshots_total{event=~"failed|damaged"}[1h]) > 0
         labels: { severity: warning }
         annotations:
-          summary: 'a snapshot on {{ $labels.instance }}: {{ $labels.event }}'
+          summary: 'Snapshot error on {{ $labels.instance }}: {{ $labels.event }}'
           runbook: >-
-            Without snapshots the log grows until the disk is full. failed: the disk had no room for one, see
-            snapshot.failed in the log. damaged: what arrived is not what was sent, and is sent again; if
-            that goes on, examine the snapshots of the leader with raftmq doctor.
+            Without snapshots, the log grows until the disk is full. The event failed means that there was not
+            enough disk space; see snapshot.failed in the log. The event damaged means that a snapshot failed its
+            checksum on arrival and is being sent again. If that repeats, check the leader's snapshots with raftmq
+            doctor.
 
-      # ── disks
+      # Disks
 
       - alert: RaftmqDiskStalled
         expr: raftmq_ready_check{check="disk"} == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: 'the disk of {{ $labels.instance }} takes no writes'
+          summary: 'Disk writes on {{ $labels.instance }} are stalled'
           runbook: >-
-            The node does not acknowledge what it cannot store; if it led, another one leads by now. Look at
-            the volume and at the kernel log of the machine. If it does not come back, stop the node.
+            The node does not acknowledge writes that it cannot persist. If it was the leader, it has stepped down.
+            Check the volume and the kernel log of the host. If the disk does not recover, stop the node.
 
       - alert: RaftmqDiskFull
         expr: raftmq_disk_free_bytes / raftmq_disk_size_bytes < 0.05
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: 'the disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} left'
+          summary: 'The disk of {{ $labels.instance }} has only {{ $value | humanizePercentage }} free'
           runbook: >-
-            A node ends as soon as it has no room for its log; nothing is lost. Make room, or a larger volume,
-            now: nodes with equal disks fill up together. raftmq_disk_used_bytes says what the node itself takes.
+            A node exits, without losing data, when it has no space for its log. Free space or enlarge the volume
+            immediately, because nodes with equal disks fill up at the same time. raftmq_disk_used_bytes shows how
+            much the node itself uses.
 
       - alert: RaftmqDiskFilling
         expr: raftmq_disk_free_bytes / raftmq_disk_size_bytes < 0.15
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'the disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} left'
+          summary: 'The disk of {{ $labels.instance }} has only {{ $value | humanizePercentage }} free'
           runbook: >-
-            Find out what grows: raftmq_disk_used_bytes has the parts of the node. A database grows with the
-            keys; a log that grows without end has no snapshots (RaftmqSnapshotsFail).
+            Use raftmq_disk_used_bytes to find out which part is growing. The database grows with the stored data. A
+            log that keeps growing means that snapshots are failing; see RaftmqSnapshotsFail.
 
       - alert: RaftmqSlowSyncs
         expr: |
@@ -200,13 +200,13 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: 'one sync of the log in a hundred takes {{ $value | humanizeDuration }} on {{ $labels.instance }}'
+          summary: 'The p99 fsync latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}'
           runbook: >-
-            Every write waits for the disks of a majority. Look for what else uses this one (backups, other
-            services, a volume that has used up its allowance), and move the data of the node to a disk of
-            its own. raftmq transfer gives the lead to a node with a faster one meanwhile.
+            Every write waits for an fsync on a majority of the nodes. Check for other users of this disk, such as
+            backups or other services, and for an exhausted IOPS or burst quota. Move the node's data to a dedicated
+            disk. Until then, use raftmq transfer to make a node with a faster disk the leader.
 
-      # ── room
+      # Capacity
 
       - alert: RaftmqLoopStalls
         expr: |
@@ -214,21 +214,22 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'the thread {{ $labels.thread }} of {{ $labels.instance }} stands still for {{ $value | humanizeDuration }} at times'
+          summary: 'The p99 event loop delay of thread {{ $labels.thread }} on {{ $labels.instance }} is {{ $value | humanizeDuration }}'
           runbook: >-
-            Beats and votes are late by as much, and elections follow. The machine is short of processor time
-            (or the container of its share), memory is swapped, or garbage is collected for long:
-            nodejs_gc_duration_seconds. A virtual machine that is moved or paused does this, too.
+            Heartbeats and votes are delayed by the same amount, which causes elections. Check for CPU contention or
+            container throttling, swapping, and long garbage collections (nodejs_gc_duration_seconds). Migrating or
+            pausing a virtual machine has the same effect.
 
       - alert: RaftmqLoopBusy
         expr: rate(raftmq_event_loop_active_seconds_total[5m]) > 0.9
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: 'the thread {{ $labels.thread }} of {{ $labels.instance }} has no time left'
+          summary: 'Thread {{ $labels.thread }} on {{ $labels.instance }} is more than 90% busy'
           runbook: >-
-            More load only makes requests wait. If the node leads and has processors to spare, try the runtime
-            threaded; let clients read from all nodes, and have them send more requests at a time.
+            The thread is saturated, so more load only adds latency. If the node is the leader and has spare CPU
+            cores, try the threaded runtime. Spread reads over all nodes, and have clients send more requests per
+            batch.
 
       - alert: RaftmqFilesShort
         expr: |
@@ -237,22 +238,23 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of the files that it may open'
+          summary: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptor limit'
           runbook: >-
-            Each connection is one; beyond the limit clients are turned away. Raise the limit (LimitNOFILE,
-            ulimit -n), and look for a program that opens a client for each request.
+            Each connection uses a file descriptor, and new clients are rejected at the limit. Raise the limit
+            (LimitNOFILE or ulimit -n), and look for an application that opens a new client for each request.
 
-      # ── care
+      # Maintenance
 
       - alert: RaftmqNodesRefused
         expr: increase(raftmq_handshakes_refused_total{port="peer"}[15m]) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} turns away who wants in as a node ({{ $labels.reason }})'
+          summary: '{{ $labels.instance }} is rejecting connections to its peer port ({{ $labels.reason }})'
           runbook: >-
-            access.refused in its log has the address. If that is one of your nodes, its keys are not those of
-            this one: copy the directory access.keys to it. If not, somebody reaches a port that is for nodes.
+            The event access.refused in the log has the source address. If that is one of your nodes, it has
+            different keys, so copy the access.keys directory to it. Otherwise an unknown host can reach the peer
+            port, and you should restrict access to it.
 
       - alert: RaftmqUpgradeUnfinished
         expr: |
@@ -260,17 +262,17 @@ groups:
         for: 1d
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.job }} still works like its oldest program'
+          summary: '{{ $labels.job }} has not enabled the newest cluster version'
           runbook: >-
-            New features wait until every member runs a program that has them. raftmq members shows the
-            version of each: upgrade what is left, start what is down, remove what is gone, and take the
-            setting clusterVersion out where it was used to hold the cluster back.
+            New features stay disabled until every member supports them. raftmq members with --json shows the
+            version of each member. Upgrade the remaining nodes, start those that are down, and remove those that
+            are lost. Also remove the clusterVersion setting if it was used to keep rollback possible.
 
       - alert: RaftmqErrorsLogged
         expr: increase(raftmq_log_messages_total{level="error"}[15m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} has written errors to its log'
+          summary: '{{ $labels.instance }} has logged errors'
           runbook: >-
-            Read them: each says what is wrong and what to do. Nodes log an error only for what somebody has
-            to see to.
+            Read the errors in the node's log. A node logs an error only when an operator needs to act, and each
+            message explains the problem and what to do.

@@ -30,7 +30,7 @@ import { command } from './command.ts';
 import { raftmqWithFileLimit } from './process.ts';
 
 const OLD = { cluster: 'old', node: 1, members: founders([1, 2, 3]) };
-/** The entry by which the old cluster has switched to version 2. */
+/** The index of the entry that enabled cluster version 2 in the old cluster. */
 const SWITCHED = 17;
 const CONFIGURATION = { ...bootstrapConfiguration(OLD.members), version: 2 };
 const SNAPSHOT = 60;
@@ -44,10 +44,10 @@ function addressOf(id: number) {
   return { id, peer: `tcp://h:${id}1`, client: `tcp://h:${id}2`, events: `tcp://h:${id}3` };
 }
 
-/** Nothing that could be made smaller. */
+/** A request with an incompressible value. */
 const LARGE = encodeRequest(1, 'put', { key: 'large', value: randomBytes(200_000) });
 
-/** What the old cluster has agreed on. */
+/** Returns the committed entries of the old cluster. */
 function agreed(from: number, to: number) {
   return generatedEntries(from, to).map((entry) => {
     if (entry.index === 1) return makeEntry(1, 1, 'command', LARGE);
@@ -56,7 +56,10 @@ function agreed(from: number, to: number) {
   });
 }
 
-/** A node of it that has stored and applied all that, and taken a snapshot on the way if it `takes` one. */
+/**
+ * Creates a node of the old cluster that has stored and applied all entries, optionally with a
+ * snapshot.
+ */
 async function oldNode(t: ExecutionContext, takes = true): Promise<string> {
   const root = join(temporaryDirectory(t), 'data', '1');
   const opened = new CleanupStack();
@@ -78,7 +81,7 @@ async function oldNode(t: ExecutionContext, takes = true): Promise<string> {
   return root;
 }
 
-/** A configuration of a new cluster of these nodes, with data of its own. */
+/** Writes the configuration of a new cluster with its own data directory. */
 function newCluster(t: ExecutionContext, ids: readonly number[], cluster = 'new') {
   const directory = temporaryDirectory(t);
   const file = join(directory, 'config.json');
@@ -88,7 +91,7 @@ function newCluster(t: ExecutionContext, ids: readonly number[], cluster = 'new'
   return { file, data };
 }
 
-/** What a start makes of the directory of a node of the new cluster. */
+/** Opens a node of the new cluster and returns the state that it recovers. */
 async function started(data: string, node: number, voters: readonly number[]) {
   const root = join(data, `${node}`);
   const opened = new CleanupStack();
@@ -105,7 +108,7 @@ async function started(data: string, node: number, voters: readonly number[]) {
   return { last: log.last.index, voters: found, version, named: configurationIndex, digest };
 }
 
-/** It has the keys as of entry `last`, and has switched on all that its program speaks. */
+/** Returns the expected state: the keys as of entry `last`, and the newest cluster version. */
 function begun(last: number, voters: readonly number[]) {
   const machine = createMemoryStateMachine();
   machine.apply(agreed(1, last));
@@ -120,7 +123,7 @@ async function backUp(t: ExecutionContext, root: string): Promise<string> {
   return out;
 }
 
-test('O03: a backup restored to a new cluster begins with the same state on every node', async (t) => {
+test('restoring a backup gives every node of the new cluster the same state', async (t) => {
   const root = await oldNode(t);
   const before = fingerprint(root);
   const out = await backUp(t, root);
@@ -142,10 +145,10 @@ test('O03: a backup restored to a new cluster begins with the same state on ever
     return JSON.parse(readFileSync(join(data, `${id}`, 'identity.json'), 'utf8')).origin;
   });
   t.truthy(first);
-  t.is(first, second, 'nodes of one backup know each other');
+  t.is(first, second, 'nodes restored from the same backup have the same origin');
 });
 
-test('O05: what one node has left becomes a cluster of one; without --yes it is only told', async (t) => {
+test('recover creates a single-node cluster with --yes, and only prints the plan without it', async (t) => {
   const root = await oldNode(t);
   const before = fingerprint(root);
   const { file, data } = newCluster(t, [1]);
@@ -172,7 +175,7 @@ for (const [what, spoil] of [
   ['is damaged', rot],
   ['was never taken', null],
 ] as const) {
-  test(`O05: a node whose snapshot ${what} is recovered by its log, if that holds all`, async (t) => {
+  test(`recover uses the complete log of a node whose snapshot ${what}`, async (t) => {
     const root = await oldNode(t, spoil !== null);
     spoil?.(root);
     const { file, data } = newCluster(t, [1]);
@@ -187,7 +190,7 @@ for (const [what, spoil] of [
   });
 }
 
-/** Turns over a bit of the content of its snapshot. */
+/** Flips one bit in the content of the node's snapshot. */
 function rot(root: string): void {
   const directory = join(root, 'snapshots');
   flipBit(join(directory, readdirSync(directory)[0] as string), 5000);
@@ -199,7 +202,7 @@ function flipBit(path: string, at: number): void {
   writeFileSync(path, bytes);
 }
 
-test('what cannot be backed up, restored or recovered is told, and nothing is made or changed', async (t) => {
+test('backup, restore and recover report invalid input and change no files', async (t) => {
   const root = await oldNode(t);
   const out = await backUp(t, root);
   const place = dirname(out);
@@ -232,7 +235,7 @@ test('what cannot be backed up, restored or recovered is told, and nothing is ma
   t.false(existsSync(data));
 });
 
-test('of several directories all are made, or none', async (t) => {
+test('restore creates either all data directories or none', async (t) => {
   const out = await backUp(t, await oldNode(t));
   const { file, data } = newCluster(t, [1, 2, 3]);
   mkdirSync(join(data, '3'), { recursive: true });
@@ -252,7 +255,7 @@ test('of several directories all are made, or none', async (t) => {
   t.is((await command('restore', '--in', out, '--config', file).finish()).code, 0);
 });
 
-test('a node that runs is not recovered, and is asked for a snapshot before it is backed up', async (t) => {
+test('recover rejects a running node, and backup needs its configuration or --as-is', async (t) => {
   const root = await oldNode(t);
   const directory = await openDataDirectory(root, OLD);
   const recover = ['recover', root, '--yes', '--config', newCluster(t, [1]).file];
@@ -281,7 +284,7 @@ test('a node that runs is not recovered, and is asked for a snapshot before it i
   await directory.close();
 });
 
-test('a disk that takes no more ends each of them, and nothing is left of it', async (t) => {
+test('backup, restore and recover fail and clean up when the disk is full', async (t) => {
   const root = await oldNode(t);
   const out = await backUp(t, root);
   const { file } = newCluster(t, [1]);

@@ -25,7 +25,7 @@ async function start(t: ExecutionContext) {
 
 const parsed = (lines: string[]) => lines.map((line) => JSON.parse(line));
 
-test('each command gets one reply, as a JSON map with its number, and all good is exit code 0', async (t) => {
+test('client --json prints one numbered reply per command and exits with 0 if all succeed', async (t) => {
   const { client } = await start(t);
   const { code, lines } = await client('--json').finish('put a 1\n\n# comment\nget a\nprefix b');
   t.deepEqual(parsed(lines), [
@@ -37,20 +37,20 @@ test('each command gets one reply, as a JSON map with its number, and all good i
   t.deepEqual(await client().finish(), { code: 0, stdout: '', stderr: '', lines: [] });
 });
 
-test('without --json replies are short lines for people', async (t) => {
+test('client prints short text replies without --json', async (t) => {
   const { client } = await start(t);
   const { stdout } = await client().finish('put a {"b":1}\nget a\nnonsense\n');
   t.regex(stdout, /^ok {2}rev 1\n\{"b":1\} {2}rev 1, version 1\nerror BAD_REQUEST .*\n$/);
 });
 
-test('a key that is absent is spelled out, as one may be there that looks the same', async (t) => {
+test('client shows the code points of a missing non-ASCII key', async (t) => {
   const { client } = await start(t);
   const { lines } = await client().finish('put cafe\u0301 1\nget café\nget cafe\nprefix c\n');
   const held = '1 key: "cafe\\u0301" = 1  rev 1';
   t.deepEqual(lines.slice(1), ['absent under "caf\\u00e9"', 'absent', held]);
 });
 
-test('what stands behind a value is part of it, and that is said', async (t) => {
+test('client points out an option or comment that became part of a value', async (t) => {
   const { client } = await start(t);
   const { lines } = await client().finish('put a 1 --ttl 10\nput a tea # mine\nput a #1 --\n');
   t.deepEqual(lines, [
@@ -60,7 +60,7 @@ test('what stands behind a value is part of it, and that is said', async (t) => 
   ]);
 });
 
-test('a line that does not parse fails in its place, and the others are carried out: exit code 1', async (t) => {
+test('client reports an invalid line in order, runs the other lines and exits with 1', async (t) => {
   const { client } = await start(t);
   const { code, lines } = await client('--json').finish('put a 1\nput a\nwatch a\nget a\n');
   const [, bad, endless, good] = parsed(lines);
@@ -71,7 +71,7 @@ test('a line that does not parse fails in its place, and the others are carried 
   t.is(code, 1);
 });
 
-test('a refusal is printed as it came, and makes the exit code 1', async (t) => {
+test('client prints an error reply unchanged and exits with 1', async (t) => {
   const { node, client } = await start(t);
   node.behaviour = ({ op }) =>
     op === 'changes' ? { ...fakeErrorReply('COMPACTED', 'gone'), oldest: 5 } : undefined;
@@ -81,7 +81,7 @@ test('a refusal is printed as it came, and makes the exit code 1', async (t) => 
   t.is(code, 1);
 });
 
-test('commands are pipelined, replies keep their order, and one key is written in order', async (t) => {
+test('client pipelines commands, and keeps replies and writes to the same key in order', async (t) => {
   const { node, client } = await start(t);
   let delayed = 0;
   node.behaviour = ({ op, key }) =>
@@ -102,7 +102,7 @@ test('commands are pipelined, replies keep their order, and one key is written i
   t.is(code, 0);
 });
 
-test('replies come while standard input is still open, and a reader that had enough ends it quietly', async (t) => {
+test('client prints replies while stdin is open, and exits quietly when stdout closes', async (t) => {
   const { reach } = await start(t);
   const { child, waitForStdout, finish } = raftmq(t, 'client', ...reach, '--json');
   child.stdin.write('put a 1\n');
@@ -111,12 +111,12 @@ test('replies come while standard input is still open, and a reader that had eno
   await waitForStdout('"id":2');
 
   child.stdout.destroy();
-  child.stdin.on('error', () => {}); // it may be gone before it has read all of this
+  child.stdin.on('error', () => {}); // The process may exit before it has read all input.
   const { code, stderr } = await finish('put b 1\n'.repeat(100));
   t.deepEqual([code, stderr], [0, '']);
 });
 
-test('a cluster that is not there fails every command by its deadline', async (t) => {
+test('client fails every command at its timeout if the cluster is unreachable', async (t) => {
   const client = command(
     'client',
     '--endpoints',
@@ -130,7 +130,7 @@ test('a cluster that is not there fails every command by its deadline', async (t
   t.deepEqual([lines.length, code], [2, 1]);
 });
 
-test('shell: each line is answered in turn, faults do not end it, and it ends with exit code 0', async (t) => {
+test('shell replies to each line in order, continues after errors and exits with 0', async (t) => {
   const { node, shell } = await start(t);
   node.behaviour = ({ op }) =>
     op === 'snapshot' ? fakeErrorReply('UNKNOWN_OP', 'not yet') : undefined;
@@ -148,7 +148,7 @@ test('shell: each line is answered in turn, faults do not end it, and it ends wi
   t.is(node.requests.length, 4);
 });
 
-test('shell: a line that is no text is told, and the others are carried out up to the end of the input', async (t) => {
+test('shell reports a line with invalid UTF-8 and runs the remaining lines', async (t) => {
   const { node, shell } = await start(t);
   const { code, lines } = await shell(Buffer.from('get a\nput Müller 1\nget a', 'latin1'));
   t.deepEqual(lines, [
@@ -163,14 +163,14 @@ test('shell: a line that is no text is told, and the others are carried out up t
   );
 });
 
-test('shell: help lists every command, and explains one', async (t) => {
+test('shell help lists all commands or describes one', async (t) => {
   const { shell } = await start(t);
   const { stdout } = await shell('help\nhelp cas\n');
   t.regex(stdout, /^put KEY VALUE {2,}write VALUE/);
   t.regex(stdout, /\ncas KEY EXPECT VALUE: write VALUE under KEY if/);
 });
 
-test('shell: names of commands complete, and keys from the cluster if there is one', async (t) => {
+test('shell completes command names, and completes keys if the cluster is reachable', async (t) => {
   const { node } = await start(t);
   const client = connect({ endpoints: [node.endpoint] });
   const lost = connect({ endpoints: [await unusedEndpoint()] });
@@ -185,7 +185,7 @@ test('shell: names of commands complete, and keys from the cluster if there is o
   t.deepEqual(await complete('get a', lost), [[], 'a']);
 });
 
-test('shell: history is kept from one session to the next, bounded, and for its owner only', (t) => {
+test('shell history persists across sessions, is bounded and is readable only by its owner', (t) => {
   const folder = temporaryDirectory(t);
   const file = join(folder, 'sub', 'history');
   const latestFirst = Array.from({ length: HISTORY_MAX + 5 }, (_, i) => `get k${i}`);
@@ -199,7 +199,7 @@ test('shell: history is kept from one session to the next, bounded, and for its 
   t.is(openHistory('none').save(['get a']), null);
 });
 
-/** Which of the operations, each given as `op key`, have begun before any has ended. */
+/** Returns the operations, each written as `op key`, that start before any has finished. */
 async function begun(...operations: string[]): Promise<string[]> {
   const inOrder = new KeyedSerialQueue();
   const began: string[] = [];
@@ -218,7 +218,7 @@ const together = test.macro({
   async exec(t, ...operations: string[]) {
     t.deepEqual(await begun(...operations), operations);
   },
-  title: (_, ...operations) => `${operations.join(', ')} run side by side`,
+  title: (_, ...operations) => `KeyedSerialQueue runs ${operations.join(', ')} concurrently`,
 });
 
 test(together, 'put a', 'put b', 'get c', 'delete d', 'cas e');
@@ -228,7 +228,7 @@ const waits = test.macro({
   async exec(t, first: string, second: string) {
     t.deepEqual(await begun(first, second), [first]);
   },
-  title: (_, first, second) => `${second} waits for ${first}`,
+  title: (_, first, second) => `KeyedSerialQueue makes ${second} wait for ${first}`,
 });
 
 test(waits, 'put a', 'get a');
@@ -243,11 +243,11 @@ test(waits, 'txn', 'get a');
 test(waits, 'txn', 'txn');
 test(waits, 'member.add', 'members');
 
-test('writes begin in their order, even if only the first of them has to wait', async (t) => {
+test('KeyedSerialQueue starts writes in order even if only the first has to wait', async (t) => {
   t.deepEqual(await begun('get a', 'put a', 'put b', 'get c'), ['get a', 'get c']);
 });
 
-test('what waits runs when what it waits for is done, or has failed', async (t) => {
+test('KeyedSerialQueue runs a waiting task after the earlier task fails', async (t) => {
   const inOrder = new KeyedSerialQueue();
   let isDone = false;
   const failed = inOrder.run('put', { key: 'a' }, async () => {

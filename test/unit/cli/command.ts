@@ -6,12 +6,12 @@ process.env['NO_COLOR'] = '1';
 
 type Output = 'stdout' | 'stderr';
 
-/** The streams of this process belong to one command at a time. */
+/** Commands share the streams of this process, so they must run one at a time. */
 let previous: Promise<unknown> = Promise.resolve();
 
 /**
- * A command of the binary with its streams, but without a process of its own (process.ts has that): quick
- * enough for every question about what is read and printed.
+ * Runs a `raftmq` command in this process with captured streams. This is much faster than spawning
+ * a process, which process.ts does for the tests that need one.
  */
 export function command(...argv: readonly string[]) {
   const stdin = new PassThrough();
@@ -28,16 +28,16 @@ export function command(...argv: readonly string[]) {
   };
   return {
     stdin,
-    /** Types `input` and waits for the end. */
+    /** Writes `input`, closes standard input and waits for the command to finish. */
     async finish(input: string | Buffer = '') {
       stdin.end(input);
       const code = await exitCode;
       return { code, ...printed, lines: printed.stdout.split('\n').slice(0, -1) };
     },
-    /** Waits until standard output holds `text`. */
+    /** Waits until standard output contains `text`. */
     waitForStdout: (text: string) => until('stdout', text),
     waitForStderr: (text: string) => until('stderr', text),
-    /** Lets it hear a signal, as if this process had got it. */
+    /** Emits a signal event, as if this process had received the signal. */
     signal: (name: NodeJS.Signals) => process.emit(name, name),
   };
 }
@@ -75,7 +75,10 @@ function capture(output: Output, onOutput: (output: Output, text: string) => voi
   };
 }
 
-/** A command may leave its listeners to the end of its process. */
+/**
+ * Returns a function that removes signal listeners added since, because commands rely on process
+ * exit for that.
+ */
 function saveListeners(signal: 'SIGINT' | 'SIGTERM'): () => void {
   const own = process.listeners(signal);
   return () => {

@@ -40,7 +40,7 @@ const json = test.macro({
   exec(t, value: unknown, expected: string) {
     t.is(toJson(value), expected);
   },
-  title: (_, __, expected) => `as JSON: ${expected}`,
+  title: (_, __, expected) => `toJson prints ${expected}`,
 });
 
 test(json, { a: [1, 'two', null, true] }, '{"a":[1,"two",null,true]}');
@@ -137,7 +137,7 @@ test(
   `{"id":-${2n ** 60n},"as":"${2n ** 60n}"}  rev 1, version 1`,
 );
 
-test('nothing that others wrote reaches a terminal as it is, and JSON means the same', (t) => {
+test('formatted output contains no control characters, and JSON output keeps its value', (t) => {
   const nasty = 'x\u009b31m\u202egpj\u001b[31m\u2028\u200b\n';
   const reply = {
     value: nasty,
@@ -166,7 +166,7 @@ test('nothing that others wrote reaches a terminal as it is, and JSON means the 
   t.deepEqual(JSON.parse(toJson(reply)), reply);
 });
 
-test('a start says which directory it is, and who begins anew', (t) => {
+test('the start banner names the data directory and the nodes that start empty', (t) => {
   const data = temporaryDirectory(t);
   const given = parseCommandLine(['--nodes', '3', '--data', relative('', data)], {});
   const lineup = { starting: [1, 2, 3], joining: [], running: new Map(), removed: [] };
@@ -192,19 +192,19 @@ test('a start says which directory it is, and who begins anew', (t) => {
   t.is(said.text, `starts raftmq 1 anew: there was no data in ${data}`);
 });
 
-test('keys that look the same are shown differently', (t) => {
+test('formatKey distinguishes keys that look the same', (t) => {
   t.is(formatKey('café'), 'café');
   t.is(formatKey('cafe\u0301'), '"cafe\\u0301"');
   t.is(formatKey('a\u00a0b'), '"a\\u00a0b"');
   t.is(formatKey('“a'), '"“a"');
 });
 
-test('a failure says its code, its outcome and why', (t) => {
+test('formatFailure prints the code, the outcome and the message', (t) => {
   const failure = { ok: false, code: 'BUSY', outcome: 'rejected', message: 'later' } as const;
   t.is(formatFailure(failure, plain).head, 'error BUSY (rejected) later');
 });
 
-test('an outcome that is unknown has another colour than one that is not', (t) => {
+test('formatFailure uses different colors for unknown and rejected outcomes', (t) => {
   const colour = (outcome: 'rejected' | 'unknown') =>
     formatFailure({ ok: false, code: 'TIMEOUT', outcome, message: '' }, colored).head.slice(0, 5);
   t.not(colour('rejected'), colour('unknown'));
@@ -215,7 +215,8 @@ const event = test.macro({
     const at = Date.UTC(2024, 0, 1);
     t.regex(formatEvent(topic, { node: 2, at, seq: 1, ...fields }, plain), expected);
   },
-  title: (_, topic, __, expected: RegExp) => `${JSON.stringify(topic)} shows as ${expected.source}`,
+  title: (_, topic, __, expected: RegExp) =>
+    `formatEvent prints ${JSON.stringify(topic)} as ${expected.source}`,
 });
 
 const TIME = '^\\d\\d:\\d\\d:00\\.000 ';
@@ -231,7 +232,7 @@ test(event, 'kv.a', { key: 'a', deleted: true, rev: 8 }, /kv\.a {2}deleted {2}re
 test(event, 'kv.a\nb', { key: 'a\nb', deleted: true, rev: 8 }, /"kv\.a\\nb" {2}deleted/);
 test(event, 'raft.leader', { leader: null, term: 3, at: 1e300 }, /leader null, term 3$/);
 
-test('an entry of a session says where it stands, and a clock entry how much time it brings', (t) => {
+test('formatCommand prints the session of a request and the duration of a clock entry', (t) => {
   const args = { key: 'a', value: 1, lease: 3, session: 9, seq: 2, acked: 1 };
   const put = makeEntry(10, 1, 'command', encodeRequest(1, 'put', args));
   t.is(formatCommand(put), 'put a 1 {"lease":3} (session 9, seq 2)');
@@ -246,7 +247,8 @@ const says = test.macro({
     t.is(found.text, text);
     t.is(found.rest.map(([name, value]) => `${name}=${String(value)}`).join(' '), rest ?? '');
   },
-  title: (_, event, fields, text) => `${event} ${JSON.stringify(fields)} reads "${text}"`,
+  title: (_, event, fields, text) =>
+    `formatLogMessage prints ${event} ${JSON.stringify(fields)} as "${text}"`,
 });
 
 test(says, 'role', { role: 'leader', term: 3, last: 9 }, 'LEADER of term 3', 'last=9');
@@ -272,7 +274,7 @@ test(says, 'something.new', { a: 1, b: 'x', c: undefined }, 'something.new', 'a=
 test(says, 'alarm', { alarm: 'line\n\u001b[2J' }, 'line\\u000a\\u001b[2J');
 test(says, 'alarm', { alarm: 'two leaders in term {term}' }, 'two leaders in term {term}');
 
-test('whatever a node logs has a sentence', (t) => {
+test('every event that the source code logs has a message template', (t) => {
   const sources = ['lib', 'streams'].flatMap((folder) =>
     readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((path) => join(folder, path)),
   );
@@ -282,7 +284,7 @@ test('whatever a node logs has a sentence', (t) => {
       ...readFileSync(path, 'utf8').matchAll(/\.(?:debug|info|warn|error)\('([\w.]+)'/g),
     ])
     .map(([, event = '']) => event);
-  t.true(logged.includes('raft.notice'), 'the sources are found');
+  t.true(logged.includes('raft.notice'), 'the scan finds the source files');
   t.deepEqual(
     logged.filter((event) => !LOG_EVENTS.includes(event)),
     [],
@@ -297,7 +299,7 @@ function logged(level: 'debug' | 'warn', format: 'json' | 'pretty'): readonly st
   return lines;
 }
 
-test('JSON lines carry level, time, node, event, the facts and a sentence', (t) => {
+test('a JSON log line has the level, time, node, event, fields and message', (t) => {
   const [first = '', second = ''] = logged('debug', 'json');
   const { time, ...rest } = JSON.parse(first);
   t.regex(time, /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/);
@@ -306,12 +308,12 @@ test('JSON lines carry level, time, node, event, the facts and a sentence', (t) 
   t.like(JSON.parse(second), { level: 'error', alarm: 'a "quoted"\nthing', at: { index: 1 } });
 });
 
-test('what is below the level is not written', (t) => {
+test('the logger omits events below the configured level', (t) => {
   t.is(logged('warn', 'json').length, 1);
   t.is(logged('debug', 'json').length, 2);
 });
 
-test('lines for people: time, level, node, sentence, the facts it leaves out', (t) => {
+test('a pretty log line has the time, level, node and message', (t) => {
   const [first] = logged('debug', 'pretty');
   t.regex(first ?? '', /^\d\d:\d\d:\d\d\.\d{3} debug node 2 {2}link to node 1 is up\n$/);
 });
@@ -324,19 +326,19 @@ const RECORD = {
   fields: { role: 'leader', term: 3, last: 9 },
 };
 
-test('colours mark the level and what a reader looks for', (t) => {
+test('formatLogRecord colors the level and highlights important events', (t) => {
   const line = formatLogRecord(RECORD, colored, false);
   const parts = [colored('green', 'info '), colored('bold', 'LEADER of term 3')];
   t.true(line.endsWith([...parts, colored('dim', 'last=9')].join(' ')));
 });
 
-test('a stack stands below its line', (t) => {
+test('formatLogRecord prints a stack trace below the message', (t) => {
   const fields = { reason: 'a bug', stack: 'Error: a bug\n    at x' };
   const line = formatLogRecord({ ...RECORD, level: 'error', event: 'fatal', fields }, plain, true);
   t.regex(line, /error node 2 {2}cannot go on: a bug\nError: a bug\n {4}at x$/);
 });
 
-test('a line of a JSON log is read back; anything else is not taken for one', (t) => {
+test('parseLogRecord parses a JSON log line and returns null for other lines', (t) => {
   const [line = ''] = logged('debug', 'json');
   t.like(parseLogRecord(line), { level: 'debug', node: 2, event: 'peer.up', fields: { peer: 1 } });
   for (const other of ['', 'Segmentation fault', '{', '{"level":"info"}', '[1]', 'null']) {
@@ -346,7 +348,7 @@ test('a line of a JSON log is read back; anything else is not taken for one', (t
 
 const LINES = 3000;
 
-/** What there is to read, without waiting for more. */
+/** Reads all available data without blocking. */
 function drain(fd: number): string {
   const parts: Buffer[] = [];
   for (;;) {
@@ -361,7 +363,7 @@ function drain(fd: number): string {
   }
 }
 
-test('lines that nobody reads wait, then are counted; when somebody reads again all is told in order', async (t) => {
+test('LineOutput queues and then drops lines for a stalled reader, and reports the drop in order', async (t) => {
   const path = join(temporaryDirectory(t), 'pipe');
   execFileSync('mkfifo', [path]);
   const reader = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
@@ -391,15 +393,18 @@ test('lines that nobody reads wait, then are counted; when somebody reads again 
   closeSync(writer);
 });
 
-(existsSync('/dev/full') ? test : test.skip)('a full disk throws nothing', (t) => {
-  const full = openSync('/dev/full', 'w');
-  const output = new LineOutput(() => t.fail(), full);
-  t.notThrows(() => {
-    for (let line = 0; line < LINES; line += 1) output.write(`${'x'.repeat(1000)}\n`);
-  });
-});
+(existsSync('/dev/full') ? test : test.skip)(
+  'LineOutput does not throw when the disk is full',
+  (t) => {
+    const full = openSync('/dev/full', 'w');
+    const output = new LineOutput(() => t.fail(), full);
+    t.notThrows(() => {
+      for (let line = 0; line < LINES; line += 1) output.write(`${'x'.repeat(1000)}\n`);
+    });
+  },
+);
 
-test('of what every node publishes people are told the news, each once', (t) => {
+test('EventDeduplicator passes each cluster change once', (t) => {
   const news = new EventDeduplicator();
   const told = [
     ['raft.heartbeat', { term: 1 }],
@@ -423,7 +428,7 @@ test('of what every node publishes people are told the news, each once', (t) => 
   }
 });
 
-test('a log file keeps the newest lines, and is put aside before it grows too large', (t) => {
+test('openLogFile keeps the newest lines and rotates the file at its size limit', (t) => {
   const folder = temporaryDirectory(t);
   const path = join(folder, 'start.log');
   for (const from of [0, 50]) {

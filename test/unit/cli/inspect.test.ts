@@ -23,7 +23,7 @@ import { changeFile, lastBatch, SECOND_BATCH } from '../tools/corruption-cases.t
 import { changeLog, copyTemplate, NODE } from '../tools/node-directory.ts';
 import { command } from './command.ts';
 
-/** What `doctor` or `log` says of a directory; nothing below it is changed. */
+/** Runs `doctor` or `log` on a directory, and asserts that no file was modified. */
 async function look(
   t: ExecutionContext,
   name: 'doctor' | 'log',
@@ -36,7 +36,7 @@ async function look(
   return ended;
 }
 
-test('doctor: a healthy directory is 0, in a line each finding and a verdict', async (t) => {
+test('doctor prints one line per finding and a verdict, and exits with 0 for a healthy directory', async (t) => {
   const root = await copyTemplate(t, 'closed');
   const { code, lines, stderr } = await look(t, 'doctor', root);
   t.deepEqual([code, stderr, lines[0], lines.at(-1)], [0, '', root, '  healthy']);
@@ -46,7 +46,7 @@ test('doctor: a healthy directory is 0, in a line each finding and a verdict', a
   );
 });
 
-test('doctor: a directory of several nodes is all of them, and one that is refused makes it 1', async (t) => {
+test('doctor checks every node in a directory and exits with 1 if one cannot start', async (t) => {
   const data = dirname(await copyTemplate(t, 'closed'));
   const other = await openDataDirectory(join(data, '2'), { ...NODE, node: 2 });
   await other.close();
@@ -65,7 +65,7 @@ test('doctor: a directory of several nodes is all of them, and one that is refus
   t.deepEqual(refused, [[join(data, '1'), 'log', 'CORRUPT']]);
 });
 
-test('doctor: a configuration is held against the directory: cluster and node', async (t) => {
+test('doctor compares the cluster name and node ID with the configuration', async (t) => {
   const root = await copyTemplate(t, 'closed');
   const config = (cluster: string, ids: readonly number[]): string => {
     const file = join(temporaryDirectory(t), 'config.json');
@@ -80,7 +80,7 @@ test('doctor: a configuration is held against the directory: cluster and node', 
   };
   for (const [file, expected, says] of [
     [config('test', [1, 2, 3]), 0, /healthy/],
-    [config('test', [1, 2]), 0, /healthy/], // the members of the log count
+    [config('test', [1, 2]), 0, /healthy/], // The membership in the log takes precedence.
     [config('prod', [1, 2, 3]), 1, /refuses .* belongs to node 1 of cluster "test"/],
     [config('test', [7, 8, 9]), 1, /warning .* names the nodes 7, 8, 9, and none of them is 1/],
   ] as const) {
@@ -89,10 +89,10 @@ test('doctor: a configuration is held against the directory: cluster and node', 
     t.regex(stdout, says);
   }
   const named = await command('doctor', '--config', config('test', [1, 2, 3])).finish();
-  t.is(named.code, 0, 'the directory of the configuration is the one that is meant');
+  t.is(named.code, 0, 'doctor defaults to the configured data directory');
 });
 
-test('a node that runs need not be stopped, and that is said', async (t) => {
+test('doctor and log work on a running node and report its PID', async (t) => {
   const root = await copyTemplate(t, 'closed');
   const directory = await openDataDirectory(root, NODE);
   const doctor = await look(t, 'doctor', root);
@@ -109,7 +109,10 @@ test('a node that runs need not be stopped, and that is said', async (t) => {
 const request = (index: number, term: number, op: string, args: Record<string, unknown>) =>
   makeEntry(index, term, 'command', encodeRequest(index, op, args));
 
-/** The log of a node that led in term 1, and had a suffix replaced by the leader of term 3. */
+/**
+ * Creates the log of a node that led term 1, and whose suffix was overwritten by the leader of term
+ * 3.
+ */
 async function story(t: ExecutionContext): Promise<string> {
   const root = join(temporaryDirectory(t), '1');
   const directory = await openDataDirectory(root, NODE);
@@ -139,9 +142,9 @@ async function story(t: ExecutionContext): Promise<string> {
   return root;
 }
 
-test('log: it is told in short whose it is, what it holds, and how it ends', async (t) => {
+test('log summarizes the owner, contents and end of a log', async (t) => {
   const root = await story(t);
-  // the last one as it is named from within
+  // The last path is the equivalent of `raftmq log .` inside the log directory.
   for (const path of [root, join(root, '..'), join(root, 'wal'), `${root}/wal/.`]) {
     const { code, stdout, stderr } = await look(t, 'log', path);
     t.deepEqual([code, stderr], [0, '']);
@@ -159,7 +162,7 @@ test('log: it is told in short whose it is, what it holds, and how it ends', asy
   }
 });
 
-test('log --entries says what each entry that counts asks for', async (t) => {
+test('log --entries prints the command of every entry that was not overwritten', async (t) => {
   const { lines } = await look(t, 'log', await story(t), '--entries');
   t.deepEqual(
     lines.slice(7).map((line) => line.replace(/ +/g, ' ').replace(/\d+ bytes/, 'N bytes')),
@@ -174,7 +177,7 @@ test('log --entries says what each entry that counts asks for', async (t) => {
   );
 });
 
-test('log: --from, --to, --term and --limit choose among the entries', async (t) => {
+test('log filters entries by --from, --to, --term and --limit', async (t) => {
   const root = await story(t);
   for (const [options, expected] of [
     ['--entries', [1, 2, 3, 4, 5, 6]],
@@ -196,7 +199,7 @@ test('log: --from, --to, --term and --limit choose among the entries', async (t)
   }
 });
 
-test('log --batches shows what each sync made durable, and what was replaced', async (t) => {
+test('log --batches prints each batch and the entries that were overwritten', async (t) => {
   const root = await story(t);
   const told = (await look(t, 'log', root, '--batches')).lines.slice(7);
   t.is(told.length, 5);
@@ -211,7 +214,7 @@ test('log --batches shows what each sync made durable, and what was replaced', a
   t.like(JSON.parse(json[2] ?? ''), { sequence: 3, first: 2, entries: 3, kept: 2, replaces: null });
 });
 
-test('log: a torn end is told and is no fault', async (t) => {
+test('log reports a torn tail and exits with 0', async (t) => {
   const root = await copyTemplate(t, 'killed');
   changeFile(join(root, 'wal', THIRD), (bytes) => {
     const end = lastBatch(bytes) + 1024;
@@ -226,7 +229,7 @@ test('log: a torn end is told and is no fault', async (t) => {
   );
 });
 
-test('log: where it rots or is missing all that comes before is printed, and the place is named', async (t) => {
+test('log prints everything before a damaged or missing segment, and reports the location', async (t) => {
   const root = await copyTemplate(t, 'closed');
   changeLog(root, (files) => flipBit(files, THIRD, (SECOND_BATCH + 900) * 8));
   for (const [lines, last] of [
@@ -250,7 +253,7 @@ test('log: where it rots or is missing all that comes before is printed, and the
   t.regex(none.stderr, /wal holds no log\n$/);
 });
 
-test('log: without its identity it is shown all the same, one of another node is not', async (t) => {
+test('log prints a log without identity.json, but rejects the log of another node', async (t) => {
   const root = await copyTemplate(t, 'closed');
   const copy = join(temporaryDirectory(t), 'copy');
   cpSync(join(root, 'wal'), copy, { recursive: true });
@@ -264,7 +267,7 @@ test('log: without its identity it is shown all the same, one of another node is
   t.regex(stderr, /belongs to the log of another node/);
 });
 
-test('log: of a node that runs it is read up to its moving end', async (t) => {
+test('log reads the log of a running node while it is being appended to', async (t) => {
   const root = await copyTemplate(t, 'closed');
   const directory = await openDataDirectory(root, NODE);
   const owner = { ...NODE, incarnation: directory.incarnation };
@@ -286,7 +289,7 @@ test('log: of a node that runs it is read up to its moving end', async (t) => {
 });
 
 test.serial(
-  'log: however much there is, it waits for its reader, and keeps nothing of it in memory',
+  'log waits for a slow reader instead of reading the whole log into memory',
   async (t) => {
     const root = join(temporaryDirectory(t), '1');
     const directory = await openDataDirectory(root, NODE);
@@ -314,7 +317,7 @@ test.serial(
     while (blocks.length === 0) await new Promise(setImmediate);
     for (let i = 0; i < 10; i += 1) await new Promise(setImmediate);
     t.is(blocks.length, 1);
-    // what was not printed yet is still to be read
+    // Damage a later segment to show that it has not been read yet.
     changeFile(join(root, 'wal', THIRD), (bytes) => bytes.fill(0));
     const reading = setInterval(() => stdout.emit('drain'), 1);
     t.teardown(() => clearInterval(reading));
@@ -325,7 +328,7 @@ test.serial(
 
 const TAPES = recordSeed(6);
 
-/** The file of a recording without any node. */
+/** Writes a recording file without running a node. */
 async function recording(t: ExecutionContext): Promise<string> {
   const file = join(temporaryDirectory(t), '0000000001.flight');
   writeFileSync(file, findLongest(await TAPES).bytes);
@@ -334,7 +337,7 @@ async function recording(t: ExecutionContext): Promise<string> {
 
 const replay = (...argv: readonly string[]) => command('replay', ...argv).finish();
 
-test('replay: --from and --to tell what happened, --find where something is said', async (t) => {
+test('replay selects turns by --from and --to, and lines by --find', async (t) => {
   const file = await recording(t);
   const { lines } = await replay(file, '--from', '2', '--to', '4');
   t.deepEqual([...new Set(lines.map((line) => line.split(' ')[0]))], ['2', '3', '4']);
@@ -343,7 +346,7 @@ test('replay: --from and --to tell what happened, --find where something is said
   t.true(found.lines.every((line) => line.includes('> sworn')));
 });
 
-test('replay: --at shows the last turn up to a moment, by the clock of either kind', async (t) => {
+test('replay --at shows the last turn before an offset or a timestamp', async (t) => {
   const file = await recording(t);
   const all = (await replay(file, '--from', '1', '--json')).lines.map((line) => JSON.parse(line));
   const told = all[20];
@@ -353,7 +356,7 @@ test('replay: --at shows the last turn up to a moment, by the clock of either ki
   t.is(late.turn, all.length);
 });
 
-test('replay: what is not there is a fault', async (t) => {
+test('replay exits with 1 if the turn, text or recording is not found', async (t) => {
   const file = await recording(t);
   for (const [argv, problem] of [
     [[file, '--turn', '99999'], /no turn 99999/],
@@ -367,12 +370,12 @@ test('replay: what is not there is a fault', async (t) => {
   }
 });
 
-test('replay: a turn that comes out otherwise is named, with the version that recorded it', async (t) => {
+test('replay reports a diverging turn and the version that recorded it', async (t) => {
   const file = await recording(t);
   const bytes = readFileSync(file);
   const blocks: Buffer[] = [];
   for (let at = MAGIC_BYTES, block = readBlock(bytes, at); block; block = readBlock(bytes, at)) {
-    // the digest is what a block ends with
+    // The digest is at the end of the block.
     const body = Buffer.from(block.body);
     if (blocks.length === 7) body[body.length - 1] = (body.at(-1) ?? 0) ^ 1;
     blocks.push(encodeBlock(block.kind as BlockKind, body));

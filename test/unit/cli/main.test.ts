@@ -4,20 +4,20 @@ import { COMMANDS } from '../../../lib/cli/commands.ts';
 import { command } from './command.ts';
 import { raftmq } from './process.ts';
 
-test('without a command it shows them all, and that was bad usage', async (t) => {
+test('raftmq without a command lists the commands and exits with 2', async (t) => {
   const { code, stdout, stderr } = await raftmq(t).finish();
   t.is(code, 2);
   t.is(stdout, '');
   for (const { name } of COMMANDS) t.regex(stderr, new RegExp(`^  ${name} `, 'm'));
 });
 
-test('a reader that had enough is no fault', async (t) => {
+test('raftmq exits with 0 if the reader closes standard output', async (t) => {
   const { child, finish } = raftmq(t, 'help', 'settings');
   child.stdout.destroy();
   t.is((await finish()).code, 0);
 });
 
-test('help shows the commands, and of each command its options', async (t) => {
+test('help lists the commands, and help COMMAND lists its options', async (t) => {
   const { code, stdout } = await command('help').finish();
   t.is(code, 0);
   t.true(stdout.includes('help settings'));
@@ -32,7 +32,7 @@ test('help shows the commands, and of each command its options', async (t) => {
   }
 });
 
-test('every command describes itself', (t) => {
+test('every command has a summary and a short synopsis', (t) => {
   for (const { name, summary, synopsis } of COMMANDS) {
     t.regex(summary, /^\S.*[^.]$/, name);
     t.true(`${name} ${synopsis}`.length < 40, name);
@@ -45,7 +45,7 @@ test('help settings lists every setting with its default', async (t) => {
   t.regex(stdout, /^log\.level = info$/m);
 });
 
-test('--version is that of the package', async (t) => {
+test('--version prints the package version', async (t) => {
   const { version } = JSON.parse(readFileSync('package.json', 'utf8'));
   t.is((await command('--version').finish()).stdout, `${version}\n`);
 });
@@ -54,10 +54,10 @@ const refuses = test.macro({
   async exec(t, argv: string, ...problems: readonly RegExp[]) {
     const { code, stdout, stderr } = await command(...argv.split(' ')).finish();
     t.deepEqual([code, stdout], [2, '']);
-    t.is(stderr.match(/^raftmq: .+$/gm)?.length, problems.length, 'a line for each problem');
+    t.is(stderr.match(/^raftmq: .+$/gm)?.length, problems.length, 'one line per error');
     for (const problem of problems) t.regex(stderr, problem);
   },
-  title: (_, argv) => `"raftmq ${argv}" is bad usage`,
+  title: (_, argv) => `"raftmq ${argv}" is a usage error`,
 });
 
 test(refuses, 'strat', /"strat" is no command; did you mean start\?/);
@@ -123,13 +123,10 @@ test(refuses, 'keys add', /whose key\?; usage: raftmq keys add NAME/);
 test(refuses, 'keys add bob --role boss', /--role boss: no such role: read .*, write .* or admin/);
 test(refuses, 'client --plain', /--plain: only beside --keys FILE/);
 
-test.serial(
-  'a command without settings does not mind a configuration that the environment names',
-  async (t) => {
-    process.env['RAFTMQ_CONFIG'] = 'cluster.json';
-    t.teardown(() => delete process.env['RAFTMQ_CONFIG']);
-    const { code, stderr } = await command('log', 'docs').finish();
-    t.is(code, 2);
-    t.regex(stderr, /docs holds no/);
-  },
-);
+test.serial('a command that takes no settings ignores RAFTMQ_CONFIG', async (t) => {
+  process.env['RAFTMQ_CONFIG'] = 'cluster.json';
+  t.teardown(() => delete process.env['RAFTMQ_CONFIG']);
+  const { code, stderr } = await command('log', 'docs').finish();
+  t.is(code, 2);
+  t.regex(stderr, /docs holds no/);
+});

@@ -4,29 +4,29 @@ import { fileURLToPath } from 'node:url';
 import type { ExecutionContext } from 'ava';
 
 const MAIN = fileURLToPath(new URL('../../../lib/cli/main.js', import.meta.url));
-/** A bound that only a hang exceeds. */
+/** Long enough that only a hang exceeds it. */
 const TIMEOUT_MS = 90_000;
 
-/** The binary with these arguments. */
+/** Spawns `raftmq` with the given arguments. */
 export function raftmq(t: ExecutionContext, ...argv: string[]) {
   return startProcess(t, process.execPath, [MAIN, ...argv]);
 }
 
-/** The same in a process group of its own, as a terminal would run it. */
+/** Spawns `raftmq` in its own process group, as a terminal does. */
 export function raftmqInTerminal(t: ExecutionContext, ...argv: string[]) {
   return startProcess(t, process.execPath, [MAIN, ...argv], true);
 }
 
-/** The same, but it cannot write a file of more than 64 KiB: it fails in the middle, as on a full disk. */
+/** Spawns `raftmq` with a 64 KiB file size limit, so that writes fail midway as on a full disk. */
 export function raftmqWithFileLimit(t: ExecutionContext, ...argv: string[]) {
   const script = 'ulimit -f 64; exec "$@"';
   return startProcess(t, 'bash', ['-c', script, 'bash', process.execPath, MAIN, ...argv]);
 }
 
 /**
- * A process, and what it prints; ended with the test at the latest.
+ * Spawns a process and captures its output. The process is killed when the test ends.
  *
- * @param isGroup it has a process group of its own, and is ended with all of that.
+ * @param isGroup whether to create a process group, in which case signals go to the whole group.
  */
 export function startProcess(
   t: ExecutionContext,
@@ -47,12 +47,15 @@ export function startProcess(
   child.once('close', () => {
     isClosed = true;
   });
-  /** Signals all of its group, as a terminal does; 0 to ask whether there is any of it. */
+  /**
+   * Sends a signal, and returns whether any process received it. Signal 0 only checks for
+   * existence.
+   */
   const signal = (name: NodeJS.Signals | 0): boolean => {
     try {
       return process.kill(isGroup ? -(child.pid as number) : (child.pid as number), name);
     } catch {
-      return false; // it has ended already
+      return false; // The process has already exited.
     }
   };
   t.teardown(() => signal('SIGKILL'));
@@ -63,7 +66,9 @@ export function startProcess(
       const line = printed[output].split('\n').find(matches);
       if (line !== undefined) return line;
       if (isClosed)
-        throw new Error(`ended without ${pattern}:\n${printed.stdout}${printed.stderr}`);
+        throw new Error(
+          `the process exited without printing ${pattern}:\n${printed.stdout}${printed.stderr}`,
+        );
       const more = once(child[output], 'data', { signal: AbortSignal.timeout(TIMEOUT_MS) });
       await Promise.race([more, closed]);
     }
@@ -71,13 +76,13 @@ export function startProcess(
   return {
     child,
     signal,
-    /** Types `input` and waits for the end. */
+    /** Writes `input`, if given, and waits for the process to exit. */
     async finish(input?: string | Buffer) {
       if (input !== undefined) child.stdin.end(input);
       const [code] = await closed;
       return { code, ...printed, lines: printed.stdout.split('\n').slice(0, -1) };
     },
-    /** Waits for a line like that on standard output. */
+    /** Waits for a matching line on standard output, and returns it. */
     waitForStdout: (pattern: string | RegExp) => until('stdout', pattern),
     waitForStderr: (pattern: string | RegExp) => until('stderr', pattern),
   };

@@ -16,7 +16,7 @@ const reads = test.macro({
   exec(t, line: string, op: string, args: object) {
     t.deepEqual(parseLine(line), { kind: 'Request', op, args });
   },
-  title: (_, line, op, args) => `${line} is ${op} ${toJson(args)}`,
+  title: (_, line, op, args) => `parseLine parses ${line} as ${op} ${toJson(args)}`,
 });
 
 test(reads, 'put a 1', 'put', { key: 'a', value: 1 });
@@ -80,17 +80,17 @@ test(reads, 'transfer 2', 'transfer', { to: 2 });
 test(reads, '{"op":"txn","if":[]}', 'txn', { if: [] });
 test(reads, '{"op":"get","key":"a","read":"stale"}', 'get', { key: 'a', read: 'stale' });
 
-test('blanks of other kinds are blanks too', (t) => {
+test('parseLine treats Unicode spaces and byte-order marks as whitespace', (t) => {
   t.deepEqual(parseLine('\ufeff put\u00a0a\u3000 1\u00a0'), parseLine('put a 1'));
   t.deepEqual(parseLine('\ufeff{"op":"get"}\u00a0'), parseLine('{"op":"get"}'));
 });
 
-test('a raw request that is about a member names it by its id', (t) => {
+test('a raw membership request can name the member by its id', (t) => {
   const line = '{"id":6,"op":"member.remove"}';
   t.deepEqual(parseLine(line), { kind: 'Request', op: 'member.remove', args: { node: 6 }, id: 6 });
 });
 
-test('a raw request may bring its id, which is not an argument', (t) => {
+test('the id of a raw request is not passed as an argument', (t) => {
   const line = '{"id":7,"op":"get","key":"a"}';
   t.deepEqual(parseLine(line), { kind: 'Request', op: 'get', args: { key: 'a' }, id: 7 });
 });
@@ -99,7 +99,7 @@ const blank = test.macro({
   exec(t, line: string) {
     t.deepEqual(parseLine(line), { kind: 'Blank' });
   },
-  title: (_, line) => `${JSON.stringify(line)} asks for nothing`,
+  title: (_, line) => `parseLine treats ${JSON.stringify(line)} as blank`,
 });
 
 test(blank, '');
@@ -112,7 +112,7 @@ const refuses = test.macro({
     t.is(parsed.kind, 'Invalid');
     t.regex(parsed.kind === 'Invalid' ? parsed.message : '', message);
   },
-  title: (_, line, message: RegExp) => `${line} is refused: ${message.source}`,
+  title: (_, line, message: RegExp) => `parseLine rejects ${line} with ${message.source}`,
 });
 
 test(refuses, 'put', /^put: KEY is missing; usage: put KEY VALUE$/);
@@ -154,7 +154,7 @@ test(refuses, '{"op":', /must be a request as JSON/);
 test(refuses, '{"key":"a"}', /needs an "op"/);
 test(refuses, '{"op":"get","id":-1}', /"id" of a request must be a whole number/);
 
-test('every command of the interface is there, and none twice', (t) => {
+test('every documented command exists exactly once', (t) => {
   const usages = LINE_COMMANDS.map(usage);
   const known = [
     'put KEY VALUE|get KEY|delete KEY|cas KEY EXPECT VALUE|range FROM TO|prefix P|changes SINCE',
@@ -167,8 +167,8 @@ test('every command of the interface is there, and none twice', (t) => {
 
 const OWN = {
   id: ['N', 'which node'],
-  json: [null, 'a switch'],
-  record: ['BYTES', 'a setting that may stand alone', '64'],
+  json: [null, 'a boolean flag'],
+  record: ['BYTES', 'a setting with an optional value', '64'],
 } as const;
 
 const readsOptions = test.macro({
@@ -196,7 +196,7 @@ test(readsOptions, '--nodes 3', { settings: { nodes: '3' } });
 test(readsOptions, '--raft.diskStall -5', { settings: { 'raft.diskStall': '-5' } });
 test(readsOptions, '--data=--odd', { settings: { data: '--odd' } });
 
-test('words are kept in their order where a command takes them', (t) => {
+test('parseCommandLine keeps positional arguments in order', (t) => {
   const { positionals, options } = parseCommandLine(['raft.', '--json', 'kv.a'], OWN, true);
   t.deepEqual(positionals, ['raft.', 'kv.a']);
   t.deepEqual(options, { json: '' });
@@ -209,7 +209,7 @@ const refusesOptions = test.macro({
     });
     t.deepEqual(error?.problems, problems);
   },
-  title: (_, argv, ...problems) => `refusesOptions "${argv}": ${problems.join('; ')}`,
+  title: (_, argv, ...problems) => `parseCommandLine rejects "${argv}": ${problems.join('; ')}`,
 });
 
 test(refusesOptions, '--hartbeat 4', '--hartbeat is no option; --help lists them');
@@ -244,7 +244,7 @@ test(
 );
 test(refusesOptions, '--constructor 1', '--constructor is no option; --help lists them');
 
-test('--nodes K takes the first K nodes of the configuration', (t) => {
+test('--nodes K selects the first K configured nodes', (t) => {
   const config = resolveConfig(parseCommandLine(['--nodes', '3'], {}));
   t.deepEqual(
     config.nodes.map(({ id }) => id),
@@ -252,7 +252,7 @@ test('--nodes K takes the first K nodes of the configuration', (t) => {
   );
 });
 
-test('--nodes takes whole nodes as well', (t) => {
+test('--nodes also accepts a node list as JSON', (t) => {
   const node = { id: 9, peer: 'tcp://h:1', client: 'tcp://h:2', events: 'tcp://h:3' };
   t.deepEqual(resolveConfig(parseCommandLine(['--nodes', JSON.stringify([node])], {})).nodes, [
     node,
@@ -260,7 +260,7 @@ test('--nodes takes whole nodes as well', (t) => {
 });
 
 for (const count of ['0', '6']) {
-  test(`--nodes ${count} of five says how many there are`, (t) => {
+  test(`--nodes ${count} is rejected with the valid range when five nodes are configured`, (t) => {
     const error = t.throws(() => resolveConfig(parseCommandLine(['--nodes', count], {})), {
       instanceOf: ConfigError,
     });
@@ -271,7 +271,7 @@ for (const count of ['0', '6']) {
   });
 }
 
-test('a configuration that comes through a pipe is read once, and said in settings to others', (t) => {
+test('a config file that is a pipe is read once and passed on as settings', (t) => {
   const folder = temporaryDirectory(t);
   const pipe = join(folder, 'pipe');
   execFileSync('mkfifo', [pipe]);

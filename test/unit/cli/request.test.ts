@@ -12,7 +12,7 @@ type Row = readonly [
 
 const BYTES = Buffer.from([255, 0, 10]);
 
-/** Carried out one after another: `_` stands for a blank within an argument. */
+/** The commands to run, in order. `_` stands for a space inside an argument. */
 const ROWS: readonly Row[] = [
   ['put greeting hello_there', '', 0, 'ok  rev 1\n'],
   ['get greeting', '', 0, 'hello there\n'],
@@ -61,7 +61,7 @@ const start = async (t: ExecutionContext) => {
   return node;
 };
 
-test('a command as arguments prints the answer alone, and its exit code says whether it was done', async (t) => {
+test('a one-line command prints only its result and reports success in its exit code', async (t) => {
   process.env['RAFTMQ_ENDPOINTS'] = (await start(t)).endpoint;
   t.teardown(() => delete process.env['RAFTMQ_ENDPOINTS']);
   for (const [typed, stdin, code, stdout, stderr = /^$/] of ROWS) {
@@ -74,7 +74,7 @@ test('a command as arguments prints the answer alone, and its exit code says whe
   }
 });
 
-test('a list is printed to its end, however many replies it takes', async (t) => {
+test('range and changes print every page of a paginated result', async (t) => {
   const node = await start(t);
   const cells = ['a', 'b', 'c'].map((key, place) => ({ key, value: 1, rev: place + 1 }));
   node.behaviour = ({ op, from = '', since = 0 }) => {

@@ -9,10 +9,10 @@ import { connect } from '../../../lib/client/client.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { raftmqInTerminal } from './process.ts';
 
-/** A bound that only a hang exceeds. */
+/** Long enough that only a hang exceeds it. */
 const BOUND_MS = 90_000;
 
-/** `raftmq start` as a terminal would run it. */
+/** Runs `raftmq start` in its own process group, as a terminal does. */
 async function start(t: ExecutionContext, nodes: number, ...argv: string[]) {
   const folder = temporaryDirectory(t);
   const ports = await freePorts(nodes * 3);
@@ -35,15 +35,15 @@ async function start(t: ExecutionContext, nodes: number, ...argv: string[]) {
   return {
     ...run(...argv),
     config,
-    /** The same once more. */
+    /** Runs `raftmq start` again with the same configuration. */
     again: run,
-    /** The process of a node, from its lock file. */
+    /** Returns the PID of a node, from its lock file. */
     pidOf: (id: number) => Number(readFileSync(join(config.data, String(id), 'lock'), 'utf8')),
   };
 }
 
 test.serial(
-  'it says where to connect and when there is a leader, misses those that end, and Ctrl-C stops all',
+  'start prints the endpoints and the leader, reports nodes that exit, and stops all on Ctrl-C',
   async (t) => {
     const { signal, config, again, pidOf, waitForStdout, finish } = await start(t, 4);
     await waitForStdout(/^raftmq │ node \d leads; the cluster is ready after \d+\.\d s$/);
@@ -59,16 +59,16 @@ test.serial(
     t.regex(
       await waitForStdout(/^raftmq │ node 4 has stopped/),
       /the others go on$/,
-      'it cannot come back',
+      'a removed node gets no restart hint',
     );
     process.kill(pidOf(2), 'SIGKILL');
     const killed = await waitForStdout(/^raftmq │ node 2 was ended by SIGKILL; the others go on/);
     t.regex(killed, /To start it again: .*node .*--id 2 --config=/);
 
-    signal('SIGINT'); // a terminal signals the whole group
+    signal('SIGINT'); // A terminal signals the whole process group.
     const { code, stdout } = await finish();
     t.is(code, 0);
-    t.notRegex(stdout, /^node .* info /m, 'only what needs care is shown');
+    t.notRegex(stdout, /^node .* info /m, 'info messages are hidden');
     const details = readFileSync(join(config.data, 'start.log'), 'utf8');
     for (const { id, client: asked, events } of config.nodes) {
       t.regex(stdout, new RegExp(`^raftmq │ ${id} +${asked} +${events}$`, 'm'));
@@ -81,7 +81,7 @@ test.serial(
 );
 
 test.serial(
-  'SIGTERM to the parent alone stops all, in threads too; --nodes K is a cluster of the first K, and grows when all are started',
+  'start stops threaded nodes on SIGTERM, and grows a --nodes K cluster when run with all nodes',
   async (t) => {
     const options = ['--nodes', '1', '--runtime', 'threaded', '--log.format', 'json'];
     const { child, signal, again, waitForStdout, finish } = await start(t, 2, ...options);
@@ -89,7 +89,7 @@ test.serial(
     child.kill('SIGTERM');
     const { code, stdout, stderr } = await finish();
     t.is(code, 0);
-    // with log.format json standard output is the JSON of the nodes and nothing else
+    // With --log.format json, standard output contains only the JSON logs of the nodes.
     for (const line of stdout.trimEnd().split('\n')) t.is(JSON.parse(line).node, 1);
     t.regex(stderr, /node 1 leads; the cluster is ready/);
     t.false(signal(0));
@@ -102,30 +102,33 @@ test.serial(
   },
 );
 
-test.serial('what is in the way is said before any node is started', async (t) => {
-  const squatter = createServer().listen(0, '127.0.0.1');
-  t.teardown(() => squatter.close());
-  await once(squatter, 'listening');
-  const { port } = squatter.address() as AddressInfo;
-  const taken = {
-    id: 1,
-    peer: `tcp://127.0.0.1:${port}`,
-    client: 'tcp://127.0.0.1:1',
-    events: 'tcp://127.0.0.1:2',
-  };
-  const { finish, again } = await start(t, 1, '--nodes', JSON.stringify([taken]));
-  const { code, stdout, stderr } = await finish();
-  t.deepEqual([code, stdout], [1, '']);
-  t.regex(
-    stderr,
-    new RegExp(`^raftmq: .*:${port} \\(peer of node 1\\): the port is in use; stop .*\\n$`),
-  );
-  const elsewhere = await again('--data', '/dev/null').finish();
-  t.deepEqual([elsewhere.code, elsewhere.stdout], [1, '']);
-  t.regex(elsewhere.stderr, /^raftmq: .*cannot write to \/dev\/null: .*--data DIR\n$/);
-});
+test.serial(
+  'start reports a port in use or an unwritable directory before it starts any node',
+  async (t) => {
+    const squatter = createServer().listen(0, '127.0.0.1');
+    t.teardown(() => squatter.close());
+    await once(squatter, 'listening');
+    const { port } = squatter.address() as AddressInfo;
+    const taken = {
+      id: 1,
+      peer: `tcp://127.0.0.1:${port}`,
+      client: 'tcp://127.0.0.1:1',
+      events: 'tcp://127.0.0.1:2',
+    };
+    const { finish, again } = await start(t, 1, '--nodes', JSON.stringify([taken]));
+    const { code, stdout, stderr } = await finish();
+    t.deepEqual([code, stdout], [1, '']);
+    t.regex(
+      stderr,
+      new RegExp(`^raftmq: .*:${port} \\(peer of node 1\\): the port is in use; stop .*\\n$`),
+    );
+    const elsewhere = await again('--data', '/dev/null').finish();
+    t.deepEqual([elsewhere.code, elsewhere.stdout], [1, '']);
+    t.regex(elsewhere.stderr, /^raftmq: .*cannot write to \/dev\/null: .*--data DIR\n$/);
+  },
+);
 
-test.serial('a node that fails is named with its reason, and makes the exit code 1', async (t) => {
+test.serial('start reports why a node failed and exits with 1', async (t) => {
   const { child, config, again, waitForStdout, finish } = await start(t, 1);
   await waitForStdout(/is ready/);
   child.kill('SIGTERM');
@@ -137,7 +140,7 @@ test.serial('a node that fails is named with its reason, and makes the exit code
   t.regex(stdout, /^raftmq │ node 1 has failed with exit code 1$/m);
 });
 
-test.serial('if the parent dies at once, its nodes stop by themselves', async (t) => {
+test.serial('the nodes stop if start is killed', async (t) => {
   const { child, signal, waitForStdout } = await start(t, 1);
   await waitForStdout(/is ready/);
   child.kill('SIGKILL');
@@ -146,13 +149,13 @@ test.serial('if the parent dies at once, its nodes stop by themselves', async (t
   t.false(signal(0));
 });
 
-test.serial('a second Ctrl-C ends at once whatever hangs, and that is a 1', async (t) => {
+test.serial('a second Ctrl-C makes start kill a hanging node and exit with 1', async (t) => {
   const { child, signal, pidOf, waitForStdout, finish } = await start(t, 1);
   await waitForStdout(/is ready/);
-  process.kill(pidOf(1), 'SIGSTOP'); // it will not answer
+  process.kill(pidOf(1), 'SIGSTOP'); // Make the node hang.
   child.kill('SIGINT');
   await waitForStdout(/^raftmq │ stopping \(SIGINT\)/);
-  await wait(600); // less would be taken for the same press
+  await wait(600); // A shorter delay would count as the same key press.
   child.kill('SIGINT');
   const { code, stdout } = await finish();
   t.is(code, 1);

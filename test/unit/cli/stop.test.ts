@@ -23,7 +23,7 @@ function telling(t: ExecutionContext, boundMs = 60_000) {
   return { source, clock, told, hasEnded };
 }
 
-test('a second signal ends at once', async (t) => {
+test('a second signal forces an exit', async (t) => {
   const { source, clock, told } = telling(t);
   source.emit('SIGINT', 'SIGINT');
   clock.now = 501;
@@ -31,7 +31,7 @@ test('a second signal ends at once', async (t) => {
   t.is(await told.exitForced, 'SIGINT again');
 });
 
-test('one press of Ctrl-C that arrives twice, by way of npm, is one signal', async (t) => {
+test('a Ctrl-C that npm delivers twice counts as one signal', async (t) => {
   const { source, clock, hasEnded } = telling(t);
   source.emit('SIGINT', 'SIGINT');
   clock.now = 100;
@@ -39,7 +39,7 @@ test('one press of Ctrl-C that arrives twice, by way of npm, is one signal', asy
   t.false(await hasEnded());
 });
 
-test('a child stops when its parent says so or is gone, and neither is impatience', async (t) => {
+test('a stop message or disconnect from the parent requests a stop but never forces an exit', async (t) => {
   const { source, clock, told, hasEnded } = telling(t);
   source.emit('message', { kind: 'something else' });
   source.emit('message', STOP_MESSAGE);
@@ -50,25 +50,25 @@ test('a child stops when its parent says so or is gone, and neither is impatienc
   t.false(await hasEnded());
 });
 
-test('a stop that takes longer than its bound ends', async (t) => {
+test('a shutdown that exceeds the timeout forces an exit', async (t) => {
   const { source, told } = telling(t, 10);
   source.emit('SIGTERM', 'SIGTERM');
   t.is(await told.exitForced, 'not done after 0.01 s');
 });
 
-test('the bound only runs once a stop was asked for', async (t) => {
+test('the shutdown timeout does not start before a stop request', async (t) => {
   const { hasEnded } = telling(t, 1);
   await new Promise((resolve) => setTimeout(resolve, 20));
   t.false(await hasEnded());
 });
 
-test('closed, it leaves nothing behind', (t) => {
+test('close removes all listeners', (t) => {
   const source = new EventEmitter();
   listenForStop(source, 10).close();
   t.deepEqual(source.eventNames(), []);
 });
 
-test('a parent that died before anybody listened is noticed, too', async (t) => {
+test('listenForStop detects a parent that exited before it was called', async (t) => {
   const source = Object.assign(new EventEmitter(), { connected: false });
   const told = listenForStop(source, 60_000);
   t.teardown(told.close);
@@ -92,7 +92,7 @@ function toldThat(promises: Partial<StopSignals>): StopSignals {
   return { stopRequested: NEVER, exitForced: NEVER, close: () => {}, ...promises };
 }
 
-test('told to stop while the node still starts, it says so at once and stops it afterwards', async (t) => {
+test('a stop request during startup is logged immediately, and the node stops after it has started', async (t) => {
   const { events, logger, onFault } = recorder();
   const start = async () => {
     await new Promise(setImmediate);
@@ -106,14 +106,14 @@ test('told to stop while the node still starts, it says so at once and stops it 
   t.deepEqual(events(), ['stopping', 'node starts', 'node stops', 'stopped']);
 });
 
-test('a node that still waits for its port when it is told to stop has stopped', async (t) => {
+test('serve returns 0 if a stop is requested while the node still waits for its port', async (t) => {
   const { events, logger, onFault } = recorder();
   const told = toldThat({ stopRequested: Promise.resolve('SIGTERM') });
   t.is(await serve(() => NEVER, logger, told, onFault), 0);
   t.deepEqual(events(), ['stopping', 'stopped']);
 });
 
-test('a node that dies is a fault, and a 1', async (t) => {
+test('serve reports a node failure and returns 1', async (t) => {
   const { said, logger, onFault } = recorder();
   const ended = Promise.reject(FULL);
   t.is(
@@ -123,7 +123,7 @@ test('a node that dies is a fault, and a 1', async (t) => {
   t.deepEqual(said, [['fatal', { error: FULL }]]);
 });
 
-test('a stack is shown for a bug only, and causes are told once', (t) => {
+test('toErrorReport includes a stack only for bugs, and each cause only once', (t) => {
   const bug = toErrorReport(new InvariantViolation('commit went back'));
   t.regex(bug.reason, /^commit went back \(a bug in raftmq/);
   t.regex(bug.stack ?? '', /InvariantViolation: commit went back\n {4}at /);
@@ -137,7 +137,7 @@ test('a stack is shown for a bug only, and causes are told once', (t) => {
   t.deepEqual(toErrorReport('text'), { reason: 'text' });
 });
 
-test('an addon that does not load here is told with what the program needs', (t) => {
+test('toErrorReport lists the system requirements if a native addon fails to load', (t) => {
   for (const message of [
     'No native build was found for platform=linux arch=x64\nattempted loading from: x',
     "/lib/libc.so.6: version `GLIBC_2.34' not found (required by node.napi.glibc.node)",
@@ -151,7 +151,7 @@ test('an addon that does not load here is told with what the program needs', (t)
   }
 });
 
-test('a stop that fails is a fault', async (t) => {
+test('serve reports a failed shutdown and returns 1', async (t) => {
   const { events, logger, onFault } = recorder();
   const node = { ended: NEVER, stop: () => Promise.reject(new StorageError('IO', 'sync failed')) };
   t.is(

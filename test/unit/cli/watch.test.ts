@@ -9,7 +9,7 @@ import { raftmq } from './process.ts';
 
 const packr = new Packr({ useRecords: false });
 
-/** A node's event port, and the script listening to it. */
+/** Binds a fake event port and runs `raftmq events` against it. */
 async function listening(t: ExecutionContext, run: typeof command, ...argv: string[]) {
   const socket = new XPublisher();
   socket.linger = 0;
@@ -25,7 +25,7 @@ async function listening(t: ExecutionContext, run: typeof command, ...argv: stri
   return { script, publish, socket, subscriptions };
 }
 
-test('events: each is one JSON object a line with its topic; what is none is said to be none', async (t) => {
+test('events --json prints one object per event with its topic, and warns about invalid events', async (t) => {
   const { script, publish, socket, subscriptions } = await listening(t, command, '--json');
   await publish('raft.role', { node: 1, at: 5, seq: 1, role: 'leader', term: 2 });
   await socket.send(['kv.a', Buffer.from([0xc1])]);
@@ -46,7 +46,7 @@ test('events: each is one JSON object a line with its topic; what is none is sai
   t.is(code, 0);
 });
 
-test('events: topics are subscribed to by their prefixes, and gaps are then no news', async (t) => {
+test('events subscribes to topic prefixes and does not report gaps when filtering', async (t) => {
   const { script, publish, subscriptions } = await listening(t, command, 'raft.', 'kv.a');
   await publish('peer.up', { node: 1, at: 0, seq: 1, peer: 2 });
   await publish('kv.a1', { node: 1, at: 0, seq: 5, rev: 1, key: 'a1', deleted: true });
@@ -62,7 +62,7 @@ test('events: topics are subscribed to by their prefixes, and gaps are then no n
   t.deepEqual([code, stderr], [0, '']);
 });
 
-test('events: those that were missed are reported, a node that starts anew is not', async (t) => {
+test('events reports missed events, but not the sequence reset of a restarted node', async (t) => {
   const { script, publish } = await listening(t, command);
   for (const [node, seq] of [
     [1, 7],
@@ -80,13 +80,13 @@ test('events: those that were missed are reported, a node that starts anew is no
   script.signal('SIGINT');
   const { stderr, lines } = await script.finish();
   t.is(stderr, 'node 1: 3 events were missed (9 to 11)\n');
-  t.is(lines.length, 2, 'and the news are told once');
+  t.is(lines.length, 2, 'duplicate events are printed once');
 });
 
 for (const name of ['events', 'watch']) {
-  test(`${name}: that nobody is there is said after a while, and then it goes on trying`, async (t) => {
+  test(`${name} warns if no node is reachable and keeps trying`, async (t) => {
     const endpoint = await unusedEndpoint();
-    // a process of its own: it waits by the clock
+    // Use a separate process, so that the wait does not block the in-process commands.
     const script = raftmq(t, name, '--endpoints', endpoint);
     await script.waitForStderr(`no node could be reached yet at ${endpoint}; still trying`);
     script.child.kill('SIGINT');
@@ -97,41 +97,44 @@ for (const name of ['events', 'watch']) {
 const file = fileContext();
 const cluster = startInProcessCluster(file, 1, 20);
 
-/** A node, and how commands reach it. */
+/** Returns a client of the shared node, and the options that connect a command to it. */
 async function one() {
   const node = await cluster;
   return { client: node.client(), reach: ['--endpoints', node.config.nodes[0]?.client ?? ''] };
 }
 
-test.serial('watch: each change is one line, and the end says where to go on', async (t) => {
-  const { client, reach } = await one();
-  await client.put('orders/1', { apples: 3 });
-  await client.put('other', 1);
-  const script = command('watch', 'orders/', '--since', '0', '--json', ...reach);
-  await script.waitForStdout('"rev":1');
-  await client.delete('orders/1');
-  await script.waitForStdout('"rev":3');
-  script.signal('SIGINT');
-  // npm passes on what the terminal has told the whole group
-  script.signal('SIGINT');
-  const { code, lines, stderr } = await script.finish();
-  t.deepEqual(
-    lines.map((line) => JSON.parse(line)),
-    [
-      { rev: 1, key: 'orders/1', value: { apples: 3 } },
-      { rev: 3, key: 'orders/1', deleted: true },
-    ],
-  );
-  t.deepEqual([code, stderr], [0, '--since 3 goes on from here\n']);
+test.serial(
+  'watch prints one line per change, and the revision to resume from on exit',
+  async (t) => {
+    const { client, reach } = await one();
+    await client.put('orders/1', { apples: 3 });
+    await client.put('other', 1);
+    const script = command('watch', 'orders/', '--since', '0', '--json', ...reach);
+    await script.waitForStdout('"rev":1');
+    await client.delete('orders/1');
+    await script.waitForStdout('"rev":3');
+    script.signal('SIGINT');
+    // npm forwards the signal that the terminal has already sent to the whole group.
+    script.signal('SIGINT');
+    const { code, lines, stderr } = await script.finish();
+    t.deepEqual(
+      lines.map((line) => JSON.parse(line)),
+      [
+        { rev: 1, key: 'orders/1', value: { apples: 3 } },
+        { rev: 3, key: 'orders/1', deleted: true },
+      ],
+    );
+    t.deepEqual([code, stderr], [0, '--since 3 goes on from here\n']);
 
-  const people = command('watch', 'orders/', '--since', '0', ...reach);
-  await people.waitForStdout('deleted');
-  people.signal('SIGTERM');
-  const shown = ['orders/1 = {"apples":3}  rev 1', 'orders/1 deleted  rev 3'];
-  t.deepEqual((await people.finish()).lines, shown);
-});
+    const people = command('watch', 'orders/', '--since', '0', ...reach);
+    await people.waitForStdout('deleted');
+    people.signal('SIGTERM');
+    const shown = ['orders/1 = {"apples":3}  rev 1', 'orders/1 deleted  rev 3'];
+    t.deepEqual((await people.finish()).lines, shown);
+  },
+);
 
-test.serial('watch: in the shell it goes on until the input ends', async (t) => {
+test.serial('watch in the shell runs until the input ends', async (t) => {
   const { client, reach } = await one();
   const shell = command('shell', ...reach);
   shell.stdin.write(`watch ${'x'.repeat(1025)}\nwatch a b\nwatch ot 0\n`);
@@ -145,7 +148,7 @@ test.serial('watch: in the shell it goes on until the input ends', async (t) => 
 });
 
 test.serial(
-  'watch: changes that are gone end it with the remedy, or all keys are printed',
+  'watch fails with a hint after compaction, or prints all keys with --reread',
   async (t) => {
     const { client, reach } = await one();
     for (let i = 0; i < 2; i += 1) {

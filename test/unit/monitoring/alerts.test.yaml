@@ -3,12 +3,12 @@ rule_files: [../../monitoring/alerts.yaml]
 evaluation_interval: 1m
 
 tests:
-  # Each cluster (job) has one fault, after which it is named, and nothing but that alert fires there; where a disk is full it is filling, too.
+  # Each job is named after its one fault, and only that alert fires. A full disk also counts as filling.
   - interval: 1m
     input_series:
       - { series: 'raftmq_voters{job="NoLeader"}', values: '3x60' }
       - { series: 'raftmq_is_leader{job="NoLeader"}', values: '0x60' }
-      # not even one node answers any more
+      # All nodes of this cluster have stopped responding.
       - { series: 'raftmq_voters{job="NoLeader2"}', values: '3x9 stale' }
       - { series: 'raftmq_is_leader{job="NoLeader2"}', values: '1x9 stale' }
 
@@ -95,14 +95,14 @@ tests:
           - { labels: '{alertname="RaftmqFilesShort", job="FilesShort"}', value: 1 }
           - { labels: '{alertname="RaftmqNodesRefused", job="NodesRefused"}', value: 1 }
           - { labels: '{alertname="RaftmqErrorsLogged", job="ErrorsLogged"}', value: 1 }
-      # an upgrade may take a day
+      # The upgrade alert stays pending for a day.
       - expr: count by (alertname, job) (ALERTS{alertstate="pending"})
         eval_time: 1h
         exp_samples:
           - { labels: '{alertname="RaftmqUpgradeUnfinished", job="UpgradeUnfinished"}', value: 1 }
 
-  # Three nodes are restarted one after the other, two minutes each, the one that leads every time: nothing fires.
-  # Nor in a cluster of one node, of which none may ever fail.
+  # No alert fires when three nodes are restarted in turn for two minutes, each while it is the leader.
+  # No alert fires for a single-node cluster either, although it tolerates no failure.
   - interval: 1m
     input_series:
       - { series: 'up{job="r", instance="a"}', values: '1x9 0 0 1x50' }

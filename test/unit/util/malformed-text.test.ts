@@ -41,12 +41,12 @@ test('suggestions do not treat the properties of Object as known words', (t) => 
   t.is(suggestCommand('constructor', ['get']), null);
 });
 
-test('linesOf detects UTF-16 when the first chunk has only one byte', async (t) => {
+test('readLines detects UTF-16 when the first chunk has only one byte', async (t) => {
   const bytes = Buffer.from('\ufeffget a\n', 'utf16le');
   t.deepEqual(await collectLines([bytes.subarray(0, 1), bytes.subarray(1)]), ['get a']);
 });
 
-test('linesOf splits 200,000 carriage returns that precede an invalid line', async (t) => {
+test('readLines splits 200,000 carriage returns that precede an invalid line', async (t) => {
   const lines = await collectLines([Buffer.from(`${'\r'.repeat(200_000)}\n\xff\n`, 'latin1')]);
   t.is(lines.length, 200_001);
 });

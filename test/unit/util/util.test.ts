@@ -21,7 +21,7 @@ const ENDPOINTS = {
   'tcp://[fe80::1%eth0]:7101': ['fe80::1%eth0', 7101],
 } as const;
 
-test('an endpoint is a host and a port', (t) => {
+test('parseEndpoint returns the host and port of a valid endpoint', (t) => {
   for (const [endpoint, [host, port]] of Object.entries(ENDPOINTS)) {
     t.deepEqual([parseEndpoint(endpoint), validateEndpoint(endpoint)], [{ host, port }, null]);
   }
@@ -42,7 +42,7 @@ const NO_ENDPOINTS: readonly (readonly [says: RegExp, ...endpoints: string[]])[]
   [/nobody can connect/, 'tcp://*:7101', 'tcp://0.0.0.0:7101', 'tcp://[::]:7101'],
 ];
 
-test('what is no endpoint is shown, with what it should be', (t) => {
+test('validateEndpoint quotes an invalid endpoint and explains the error', (t) => {
   for (const [says, ...endpoints] of NO_ENDPOINTS) {
     for (const endpoint of endpoints) {
       const problem = validateEndpoint(endpoint) ?? '';
@@ -52,7 +52,7 @@ test('what is no endpoint is shown, with what it should be', (t) => {
   }
 });
 
-test('a name that was mistyped is guessed, if it is near', (t) => {
+test('nearest suggests a name only if it is similar', (t) => {
   const names = ['start', 'node', 'client', 'raft.heartbeat', 'raft.election', 'data'];
   for (const [word, name] of [
     ['strat', 'start'],
@@ -67,7 +67,9 @@ test('a name that was mistyped is guessed, if it is near', (t) => {
   }
 });
 
-/** Which of these are logged, each at its moment, and for how many others each stands. */
+/**
+ * Logs the events through a rate limiter, and returns those that pass with their suppressed counts.
+ */
 function limited(
   options: Omit<Parameters<typeof rateLimited>[1], 'by' | 'now'>,
   events: readonly (readonly [now: number, peer: number])[],
@@ -85,24 +87,24 @@ function limited(
   return lines;
 }
 
-test('one event of a kind passes in an interval, and the next one says how many did not', (t) => {
+test('rateLimited passes one event of a kind per interval and reports the suppressed count', (t) => {
   const events = [0, 5000, 9999, 10_000].map((at) => [at, 3] as const);
   t.deepEqual(limited({}, [...events, [10_000, 4]]), ['0: 3', '10000: 3, and 2 more', '10000: 4']);
 });
 
-test('a burst passes, as many in each interval', (t) => {
+test('rateLimited passes a burst of events in each interval', (t) => {
   const events = [0, 1, 2, 3, 999, 1000, 1001, 1002, 1003].map((at) => [at, 3] as const);
   const passed = ['0: 3', '1: 3', '2: 3', '1000: 3, and 2 more', '1001: 3', '1002: 3'];
   t.deepEqual(limited({ intervalMs: 1000, burst: 3 }, events), passed);
 });
 
-test('the table is bounded: past 1024 kinds the one whose interval began first is forgotten', (t) => {
+test('rateLimited evicts the oldest kind when it tracks more than 1024', (t) => {
   const events = Array.from({ length: 1025 }, (_, n) => [n, n] as const);
   const lines = limited({ intervalMs: 1e9 }, [...events, [2000, 2], [2000, 0]]);
-  t.deepEqual(lines.slice(1025), ['2000: 0'], 'forgotten, so it passes as new');
+  t.deepEqual(lines.slice(1025), ['2000: 0'], 'an evicted kind passes as new');
 });
 
-test('levels are limited apart: a warning does not hide an error', (t) => {
+test('rateLimited limits each level separately, so a warning does not suppress an error', (t) => {
   const said: string[] = [];
   const logger: Logger = {
     ...SILENT,
@@ -116,7 +118,7 @@ test('levels are limited apart: a warning does not hide an error', (t) => {
   t.deepEqual(said, ['warn disk', 'error disk']);
 });
 
-test('a call that signals interrupt is made again until it is through', (t) => {
+test('retryOnEintr repeats a call until it is not interrupted', (t) => {
   let calls = 0;
   const result = retryOnEintr(() => {
     calls += 1;
@@ -127,7 +129,7 @@ test('a call that signals interrupt is made again until it is through', (t) => {
   t.is(calls, 3);
 });
 
-test('any other failure is the caller’s', (t) => {
+test('retryOnEintr rethrows other errors', (t) => {
   const failure = Object.assign(new Error('Address in use'), { code: 'EADDRINUSE' });
   const thrown = t.throws(() =>
     retryOnEintr(() => {
@@ -137,7 +139,7 @@ test('any other failure is the caller’s', (t) => {
   t.is(thrown, failure);
 });
 
-test('what a terminal would obey is spelled, and what people write is left alone', (t) => {
+test('printable escapes control characters and leaves ordinary text unchanged', (t) => {
   t.is(
     printable('a\u009b31m\u202egpj\n\u200b\ufeff\u2028'),
     'a\\u009b31m\\u202egpj\\u000a\\u200b\\ufeff\\u2028',
@@ -147,7 +149,7 @@ test('what a terminal would obey is spelled, and what people write is left alone
     t.is(printable(text), text);
 });
 
-test('JSON means the same once it is printable', (t) => {
+test('printable and unambiguous preserve the value of JSON text', (t) => {
   const texts = fc.string({ unit: 'binary' });
   fc.assert(
     fc.property(texts, (text) => {
@@ -159,20 +161,20 @@ test('JSON means the same once it is printable', (t) => {
   );
 });
 
-test('names that differ are shown differently', (t) => {
+test('unambiguous prints different names differently', (t) => {
   const names = ['café', 'cafe\u0301', 'caf\u00e9\u200d', 'a b', 'a\u00a0b', 'a\u200db'];
   t.is(new Set(names.map(unambiguous)).size, names.length);
   t.is(unambiguous('cafe\u0301'), 'cafe\\u0301');
   t.is(unambiguous('café'), 'café');
 });
 
-test('a character is named so that one finds it', (t) => {
+test('describeCharacter gives the name and code point of a character', (t) => {
   t.is(describeCharacter('\u00a0'), 'a no-break space (U+00A0)');
   t.is(describeCharacter('“'), '“ (U+201C)');
   t.is(describeCharacter('\u202e'), 'U+202E');
 });
 
-test('what came along by accident is named', (t) => {
+test('findStrayCharacter describes accidental whitespace, quotes and invisible characters', (t) => {
   for (const [value, stray] of [
     ['data/kept', null],
     ["it's data", null],
@@ -190,7 +192,7 @@ test('what came along by accident is named', (t) => {
 
 const bigEndian = (text: string): Buffer => Buffer.from(text, 'utf16le').swap16();
 
-test('UTF-8 and UTF-16 are read, with and without a byte-order mark', (t) => {
+test('decodeText reads UTF-8 and UTF-16 with and without a byte-order mark', (t) => {
   const text = '{ "a": "é€😀" }\r\n';
   for (const mark of ['', '\ufeff']) {
     t.deepEqual(decodeText(Buffer.from(mark + text)), { text });
@@ -201,7 +203,7 @@ test('UTF-8 and UTF-16 are read, with and without a byte-order mark', (t) => {
 
 const SAVE = 'save it as UTF-8';
 
-test('what is in no encoding is told with its place', (t) => {
+test('decodeText reports the position or encoding of undecodable input', (t) => {
   const cut = Buffer.concat([Buffer.from('é\n😀é'), Buffer.from([0xe2, 0x82])]);
   for (const [bytes, problem] of [
     [Buffer.from('put Müller 1', 'latin1'), 'line 1 is not UTF-8 (byte FC, column 6)'],
@@ -225,7 +227,7 @@ async function linesIn(bytes: Buffer, cuts: readonly number[] = []): Promise<unk
   return lines;
 }
 
-test('lines are the same however they arrive', async (t) => {
+test('readLines yields the same lines for any chunking of the input', async (t) => {
   const bytes = Buffer.from('\ufeffput é 1\r\n\nput b\u2028c 😀\rget a');
   const lines = ['put é 1', '', 'put b\u2028c 😀', 'get a'];
   await fc.assert(
@@ -240,7 +242,7 @@ test('lines are the same however they arrive', async (t) => {
   t.deepEqual(await linesIn(Buffer.alloc(0)), []);
 });
 
-test('a line that is not UTF-8 does not keep the others from being read', async (t) => {
+test('readLines continues after a line with invalid UTF-8', async (t) => {
   const bytes = Buffer.from('get a\nget ü\nget b', 'latin1');
   const problem = `line 2 is not UTF-8 (byte FC, column 5): ${SAVE}`;
   t.deepEqual(await linesIn(bytes), ['get a', { problem }, 'get b']);
@@ -250,7 +252,7 @@ test('a line that is not UTF-8 does not keep the others from being read', async 
 const OR_END = 'where a name in double quotes or "}" is expected';
 const VALUE = 'where a value is expected';
 
-/** A text, where it is wrong, and what is said of it. */
+/** Invalid JSON texts, with the position and the message of the expected error. */
 const FAULTS: readonly (readonly [text: string, place: string, says: string])[] = [
   ['', '1:1', `found the end of the text ${VALUE}`],
   ['{', '1:2', `found the end of the text ${OR_END}`],
@@ -259,7 +261,7 @@ const FAULTS: readonly (readonly [text: string, place: string, says: string])[] 
   ['[1, 2', '1:6', 'found the end of the text where "," or "]" is expected'],
   ['[1]]', '1:4', 'found ] where the end of the text is expected'],
   ['{\n  "a": 1\n  "b": 2\n}', '3:3', 'found "b" where "," or "}" is expected'],
-  // habits of other notations
+  // Syntax from other languages
   ['{"a":1,}', '1:8', 'leave out the comma before it'],
   ['[1, ]', '1:5', `found ] ${VALUE}: leave out the comma before it`],
   ['{"a":1},', '1:8', 'found , where the end of the text is expected: leave it out'],
@@ -269,18 +271,18 @@ const FAULTS: readonly (readonly [text: string, place: string, says: string])[] 
   ['{\r\n\t"a": // why\r\n1}', '2:7', `found a comment ${VALUE}: JSON has none, leave it out`],
   ['{\u201ca\u201d: 1}', '1:2', `found \u201c (U+201C) ${OR_END}: write "`],
   ['[\u00a01]', '1:2', 'found a no-break space (U+00A0)'],
-  // texts
+  // Strings
   ['["a\tb"]', '1:4', 'found a tab (U+0009) inside of quotes: write \\t'],
   ['{"a": "C:\\x"}', '1:10', 'means nothing in JSON: write \\\\, or / in a path'],
   ['["a\nb"]', '1:2', 'a double quote is not closed on its line'],
-  // what JSON.parse loses
+  // Input that JSON.parse accepts but changes
   ['{"a": {"b": 1},\n "c": 2, "a": 3}', '2:10', '"a" is there twice (lines 1 and 2)'],
   ['[{"a": 1, "\\u0061": 1}]', '1:11', '"a" is there twice (columns 3 and 11)'],
   ['123456789012345678901', '1:1', 'has more than 64 bits: write it in double quotes'],
   ['[1e999]', '1:2', '1e999 is too large for a number: write it in double quotes'],
 ];
 
-test('what is wrong with a text is told with its place, and what to write instead', (t) => {
+test('readJson reports the position of a syntax error and suggests a fix', (t) => {
   for (const [text, place, says] of FAULTS) {
     const read = readJson(text);
     if (!('problem' in read)) return t.fail(text);
@@ -291,20 +293,20 @@ test('what is wrong with a text is told with its place, and what to write instea
   }
 });
 
-test('integers are read as they are written', (t) => {
+test('readJson parses large integers exactly', (t) => {
   const value = [9007199254740992, 9007199254740993n, -9007199254740993n, 18446744073709551615n];
   t.deepEqual(readJson(`[${value.join()}]`), { value });
   t.deepEqual(readJson('9007199254740993'), { value: 9007199254740993n });
   t.deepEqual(readJson('100000000000000000000'), { value: 1e20 });
 });
 
-test('a name cannot change what every object has', (t) => {
+test('readJson does not let a __proto__ field set the prototype', (t) => {
   const read = readJson('{"__proto__": {"polluted": 1}}') as { value: object };
   t.deepEqual(Object.keys(read.value), ['__proto__']);
   t.false('polluted' in read.value);
 });
 
-test('it takes what JSON.parse takes, and gives the same', (t) => {
+test('readJson accepts the same texts as JSON.parse and returns the same values', (t) => {
   const bits = ['{', '}', '[', ']', ',', ':', '"a"', '"\\u00e9"', '1', '-0.5e+3', '01', 'true'];
   const garbage = ['null', ' ', '\n', '"', "'", '\\', '.', '-', 'nul', '\u0001', '\u0085', 'é'];
   const pieces = fc.array(fc.constantFrom(...bits, ...garbage), { maxLength: 8 });
@@ -334,7 +336,7 @@ function rounded(value: unknown): string {
   return JSON.stringify(value, (_, part) => (typeof part === 'bigint' ? Number(part) : part));
 }
 
-test('short pieces and long ones have the checksum that zlib gives them', (t) => {
+test('checksumRange matches zlib for short and long ranges', (t) => {
   const bytes = Buffer.from(Array.from({ length: 700 }, (_, i) => (i * 167) ^ (i >> 3)));
   for (const length of [0, 1, 7, 8, 9, 16, 23, 511, 512, 513, 690]) {
     t.is(checksumRange(bytes, 3, 3 + length), checksum(bytes.subarray(3, 3 + length)), `${length}`);

@@ -33,7 +33,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** The folders that may import each package. Tests, examples and benchmarks may import any. */
-const HOMES: Readonly<Record<string, readonly string[]>> = {
+const PACKAGE_FOLDERS: Readonly<Record<string, readonly string[]>> = {
   rxjs: ['streams'],
   // The benchmark's raw-protocol driver bypasses the client library on purpose.
   zeromq: ['lib/transport', 'lib/client', 'lib/cli/bench'],
@@ -46,8 +46,8 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
   'lit-html': ['lib/dashboard'],
 };
 
-/** The core is a function of its arguments, so the world has no name there. */
-const UNTOUCHABLE =
+/** The Raft core must be deterministic, so it may not use clocks, randomness, I/O or promises. */
+const NONDETERMINISTIC =
   /\b(Date|performance|process|Promise|async|await|setTimeout|setInterval|setImmediate|queueMicrotask|console)\b|Math\.random|from 'node:/;
 
 type Source = {
@@ -56,7 +56,7 @@ type Source = {
   readonly text: string;
   /** The text without comments. */
   readonly code: string;
-  /** What it imports, as written. */
+  /** The import specifiers, as written. */
   readonly imports: readonly string[];
 };
 
@@ -80,17 +80,22 @@ function folderOf(path: string): string {
   return top === 'lib' ? `${top}/${second}` : top;
 }
 
-/** Fails with every offence there is, so that one run shows all there is to do. */
-function none(t: ExecutionContext, offences: (source: Source) => readonly string[]): void {
+/** Fails with the list of all violations, so that one run shows everything to fix. */
+function assertNoViolations(
+  t: ExecutionContext,
+  findViolations: (source: Source) => readonly string[],
+): void {
   t.true(SOURCES.length > 50, 'the sources are found');
   t.deepEqual(
-    SOURCES.flatMap((source) => offences(source).map((offence) => `${source.path}: ${offence}`)),
+    SOURCES.flatMap((source) =>
+      findViolations(source).map((violation) => `${source.path}: ${violation}`),
+    ),
     [],
   );
 }
 
-test('imports point down the layers', (t) => {
-  none(t, ({ path, folder, imports }) =>
+test('each folder imports only from lower layers', (t) => {
+  assertNoViolations(t, ({ path, folder, imports }) =>
     imports
       .filter((target) => target.startsWith('.'))
       .map((target) => folderOf(normalize(join(dirname(path), target))))
@@ -139,51 +144,56 @@ test('modules have no import cycles, including type-only and dynamic imports', (
   );
 });
 
-test('each package is used where it is at home', (t) => {
-  none(t, ({ path, folder, imports }) => {
+test('each dependency is imported only by its designated folders', (t) => {
+  assertNoViolations(t, ({ path, folder, imports }) => {
     if (['test', 'examples', 'bench'].includes(folder)) return [];
-    return Object.entries(HOMES)
-      .filter(([name, homes]) => {
+    return Object.entries(PACKAGE_FOLDERS)
+      .filter(([name, folders]) => {
         const used = imports.some((target) => target === name || target.startsWith(`${name}/`));
-        return used && !homes.some((home) => path.startsWith(`${home}/`));
+        return used && !folders.some((allowed) => path.startsWith(`${allowed}/`));
       })
-      .map(([name, homes]) => `${name} is at home in ${homes.join(' and ')}`);
+      .map(([name, folders]) => `${name} may be imported only in ${folders.join(' and ')}`);
   });
 });
 
-test('the core is pure', (t) => {
-  none(t, ({ folder, code }) => {
-    const found = folder === 'lib/raft' ? UNTOUCHABLE.exec(code) : null;
+test('the Raft core uses no clock, randomness, I/O or promises', (t) => {
+  assertNoViolations(t, ({ folder, code }) => {
+    const found = folder === 'lib/raft' ? NONDETERMINISTIC.exec(code) : null;
     return found === null ? [] : [`uses ${found[0]}`];
   });
 });
 
-test('no file only passes on what others export', (t) => {
-  none(t, ({ code }) => {
+test('no file consists only of re-exports', (t) => {
+  assertNoViolations(t, ({ path, code }) => {
+    // Entry points keep renamed exports in a file of aliases.
+    if (path.endsWith('/deprecated.ts')) return [];
     const own = code.replace(/^(?:import|export\s+(?:type\s+)?(?:\*|\{))[^;]*;/gm, '').trim();
     return own === '' ? ['a barrel: import from where it is declared'] : [];
   });
 });
 
 test('files are named in kebab-case', (t) => {
-  none(t, ({ path }) =>
+  assertNoViolations(t, ({ path }) =>
     /^(?:[a-z\d]+(?:[-.][a-z\d]+)*\/)*[a-z\d]+(?:[-.][a-z\d]+)*\.ts$/.test(path)
       ? []
-      : ['its name'],
+      : ['the name is not in kebab-case'],
   );
 });
 
 const LEFTOVERS: readonly (readonly [RegExp, string])[] = [
   [/\b(?:TODO|FIXME|XXX|HACK)\b/, 'unfinished work'],
-  [/@ts-(?:ignore|nocheck|expect-error)/, 'the compiler is told to look away'],
+  [/@ts-(?:ignore|nocheck|expect-error)/, 'a suppressed type error'],
   [/\btest(?:\.\w+)?\.(?:only|skip)\(/, 'a test that keeps tests from running'],
-  [/\bcatch\s*(?:\([^)]*\)\s*)?\{\s*\}/, 'an empty catch: say why going on is right'],
-  [/(?<![\w.])\/(?:home|root|Users|work)\/\w/, 'a path of one machine'],
+  [
+    /\bcatch\s*(?:\([^)]*\)\s*)?\{\s*\}/,
+    'an empty catch block; add a comment that explains why it is safe',
+  ],
+  [/(?<![\w.])\/(?:home|root|Users|work)\/\w/, 'a host-specific path'],
 ];
 
-test('nothing is left lying about', (t) => {
-  none(t, ({ path, text }) => {
+test('sources contain no leftover markers, suppressions or local paths', (t) => {
+  assertNoViolations(t, ({ path, text }) => {
     if (path === 'test/architecture.test.ts') return [];
-    return LEFTOVERS.filter(([pattern]) => pattern.test(text)).map(([, why]) => why);
+    return LEFTOVERS.filter(([pattern]) => pattern.test(text)).map(([, reason]) => reason);
   });
 });

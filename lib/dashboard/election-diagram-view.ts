@@ -7,7 +7,7 @@ const WIDTH = 1200;
 const LEFT_MARGIN = 74;
 const TOP_MARGIN = 34;
 const LANE_HEIGHT = 36;
-/** How long mail is drawn to take of which nobody knows when it left, or that never came, in ms. */
+/** The transit time, in ms, that is drawn for a message whose send or receive time is unknown. */
 const ASSUMED_DELAY_MS = 12;
 
 const LABELS: Readonly<Record<TracedMessageKind, (arrow: MessageArrow) => string>> = {
@@ -19,11 +19,12 @@ const LABELS: Readonly<Record<TracedMessageKind, (arrow: MessageArrow) => string
   Heartbeat: ({ term }) => `heartbeat in term ${term}`,
 };
 
+/** Renders an election as an SVG sequence diagram, with one horizontal lane per node. */
 export function renderElectionDiagram(
   diagram: ElectionDiagram,
   ids: readonly number[],
 ): TemplateResult {
-  const { from, to, leadership, former, flights } = diagram;
+  const { from, to, leadership, previous, arrows } = diagram;
   const x = (at: number): number =>
     round(LEFT_MARGIN + ((at - from) / (to - from)) * (WIDTH - LEFT_MARGIN - 8));
   const y = (id: number): number => TOP_MARGIN + LANE_HEIGHT * (ids.indexOf(id) + 0.5);
@@ -40,10 +41,10 @@ export function renderElectionDiagram(
       return svg`<text class="name" x="4" y=${y(id) + 4}>node ${id}</text>
         <line class="lane" x1=${LEFT_MARGIN} x2=${WIDTH - 8} y1=${y(id)} y2=${y(id)} />`;
     })}
-    ${former && leaderBar(former.node, x(from), gapFrom)}
+    ${previous && leaderBar(previous.node, x(from), gapFrom)}
     ${leaderBar(leadership.node, elected, x(to))}
-    ${flights.map((arrow) => renderArrow(arrow, x, y))}
-    ${former && svg`<text x=${LEFT_MARGIN} y="16">term ${former.term}: node ${former.node}</text>`}
+    ${arrows.map((arrow) => renderArrow(arrow, x, y))}
+    ${previous && svg`<text x=${LEFT_MARGIN} y="16">term ${previous.term}: node ${previous.node}</text>`}
     <text x=${round((gapFrom + elected) / 2)} y="16" text-anchor="middle">
       ${leadership.gapMs === null ? nothing : formatDuration(leadership.gapMs)}</text>
     <text x=${x(to)} y="16" text-anchor="end">term ${leadership.term}: node ${leadership.node}</text>
@@ -72,17 +73,17 @@ function renderArrow(arrow: MessageArrow, x: (at: number) => number, y: (id: num
   </g>`;
 }
 
-/** In ms since its begin. */
+/** Returns the positions of the time axis ticks, in ms from the start of the diagram. */
 function tickOffsets({ from, to }: ElectionDiagram): readonly number[] {
   const step = [50, 100, 200, 500, 1000].find((ms) => (to - from) / ms <= 12) ?? 1000;
-  // the last one needs room for its name
+  // Drop a tick that is too close to the right edge for its label.
   const count = Math.floor((to - from) / step - 0.2) + 1;
   return Array.from({ length: count }, (_, i) => i * step);
 }
 
-function describeDiagram({ leadership, former }: ElectionDiagram): string {
+function describeDiagram({ leadership, previous }: ElectionDiagram): string {
   const { node, term, gapMs } = leadership;
-  const before = former ? `Node ${former.node} was the leader in term ${former.term}. ` : '';
+  const before = previous ? `Node ${previous.node} was the leader in term ${previous.term}. ` : '';
   const gap = gapMs === null ? '' : ` after ${formatDuration(gapMs)} without a leader`;
   return `${before}Node ${node} was elected for term ${term}${gap}.`;
 }

@@ -2,7 +2,10 @@ import type { TracedMessage, TracedMessageKind } from '../protocol/dashboard-eve
 import type { DashboardModel } from './model.ts';
 import type { Leadership } from './timeline.ts';
 
-/** A message on its way: null for when nobody knows that it left, or when it never came. */
+/**
+ * One message in the diagram. `sentAt` is null if the sender has no record of it, and `receivedAt`
+ * is null if it was not delivered.
+ */
 export type MessageArrow = {
   readonly from: number;
   readonly to: number;
@@ -15,12 +18,12 @@ export type MessageArrow = {
 
 export type ElectionDiagram = ReturnType<typeof buildElectionDiagram>;
 
-/** What is drawn before the last beat of the former leader, and after the election, in ms. */
+/** The margins shown before the previous leader's last heartbeat and after the election, in ms. */
 const BEFORE_MS = 160;
 const AFTER_MS = 200;
 const MAX_GAP_MS = 5000;
 
-/** A change of leader, message by message. Times are those of the clock of the node that leads then. */
+/** Builds the sequence diagram of an election. All times are on the new leader's clock. */
 export function buildElectionDiagram(
   model: DashboardModel,
   leadership: Leadership,
@@ -58,12 +61,15 @@ export function buildElectionDiagram(
     const moment = sentAt ?? receivedAt ?? 0;
     return moment >= from && moment <= to;
   });
-  return { from, to, leadership, former: previous, flights: arrows };
+  return { from, to, leadership, previous, arrows };
 }
 
 type MessagesByNode = ReadonlyMap<number, readonly TracedMessage[]>;
 
-/** Every message once: the n-th that one has sent of a kind is the n-th that the other has got of it. */
+/**
+ * Pairs sent and received records: the n-th message of a kind that one node sent is the n-th of
+ * that kind that the other node received.
+ */
 function matchAllMessages(
   ids: readonly number[],
   messages: MessagesByNode,
@@ -92,14 +98,15 @@ function matchMessages(
   const sent = outgoing.flatMap((message): MessageArrow[] => {
     const [sentAt, , , kind, term, detail] = message;
     const receivedAt = unmatched.get(matchKey(message))?.shift() ?? null;
-    // a beat that its receiver has not kept was not lost for that
+    // Nodes retain only a few heartbeats, so an unmatched one counts as lost only if a later one
+    // arrived.
     const isShown =
       kind !== 'Heartbeat' ||
       receivedAt !== null ||
       incoming.some((other) => isLaterHeartbeat(other, message));
     return isShown ? [{ from, to, kind, term, detail, sentAt, receivedAt }] : [];
   });
-  // who sent the others has ended since, and what it knew with it
+  // These messages have no send record, because their sender has exited and lost its records.
   const receivedOnly = incoming.filter((message) =>
     unmatched.get(matchKey(message))?.includes(message[0]),
   );
@@ -122,7 +129,10 @@ function matchKey([, , , kind, term, detail]: TracedMessage): string {
   return `${kind} ${term} ${detail}`;
 }
 
-/** Mail goes both ways, and none comes before it left: halfway between the two is as good as it gets. */
+/**
+ * Estimates each node's clock offset from the reference node. Like NTP, this assumes that the
+ * fastest message takes equally long in both directions.
+ */
 function estimateClockOffsets(
   reference: number,
   ids: readonly number[],

@@ -29,7 +29,7 @@ export function formatBytes(bytes: number): string {
   return `${value < 10 ? SHORT.format(value) : formatInteger(value)} ${UNITS[unit]}`;
 }
 
-/** In ms since the epoch, in the time of whoever looks; with the day if it is not today. */
+/** Formats ms since the epoch in the browser's time zone, with the date unless it is today. */
 export function formatTime(at: number, now = Date.now()): string {
   const isToday = DAY.format(at) === DAY.format(now);
   return isToday ? TIME.format(at) : `${DAY.format(at)} ${TIME.format(at)}`;

@@ -11,6 +11,7 @@ import type { DashboardModel } from './model.ts';
 import type { RateKind } from './rates.ts';
 import { formatNodeShare, type Timeline } from './timeline.ts';
 
+/** Summarizes the cluster in one line: the leader and the number of nodes that are up. */
 export function formatHeadline(model: DashboardModel): string {
   if (model.error !== null)
     return model.error.needsLogin ? 'Authentication required' : 'Dashboard unavailable';
@@ -37,13 +38,13 @@ export function renderSummary(model: DashboardModel, timeline: Timeline) {
     Served by node ${hello.node}.`;
 }
 
-function formatFaultTolerance(spare: number): string {
-  if (spare < 0) return 'Quorum is lost: the cluster cannot accept writes.';
-  if (spare === 0) return 'The cluster will lose quorum if one more voter fails.';
-  return `The cluster can tolerate ${formatCount(spare, 'more voter failure')}.`;
+function formatFaultTolerance(tolerated: number): string {
+  if (tolerated < 0) return 'Quorum is lost: the cluster cannot accept writes.';
+  if (tolerated === 0) return 'The cluster will lose quorum if one more voter fails.';
+  return `The cluster can tolerate ${formatCount(tolerated, 'more voter failure')}.`;
 }
 
-/** What the page itself lacks: its node, or the way of that to the others. */
+/** Renders a warning if the browser cannot reach its node, or that node cannot reach a quorum. */
 export function renderNotice(model: DashboardModel) {
   const { hello, error } = model;
   if (error !== null) return html`<p>${renderInlineCode(`${capitalize(error.message)}.`)}</p>`;
@@ -65,7 +66,7 @@ export function renderNotice(model: DashboardModel) {
   return html`<p>${notice}</p><p>Try another node: ${links}</p>`;
 }
 
-/** A sentence of ours; what stands between backticks in it is to be typed. */
+/** Renders text between backticks as code. The text must not come from users. */
 export function renderInlineCode(text: string) {
   return text.split('`').map((part, i) => (i % 2 === 0 ? part : html`<code>${part}</code>`));
 }

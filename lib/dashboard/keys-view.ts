@@ -6,7 +6,10 @@ import type { DashboardModel } from './model.ts';
 
 type SuccessfulListing = Extract<KeyListing, { keys: unknown }>;
 
-/** The keys that were looked for, and the chosen one with its past. All of it is text of users. */
+/**
+ * Renders the key list and the selected key with its previous versions. Keys and values are
+ * untrusted input and must only be rendered as text.
+ */
 export function renderKeys({ keys, changedKeys }: DashboardModel): TemplateResult {
   if (keys === null) return html`<p class="muted">Loading keys…</p>`;
   if ('problem' in keys) return html`<p class="muted">${keys.problem}</p>`;
@@ -58,7 +61,7 @@ function describeKey(selected: KeyDetails): string {
   );
 }
 
-/** JSON over several lines; what would not be the same afterwards stays as it is. */
+/** Indents a JSON value. Text that would not survive a round trip is returned unchanged. */
 function prettyPrint(text: string): string {
   if (!/^[{[]/.test(text)) return text;
   try {

@@ -1,16 +1,20 @@
 import type { DashboardMessage, KeyListing, KeyQuery } from '../protocol/dashboard-events.ts';
 import type { DashboardModel } from './model.ts';
 
-/** The node says something every second at least, so a connection that is silent for so long is none, in ms. */
+/** The node sends data at least once per second, so a connection that is idle this long is dead. */
 const IDLE_TIMEOUT_MS = 4000;
 const RECONNECT_DELAY_MS = 700;
-/** A page that nobody sees lets go of its connection after so long, in ms: a browser has few for one address. */
+/**
+ * A hidden tab closes its connection after this time, because browsers allow only a few connections
+ * per origin.
+ */
 const HIDDEN_TIMEOUT_MS = 60_000;
 const SESSION_STORAGE_KEY = 'raftmq session';
 
 /**
- * Read with `fetch`: an EventSource cannot show a session, and one in a cookie would go to everything on
- * the same machine.
+ * Streams server-sent events from the node into the model, and reconnects after a failure.
+ * It uses `fetch` because an EventSource cannot send an Authorization header, and a cookie would be
+ * sent to every service on the same host.
  */
 export class LiveConnection {
   readonly #model: DashboardModel;
@@ -31,7 +35,7 @@ export class LiveConnection {
   }
 
   async open(): Promise<void> {
-    // somebody who has the page open already may come by a link to it
+    // Opening a login link in a tab that already shows the dashboard changes only the URL fragment.
     window.addEventListener('hashchange', async () => {
       await this.#redeemTicket();
       this.#connection?.abort();
@@ -40,7 +44,7 @@ export class LiveConnection {
     await this.#run();
   }
 
-  /** Takes the ticket out of the address, if there is one, and has a session for it. */
+  /** If the URL contains a login ticket, removes it and exchanges it for a session token. */
   async #redeemTicket(): Promise<void> {
     const ticket = location.hash.slice(1);
     if (!ticket.includes('.')) return;
@@ -51,7 +55,7 @@ export class LiveConnection {
     else this.#updateModel({ error: { message: error ?? '', needsLogin: true } });
   }
 
-  /** Null if the node does not say: the page is shown no keys, or the connection broke. */
+  /** Returns null if the browser may not read keys or the request fails. */
   async queryKeys({ prefix, key }: KeyQuery): Promise<KeyListing | null> {
     const params = new URLSearchParams({ prefix, ...(key !== null && { key }) });
     try {
@@ -68,7 +72,7 @@ export class LiveConnection {
       try {
         await this.#readStream(this.#connection.signal);
       } catch {
-        // whatever it was, the next attempt will tell
+        // Every failure is handled by reconnecting.
       }
       clearTimeout(this.#idleTimer);
       this.#updateModel({ isConnected: false });

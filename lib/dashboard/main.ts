@@ -1,3 +1,4 @@
+/** The entry point of the dashboard in the browser. It connects the model to the views. */
 import { render } from 'lit-html';
 import type { DashboardHello } from '../protocol/dashboard-events.ts';
 import { buildElectionDiagram } from './election-diagram.ts';
@@ -23,25 +24,25 @@ import {
   SPANS,
 } from './timeline-view.ts';
 
-/** Pictures are drawn so often at most, and at least, in ms. */
+/** The shortest and the longest time between two renders. */
 const RENDER_DELAY_MS = 250;
 const REFRESH_MS = 1000;
 
 const selection = {
   span: SPANS[0]?.[1] as number,
-  /** The term whose election is shown; null for the newest. */
+  /** The term whose election is shown, or null for the latest. */
   term: null as number | null,
   key: null as string | null,
 };
 
 const model = new DashboardModel();
-let timeline: Timeline = { leaderships: [], absences: [], items: [] };
-/** How much had happened that is drawn, and in which second that was. */
+let timeline: Timeline = { leaderships: [], outages: [], items: [] };
+/** The model's `eventsVersion`, and the second, at the last full render. */
 let renderedEventsVersion = -1;
 let renderedSecond = -1;
 let isRenderScheduled = false;
 let renderedTerm = 0;
-/** The version of the node that this page came from. */
+/** The raftmq version that served these scripts. */
 let loadedVersion: string | null = null;
 
 const live = new LiveConnection(model, (message) => {
@@ -51,7 +52,7 @@ const live = new LiveConnection(model, (message) => {
 });
 
 function onHello({ version }: DashboardHello): void {
-  // the node runs another program since this page was loaded
+  // Reload the scripts if the node has restarted with a different version.
   if (loadedVersion !== null && loadedVersion !== version) location.reload();
   loadedVersion = version;
   void queryKeys();
@@ -74,9 +75,13 @@ function scheduleRender(): void {
   }, RENDER_DELAY_MS);
 }
 
-/** @param isAsked somebody has chosen what to see: while much happens, once a second is enough to read it. */
+/**
+ * Renders the dashboard. The statistics and the timeline update only once per second, so that they
+ * stay readable.
+ * @param isUserAction Render everything immediately, because the user changed the selection.
+ */
 function renderAll(isUserAction = false): void {
-  // once the node is gone its last words stand still
+  // Time stops while disconnected, so that the last known state stays on screen.
   if (model.isConnected) model.now = performance.now();
   renderCluster();
   renderKeyBrowser();
@@ -103,19 +108,22 @@ function renderCluster(): void {
   document.body.classList.toggle('stale', !model.isConnected);
 }
 
-/** The time line stays at its end unless somebody has scrolled back; the list follows what is seen of it. */
+/**
+ * Renders the timeline, which stays scrolled to the present unless the user has scrolled back. The
+ * event list follows the visible range.
+ */
 function renderTimelineSection(): void {
   const container = element('timeline');
-  // clocks differ: what has happened is not in the future
+  // A node's clock may be ahead of the browser's, but no event should appear in the future.
   const now = Math.max(Date.now(), timeline.items[0]?.at ?? 0);
   const isAtEnd = container.scrollLeft + container.clientWidth >= container.scrollWidth - 2;
-  const extent = chooseTimeRange(timeline, selection.span, now);
+  const range = chooseTimeRange(timeline, selection.span, now);
   const ids = model.memberNodes.map(({ id }) => id);
   renderInto('spans', renderSpanButtons(selection.span));
-  renderInto('timeline', renderTimeline(timeline, ids, extent, selectedElection()?.term ?? null));
+  renderInto('timeline', renderTimeline(timeline, ids, range, selectedElection()?.term ?? null));
   if (isAtEnd) container.scrollLeft = container.scrollWidth;
   const visibleFraction = (container.scrollLeft + container.clientWidth) / container.scrollWidth;
-  const until = isAtEnd ? now : extent.from + visibleFraction * (extent.to - extent.from);
+  const until = isAtEnd ? now : range.from + visibleFraction * (range.to - range.from);
   renderInto('items', renderEventList(timeline.items, until, now));
 }
 
@@ -143,7 +151,7 @@ function renderElection(): void {
     'diagram',
     renderElectionDiagram(buildElectionDiagram(model, leadership, previous), ids),
   );
-  // where there is no room for all of it, how it ended comes first
+  // On a narrow screen, show the result of the election first.
   if (renderedTerm !== term) element('diagram').scrollLeft = element('diagram').scrollWidth;
   renderedTerm = term;
 }
@@ -160,7 +168,9 @@ function renderKeyBrowser(): void {
   renderInto('keys', renderKeys(model));
 }
 
-/** The newest question about keys: while it is open, and up to which entry the answer is true. */
+/**
+ * The latest key query: its number, whether it is pending, and the applied index when it was sent.
+ */
 const keyQuery = { number: 0, isPending: false, applied: -1 };
 
 async function queryKeys(): Promise<void> {

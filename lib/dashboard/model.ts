@@ -9,41 +9,45 @@ import {
 import { majority } from '../util/majority.ts';
 import { Rates } from './rates.ts';
 
-/** A node that has not reported for so long is taken to be gone, in ms: it does so every second at least. */
+/** Nodes report at least once per second. A node that has not reported for this long is down. */
 const REPORT_TIMEOUT_MS = 3500;
-/** Happenings and letters of a node that are kept: a page may be open for months. */
+/**
+ * The most log events, and the most messages, kept per node. A dashboard may stay open for months.
+ */
 const MAX_RETAINED_EVENTS = 2000;
-/** What was sent before a link broke comes within this time; a node that goes on to report is reached some way. */
+/**
+ * Reports sent before a peer connection broke arrive within this time. A later report shows that
+ * the node is still reachable.
+ */
 const LATE_REPORT_MS = 1000;
 
 export type DisplayRole = 'leader' | 'follower' | 'learner' | 'candidate' | 'down';
 
-/** Why the node shows nothing; `isLocked` if it never will without a link. */
+/** Why the node rejected the connection. `needsLogin` is true if the user needs a login link. */
 export type ConnectionError = { readonly message: string; readonly needsLogin: boolean };
 
 export type NodeModel = NodeTimeline & {
   readonly id: number;
   report: NodeReport | null;
-  /** When it reported last, by the clock of the browser. */
+  /** When the last report arrived, on the browser's clock. */
   lastReportAt: number;
   readonly rates: Rates;
 };
 
-/** Messages of the node, folded one after the other. Pictures are drawn from this and from nothing else. */
+/** The dashboard state, built from the node's messages. All views render from this model. */
 export class DashboardModel {
   hello: DashboardHello | null = null;
-  /** The moment that is shown, by the clock of the browser. */
+  /** The time being displayed, on the browser's clock. */
   now = 0;
   isConnected = false;
-  /** What has to be done to see anything; null if nothing. */
   error: ConnectionError | null = null;
   readonly nodes = new Map<number, NodeModel>();
   readonly #disconnectedAt = new Map<number, number>();
   readonly rates = new Rates();
   keys: KeyListing | null = null;
-  /** Keys of the list whose values are new. */
+  /** The listed keys that changed most recently, for highlighting. */
   changedKeys: ReadonlySet<string> = new Set();
-  /** How often there was news of the past. */
+  /** Increases whenever timeline events arrive. */
   eventsVersion = 0;
 
   handleMessage(message: DashboardMessage, now: number): void {
@@ -101,7 +105,7 @@ export class DashboardModel {
     if (node.id === this.hello?.node) return this.isConnected;
     const lostAt = this.#disconnectedAt.get(node.id);
     if (this.now - node.lastReportAt > REPORT_TIMEOUT_MS) {
-      // an older program reports nothing, but the link to it tells
+      // Older versions send no reports, so rely on the state of the peer connection.
       return node.report === null && this.localNode?.report?.links.includes(node.id) === true;
     }
     return lostAt === undefined || node.lastReportAt > lostAt + LATE_REPORT_MS;
@@ -112,13 +116,13 @@ export class DashboardModel {
     this.keys = keys;
     const listed = listedKeys(keys);
     const changed = listed.filter(([key, rev]) => before.get(key) !== rev);
-    // others are listed once another beginning is looked for
+    // A listing for a different prefix contains different keys, which should not be highlighted.
     const isNewListing = listed.every(([key]) => !before.has(key));
     if (changed.length > 0)
       this.changedKeys = new Set(isNewListing ? [] : changed.map(([key]) => key));
   }
 
-  /** Notes since when the node of the page has no link to the others. */
+  /** Records when the local node lost its connection to each peer. */
   #trackLinks({ links }: NodeReport, now: number): void {
     for (const id of links) this.#disconnectedAt.delete(id);
     for (const id of this.nodes.keys()) {
@@ -126,7 +130,7 @@ export class DashboardModel {
     }
   }
 
-  /** Whom the newest term has for its leader, if that can be reached. */
+  /** The leader of the highest known term, or null if there is none or it is unreachable. */
   get leader(): NodeModel | null {
     const leading = this.memberNodes.filter((node) => {
       return node.report?.role === 'leader' && this.isReachable(node);
@@ -146,7 +150,7 @@ export class DashboardModel {
       : 'follower';
   }
 
-  /** How many more voters may go before nothing can be written any more; negative if that is so now. */
+  /** How many more voters can fail without losing quorum. Negative if quorum is already lost. */
   get failuresTolerated(): number {
     const surplus = (ids: readonly number[]): number => {
       const up = ids.filter((id) => this.isReachable(this.#node(id))).length;

@@ -4,15 +4,19 @@ import { formatBytes, formatCount, formatDuration, formatInteger } from './forma
 import type { DashboardModel, DisplayRole, NodeModel } from './model.ts';
 
 const MIN_WINDOW_ENTRIES = 100;
-/** It shows so many times as much as the slowest of those that are reached lacks, and what is written in so many s. */
+/**
+ * The log window covers at least this multiple of the largest lag among reachable followers, and at
+ * least `WINDOW_SECONDS` of writes.
+ */
 const WINDOW_LAG_FACTOR = 5;
 const WINDOW_SECONDS = 5;
-/** Who lacks no more than what is written in so many s keeps up: it is on its way. */
+/** A follower that lags by at most this many seconds of writes is shown as keeping up. */
 const IN_FLIGHT_SECONDS = 1;
 const WIDTH = 1000;
 
 type LogWindow = { readonly from: number; readonly to: number; readonly commit: number };
 
+/** Renders one row per member, with its role, its log position and its replication lag. */
 export function renderNodes(model: DashboardModel): readonly TemplateResult[] {
   const leader = model.leader;
   const others = new Map((leader?.report?.others ?? []).map((other) => [other[0], other]));
@@ -46,7 +50,7 @@ function chooseLogWindow(model: DashboardModel): LogWindow {
   const written = (model.rates.current('writes', model.now) ?? 0) * WINDOW_SECONDS;
   const wanted = Math.max(MIN_WINDOW_ENTRIES, WINDOW_LAG_FACTOR * lag, written);
   const step = 10 ** Math.floor(Math.log10(wanted));
-  // in few steps, or it would never stand still
+  // Round to a 1-2-5 scale, so that the window does not resize with every report.
   const span = step * ([1, 2, 5, 10].find((times) => times * step >= wanted) ?? 10);
   return { from: Math.max(0, to - span), to, commit };
 }
@@ -54,7 +58,9 @@ function chooseLogWindow(model: DashboardModel): LogWindow {
 type RowContext = {
   readonly model: DashboardModel;
   readonly window: LogWindow;
-  /** Entries of the leader that it does not have, and how long it takes to answer that, in ms. */
+  /**
+   * The node's lag behind the leader, in entries. `delay` is its heartbeat round-trip time in ms.
+   */
   readonly lag: number;
   readonly delay: number | null;
 };
@@ -99,13 +105,14 @@ function renderLogBar(
     const fraction = (index - from) / Math.max(1, to - from);
     return Math.round(Math.min(1, Math.max(0, fraction)) * WIDTH);
   };
-  // reports come at different moments: what a node lacks is measured by the leader, at one
+  // Reports from different nodes are taken at different times. Use the lag that the leader
+  // measured, which is consistent across nodes.
   const isMeasured = role !== 'down' && model.leader !== null;
   const last = isMeasured ? to - lag : (report?.last ?? 0);
   const shift = last - (report?.last ?? 0);
   const position = (index: number): number => x(Math.min(last, index + shift));
   const first = x((report?.first ?? 1) - 1);
-  // at the very end half of it would be cut off
+  // Keep the line inside the viewport, or half of its width would be clipped.
   const line = Math.min(WIDTH - 1, x(commit));
   const bar = (kind: string, from: number, to: number): TemplateResult =>
     svg`<rect class=${kind} x=${from} y="9" width=${Math.max(0, to - from)} height="12" />`;

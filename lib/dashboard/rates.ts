@@ -1,6 +1,6 @@
 import type { LatencyHistograms, NodeReport } from '../protocol/dashboard-events.ts';
 
-/** What the cluster does is told for steps of so many ms, and so many of them are kept. */
+/** Counts are aggregated into intervals of this length. */
 const INTERVAL_MS = 2000;
 const MAX_INTERVALS = 90;
 const RECENT_INTERVALS = 3;
@@ -8,7 +8,7 @@ const RECENT_INTERVALS = 3;
 export type RateKind = 'writes' | 'reads' | 'syncs';
 type Interval = { readonly at: number } & Record<RateKind, number[]>;
 
-/** What all nodes together have done lately: nodes tell how much they have done in all. */
+/** Computes recent rates and latency quantiles from the cumulative histograms in node reports. */
 export class Rates {
   readonly #intervals: Interval[] = [];
   readonly #last = new Map<number, { readonly run: number; readonly work: LatencyHistograms }>();
@@ -38,7 +38,7 @@ export class Rates {
     return interval;
   }
 
-  /** How many a second, step by step; the present one is not over and left out. */
+  /** Returns the rate per second for each completed interval, oldest first. */
   series(kind: RateKind, now: number): readonly number[] {
     const end = Math.floor(now / INTERVAL_MS);
     const totals = new Map(this.#intervals.map((interval) => [interval.at, total(interval[kind])]));
@@ -48,13 +48,13 @@ export class Rates {
     });
   }
 
-  /** How many a second now; null if nobody has counted for long enough. */
+  /** Returns the current rate per second, or null until the first interval is complete. */
   current(kind: RateKind, now: number): number | null {
     const last = this.series(kind, now).slice(-RECENT_INTERVALS);
     return last.length === 0 ? null : total(last) / last.length;
   }
 
-  /** That part of them took no more than so many ms; null if there were none lately. */
+  /** Returns a quantile of the recent latencies in ms, or null if there are no recent samples. */
   quantile(kind: RateKind, quantile: number, now: number): number | null {
     const since = Math.floor(now / INTERVAL_MS) - RECENT_INTERVALS - 2;
     const counts: number[] = [];
@@ -68,7 +68,7 @@ export class Rates {
     for (const [i, count] of counts.entries()) {
       const [from, to] = [this.#bounds[i - 1] ?? 0, this.#bounds[i]];
       if (to === undefined) return from * 1000;
-      // as if those of a step were spread evenly over it
+      // Interpolate linearly within the bucket.
       if (remaining <= count) return (from + ((to - from) * remaining) / count) * 1000;
       remaining -= count;
     }

@@ -1,45 +1,46 @@
 import { html, nothing, type TemplateResult } from 'lit-html';
 import { repeat } from 'lit-html/directives/repeat.js';
 import { formatDuration, formatTime } from './format.ts';
-import type { Leadership, Outage, Timeline, TimelineItem } from './timeline.ts';
+import type { Leadership, NodeOutage, Timeline, TimelineItem } from './timeline.ts';
 
-/** How much time is seen at once, if there is so much to tell of: a label and ms. */
+/** The selectable widths of the visible time range, as a label and a duration in ms. */
 export const SPANS: readonly (readonly [string, number])[] = [
   ['10 minutes', 600_000],
   ['1 hour', 3_600_000],
   ['1 day', 86_400_000],
   ['1 week', 604_800_000],
 ];
-/** A leadership has its name on it if it takes that part of what is seen. */
+/** A leadership bar gets a label if it covers at least this fraction of the visible range. */
 const MIN_LABELED_FRACTION = 0.07;
-/** One can scroll back so many times as far as is seen at once. */
+/** How far the timeline scrolls back, as a multiple of the visible range. */
 const MAX_SCREENS = 60;
 const MIN_RANGE_MS = 60_000;
 const TICKS = 5;
 
-export type TimeRange = { readonly from: number; readonly to: number; readonly span: number };
+export type TimelineRange = { readonly from: number; readonly to: number; readonly span: number };
 
-export function chooseTimeRange({ items }: Timeline, span: number, now: number): TimeRange {
+export function chooseTimeRange({ items }: Timeline, span: number, now: number): TimelineRange {
   const known = Math.max(MIN_RANGE_MS, (now - (items.at(-1)?.at ?? now)) * 1.04);
   const length = Math.min(MAX_SCREENS * span, known);
   return { from: now - length, to: now, span: Math.min(span, length) };
 }
 
+/** Renders one lane per node, with its leaderships and outages, above the event markers. */
 export function renderTimeline(
   timeline: Timeline,
   ids: readonly number[],
-  range: TimeRange,
+  range: TimelineRange,
   selected: number | null,
 ): TemplateResult {
   const { from, to, span } = range;
   const leftPercent = (at: number): string =>
     `${(Math.min(1, Math.max(0, (at - from) / (to - from))) * 100).toFixed(3)}%`;
-  // styles are set as properties: the page allows none that stand in its text
-  const style = ({ from, until }: Leadership | Outage): string =>
+  // Styles are set as DOM properties, because the content security policy forbids inline styles.
+  const style = ({ from, until }: Leadership | NodeOutage): string =>
     `left: ${leftPercent(from)}; width: calc(${leftPercent(until ?? to)} - ${leftPercent(from)})`;
-  const isVisible = ({ until }: Leadership | Outage): boolean => (until ?? to) > from;
+  const isVisible = ({ until }: Leadership | NodeOutage): boolean => (until ?? to) > from;
   const lanes = ids.map((id) => {
-    const outages = timeline.absences.filter((period) => period.node === id && isVisible(period));
+    const outages = timeline.outages.filter((period) => period.node === id && isVisible(period));
     const leaderships = timeline.leaderships.filter(
       (period) => period.node === id && isVisible(period),
     );
@@ -65,7 +66,7 @@ export function renderTimeline(
 function renderLeadership(
   { node, term, from, until }: Leadership,
   style: string,
-  { to, span }: TimeRange,
+  { to, span }: TimelineRange,
   selected: number | null,
 ): TemplateResult {
   const isWide = (until ?? to) - from > span * MIN_LABELED_FRACTION;
@@ -81,7 +82,7 @@ const STEPS = [10, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600, 43_200, 86_4
   (seconds) => seconds * 1000,
 );
 
-function tickTimes({ from, to, span }: TimeRange): readonly number[] {
+function tickTimes({ from, to, span }: TimelineRange): readonly number[] {
   const step = STEPS.find((ms) => span / ms <= TICKS) ?? span;
   const first = Math.ceil(from / step) * step;
   return Array.from({ length: Math.floor((to - first) / step) + 1 }, (_, i) => first + i * step);
@@ -94,7 +95,7 @@ export function renderSpanButtons(selected: number): readonly TemplateResult[] {
   });
 }
 
-/** Lines of the list; the time line leads to the others. */
+/** The maximum length of the event list. Scrolling the timeline reveals older events. */
 const MAX_ITEMS = 60;
 
 export function renderEventList(items: readonly TimelineItem[], until: number, now: number) {

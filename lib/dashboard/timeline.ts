@@ -3,17 +3,18 @@ import { formatLogMessage } from '../util/log-messages.ts';
 import { capitalize, formatCount, formatDuration } from './format.ts';
 import type { DashboardModel } from './model.ts';
 
+/** The period during which one node was the leader. `until` is null while it still is. */
 export type Leadership = {
   readonly node: number;
   readonly term: number;
   readonly from: number;
   until: number | null;
   endReason: string | null;
-  /** For how long there was no leader before it, in ms; null if there was none before. */
+  /** How long the cluster had no leader before this one, or null if that is unknown. */
   readonly gapMs: number | null;
 };
 
-export type Outage = { readonly node: number; readonly from: number; until: number | null };
+export type NodeOutage = { readonly node: number; readonly from: number; until: number | null };
 
 export type TimelineItem = {
   readonly id: string;
@@ -33,9 +34,10 @@ type NodeEvent = {
   readonly fields: LogEvent[4];
 };
 
-/** What several nodes tell within so many ms is one thing. */
+/** Events from different nodes within this time are assumed to have the same cause. */
 const CORRELATION_WINDOW_MS = 5000;
 
+/** Merges the log events of all nodes into leaderships, outages and a newest-first event list. */
 export function buildTimeline(model: DashboardModel) {
   const events = [...model.nodes.values()]
     .flatMap(({ id, happenings }) => {
@@ -46,14 +48,14 @@ export function buildTimeline(model: DashboardModel) {
     .sort((a, b) => a.at - b.at);
   const leaderships = findLeaderships(events, model);
   const ids = new Set(model.memberNodes.map(({ id }) => id));
-  // who was removed is gone for good, and that is as it should be
+  // A removed node is expected to be unreachable, so it has no outage.
   const outages = findOutages(events).filter(({ node }) => ids.has(node));
   const items = [
     ...leaderships.flatMap(leadershipItems),
     ...outages.flatMap(outageItems),
     ...eventItems(events),
   ];
-  return { leaderships, absences: outages, items: items.sort((a, b) => b.at - a.at) };
+  return { leaderships, outages, items: items.sort((a, b) => b.at - a.at) };
 }
 
 function findLeaderships(
@@ -86,7 +88,10 @@ function findLeaderships(
   return leaderships;
 }
 
-/** Who was elected when: as the leader itself has it, or the first to follow it where that one is gone. */
+/**
+ * Finds the leader and the election time of each term. The leader's own log event is preferred; if
+ * it is unavailable, the first follower's is used.
+ */
 function findElections(events: readonly NodeEvent[]) {
   const elections = new Map<number, Pick<Leadership, 'node' | 'term' | 'from'>>();
   const isOwn = ({ event, fields }: NodeEvent): boolean =>
@@ -102,7 +107,7 @@ function findElections(events: readonly NodeEvent[]) {
   return [...elections.values()].sort((a, b) => a.term - b.term);
 }
 
-/** When the next leader had heard from the former one last, by its own clock. */
+/** Returns when `observer` last saw a heartbeat of the previous leader, on its own clock. */
 function findLastHeartbeat(
   model: DashboardModel,
   observer: number,
@@ -153,12 +158,15 @@ function explainEnd(
     return event === 'leader.lost' && fields['former'] === node;
   });
   const reasons = lost.map(({ fields }) => fields['why']);
-  // whoever saw most of it
+  // Followers may disagree, so pick the most informative reason.
   const cause = ['gone', 'silent', 'paused'].find((reason) => reasons.includes(reason));
   return LEADER_LOST_REASONS[cause ?? ''] ?? 'its heartbeats did not arrive in time';
 }
 
-/** What a leader says itself, and what others say of it (`why` in their logs). */
+/**
+ * Explanations by the `why` field of the leader's `leader.left` event, and of a follower's
+ * `leader.lost` event.
+ */
 const STEP_DOWN_REASONS: Readonly<Record<string, string>> = {
   disk: 'its disk stalled',
   gone: 'it lost contact with the quorum',
@@ -186,14 +194,17 @@ function leadershipItems({
   return [elected, { id: `left ${term}`, at: until, kind: 'warning', text: endText }];
 }
 
-/** From when a node is out of reach for another one until it is back for one, or starts again. */
-function findOutages(events: readonly NodeEvent[]): readonly Outage[] {
-  const outages: Outage[] = [];
-  const open = new Map<unknown, Outage>();
+/**
+ * Finds outages. An outage starts when any node loses its connection to a peer, and ends when any
+ * node reconnects to the peer or the peer restarts.
+ */
+function findOutages(events: readonly NodeEvent[]): readonly NodeOutage[] {
+  const outages: NodeOutage[] = [];
+  const open = new Map<unknown, NodeOutage>();
   for (const { node, at, event, fields } of events) {
     const { peer } = fields;
     if (event === 'peer.down' && !open.has(peer)) {
-      const outage: Outage = { node: Number(peer), from: at, until: null };
+      const outage: NodeOutage = { node: Number(peer), from: at, until: null };
       open.set(peer, outage);
       outages.push(outage);
     }
@@ -206,7 +217,7 @@ function findOutages(events: readonly NodeEvent[]): readonly Outage[] {
   return outages;
 }
 
-function outageItems({ node, from, until }: Outage): readonly TimelineItem[] {
+function outageItems({ node, from, until }: NodeOutage): readonly TimelineItem[] {
   const id = `${node} ${from}`;
   const text = `Node ${node} is unreachable`;
   const gone: TimelineItem = { id: `gone ${id}`, at: from, kind: 'warning', text };
@@ -215,7 +226,7 @@ function outageItems({ node, from, until }: Outage): readonly TimelineItem[] {
   return [gone, { id: `back ${id}`, at: until, kind: 'node', text: endText }];
 }
 
-/** What is told of leaders and links already, or with another line. */
+/** Events that are already covered by leadership items, outage items or another event. */
 const SKIPPED_EVENTS = [
   'role',
   'leader',
@@ -226,7 +237,10 @@ const SKIPPED_EVENTS = [
   'stopped',
 ];
 
-/** Of which kind an event is that is no trouble, and the field that several nodes have in common that tell the same. */
+/**
+ * The item kind of each routine event. Events with the same value in the `groupBy` field are one
+ * item, even if several nodes logged them.
+ */
 const ITEM_KINDS: Readonly<
   Record<string, readonly [kind: TimelineItem['kind'], groupBy?: string]>
 > = {
@@ -238,14 +252,14 @@ const ITEM_KINDS: Readonly<
   'snapshot.sent': ['snapshot'],
 };
 
-/** Each thing once, in the words of the log. */
+/** Converts log events to timeline items, using their log messages and removing duplicates. */
 function eventItems(events: readonly NodeEvent[]): readonly TimelineItem[] {
   const items = new Map<string, TimelineItem>();
   for (const { node, at, level, event, fields } of events) {
     const [kind, groupBy] = ITEM_KINDS[event] ?? [level === 'info' ? null : 'warning'];
     if (!kind || SKIPPED_EVENTS.includes(event)) continue;
     const id = groupBy ? `${event} ${fields[groupBy]}` : `${event} ${node} ${at}`;
-    // nodes keep to themselves where that is
+    // Nodes do not publish their file paths.
     const { text } = formatLogMessage(event, { data: 'its data directory', ...fields });
     const label = groupBy ? capitalize(text) : `Node ${node}: ${text}`;
     if (!items.has(id)) items.set(id, { id, at, kind, text: label });

@@ -10,14 +10,14 @@ const PUT = new FastRequest();
 const KEY = new ByteSlice();
 const VALUE = new ByteSlice();
 
-/** So many entries are read before the first of them is applied. */
+/** The number of entries that are parsed before the first of them is applied. */
 export const READ_AHEAD_ENTRIES = 128;
 const PUTS = Array.from({ length: READ_AHEAD_ENTRIES }, () => new FastRequest());
 const HASHES = new Int32Array(READ_AHEAD_ENTRIES);
 
 /**
- * Reads what plain puts there are among the next entries, from `first` on, and tells the table of their keys: rows that
- * lie anywhere in memory come sooner if they are asked for together.
+ * Parses the fast-path puts among the entries starting at `first`, and prefetches their rows. The
+ * rows are scattered in memory, so fetching them together hides most of the cache misses.
  */
 export function readAhead({ state }: KvDatabase, entries: readonly Entry[], first: number): void {
   let count = 0;
@@ -32,11 +32,11 @@ export function readAhead({ state }: KvDatabase, entries: readonly Entry[], firs
 }
 
 /**
- * Applies an entry that holds a plain put, as most do, without taking it to pieces. It does what `applyEntry`
- * would do.
- *
- * @param place among those that `readAhead` has read.
- * @returns false, with nothing done, if it holds anything else, or its session has to be asked first.
+ * Applies a fast-path put without decoding the request into objects. Most entries take this path.
+ * The effect is the same as that of `applyEntry`.
+ * @param slot The position of the entry among those that `readAhead` parsed.
+ * @returns false, with no effect, if the entry is not a fast-path put, its session does not exist,
+ * or it may be a duplicate.
  */
 export function applyFastPut(
   { state, sessions, now }: KvDatabase,
@@ -59,8 +59,8 @@ export function applyFastPut(
 }
 
 /**
- * What plain puts did that were applied one after the other. On most nodes nobody asks: so all but the numbers is
- * made when somebody does.
+ * The result of consecutive fast-path puts. Replies and changes are built on demand, because most
+ * nodes never read them.
  */
 export class AppliedPuts implements Applied {
   readonly index: Index;
@@ -69,7 +69,7 @@ export class AppliedPuts implements Applied {
   readonly #entries: readonly Entry[];
   readonly #first: number;
 
-  /** @param rev of the first, which is that of `entries` at `first`. */
+  /** @param rev The revision of the first put, `entries[first]`. */
   constructor(entries: readonly Entry[], first: number, count: number, rev: number) {
     this.index = (entries[first] as Entry).index;
     this.count = count;

@@ -22,14 +22,14 @@ import { cacheReply, findCachedReply } from './tables/sessions.ts';
 import { executeWrite } from './writes.ts';
 
 /**
- * Does what entries say that follow one another. Total: a command that cannot be done has no effect and a refusal,
- * the same on every node.
+ * Applies consecutive log entries. An invalid command has no effect and produces the same error
+ * reply on every node.
  */
 export function applyEntries(database: KvDatabase, entries: readonly Entry[]): readonly Applied[] {
   const { state } = database;
   const applied: Applied[] = [];
   let first = 0;
-  /** Plain puts before the entry at `i` are told together. */
+  /** Reports the fast-path puts before the entry at `i` as a single result. */
   const flushPuts = (i: number): void => {
     const count = i - first;
     if (count > 0) applied.push(new AppliedPuts(entries, first, count, state.rev - count + 1));
@@ -79,9 +79,9 @@ function applyCommand(database: KvDatabase, entry: Entry): Reply | ErrorReply {
 }
 
 /**
- * A write within a session takes effect once, however often it is in the log; whoever repeats it
- * gets the first reply (Raft thesis §6.3). Writes of a session need not come in the order of their
- * seqs, since each is known by its own.
+ * Applies a write that belongs to a session exactly once, however often it appears in the log. A
+ * duplicate gets the cached reply (Raft thesis §6.3). Replies are cached per seq, so the writes of
+ * a session may arrive in any order.
  */
 function applyDeduplicated(
   database: KvDatabase,
@@ -93,7 +93,7 @@ function applyDeduplicated(
   const session = database.sessions.find(id);
   if (!session) return sessionExpired(id);
   renewSession(session, database.now);
-  // Only an older leader proposes a seq that the reply window cannot store. Older nodes apply such a
+  // Only an older leader proposes a seq that the reply cache cannot store. Older nodes apply such a
   // write without deduplicating it, so this node does the same.
   if (seq > STORED_NUMBER_MAX) return applyRequest(database, request, index);
   session.replies.evictThrough(request.acked);
@@ -105,7 +105,7 @@ function applyDeduplicated(
   return reply;
 }
 
-/** Whether it took effect is not known any more; but it does not now. */
+/** The reply to a write whose cached reply was evicted. The outcome of the original is unknown. */
 function replyEvictedError(session: number, seq: number): ErrorReply {
   const message =
     `the reply to seq ${seq} of session ${session} is no longer cached, so the write was ` +

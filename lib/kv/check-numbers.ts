@@ -8,11 +8,11 @@ import {
 import { leaseExpired, rewordForClient, sessionExpired } from './stored-errors.ts';
 
 /**
- * Rejects a write with a session ID, lease ID or `seq` that does not fit in the 48 bits of the database.
- * Truncation would make it refer to another session, lease or write.
+ * Rejects a write with a session ID, lease ID or `seq` that does not fit in the 48 bits of the
+ * database. Truncation would make it refer to another session, lease or write.
  *
- * This runs before a write is proposed and is not part of parsing, because an entry that is already in
- * the log must keep the effect that it has on older nodes.
+ * This runs before a write is proposed and is not part of parsing, because an entry that is already
+ * in the log must keep the effect that it has on older nodes.
  */
 export function checkStoredNumbers({ session, seq }: Request, command: Command): ErrorReply | null {
   if (!isWrite(command)) return null;

@@ -4,37 +4,38 @@ import { checksum } from '../util/checksum.ts';
 import { u48s } from './engine/u48.ts';
 import type { KvState } from './state.ts';
 
-/** Where the taking of digests stands, which is part of the database: so it is the same everywhere. */
+/**
+ * The state of digest computation. It is stored in the database, so it is the same on every node.
+ */
 export type DigestState = {
-  /** Of all changes up to now. */
+  /** The running checksum of all changes. */
   readonly sum: number;
   readonly last: StateDigest | null;
-  /** The key after which the next part of the database is looked at; without bytes, the first. */
+  /** The next scan starts after this key, or at the first key if the cursor is empty. */
   readonly cursor: Buffer;
 };
 
 export const NO_DIGESTS: DigestState = { sum: 0, last: null, cursor: Buffer.alloc(0) };
 
-/** A digest is taken after every entry whose index is a multiple of this. */
+/** A digest is computed after every entry whose index is a multiple of this. */
 const DIGEST_INTERVAL = 4096;
-/** So many keys are read again for each of them, and about so many bytes at most. */
+/** The maximum number of rows, and roughly of bytes, that are scanned for one digest. */
 const SCAN_ROWS = 64;
 const SCAN_BYTES = 64 * 1024;
-/** Digests that are remembered: another node may be behind. */
+/** Several digests are retained, so that they can be compared with those of a lagging node. */
 const RETAINED_DIGESTS = 16;
 
-/** Numbers of which a digest is made besides the changes. */
+/** Counters that are included in a digest, in addition to the changes. */
 export type DigestCounters = readonly number[];
 
 /**
- * Digests of the database, so that nodes can find out whether they still have the same. Each is a
- * checksum of every change since the cluster began to take them, and of some of the keys as they are
- * in the database now, a few further on each time: a change that one node made differently shows in the
- * next digest and in all after it, and what a disk has lost when its turn comes. Reading it all at once
- * would take seconds.
- *
- * What goes into them must never change within one version of the cluster: nodes of two programs would
- * find each other different.
+ * Computes database digests, which nodes compare to detect divergence.
+ * A digest is a running checksum of every change since the cluster ID was assigned, plus a scan of
+ * a few stored rows. A change that one node applied differently affects all later digests.
+ * Corruption on disk is detected when the scan reaches it. The scan is incremental because reading
+ * the whole database would take seconds.
+ * The inputs must not change within a cluster version, or nodes that run different releases would
+ * report false mismatches.
  */
 export class Digests implements DigestTracker {
   readonly #state: KvState;
@@ -50,21 +51,20 @@ export class Digests implements DigestTracker {
     if (last) this.#recent.push(last);
   }
 
-  /** The newest ones, the oldest first. */
+  /** The retained digests, oldest first. */
   get recent(): readonly StateDigest[] {
     return this.#recent;
   }
 
-  /** Nodes whose latest digest that we have as well was another one. */
+  /** The nodes whose most recently compared digest did not match the local one. */
   get differing(): readonly NodeId[] {
     return [...this.#differing];
   }
 
   /**
-   * Compares with what `node` told of its own.
-   *
-   * @returns the newest digest that both have, and whether it is the same; null if they have none in
-   *   common, because one is far behind.
+   * Compares the digests that `node` reported with the local ones.
+   * @returns The result for the newest index that both nodes have, or null if one node lags so far
+   * that they have none in common.
    */
   compare(node: NodeId, theirs: readonly StateDigest[]): DigestComparison | null {
     const sums = new Map(theirs.map(({ index, sum }) => [index, sum]));
@@ -80,7 +80,7 @@ export class Digests implements DigestTracker {
     return index % this.#interval === 0;
   }
 
-  /** From this entry on all nodes begin anew. */
+  /** Restarts the checksum and the scan. All nodes do this at the same log entry. */
   reset(): void {
     this.#state.changeLog.resetSum(0);
     this.#cursor = NO_DIGESTS.cursor;
@@ -88,7 +88,7 @@ export class Digests implements DigestTracker {
     this.#differing.clear();
   }
 
-  /** Takes that after the entry at `index`, within the transaction that applies it. */
+  /** Computes the digest after the entry at `index`, inside the transaction that applies it. */
   record(index: Index, counters: DigestCounters): void {
     const sum = this.#scanNextKeys(checksum(u48s([index, ...counters]), this.#state.changeLog.sum));
     this.#state.changeLog.resetSum(sum);
@@ -96,7 +96,7 @@ export class Digests implements DigestTracker {
     if (this.#recent.length > RETAINED_DIGESTS) this.#recent.shift();
   }
 
-  /** What has to be kept in the transaction that changed it. */
+  /** Returns the state that must be stored in the same transaction as the applied entries. */
   persistentState(): DigestState {
     const last = this.#recent.at(-1) ?? null;
     return { sum: this.#state.changeLog.sum, last, cursor: this.#cursor };

@@ -6,39 +6,44 @@ import type { ExpiryIndex } from './tables/expiry-index.ts';
 import { LEASE_KEYS_MAX } from './tables/leases.ts';
 import type { KvSession, SessionTable } from './tables/sessions.ts';
 
-/** What lives by log time, that itself, and what it holds. */
+/** The replicated state that log entries are applied to: keys, sessions, leases and log time. */
 export type KvDatabase = LogTime & {
   readonly deadlines: ExpiryIndex;
   readonly sessions: SessionTable;
   readonly state: KvState;
   now: number;
   entries: number;
-  /** Which history of the cluster this is; 0 before it has one. */
+  /** The cluster ID, or 0 before one is assigned. */
   clusterId: number;
-  /** The cluster version at the last applied entry, or null below version 4 (applied-version.ts). */
+  /**
+   * The cluster version at the last applied entry, or null below version 4 (applied-version.ts).
+   */
   appliedVersion: number | null;
   readonly digests: Digests;
 };
 
 /**
- * When what begins or is prolonged now will end. Log time may be behind by almost CLOCK_STEP_MS, and
- * nothing may live shorter than its ttl.
+ * Returns the expiry time for a TTL that starts now. Log time can lag by almost CLOCK_STEP_MS, so
+ * that is added to ensure that nothing expires early.
  */
 export function expiryTime(now: number, ttlMs: number): number {
   return now + ttlMs + CLOCK_STEP_MS;
 }
 
-/** A session lives for its ttl after it was heard of last. */
+/** Restarts the TTL of a session. */
 export function renewSession(session: KvSession, now: number): void {
   session.expiresAt = expiryTime(now, session.ttlMs);
 }
 
-/** Sessions, leases and keys of leases that one clock entry may end; one always may. */
+/**
+ * Limits the sessions, leases and leased keys that one clock entry expires. A lease is never split.
+ */
 const MAX_EXPIRED_PER_ENTRY = LEASE_KEYS_MAX;
 
 /**
- * Log time moves on, and what is due ends. Very much at once would block the loop of every node: the
- * rest is left to the next clock entry, which the leader then writes at once.
+ * Advances log time and expires the sessions and leases that are due. The work is limited, because
+ * a mass expiry would block the event loop on every node. If any are left, the leader immediately
+ * appends another clock entry.
  */
 export function advanceLogTime(database: KvDatabase, ms: number): void {
   database.now += ms;
@@ -60,7 +65,7 @@ function expireSession(sessions: SessionTable, id: number, now: number): void {
   else sessions.remove(session);
 }
 
-/** @returns how many keys went. */
+/** Expires a lease unless it was renewed, and returns the number of deleted keys. */
 function expireLease(state: KvState, id: number, now: number): number {
   const lease = state.leases.find(id);
   if (!lease) return 0;

@@ -10,38 +10,37 @@ import { FORMAT, isOlderFormat, MARKER_NAME, readMarker } from './lmdb/shutdown-
 import { SnapshottableKvStateMachine } from './snapshot-support.ts';
 import type { KvLimits, KvStateMachine } from './state-machine.ts';
 
-/** Where the database is kept, and what it is measured against. */
 export type DatabaseOptions = {
-  /** Made if it is missing. Held by this process alone; files in it with our names are ours. */
+  /** Created if it is missing. The caller must have exclusive use of it. */
   readonly directory: string;
-  /** Last entry of the log. */
   readonly lastLogIndex: Index;
   readonly limits: KvLimits;
-  /** Where its files are written to; asked of the system if left out. */
+  /** Identifies the page cache for the directory. By default, it is read from the system. */
   readonly cache?: PageCacheId;
 };
 
 export type OpenedDatabase = {
   readonly machine: SnapshottableKvStateMachine;
-  /** Sentences for the operator: what was thrown away, and why. */
+  /** Messages for the operator that explain why the database was discarded. */
   readonly notes: readonly string[];
 };
 
 /**
- * Opens the key-value database on disk, which is an image of the log and nothing more. LMDB is not
- * synced (a sync a transaction costs a tenth of the throughput and blocks the loop), so the image
- * survives the death of this process, but not that of the machine, nor that of its volume. It is trusted if
+ * Opens the key-value database on disk. The database is derived from the log, so it can always be
+ * rebuilt.
+ * LMDB is not synced, because a sync per transaction costs a tenth of the throughput and blocks the
+ * event loop. The file therefore survives a process crash, but not a host crash or a remount. It is
+ * trusted in two cases:
  *
- * - it was written last in this run of the operating system and to this mount of the volume: the
- *   page cache has all of it, or
- * - it was closed cleanly: then it was synced, and a stamp beside it says so.
+ * - It was last written during this boot and on this mount, so the page cache has all of it.
+ * - It was closed cleanly, which syncs it and records that in the shutdown marker.
  *
- * Otherwise, and if it cannot be read, it is thrown away and starts empty, with `applied` 0: the
- * caller applies the log again. LMDB is not asked, because it has no checksums, and a file that was
- * torn by a power cut can give wrong values or end the process.
+ * Otherwise, or if it is unreadable, it is discarded. The database then starts empty, with
+ * `applied` 0, and the caller replays the log. LMDB cannot validate the file itself: it has no
+ * checksums, and a file torn by a power failure can return wrong values or crash the process.
  *
- * @throws {StorageError} CORRUPT if more was applied than the log holds: then the log has lost
- *   entries that were acknowledged, and must not be appended to. TOO_NEW, IO or FULL.
+ * @throws {StorageError} CORRUPT if the database is ahead of the log, which means that the log has
+ * lost acknowledged entries and must not be appended to. Also TOO_NEW, IO or FULL.
  */
 export async function openDatabase(options: DatabaseOptions): Promise<OpenedDatabase> {
   const { directory, limits } = options;
@@ -65,9 +64,9 @@ export async function openDatabase(options: DatabaseOptions): Promise<OpenedData
 }
 
 /**
- * Why the image must not be used, or null if it may be. Changes nothing.
+ * Returns the reason why the database must be rebuilt, or null if it can be used. Modifies nothing.
  *
- * @throws {StorageError} TOO_NEW, IO.
+ * @throws {StorageError} TOO_NEW or IO.
  */
 export async function findRebuildReason(
   directory: string,
@@ -101,15 +100,16 @@ export async function findRebuildReason(
 }
 
 /**
- * Whether a database cannot be read, now and later, so that a start rebuilds it; not if it was for want of
- * room, rights or open files. LMDB calls a file that was cut an invalid argument.
+ * Whether an error means that the database is permanently unreadable and must be rebuilt. That
+ * excludes a lack of disk space, permissions or file descriptors. LMDB reports a truncated file as
+ * EINVAL.
  */
 export function isUnreadable(error: unknown): error is StorageError {
   if (!(error instanceof StorageError)) return false;
   return error.code === 'CORRUPT' || ['EIO', 'EINVAL'].includes(systemCode(error) ?? '');
 }
 
-/** Why a stamp that cannot be read vouches for nothing; what may pass is thrown. */
+/** Returns the rebuild reason for a permanently unreadable marker. Rethrows transient errors. */
 function unreadableMarkerReason(error: unknown): string {
   const isDirectory = error instanceof StorageError && systemCode(error) === 'EISDIR';
   if (isDirectory || isUnreadable(error)) return error.message;
@@ -137,7 +137,9 @@ async function throwIfAheadOfLog(
   throw error;
 }
 
-/** Why an image that has applied so much does not go with the log, or null. */
+/**
+ * Returns an error if the database has applied more entries than the log holds, and null otherwise.
+ */
 export function checkAheadOfLog(
   directory: string,
   applied: Index,

@@ -3,20 +3,19 @@ import type { ParsedOperation, TxnStep } from '../protocol/client/operations.ts'
 import { type ErrorReply, errorReply, type Reply } from '../protocol/client/request.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
 import type { KvState } from './state.ts';
-import type { KeyValue } from './tables/keys.ts';
+import type { StoredKeyValue } from './tables/keys.ts';
 
-/** Members of a reply. */
+/** The operation-specific fields of a reply. */
 export type ResultFields = { readonly [field: string]: unknown };
 
 /**
- * About how many bytes of keys and values one reply holds; the one that reaches it is the last. A
- * client goes on after the last key or rev that it got.
+ * The approximate limit on key and value bytes in one reply. The item that reaches the limit is the
+ * last, and the client continues after its key or rev.
  */
 const REPLY_BYTES = 1 << 20;
-/** The same for a range within a txn, of which one request may hold many. */
+/** The limit for a range inside a txn. It is lower because a txn can contain many ranges. */
 export const STEP_REPLY_BYTES = 64 * 1024;
 
-/** What each read tells. */
 const READ_HANDLERS: {
   readonly [Name in ReadCommand['op']]: (
     state: KvState,
@@ -28,7 +27,7 @@ const READ_HANDLERS: {
   changes: executeChanges,
 };
 
-/** Answers a read from the state as it is now. */
+/** Executes a read against the current state. */
 export function executeRead<Name extends ReadCommand['op']>(
   state: KvState,
   command: ParsedOperation<Name>,
@@ -41,15 +40,15 @@ export function executeGet(state: KvState, { key }: Extract<TxnStep, { op: 'get'
   return found ? { found: true, ...found, at: state.rev } : { found: false, at: state.rev };
 }
 
-type RangeEntry = { readonly key: string } & KeyValue;
-/** Some keys of a range, in order; `more` if there are others behind them. */
+type RangeEntry = { readonly key: string } & StoredKeyValue;
+/** One page of a range, in key order. `more` is true if the range has further keys. */
 export type RangePage = {
   readonly entries: readonly RangeEntry[];
   readonly more: boolean;
   readonly at: number;
 };
 
-/** @param bytesMax about how much to answer; one entry always fits. */
+/** @param maxBytes The approximate size limit. The first entry is returned whatever its size. */
 export function executeRange(
   state: KvState,
   range: Extract<TxnStep, { op: 'range' }>,
@@ -96,18 +95,23 @@ function executeChanges(
   return { changes, at: rev, more };
 }
 
-/** Keys from `from` (inclusive) to `to` (exclusive), of which `prefix` may leave fewer; null is no bound. */
+/**
+ * The keys from `from` (inclusive) to `to` (exclusive) that start with `prefix`. Null means
+ * unbounded.
+ */
 type KeyRange = {
   readonly from: string | null;
   readonly to: string | null;
   readonly prefix: string | null;
 };
 
-/** The same in bytes, without a prefix. The result may be empty, with `to` below `from`. */
+/**
+ * Converts a range to byte bounds. The result may be empty, with the upper bound below the lower.
+ */
 function toBounds({ from, to, prefix }: KeyRange): [Buffer | null, Buffer | null] {
   const first = Buffer.from(prefix ?? '');
   const prefixEnd = Buffer.from(first);
-  // UTF-8 never has the byte 0xff, so the last byte can be counted up without a carry
+  // UTF-8 never contains 0xff, so incrementing the last byte cannot overflow.
   if (first.length > 0)
     prefixEnd.writeUInt8(prefixEnd.readUInt8(first.length - 1) + 1, first.length - 1);
   const sortedBounds = (command: string | null, prefixBound: Buffer): Buffer[] => {

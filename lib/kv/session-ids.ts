@@ -1,26 +1,29 @@
 import type { Configuration, Index } from '../raft/types.ts';
 import type { KvDatabase } from './expiry.ts';
 
-/** Numbers given in a cluster with a history begin here; those of one without are indexes, and below. */
+/**
+ * In a cluster with a cluster ID, IDs start here. Without one, they are log indexes, which are
+ * lower.
+ */
 const FIRST_ID = 2 ** 47;
-/** So that the largest number is below 2^48 - 1. */
+/** Keeps the largest ID below 2^48 - 1. */
 const ID_COUNT = 2 ** 47 - 1;
 
 /**
- * The number of the session or lease that the entry at `index` opens. It is never given twice: within a
- * history each entry gives another one, and where a cluster is founded anew, restored or recovered, and
- * its log has the same indexes once more, they are counted from somewhere else. So whoever brings a
- * number from before is told that there is none.
+ * Returns the ID of the session or lease that the entry at `index` creates.
+ * IDs are never reused. A cluster that is re-created, restored or recovered reuses log indexes, but
+ * its new cluster ID offsets them differently. A client that presents an old ID therefore gets an
+ * expiry error instead of another client's session or lease.
  *
- * @param history of the cluster, or 0.
+ * @param clusterId 0 if the cluster has none.
  */
 export function idForEntry(clusterId: number, index: Index): number {
   return clusterId === 0 ? index : FIRST_ID + ((clusterId + index) % ID_COUNT);
 }
 
 /**
- * A configuration tells which history this is. The sessions of the one before end with it: what they say
- * of writes is true of a log that went on elsewhere. Leases live on, and the keys that they hold.
+ * Records the cluster ID of a configuration entry. If it replaces another ID, all sessions are
+ * closed, because their cached replies describe a different log. Leases and their keys are kept.
  */
 export function applyClusterId(database: KvDatabase, { history }: Configuration): void {
   if (history === undefined || history === database.clusterId) return;

@@ -2,18 +2,18 @@ import type { SnapshotPoint } from '../storage/state-machine.ts';
 import { InvariantViolation } from '../util/errors.ts';
 import { KvStateMachine } from './state-machine.ts';
 
-/** Takes bytes, one after the other. */
+/** Consumes the next chunk of a byte stream. */
 export type WriteBytes = (bytes: Uint8Array) => Promise<void>;
 
-/** What lies under the key-value database as a whole. */
+/** The storage of the whole key-value database, which can be copied or replaced. */
 export interface DatabaseFile {
-  /** See `StateMachine.copy`. */
+  /** Streams a snapshot of the database. See `StateMachine.copy`. */
   copy(write: WriteBytes): Promise<SnapshotPoint>;
-  /** See `StateMachine.install`. @returns the database that lies there then. */
+  /** Replaces the database with a snapshot and opens the result. See `StateMachine.install`. */
   replace(content: AsyncIterable<Uint8Array>): Promise<KvStateMachine>;
 }
 
-/** The key-value database together with what it lies in, so that it has snapshots. */
+/** A key-value state machine that can create and restore snapshots of its database file. */
 export class SnapshottableKvStateMachine extends KvStateMachine {
   readonly #file: DatabaseFile;
   #replacing: Promise<KvStateMachine> | null = null;
@@ -50,10 +50,12 @@ export class SnapshottableKvStateMachine extends KvStateMachine {
       throw new InvariantViolation('the database was closed during a snapshot operation');
   }
 
-  /** Breaks off what copies or replaces the state, which may take long: both can be done anew. */
+  /**
+   * Aborts any snapshot or restore in progress. Both can take a long time, and both can be retried.
+   */
   override async close(): Promise<void> {
     this.#isClosing = true;
-    // how it ends is told to who asked for it
+    // The caller of `install` handles its error.
     await this.#replacing?.catch(() => {});
     await super.close();
   }

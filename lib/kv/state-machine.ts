@@ -40,24 +40,34 @@ import { readMeta, writeMeta } from './tables/meta.ts';
 import { SessionTable } from './tables/sessions.ts';
 
 export type KvLimits = {
-  /** Largest value of a key, in bytes; see `RequestLimits`. */
+  /** The maximum size of a value. See `RequestLimits`. */
   readonly valueBytes: number;
   readonly history: ChangeLogLimits;
-  /** Sessions, and leases, beyond which no more are opened; checked when a request comes in. */
+  /** The maximum numbers of sessions and leases. They are checked before a request is proposed. */
   readonly sessions: number;
   readonly leases: number;
-  /** A digest is taken every so many entries: the same number on all nodes. Left out, 4096. */
+  /**
+   * The number of entries between digests. It must be the same on all nodes.
+   * @default 4096
+   */
   readonly digestEvery?: number;
 };
 
 /**
- * Opens the key-value database, a function of the log (docs/protocol.md). Its tables are `keys` (see
- * `KeyValues`), `history`, `sessions`, `leases` and `leased` (see `Leases`), `deadlines`, and `meta`,
- * which says how far they are (see `writeMeta`). All of them change in one transaction, that of a batch of
- * entries or of many, so they never disagree.
+ * Opens the key-value state machine, which implements the operations in docs/protocol.md. It uses
+ * these tables:
  *
- * @param tables used by nobody else; closing the machine closes them.
- * @throws {StorageError} CORRUPT if the tables do not hold what a machine left there.
+ * - `keys`: the current keys and values (`KeyTable`)
+ * - `history`: recent changes (`ChangeLog`)
+ * - `sessions`: client sessions and their cached replies (`SessionTable`)
+ * - `leases` and `leased`: leases and their keys (`LeaseTable`)
+ * - `deadlines`: expiry times (`ExpiryIndex`)
+ * - `meta`: the applied index and other counters (`writeMeta`)
+ *
+ * All tables change in one transaction per batch of entries, so they are always consistent.
+ *
+ * @param tables Owned by the state machine, which closes them when it is closed.
+ * @throws {StorageError} CORRUPT if the tables do not hold a valid state.
  */
 export function openKvStateMachine(tables: Tables, limits: KvLimits): KvStateMachine {
   const keys = tables.open('keys', KEY_DRAFT_MERGER);
@@ -90,7 +100,7 @@ export function openKvStateMachine(tables: Tables, limits: KvLimits): KvStateMac
   return new KvStateMachine({ tables, meta, limits, applied, database });
 }
 
-/** What a machine works with. */
+/** The open tables and state of a state machine. Restoring a snapshot replaces all of it. */
 export type KvContext = {
   readonly tables: Tables;
   readonly meta: Table;
@@ -99,7 +109,7 @@ export type KvContext = {
   readonly database: KvDatabase;
 };
 
-/** The key-value database; see `openMachine`. */
+/** The key-value state machine. See `openKvStateMachine`. */
 export class KvStateMachine implements StateMachine {
   context: KvContext;
 
@@ -119,7 +129,7 @@ export class KvStateMachine implements StateMachine {
     return this.context.applied.index;
   }
 
-  /** Term of the entry at `applied`. */
+  /** The term of the entry at `applied`. */
   get appliedTerm(): Term {
     return this.context.applied.term;
   }
@@ -171,7 +181,7 @@ export class KvStateMachine implements StateMachine {
     return results;
   }
 
-  /** Writes down what is in memory only. */
+  /** Writes the state that is held only in memory to the tables. */
   readonly #flush = (): undefined => {
     const { state, sessions, now: logTime, clusterId, digests } = this.#database;
     const { rev, changeLog } = state;
@@ -195,8 +205,8 @@ export class KvStateMachine implements StateMachine {
   }
 
   /**
-   * A name for all keys, sessions and leases with what is known of them: equal on nodes that have
-   * applied the same.
+   * Returns a hash of all keys, sessions and leases. It is equal on nodes that have applied the
+   * same entries. Unlike the incremental `digests`, it reads the whole database.
    */
   digest(): string {
     this.context.tables.transaction(() => this.#database.sessions.flush());
@@ -214,7 +224,7 @@ export class KvStateMachine implements StateMachine {
     return this.context.tables.close();
   }
 
-  /** As many are open as may be. Those that are under way already may still make it some more. */
+  /** Enforces the session and lease limits. Requests already in flight can exceed them slightly. */
   #checkCapacity({ op }: Command): ErrorReply | null {
     const { sessions, leases } = this.context.limits;
     if (op === 'session.open' && this.#database.sessions.count >= sessions) {

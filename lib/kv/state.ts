@@ -4,13 +4,13 @@ import type { Raw } from '../protocol/msgpack/raw.ts';
 import type { Change, FastPath } from '../storage/state-machine.ts';
 import { ByteSlice } from './engine/byte-slice.ts';
 import type { ChangeLog } from './tables/change-log.ts';
-import type { KeyTable, KeyValue } from './tables/keys.ts';
+import type { KeyTable, StoredKeyValue } from './tables/keys.ts';
 import type { Lease, LeaseTable } from './tables/leases.ts';
 
 /**
- * Keys, history, leases and rev, moved on together: every write is one rev, one change and one piece
- * of history, and a key is held by the lease that was written last with it. Writes need the
- * transaction of the machine around them.
+ * Keeps the keys, the change log, the leases and the revision consistent. Each write increments the
+ * revision and adds one change. A key is attached to the lease of its latest write. Writes must run
+ * inside the state machine's transaction.
  */
 export class KvState implements FastPath {
   readonly values: KeyTable;
@@ -26,7 +26,7 @@ export class KvState implements FastPath {
     this.#rev = rev;
   }
 
-  /** Writes so far, since the database was empty. */
+  /** The current revision, which is the number of writes since the database was empty. */
   get rev(): number {
     return this.#rev;
   }
@@ -35,17 +35,17 @@ export class KvState implements FastPath {
     return this.values.find(key, found);
   }
 
-  get(key: Key): KeyValue | null {
+  get(key: Key): StoredKeyValue | null {
     return this.values.get(key.bytes);
   }
 
-  /** @param lease a number names one that is there. */
+  /** @param lease If it is an ID, the lease must exist. */
   put(key: Key, value: Raw, lease: LeaseOption): void {
     this.putSlice(new ByteSlice(key.bytes), new ByteSlice(value.bytes), lease);
     this.#changes.push({ rev: this.#rev, key: key.text, value: value.bytes });
   }
 
-  /** The same without a word to `takeChanges`. @returns the rev. */
+  /** Like `put`, but does not record the change for `drainChanges`. Returns the new revision. */
   putSlice(key: ByteSlice, value: ByteSlice, lease: LeaseOption = null): number {
     this.#rev += 1;
     const newLease = lease ?? 0;
@@ -56,7 +56,7 @@ export class KvState implements FastPath {
     return this.#rev;
   }
 
-  /** @returns false, with nothing changed, if there is no such key. */
+  /** Returns false, with no effect, if the key does not exist. */
   delete(key: Key): boolean {
     const lease = this.values.leaseOf(key.bytes);
     if (lease === null) return false;
@@ -65,14 +65,14 @@ export class KvState implements FastPath {
     return true;
   }
 
-  /** The lease ends, and its keys go with it, each as a change of its own. */
+  /** Removes a lease and deletes its keys. Each deletion is a separate change. */
   revokeLease(lease: Lease): void {
     for (const bytes of this.leases.remove(lease)) {
       this.#remove({ text: bytes.toString('utf8'), bytes });
     }
   }
 
-  /** What changed since this was asked last. */
+  /** Returns the changes since the previous call. */
   drainChanges(): readonly Change[] {
     const changes = this.#changes;
     this.#changes = [];

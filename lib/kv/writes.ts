@@ -8,17 +8,17 @@ import { expiryTime, type KvDatabase, renewSession } from './expiry.ts';
 import { executeGet, executeRange, type ResultFields, STEP_REPLY_BYTES } from './reads.ts';
 import type { KvState } from './state.ts';
 import { leaseExpired, leaseFull, sessionExpired, txnReplyTooLarge } from './stored-errors.ts';
-import type { KeyValue } from './tables/keys.ts';
+import type { StoredKeyValue } from './tables/keys.ts';
 import { LEASE_KEYS_MAX, type Lease } from './tables/leases.ts';
 import type { KvSession } from './tables/sessions.ts';
 
 /**
- * What each write does. It depends on nothing but the command and the database, so that every node does the same; a
- * condition that does not hold is a result and no failure.
+ * The implementation of each write. A handler depends only on the command and the database, so that
+ * all nodes behave identically. A condition that does not hold is a result, not an error.
  *
- * @param id of what it makes, if that is known by a number.
- * @returns what a client is told (docs/protocol.md), but for the index; or a refusal, and then nothing was done. What
- *   may be a step of a txn is never refused: that could be too late for the steps before it.
+ * @param id The ID for a session or lease that the write creates.
+ * @returns The reply fields (docs/protocol.md) except `index`, or an error reply if the write had
+ * no effect. Operations that can be txn steps never fail, because earlier steps cannot be undone.
  */
 type WriteHandlers = {
   readonly [Name in WriteCommand['op']]: (
@@ -97,7 +97,7 @@ function withLease(change: (lease: Lease, database: KvDatabase) => void) {
   };
 }
 
-/** All conditions are compared with the state before; the steps see those before them. */
+/** Evaluates all conditions against the state before the txn. Each step sees the earlier steps. */
 function txn(database: KvDatabase, command: ParsedOperation<'txn'>): ResultFields | ErrorReply {
   const { state } = database;
   const conditions = command.if ?? [];
@@ -119,7 +119,7 @@ function executeStep(database: KvDatabase, step: TxnStep): ResultFields {
 
 function conditionHolds(
   database: KvDatabase,
-  found: KeyValue | null,
+  found: StoredKeyValue | null,
   expect: Expectation,
 ): boolean {
   switch (expect.kind) {
@@ -135,8 +135,8 @@ function conditionHolds(
 }
 
 /**
- * Why these writes cannot put keys under the leases that they name, or null. Looked at before
- * anything is done, so that a txn has all of its effect or none; the same on every node.
+ * Checks that the leases named by these writes exist and have capacity for their keys. This runs
+ * before any write, so that a txn is atomic.
  */
 function checkLeases(
   state: KvState,
@@ -146,7 +146,7 @@ function checkLeases(
   for (const write of writes) {
     if (!('key' in write && 'lease' in write)) continue;
     const { key, lease } = write;
-    // a key that keeps its lease is counted there already
+    // A key that keeps its lease is already counted.
     if (lease === null || lease === 'keep') continue;
     const found = state.leases.find(lease);
     if (found === null) return leaseExpired(lease);
@@ -159,17 +159,16 @@ function checkLeases(
 }
 
 /**
- * About how many bytes of values the results of one txn may hold together. A single step that reads
- * always fits.
+ * The approximate limit on the total size of a txn's results. It does not apply to a txn with only
+ * one reading step.
  */
 const TXN_REPLY_BYTES = 1 << 20;
 
 /**
- * True if carrying out `steps` could make a reply that is too large for those who must pass it on:
- * a request of 2 KB can ask 128 times for a value of 1 MiB. Looked at before anything is done, so
- * that such a txn has no effect; the same on every node.
- *
- * It is a bound: what the txn itself writes counts for every step that could read it.
+ * Whether `steps` could produce an oversized reply. Without this check, a 2 KB request could read a
+ * 1 MiB value 128 times. It runs before any write, so that a rejected txn has no effect.
+ * The estimate is an upper bound: a value that the txn writes counts for every step that could read
+ * it.
  */
 function isReplyTooLarge(state: KvState, steps: readonly TxnStep[]): boolean {
   const readSteps = steps.filter(({ op }) => op !== 'put' && op !== 'delete');

@@ -1,6 +1,6 @@
 /**
- * A part of other bytes. A view of them costs more than the few bytes that it shows, so on the way of a put one of
- * these is filled again for each.
+ * A mutable reference to a range of bytes. Creating a Buffer view costs more than processing a
+ * short key, so the put path reuses slices instead.
  */
 export class ByteSlice {
   bytes: Uint8Array;
@@ -24,19 +24,22 @@ export class ByteSlice {
     return this.end - this.start;
   }
 
-  /** The same as a view. */
+  /** A Buffer that shares memory with this slice. */
   get view(): Buffer {
     const { buffer, byteOffset } = this.bytes;
     return Buffer.from(buffer, byteOffset + this.start, this.length);
   }
 
-  /** @returns where it ends in `into`. */
+  /** Copies the slice and returns the end offset in `target`. */
   copy(target: Uint8Array, offset: number): number {
     return copyBytes(this.bytes, this.start, this.end, target, offset);
   }
 }
 
-/** @returns where they end in `into`. Node's own `copy` and `subarray` take longer than the bytes do. */
+/**
+ * Copies a range of bytes and returns the end offset in `target`. For short ranges, this is faster
+ * than `Buffer.copy` and `subarray`.
+ */
 export function copyBytes(
   bytes: Uint8Array,
   start: number,
@@ -51,7 +54,9 @@ export function copyBytes(
   return offset + length;
 }
 
-/** As memcmp does: below, at or above 0 if `one` is before, at or behind `other`. */
+/**
+ * Compares like memcmp: negative if `a` sorts before `b`, zero if equal, and positive otherwise.
+ */
 export function compareSlices(a: ByteSlice, b: ByteSlice): number {
   const common = Math.min(a.length, b.length);
   for (let i = 0; i < common; i += 1) {
@@ -61,11 +66,11 @@ export function compareSlices(a: ByteSlice, b: ByteSlice): number {
   return a.length - b.length;
 }
 
-/** So many are copied one by one before a view of them is made. */
+/** Up to this length, copying byte by byte is faster than creating a view. */
 const LOOP_COPY_MAX_BYTES = 32;
 const EMPTY = new Uint8Array(0);
 
-/** FNV-1a, its upper half mixed into the lower, which is all that small tables look at. */
+/** FNV-1a, with the high bits mixed into the low bits because small hash tables use only those. */
 export function hashKey(bytes: Uint8Array, start: number, end: number): number {
   let hash = 0x811c9dc5;
   for (let i = start; i < end; i += 1) hash = Math.imul(hash ^ (bytes[i] as number), 0x01000193);

@@ -6,26 +6,30 @@ import { readU48, U48_BYTES, u48, writeU48 } from './u48.ts';
 
 const HEADER_BYTES = 6;
 const TOMBSTONE = 0xffff_ffff;
-/** The value is in the table already. */
+/** Marks a row whose value was written directly to the backing table. */
 const WRITTEN_THROUGH = 0xffff_fffe;
-/** From here on LMDB gives a value pages of its own, and it is no use to write it twice. */
+/**
+ * LMDB stores values of this size on their own pages, so journaling them would only write them
+ * twice.
+ */
 const LARGE_BYTES = 8192;
 
-/** Some of what was written, in its order. */
+/** Consecutive journal rows, stored as one LMDB value. */
 type JournalBatch = { readonly block: Buffer; bytes: number };
 
 /**
- * What was written to a table and is not in it yet, in this order: runs of rows under numbers that count up. Each
- * row is added when it is written, while the processor has it at hand, as
+ * An append-only record of the writes that have not been flushed to the backing table. It consists
+ * of batches, keyed by consecutive numbers. Each row is appended as it is written, while it is
+ * still in the CPU cache:
  *
- *     u16 bytes of the key   u32 bytes of the value, REMOVED or PASSED   key   value
+ *     u16 key length   u32 value length, TOMBSTONE or WRITTEN_THROUGH   key   value
  */
 export class Journal {
   readonly #table: Table;
   readonly #arena: Arena;
-  /** Those that are not in the table of the journal yet. */
+  /** Batches that have not been written to the journal table yet. */
   #batches: JournalBatch[] = [];
-  /** Numbers of the first run that is there, and of the next one; set here alone. */
+  /** The numbers of the oldest stored batch and of the next batch. Only this class sets them. */
   first = 1;
   next = 1;
 
@@ -34,15 +38,15 @@ export class Journal {
     this.#arena = arena;
   }
 
-  /** Bytes of what `write` writes next. */
+  /** The number of bytes that the next `write` will store. */
   get bytes(): number {
     return this.#batches.reduce((sum, batch) => sum + batch.bytes, 0);
   }
 
   /**
-   * Reads the runs that an earlier process left, and returns their size in bytes.
+   * Replays the stored batches into a memtable, and returns their size in bytes.
    *
-   * @throws {StorageError} CORRUPT if a run is malformed or missing. LMDB has no checksums.
+   * @throws {StorageError} CORRUPT if a batch is malformed or missing. LMDB has no checksums.
    */
   replay(memtable: Memtable): number {
     let bytes = 0;
@@ -58,7 +62,11 @@ export class Journal {
     return bytes;
   }
 
-  /** @returns false if the value is large: whoever writes the journal brings it to its table at once. */
+  /**
+   * Appends a row.
+   * @returns false if the value is too large to journal. The caller must then write it to the
+   * backing table in the same transaction as the journal.
+   */
   add(memtable: Memtable, row: number): boolean {
     const [keyBytes, valueBytes] = [memtable.keyBytes(row), memtable.valueBytes(row)];
     const isLarge = valueBytes >= LARGE_BYTES;
@@ -70,13 +78,13 @@ export class Journal {
     }
     const { block, bytes: at } = batch;
     const valueLength = isLarge ? WRITTEN_THROUGH : valueBytes < 0 ? TOMBSTONE : valueBytes;
-    writeU48(block, keyBytes * 2 ** 32 + valueLength, at); // both lengths at once
+    writeU48(block, keyBytes * 2 ** 32 + valueLength, at); // Writes both lengths.
     memtable.copy(row, block, at + HEADER_BYTES, length - HEADER_BYTES);
     batch.bytes += length;
     return !isLarge;
   }
 
-  /** Within a transaction below. */
+  /** Stores the pending batches. Must be called inside a transaction of the backing store. */
   write(): OnCommit {
     for (const [i, { block, bytes }] of this.#batches.entries()) {
       this.#table.put(u48(this.next + i), block.subarray(0, bytes));
@@ -89,8 +97,8 @@ export class Journal {
   }
 
   /**
-   * Within a transaction below: removes runs before the number `needed`, a few of the oldest. A later one has whatever
-   * else was written of the same keys.
+   * Removes a few of the oldest batches before `firstNeeded`. Any later write to the same keys is
+   * in a later batch. Must be called inside a transaction of the backing store.
    */
   truncate(firstNeeded: number): OnCommit {
     const end = Math.min(firstNeeded, this.first + MAX_BATCHES_REMOVED);
@@ -101,7 +109,7 @@ export class Journal {
   }
 }
 
-/** Runs removed in one transaction, so that none takes long. */
+/** Limits the batches removed per transaction, to keep transactions short. */
 const MAX_BATCHES_REMOVED = 4;
 
 function replayBatch(number: number, batch: Buffer, memtable: Memtable): void {

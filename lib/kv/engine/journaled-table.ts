@@ -3,48 +3,50 @@ import { type Arena, Memtable } from './memtable.ts';
 import { type OnCommit, OverlayTable, type WriteBackState } from './overlay-table.ts';
 import type { DraftMerger, Row, Table } from './store.ts';
 
-/** Rows in memory, and what of the journal they need until they are in the table. */
+/** A memtable and the part of the journal that is needed until the memtable is flushed. */
 type Generation = {
   readonly memtable: Memtable;
-  /** The first run. */
   firstBatch: number;
-  /** Of all runs: more than the rows have if these were written again and again. */
+  /** The size of its journal batches. This exceeds the memtable size if rows were overwritten. */
   journalBytes: number;
 };
 
-/** The oldest generation on its way into the table. */
+/** The progress of flushing the oldest generation. */
 type Flush = {
-  /** Its rows by their keys, and how many of them are there. */
+  /** The row numbers in key order. The first `flushed` of them are in the backing table. */
   readonly order: Int32Array;
   flushed: number;
-  /** What of the journal it needs afterwards, and what not. */
+  /** After the flush, the journal is needed from this batch on, and `journalBytes` are obsolete. */
   readonly firstBatch: number;
   readonly journalBytes: number;
 };
 
 /**
- * A table of many rows, those that are written together lying anywhere among them: in LMDB each would cost a page.
- * So what is written stays in memory, and is appended to a journal with each transaction below. Now and then the rows
- * are folded into the table in the order of their keys, some with each transaction: once they fill their memory, which
- * the next generation of them needs then, once the journal is long, or when the table has to be whole. Whoever opens
- * the tables reads the journal: a row there counts before the same in the table.
+ * A write buffer for a large table with random writes. Writing straight to LMDB would dirty one
+ * page per row, so rows go to a memtable and an append-only journal, which is stored with each
+ * transaction of the backing store.
+ * The rows are later flushed in key order, a few per transaction. A flush starts when the memtable
+ * or the journal is full, or for a checkpoint. Opening the table replays the journal, whose rows
+ * take precedence over those in the backing table.
  */
 export class JournaledTable extends OverlayTable {
   readonly #journal: Journal;
   readonly #arena: Arena;
   readonly #maxBytes: number;
-  /** The newest first; all but that one are being folded, or wait for it. */
+  /** Newest first. All but the newest are being flushed or waiting to be flushed. */
   #generations: Generation[];
   #flush: Flush | null = null;
-  /** The newest is to be folded too. */
+  /** Whether the newest generation must be flushed too. */
   #isFlushDue = false;
-  /** Rows with a large value that go to the table with the next transaction. */
+  /**
+   * Rows with large values, which are written through to the backing table in the next transaction.
+   */
   readonly #largeRows = new Set<number>();
-  /** Empty, at the size that they have grown to. */
+  /** Cleared memtables, kept so that their grown arrays can be reused. */
   readonly #spareMemtables: Memtable[] = [];
   protected layers: readonly [Memtable, ...Memtable[]];
 
-  /** @param bytesMax of a generation. */
+  /** @param maxBytes The size limit of one generation. */
   constructor(
     backing: Table,
     journal: Table,
@@ -61,7 +63,8 @@ export class JournaledTable extends OverlayTable {
     this.#generations = [{ memtable, firstBatch: this.#journal.first, journalBytes }];
     memtable.seal();
     this.layers = [memtable];
-    // some may be in the table already, and a draft that is revised here would count what it stands for twice
+    // Flush the replayed rows as they are. Some may already be in the backing table, and updating
+    // such a draft in place would count its earlier writes twice.
     this.startFlush();
   }
 
@@ -70,13 +73,15 @@ export class JournaledTable extends OverlayTable {
     else if (this.#largeRows.size > 0) this.#largeRows.delete(row);
   }
 
-  /** Whether there is anything left for `fold` to do. */
+  /** Whether `flush` has work left. */
   get isFlushing(): boolean {
     const hasObsoleteBatches = this.#journal.first < this.#oldest.firstBatch;
     return this.#generations.length > 1 || this.#isFlushDue || hasObsoleteBatches;
   }
 
-  /** Within a transaction below: adds what was written to the journal. */
+  /**
+   * Stores recent writes in the journal. Must be called inside a transaction of the backing store.
+   */
   write(): OnCommit {
     const { memtable } = this.#newest;
     const { bytes } = this.#journal;
@@ -95,15 +100,17 @@ export class JournaledTable extends OverlayTable {
       this.#largeRows.clear();
       memtable.seal();
       memtable.updateIndex();
-      // what was written again and again is folded once, but whoever opens the tables reads all of it
+      // The journal size counts too: an overwritten row is flushed once, but every write to it is
+      // replayed at startup.
       const isFull = Math.max(memtable.bytes, this.#newest.journalBytes) >= this.#maxBytes;
       if (isFull && this.#generations.length === 1 && !this.#isFlushDue) this.startFlush();
     };
   }
 
   /**
-   * Everything is to be folded as it is now. Rows that leave room for as many again stay where they are: so what is
-   * written again and again is found at once. Others leave memory when they are folded, and a new generation begins.
+   * Starts flushing the current contents. A memtable that is at most half full stays in use, so
+   * that frequently written rows remain in memory. Otherwise a new generation starts, and the old
+   * one is released after its flush.
    */
   startFlush(): void {
     const { memtable } = this.#newest;
@@ -117,7 +124,7 @@ export class JournaledTable extends OverlayTable {
     this.layers = [next, ...this.layers];
   }
 
-  /** Within a transaction below: brings up to `rowsMax` rows into the table. */
+  /** Flushes up to `maxRows` rows. Must be called inside a transaction of the backing store. */
   flush(maxRows: number): OnCommit {
     const { memtable, firstBatch, journalBytes } = this.#oldest;
     const removed = this.#journal.truncate(firstBatch);
@@ -139,7 +146,7 @@ export class JournaledTable extends OverlayTable {
     };
   }
 
-  /** Brings these rows, which are in the order of their keys, into the table. */
+  /** Writes the given rows, which are in key order, to the backing table. */
   #flushRows(memtable: Memtable, rowIds: Int32Array): void {
     const { backing, drafts } = this;
     const [first, last] = [rowIds[0], rowIds.at(-1)] as [number, number];
@@ -184,13 +191,15 @@ export class JournaledTable extends OverlayTable {
   }
 }
 
-/** Half a page of LMDB, which has 4 KiB on most machines. */
+/** Half of an LMDB page, which is 4 KiB on most hosts. */
 const FOLLOWING_BYTES = 2048;
 
 /**
- * The rows that come next in a table that has no key from `first` to `last`; null if it has one. LMDB fills a page
- * that grows at its end, and cuts any other in halves: so keys that count up would leave half of each page empty,
- * unless the rows behind them are out of the way meanwhile.
+ * Returns the rows that follow the range `first` to `last`, or null if the table has a key in that
+ * range.
+ * LMDB fills a page completely when rows are appended to it, but splits it in half on any other
+ * insert. Sequential keys would therefore leave every page half empty, unless the following rows
+ * are removed during the insert.
  */
 function rowsAfterGap(table: Table, first: Buffer, last: Buffer): readonly Row[] | null {
   const [next] = table.keys(first, null);

@@ -3,30 +3,30 @@ import { type ByteSlice, copyBytes, hashKey } from './byte-slice.ts';
 import { SortedIndex } from './sorted-index.ts';
 import { type DraftMerger, KEY_BYTES_MAX, type RowUpdate } from './store.ts';
 
-/** What is known of each row, by its number: one line of `#facts`. */
+/** The fields that `#metadata` holds for each row. */
 const BLOCK = 0;
 const OFFSET = 1;
 const KEY_BYTES = 2;
-/** Bytes of the value, or REMOVED, or PASSED. */
+/** The value length, TOMBSTONE or WRITTEN_THROUGH. */
 const VALUE_BYTES = 3;
-/** How long a value may get without moving. */
+/** The longest value that fits without moving the row. */
 const CAPACITY = 4;
-/** How many `settle` there had been when it was written; 0 if the store below has the row as it is here. */
+/** The epoch in which the row was last written, or 0 if it has been flushed since. */
 const EPOCH = 5;
 const FIELD_COUNT = 6;
 
 const TOMBSTONE = -1;
-/** The value lies in the store below. */
+/** The value is in the backing store. */
 const WRITTEN_THROUGH = -2;
 const NONE = -1;
 const BLOCK_BYTES = 1 << 20;
 const MAX_FREE_BLOCKS = 64;
-/** Of each row; it comes in lines of 64. */
+/** The number of bytes prefetched per row: three cache lines. */
 const PREFETCH_BYTES = 192;
 
 /**
- * Memory that tables use in turns. What comes and goes outside of its heap makes V8 collect all of the heap time and
- * again, so it is kept for the next rows.
+ * A pool of memory blocks that tables share. Blocks are reused because frequent allocation outside
+ * the V8 heap triggers full garbage collections.
  */
 export class Arena {
   readonly #free: Buffer[] = [];
@@ -43,9 +43,10 @@ export class Arena {
 }
 
 /**
- * Rows in memory, found by their keys and known in the order of these, with a value or as removed. Keys and
- * values lie one after the other in large blocks, and all else is numbers: so that a hundred thousand rows are
- * no work for the garbage collector.
+ * An in-memory table with a hash index for lookups and a sorted index for scans. A row holds a
+ * value or a tombstone, and is identified by its number.
+ * Keys and values are packed into large blocks, and all other data is in typed arrays, so the
+ * number of rows does not affect garbage collection.
  */
 export class Memtable {
   readonly #arena: Arena;
@@ -56,15 +57,21 @@ export class Memtable {
   #bytes = 0;
   #count = 0;
   #metadata = new Int32Array(64 * FIELD_COUNT);
-  /** From the place that its hash names on, the hash of a key, and the number of its row and one. */
+  /**
+   * An open-addressing hash table with linear probing. Each slot is a key hash and a row number +
+   * 1.
+   */
   #slots = new Int32Array(256);
   readonly #index = new SortedIndex((row, key) => {
     const at = this.#field(row, OFFSET);
     return key.set(this.#blockOf(row), at, at + this.#field(row, KEY_BYTES));
   });
-  /** One more than there were `settle`. */
+  /** Increases with each `seal`. */
   #epoch = 1;
-  /** Of rows that are owed and were written since `settle`, what they were then; null if nobody will ask. */
+  /**
+   * The sealed, unflushed values of rows that were overwritten since `seal`. Null unless
+   * `preserveSealed` is enabled.
+   */
   #sealedValues: Memtable | null = null;
 
   constructor(arena: Arena, drafts: DraftMerger | null = null) {
@@ -72,28 +79,34 @@ export class Memtable {
     this.#drafts = drafts;
   }
 
-  /** Rows, removed ones included. */
+  /** The number of rows, including tombstones. */
   get size(): number {
     return this.#count;
   }
 
-  /** What keys and values take, those that were replaced by longer ones included. */
+  /** The memory used by keys and values, including values that were replaced by longer ones. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** From here on the store below is owed all that was written as it is now. */
+  /** Ends the current epoch, so that a flush writes all rows with their current values. */
   seal(): void {
     this.#epoch += 1;
     if (this.#sealedValues?.size) this.#sealedValues.clear();
   }
 
-  /** Whether what is owed is remembered when it is written over. Begins when nothing was written since `settle`. */
+  /**
+   * Sets whether a sealed value is preserved when its row is overwritten. It may only be enabled
+   * when nothing has been written since `seal`.
+   */
   preserveSealed(isEnabled: boolean): void {
     this.#sealedValues = isEnabled ? new Memtable(this.#arena) : null;
   }
 
-  /** What the store below is owed: a value, null if the row is to be removed, or undefined for nothing. */
+  /**
+   * Returns the sealed value of a row, null to remove the row, or undefined if there is nothing to
+   * flush.
+   */
   valueToFlush(row: number): Buffer | null | undefined {
     const epoch = this.#field(row, EPOCH);
     if (epoch === 0) return undefined;
@@ -102,23 +115,23 @@ export class Memtable {
     return sealed === NONE ? undefined : this.#sealedValues?.valueOf(sealed);
   }
 
-  /** The store below has got what `owedOf` says. */
+  /** Records that the result of `valueToFlush` is in the backing store. */
   markFlushed(row: number): void {
     if (this.#field(row, EPOCH) < this.#epoch) this.#metadata[row * FIELD_COUNT + EPOCH] = 0;
   }
 
-  /** All, in the order of their keys. */
+  /** All row numbers, in key order. */
   get sortedRows(): Int32Array {
     this.updateIndex();
     return this.#index.sortedRows;
   }
 
-  /** `load` for keys with these hashes, of which there may be none. */
+  /** Prefetches the rows whose keys have these hashes, where they exist. */
   prefetch(hashes: Int32Array): void {
     const slots = this.#slots;
     const mask = slots.length - 1;
     const rows = new Int32Array(hashes.length);
-    // the first slot of each before anything depends on it, so that these come together too
+    // Read all the first slots in a separate loop, so that their cache misses overlap too.
     for (let i = 0; i < rows.length; i += 1) {
       rows[i] = (slots[((2 * (hashes[i] as number)) & mask) + 1] as number) - 1;
     }
@@ -133,8 +146,8 @@ export class Memtable {
   }
 
   /**
-   * Touches rows that are used next, wherever they lie: so the processor fetches many at a time from memory, and not
-   * one after the other.
+   * Loads rows into the CPU cache. The reads are independent, so the CPU overlaps their cache
+   * misses.
    */
   prefetchRows(rows: Int32Array): number {
     let sum = 0;
@@ -146,23 +159,25 @@ export class Memtable {
       for (let i = at; i < at + PREFETCH_BYTES && i < block.length; i += 64)
         sum ^= block[i] as number;
     }
-    // what went nowhere would not be read
+    // Returning the sum keeps the compiler from eliminating the reads.
     return sum;
   }
 
-  /** The number of the row of this key, or -1. */
+  /** Returns the row number for a key, or -1. */
   find(key: Uint8Array): number {
     checkKeyLength(key.length);
     const row = this.#find(key, 0, key.length, hashKey(key, 0, key.length));
     return row === NONE || this.isWrittenThrough(row) ? NONE : row;
   }
 
-  /** Whether it is as if the row were not here: its value lies below. */
+  /** Whether the value is in the backing store, in which case the row counts as absent here. */
   isWrittenThrough(row: number): boolean {
     return this.#field(row, VALUE_BYTES) === WRITTEN_THROUGH;
   }
 
-  /** Leaves a row to the store below. */
+  /**
+   * Records that the backing store has the value, and reclaims its space if it was allocated last.
+   */
   markWrittenThrough(key: Uint8Array): void {
     const row = this.#find(key, 0, key.length, hashKey(key, 0, key.length));
     if (row === NONE) return;
@@ -175,7 +190,7 @@ export class Memtable {
     this.#metadata[row * FIELD_COUNT + CAPACITY] = 0;
   }
 
-  /** A view, valid until something is written; null if the row was removed. */
+  /** Returns a view that is valid until the next write, or null for a tombstone. */
   valueOf(row: number): Buffer | null {
     const bytes = this.#field(row, VALUE_BYTES);
     if (bytes < 0) return null;
@@ -183,29 +198,30 @@ export class Memtable {
     return this.#blockOf(row).subarray(at, at + bytes);
   }
 
-  /** A view. */
+  /** Returns a view of the key. */
   keyOf(row: number): Buffer {
     const at = this.#field(row, OFFSET);
     return this.#blockOf(row).subarray(at, at + this.#field(row, KEY_BYTES));
   }
 
-  /** How many bytes the key has. */
   keyBytes(row: number): number {
     return this.#field(row, KEY_BYTES);
   }
 
-  /** How many the value has; less than 0 if there is none. */
+  /** Returns the value length, which is negative if the row has no value. */
   valueBytes(row: number): number {
     return this.#field(row, VALUE_BYTES);
   }
 
-  /** Copies so many bytes of the key and the value, which lies behind it. */
+  /** Copies the first `bytes` bytes of a row, which is the key followed by the value. */
   copy(row: number, target: Buffer, at: number, bytes: number): void {
     const start = this.#field(row, OFFSET);
     copyBytes(this.#blockOf(row), start, start + bytes, target, at);
   }
 
-  /** Copies both; null removes the value, and remembers that. @returns the number of the row, as those below do. */
+  /**
+   * Copies a key and value into the memtable and returns the row number. Null writes a tombstone.
+   */
   write(key: Uint8Array, value: Uint8Array | null): number {
     const row = this.#reserve(key, value?.length ?? 0);
     this.#metadata[row * FIELD_COUNT + VALUE_BYTES] = value?.length ?? TOMBSTONE;
@@ -213,12 +229,15 @@ export class Memtable {
     return row;
   }
 
-  /** Finds the places of new rows in the order: whoever asks for that waits for it. */
+  /** Adds new rows to the sorted index. Ordered reads call this first. */
   updateIndex(): void {
     this.#index.extend(this.#count);
   }
 
-  /** Writes a value that `revision` makes out of the one `before`, which is not here; left out, it makes a draft. */
+  /**
+   * Writes the value that `update` derives from `previous`, and returns the row number. If
+   * `previous` is omitted, the value is a draft.
+   */
   insertUpdated(
     key: Uint8Array,
     length: number,
@@ -231,14 +250,18 @@ export class Memtable {
     return row;
   }
 
-  /** Revises a value where it lies. @returns -1, with nothing done, if it has to be brought. */
+  /**
+   * Updates a value in place and returns the row number. Returns -1, with no effect, if the caller
+   * must use `insertUpdated` instead.
+   */
   updateInPlace({ bytes, start, end }: ByteSlice, length: number, update: RowUpdate): number {
     const row = this.#find(bytes, start, end, hashKey(bytes, start, end));
     if (row === NONE || this.#field(row, VALUE_BYTES) < 0) return NONE;
     if (length > this.#field(row, CAPACITY)) return NONE;
     const block = this.#blockOf(row);
     const at = this.#valueAt(row);
-    // in a draft there is no lease to keep, nor does it know what the store below gets meanwhile
+    // A draft cannot hold a lease, and cannot account for a flush of this memtable that is in
+    // progress.
     const canKeepDraft = update.mayDraft && this.#sealedValues === null;
     if (!canKeepDraft && this.#drafts?.isDraft(block, at)) return NONE;
     this.#markDirty(row);
@@ -247,14 +270,14 @@ export class Memtable {
     return row;
   }
 
-  /** Numbers of the rows from `from` to before `to`, rising or falling; null is no bound. */
+  /** Yields the row numbers from `from` (inclusive) to `to` (exclusive). Null means unbounded. */
   *between(from: Uint8Array | null, to: Uint8Array | null, descending: boolean): Iterable<number> {
     this.updateIndex();
     for (const row of this.#index.between(from, to, descending))
       if (!this.isWrittenThrough(row)) yield row;
   }
 
-  /** Forgets them all. */
+  /** Removes all rows and returns their blocks to the arena. */
   clear(): void {
     this.#arena.release(this.#blocks);
     this.#blocks = [];
@@ -267,7 +290,7 @@ export class Memtable {
     return this.#metadata[row * FIELD_COUNT + field] as number;
   }
 
-  /** A row of this key with room for a value of that length. */
+  /** Finds or adds the row for a key, with capacity for a value of `length` bytes. */
   #reserve(key: Uint8Array, length: number): number {
     checkKeyLength(key.length);
     const hash = hashKey(key, 0, key.length);
@@ -278,7 +301,7 @@ export class Memtable {
     return row;
   }
 
-  /** It is about to be written. */
+  /** Prepares a row for being overwritten, preserving its sealed value if required. */
   #markDirty(row: number): void {
     const epoch = this.#field(row, EPOCH);
     if (epoch > 0 && epoch < this.#epoch && this.#sealedValues && !this.isWrittenThrough(row)) {
@@ -295,7 +318,7 @@ export class Memtable {
     return this.#blocks[this.#field(row, BLOCK)] as Buffer;
   }
 
-  /** The row of the key that lies in `bytes` from `start` to `end`. */
+  /** Looks up the key that occupies `bytes` from `start` to `end`. */
   #find(bytes: Uint8Array, start: number, end: number, hash: number): number {
     const slots = this.#slots;
     const mask = slots.length - 1;
@@ -338,7 +361,7 @@ export class Memtable {
     }
   }
 
-  /** Finds a place for a key and a value of that length, and puts the key there. */
+  /** Allocates space for a key and a value of `length` bytes, and copies the key into it. */
   #allocate(row: number, key: Uint8Array, length: number): void {
     const bytes = key.length + length;
     if (this.#end + bytes > (this.#blocks[this.#block]?.length ?? 0)) {

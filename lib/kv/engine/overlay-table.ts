@@ -3,10 +3,12 @@ import type { ByteSlice } from './byte-slice.ts';
 import type { Arena, Memtable } from './memtable.ts';
 import type { DraftMerger, RangeBounds, Row, RowUpdate, Table } from './store.ts';
 
-/** Takes down that what was written to the store below is there for good; called once its transaction has ended. */
+/** Updates in-memory state after the transaction of the backing store has committed. */
 export type OnCommit = () => void;
 
-/** What tables have in common: whether a transaction is under way, and how much was written and is kept back. */
+/**
+ * State that all tables of a `WriteBackStore` share. `rows` and `bytes` count the buffered writes.
+ */
 export type WriteBackState = {
   inTransaction: boolean;
   rows: number;
@@ -14,7 +16,9 @@ export type WriteBackState = {
   readonly arena: Arena;
 };
 
-/** A table below, and rows in memory that count before it. */
+/**
+ * A table that consists of memtables layered over a backing table. Newer layers take precedence.
+ */
 export abstract class OverlayTable implements Table {
   protected readonly backing: Table;
   protected readonly drafts: DraftMerger | null;
@@ -26,7 +30,7 @@ export abstract class OverlayTable implements Table {
     this.#shared = shared;
   }
 
-  /** The newest first, which is written to. */
+  /** Newest first. Writes go to the first layer. */
   protected abstract readonly layers: readonly [Memtable, ...Memtable[]];
 
   get(key: Uint8Array): Buffer | null {
@@ -34,7 +38,7 @@ export abstract class OverlayTable implements Table {
     return value === undefined ? this.backing.get(key) : value;
   }
 
-  /** What is in memory; undefined for nothing. */
+  /** Returns the value, null for a tombstone, or undefined if no memtable has the key. */
   #findInMemory(key: Uint8Array): Buffer | null | undefined {
     for (const memtable of this.layers) {
       const row = memtable.find(key);
@@ -43,13 +47,16 @@ export abstract class OverlayTable implements Table {
     return undefined;
   }
 
-  /** The value of a row with this key, if need be with what the store below knows: no layer before that has the key. */
+  /**
+   * If `value` is a draft, merges it with the row in the backing table. A draft is only created
+   * when no older layer has its key.
+   */
   protected resolveDraft(key: Uint8Array, value: Buffer | null): Buffer | null {
     if (value && this.drafts?.isDraft(value, 0)) this.drafts.finish(value, this.backing.get(key));
     return value;
   }
 
-  /** Is told of each row of the newest layer that was written. */
+  /** Called after each write, with the row number in the newest layer. */
   protected onWrite(_row: number): void {}
 
   put(key: Uint8Array, value: Uint8Array): void {
@@ -88,7 +95,7 @@ export abstract class OverlayTable implements Table {
     else for (const { key } of this.rows(...bounds)) yield key;
   }
 
-  /** What `older` gives, with `newer` before it: of each key only what is newer, and nothing if that was removed. */
+  /** Merges two sorted sequences. For equal keys, the row or tombstone in `newer` wins. */
   *#merge(older: Iterable<Row>, newer: Memtable, [from, to, order]: RangeBounds): Iterable<Row> {
     const sign = order === 'falling' ? -1 : 1;
     const found = newer.between(from, to, order === 'falling')[Symbol.iterator]();
@@ -105,7 +112,7 @@ export abstract class OverlayTable implements Table {
     for (; !next.done; next = found.next()) yield* this.#copyRow(newer, next.value);
   }
 
-  /** Nothing if it was removed. */
+  /** Returns an empty list for a tombstone. */
   #copyRow(memtable: Memtable, row: number): readonly Row[] {
     const key = Buffer.from(memtable.keyOf(row));
     const value = this.resolveDraft(key, memtable.valueOf(row));

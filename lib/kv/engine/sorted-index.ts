@@ -1,8 +1,8 @@
 import { ByteSlice, compareSlices } from './byte-slice.ts';
 
 /**
- * Rows in the order of their keys. Of each, six bytes of its key are known as one number: those behind the first
- * `skipped`, or none yet.
+ * Row numbers in key order. Each row has an abbreviated key: the six bytes after the first
+ * `skipped` bytes of its key, as one number. `skipped` is NONE until the abbreviation is computed.
  */
 type SortedRun = {
   readonly rows: Int32Array;
@@ -10,35 +10,37 @@ type SortedRun = {
   readonly skipped: Uint16Array;
 };
 
-/** So many new rows are sorted at a time: their numbers have to fit into what `#sort` sorts. */
+/**
+ * The most rows sorted at once. `#sort` packs a row's position into the low 20 bits of a number.
+ */
 const MAX_SORT_ROWS = 2 ** 20;
-/** So few are compared two by two. */
+/** Groups up to this size are sorted by comparing their full keys. */
 const SMALL_GROUP = 8;
-/** So many rows of the longer run are merged at a time. */
+/** The number of rows of the longer run that are merged at a time. */
 const MERGE_CHUNK = 512;
 const NONE = 2 ** 16 - 1;
 
 /**
- * Rows, known by their numbers, in the order of their keys. New ones are sorted among themselves, and such runs are
- * merged once they are as long as those before them: so few places move for each row, and few runs are left.
- *
- * To look at two keys for each comparison would take most of the time, since they lie anywhere in memory. Keys that
- * are close to each other begin alike, so a few bytes behind that are kept as a number, and mostly decide.
+ * Keeps row numbers in key order. New rows are sorted into a run, and runs of similar length are
+ * merged, so each row moves only a few times and only a few runs exist.
+ * Keys are scattered in memory, so reading two of them per comparison would dominate the cost.
+ * Neighboring keys share a prefix, and the few bytes after it decide most comparisons. The index
+ * therefore caches those bytes as a number (an abbreviated key).
  */
 export class SortedIndex {
   readonly #keyAt: (row: number, key: ByteSlice) => ByteSlice;
-  /** Each more than twice as long as the next. */
+  /** Each run is at least twice as long as the next. */
   #runs: SortedRun[] = [];
   #count = 0;
   readonly #keyA = new ByteSlice();
   readonly #keyB = new ByteSlice();
 
-  /** @param keyAt fills `key` with the key of a row, and returns it. */
+  /** @param keyAt Points `key` at the key of a row, and returns it. */
   constructor(keyAt: (row: number, key: ByteSlice) => ByteSlice) {
     this.#keyAt = keyAt;
   }
 
-  /** Finds the places of the rows up to `count`, those before are there. Many together cost less. */
+  /** Indexes the new rows with numbers below `count`. Large batches cost less per row. */
   extend(count: number): void {
     while (this.#count < count) {
       const end = Math.min(count, this.#count + MAX_SORT_ROWS);
@@ -61,7 +63,7 @@ export class SortedIndex {
     return this.#runs[0]?.rows ?? new Int32Array(0);
   }
 
-  /** Those from `from` to before `to`, rising or falling; null is no bound. */
+  /** Yields the row numbers from `from` (inclusive) to `to` (exclusive). Null means unbounded. */
   *between(from: Uint8Array | null, to: Uint8Array | null, descending: boolean): Iterable<number> {
     const step = descending ? -1 : 1;
     const cursors = this.#runs.map(({ rows }) => {
@@ -95,7 +97,10 @@ export class SortedIndex {
     return this.#runs.at(-1) as SortedRun;
   }
 
-  /** By four bytes first, since numbers are sorted without a call for each; then those that have these in common too. */
+  /**
+   * Sorts by four key bytes first, because a numeric sort needs no comparison callback. Then sorts
+   * each group of rows for which those bytes are equal.
+   */
   #sort(rows: Int32Array): void {
     const shared = this.#commonPrefix(rows);
     const sortKeys = new Float64Array(rows.length);
@@ -112,7 +117,7 @@ export class SortedIndex {
     for (let i = 0, next = 1; i < rows.length; i = next, next += 1) {
       while (next < rows.length && prefixAt(next) === prefixAt(i)) next += 1;
       const group = rows.subarray(i, next);
-      // keys that differ by zeros at their end only are all alike
+      // Keys that differ only in trailing zero bytes stay in one group, so recursion would not end.
       if (group.length > SMALL_GROUP && group.length < rows.length) this.#sort(group);
       else if (group.length > 1) group.sort((a, b) => this.#compare(a, b));
     }
@@ -143,12 +148,14 @@ export class SortedIndex {
     return merged;
   }
 
-  /** Sees to it that in these parts of two runs the same bytes are known of all keys. @returns how many are skipped. */
+  /**
+   * Abbreviates the keys in these parts of two runs at a common offset, and returns that offset.
+   */
   #align(a: SortedRun, i: number, end: number, b: SortedRun, j: number, endB: number): number {
     const ends = [a.rows[i], a.rows[end - 1], b.rows[j], b.rows[endB - 1]];
     const shared = this.#commonPrefix(Int32Array.from(ends as number[]));
     const before = a.skipped[i] as number;
-    // as long as four of six bytes tell keys apart there is no need to read others
+    // Keep the existing abbreviations while at least four of their six bytes can differ.
     const skipped = before <= shared && shared <= before + 2 ? before : shared;
     this.#abbreviateRange(a, i, end, skipped);
     this.#abbreviateRange(b, j, endB, skipped);
@@ -168,7 +175,7 @@ export class SortedIndex {
     }
   }
 
-  /** How many bytes all their keys begin with alike. */
+  /** Returns the length of the prefix that the keys of all `rows` share. */
   #commonPrefix(rows: Int32Array): number {
     const first = this.#keyAt(rows[0] as number, this.#keyA);
     let common = first.length;
@@ -178,7 +185,7 @@ export class SortedIndex {
     return common;
   }
 
-  /** Six bytes behind the first `skipped` as one number; what is behind the end of the key counts as zeros. */
+  /** Returns the six key bytes after the first `skipped` as a number, padded with zeros. */
   #abbreviate(row: number, skipped: number): number {
     const { bytes, start, end } = this.#keyAt(row, this.#keyA);
     const from = start + skipped;
@@ -188,7 +195,7 @@ export class SortedIndex {
     return abbreviation;
   }
 
-  /** Where in a run the first row is that is not below `key`, or where it would be. */
+  /** Returns the position of the first row in a run whose key is not less than `key`. */
   #lowerBound(key: Uint8Array, rows: Int32Array): number {
     const wanted = new ByteSlice(key);
     let [low, high] = [0, rows.length];
@@ -206,7 +213,7 @@ export class SortedIndex {
   }
 }
 
-/** How many of their first bytes are the same, `max` at most. */
+/** Returns the length of the common prefix, up to `max`. */
 function commonPrefixLength(a: ByteSlice, b: ByteSlice, max: number): number {
   let i = 0;
   const length = Math.min(max, b.length);

@@ -1,84 +1,95 @@
 import type { ByteSlice } from './byte-slice.ts';
 
 /**
- * Tables of bytes in byte order, in one store: what the state machine asks of a database. LMDB is
- * one side (`tables-lmdb.ts`), its double in memory, for the simulator and tests, the other.
- *
- * Everything but `close` is synchronous and happens in the caller's thread. When the store below
- * fails, that is a StorageError, and final.
+ * An ordered, transactional store of named tables: the storage interface of the state machine.
+ * Nodes use LMDB, and the simulator and tests use an in-memory implementation.
+ * All methods except `close` are synchronous. A failure of the underlying storage throws a
+ * StorageError and is fatal.
  */
 export interface Tables {
   /**
-   * The table of that name, made if it is new. Not inside a transaction.
+   * Opens a table, creating it if necessary. Must not be called inside a transaction.
    *
-   * @param drafts given if it has many rows, and those that are written together lie anywhere among them.
+   * @param drafts Pass this for a large table with random writes, to enable blind writes.
    */
   open(name: string, drafts?: DraftMerger): Table;
 
   /**
-   * Runs `work`; all that it wrote is there afterwards, or, if it threw, none of it. Reads inside
-   * see its writes at once, and reads after it, even in the same tick, see them too. Transactions
-   * do not nest, and `work` is over when it returns: it must not be async.
+   * Runs `work` atomically: if it throws, none of its writes take effect. Its writes are visible
+   * immediately, both inside the transaction and after it. Transactions cannot be nested, and
+   * `work` must be synchronous.
    *
-   * @param settle writes down what `work` left in the memory of its caller. Called within the transaction, or,
-   *   by tables that keep writes back, only before they are handed on; then all of it is.
+   * @param flush Writes any state that `work` left in the caller's memory. It is called inside the
+   * transaction. A store that buffers writes may defer the call until it writes its buffer back.
    */
   transaction(work: () => undefined, flush?: () => undefined): void;
 
   close(): Promise<void>;
 }
 
-/** Keys have 1 to KEY_BYTES_MAX bytes and compare like memcmp. */
+/** An ordered map of byte strings. Keys have 1 to KEY_BYTES_MAX bytes and compare like memcmp. */
 export interface Table {
-  /** The value, valid only until the next call to any table of the store: copy what you keep. */
+  /**
+   * Returns the value, or null. The buffer is valid only until the next call to any table of the
+   * store.
+   */
   get(key: Uint8Array): Buffer | null;
 
-  /** Writes, inside a transaction only. Key and value are copied before it returns. */
+  /** Stores a copy of the key and the value. Requires a transaction. */
   put(key: Uint8Array, value: Uint8Array): void;
 
   /**
-   * Writes a value of `length` bytes, which `revision` makes out of the one before, each where it lies: so neither
-   * is copied on the way. Inside a transaction only.
+   * Updates a value in place: `update` writes a new value of `length` bytes based on the previous
+   * one, and neither is copied. Requires a transaction.
    */
   revise(key: ByteSlice, length: number, update: RowUpdate): void;
 
-  /** Keys with these hashes (`hashOf`) are revised next. Changes nothing but how long that takes. */
+  /**
+   * Prefetches the keys with these hashes (`hashKey`), which will be updated next. This is only a
+   * hint.
+   */
   expect?(hashes: Int32Array): void;
 
-  /** Removes the key if it is there, inside a transaction only. */
+  /** Removes the key if it exists. Requires a transaction. */
   remove(key: Uint8Array): void;
 
   /**
-   * The rows from `from` (inclusive) to `to` (exclusive), rising or falling.
-   * Read as they are taken, so stop as early as you like, but do not write to the table meanwhile.
+   * Iterates over the rows from `from` (inclusive) to `to` (exclusive). Rows are read lazily, so
+   * the caller may stop early, but must not write to the table while iterating.
    */
   rows(...bounds: RangeBounds): Iterable<Row>;
 
-  /** The same without reading the values. */
+  /** Like `rows`, but does not read the values. */
   keys(...bounds: RangeBounds): Iterable<Buffer>;
 }
 
 export interface RowUpdate {
-  /** Whether the new value may be a draft. */
+  /** Whether the new value may be a draft (see `DraftMerger`). */
   readonly mayDraft: boolean;
 
   /**
-   * Writes the new value to `at` of `into`, which may be where the one before is.
+   * Writes the new value to `target` at offset `at`, which may be the location of the previous
+   * value.
    *
-   * @param before what holds that, from `beforeAt` on; null if there is none, undefined for a draft.
+   * @param previous Holds the previous value at `previousAt`. Null if there is none, and undefined
+   * if it was not read, in which case the new value must be a draft.
    */
   revise(previous: Buffer | null | undefined, previousAt: number, target: Buffer, at: number): void;
 }
 
-/** Values that are written without a look at the one before, which may take longer than all the rest. */
+/**
+ * Merges drafts. A draft is a blind write: a value that was written without reading the previous
+ * one, because that read can cost more than the rest of the write. The merge is deferred until the
+ * draft is read or flushed.
+ */
 export interface DraftMerger {
   isDraft(value: Buffer, at: number): boolean;
 
-  /** Puts in what follows from the value before, which may be this one already. */
+  /** Merges the previous value into a draft. `previous` may be this same write, already flushed. */
   finish(draft: Buffer, previous: Buffer | null): void;
 }
 
-/** `Table.revise` of a table that has no place for a value before it is whole. */
+/** Implements `Table.revise` with `get` and `put`, for tables that cannot update in place. */
 export function updateByCopy(
   table: Pick<Table, 'get' | 'put'>,
   { view: key }: ByteSlice,
@@ -90,18 +101,21 @@ export function updateByCopy(
   table.put(key, value);
 }
 
-/** Part of a table; null is no bound. */
+/** A key range and a scan order. Null means unbounded. */
 export type RangeBounds = readonly [
   from: Uint8Array | null,
   to: Uint8Array | null,
   order?: ScanOrder,
 ];
 
-/** `rising` unless said otherwise. */
+/**
+ * The scan order: `rising` is ascending and `falling` is descending.
+ * @default 'rising'
+ */
 export type ScanOrder = 'rising' | 'falling';
 
-/** Copies, so they may be kept. */
+/** A key and its value. Both are copies, so the caller may keep them. */
 export type Row = { readonly key: Buffer; readonly value: Buffer };
 
-/** Longest key that every side takes; LMDB would take 1978 bytes. */
+/** The longest key that every implementation accepts. LMDB's own limit is 1978 bytes. */
 export const KEY_BYTES_MAX = 1536;

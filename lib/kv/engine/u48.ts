@@ -1,4 +1,6 @@
-/** Counts of up to 48 bits as six bytes, most significant first, so that they sort as numbers. */
+/**
+ * A u48 is an unsigned 48-bit integer, stored big-endian so that byte order equals numeric order.
+ */
 export const U48_BYTES = 6;
 
 export function u48(value: number): Buffer {
@@ -7,7 +9,7 @@ export function u48(value: number): Buffer {
   return bytes;
 }
 
-/** Several, one behind the other, and room for `spare` bytes behind them. */
+/** Encodes several integers in sequence, followed by `extraBytes` uninitialized bytes. */
 export function u48s(values: readonly number[], extraBytes = 0): Buffer {
   const bytes = Buffer.allocUnsafe(values.length * U48_BYTES + extraBytes);
   for (const [i, value] of values.entries()) writeU48(bytes, value, i * U48_BYTES);

@@ -6,31 +6,33 @@ import { type OnCommit, OverlayTable, type WriteBackState } from './overlay-tabl
 import type { DraftMerger, Table, Tables } from './store.ts';
 
 export type WriteBackLimits = {
-  /** How much is kept back at most: about so many rows, and about so many bytes. */
+  /** Buffered writes are written back when they reach this many rows, or `bytes` bytes. */
   readonly rows: number;
   readonly bytes: number;
-  /** Of rows of a table that is spread, until they are folded into it; little more than that is in memory. */
+  /** The memtable size of a journaled table. The table uses little more memory than this. */
   readonly generationBytes: number;
 };
 
 /**
- * The larger a generation is, the more of its rows share a page of the table. All that is written between two snapshots
- * of a large database fits into this, so that it is folded once, for the next of them.
+ * The larger a generation is, the more of its rows share a page when they are flushed. This size
+ * holds all writes between two snapshots of a large database, so they are flushed only once, for
+ * the next snapshot.
  */
 const LIMITS: WriteBackLimits = { rows: 1024, bytes: 1 << 20, generationBytes: 64 << 20 };
 
 /**
- * For each row that is written so many are folded: then a generation leaves memory long before the next is full, and
- * that can be as large as two that take turns.
+ * The number of rows flushed per row written. At this rate a generation is released long before the
+ * next one is full, so one generation can use nearly the whole memory budget.
  */
 const FLUSH_RATIO = 8;
 
 /**
- * Tables that take writes in memory, and hand many transactions on as one: what is written again and again
- * costs the store below one write, and so does a page that many rows share. The store is then behind what is
- * read here, but always whole; what it lacks when the process dies is still in the log.
- *
- * A transaction that throws is not undone: from then on nothing is handed on, nor written.
+ * A write-back cache that combines many transactions into one transaction of the backing store. A
+ * row that is written repeatedly costs one write, and so does a page that many rows share. The
+ * backing store lags behind, but is always consistent. After a crash, the missing writes are
+ * replayed from the Raft log.
+ * A transaction that throws is not rolled back. Instead, the store rejects all further writes and
+ * writes nothing back.
  */
 export class WriteBackStore implements Tables {
   readonly #backing: Tables;
@@ -43,11 +45,11 @@ export class WriteBackStore implements Tables {
     bytes: 0,
     arena: new Arena(),
   };
-  /** Rows that are to be folded for those written since some were. */
+  /** The number of rows to flush, accumulated since the last flush step. */
   #rowsDue = 0;
   #flushCaller: (() => undefined) | null = null;
   #hasFailed = false;
-  /** What is written stays here for now. */
+  /** True during a checkpoint, when new writes must stay in memory. */
   #isWriteBackPaused = false;
   #isClosed = false;
 
@@ -81,10 +83,10 @@ export class WriteBackStore implements Tables {
   }
 
   /**
-   * Brings the store below to where these tables are now, some at a time, and calls `look` when it is exactly
-   * there. What is written meanwhile stays in memory until then.
+   * Flushes the current state to the backing store in small steps, and calls `onReady` when the
+   * backing store holds exactly that state. Later writes stay in memory until then.
    *
-   * @param pause waited for between two parts.
+   * @param pause Awaited between steps.
    */
   async checkpoint<T>(onReady: () => T, pause: () => Promise<void>): Promise<T> {
     this.#writeBack();
@@ -123,7 +125,9 @@ export class WriteBackStore implements Tables {
     this.#shared.bytes = 0;
   }
 
-  /** A millisecond of LMDB where a database is large, so that the loop stays responsive. */
+  /**
+   * About a millisecond of LMDB work on a large database, which keeps the event loop responsive.
+   */
   get #flushBatchRows(): number {
     return this.#limits.rows / 2;
   }
@@ -140,7 +144,7 @@ export class WriteBackStore implements Tables {
     this.#commit([() => table.flush(rows)]);
   }
 
-  /** A transaction below; when one has failed, what is here goes there no more. */
+  /** Runs one transaction of the backing store. After a failure, nothing more is written back. */
   #commit(writes: readonly (() => OnCommit)[]): void {
     let callbacks: readonly OnCommit[] = [];
     this.#hasFailed = true;
@@ -165,7 +169,7 @@ export class WriteBackStore implements Tables {
   }
 }
 
-/** A table whose rows are in memory until the next transaction below. */
+/** A table that buffers its writes in memory until the next write-back. */
 class BufferedTable extends OverlayTable {
   protected readonly layers: readonly [Memtable];
 
@@ -174,7 +178,7 @@ class BufferedTable extends OverlayTable {
     this.layers = [new Memtable(shared.arena)];
   }
 
-  /** Within a transaction below. */
+  /** Writes the buffered rows. Must be called inside a transaction of the backing store. */
   write(): OnCommit {
     const [memtable] = this.layers;
     for (const row of memtable.sortedRows) {

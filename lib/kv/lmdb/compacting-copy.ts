@@ -16,33 +16,39 @@ import {
   type Tree,
 } from './page-format.ts';
 
-/** Read and handed over at a time: half a millisecond, between which entries are applied. */
+/**
+ * The amount copied at a time. It takes about half a millisecond, and entries are applied in
+ * between.
+ */
 const CHUNK_BYTES = 256 * 1024;
-/** Two pages that are wanted are read in one go if there are no more than so many between them. */
+/** Pages that are at most this far apart are fetched in a single read. */
 const GAP_PAGES = 8;
-/** Of all pages the first two describe the others. */
+/** Pages 0 and 1 are the meta pages. */
 const FIRST_PAGE = 2;
 
-/** An LMDB file that LMDB may write to meanwhile, but for the pages that are in use now. */
+/**
+ * An LMDB file. LMDB may write to it during the copy, but not to the pages that are in use at the
+ * start.
+ */
 export type CopySource = {
   readonly path: string;
   readonly pageBytes: number;
-  /** How many there are, free ones included. */
+  /** The number of pages, including free ones. */
   readonly pages: number;
-  /** Makes the error that says so. */
+  /** Creates the error to throw if the file is corrupt. */
   readonly damaged: (reason: string) => Error;
 };
 
 type WriteChunk = (bytes: Uint8Array) => Promise<void>;
 
 /**
- * Hands over an LMDB file with the same content and without the free pages: where keys came and went,
- * these may be nearly all of it. The trees of the file are followed to know their pages, which then are
- * copied in the order in which they lie, under new numbers. A file whose layout is not known here is
- * copied as it is. LMDB can make such a copy itself (`mdb_env_copy2`), but lmdb 3.5.9 ends the process when
- * one of these is written to (see `FIRST` in lmdb-pages.ts), and all pages would become resident.
- *
- * The first two pages, which say which of the others count, are read before this returns.
+ * Streams a copy of an LMDB file without its free pages, which can be most of the file after many
+ * deletes. The trees are traversed to find the pages in use, and those are then copied in file
+ * order and renumbered. A file with an unknown layout is copied verbatim.
+ * LMDB's own compacting copy (`mdb_env_copy2`) is not usable: lmdb 3.5.9 crashes on a write to such
+ * a copy (see `FIRST_TRANSACTION` in page-format.ts), and making it would load all pages into
+ * resident memory.
+ * The meta pages are read synchronously, so the copy reflects the state at the time of the call.
  */
 export async function copyFile(source: CopySource, write: WriteChunk): Promise<void> {
   const head = Buffer.alloc(FIRST_PAGE * source.pageBytes);
@@ -69,7 +75,7 @@ class LmdbCopy {
   readonly #source: CopySource;
   readonly #write: WriteChunk;
   readonly #chunk = Buffer.allocUnsafeSlow(CHUNK_BYTES);
-  /** The new number of each page; 0 for those that are left out. */
+  /** The new number of each page, or 0 if the page is not copied. */
   readonly #newNumbers: Uint32Array;
 
   constructor(file: DiskFile, source: CopySource, write: WriteChunk) {
@@ -99,14 +105,14 @@ class LmdbCopy {
     await this.#copyUsed();
   }
 
-  /** Marks all pages of a tree, and of those below it. */
+  /** Marks the pages of a tree and of all its subtrees as used. */
   async #markTree(top: Tree): Promise<void> {
     const trees = [top];
     if (top.root !== null) this.#markUsed(top.root, 1);
     for (let tree = trees.pop(); tree; tree = trees.pop()) {
       let level = tree.root === null ? [] : [tree.root];
       for (let depth = 1; level.length > 0; depth += 1) {
-        // most leaves name no other pages, and need not be read for that
+        // Most leaves reference no other pages, so they do not need to be read.
         if (depth === tree.depth && !tree.hasLeafReferences) break;
         const children: number[] = [];
         const visitor = {
@@ -138,7 +144,7 @@ class LmdbCopy {
     return number;
   }
 
-  /** Reads those pages, which are in rising order; neighbours together. */
+  /** Visits the given pages, which must be in ascending order. Nearby pages are read together. */
   async #forEachPage(numbers: readonly number[], visit: (page: Buffer) => void): Promise<void> {
     const { pageBytes } = this.#source;
     for (let i = 0; i < numbers.length; ) {
@@ -162,7 +168,7 @@ class LmdbCopy {
       value: (number: number) => this.#newNumber(number),
       tree: ({ root }: Tree) => this.#newNumber(root ?? 0),
     };
-    /** So many pages to come are the rest of a long value, and have no number to change. */
+    /** The remaining pages of an overflow value. They have no header to renumber. */
     let overflowLeft = 0;
     for (let first = this.#nextUsed(FIRST_PAGE); first < pages; ) {
       const end = Math.min(first + this.#chunkPages, pages);
@@ -213,7 +219,10 @@ class LmdbCopy {
     return CHUNK_BYTES / this.#source.pageBytes;
   }
 
-  /** Zeros take the place of what lies behind the end of the file: LMDB need not write its last pages. */
+  /**
+   * Reads pages. LMDB may leave the last pages unwritten, so data past the end of the file reads as
+   * zeros.
+   */
   async #read(page: number, count: number): Promise<Buffer> {
     const { pageBytes } = this.#source;
     const bytes = count * pageBytes;

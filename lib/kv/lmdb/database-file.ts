@@ -14,7 +14,10 @@ import { LmdbStore } from './store.ts';
 
 export const FILE_NAME = 'data.mdb';
 
-/** The database in one LMDB file of a directory, beside the stamp that says how it was left. */
+/**
+ * Manages the LMDB file in a directory, and the shutdown marker that records how it was last
+ * closed.
+ */
 export class LmdbDatabaseFile implements DatabaseFile {
   readonly #directory: string;
   readonly #cache: PageCacheId;
@@ -27,10 +30,10 @@ export class LmdbDatabaseFile implements DatabaseFile {
     this.#limits = limits;
   }
 
-  /** @throws {StorageError} CORRUPT if it cannot be read, FULL, IO. */
+  /** @throws {StorageError} CORRUPT if the file cannot be read; FULL or IO on a disk error. */
   async open(): Promise<KvStateMachine> {
     const marker = await this.#markOpening();
-    // Nobody else holds the directory, so its locks are those of the dead.
+    // This process owns the directory, so any lock file is stale.
     await removeFile(join(this.#directory, `${FILE_NAME}-lock`));
     const file = new MarkedLmdbStore(this.#directory, marker);
     const tables = new WriteBackStore(file);
@@ -54,7 +57,8 @@ export class LmdbDatabaseFile implements DatabaseFile {
   }
 
   async replace(content: AsyncIterable<Uint8Array>): Promise<KvStateMachine> {
-    // From here on until it is whole, a start would throw it away.
+    // If the process dies before the new file is complete, the marker makes the next start discard
+    // it.
     await this.#markOpening();
     await this.#opened().file.abandon();
     this.#open = null;
@@ -72,7 +76,10 @@ export class LmdbDatabaseFile implements DatabaseFile {
     return this.open();
   }
 
-  /** On disk before LMDB writes anything: a mark of a clean close must not outlive what it vouches for. */
+  /**
+   * Persists the `opening` state before LMDB writes anything, so that a `closed` marker never
+   * describes a modified file.
+   */
   async #markOpening(): Promise<ShutdownMarker> {
     const marker: ShutdownMarker = { format: FORMAT, ...this.#cache, state: 'opening' };
     await writeMarker(realDisk(this.#directory), marker);
@@ -87,12 +94,12 @@ export class LmdbDatabaseFile implements DatabaseFile {
 
 type OpenFile = {
   readonly file: MarkedLmdbStore;
-  /** What of `file` is still in memory lies before it. */
+  /** The write-back cache in front of `file`. */
   readonly tables: WriteBackStore;
   readonly stateMachine: KvStateMachine;
 };
 
-/** The LMDB file of an image, which leaves a mark when it is closed in order. */
+/** An LMDB store that updates the shutdown marker when it is closed cleanly. */
 class MarkedLmdbStore extends LmdbStore {
   readonly #directory: string;
   readonly #marker: ShutdownMarker;
@@ -104,19 +111,19 @@ class MarkedLmdbStore extends LmdbStore {
     this.#marker = marker;
   }
 
-  /** Syncs in the background, which may take seconds; until then the image counts as not closed. */
+  /** Syncs the file, which may take seconds, and only then marks it as closed. */
   override async close(): Promise<void> {
-    // What lies there now is another file, maybe half of one.
+    // The path may now refer to a different, incomplete file.
     if (this.#isAbandoned) return;
     await super.close();
-    // No stamp: damage was found, and there is nothing to vouch for.
+    // The marker was removed because corruption was detected, so the file must stay untrusted.
     if (!existsSync(join(this.#directory, MARKER_NAME))) return;
     const disk = realDisk(this.#directory);
     await withFile(disk, FILE_NAME, async (file) => {
       try {
         await file.sync();
       } catch (error) {
-        // The disk has lost some of it, and the page cache may forget that at any time.
+        // Some data did not reach the disk, and the page cache may drop it at any time.
         removeMarker(this.#directory);
         throw error;
       }
@@ -124,18 +131,18 @@ class MarkedLmdbStore extends LmdbStore {
     await writeMarker(disk, { ...this.#marker, state: 'closed' });
   }
 
-  /** Closes what could not be made use of, or is not needed any more. */
+  /** Closes the file without syncing it or updating the marker. */
   abandon(): Promise<void> {
     this.#isAbandoned = true;
     return super.close();
   }
 }
 
-/** Makes the next start rebuild the image. */
+/** Removes the marker, which makes the next start rebuild the database. */
 function removeMarker(directory: string): void {
   try {
     rmSync(join(directory, MARKER_NAME), { force: true });
   } catch {
-    // The error that is on its way tells the operator about the damage in any case.
+    // The caller is about to throw an error that reports the corruption anyway.
   }
 }

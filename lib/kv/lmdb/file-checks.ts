@@ -10,12 +10,12 @@ import {
 import { isSupportedLayout, pageCountOf } from './page-format.ts';
 
 /**
- * Checks an LMDB file before LMDB maps it. LMDB trusts the page size and the page count in the header,
- * and reading a page that is missing from the file ends the process with SIGBUS instead of an error.
+ * Checks an LMDB file before LMDB maps it. LMDB trusts the page size and the page count in the
+ * header, and reading a page that is missing from the file kills the process with SIGBUS.
  *
- * The first two pages of a file describe it, in turns:
+ * The first two pages are meta pages, which LMDB writes alternately:
  *
- *     offset 24  u32 magic   28  u32 version   48  u32 bytes of a page
+ *     offset 24  u32 magic   28  u32 version   48  u32 page size
  */
 const MAGIC_AT = 24;
 const MAGIC = 0xbeef_c0de;
@@ -23,10 +23,13 @@ const VERSION_AT = 28;
 const PAGE_BYTES_AT = 48;
 const PAGE_BYTES = [4096, 8192, 16_384, 32_768, 65_536];
 const HEADER_BYTES = 168;
-/** The most that may be missing at the end of a file: far more than one transaction leaves unwritten. */
+/**
+ * The most that may be missing at the end of a file: far more than one transaction leaves
+ * unwritten.
+ */
 const MAX_UNWRITTEN_BYTES = 2 ** 32;
 
-/** @returns a sentence if the file is not LMDB's; null if it is, is empty, or does not exist. */
+/** Returns the reason why a file is not an LMDB file, or null if it is valid, empty or missing. */
 export function findHeaderError(path: string): string | null {
   if (!existsSync(path)) return null;
   const fd = openSync(path, 'r');
@@ -53,14 +56,17 @@ export function findHeaderError(path: string): string | null {
   }
 }
 
-/** What lies behind the end of the file reads as zeros. */
+/** Bytes past the end of the file read as zeros. */
 function readHeader(fd: number, offset: number): Buffer {
   const header = Buffer.alloc(HEADER_BYTES);
   readInto(fd, header, offset);
   return header;
 }
 
-/** Fills `into`, as far as the file goes: the system may hand out less at a time than it is asked for. */
+/**
+ * Fills `target`, or reads to the end of the file. A single read may return fewer bytes than
+ * requested.
+ */
 export function readInto(fd: number, target: Buffer, offset: number): void {
   let filled = 0;
   while (filled < target.length) {
@@ -71,8 +77,8 @@ export function readInto(fd: number, target: Buffer, offset: number): void {
 }
 
 /**
- * Lengthens the file to `bytes` with zeros if it is shorter, as it may be: LMDB need not write its
- * last pages while they are free. If more than that is missing, LMDB reports zeros as damage.
+ * Extends a shorter file to `bytes` with zeros. LMDB may leave free pages at the end unwritten. If
+ * pages in use are missing, LMDB reports the zeros as corruption.
  */
 export function extendFile(path: string, bytes: number): void {
   if (isShorter(path, bytes)) truncateSync(path, bytes);

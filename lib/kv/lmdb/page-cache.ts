@@ -3,19 +3,21 @@ import { closeSync, openSync, readdirSync, readFileSync, realpathSync, statSync 
 import { basename } from 'node:path';
 
 /**
- * Names the page cache that files in a directory are written to. As long as both names are the same
- * nothing of it can have been lost; null where the system has no such name.
+ * Identifies the OS page cache that holds the files of a directory. While both IDs stay the same,
+ * no unsynced write can have been lost. An ID is null if the system does not provide it.
  */
 export type PageCacheId = {
-  /** This run of the operating system. */
+  /** Identifies this boot of the operating system. */
   readonly boot: string | null;
-  /** This mount of the volume: what was not written out is gone when it is mounted again. */
+  /**
+   * Identifies this mount of the volume. Unsynced writes may be lost when a volume is remounted.
+   */
   readonly mount: string | null;
 };
 
-/** @param directory that exists. */
+/** @param directory Must exist. */
 export function readPageCacheId(directory: string): PageCacheId {
-  // Without a name nothing is trusted that was not closed cleanly: slower to start, never wrong.
+  // Without an ID, only a cleanly closed database is trusted. That slows startup, but is safe.
   return { boot: orNull(readBootId), mount: orNull(() => readMountId(directory)) };
 }
 
@@ -35,16 +37,16 @@ function readBootId(): string {
 
 function readMountId(directory: string): string | null {
   if (process.platform === 'darwin') {
-    // the volume that the system itself writes to stays mounted as long as it runs
+    // The system data volume stays mounted until the host shuts down.
     return statSync(directory).dev === statSync('/private/var/db').dev ? 'system' : null;
   }
   const mount = findMount(directory);
-  // gone with its mount, files and all
+  // The files on a tmpfs do not outlive its mount.
   if (mount.type === 'tmpfs') return 'memory';
   const entry = findSysfsEntry(mount);
-  // numbers of such entries are not given twice in one run of the system; those of mounts are
+  // Mount IDs are reused within a boot, but the inode numbers of sysfs entries are not.
   if (entry !== null) return `${entry} ${statSync(entry).ino}`;
-  // such as a container's own layer: it stays as long as the first process does
+  // A root file system, such as a container's writable layer, stays mounted as long as PID 1 runs.
   return mount.point === '/' ? `root of ${readInitStartTime()}` : null;
 }
 
@@ -71,12 +73,15 @@ function findMount(directory: string): Mount {
   }
 }
 
-/** What the kernel shows in /sys of this one mount of a volume, and removes with it; null if nothing. */
+/**
+ * Finds the sysfs entry that exists only for the lifetime of this mount. Returns null if there is
+ * none.
+ */
 function findSysfsEntry({ device, source }: Mount): string | null {
   if (device.startsWith('0:')) {
     const disk = orNull(() => basename(realpathSync(source)));
     return (
-      // btrfs; then NFS, FUSE and others of the kind
+      // Try btrfs first, then file systems such as NFS and FUSE.
       (disk && firstExisting(pathsUnder('/sys/fs/btrfs', `devices/${disk}`))) ??
       firstExisting([`/sys/class/bdi/${device}`])
     );
@@ -93,7 +98,10 @@ function firstExisting(paths: readonly string[]): string | null {
   return paths.find((path) => statSync(path, { throwIfNoEntry: false }) !== undefined) ?? null;
 }
 
-/** In ticks since the boot. Its name, in parentheses, may hold anything. */
+/**
+ * Returns the start time of PID 1 in ticks since boot. The command name in parentheses may contain
+ * any character, so parsing starts after it.
+ */
 function readInitStartTime(): string {
   const text = readFileSync('/proc/1/stat', 'utf8');
   return text.slice(text.lastIndexOf(')') + 2).split(' ')[19] as string;

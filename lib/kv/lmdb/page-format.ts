@@ -1,16 +1,16 @@
 /**
- * How an LMDB file is laid out, as far as it must be known to copy it without its free pages. All of this
- * is in `mdb.c` of lmdb 3, and changes only with the version that stands in the file.
+ * The parts of the LMDB file format that a compacting copy needs. They are defined in `mdb.c` of
+ * lmdb 3, and change only with the version number in the file.
  *
- *     page   0  u64  number        8  u64  transaction 18  u16  kind
- *           20  u16  2 × nodes    24  u16  where each node is, from 24 on
- *           20  u32  of a long value: the pages it has; all but the first are bare bytes
- *     node   0  u48  in a branch: the page below      0  u32  in a leaf: bytes of the value
- *            4  u16  in a leaf: what the value is     6  u16  bytes of the key      8  key, value
- *     tree   0  u32  in the first tree: bytes of a page       4  u16  kind       6  u16  depth
- *            8  u64  branches  16  u64  leaves  24  u64  pages of long values  32  u64  rows  40  u64  root
- *     meta  24  u32  magic         28  u32  version     32  u64  0      40  u64  bytes of the map
- *           48  tree of free pages 96  tree of tables  144  u64  last page
+ *     page   0  u64  page number   8  u64  transaction   18  u16  flags
+ *           20  u16  2 × nodes    24  u16  offset of each node, relative to 24
+ *           20  u32  overflow page: page count; the following pages have no header
+ *     node   0  u48  branch: child page          0  u32  leaf: value length
+ *            4  u16  leaf: value flags           6  u16  key length    8  key, value
+ *     tree   0  u32  first tree: page size       4  u16  flags         6  u16  depth
+ *            8  u64  branches  16  u64  leaves  24  u64  overflow pages  32  u64  rows  40  u64  root
+ *     meta  24  u32  magic         28  u32  version     32  u64  0      40  u64  map size
+ *           48  free page tree     96  main tree       144  u64  last page
  *          152  u64  transaction  160  u64  boot
  */
 const HEADER_BYTES = 24;
@@ -20,13 +20,13 @@ const BRANCH = 1;
 const LEAF = 2;
 const OVERFLOW = 4;
 
-/** In which transaction a page was written. */
+/** The offset of the ID of the transaction that wrote a page. */
 const WRITTEN_AT = 8;
 
 const NODE_BYTES = 8;
 const IS_OVERFLOW = 1;
 const IS_TREE = 2;
-/** A leaf refers to a long value by its first page, its transaction and its page count. */
+/** A leaf refers to an overflow value by its first page, its transaction and its page count. */
 const OVERFLOW_REFERENCE_BYTES = 24;
 
 const TREE_BYTES = 48;
@@ -43,39 +43,41 @@ const LAST_PAGE_AT = 144;
 const TRANSACTION_AT = 152;
 
 /**
- * The only transaction of a copy. With a later one lmdb 3.5.9 looks for pages that earlier ones gave back,
- * and ends the process if there never were any (`mdb_page_alloc`).
+ * The transaction ID of all pages in a copy. With a higher ID, lmdb 3.5.9 looks for pages that
+ * earlier transactions freed, and crashes if there never were any (`mdb_page_alloc`).
  */
 const FIRST_TRANSACTION = 1n;
 
 /** A page contains an offset or a count that points outside the page. */
 export class PageError extends Error {}
 
-/** A tree of pages: the one of all tables, or a table. */
+/** A B+ tree: either a table or the main tree, which lists the tables. */
 export type Tree = {
-  /** Null if it is empty. */
+  /** Null if the tree is empty. */
   readonly root: number | null;
-  /** Levels of pages, leaves included. */
+  /** The number of levels, including the leaves. */
   readonly depth: number;
-  /** Whether its leaves name other pages: tables, or values that are too long for a leaf. */
+  /** Whether its leaves reference other pages, that is, tables or overflow values. */
   readonly hasLeafReferences: boolean;
 };
 
-/** Is told what a page refers to, and says which number shall stand there. */
+/**
+ * Receives each page number that a page references, and returns the number to write in its place.
+ */
 export type ReferenceVisitor = {
-  /** A page of the next level. */
+  /** A child of a branch page. */
   readonly page: (number: number) => number;
-  /** The first of `count` pages of a long value. */
+  /** The first of the `count` pages of an overflow value. */
   readonly value: (number: number, count: number) => number;
   readonly tree: (tree: Tree) => number;
 };
 
-/** Whether the layout above is that of the file which begins with `head`. */
+/** Whether the file that starts with `head` has the layout described above. */
 export function isSupportedLayout(head: Buffer): boolean {
   return (head.readUInt32LE(VERSION_AT) & 0xffff) === VERSION;
 }
 
-/** Of the two first pages the one that counts. */
+/** Returns the meta page with the higher transaction ID, which is the current one. */
 export function newestMeta(head: Buffer): Buffer {
   const [first, second] = [head.subarray(0, head.length / 2), head.subarray(head.length / 2)];
   return transactionOf(first) >= transactionOf(second) ? first : second;
@@ -90,12 +92,15 @@ export function pageCountOf(meta: Buffer): number {
   return Number(meta.readBigUInt64LE(LAST_PAGE_AT)) + 1;
 }
 
-/** The tree whose leaves name all tables. */
+/** Returns the main tree, whose leaves reference the tables. */
 export function mainTree(meta: Buffer): Tree {
   return { ...readTree(meta, TABLES_AT), hasLeafReferences: true };
 }
 
-/** The first two pages of a file that has `pages` pages and no free ones, and its tables below `root`. */
+/**
+ * Builds the two meta pages of a file with `pages` pages, no free pages, and its main tree at
+ * `root`.
+ */
 export function buildMetaPages(meta: Buffer, root: number | null, pages: number): Buffer {
   const head = Buffer.alloc(2 * meta.length);
   const [empty, full] = [head.subarray(0, meta.length), head.subarray(meta.length)];
@@ -116,7 +121,7 @@ export function buildMetaPages(meta: Buffer, root: number | null, pages: number)
   return head;
 }
 
-/** Gives a page its new number. @returns false if it had another than `number`. */
+/** Changes the number in a page header to `to`. Returns false if the old one was not `number`. */
 export function renumber(page: Buffer, number: number, to: number): boolean {
   const matches = page.readUIntLE(0, 6) === number;
   page.writeUIntLE(to, 0, 6);
@@ -124,7 +129,9 @@ export function renumber(page: Buffer, number: number, to: number): boolean {
   return matches;
 }
 
-/** Pages of the value that begins with this page, this one included; 1 if it is none. */
+/**
+ * Returns the page count of the overflow value that starts at this page, or 1 for any other page.
+ */
 export function pageSpan(page: Buffer): number {
   return page.readUInt16LE(KIND_AT) & OVERFLOW ? page.readUInt32LE(COUNT_AT) : 1;
 }

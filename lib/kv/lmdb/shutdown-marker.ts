@@ -1,17 +1,18 @@
 import type { Disk } from '../../storage/fs/disk.ts';
 import { readFile, replaceFile } from '../../storage/fs/files.ts';
 
-/** What is known about an image of the database without opening it. */
+/** Records the format of the database file and how it was last closed. Stored in `stamp.json`. */
 export type ShutdownMarker = {
-  /** Layout of the tables. */
+  /** The version of the table layout. */
   readonly format: number;
-  /** The boot in which it was written last; null if boots have no names here. */
+  /** The ID of the boot that last wrote the file, or null if the system has no boot IDs. */
   readonly boot: string | null;
-  /** The mount of the volume that it was written to last; null if an earlier version wrote it. */
+  /** The ID of the mount that it was last written to, or null if that was not recorded. */
   readonly mount: string | null;
   /**
-   * `closed`: stopped cleanly and synced, so it holds across boots. `open`: in use, or its process
-   * was killed. `opening`: its process died while it opened the file, which may be why.
+   * - `closed`: the file was closed cleanly and synced, so it is valid after a reboot.
+   * - `open`: the file is in use, or its process was killed.
+   * - `opening`: a process died while opening the file, possibly because the file is corrupt.
    */
   readonly state: (typeof STATES)[number];
 };
@@ -22,7 +23,7 @@ export const MARKER_NAME = 'stamp.json';
 export const TEMPORARY_NAME = `${MARKER_NAME}.new`;
 
 /**
- * @returns null if there is none, and a sentence if it is damaged.
+ * @returns null if there is no marker, and an error message if it is corrupt.
  * @throws {StorageError} IO.
  */
 export async function readMarker(disk: Disk): Promise<ShutdownMarker | string | null> {
@@ -31,9 +32,9 @@ export async function readMarker(disk: Disk): Promise<ShutdownMarker | string | 
 }
 
 /**
- * Layouts of the tables that this program reads. Format 3 has a journal beside the keys (`SpreadTable`), format 4
- * drafts in it (`Drafts`); a database without them is the same in all. Older ones are not converted: the image is
- * rebuilt from the log.
+ * The older table layouts that this version reads. Format 3 adds the journal of the keys table
+ * (`JournaledTable`), and format 4 adds drafts (`DraftMerger`). A database that uses neither is the
+ * same in all three. Formats before 2 are not converted; the database is rebuilt from the log.
  */
 const OLDER_FORMATS: readonly unknown[] = [2, 3];
 export const FORMAT = 4;
@@ -43,7 +44,7 @@ function parseMarker(text: string): ShutdownMarker | null {
   try {
     marker = JSON.parse(text);
   } catch {
-    // Not JSON is as good as JSON that is no stamp.
+    // Invalid JSON is treated like any other invalid marker.
     return null;
   }
   if (typeof marker !== 'object' || marker === null) return null;
@@ -58,7 +59,7 @@ function parseMarker(text: string): ShutdownMarker | null {
   return { format: format as number, boot: stringOrNull(boot), mount: stringOrNull(mount), state };
 }
 
-/** Whether a database of that format is read as well. */
+/** Whether `format` is an older format that this version can read. */
 export function isOlderFormat(format: unknown): boolean {
   return OLDER_FORMATS.includes(format);
 }
@@ -68,9 +69,10 @@ function stringOrNull(value: unknown): string | null {
 }
 
 /**
- * Replaces the stamp; durable when it resolves. A program that knows only an older format is told that its database may
- * have been the death of a process: so it makes another from the log, and a node can go back to that program. What
- * counts for later ones stands under `now`.
+ * Replaces the marker durably.
+ * To keep rollback possible, the real marker is nested under `now`, inside one marker per older
+ * format. An older release sees its own format in the state `opening`, so it discards the database
+ * and rebuilds it from the log.
  */
 export async function writeMarker(
   disk: Disk,

@@ -19,17 +19,16 @@ import { extendFile, findHeaderError, isShorter } from './file-checks.ts';
 
 type LmdbDatabase = Database<Buffer, Buffer>;
 
-/** Bytes in, bytes out: no encoder of LMDB's stands between. */
+/** Disables LMDB's encoders, so that keys and values are raw bytes. */
 const BYTES = { encoding: 'binary', keyEncoding: 'binary' } as const;
 
 /**
- * Tables in one LMDB file, written without sync: what a transaction wrote survives the death of
- * this process at any moment, because the page cache has it, but not the death of the machine,
- * which may leave a file that reads as nonsense (LMDB has no checksums). So it must be a file that
- * can be thrown away; `database.ts` decides when.
- *
- * Pages are written with pwrite and not through a writable map: that would halve the price of a
- * put, but a full disk would then end the process with SIGBUS instead of an error.
+ * Stores tables in one LMDB file, without syncing. A committed transaction survives a process
+ * crash, because it is in the page cache. A host crash can leave the file corrupt, and LMDB has no
+ * checksums to detect that. The file must therefore be disposable; `openDatabase` decides when to
+ * discard it.
+ * Pages are written with pwrite. A writable memory map would halve the cost of a put, but a full
+ * disk would then kill the process with SIGBUS instead of returning an error.
  */
 export class LmdbStore implements Tables {
   readonly #env: RootDatabase<Buffer, Buffer>;
@@ -40,9 +39,9 @@ export class LmdbStore implements Tables {
   #copying: Promise<void> = Promise.resolve();
 
   /**
-   * @param path of the file, made if it is missing; LMDB puts a lock file beside it.
-   * @param onDamage called, before the error is thrown, if the file turns out to be damaged.
-   * @param readOnly the file must be there, and stays as it is; the lock file is used all the same.
+   * @param path The file, which is created if it is missing. LMDB puts a lock file next to it.
+   * @param onCorruption Called before the error is thrown if the file is found to be corrupt.
+   * @param readOnly Opens an existing file without modifying it. The lock file is still used.
    * @throws {StorageError} if the file cannot be opened as an LMDB file.
    */
   constructor(path: string, onCorruption: () => void, readOnly = false) {
@@ -77,7 +76,7 @@ export class LmdbStore implements Tables {
     }
   }
 
-  /** @param work done once more in rare cases, when nothing is left of the first time. */
+  /** @param work In rare cases it is rolled back and run again (see `isSpuriousBadTxn`). */
   transaction(work: () => undefined, flush?: () => undefined): void {
     assert(!this.#writing, 'transactions cannot be nested');
     this.#writing = true;
@@ -86,7 +85,7 @@ export class LmdbStore implements Tables {
       work();
       flush?.();
       isWritten = true;
-      // Nothing is returned: LMDB would take a promise as a reason to commit later.
+      // Return nothing, because LMDB would defer the commit if it got a promise.
     };
     try {
       try {
@@ -103,12 +102,11 @@ export class LmdbStore implements Tables {
   }
 
   /**
-   * Hands over all that the file holds when this is called, as another file, piece by piece; transactions
-   * go on meanwhile. LMDB never writes to a page that a reader may see, so a reader is kept until the end,
-   * and only the pages that say which are in use are taken at once. The file is read like any other
-   * and not through the map, which would make all of it resident.
+   * Streams a copy of the file as of this call, while transactions continue. LMDB never overwrites
+   * a page that a reader can see, so a read transaction is held until the copy ends. The copy uses
+   * ordinary reads, because reading through the memory map would make the whole file resident.
    *
-   * @throws {StorageError} IO, or what `write` throws.
+   * @throws {StorageError} IO. Errors from `write` are passed on.
    */
   copy(write: (bytes: Uint8Array) => Promise<void>): Promise<void> {
     assert(!this.#writing, 'cannot copy the store inside a transaction');
@@ -129,10 +127,10 @@ export class LmdbStore implements Tables {
     return copying;
   }
 
-  /** Waits for a copy that is under way. */
+  /** Closes the store after any copy in progress has ended. */
   async close(): Promise<void> {
     assert(!this.#writing, 'cannot close the store inside a transaction');
-    // how it ends is told to who asked for it
+    // The caller of `copy` handles its error.
     await this.#copying.catch(() => {});
     await this.#env.close();
   }
@@ -151,18 +149,18 @@ class LmdbTable implements Table {
 
   get(key: Uint8Array): Buffer | null {
     const found = this.#call(() => this.#store.getBinaryFast(key as Buffer));
-    // What LMDB hands out is its own scratch under a false length, or a piece of the map.
+    // LMDB returns its scratch buffer with an overridden `length`, or a part of the memory map.
     return found ? Buffer.from(found.buffer, found.byteOffset, found.length) : null;
   }
 
   put(key: Uint8Array, value: Uint8Array): void {
-    // Outside of a transaction LMDB would write later, in a thread of its own.
+    // Outside a transaction, LMDB would write asynchronously on another thread.
     assert(this.#writing(), 'put requires a transaction');
     this.#call(() => this.#store.putSync(key as Buffer, value as Buffer));
   }
 
-  revise(key: ByteSlice, length: number, revision: RowUpdate): void {
-    updateByCopy(this, key, length, revision);
+  revise(key: ByteSlice, length: number, update: RowUpdate): void {
+    updateByCopy(this, key, length, update);
   }
 
   remove(key: Uint8Array): void {
@@ -196,7 +194,7 @@ class LmdbTable implements Table {
   }
 }
 
-/** LMDB starts a falling range at its upper end; and to LMDB no bytes are no bound. */
+/** LMDB starts a descending scan at the upper bound, and treats an empty key as unbounded. */
 function toRangeOptions([from, to, order]: RangeBounds): RangeOptions {
   const low = from ?? EMPTY;
   const high = to ?? EMPTY;
@@ -211,14 +209,14 @@ type Stats = { readonly root: { readonly pageSize: number }; readonly lastPageNu
 
 type TranslateError = (error: unknown) => unknown;
 
-/** What LMDB and the operating system mean; other errors, ours among them, pass as they are. */
+/** Converts LMDB and system errors to StorageErrors. Returns other errors unchanged. */
 function translateLmdbError(error: unknown, path: string, onCorruption: () => void): unknown {
   if (error instanceof StorageError || !(error instanceof Error) || !('code' in error))
     return error;
   if (typeof error.code === 'string') return storageError('use', path, error);
   if (isCorruption(error.code as number)) return corruptionError(path, error.message, onCorruption);
   const [name] = Object.entries(constants.errno).find(([, errno]) => errno === error.code) ?? [];
-  // To LMDB a write that the disk has room for in part only is an error of input and output.
+  // LMDB reports a partial write to a full disk as EIO.
   const code = name === 'EIO' && isFull(path) ? 'ENOSPC' : name;
   return storageError('use', path, Object.assign(new Error(error.message), { code }));
 }
@@ -228,7 +226,7 @@ function isFull(path: string): boolean {
     const { bavail, bsize } = statfsSync(dirname(path));
     return bavail * bsize < NEARLY_FULL_BYTES;
   } catch {
-    // The error that is being explained says more than this one would.
+    // The original error is more useful than this one.
     return false;
   }
 }
@@ -244,9 +242,9 @@ function corruptionError(path: string, reason: string, onCorruption: () => void)
 }
 
 /**
- * Saving its list of free pages at a commit, lmdb 3.5.9 looks at the size of a record before it looks
- * whether there is one (`mdb_freelist_save` in its mdb.c). With none, the size is what happens to be
- * in memory; if that is zero, it gives the transaction up as invalid, although nothing is wrong.
+ * Detects a bug in lmdb 3.5.9. When a commit saves the free list, `mdb_freelist_save` reads the
+ * size of a record before checking that the record exists. If it does not, the size is
+ * uninitialized memory, and a zero there aborts a valid transaction.
  */
 function isSpuriousBadTxn(error: unknown): boolean {
   if (!(error instanceof Error) || !('code' in error)) return false;
@@ -256,17 +254,20 @@ function isSpuriousBadTxn(error: unknown): boolean {
 const BAD_TXN = -30_782;
 
 /**
- * Whatever LMDB itself finds wrong with what it reads: in a file that is whole it misses no key, and
- * no size is invalid. The others are for want of something, or of locks and threads.
+ * Whether an LMDB error code indicates corruption. An intact file causes no errors such as a
+ * missing key or an invalid size, so every code does, except those for resource limits, locks and
+ * threads.
  */
 function isCorruption(code: number): boolean {
   return code >= LMDB_CODES.first && code <= LMDB_CODES.last && !RESOURCE_CODES.has(code);
 }
 
-/** From MDB_KEYEXIST to MDB_EMPTY_TXN of lmdb.h. */
+/** MDB_KEYEXIST to MDB_EMPTY_TXN in lmdb.h. */
 const LMDB_CODES = { first: -30_799, last: -30_774 };
 
-/** MDB_MAP_FULL, DBS_FULL, READERS_FULL, TLS_FULL, TXN_FULL, MAP_RESIZED, BAD_RSLOT, LOCK_FAILURE. */
+/**
+ * MDB_MAP_FULL, DBS_FULL, READERS_FULL, TLS_FULL, TXN_FULL, MAP_RESIZED, BAD_RSLOT, LOCK_FAILURE.
+ */
 const RESOURCE_CODES: ReadonlySet<number> = new Set([
   -30_792, -30_791, -30_790, -30_789, -30_788, -30_785, -30_783, -30_775,
 ]);

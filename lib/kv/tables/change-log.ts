@@ -3,44 +3,43 @@ import type { ByteSlice } from '../engine/byte-slice.ts';
 import type { Table } from '../engine/store.ts';
 import { readU48, u48 } from '../engine/u48.ts';
 
-/** How much of the past is kept. Beyond either limit the oldest goes, some each transaction. */
+/** Retention limits. Beyond either one, each transaction drops some of the oldest changes. */
 export type ChangeLogLimits = {
-  /** Revs that can be asked for. */
+  /** The number of revisions that clients can read. */
   readonly revs: number;
-  /** Bytes of keys and values, all in all. */
+  /** The total size of the retained keys and values. */
   readonly bytes: number;
 };
 
-/** A change as it is kept; views of one block. */
+/** A stored change. The buffers are views of its block. */
 export type RetainedChange = {
   readonly rev: number;
   readonly key: Buffer;
-  /** Raw msgpack, or null if the key was deleted. */
+  /** Raw MessagePack, or null if the key was deleted. */
   readonly value: Buffer | null;
 };
 
 /**
- * What was written last, in order. Every rev is one change, so a run of them needs no numbers of
- * its own: a block is one row whose key is its first rev (u48) and whose value is, for each change,
+ * The most recent changes, in revision order. Changes are stored in blocks, which is much cheaper
+ * than one row each. The key of a block is its first revision (u48). Revisions are consecutive, so
+ * the value is just a sequence of
  *
- *     u16 bytes of the key   u32 bytes of the value, or DELETED   key   value
- *
- * One block for many changes instead of one row for each makes the past nearly free to keep.
+ *     u16 key length   u32 value length, or DELETED   key   value
  */
 export class ChangeLog {
   readonly #table: Table;
   readonly #limits: ChangeLogLimits;
   #bytes: number;
-  /** First revs of those that are written, the oldest first. */
+  /** The first revision of each stored block, oldest first. */
   #blocks: number[];
   #block = Buffer.allocUnsafeSlow(2 * BLOCK_BYTES);
   #blockSize = 0;
   #blockFirstRev = 0;
   #sum: number;
-  /** How much of the block is in `#sum`. */
+  /** How much of the current block is included in `#sum`. */
   #checksummedBytes = 0;
 
-  /** @param bytes what `bytes` was when the table was last written; so with `sum`. */
+  /** `bytes` and `sum` are the values of those getters when the table was last written. */
   constructor(table: Table, limits: ChangeLogLimits, bytes: number, sum = 0) {
     this.#table = table;
     this.#limits = limits;
@@ -49,24 +48,24 @@ export class ChangeLog {
     this.#blocks = Array.from(table.keys(null, null), firstRev);
   }
 
-  /** Bytes of all blocks. Kept by the caller, in the transaction that changed them. */
+  /** The size of all stored blocks. The caller persists it in the transaction that changes them. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Checksum of all changes since `sumFrom`, however they were cut into blocks. */
+  /** The checksum of all changes since `resetSum`. It does not depend on block boundaries. */
   get sum(): number {
     this.#updateSum();
     return this.#sum;
   }
 
-  /** `sum` goes on from here on, from this. */
+  /** Continues the checksum from `sum`, ignoring earlier changes. */
   resetSum(sum: number): void {
     this.#checksummedBytes = this.#blockSize;
     this.#sum = sum;
   }
 
-  /** Takes down the next change. It is in memory until `flush` is called, or a block is full. */
+  /** Appends the next change. It stays in memory until `flush` is called or the block is full. */
   add(rev: number, key: ByteSlice, value: ByteSlice | null): void {
     const needed = HEADER_BYTES + key.length + (value?.length ?? 0);
     if (this.#blockSize > 0 && this.#blockSize + needed > BLOCK_BYTES) this.#writeBlock();
@@ -80,12 +79,12 @@ export class ChangeLog {
     this.#blockSize = at + needed;
   }
 
-  /** Writes what was added, and drops what `limits` no longer cover when the store is at `rev`. */
+  /** Writes the pending changes, and drops blocks that exceed the limits at revision `rev`. */
   flush(rev: number): void {
     if (this.#blockSize > 0) this.#writeBlock();
     const horizon = this.#horizon(rev);
     let dropped = 0;
-    // a block reaches to where the next one starts
+    // A block ends where the next one starts.
     for (const next of this.#blocks.slice(1, MAX_TRIMMED_BLOCKS + 1)) {
       if (next > horizon && this.#bytes <= this.#limits.bytes) break;
       const block = u48(this.#blocks[dropped] as number);
@@ -96,13 +95,15 @@ export class ChangeLog {
     this.#blocks.splice(0, dropped);
   }
 
-  /** The first rev that can still be given, when the store is at `rev`. */
+  /** Returns the oldest revision that can be read when the current revision is `rev`. */
   oldest(rev: number): number {
     const unwritten = this.#blockSize > 0 ? this.#blockFirstRev : rev + 1;
     return Math.max(this.#horizon(rev), this.#blocks[0] ?? unwritten);
   }
 
-  /** The changes from the rev `first` on, which must be one of those kept, of keys with `prefix`. */
+  /**
+   * Yields the changes to keys with `prefix`, starting at revision `first`, which must be retained.
+   */
   *changesFrom(first: number, prefix: Uint8Array): Iterable<RetainedChange> {
     const start = this.#blocks.findLast((block) => block <= first) ?? 0;
     for (const { key, value } of this.#table.rows(u48(start), null)) {
@@ -132,7 +133,7 @@ export class ChangeLog {
   }
 }
 
-/** Those of a block, which begins with the rev `rev`, from `first` on. */
+/** Yields the changes in a block that match `prefix`, starting at revision `first`. */
 function* decodeBlock(
   block: Buffer,
   blockFirst: number,
@@ -161,9 +162,15 @@ function startsWith(block: Buffer, keyAt: number, keyEnd: number, prefix: Uint8A
   return true;
 }
 
-/** A block is closed when the next change would make it longer; one change always fits. */
+/**
+ * A block is written when the next change would exceed this size. A larger change gets its own
+ * block.
+ */
 const BLOCK_BYTES = 64 * 1024;
 const HEADER_BYTES = 6;
 const DELETED = 0xffff_ffff;
-/** Most blocks dropped in one transaction, so that none is long; far more than one transaction adds. */
+/**
+ * Limits the blocks dropped per transaction, to keep it short. This is far more than one
+ * transaction adds.
+ */
 const MAX_TRIMMED_BLOCKS = 256;

@@ -1,9 +1,8 @@
 import type { Row, Table } from '../engine/store.ts';
 import { readU48, U48_BYTES, writeU48 } from '../engine/u48.ts';
 
-/** What ends by log time. */
 export type ExpiringKind = 'session' | 'lease';
-/** One of them and when to look at it, in ms of log time. */
+/** A session or lease, and the log time in ms at which to check it for expiry. */
 export type Deadline = { readonly kind: ExpiringKind; readonly id: number; readonly at: number };
 
 const KINDS: readonly ExpiringKind[] = ['session', 'lease'];
@@ -11,23 +10,23 @@ const KEY_BYTES = 2 * U48_BYTES + 1;
 const PRESENT = Buffer.from([1]);
 
 /**
- * When to look whether something has ended, the earliest first: rows without content whose keys are
+ * Sessions and leases, ordered by when to check them for expiry. All information is in the row key:
  *
  *     u48 log time in ms   u8 kind   u48 id
  *
- * Nobody moves a row when a life is prolonged, which happens at every write of a session: whoever
- * looks finds that the end is later by now, and puts the row there.
+ * Renewal does not move the row, because every write in a session renews it. Instead, a check that
+ * finds a later expiry time reschedules the row.
  */
 export class ExpiryIndex {
   readonly #table: Table;
-  /** The earliest; undefined while that must be looked up. */
+  /** Caches `next`. Undefined if it must be looked up again. */
   #next: number | null | undefined = undefined;
 
   constructor(table: Table) {
     this.#table = table;
   }
 
-  /** When the earliest falls, or null if there is none. */
+  /** The earliest deadline, or null if there is none. */
   get next(): number | null {
     if (this.#next === undefined) {
       const [first] = this.#table.keys(null, null);
@@ -50,7 +49,7 @@ export class ExpiryIndex {
     return this.#table.rows(null, null);
   }
 
-  /** Those that fall at `now` or before, `max` at most, the earliest first. */
+  /** Returns up to `max` deadlines at or before `now`, earliest first. */
   due(now: number, max: number): readonly Deadline[] {
     const due: Deadline[] = [];
     const next = this.next;

@@ -4,21 +4,21 @@ import { ByteSlice } from '../engine/byte-slice.ts';
 import type { DraftMerger, Row, RowUpdate, Table } from '../engine/store.ts';
 import { readU48, U48_BYTES, writeU48 } from '../engine/u48.ts';
 
-/** A key as it is now. */
-export type KeyValue = {
+/** The current value and metadata of a key. */
+export type StoredKeyValue = {
   readonly value: Raw;
-  /** The rev that wrote it last, and the one that made it. */
+  /** The revisions of the last write and of the key's creation. */
   readonly rev: number;
   readonly created: number;
-  /** How often it was written since it was made; 1 when new. */
+  /** The number of writes since the key was created, starting at 1. */
   readonly version: number;
 };
 
 /**
- * What the keys hold, one row each. A key is a row's key in UTF-8; its value is
+ * The table of current keys. The row key is the client's key in UTF-8, and the row value is
  *
  *     offset  0  u48 rev    6  u48 created    12  u48 version    18  u48 lease, or 0
- *            24  the client's value, raw
+ *            24  the client's value, as raw MessagePack
  */
 export class KeyTable {
   readonly #table: Table;
@@ -28,12 +28,14 @@ export class KeyTable {
     this.#table = table;
   }
 
-  get(key: Uint8Array): KeyValue | null {
+  get(key: Uint8Array): StoredKeyValue | null {
     const row = this.#table.get(key);
     return row && readRow(Buffer.from(row));
   }
 
-  /** The same without a copy: see `Keys`. */
+  /**
+   * Like `get`, but fills `found` without copying the row. Returns false if the key does not exist.
+   */
   find(key: Uint8Array, found: FastGetResult): boolean {
     const row = this.#table.get(key);
     if (row === null) return false;
@@ -45,18 +47,18 @@ export class KeyTable {
     return true;
   }
 
-  /** The lease that a key has, 0 for none; null if there is no such key. */
+  /** Returns the lease ID of a key, 0 if it has no lease, or null if the key does not exist. */
   leaseOf(key: Uint8Array): number | null {
     const row = this.#table.get(key);
     return row && readU48(row, LEASE_AT);
   }
 
   /**
-   * Writes `value` as the write number `rev` of the store.
+   * Writes `value` at revision `rev`.
    *
-   * @param lease 0 for none, `keep` for the one that the key has.
-   * @param mayDraft no key has a lease, and this one gets none.
-   * @returns the lease that the key had before, or 0.
+   * @param lease A lease ID, 0 for no lease, or `keep` for the key's current lease.
+   * @param mayDraft Allows a blind write. No key may have a lease, including this one.
+   * @returns The key's previous lease ID, or 0.
    */
   put(
     key: ByteSlice,
@@ -73,7 +75,7 @@ export class KeyTable {
     return this.#update.previousLease;
   }
 
-  /** See `Table`. */
+  /** See `Table.expect`. */
   prefetch(hashes: Int32Array): void {
     this.#table.expect?.(hashes);
   }
@@ -82,26 +84,29 @@ export class KeyTable {
     this.#table.remove(key);
   }
 
-  /** The keys from `from` to before `to` in the order of their bytes; null is no bound. */
+  /**
+   * Yields the keys from `from` (inclusive) to `to` (exclusive) in byte order. Null means
+   * unbounded.
+   */
   *between(
     from: Uint8Array | null,
     to: Uint8Array | null,
-  ): Iterable<KeyValue & { readonly key: Buffer }> {
+  ): Iterable<StoredKeyValue & { readonly key: Buffer }> {
     for (const { key, value } of this.#table.rows(from, to)) yield { key, ...readRow(value) };
   }
 
-  /** All rows as they are kept. */
+  /** Returns all rows in their stored form. */
   rows(): Iterable<Row> {
     return this.#table.rows(null, null);
   }
 
-  /** Those behind `key`, which need not be there any more; without bytes it is before them all. */
+  /** Returns the rows after `key`, which need not exist. An empty key returns all rows. */
   after(key: Buffer): Iterable<Row> {
     return this.#table.rows(key.length === 0 ? null : Buffer.concat([key, ZERO_BYTE]), null);
   }
 }
 
-/** Behind a key it makes the first place after that. */
+/** Appending this to a key gives the smallest greater key. */
 const ZERO_BYTE = Buffer.alloc(1);
 
 const CREATED_AT = U48_BYTES;
@@ -109,29 +114,32 @@ const VERSION_AT = 2 * U48_BYTES;
 const LEASE_AT = 3 * U48_BYTES;
 const VALUE_AT = 4 * U48_BYTES;
 
-/** Stands where a draft would name the lease, which it does not have. Its version and what made it count from it on. */
+/**
+ * Marks a draft in the lease field, which drafts do not use. In a draft, `created` and `version`
+ * cover only the writes since the draft was started.
+ */
 const DRAFT = 2 ** 48 - 1;
 
 export const KEY_DRAFT_MERGER: DraftMerger = {
   isDraft: (row, at) => row[at + LEASE_AT] === 0xff && readU48(row, at + LEASE_AT) === DRAFT,
 
-  finish(draft, before) {
+  finish(draft, previous) {
     writeU48(draft, 0, LEASE_AT);
-    if (!before) return;
-    const isSame = readU48(before, 0) === readU48(draft, 0);
+    if (!previous) return;
+    const isSame = readU48(previous, 0) === readU48(draft, 0);
     const draftWrites = isSame ? 0 : readU48(draft, VERSION_AT);
-    writeU48(draft, readU48(before, CREATED_AT), CREATED_AT);
-    writeU48(draft, readU48(before, VERSION_AT) + draftWrites, VERSION_AT);
+    writeU48(draft, readU48(previous, CREATED_AT), CREATED_AT);
+    writeU48(draft, readU48(previous, VERSION_AT) + draftWrites, VERSION_AT);
   },
 };
 
-/** A row as it is written, out of the one before. */
+/** Builds a key's new row from its previous row. One instance is reused for all writes. */
 class KeyRowUpdate implements RowUpdate {
   value = new ByteSlice();
   rev = 0;
   lease: number | 'keep' = 0;
   mayDraft = false;
-  /** The lease that there was. */
+  /** Set by `revise`. */
   previousLease = 0;
 
   revise(
@@ -154,7 +162,7 @@ class KeyRowUpdate implements RowUpdate {
   }
 }
 
-function readRow(row: Buffer): KeyValue {
+function readRow(row: Buffer): StoredKeyValue {
   return {
     value: new Raw(row.subarray(VALUE_AT)),
     rev: readU48(row, 0),

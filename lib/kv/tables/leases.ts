@@ -2,28 +2,28 @@ import type { Row, Table } from '../engine/store.ts';
 import { readU48, U48_BYTES, u48, u48s } from '../engine/u48.ts';
 import type { ExpiryIndex } from './expiry-index.ts';
 
-/** Most keys of one lease: all of them go in one entry of the log. */
+/** The maximum number of keys per lease. It is limited because one log entry deletes them all. */
 export const LEASE_KEYS_MAX = 1024;
 
 export type Lease = {
   readonly id: number;
   readonly ttlMs: number;
-  /** When it ends, in ms of log time. */
+  /** The expiry time, in ms of log time. */
   readonly expiresAt: number;
-  /** Where its row in `Deadlines` is: at the end it had when it was looked at last. */
+  /** The time of its row in `ExpiryIndex`, which is its expiry time as of the last check. */
   readonly checkAt: number;
-  /** How many keys it holds. */
+  /** The number of attached keys. */
   readonly keys: number;
 };
 
 /**
- * Leases: keys that go together when nobody keeps them. A lease is a row of the table `leases`, whose
- * key is its id (`numberAt`).
+ * Stores leases. A lease that is not renewed expires, and its keys are deleted with it. Each lease
+ * is a row in the table `leases`, keyed by its ID (`idForEntry`):
  *
- *     offset  0  u48 ttl    6  u48 ends at    12  u48 looked at at    18  u48 keys
+ *     offset  0  u48 ttl    6  u48 expiresAt    12  u48 checkAt    18  u48 key count
  *
- * Its keys are rows without content in the table `leased`: u48 lease, then the key. Which lease a
- * key has stands in the row of the key (see `KeyValues`).
+ * The table `leased` indexes the attached keys by the u48 lease ID followed by the key. The row of
+ * each key also holds its lease ID (see `KeyTable`).
  */
 export class LeaseTable {
   readonly #table: Table;
@@ -59,7 +59,7 @@ export class LeaseTable {
     this.#write({ ...lease, expiresAt });
   }
 
-  /** Puts off looking at it until the end that it has by now. */
+  /** Moves the expiry check to the lease's current expiry time. */
   reschedule(lease: Lease): void {
     const { id, checkAt, expiresAt } = lease;
     this.#deadlines.remove({ kind: 'lease', id, at: checkAt });
@@ -67,7 +67,7 @@ export class LeaseTable {
     this.#write({ ...lease, checkAt: expiresAt });
   }
 
-  /** Forgets the lease and which keys it held. @returns these keys, in byte order. */
+  /** Removes a lease and returns its keys in byte order. The caller must delete those keys. */
   remove({ id, checkAt }: Lease): readonly Buffer[] {
     this.#deadlines.remove({ kind: 'lease', id, at: checkAt });
     this.#table.remove(u48(id));
@@ -77,7 +77,7 @@ export class LeaseTable {
     return rows.map((row) => row.subarray(U48_BYTES));
   }
 
-  /** The lease `id`, which is there, holds `key` from now on. */
+  /** Attaches a key to the lease `id`, which must exist. */
   attach(id: number, key: Uint8Array): void {
     this.#leased.put(leasedKey(id, key), PRESENT);
     this.#addKeys(id, 1);
@@ -93,7 +93,7 @@ export class LeaseTable {
     if (lease) this.#write({ ...lease, keys: lease.keys + delta });
   }
 
-  /** All that is known of leases, as it is kept. */
+  /** Yields the rows of both tables in their stored form. */
   *rows(): Iterable<Row> {
     yield* this.#table.rows(null, null);
     yield* this.#leased.rows(null, null);

@@ -4,16 +4,16 @@ import { type DigestState, NO_DIGESTS } from '../digests.ts';
 import type { Table } from '../engine/store.ts';
 import { readU48, U48_BYTES, u48s } from '../engine/u48.ts';
 
-/** How far the database is, all of it. */
+/** The applied position of the database and the counters that go with it. */
 export type Meta = {
   readonly applied: EntryId;
   readonly rev: number;
   readonly changeLogBytes: number;
-  /** In ms. */
+  /** Log time in ms. */
   readonly logTime: number;
-  /** Which history of the cluster this is (lib/raft/membership/cluster-id.ts); 0 if it has none. */
+  /** The cluster ID (lib/raft/membership/cluster-id.ts), or 0 if none is assigned. */
   readonly clusterId: number;
-  /** Nothing in a cluster without a history. */
+  /** `NO_DIGESTS` until a cluster ID is assigned. */
   readonly digests: DigestState;
 };
 
@@ -25,13 +25,14 @@ const CURSOR_AT = DIGESTS_AT + 3 * U48_BYTES;
 /**
  * Writes the row `state` of the table `meta`:
  *
- *     offset  0  u48 applied index    6  u48 its term    12  u48 rev    18  u48 bytes of history
- *            24  u48 log time
+ *     offset  0  u48 applied index    6  u48 applied term    12  u48 rev
+ *            18  u48 change log size    24  u48 log time
  *
- * and, in a cluster that has a history, which older programs do not read any more:
+ * Once the cluster has an ID, the row has more fields, and releases without cluster IDs cannot read
+ * it:
  *
- *     offset 30  u48 history of the cluster    36  u48 sum of changes    42  u48 index of the last digest, or 0
- *            48  u48 that digest               54  the key up to which digests have read
+ *     offset 30  u48 cluster ID    36  u48 running checksum    42  u48 last digest index, or 0
+ *            48  u48 last digest   54  the last key scanned for digests
  */
 export function writeMeta(table: Table, meta: Meta): void {
   const { applied, rev, changeLogBytes, logTime, clusterId, digests } = meta;
@@ -43,7 +44,7 @@ export function writeMeta(table: Table, meta: Meta): void {
   table.put(KEY, row);
 }
 
-/** @throws {StorageError} CORRUPT if the tables do not hold what a machine left there. */
+/** @throws {StorageError} CORRUPT if the row is malformed, or is missing although keys exist. */
 export function readMeta(meta: Table, keys: Table): Meta {
   const row = meta.get(KEY);
   if (row === null) {

@@ -2,21 +2,21 @@ import { REPLY_BYTES_MAX, writeCachedPutReply } from '../../protocol/client/fast
 import type { Index } from '../../raft/types.ts';
 import { readU48, U48_BYTES, writeU48 } from '../engine/u48.ts';
 
-/** How many seqs behind the newest a reply is kept, and how many bytes of them but the newest. */
+/** Replies are cached for this many seqs, up to `REPLIES_BYTES_MAX`. The newest is always kept. */
 export const REPLIES_MAX = 1024;
 export const REPLIES_BYTES_MAX = 256 * 1024;
 
 const ITEM_HEADER_BYTES = U48_BYTES + 4;
-/** Room for replies beyond those that were read. */
+/** Extra capacity for new replies, allocated when a cache is loaded. */
 const SPARE_BYTES = 1024;
 
 /**
- * The first replies to the newest writes of a session, in the order of their seqs, each
+ * Caches the replies to a session's recent writes, for deduplication. They are stored in seq order
+ * as
  *
- *     u48 seq   u32 bytes of the reply   the reply
+ *     u48 seq   u32 reply length   reply
  *
- * They usually come in this order and leave in it, so adding one and dropping one is only moving an
- * end. What was at `floor` or below is forgotten.
+ * Replies are usually added and evicted in that order, so both operations only move an offset.
  */
 export class ReplyCache {
   #bytes: Buffer;
@@ -25,7 +25,7 @@ export class ReplyCache {
   #floor: number;
   #newest: number;
 
-  /** @param items as `items` gave them; copied. */
+  /** @param items The saved value of `items`, which is copied. */
   constructor(floor: number, newest: number, items: Buffer) {
     this.#floor = floor;
     this.#newest = newest;
@@ -35,7 +35,7 @@ export class ReplyCache {
     this.#end = items.length;
   }
 
-  /** No reply up to this seq is kept, and no write up to it is taken. */
+  /** Replies up to this seq have been evicted, so writes up to it must not be applied. */
   get floor(): number {
     return this.#floor;
   }
@@ -44,19 +44,19 @@ export class ReplyCache {
     return this.#newest;
   }
 
-  /** All of it, valid until the next change. */
+  /** The encoded replies. The view is valid until the next change. */
   get items(): Buffer {
     return this.#bytes.subarray(this.#start, this.#end);
   }
 
-  /** The reply to the write `seq`, a view; null if there is none. */
+  /** Returns a view of the reply for `seq`, or null if it is not cached. */
   find(seq: number): Buffer | null {
     if (seq > this.#newest) return null;
     const at = this.#offsetOf(seq);
     return at < this.#end && readU48(this.#bytes, at) === seq ? this.#replyAt(at) : null;
   }
 
-  /** Keeps the reply to a write that has none yet and is above the floor. */
+  /** Caches a reply. `seq` must be above the floor and not cached yet. */
   add(seq: number, reply: Uint8Array): void {
     const bytes = ITEM_HEADER_BYTES + reply.length;
     this.#ensureCapacity(bytes);
@@ -66,7 +66,10 @@ export class ReplyCache {
     this.#finishAdd(seq, at, reply.length);
   }
 
-  /** The same for that of a plain put with the newest seq, which is written where it is kept. */
+  /**
+   * Like `add` for a fast-path put with the highest seq, but encodes the reply directly into the
+   * cache.
+   */
   addPutReply(seq: number, rev: number, index: Index): void {
     this.#ensureCapacity(ITEM_HEADER_BYTES + REPLY_BYTES_MAX);
     const replyAt = this.#end + ITEM_HEADER_BYTES;
@@ -74,7 +77,9 @@ export class ReplyCache {
     this.#finishAdd(seq, this.#end, end - replyAt);
   }
 
-  /** A reply of so many bytes lies behind the place for its header, at `at`. */
+  /**
+   * Writes the header at `at` for a reply of `bytes` bytes that is already in place, then evicts.
+   */
   #finishAdd(seq: number, at: number, bytes: number): void {
     writeU48(this.#bytes, seq, at);
     this.#bytes.writeUInt32BE(bytes, at + U48_BYTES);
@@ -84,7 +89,7 @@ export class ReplyCache {
     while (this.#isOverLimit()) this.evictThrough(readU48(this.#bytes, this.#start));
   }
 
-  /** Forgets the replies up to `seq`. */
+  /** Evicts the replies up to and including `seq`. */
   evictThrough(seq: number): void {
     if (seq <= this.#floor) return;
     this.#floor = seq;
@@ -93,13 +98,13 @@ export class ReplyCache {
     }
   }
 
-  /** One reply is always kept, whatever its size. */
+  /** A single reply never exceeds the limit, whatever its size. */
   #isOverLimit(): boolean {
     if (this.#end - this.#start <= REPLIES_BYTES_MAX) return false;
     return this.#nextOffset(this.#start) < this.#end;
   }
 
-  /** Where `seq` is, or where it would be. */
+  /** Returns the offset of the reply for `seq`, or the offset at which to insert it. */
   #offsetOf(seq: number): number {
     let at = this.#start;
     while (at < this.#end && readU48(this.#bytes, at) < seq) at = this.#nextOffset(at);
@@ -114,7 +119,10 @@ export class ReplyCache {
     return this.#bytes.subarray(at + ITEM_HEADER_BYTES, this.#nextOffset(at));
   }
 
-  /** Moves what is kept to the front when the end is reached: to larger memory only if it takes more than half. */
+  /**
+   * Makes space at the end by moving the replies to the front. The buffer grows only if it would be
+   * more than half full.
+   */
   #ensureCapacity(bytes: number): void {
     if (this.#end + bytes <= this.#bytes.length) return;
     const live = this.items;

@@ -8,32 +8,31 @@ import { readU48, U48_BYTES, u48, u48s } from '../engine/u48.ts';
 import type { ExpiryIndex } from './expiry-index.ts';
 import { ReplyCache } from './reply-cache.ts';
 
-/** A session that was read. */
+/** A session that has been loaded into memory. */
 export type KvSession = {
   readonly id: number;
   readonly ttlMs: number;
-  /** When it ends, in ms of log time. */
+  /** The expiry time, in ms of log time. */
   expiresAt: number;
-  /** Where its row in `Deadlines` is: at the end it had when it was looked at last. */
+  /** The time of its row in `ExpiryIndex`, which is its expiry time as of the last check. */
   checkAt: number;
   readonly replies: ReplyCache;
-  /** Whether it may differ from its row. */
+  /** Whether it may differ from its stored row. */
   isDirty: boolean;
 };
 
 /**
- * The sessions of clients (Raft thesis §6.3), one row each. The key is the session's id (`numberAt`); the
- * value
+ * Stores client sessions (Raft thesis §6.3). Each session is a row, keyed by its ID (`idForEntry`):
  *
- *     offset  0  u48 ttl    6  u48 ends at    12  u48 looked at at    18  u48 floor
- *            24  u48 newest seq                                       30  the replies (`ReplyWindow`)
+ *     offset  0  u48 ttl    6  u48 expiresAt    12  u48 checkAt    18  u48 floor
+ *            24  u48 newest seq    30  the cached replies (`ReplyCache`)
  *
- * The row of a session is read and written once for many of its writes.
+ * Sessions are cached in memory, so that a row is read and written once for many writes.
  */
 export class SessionTable {
   readonly #table: Table;
   readonly #deadlines: ExpiryIndex;
-  /** Those that were used last. */
+  /** Recently used sessions. */
   readonly #cache = new Map<number, KvSession>();
   #count = 0;
 
@@ -54,7 +53,7 @@ export class SessionTable {
     this.#count += 1;
   }
 
-  /** What is changed in it is kept by `flush`, in the same transaction. */
+  /** Returns a session, or null. The caller may modify it, and `flush` persists the changes. */
   find(id: number): KvSession | null {
     let session = this.#cache.get(id);
     if (session === undefined) {
@@ -69,7 +68,7 @@ export class SessionTable {
     return session;
   }
 
-  /** Puts off looking at it until the end that it has by now. */
+  /** Moves the expiry check to the session's current expiry time. */
   reschedule(session: KvSession): void {
     this.#deadlines.remove({ kind: 'session', id: session.id, at: session.checkAt });
     session.checkAt = session.expiresAt;
@@ -83,22 +82,22 @@ export class SessionTable {
     this.#count -= 1;
   }
 
-  /** Ends them all. */
+  /** Removes all sessions. */
   clear(): void {
     this.flush();
-    // one after the other: together their replies may take more memory than there is
+    // Load one session at a time, because their cached replies may not fit in memory together.
     for (const key of [...this.#table.keys(null, null)]) {
       const row = this.#table.get(key);
       if (row) this.remove(readRow(readU48(key, 0), row));
     }
   }
 
-  /** The same if there are so many that they take much memory. */
+  /** Flushes if the cache holds too many sessions. */
   flushIfLarge(): void {
     if (this.#cache.size > MAX_CACHED_SESSIONS) this.flush();
   }
 
-  /** Writes what was changed since the last time. */
+  /** Writes the dirty sessions, and empties the cache if it is too large. */
   flush(): undefined {
     for (const session of this.#cache.values()) {
       if (session.isDirty) this.#table.put(u48(session.id), encodeRow(session));
@@ -113,8 +112,8 @@ export class SessionTable {
 }
 
 /**
- * The first reply to the write `seq` of a session, or null. It makes the same frame as it did then: what it says is
- * embedded as it was written.
+ * Returns the cached reply for `seq`, or null. The fields stay in their stored encoding, so a retry
+ * gets the same bytes as the original reply.
  */
 export function findCachedReply({ replies }: KvSession, seq: number): Reply | ErrorReply | null {
   const found = replies.find(seq);
@@ -134,7 +133,7 @@ export function cacheReply({ replies }: KvSession, seq: number, reply: Reply | E
 }
 
 const EMPTY = Buffer.alloc(0);
-/** Sessions that stay in memory from one transaction to the next. */
+/** The maximum number of sessions that stay cached between transactions. */
 const MAX_CACHED_SESSIONS = 64;
 const ITEMS_AT = 5 * U48_BYTES;
 

@@ -5,9 +5,15 @@ import type { DashboardServer } from './server.ts';
 
 /** The folder of the dashboard's sources, relative to the package root. */
 const SOURCE_FOLDER = 'lib/dashboard/';
-/** The URL prefix of the files in `SOURCE_FOLDER`. It is public, so it does not change with that folder. */
+/**
+ * The URL prefix of the files in `SOURCE_FOLDER`. It is public, so it does not change with that
+ * folder.
+ */
 const DASHBOARD_URL = '/lib/page/';
-/** The URL prefix of lit-html. Browsers cannot resolve package names, so imports are rewritten to it. */
+/**
+ * The URL prefix of lit-html. Browsers cannot resolve package names, so imports are rewritten to
+ * it.
+ */
 const LIT_URL = '/lib/lit-html/';
 /** Matches a static import or re-export of a path. */
 const IMPORT = /\b(?:from|import)\s*['"]([./][^'"]+\.js)['"]/g;
@@ -19,7 +25,9 @@ const CONTENT_TYPES: Readonly<Record<string, string>> = {
   svg: 'image/svg+xml',
 };
 
-/** Nothing comes from elsewhere, nothing goes there, and no text that somebody wrote is ever run. */
+/**
+ * Security headers. The dashboard may contact only its own origin, and never executes user data.
+ */
 const HEADERS = {
   'content-security-policy':
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
@@ -27,7 +35,7 @@ const HEADERS = {
   'referrer-policy': 'no-referrer',
   'cross-origin-opener-policy': 'same-origin',
   'cross-origin-resource-policy': 'same-origin',
-  // asked for each time, and sent again only if there is another one
+  // Browsers revalidate each file with its ETag.
   'cache-control': 'no-cache',
 };
 
@@ -40,7 +48,8 @@ const serveAsset: HttpHandler = (request, response) => {
   try {
     assets ??= loadAssets();
   } catch (error) {
-    // An incomplete installation must not stop the node. The reply omits paths because it is public.
+    // An incomplete installation must not stop the node. The reply omits paths because it is
+    // public.
     const { code = 'unknown error' } = error as NodeJS.ErrnoException;
     const message = `The dashboard files cannot be loaded (${code}). Reinstall raftmq.\n`;
     return void response.writeHead(500, HEADERS).end(message);
@@ -54,21 +63,24 @@ const serveAsset: HttpHandler = (request, response) => {
   response.writeHead(200, { ...headers, 'content-length': file.body.length }).end(file.body);
 };
 
-/** The page as it is before the node has begun its loop: there is nothing to see yet. */
+/** The routes that are available while the node is starting, before it has live data. */
 export const DASHBOARD_ROUTES: Routes = {
   '/': serveAsset,
   '/lib/': serveAsset,
   '/live': (_, response) => sendJson(response, 503, { error: 'this node is starting' }),
 };
 
-/** The live part of the page. It is loaded with the first browser that asks for it: most nodes are never looked at. */
+/**
+ * Creates the routes for live data. The dashboard server is imported on the first request, because
+ * most nodes never serve a dashboard.
+ */
 export function createLazyDashboard(...args: ConstructorParameters<typeof DashboardServer>) {
   let server: Promise<DashboardServer> | null = null;
   const handler: HttpHandler = (request, response) => {
     server ??= import('./server.ts').then(({ DashboardServer }) => new DashboardServer(...args));
     server
       .then((loaded) => loaded.handle(request, response))
-      // such as a package that was replaced while the node runs
+      // The import can fail if, for example, the package was replaced while the node is running.
       .catch((reason: unknown) =>
         sendJson(response, 503, { error: `cannot load the dashboard: ${reason}` }),
       );
@@ -79,7 +91,10 @@ export function createLazyDashboard(...args: ConstructorParameters<typeof Dashbo
   };
 }
 
-/** Loads the static files and every module that the entry point imports. No other file is ever served. */
+/**
+ * Loads the static files and every module that the entry point imports. No other file is ever
+ * served.
+ */
 function loadAssets(): ReadonlyMap<string, Asset> {
   const root = new URL('./', import.meta.resolve('raftmq/package.json'));
   // tsc does not copy static files, so they are read from the source folder.

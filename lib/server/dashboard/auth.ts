@@ -6,12 +6,15 @@ import type { Keyring } from '../../auth/keyring.ts';
 import type { Member } from '../../raft/types.ts';
 import type { KeyringWatcher } from '../keyring-watcher.ts';
 
-/** What a browser may be shown: nothing, how the cluster is, or the keys and their values as well. */
+/** What a browser may see: nothing, the cluster status, or the status plus keys and values. */
 export type AccessLevel = 'none' | 'cluster' | 'keys';
 
 export type DashboardAuth = { readonly http: string; readonly secret: Uint8Array };
 
-/** @param http where the node listens, if it does. Nobody can go to an address that stands for all of a machine's. */
+/**
+ * Returns the dashboard's URL and token secret, or undefined if the node has no HTTP address. A
+ * browser cannot open a wildcard address, so that is replaced with the host of the client endpoint.
+ */
 export function createDashboardAuth(
   http: string | undefined,
   { client }: Pick<Member, 'client'>,
@@ -25,23 +28,25 @@ export function createDashboardAuth(
 }
 
 /**
- * Without keys everybody sees how the cluster is, as at `/status`; what users have written is shown on this
- * machine only, and to whoever came by a link: its port may be closed to many who reach this one.
+ * Decides what a request may see. With authentication enabled, everything requires a session token.
+ * Without it, the cluster status is public, like `/status`. Keys and values require a local browser
+ * or a session token, because the client port may be closed to many who can reach the HTTP port.
  */
 export function resolveAccessLevel(
   { headers, socket }: IncomingMessage,
   { secret, http }: DashboardAuth,
   keyring: Keyring | null,
 ): AccessLevel {
-  // what pages of others ask for in the background is not for them
+  // Reject requests that other websites make from the user's browser.
   if (/^(?:cross|same)-site$/.test(`${headers['sec-fetch-site']}`)) return 'none';
   const [scheme, session = ''] = (headers.authorization ?? '').split(' ');
   if (scheme === 'Bearer' && isSessionValid(secret, session, keyring)) return 'keys';
   if (keyring !== null) return 'none';
   if (!/^(?:::ffff:)?127\.|^::1$/.test(socket.remoteAddress ?? '')) return 'cluster';
-  // behind a proxy everybody seems to be here
+  // Behind a local proxy, every request comes from the loopback address.
   if (['forwarded', 'x-forwarded-for', 'via'].some((name) => name in headers)) return 'cluster';
-  // a page from elsewhere can have its own name stand for this machine (DNS rebinding): the browser says so then
+  // With DNS rebinding, another site points its own name at this host. The Host header reveals
+  // that.
   const name = (headers.host ?? '').replace(/:\d+$/, '').toLowerCase();
   const localNames = ['localhost', hostname().toLowerCase(), new URL(http).hostname];
   const isAddress = isIP(name.replace(/^\[(.*)\]$/, '$1')) !== 0;

@@ -5,13 +5,16 @@ import { BACKLOG_TOPIC_PREFIX } from '../../protocol/dashboard-events.ts';
 import { type DecodedEvent, decodeEvent } from '../../protocol/events.ts';
 import type { Member, NodeId } from '../../raft/types.ts';
 
-/** Where a node publishes, and the topic on which it tells us its past. */
+/** A subscription to one node, with the private topic on which that node sends its backlog. */
 type Source = { readonly endpoint: string; readonly events: EventSource; backlogTopic: string };
 
-/** PUB drops, and connections break: so often all that has happened is asked for again, in ms. */
+/**
+ * Backlogs are requested again at this interval, because PUB sockets drop messages and connections
+ * break.
+ */
 const RESYNC_MS = 60_000;
 
-/** Listens to what all members tell pages. */
+/** Subscribes to the dashboard reports and events of all members. */
 export class ReportCollector {
   readonly #access: ClientAuth;
   readonly #onEvent: (event: DecodedEvent) => void;
@@ -23,7 +26,7 @@ export class ReportCollector {
     this.#onEvent = onEvent;
   }
 
-  /** To be called now and then. */
+  /** Updates the subscriptions to match `members`. The caller must call this periodically. */
   setMembers(members: readonly Pick<Member, 'id' | 'events'>[]): void {
     const wanted = new Map(members.map(({ id, events }) => [id, events]));
     for (const [id, { endpoint, events }] of this.#sources) {
@@ -36,13 +39,16 @@ export class ReportCollector {
       try {
         this.#subscribe(id, endpoint);
       } catch {
-        // there is no socket left for it: it is tried again with the next look
+        // No socket is available. The next call tries again.
       }
     }
     if (performance.now() - this.#requestedAt > RESYNC_MS) this.requestBacklogs();
   }
 
-  /** Who is subscribed to with a topic of our own tells its past on it: that needs no request. */
+  /**
+   * Requests each node's backlog. A node sends it on any newly subscribed backlog topic, so no
+   * request message is needed.
+   */
   requestBacklogs(): void {
     this.#requestedAt = performance.now();
     for (const source of this.#sources.values()) {

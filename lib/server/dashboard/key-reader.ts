@@ -9,21 +9,24 @@ import type {
 import { toText } from '../../protocol/msgpack/to-text.ts';
 
 const MAX_KEYS = 50;
-/** Characters of a value in a list, and of one that is looked at. */
+/** The number of characters shown for a value in a list, and for the selected value. */
 const MAX_PREVIEW_LENGTH = 200;
 const MAX_VALUE_LENGTH = 100_000;
-/** Versions of a key that are shown, and messages in which they are looked for. */
+/** The most versions shown for a key, and the most pages of changes read per query to find them. */
 const MAX_VERSIONS = 100;
 const MAX_CHANGE_PAGES = 20;
-/** Keys whose versions are remembered: as many as there may be pages. */
+/** The number of keys whose versions are cached: one for each browser that can be connected. */
 const MAX_CACHED_KEYS = 24;
-/** As this node has it now: a page shows that too while there is no leader. */
+/** Stale reads let the dashboard show keys even when there is no leader. */
 const LOCAL_READ = { read: 'stale', timeoutMs: 2000 } as const;
 
-/** At the client port of its own node: the database may be in another thread, or of another kind. */
+/**
+ * Reads keys for the dashboard. It uses the local node's client port, because the state machine may
+ * run on another thread or be a custom one.
+ */
 export class KeyReader {
   readonly #client: Client;
-  /** Versions of keys that were looked at, and up to which rev these are all. */
+  /** The versions of recently selected keys, each complete up to the revision `upTo`. */
   readonly #versionCache = new Map<
     string,
     { readonly versions: readonly KeyVersion[]; readonly upTo: number }
@@ -58,7 +61,7 @@ export class KeyReader {
     return { key, found: true, value: truncate(value, MAX_VALUE_LENGTH), rev, created, version };
   }
 
-  /** As far back as changes are kept. */
+  /** Returns the versions of a key, as far back as the change log retains them. */
   async #readVersions(key: string): Promise<readonly KeyVersion[]> {
     let { versions, upTo } = this.#versionCache.get(key) ?? { versions: [], upTo: 0 };
     for (let page = 0, more = true; more && page < MAX_CHANGE_PAGES; page += 1) {

@@ -10,37 +10,40 @@ import type { Millis, NodeId } from '../../raft/types.ts';
 import { createLogger, type LogFields, type Logger, type LogLevel } from '../../util/logger.ts';
 
 const MAX_LOG_EVENTS = 500;
-/** Fields that are of use on the machine of the node only, and nobody else's business. */
+/** Log fields that contain local file paths, which are not published. */
 const PRIVATE_FIELDS: ReadonlySet<string> = new Set(['data', 'path']);
 
 const MAX_MESSAGES = 600;
-/** Beats that are kept before an election, and after it. */
+/** The number of heartbeats retained before an election, and again after it. */
 const HEARTBEATS_AROUND_ELECTION = 6;
 
-/** Mail by which leaders come and go. The rest is too much to keep, and tells nothing of that. */
+/**
+ * The messages of elections and leadership transfers. Other messages are too frequent to retain.
+ */
 const ELECTION_MESSAGE = /^(?:PreVote|RequestVote|TimeoutNow)/;
 
 /**
- * What a node remembers for pages that nobody has opened yet: the lines of its log, and the messages of elections. It
- * sees all mail, and does little with most.
+ * Retains a node's recent log events and election messages, so that a dashboard opened later can
+ * show them. It sees every peer message, so it must do very little for most of them.
  */
 export class RecentEvents {
   readonly logCountsByLevel = { warn: 0, error: 0 };
   readonly #logEvents: LogEvent[] = [];
   readonly #messages: TracedMessage[] = [];
-  /** What came since somebody took it. */
+  /** The events since the last `drainUnpublished`. */
   #unpublished: { happenings: LogEvent[]; letters: TracedMessage[] } = {
     happenings: [],
     letters: [],
   };
-  /** No number comes twice, be the node started again. */
+  /** Starts at the current time, so that IDs stay unique across restarts. */
   #lastEventId = Date.now();
   readonly #recentHeartbeats: TracedMessage[] = [];
   #heartbeatsToKeep = 0;
   #lastHeartbeat: { readonly round: number; readonly at: Millis } | null = null;
-  /** How long each follower took to answer the newest beat, in ms. */
+  /** The latest heartbeat round-trip time of each follower, in ms. */
   readonly delays = new Map<NodeId, Millis>();
 
+  /** All retained events. The field names are part of the wire format. */
   get backlog(): TimelineUpdate {
     return { happenings: this.#logEvents, letters: this.#messages };
   }
@@ -51,7 +54,7 @@ export class RecentEvents {
     return events;
   }
 
-  /** The same logger, with a memory. */
+  /** Returns a logger that records events here and passes them on to `logger`. */
   wrapLogger(logger: Logger): Logger {
     return createLogger((level, event, fields) => {
       if (level !== 'debug') this.#recordLogEvent(level, event, fields);
@@ -75,7 +78,10 @@ export class RecentEvents {
     if (this.#logEvents.length > MAX_LOG_EVENTS) this.#evictLogEvent();
   }
 
-  /** The oldest of what there is most of: what repeats for days must not drive out who led. */
+  /**
+   * Evicts the oldest event of the most frequent kind, so that a warning that repeats for days
+   * cannot push out the leadership events.
+   */
   #evictLogEvent(): void {
     const counts = new Map<string, number>();
     for (const [, , , event] of this.#logEvents) counts.set(event, (counts.get(event) ?? 0) + 1);
@@ -86,7 +92,10 @@ export class RecentEvents {
     );
   }
 
-  /** At once: answers that decide nothing wait for the next turn, and that would count as their delay. */
+  /**
+   * Must be called as soon as a message arrives. Heartbeat replies may wait for the next turn, and
+   * that wait must not count as round-trip time.
+   */
   onMessage(from: NodeId, message: Message, now: Millis): void {
     if (message.kind === 'Heartbeat') this.#recordHeartbeat('from', from, message);
     else if (message.kind !== 'HeartbeatReply') this.#recordMessage('from', from, message);

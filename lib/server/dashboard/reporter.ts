@@ -21,7 +21,7 @@ import type { ServiceMetrics } from '../metrics/requests.ts';
 import type { DashboardAuth } from './auth.ts';
 import type { RecentEvents } from './recent-events.ts';
 
-/** How often a node reports while something changes, and while nothing does. */
+/** The time between reports while the node's state is changing, and while it is idle. */
 const REPORT_INTERVAL_MS = 250;
 const IDLE_REPORT_INTERVAL_MS = 1000;
 
@@ -39,7 +39,10 @@ type ReporterContext = {
 
 type Publisher = { publish<T extends Topic>(topic: T, fields: EventFields[T]): void };
 
-/** While no page is open anywhere it does nothing but remember. */
+/**
+ * Publishes the node's status and recent events for dashboards. While no dashboard is subscribed,
+ * it only records events.
+ */
 export class Reporter {
   readonly recentEvents: RecentEvents;
   readonly #startedAt = Date.now();
@@ -66,7 +69,10 @@ export class Reporter {
     this.#checkedAt = Number.NEGATIVE_INFINITY;
   }
 
-  /** A node takes a turn at every heartbeat at least, so that reports need no timer of their own. */
+  /**
+   * Called after every turn. A node takes a turn at least once per heartbeat, so reports need no
+   * timer.
+   */
   onDecided(output: Output, context: ReporterContext, publisher: Publisher): void {
     const { status, state } = output;
     this.recentEvents.onDecided(output);
@@ -91,7 +97,7 @@ export class Reporter {
     publisher.publish('page.report', this.#buildReport(status, state, context));
   }
 
-  /** Whoever has come with a topic of its own gets to know what it has missed. */
+  /** Sends the retained events on each newly subscribed backlog topic. */
   #publishBacklogs(topics: readonly string[], publisher: Publisher): void {
     const previous = this.#topics;
     if (topics === previous) return;

@@ -23,32 +23,32 @@ import type { Reporter } from './reporter.ts';
 const LOGIN_REQUIRED =
   'open the dashboard with a login link: run `raftmq page` on the host of a node, or ' +
   'elsewhere with --keys FILE';
-/** How often it is looked who takes part, and who may still see the page, in ms. */
+/** The interval at which the member list and the browsers' permissions are rechecked. */
 const CHECK_INTERVAL_MS = 400;
-/** Pages at a time; the port has to have room for tools as well. */
+/** Limits open dashboards, so that HTTP connections remain for metrics and health checks. */
 const MAX_BROWSERS = 24;
 const BATCH_DELAY_MS = 50;
-/** What one page has not read yet, in bytes. One that is so far behind is closed, and comes again. */
+/** A browser with more unread data than this is disconnected, and then reconnects. */
 const MAX_BUFFERED_BYTES = 8 << 20;
 
 /**
- * The page of the whole cluster that every node has at `/` (lib/page is what runs in the browser). While none is open
- * there is nothing of it but the files; with the first one this node begins to listen to the others.
+ * Serves live data to the dashboard, whose browser code is in lib/dashboard. It subscribes to the
+ * other nodes only while at least one browser is connected.
  *
- *     Reporter of each node ──PUB page.*──► Gathering ──server-sent events──► pages
- *     client port of this node ──► KeyReader ──answers─────────────────────► pages
+ *     Reporter of each node ──PUB page.*──► ReportCollector ──server-sent events──► browsers
+ *     client port of this node ───────────► KeyReader ────────replies─────────────► browsers
  */
 export class DashboardServer {
   readonly #context: RaftContext;
   readonly #reporter: Reporter;
   readonly #accessLevel: (request: IncomingMessage) => AccessLevel;
-  /** Makes a session of a ticket; null if that is not good. */
+  /** Exchanges a login ticket for a session token. Returns null if the ticket is invalid. */
   readonly #redeemTicket: (ticket: string) => string | null;
-  /** As whom this node asks itself and listens to others. */
+  /** The endpoint and credentials for reading keys and subscribing to other nodes. */
   readonly #clientOptions: ClientOptions;
-  /** Those that are open, and what each is shown. */
+  /** The open event streams and their access levels. */
   readonly #browsers = new Map<ServerResponse, AccessLevel>();
-  /** What is to be sent to all of them. */
+  /** Events that are waiting to be sent to all browsers. */
   #pendingText = '';
   #active: {
     readonly collector: ReportCollector;
@@ -75,7 +75,9 @@ export class DashboardServer {
     };
   }
 
-  /** What a browser asks for: to hear of the cluster, to be let in by a link, or to look at keys. */
+  /**
+   * Handles `GET /live` (the event stream), `POST /look` (a key query) and `POST /session` (login).
+   */
   handle(request: IncomingMessage, response: ServerResponse): void | Promise<void> {
     if (request.url?.startsWith('/live')) return this.#openStream(request, response);
     if (request.url?.startsWith('/look')) return this.#queryKeys(request, response);
@@ -91,7 +93,9 @@ export class DashboardServer {
     await this.#stop();
   }
 
-  /** Forgets the page immediately, because writing to an ended response raises an uncaught error. */
+  /**
+   * Forgets the browser immediately, because writing to an ended response raises an uncaught error.
+   */
   #end(response: ServerResponse): void {
     this.#browsers.delete(response);
     response.end();
@@ -113,7 +117,8 @@ export class DashboardServer {
     try {
       this.#start();
     } catch (error) {
-      // a key that is just being replaced, or no socket left: the node goes on, and the page tries again
+      // The credentials may be in the middle of a rotation, or no socket may be available. The node
+      // keeps running, and the browser retries.
       return sendJson(response, 503, { error: (error as Error).message });
     }
     response.writeHead(200, {
@@ -153,7 +158,7 @@ export class DashboardServer {
     this.#updateMembers(collector);
   }
 
-  /** Itself as well, even where it is no member any more. */
+  /** Subscribes to all members, and to this node even if it has been removed. */
   #updateMembers(collector: ReportCollector): void {
     const { identity, endpoints } = this.#context;
     const others = this.#reporter.members.filter(({ id }) => id !== identity.node);
@@ -190,9 +195,9 @@ export class DashboardServer {
   #onTimer(): void {
     if (this.#active) this.#updateMembers(this.#active.collector);
     for (const [response, level] of this.#browsers) {
-      // a session may have ended since, or the key that it was given for is gone
+      // The session may have expired, or its client key may have been revoked.
       if (this.#accessLevel(response.req) !== level) this.#end(response);
-      // an empty line of the protocol: the page takes silence for the end of the node
+      // Send a comment as a keep-alive, because the browser treats silence as a node failure.
       else response.write(':\n\n');
     }
   }

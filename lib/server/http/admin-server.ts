@@ -20,11 +20,12 @@ import { adminRoutes } from './routes.ts';
 import { type HttpHandler, openHttp, type Routes } from './server.ts';
 
 /**
- * What a node shows over HTTP, from the moment that it holds its directory until all else is closed: whoever
- * watches over it sees that it lives while it reads back a large log, and why it does not serve yet.
+ * The HTTP server of a node, for health checks, metrics and the dashboard. It opens as soon as the
+ * data directory is locked, and closes last. Monitoring can therefore see that a node is alive, and
+ * why it is not ready, while it replays a large log.
  */
 export class AdminServer {
-  /** Where the node counts what it does. */
+  /** The metrics that the node updates. */
   readonly metrics = { serviceMetrics: new ServiceMetrics(), raftMetrics: new RaftMetrics() };
   readonly #health = new NodeHealth(realClock);
   readonly #routes: Record<string, HttpHandler> = {
@@ -32,7 +33,7 @@ export class AdminServer {
       status: () => this.#status(),
       healthy: () => !this.#health.isShuttingDown && this.#leader !== null,
       metrics: () => this.#collectMetrics(),
-      // whoever reads this has been answered by the loop
+      // Any response proves that the event loop is running.
       live: () => [{ name: 'loop', failure: null }],
       ready: () => this.#health.ready(),
     }),
@@ -60,7 +61,7 @@ export class AdminServer {
     cleanup.add({ close: this.metrics.serviceMetrics.loops.raft.monitor(sample) });
   }
 
-  /** The node has all that it had before, and begins its loop. */
+  /** Connects the server to the node once recovery is complete, and adds `routes`. */
   attach(context: RaftContext, routes: Routes = {}): void {
     this.#context = context;
     this.#health.attach(context);

@@ -4,31 +4,34 @@ import type { Registry as PrometheusRegistry } from 'prom-client';
 import { Histogram, type LabeledValue, METRICS, type MetricValues } from '../../util/metrics.ts';
 import { type Routes, send, sendJson } from './server.ts';
 
-/** One thing that has to be well. */
+/** The result of one liveness or readiness check. */
 export type HealthCheck = {
-  /** A word. */
+  /** A single word, as used in `?exclude=NAME`. */
   readonly name: string;
-  /** Why it is not, in a sentence without its full stop; null if it is. */
+  /** Why the check failed, without a final period, or null if it passed. */
   readonly failure: string | null;
 };
 
-/** What tools are shown. Asked anew for every request, so it must cost little. */
+/**
+ * The data behind the admin routes. The methods are called for every request, so they must be
+ * cheap.
+ */
 export type AdminSources = {
-  /** The members of the `status` reply. */
+  /** Returns the fields of the `status` reply. */
   status(): Record<string, unknown>;
-  /** True while the node knows a leader and takes requests. */
+  /** Returns true while the node knows a leader and accepts requests. */
   healthy(): boolean;
   metrics(): Promise<MetricValues>;
-  /** Whether the process does its work at all: nobody asks this of one that does not answer. */
+  /** Runs the liveness checks, which show whether the process is working at all. */
   live(): readonly HealthCheck[];
-  /** Whether requests can be served now. */
+  /** Runs the readiness checks, which show whether the node can serve requests. */
   ready(): readonly HealthCheck[];
 };
 
 /**
- * For tools, open to whoever reaches the port, and without secrets. `/livez` and `/readyz` are as Kubernetes has them
- * and load balancers take them: 200 or 503, and in words why not. `?verbose` lists what is well, too; `?exclude=NAME`
- * leaves a check out.
+ * Creates the health, status and metrics routes. They are unauthenticated and expose no secrets.
+ * `/livez` and `/readyz` follow the Kubernetes convention: they return 200, or 503 with the
+ * reasons. `?verbose` also lists the checks on success, and `?exclude=NAME` skips a check.
  */
 export function adminRoutes(sources: AdminSources): Routes {
   return {
@@ -69,14 +72,16 @@ function sendChecks(
   send(response, passed ? 200 : 503, 'text/plain; charset=utf-8', text);
 }
 
-/** This part of the package alone: as a whole it holds up every start for a tenth of a second. */
+/**
+ * Only the registry is loaded, because importing all of prom-client adds about 100 ms to startup.
+ */
 const Registry: typeof PrometheusRegistry = createRequire(import.meta.url)(
   'prom-client/lib/registry.js',
 );
 
 const METRICS_TYPE = Registry.PROMETHEUS_CONTENT_TYPE;
 
-/** In the text format of Prometheus. */
+/** Formats metrics in the Prometheus text format. */
 export function formatMetrics(metrics: MetricValues): Promise<string> {
   const registry = new Registry();
   for (const [name, samples] of Object.entries(metrics)) {

@@ -5,27 +5,29 @@ import { bindWithRetry } from '../../transport/bind-retry.ts';
 import { ListenError } from '../../transport/listen.ts';
 import type { Logger } from '../../util/logger.ts';
 
-/** Answers one request, at once or later. */
+/** Handles one request. It may respond asynchronously. */
 export type HttpHandler = (request: IncomingMessage, response: ServerResponse) => void;
 
 /**
- * What is answered where: by path for `GET` and `HEAD`, and after the method for others (`POST /session`). A path
- * that ends in `/` stands for all below it, but the root for itself alone.
- * Parts of a node that have something to show give tables of their own.
+ * Handlers by route. A route is a path for `GET` and `HEAD`, or a method and a path for other
+ * methods (`POST /session`). A path that ends in `/` matches everything below it, except that `/`
+ * matches only itself.
  */
 export type Routes = Readonly<Record<string, HttpHandler>>;
 
-/** A scraper and a load balancer need a handful; more are turned away by closing them. */
+/** Scrapers and load balancers need only a few connections. Those beyond this limit are closed. */
 const MAX_CONNECTIONS = 64;
-/** A client that has not sent its request by then is closed, and so is one that does not read the answer. */
+/**
+ * A client is disconnected if it takes longer than this to send its request or read the response.
+ */
 const REQUEST_TIMEOUT_MS = 5_000;
 
 /**
- * Opens the HTTP endpoint of a node. What is in the way and may pass is waited for (own-ports.ts).
+ * Starts an HTTP server, and retries if binding fails for a transient reason.
  *
  * @param address `http://HOST:PORT`
- * @returns also the address it listens on: of interest if port 0 was asked for.
- * @throws {TransportError} if it cannot be bound.
+ * @returns A `close` function and the bound address, which differs from `address` for port 0.
+ * @throws {TransportError} if the address cannot be bound.
  */
 export function openHttp(
   address: string,
@@ -37,7 +39,7 @@ export function openHttp(
 }
 
 async function listen(address: string, routes: Routes, timeoutMs: number) {
-  // how long a request takes is only looked at now and then, every 30 s unless that is said
+  // Node.js checks request timeouts only periodically, by default every 30 s.
   const timeouts = { requestTimeout: timeoutMs, connectionsCheckingInterval: timeoutMs / 5 };
   const server = createServer(timeouts, (request, response) => {
     dispatch(request, response, routes);
@@ -75,7 +77,7 @@ export function sendJson(response: ServerResponse, code: number, body: object): 
   send(response, code, 'application/json', `${JSON.stringify(body)}\n`);
 }
 
-/** Sends what is true now, and may be another thing when it is asked for again. */
+/** Sends a response that must not be cached. */
 export function send(response: ServerResponse, code: number, type: string, body: string): void {
   response.writeHead(code, { 'content-type': type, 'cache-control': 'no-store' });
   response.end(body);

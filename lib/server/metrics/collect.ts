@@ -6,10 +6,10 @@ import type { buildStatusReply } from '../requests/local-queries.ts';
 import { collectRaftMetrics } from './raft.ts';
 import type { ServiceMetrics } from './requests.ts';
 
-/** Nothing until the node has begun. */
+/** The node's status, which is empty until the node has started. */
 export type PartialStatus = Partial<ReturnType<typeof buildStatusReply>>;
 
-/** What a node that runs tells in numbers. */
+/** Collects the Raft, request and authentication metrics of a running node. */
 export function collectMetrics(context: RaftContext, status: PartialStatus): MetricValues {
   const { accessMetrics, serviceMetrics, raftMetrics, clock, identity, version } = context;
   const { cluster, node } = identity;
@@ -55,7 +55,7 @@ function countWatchedPrefixes(network: RaftContext['network']): number {
   ]).size;
 }
 
-/** What clients ask, and how busy that keeps the threads. */
+/** Collects the metrics for client requests and event loop load. */
 function collectServiceMetrics({ limits }: RaftContext, metrics: ServiceMetrics): MetricValues {
   const threads = Object.entries(metrics.loops).filter(([, loop]) => loop.isMonitored);
   return {

@@ -1,13 +1,13 @@
 import { GCProfiler, type GCProfilerResult } from 'node:v8';
 import { Histogram } from '../../util/metrics.ts';
 
-/** How often the event loop is looked at, in ms: seldom, so that a node with nothing to do sleeps. */
+/** The sampling interval. It is long so that an idle node rarely wakes up. */
 const SAMPLE_INTERVAL_MS = 200;
 
-/** After so many looks garbage collections are counted: until then V8 keeps 3 KB of each. */
+/** The GC profile is read after this many samples. Until then, V8 retains 3 KB per collection. */
 const SAMPLES_PER_GC_PROFILE = 5;
 
-/** Kinds of collections, and what V8 calls them. */
+/** The values of the `kind` label, and the V8 collection types that each covers. */
 const GC_TYPES = {
   minor: ['Scavenge', 'MinorMarkCompact', 'MinorMarkSweep'],
   major: ['MarkSweepCompact'],
@@ -17,10 +17,10 @@ const GC_TYPES = {
 type GcKind = keyof typeof GC_TYPES;
 const KINDS = Object.keys(GC_TYPES) as readonly GcKind[];
 
-/** How busy one thread is: its event loop, and its garbage. */
+/** Event loop and garbage collection metrics for one thread. */
 export class EventLoopMetrics {
   static readonly SLOTS = (1 + KINDS.length) * Histogram.SLOTS + 2;
-  /** By how much timers were late. */
+  /** How late the sampling timer fired. */
   readonly delays: Histogram;
   readonly collections: ReadonlyMap<GcKind, Histogram>;
   readonly #activeSeconds: Float64Array;
@@ -35,9 +35,13 @@ export class EventLoopMetrics {
     this.#sampledAt = allocate(1);
   }
 
-  /** Looks at the thread that calls this. @param also done each time. @returns what ends that. */
+  /**
+   * Starts sampling the calling thread, and returns a function that stops it.
+   *
+   * @param onSample Called after each sample.
+   */
   monitor(onSample?: (now: number) => void): () => void {
-    // an observer of performance entries takes a fifth of a millisecond for each collection, and this next to nothing
+    // A PerformanceObserver costs about 0.2 ms per collection, whereas the profiler is nearly free.
     let profiler = new GCProfiler();
     profiler.start();
     let samples = 0;
@@ -70,12 +74,12 @@ export class EventLoopMetrics {
     }
   }
 
-  /** False of a thread that there is not. */
+  /** False if the thread does not exist or has not been sampled yet. */
   get isMonitored(): boolean {
     return this.delays.count > 0;
   }
 
-  /** For how long the thread has not come round to its timers. */
+  /** The time since the thread last ran its sampling timer. */
   get stalledSeconds(): number {
     return this.isMonitored ? monotonicSeconds() - (this.#sampledAt[0] as number) : 0;
   }
@@ -85,7 +89,7 @@ export class EventLoopMetrics {
   }
 }
 
-/** The same in all threads, whose `performance` begins at other moments. */
+/** Returns a time that is comparable across threads, unlike `performance.now()`. */
 function monotonicSeconds(): number {
   const [seconds, nanoseconds] = process.hrtime();
   return seconds + nanoseconds / 1e9;

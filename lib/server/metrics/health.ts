@@ -4,10 +4,10 @@ import { labelBy, type MetricValues } from '../../util/metrics.ts';
 import type { Clock, RaftContext } from '../context.ts';
 import type { HealthCheck } from '../http/routes.ts';
 
-/** So old may the state of the database be, in ms: it is always a little behind while entries come. */
+/** How far the database may lag behind the commit index. Under load it always lags a little. */
 const MAX_STALENESS_MS = 3000;
 
-/** With a thread of its own for clients: for how long that may be busy with one thing, in seconds. */
+/** How long the client service thread, if there is one, may be blocked. */
 const MAX_STALL_SECONDS = 3;
 
 type HealthContext = Pick<
@@ -15,7 +15,10 @@ type HealthContext = Pick<
   'clock' | 'identity' | 'stateMachine' | 'raftMetrics' | 'serviceMetrics' | 'shutdown'
 >;
 
-/** Whether a node can serve requests now, and why not: from its start to its end. */
+/**
+ * Runs the readiness checks, which explain why a node cannot serve requests, from startup to
+ * shutdown.
+ */
 export class NodeHealth {
   readonly #clock: Clock;
   readonly #startedAt: Millis;
@@ -27,7 +30,7 @@ export class NodeHealth {
     this.#startedAt = clock.now();
   }
 
-  /** It has all that it had before, and begins its loop. */
+  /** Connects the checks to the node once recovery is complete. */
   attach(node: HealthContext): void {
     this.#node = node;
     node.shutdown.subscribe(() => {

@@ -9,9 +9,9 @@ import { labelBy, type MetricValues } from '../../util/metrics.ts';
 import type { Endpoints } from '../context.ts';
 
 /**
- * What the process uses, under the names that every client of Prometheus gives to it. Those that
- * prom-client collects by itself take a timer that rings a hundred times a second, and two observers
- * for each node that cannot be ended.
+ * Collects process metrics under their standard Prometheus names. The default collectors of
+ * prom-client are not used, because they need a 100 Hz timer and two observers per node that cannot
+ * be stopped.
  */
 export function collectProcessMetrics(): MetricValues {
   const { user, system } = process.cpuUsage();
@@ -25,7 +25,7 @@ export function collectProcessMetrics(): MetricValues {
     nodejs_heap_size_total_bytes: heapTotal,
     nodejs_heap_size_used_bytes: heapUsed,
     nodejs_external_memory_bytes: external,
-    // nothing where the system has no /proc
+    // File descriptor counts are unavailable on systems without /proc.
     ...(max !== null && open < Infinity && { process_open_fds: open, process_max_fds: max }),
   };
 }
@@ -42,10 +42,13 @@ export async function collectConnectionMetrics(endpoints: Endpoints): Promise<Me
   return { raftmq_connections: labelBy('port', byPort) };
 }
 
-/** How long whoever asks waits for a disk that may have stalled; then what was seen last is shown. */
+/**
+ * How long a scrape waits for a disk that may have stalled. After that, it gets the previous
+ * values.
+ */
 const DISK_TIMEOUT_MS = 200;
 
-/** @returns what looks at the disk of a node each time that it is called. */
+/** Returns a function that measures the node's disk usage each time it is called. */
 export function createDiskMetricsReader(directory: DataDirectory): () => Promise<MetricValues> {
   const { path, walPath: log, dbPath: database, snapshotsPath: snapshots } = directory;
   const parts = Object.entries({ log, database, snapshots, recordings: directory.flightPath });
@@ -64,7 +67,7 @@ export function createDiskMetricsReader(directory: DataDirectory): () => Promise
   };
   return async () => {
     pending ??= measure()
-      // a directory that cannot be read is no reason to show no numbers at all
+      // An unreadable directory must not fail the whole scrape.
       .catch(() => {})
       .finally(() => {
         pending = null;
@@ -74,10 +77,10 @@ export function createDiskMetricsReader(directory: DataDirectory): () => Promise
   };
 }
 
-/** What the files of a directory take on the disk; one that is not there takes nothing. */
+/** Returns the disk space allocated to the files in a directory, or 0 if it does not exist. */
 async function directoryBytes(path: string): Promise<number> {
   const names = await readdir(path).catch(() => []);
-  // files come and go while this looks
+  // A file may be deleted between the listing and the stat.
   const files = await Promise.all(names.map((name) => stat(join(path, name)).catch(() => null)));
   return files.reduce((sum, file) => sum + (file?.isFile() ? file.blocks * 512 : 0), 0);
 }

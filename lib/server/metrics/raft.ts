@@ -12,14 +12,14 @@ import type { SnapshotEvent } from '../snapshots/events.ts';
 
 type SnapshotEventKind = SnapshotEvent['kind'];
 
-/** What the loop of a node has done since it started, counted once a turn or less. */
+/** Raft metrics since the node started. They are updated at most once per turn. */
 export class RaftMetrics {
-  /** Leaders that this node has learned of, itself too. */
+  /** The number of times that this node has seen a different leader, including itself. */
   leaderChanges = 0;
   elections = 0;
-  /** Syncs of the log, each of all that waited for the one before. */
+  /** The duration of each log sync. One sync covers a whole group commit. */
   readonly syncs = new Histogram();
-  /** Of a leader: how long it took from an entry in its log to one that is committed. */
+  /** On the leader, the time from appending an entry to committing it. */
   readonly commits = new Histogram();
   readonly snapshots: Record<SnapshotEventKind, number> = {
     taken: 0,
@@ -29,20 +29,23 @@ export class RaftMetrics {
     sent: 0,
     lost: 0,
   };
-  /** Whether there is a link to each of the other nodes, and how often it went down. */
+  /** For each peer, whether it is connected and how often the connection has broken. */
   readonly links = new Map<NodeId, { up: boolean; breaks: number }>();
-  /** As the last turn left it. For a look between two turns: the next one changes it. */
+  /** The state after the last turn. The next turn mutates it, so read it only between turns. */
   state: RaftState | null = null;
-  /** Since when it has known of no leader; null while it does. */
+  /** When the node lost its leader, or null while it has one. */
   leaderlessSince: Millis | null = null;
-  /** All that was known to be committed then is in the database; -Infinity before it has what the log held at the start. */
+  /**
+   * The database has applied everything that was known to be committed at this time. It is
+   * -Infinity until the entries that were in the log at startup have been applied.
+   */
   freshAt: Millis = Number.NEGATIVE_INFINITY;
-  /** What the database is to have next to be called fresh, and as of when. */
+  /** When this index has been applied, `freshAt` advances to `#targetSetAt`. */
   #targetIndex: Index | null = null;
   #targetSetAt: Millis = Number.NEGATIVE_INFINITY;
   #status: RaftStatus | null = null;
   #leader: NodeId | null = null;
-  /** Ends of runs that are not committed yet, oldest first. */
+  /** The last index and the append time of each uncommitted batch, oldest first. */
   readonly #uncommitted: { readonly last: Index; readonly at: Millis }[] = [];
 
   onTurn({ state, status }: Pick<Output, 'state' | 'status'>): void {
@@ -66,12 +69,12 @@ export class RaftMetrics {
     this.links.set(peer, { up, breaks: up ? breaks : breaks + 1 });
   }
 
-  /** To be called now and then. @param applied the last entry that is in the database. */
+  /** Advances `freshAt`. The caller must call this periodically with the applied index. */
   updateFreshness(now: Millis, applied: Index): void {
     if (this.state === null) return;
     const { log, commit, leaderCommit } = this.state;
     this.#targetIndex ??= log.last.index;
-    // what the log held at the start may have been replaced by less
+    // The log may have been truncated since startup.
     const isFirst = this.freshAt === Number.NEGATIVE_INFINITY;
     if (applied < (isFirst ? Math.min(this.#targetIndex, log.last.index) : this.#targetIndex))
       return;
@@ -97,7 +100,7 @@ export class RaftMetrics {
 
 export function collectRaftMetrics(metrics: RaftMetrics, now: Millis): MetricValues {
   const { links, state } = metrics;
-  // a node that was removed is none that anybody misses
+  // Report only current members, so that a removed node does not trigger alerts.
   const peers = state ? peersOf(state.configuration, state.id) : [];
   return {
     raftmq_leader_changes_total: metrics.leaderChanges,
@@ -130,7 +133,7 @@ function stateMetrics(state: RaftState, now: Millis): MetricValues {
   };
 }
 
-/** Voters beyond a majority, among those that are reached. */
+/** Returns the number of reachable voters beyond a majority. */
 function failuresTolerated(
   { configuration: { voters, outgoing } }: RaftState,
   isReachable: (id: NodeId) => boolean,

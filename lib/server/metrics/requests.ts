@@ -4,13 +4,16 @@ import type { StateMachine } from '../../storage/state-machine.ts';
 import { Histogram, type HistogramData, type MetricValues } from '../../util/metrics.ts';
 import { EventLoopMetrics } from './event-loop.ts';
 
-/** Those of a user's state machine are told as one: they may have any name. */
+/**
+ * The values of the `op` label. Operations of a custom state machine can have any name, so they all
+ * count as `other`.
+ */
 const OPS = [...Object.keys(OPERATIONS), 'other'];
 const OP_INDEXES: ReadonlyMap<string, number> = new Map(OPS.map((op, opIndex) => [op, opIndex]));
 const RESULTS = ['ok', 'rejected', 'unknown'] as const;
 const CODE_LABELS = Object.keys(ERROR_CODES);
 
-/** What came of the requests of this node's clients, since it started. */
+/** Counts the outcomes and latencies of this node's client requests. */
 class RequestMetrics {
   static readonly SLOTS = OPS.length * (RESULTS.length + Histogram.SLOTS) + CODE_LABELS.length + 1;
   readonly #results: Float64Array;
@@ -25,13 +28,16 @@ class RequestMetrics {
     this.#durations = OPS.map(() => new Histogram(allocate(Histogram.SLOTS)));
   }
 
-  /** @param ms since the request arrived at this node. @param times how many of a run ended so. */
+  /**
+   * @param ms The time since the request arrived at this node.
+   * @param count The number of requests in a batch that had this outcome.
+   */
   recordReply(op: string, reply: Reply | ErrorReply, ms: number, count = 1): void {
     const opIndex = OP_INDEXES.get(op) ?? OPS.length - 1;
     const result = reply.ok ? 'ok' : reply.outcome;
     (this.#results[opIndex * RESULTS.length + RESULTS.indexOf(result)] as number) += count;
     if (!reply.ok) (this.#errors[CODE_LABELS.indexOf(reply.code)] as number) += count;
-    // what is refused is refused at once, and would make a slow node look fast
+    // Rejections are immediate, so including them would make a slow node look fast.
     if (result !== 'rejected') this.#durations[opIndex]?.add(ms, count);
   }
 
@@ -40,7 +46,9 @@ class RequestMetrics {
     (this.#exceptions[0] as number) += 1;
   }
 
-  /** Writes, or reads, and how long they took, without those that were rejected. */
+  /**
+   * Returns the combined latency histogram of all writes or all reads, excluding rejected requests.
+   */
   read(kind: 'write' | 'read'): HistogramData {
     return Histogram.read(
       this.#durations.filter((_, i) => findOperation(OPS[i] as string)?.kind === kind),
@@ -71,19 +79,19 @@ type Gauge = (typeof GAUGES)[number];
 const SLOTS = RequestMetrics.SLOTS + 2 * EventLoopMetrics.SLOTS + Histogram.SLOTS + GAUGES.length;
 
 /**
- * What was done for clients since the start of the node. The threads of a node count in the same memory, each number in
- * one of them; whoever is asked for the numbers reads them there, however busy the other thread is.
+ * Metrics of the client service. They are in shared memory, and each value is written by only one
+ * thread. A scrape can therefore read them even while the other thread is blocked.
  */
 export class ServiceMetrics {
   readonly memory: SharedArrayBuffer;
   readonly requests: RequestMetrics;
-  /** By the thread: `raft` is the one that has the loop of the node, and `service` that of clients. */
+  /** Metrics by thread: `raft` runs the Raft loop, and `service` serves clients. */
   readonly loops: { readonly raft: EventLoopMetrics; readonly service: EventLoopMetrics };
-  /** Transactions of the database, each of a batch of entries. */
+  /** The duration of each database transaction, which applies one batch of entries. */
   readonly applies: Histogram;
   readonly #gauges: Float64Array;
 
-  /** @param memory of the counts that another thread has made. */
+  /** @param memory The `memory` of an instance on another thread, to share its values. */
   constructor(memory = new SharedArrayBuffer(SLOTS * Float64Array.BYTES_PER_ELEMENT)) {
     this.memory = memory;
     let at = 0;

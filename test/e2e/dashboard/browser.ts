@@ -2,10 +2,10 @@ import { accessSync, constants } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { type Browser, chromium } from 'playwright-core';
 
-/** What Chromium is called; `RAFTMQ_CHROMIUM` names one that is not on the path. */
+/** Executable names of Chromium. `RAFTMQ_CHROMIUM` can point to one that is not on the PATH. */
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome', 'google-chrome-stable'];
 
-/** It is to speak to the node alone, not to where browsers look for news. */
+/** Disables background traffic, so that the browser contacts only the node. */
 const FLAGS = [
   '--disable-gpu',
   '--disable-quic',
@@ -15,7 +15,7 @@ const FLAGS = [
   '--disable-sync',
 ];
 
-/** The path of a browser on this machine, or null. */
+/** Returns the path of an installed Chromium, or null. */
 export function findBrowser(): string | null {
   const named = process.env['RAFTMQ_CHROMIUM'];
   if (named) return named;
@@ -34,7 +34,7 @@ function isProgram(path: string): boolean {
 }
 
 export async function openBrowser(executablePath: string): Promise<Browser> {
-  // its sandbox does not work for root
+  // The Chromium sandbox does not work when running as root.
   const chromiumSandbox = process.getuid?.() !== 0;
   return await chromium.launch({ executablePath, chromiumSandbox, args: FLAGS });
 }

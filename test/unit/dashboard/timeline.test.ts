@@ -8,14 +8,17 @@ import type {
   TracedMessage,
 } from '../../../lib/protocol/dashboard-events.ts';
 
-/** Node 1 led term 3 until it was killed; node 2 leads term 4, by the vote of node 3, whose clock is 5 s ahead. */
+/**
+ * Node 1 is killed as the leader of term 3. Node 2 wins term 4 with the vote of node 3, whose clock
+ * is 5 s ahead.
+ */
 const AHEAD = 5000;
-const TOLD: Readonly<Record<number, { happenings: LogEvent[]; letters: TracedMessage[] }>> = {
+const EVENTS: Readonly<Record<number, { happenings: LogEvent[]; letters: TracedMessage[] }>> = {
   2: {
     happenings: [
       [1, 1000, 'info', 'leader', { leader: 1, term: 3 }],
       [2, 9010, 'warn', 'peer.down', { peer: 1 }],
-      [3, 9350, 'warn', 'leader.lost', { former: 1, term: 3, why: 'gone' }],
+      [3, 9350, 'warn', 'leader.lost', { previous: 1, term: 3, why: 'gone' }],
       [4, 9400, 'info', 'role', { role: 'leader', term: 4, last: 7 }],
     ],
     letters: [
@@ -35,21 +38,21 @@ const TOLD: Readonly<Record<number, { happenings: LogEvent[]; letters: TracedMes
 };
 
 function model(): DashboardModel {
-  const known = new DashboardModel();
+  const dashboard = new DashboardModel();
   const members = { index: 1, voters: [1, 2, 3], outgoing: [], learners: [] };
-  for (const [id, news] of Object.entries(TOLD)) {
-    known.handleMessage({ node: Number(id), news }, 0);
-    known.handleMessage({ node: Number(id), report: { members } as unknown as NodeReport }, 0);
+  for (const [id, news] of Object.entries(EVENTS)) {
+    dashboard.handleMessage({ node: Number(id), news }, 0);
+    dashboard.handleMessage({ node: Number(id), report: { members } as unknown as NodeReport }, 0);
   }
-  return known;
+  return dashboard;
 }
 
-test('what several nodes have told is one story: who led, until when, and why no longer', (t) => {
-  const { leaderships, absences, items } = buildTimeline(model());
+test('the timeline merges the events of several nodes into leaderships and outages', (t) => {
+  const { leaderships, outages, items } = buildTimeline(model());
   t.like(leaderships[0], { node: 1, term: 3, from: 1000, until: 9000 });
   t.regex(leaderships[0]?.endReason ?? '', /all connections to it closed/);
   t.like(leaderships[1], { node: 2, term: 4, from: 9400, until: null, gapMs: 400 });
-  t.deepEqual(absences, [{ node: 1, from: 9010, until: null }]);
+  t.deepEqual(outages, [{ node: 1, from: 9010, until: null }]);
   t.deepEqual(
     items.map(({ text }) => text.replace(/:.*/, '')),
     [
@@ -61,21 +64,21 @@ test('what several nodes have told is one story: who led, until when, and why no
   );
 });
 
-test('messages of an election are put together by one clock, and those that never came are told', (t) => {
-  const known = model();
-  const { leaderships } = buildTimeline(known);
-  const [former = null, leadership] = leaderships;
+test('the election diagram corrects clock offsets and includes undelivered messages', (t) => {
+  const dashboard = model();
+  const { leaderships } = buildTimeline(dashboard);
+  const [previous = null, leadership] = leaderships;
   t.truthy(leadership);
   if (!leadership) return;
-  const { flights } = buildElectionDiagram(known, leadership, former);
-  const told = flights.map(({ from, to, kind, sentAt, receivedAt }) => [
+  const { arrows } = buildElectionDiagram(dashboard, leadership, previous);
+  const summary = arrows.map(({ from, to, kind, sentAt, receivedAt }) => [
     from,
     to,
     kind,
     sentAt,
     receivedAt,
   ]);
-  t.deepEqual(told, [
+  t.deepEqual(summary, [
     [1, 2, 'Heartbeat', null, 9000],
     [2, 1, 'RequestVote', 9360, null],
     [2, 3, 'RequestVote', 9360, 9368],

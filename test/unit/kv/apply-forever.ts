@@ -2,10 +2,10 @@ import { openDatabase } from '../../../lib/kv/open.ts';
 import { generatedEntries } from '../../support/generated-log.ts';
 import { LIMITS } from './state-machine-fixture.ts';
 
-/** Entries after which some are in the file for sure. */
+/** The number of entries after which at least one write-back has reached the file. */
 const ENOUGH = 4000;
 
-/** A process that applies batch after batch until it is killed; says so when it is at it. */
+/** Applies batches until the process is killed, and prints a line once enough have been applied. */
 const [directory = ''] = process.argv.slice(2);
 const { machine } = await openDatabase({
   directory,
@@ -13,11 +13,11 @@ const { machine } = await openDatabase({
   limits: LIMITS,
 });
 const enough = machine.applied + ENOUGH;
-let isTold = false;
+let hasReported = false;
 for (let batch = 1; ; batch = (batch % 40) + 1) {
   machine.apply(generatedEntries(machine.applied + 1, machine.applied + batch));
-  if (!isTold && machine.applied > enough) {
+  if (!hasReported && machine.applied > enough) {
     process.stdout.write('applying\n');
-    isTold = true;
+    hasReported = true;
   }
 }

@@ -19,12 +19,12 @@ import { generatedEntries } from '../../support/generated-log.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { LIMITS } from './state-machine-fixture.ts';
 
-const FALSE_ALARM =
+const SPURIOUS_BAD_TXN =
   'MDB_BAD_TXN: Transaction must abort, has a child, or is invalid: reserved freelist had a data entry with zero-size, last id 1\n';
 
 type Env = { abortTxn(): void };
 
-/** Makes the next commits of LMDB fail as a real one does: nothing of the transaction is left. */
+/** Makes the next `count` LMDB commits fail and roll back, as a real failure does. */
 function failCommits(
   t: { teardown(undo: () => void): void },
   count: number,
@@ -41,7 +41,7 @@ function failCommits(
     if (name === 'begin-transaction' && env && left > 0) {
       left--;
       const fail = (): never => {
-        Reflect.deleteProperty(env, 'commitTxn'); // what is native comes to light again
+        Reflect.deleteProperty(env, 'commitTxn'); // Restores the native method.
         env.abortTxn();
         throw Object.assign(new Error(message), { code });
       };
@@ -51,43 +51,46 @@ function failCommits(
   };
 }
 
-test.serial('a transaction that LMDB gives up by a false alarm is done once more', async (t) => {
-  let damages = 0;
-  const tables = new LmdbStore(join(temporaryDirectory(t), 'db'), () => damages++);
-  const [one, two] = [tables.open('one'), tables.open('two')];
-  const reused = Buffer.from('1');
-  const large = Buffer.alloc(600_000, 'x');
-  failCommits(t, 1, FALSE_ALARM);
-  tables.transaction(() => {
-    one.put(Buffer.from('a'), reused);
-    reused[0] = 0x32;
-    one.put(Buffer.from('b'), reused);
-    two.put(Buffer.from('c'), large);
-    one.remove(Buffer.from('a'));
-    two.put(Buffer.from('d'), reused);
-  });
-  t.deepEqual(
-    [...one.rows(null, null)].map(({ key, value }) => `${key}=${value}`),
-    ['b=2'],
-  );
-  t.deepEqual(
-    [...two.rows(null, null)].map(({ key }) => String(key)),
-    ['c', 'd'],
-  );
-  t.true(two.get(Buffer.from('c'))?.equals(large));
-  t.is(damages, 0);
-  await tables.close();
-});
+test.serial(
+  'a transaction is retried when LMDB aborts it with a spurious MDB_BAD_TXN',
+  async (t) => {
+    let corruptions = 0;
+    const tables = new LmdbStore(join(temporaryDirectory(t), 'db'), () => corruptions++);
+    const [one, two] = [tables.open('one'), tables.open('two')];
+    const reused = Buffer.from('1');
+    const large = Buffer.alloc(600_000, 'x');
+    failCommits(t, 1, SPURIOUS_BAD_TXN);
+    tables.transaction(() => {
+      one.put(Buffer.from('a'), reused);
+      reused[0] = 0x32;
+      one.put(Buffer.from('b'), reused);
+      two.put(Buffer.from('c'), large);
+      one.remove(Buffer.from('a'));
+      two.put(Buffer.from('d'), reused);
+    });
+    t.deepEqual(
+      [...one.rows(null, null)].map(({ key, value }) => `${key}=${value}`),
+      ['b=2'],
+    );
+    t.deepEqual(
+      [...two.rows(null, null)].map(({ key }) => String(key)),
+      ['c', 'd'],
+    );
+    t.true(two.get(Buffer.from('c'))?.equals(large));
+    t.is(corruptions, 0);
+    await tables.close();
+  },
+);
 
-const GIVEN_UP = 'MDB_BAD_TXN: Transaction must abort, has a child, or is invalid';
-const REFUSALS: readonly (readonly [
+const BAD_TXN = 'MDB_BAD_TXN: Transaction must abort, has a child, or is invalid';
+const LMDB_ERRORS: readonly (readonly [
   count: number,
-  says: string,
+  message: string,
   code: number,
-  isDamage: boolean,
+  isCorruption: boolean,
 ])[] = [
-  [2, FALSE_ALARM, -30_782, true],
-  [1, GIVEN_UP, -30_782, true],
+  [2, SPURIOUS_BAD_TXN, -30_782, true],
+  [1, BAD_TXN, -30_782, true],
   [1, 'MDB_NOTFOUND', -30_798, true],
   [1, 'MDB_PAGE_FULL', -30_786, true],
   [1, 'MDB_BAD_VALSIZE', -30_781, true],
@@ -97,14 +100,14 @@ const REFUSALS: readonly (readonly [
 ];
 
 test.serial(
-  'of what LMDB refuses some means damage, a false alarm that comes again too, and some want of something',
+  'LMDB errors are reported as corruption unless they indicate a resource limit',
   async (t) => {
-    for (const [count, says, code, isDamage] of REFUSALS) {
-      let damages = 0;
-      const tables = new LmdbStore(join(temporaryDirectory(t), 'db'), () => damages++);
-      failCommits(t, count, says, code);
-      const fault = t.throws(() => putOne(tables), { instanceOf: StorageError });
-      t.deepEqual([fault?.code, damages], isDamage ? ['CORRUPT', 1] : ['IO', 0], says);
+    for (const [count, message, code, isCorruption] of LMDB_ERRORS) {
+      let corruptions = 0;
+      const tables = new LmdbStore(join(temporaryDirectory(t), 'db'), () => corruptions++);
+      failCommits(t, count, message, code);
+      const error = t.throws(() => putOne(tables), { instanceOf: StorageError });
+      t.deepEqual([error?.code, corruptions], isCorruption ? ['CORRUPT', 1] : ['IO', 0], message);
       t.is(tables.open('t').get(Buffer.from('a')), null);
       await tables.close();
     }
@@ -118,27 +121,27 @@ function putOne(tables: LmdbStore): void {
   });
 }
 
-test.serial('what the work itself throws is not taken for an alarm', async (t) => {
+test.serial('an error thrown by the transaction body is passed on without a retry', async (t) => {
   const tables = new LmdbStore(join(temporaryDirectory(t), 'db'), () => t.fail());
   const table = tables.open('t');
-  const fault = Object.assign(new Error('no space left'), { cause: FALSE_ALARM });
+  const error = Object.assign(new Error('no space left'), { cause: SPURIOUS_BAD_TXN });
   t.is(
     t.throws(() =>
       tables.transaction(() => {
         table.put(Buffer.from('a'), Buffer.from('1'));
-        throw fault;
+        throw error;
       }),
     ),
-    fault,
+    error,
   );
   t.is(table.get(Buffer.from('a')), null);
   await tables.close();
 });
 
-/** Lets reads return less than they are asked for, as a network file system or a signal may. */
+/** Makes reads return fewer bytes than requested, as a network file system or a signal can. */
 function shorten(bytesMax: number): () => void {
   const { read, readSync } = fs;
-  const short = { read, readSync } as unknown as Record<string, (...given: never[]) => unknown>;
+  const short = { read, readSync } as unknown as Record<string, (...args: never[]) => unknown>;
   fs.read = ((fd: number, into: Buffer, offset: number, length: number, ...rest: never[]) =>
     short['read']?.(
       ...([fd, into, offset, Math.min(length, bytesMax), ...rest] as never[]),
@@ -152,34 +155,31 @@ function shorten(bytesMax: number): () => void {
   };
 }
 
-test.serial(
-  'a read that returns less than it was asked for leaves no hole in a copy',
-  async (t) => {
-    const path = join(temporaryDirectory(t), 'db');
-    const tables = new LmdbStore(path, () => t.fail());
-    const table = tables.open('t');
-    tables.transaction(() => {
-      for (let key = 0; key < 500; key += 1)
-        table.put(Buffer.from(`${key}`), Buffer.alloc(5000, key));
-    });
-    const copied = async (): Promise<string> => {
-      const hash = createHash('sha256');
-      await tables.copy(async (bytes) => void hash.update(bytes));
-      return hash.digest('hex');
-    };
-    const whole = await copied();
-    const restore = shorten(3000);
-    t.teardown(restore);
-    t.is(await copied(), whole);
-    const file = await readOnlyDisk(join(path, '..')).open('db');
-    t.is((await file.read(100, 20_000)).length, 20_000);
-    await file.close();
-    restore();
-    await tables.close();
-  },
-);
+test.serial('a copy is complete when reads return fewer bytes than requested', async (t) => {
+  const path = join(temporaryDirectory(t), 'db');
+  const tables = new LmdbStore(path, () => t.fail());
+  const table = tables.open('t');
+  tables.transaction(() => {
+    for (let key = 0; key < 500; key += 1)
+      table.put(Buffer.from(`${key}`), Buffer.alloc(5000, key));
+  });
+  const copied = async (): Promise<string> => {
+    const hash = createHash('sha256');
+    await tables.copy(async (bytes) => void hash.update(bytes));
+    return hash.digest('hex');
+  };
+  const whole = await copied();
+  const restore = shorten(3000);
+  t.teardown(restore);
+  t.is(await copied(), whole);
+  const file = await readOnlyDisk(join(path, '..')).open('db');
+  t.is((await file.read(100, 20_000)).length, 20_000);
+  await file.close();
+  restore();
+  await tables.close();
+});
 
-test.serial('a database that could not be synced when it was closed is not trusted', async (t) => {
+test.serial('a database is discarded if the sync failed when it was closed', async (t) => {
   const directory = temporaryDirectory(t);
   const open = () =>
     openDatabase({
@@ -191,7 +191,7 @@ test.serial('a database that could not be synced when it was closed is not trust
   const { machine } = await open();
   machine.apply(generatedEntries(1, 100));
   const { fdatasync } = fs;
-  const fail = (_: number, done: (fault: Error) => void): void =>
+  const fail = (_: number, done: (error: Error) => void): void =>
     done(Object.assign(new Error('EIO: i/o error, fdatasync'), { code: 'EIO' }));
   Object.assign(fs, { fdatasync: fail });
   syncBuiltinESMExports();
@@ -210,17 +210,17 @@ const NAMES = ['short', 'long', 'empty'];
 function open(t: ExecutionContext, content?: Uint8Array): LmdbStore {
   const path = join(temporaryDirectory(t), 'db');
   if (content) writeFileSync(path, content);
-  return new LmdbStore(path, () => t.fail('no damage was expected'));
+  return new LmdbStore(path, () => t.fail('unexpected corruption'));
 }
 
-/** @param meanwhile called whenever a piece was taken. */
-async function copyOf(tables: LmdbStore, meanwhile = (): void => {}): Promise<Buffer> {
-  const pieces: Buffer[] = [];
+/** @param onChunk Called after each chunk is received. */
+async function copyOf(tables: LmdbStore, onChunk = (): void => {}): Promise<Buffer> {
+  const chunks: Buffer[] = [];
   await tables.copy(async (bytes) => {
-    pieces.push(Buffer.from(bytes));
-    meanwhile();
+    chunks.push(Buffer.from(bytes));
+    onChunk();
   });
-  return Buffer.concat(pieces);
+  return Buffer.concat(chunks);
 }
 
 function rowsOf(tables: LmdbStore): string {
@@ -248,19 +248,19 @@ function write(
   });
 }
 
-test('a copy holds what the file held when it was begun, whatever is written meanwhile', async (t) => {
+test('a copy holds the state at its start, despite concurrent writes', async (t) => {
   const change = fc.record({
     name: fc.constantFrom('short', 'long'),
     from: fc.nat(100),
     count: fc.nat(100),
-    // values in a leaf, values of one page of their own, and of several
+    // These sizes cover inline values, and overflow values of one and of several pages.
     bytes: fc.option(fc.constantFrom(0, 9, 900, 2100, 5000, 30_000)),
   });
   const changes = fc.array(change, { minLength: 1, maxLength: 6 });
   await fc.assert(
     fc.asyncProperty(changes, changes, async (before, during) => {
       let tables = open(t);
-      // the second copy is one of the first, so what the first left must be a file to work with
+      // The second round copies the first copy, which checks that a copy is a usable database.
       for (const { name, from, count, bytes } of before)
         write(tables, tables.open(name), from, from + count, bytes);
       for (const round of [1, 2]) {
@@ -274,7 +274,7 @@ test('a copy holds what the file held when it was begun, whatever is written mea
         });
         await tables.close();
         tables = open(t, copy);
-        if (rowsOf(tables) !== rows) throw new Error(`copy ${round} holds something else`);
+        if (rowsOf(tables) !== rows) throw new Error(`copy ${round} differs from its source`);
         for (const { name, from, count, bytes } of during)
           write(tables, tables.open(name), from, from + count, bytes);
       }
@@ -285,7 +285,7 @@ test('a copy holds what the file held when it was begun, whatever is written mea
   t.pass();
 });
 
-test('what was removed takes no room in a copy', async (t) => {
+test('a copy omits the pages of deleted rows', async (t) => {
   const tables = open(t);
   const table = tables.open('short');
   for (let at = 0; at < 4000; at += 1000) write(tables, table, at, at + 1000, 500);
@@ -297,8 +297,8 @@ test('what was removed takes no room in a copy', async (t) => {
   t.true(empty <= 4 * PAGE_BYTES, `${empty} bytes`);
 });
 
-for (const behind of [0, 1, 3000]) {
-  test(`keys that count up fill their pages, with ${behind} others behind them`, async (t) => {
+for (const following of [0, 1, 3000]) {
+  test(`sequential keys fill their pages when ${following} other keys follow them`, async (t) => {
     const file = open(t);
     const tables = new WriteBackStore(file);
     const table = tables.open('short', KEY_DRAFT_MERGER);
@@ -314,13 +314,13 @@ for (const behind of [0, 1, 3000]) {
       });
       await tables.checkpoint(() => {}, setImmediate);
     };
-    await put('z', 0, behind);
+    await put('z', 0, following);
     const before = [...table.rows(null, null)];
     await put('a', 0, 5000);
     await put('a', 5000, 10_000);
     const rows = [...file.open('short').rows(null, null)];
     t.true(isDeepStrictEqual(rows.slice(10_000), before));
-    t.like(values.get(Buffer.from('a/009999')), { created: behind + 10_000, version: 1 });
+    t.like(values.get(Buffer.from('a/009999')), { created: following + 10_000, version: 1 });
     const used = rows.reduce((sum, row) => sum + row.key.length + row.value.length, 0);
     const { length } = await copyOf(file);
     await tables.close();

@@ -51,7 +51,7 @@ test('entries with a seq beyond 48 bits are applied and leave their session usab
   const machine = createMemoryStateMachine();
   const session = openSession(machine);
   apply(machine, put('large', 'x'.repeat(200_000)));
-  // Two such replies overflow the reply window, which then has to evict one.
+  // Two such replies overflow the reply cache, which then has to evict one.
   const read = txn([], [{ op: 'get', key: 'large' }]);
   const seqs = [TOO_WIDE + 9, TOO_WIDE + 8, TOO_WIDE + 7, 1];
   const replies = apply(machine, ...seqs.map((seq) => ({ ...read, session, seq })));

@@ -22,20 +22,22 @@ import { createMemoryStateMachine, LIMITS, read } from './state-machine-fixture.
 
 const LAST = 1500;
 
-/** What the log makes of an empty database. */
+/** The state after applying the whole log. */
 const expected = createMemoryStateMachine();
 expected.apply(generatedEntries(1, LAST));
 
-const HERE: PageCacheId = { boot: 'this boot', mount: 'this mount' };
+const CURRENT_CACHE: PageCacheId = { boot: 'this boot', mount: 'this mount' };
 
-function reopen(directory: string, cache = HERE): Promise<OpenedDatabase> {
+function reopen(directory: string, cache = CURRENT_CACHE): Promise<OpenedDatabase> {
   return openDatabase({ directory, lastLogIndex: LAST, limits: LIMITS, cache });
 }
 
-/** Made once: a database that has applied the log, as of a kill, and after a close in order. */
+/**
+ * Template databases that have applied the log: one as a crash leaves it, and one closed cleanly.
+ */
 const templates = mkdtempSync(join(tmpdir(), 'raftmq-databases-'));
 test.after.always(() => rmSync(templates, { recursive: true, force: true }));
-const made = makeTemplates();
+const templatesReady = makeTemplates();
 
 async function makeTemplates(): Promise<void> {
   const directory = join(templates, 'closed');
@@ -47,50 +49,50 @@ async function makeTemplates(): Promise<void> {
   await machine.close();
 }
 
-/** A copy of one of them. */
-async function left(t: ExecutionContext, how: 'closed' | 'killed'): Promise<string> {
-  await made;
+/** Copies a template database to a temporary directory. */
+async function copyTemplate(t: ExecutionContext, template: 'closed' | 'killed'): Promise<string> {
+  await templatesReady;
   const directory = join(temporaryDirectory(t), 'db');
-  cpSync(join(templates, how), directory, { recursive: true });
+  cpSync(join(templates, template), directory, { recursive: true });
   return directory;
 }
 
-const trusts = test.macro({
-  async exec(t, how: 'closed' | 'killed', change: Partial<PageCacheId>, isTrusted: boolean) {
-    const directory = await left(t, how);
-    const { machine, notes } = await reopen(directory, { ...HERE, ...change });
-    if (isTrusted && how === 'closed') t.is(machine.applied, LAST);
+const trustTest = test.macro({
+  async exec(t, template: 'closed' | 'killed', change: Partial<PageCacheId>, isTrusted: boolean) {
+    const directory = await copyTemplate(t, template);
+    const { machine, notes } = await reopen(directory, { ...CURRENT_CACHE, ...change });
+    if (isTrusted && template === 'closed') t.is(machine.applied, LAST);
     else t.is(machine.applied > 0, isTrusted);
     t.is(notes.length, isTrusted ? 0 : 1);
-    // Untrusted is empty, and what was killed lacks the newest: both become the same again from the log.
+    // A discarded database is empty, and a killed one lags. Replaying the log must restore both.
     machine.apply(generatedEntries(machine.applied + 1, LAST));
     t.is(machine.digest(), expected.digest());
     await machine.close();
   },
-  title: (_, how, change, isTrusted) =>
-    `a database that was ${how} is ${isTrusted ? '' : 'not '}trusted with ${JSON.stringify(change)}`,
+  title: (_, template, change, isTrusted) =>
+    `a database that was ${template} is ${isTrusted ? '' : 'not '}trusted with ${JSON.stringify(change)}`,
 });
 
-test(trusts, 'killed', {}, true);
-test(trusts, 'closed', {}, true);
+test(trustTest, 'killed', {}, true);
+test(trustTest, 'closed', {}, true);
 for (const change of [
   { boot: 'another boot' },
   { boot: null },
   { mount: 'another mount' },
   { mount: null },
 ]) {
-  test(trusts, 'killed', change, false);
-  test(trusts, 'closed', change, true);
+  test(trustTest, 'killed', change, false);
+  test(trustTest, 'closed', change, true);
 }
 
-test('what names the page cache stays the same while a volume is mounted', (t) => {
+test('the page cache ID stays the same while a volume is mounted', (t) => {
   const names = readPageCacheId(temporaryDirectory(t));
   t.truthy(names.boot);
   t.deepEqual(readPageCacheId(temporaryDirectory(t)), names);
 });
 
 for (const format of [3, 4]) {
-  test(`a database of format ${format} with a journal opens whole`, async (t) => {
+  test(`a format ${format} database opens with the rows in its journal`, async (t) => {
     const directory = temporaryDirectory(t);
     execFileSync('tar', ['-xzf', `test/fixtures/database-${format}.tar.gz`, '-C', directory]);
     const { machine, notes } = await reopen(join(directory, 'db'));
@@ -106,41 +108,41 @@ for (const format of [3, 4]) {
   });
 }
 
-test('a clean close vouches for one boot more, not for two', async (t) => {
-  const directory = await left(t, 'closed');
-  const { machine } = await reopen(directory, { ...HERE, boot: 'second boot' });
-  const killed = `${directory} as of a second kill`;
+test('a database that is reopened after a clean close is discarded after a crash and reboot', async (t) => {
+  const directory = await copyTemplate(t, 'closed');
+  const { machine } = await reopen(directory, { ...CURRENT_CACHE, boot: 'second boot' });
+  const killed = `${directory}-killed`;
   cpSync(directory, killed, { recursive: true });
   await machine.close();
-  const third = await reopen(killed, { ...HERE, boot: 'third boot' });
+  const third = await reopen(killed, { ...CURRENT_CACHE, boot: 'third boot' });
   t.is(third.machine.applied, 0);
   t.is(third.notes.length, 1);
   await third.machine.close();
 });
 
-test('a database is not thrown away because its stamp cannot be opened just now', async (t) => {
-  const directory = await left(t, 'closed');
-  const stamp = join(directory, 'stamp.json');
+test('a database is kept when opening its shutdown marker fails temporarily', async (t) => {
+  const directory = await copyTemplate(t, 'closed');
+  const marker = join(directory, 'stamp.json');
   const aside = join(directory, 'aside');
-  renameSync(stamp, aside);
-  symlinkSync('stamp.json', stamp); // leads to itself, which holds root up as well
+  renameSync(marker, aside);
+  symlinkSync('stamp.json', marker); // A symlink loop fails even for root.
   await t.throwsAsync(reopen(directory), { instanceOf: StorageError, code: 'IO' });
-  renameSync(aside, stamp);
+  renameSync(aside, marker);
   const { machine, notes } = await reopen(directory);
   t.deepEqual([machine.applied, notes], [LAST, []]);
   await machine.close();
 });
 
-test('whoever died while it opened the database may have died of it', async (t) => {
-  const directory = await left(t, 'closed');
-  const deadly = {
+test('a database is discarded if the previous process died while opening it', async (t) => {
+  const directory = await copyTemplate(t, 'closed');
+  const failingLimits = {
     ...LIMITS,
     get history(): typeof LIMITS.history {
       throw new Error('died');
     },
   };
   await t.throwsAsync(
-    openDatabase({ directory, lastLogIndex: LAST, limits: deadly, cache: HERE }),
+    openDatabase({ directory, lastLogIndex: LAST, limits: failingLimits, cache: CURRENT_CACHE }),
     {
       message: 'died',
     },
@@ -151,18 +153,18 @@ test('whoever died while it opened the database may have died of it', async (t) 
   await machine.close();
 });
 
-test('locks of a process that died are no hindrance', async (t) => {
-  const directory = await left(t, 'killed');
+test('a stale lock file does not prevent a database from opening', async (t) => {
+  const directory = await copyTemplate(t, 'killed');
   writeFileSync(join(directory, 'data.mdb-lock'), Buffer.alloc(8192, 0xff));
   const { machine, notes } = await reopen(directory);
   t.deepEqual([machine.applied > 0, notes], [true, []]);
   await machine.close();
 });
 
-test('D19: damage that shows later ends the node, and the next start rebuilds', async (t) => {
-  const directory = await left(t, 'closed');
+test('corruption found at run time throws, and the next start rebuilds the database', async (t) => {
+  const directory = await copyTemplate(t, 'closed');
   const whole = await reopen(directory);
-  // a copy brings all rows from the journal to their places
+  // A snapshot flushes all rows from the journal to the table.
   await whole.machine.copy(async () => {});
   await whole.machine.close();
   const file = join(directory, 'data.mdb');
@@ -184,49 +186,52 @@ test('D19: damage that shows later ends the node, and the next start rebuilds', 
   await machine.close();
 });
 
-/** Whether it is a page of keys and rows (mdb.c: flags at 18, P_LEAF is 2) that has this key. */
+/**
+ * Whether a page is a leaf that contains `key`. In mdb.c, the flags are at offset 18 and P_LEAF is
+ * 2.
+ */
 function isLeafWith(page: Buffer, key: string): boolean {
   return page.readUInt16LE(18) === 2 && page.includes(key);
 }
 
-test('a copy of a database that is closed is broken off: a large one would keep the node from ending', async (t) => {
-  const { machine } = await reopen(await left(t, 'closed'));
-  let pieces = 0;
+test('closing a database aborts a snapshot in progress', async (t) => {
+  const { machine } = await reopen(await copyTemplate(t, 'closed'));
+  let chunks = 0;
   let closed: Promise<void> | null = null;
   const copied = machine.copy(async () => {
-    pieces += 1;
+    chunks += 1;
     closed ??= machine.close();
   });
   await t.throwsAsync(copied, { message: /closed/ });
   await closed;
-  t.is(pieces, 1);
+  t.is(chunks, 1);
 });
 
-test('a database that is closed while it is replaced is not trusted by the next start', async (t) => {
-  const source = await reopen(await left(t, 'closed'));
-  const pieces: Buffer[] = [];
-  await source.machine.copy(async (bytes) => void pieces.push(Buffer.from(bytes)));
+test('a database that is closed during a restore is discarded at the next start', async (t) => {
+  const source = await reopen(await copyTemplate(t, 'closed'));
+  const chunks: Buffer[] = [];
+  await source.machine.copy(async (bytes) => void chunks.push(Buffer.from(bytes)));
   await source.machine.close();
 
   const directory = join(temporaryDirectory(t), 'db');
   const { machine } = await reopen(directory);
-  let goOn = (): void => {};
-  let isHalf = (): void => {};
-  const half = new Promise<void>((resolve) => {
-    isHalf = resolve;
+  let resume = (): void => {};
+  let onHalfway = (): void => {};
+  const halfway = new Promise<void>((resolve) => {
+    onHalfway = resolve;
   });
   async function* content(): AsyncGenerator<Uint8Array> {
-    yield pieces[0] as Buffer;
-    isHalf();
+    yield chunks[0] as Buffer;
+    onHalfway();
     await new Promise<void>((resolve) => {
-      goOn = resolve;
+      resume = resolve;
     });
-    yield* pieces.slice(1);
+    yield* chunks.slice(1);
   }
   const installed = t.throwsAsync(machine.install(content()), { message: /closed/ });
-  await half;
+  await halfway;
   const closed = machine.close();
-  goOn();
+  resume();
   await Promise.all([installed, closed]);
 
   const again = await reopen(directory);
@@ -238,7 +243,7 @@ test('a database that is closed while it is replaced is not trusted by the next 
 const PROGRAM = fileURLToPath(new URL('./apply-forever.js', import.meta.url));
 const ROUNDS = 2;
 
-test('after kill -9 in the middle of applying, what is there is what was applied', async (t) => {
+test('a database is consistent with its applied index after kill -9 during apply', async (t) => {
   const directory = temporaryDirectory(t);
   const reference = createMemoryStateMachine();
   for (let round = 0; round < ROUNDS; round++) {
@@ -257,8 +262,8 @@ test('after kill -9 in the middle of applying, what is there is what was applied
       lastLogIndex: Number.MAX_SAFE_INTEGER,
       limits: LIMITS,
     });
-    t.deepEqual(notes, [], 'killed in this boot, so it can be trusted');
-    t.true(machine.applied > reference.applied, 'the process got somewhere');
+    t.deepEqual(notes, [], 'the host did not reboot, so the file is trusted');
+    t.true(machine.applied > reference.applied, 'the process templatesReady progress');
     reference.apply(generatedEntries(reference.applied + 1, machine.applied));
     t.is(machine.rev, reference.rev);
     t.is(machine.digest(), reference.digest());

@@ -16,84 +16,88 @@ import {
   txn,
 } from './state-machine-fixture.ts';
 
-/** The same write as number `seq` of a session. */
-function within(session: number, seq: number, asked: TestRequest, acked?: number): TestRequest {
-  return { ...asked, session, seq, ...(acked !== undefined && { acked }) };
+/** Adds a session ID and a seq to a write. */
+function inSession(session: number, seq: number, fields: TestRequest, acked?: number): TestRequest {
+  return { ...fields, session, seq, ...(acked !== undefined && { acked }) };
 }
 
 const COUNT: TestRequest = { op: 'cas', key: 'n', expect: { absent: true }, value: 1 };
 
-test('values in a kept reply come back as they went in', (t) => {
+test('a retried write gets the same values as its first reply', (t) => {
   const machine = createMemoryStateMachine();
   const session = openSession(machine);
   apply(machine, put('a', { x: [1.5, null, Buffer.from('b')] }), put('b', 1));
-  const swap = within(session, 1, { op: 'cas', key: 'a', expect: { absent: true }, value: 1 });
+  const swap = inSession(session, 1, { op: 'cas', key: 'a', expect: { absent: true }, value: 1 });
   const steps = [
     { op: 'get', key: 'a' },
     { op: 'get', key: 'b' },
   ];
-  const look = within(session, 2, txn([], steps));
-  const first = apply(machine, swap, look);
-  t.deepEqual(apply(machine, put('a', 0), swap, look).slice(1), first);
+  const readTxn = inSession(session, 2, txn([], steps));
+  const first = apply(machine, swap, readTxn);
+  t.deepEqual(apply(machine, put('a', 0), swap, readTxn).slice(1), first);
 });
 
-test(`the newest ${REPLIES_MAX} replies are kept without being acknowledged`, (t) => {
+test(`a session caches its newest ${REPLIES_MAX} unacknowledged replies`, (t) => {
   const machine = createMemoryStateMachine();
   const session = openSession(machine);
-  for (let seq = 1; seq <= REPLIES_MAX + 1; seq++) apply(machine, within(session, seq, COUNT));
-  t.like(apply(machine, within(session, 1, COUNT))[0], { ok: false, outcome: 'unknown' });
-  t.deepEqual(apply(machine, within(session, 2, COUNT)), [
+  for (let seq = 1; seq <= REPLIES_MAX + 1; seq++) apply(machine, inSession(session, seq, COUNT));
+  t.like(apply(machine, inSession(session, 1, COUNT))[0], { ok: false, outcome: 'unknown' });
+  t.deepEqual(apply(machine, inSession(session, 2, COUNT)), [
     { ok: true, swapped: false, current: 1, rev: 1, index: 3 },
   ]);
 });
 
-test('large replies are kept as far as they fit, the newest always', (t) => {
+test('a session evicts large replies at its byte limit, but keeps the newest', (t) => {
   const machine = createMemoryStateMachine();
   const session = openSession(machine);
   const bytes = REPLIES_BYTES_MAX / 2;
   apply(machine, put('n', 'x'.repeat(bytes)));
-  const [one, two, three] = [1, 2, 3].map((seq) => within(session, seq, COUNT)) as TestRequest[];
+  const [one, two, three] = [1, 2, 3].map((seq) => inSession(session, seq, COUNT)) as TestRequest[];
   const [, , last] = apply(machine, one as TestRequest, two as TestRequest, three as TestRequest);
   t.like(apply(machine, two as TestRequest)[0], { ok: false, outcome: 'unknown' });
   t.deepEqual(apply(machine, three as TestRequest), [last]);
 });
 
-test('a session lives on by being kept, and ends by being closed', (t) => {
+test('a session stays open while it is renewed, until it is closed', (t) => {
   const machine = createMemoryStateMachine();
   const session = openSession(machine, 500);
   for (let i = 0; i < 5; i++) {
     advanceTime(machine, 400);
     t.like(apply(machine, { op: 'session.keep', session })[0], { ok: true, session, ttl: 500 });
     advanceTime(machine, 400);
-    t.like(apply(machine, within(session, 1, put('a', 1)))[0], { ok: true, rev: 1 }, 'by a repeat');
+    t.like(
+      apply(machine, inSession(session, 1, put('a', 1)))[0],
+      { ok: true, rev: 1 },
+      'a duplicate write renews it',
+    );
   }
   t.like(apply(machine, { op: 'session.close', session })[0], { ok: true, session });
   t.like(apply(machine, { op: 'session.close', session })[0], { code: 'SESSION_EXPIRED' });
-  t.is(machine.logTime.next, null, 'nothing is left to end');
+  t.is(machine.logTime.next, null, 'no deadline remains');
 });
 
-test('a digest tells sessions apart by what they keep', (t) => {
+test('the full digest includes sessions and their cached replies', (t) => {
   const [a, b] = [createMemoryStateMachine(), createMemoryStateMachine()];
   for (const machine of [a, b]) openSession(machine);
-  apply(a, within(1, 1, { op: 'delete', key: 'x' }));
+  apply(a, inSession(1, 1, { op: 'delete', key: 'x' }));
   apply(b, { op: 'delete', key: 'x' });
   t.not(a.digest(), b.digest());
 });
 
-test('log time is wanted in front of what begins or prolongs a life, and of nothing else', (t) => {
+test('only requests that start or renew a TTL need the log time to be current', (t) => {
   const machine = createMemoryStateMachine();
-  const isTimed = (asked: TestRequest): boolean => machine.logTime.isTimed(request(asked));
-  for (const asked of [
+  const isTimed = (fields: TestRequest): boolean => machine.logTime.isTimed(request(fields));
+  for (const fields of [
     { op: 'session.open' },
     { op: 'session.keep', session: 1 },
-    within(1, 1, put('a', 1)),
+    inSession(1, 1, put('a', 1)),
     { op: 'lease.grant', ttl: 5 },
     { op: 'lease.keep', lease: 1 },
   ]) {
-    t.true(isTimed(asked), asked.op);
+    t.true(isTimed(fields), fields.op);
   }
-  for (const asked of [put('a', 1), { op: 'lease.revoke', lease: 1 }]) {
-    t.false(isTimed(asked), asked.op);
+  for (const fields of [put('a', 1), { op: 'lease.revoke', lease: 1 }]) {
+    t.false(isTimed(fields), fields.op);
   }
 });
 
@@ -106,7 +110,7 @@ function keys(machine: KvStateMachine): readonly string[] {
   return (entries as readonly { key: string }[]).map(({ key }) => key);
 }
 
-test('a swap puts a key under a lease, lets it keep the one that it has, or takes it away', (t) => {
+test('cas can attach a lease to a key, keep its lease or detach it', (t) => {
   const machine = createMemoryStateMachine();
   const [one, two] = [grantLease(machine), grantLease(machine)];
   const all = ['kept', 'moved', 'freed', 'new'];
@@ -126,7 +130,7 @@ test('a swap puts a key under a lease, lets it keep the one that it has, or take
   t.deepEqual(keys(machine), ['free', 'freed']);
 });
 
-test('a swap under a lease that has ended says so, whatever the key is', (t) => {
+test('cas with an expired lease fails whether or not its condition holds', (t) => {
   const machine = createMemoryStateMachine();
   apply(machine, put('a', 1));
   for (const expect of [{ value: 1 }, { absent: true }]) {
@@ -139,7 +143,7 @@ test('a swap under a lease that has ended says so, whatever the key is', (t) => 
   t.deepEqual([machine.rev, keys(machine)], [1, ['a']]);
 });
 
-test(`a lease holds ${LEASE_KEYS_MAX} keys, so that they can all go at once`, (t) => {
+test(`a lease holds at most ${LEASE_KEYS_MAX} keys, which expire together`, (t) => {
   const machine = createMemoryStateMachine();
   const lease = grantLease(machine);
   for (let i = 1; i < LEASE_KEYS_MAX; i++) apply(machine, leased(`k${i}`, lease));
@@ -151,7 +155,7 @@ test(`a lease holds ${LEASE_KEYS_MAX} keys, so that they can all go at once`, (t
   t.is(advanceTime(machine, 600).length, LEASE_KEYS_MAX);
 });
 
-test('what is too much for one clock entry ends with the next', (t) => {
+test('leases beyond the limit of one clock entry expire with the next entry', (t) => {
   const machine = createMemoryStateMachine();
   for (let i = 0; i < 3; i++) {
     const lease = grantLease(machine);
@@ -163,17 +167,17 @@ test('what is too much for one clock entry ends with the next', (t) => {
   t.is(machine.logTime.next, null);
 });
 
-test('no more sessions and leases are let in than there may be, and none is ended for another', (t) => {
+test('new sessions and leases are rejected at the limit until one is closed', (t) => {
   for (const [opening, ending, open] of [
     ['session.open', 'session.close', openSession],
     ['lease.grant', 'lease.revoke', grantLease],
   ] as const) {
     const machine = createMemoryStateMachine({ ...LIMITS, sessions: 2, leases: 2 });
     const [first] = [open(machine), open(machine)];
-    const asked = request({ op: opening, ttl: 5 });
-    t.like(machine.check(asked), { code: 'BUSY', outcome: 'rejected' });
+    const fields = request({ op: opening, ttl: 5 });
+    t.like(machine.check(fields), { code: 'BUSY', outcome: 'rejected' });
     const [kind = ''] = opening.split('.');
     apply(machine, { op: ending, [kind]: first });
-    t.is(machine.check(asked), null);
+    t.is(machine.check(fields), null);
   }
 });

@@ -6,25 +6,25 @@ const COUNT = 6000;
 
 const number = (i: number): string => String(i).padStart(8, '0');
 
-/** Different keys for different numbers. */
+/** Key generators. Each maps distinct numbers to distinct keys. */
 const KINDS: Readonly<Record<string, (i: number) => string>> = {
-  'with a number at their end': (i) => `orders/${number(i)}`,
-  'of many kinds': (i) =>
-    `${['a', 'users/', 'users/by-mail/', 'z'.repeat(300)][i % 4]}${number(i)}`,
-  'that differ late': (i) => `${number(i % 10)}${'/'.repeat(20)}${i}`,
-  'that only differ by zeros at their end': (i) => `${i % 60}${'\0'.repeat(i / 60)}`,
+  'with a numeric suffix': (i) => `orders/${number(i)}`,
+  'with mixed prefixes': (i) =>
+    `${['a', 'users/', 'users/by-name/', 'z'.repeat(300)][i % 4]}${number(i)}`,
+  'with long common prefixes': (i) => `${number(i % 10)}${'/'.repeat(20)}${i}`,
+  'that differ only in trailing zeros': (i) => `${i % 60}${'\0'.repeat(i / 60)}`,
 };
 
 for (const [kind, keyOf] of Object.entries(KINDS)) {
   for (const isShuffled of [false, true]) {
-    const comes = isShuffled ? 'in any order' : 'one after the other';
-    test(`rows are in the order of their keys: keys ${kind}, which come ${comes}`, (t) => {
+    const insertion = isShuffled ? 'in random order' : 'sequentially';
+    test(`the index sorts keys ${kind} when they are inserted ${insertion}`, (t) => {
       const random = seededRandom(7);
-      const places = Array.from({ length: COUNT }, (_, i) => ({
+      const insertions = Array.from({ length: COUNT }, (_, i) => ({
         i,
         at: isShuffled ? random() : i,
       }));
-      const keys = places.sort((a, b) => a.at - b.at).map(({ i }) => Buffer.from(keyOf(i)));
+      const keys = insertions.sort((a, b) => a.at - b.at).map(({ i }) => Buffer.from(keyOf(i)));
       const order = new SortedIndex((row, key) => key.set(keys[row] as Buffer));
       const sorted = (count: number): number[] =>
         [...keys.slice(0, count).keys()].sort((a, b) => Buffer.compare(at(a), at(b)));

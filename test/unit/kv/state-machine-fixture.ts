@@ -30,7 +30,7 @@ export function createMemoryStateMachine(limits = LIMITS): KvStateMachine {
   return openKvStateMachine(new MemoryTables(), limits);
 }
 
-/** A request as a client writes it. */
+/** The fields of a request, as a client would send them. */
 export type TestRequest = { readonly op: string; readonly [argument: string]: unknown };
 
 export function request({ op, ...args }: TestRequest): Request {
@@ -39,14 +39,14 @@ export function request({ op, ...args }: TestRequest): Request {
   return decoded;
 }
 
-/** The entries that follow what the machine has applied. */
+/** Builds log entries for `requests`, starting after the index `applied`. */
 export function entriesAfter(applied: number, requests: readonly TestRequest[]): readonly Entry[] {
   return requests.map(({ op, ...args }, i) =>
     makeEntry(applied + 1 + i, 1, 'command', encodeRequest(1, op, args)),
   );
 }
 
-/** Applies `asked` in one batch. */
+/** Applies requests in one batch and returns their decoded replies. */
 export function apply(
   machine: StateMachine,
   ...requests: readonly TestRequest[]
@@ -55,12 +55,12 @@ export function apply(
   return expandApplied(applied).map(({ reply }) => decodeAsClient(reply));
 }
 
-/** Opens a session as the entry after those that were applied. @returns its number. */
+/** Opens a session and returns its ID. */
 export function openSession(machine: StateMachine, ttl?: number): number {
   return createResource(machine, 'session', 'open', ttl);
 }
 
-/** The same with a lease. */
+/** Grants a lease and returns its ID. */
 export function grantLease(machine: StateMachine, ttl = 500): number {
   return createResource(machine, 'lease', 'grant', ttl);
 }
@@ -80,13 +80,13 @@ export function read(machine: StateMachine, fields: TestRequest): Record<string,
   return decodeAsClient(machine.read(request(fields)));
 }
 
-/** Log time moves on by `ms`. @returns what that changed. */
+/** Advances log time by `ms` and returns the resulting changes. */
 export function advanceTime(machine: StateMachine, ms: number): readonly Change[] {
   const entry = makeEntry(machine.applied + 1, 1, 'clock', encodeClock(ms));
   return machine.apply([entry]).flatMap(({ changes }) => changes);
 }
 
-/** A reply as a client gets it. */
+/** Encodes and decodes a reply, so that it looks as it would to a client. */
 export function decodeAsClient(
   reply: ReturnType<StateMachine['read']> | null,
 ): Record<string, unknown> {
@@ -106,6 +106,6 @@ export function txn(
   thenSteps: readonly TestRequest[],
   elseSteps: readonly TestRequest[] = [],
 ): TestRequest {
-  // biome-ignore lint/suspicious/noThenProperty: that is its name in the protocol
+  // biome-ignore lint/suspicious/noThenProperty: the protocol defines this field name
   return { op: 'txn', if: conditions, then: thenSteps, else: elseSteps };
 }

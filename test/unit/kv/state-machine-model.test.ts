@@ -63,21 +63,24 @@ const changes: fc.Arbitrary<TestRequest> = fc.record({
 });
 const reads = fc.array(fc.oneof(get, range, changes), { maxLength: 6 });
 
-test('replies and reads are those of one map and one list', (t) => {
+test('random writes and reads match the reference model', (t) => {
   const rounds = fc.array(fc.record({ writes, reads }), { maxLength: 4 });
   fc.assert(
-    fc.property(rounds, (played) => {
+    fc.property(rounds, (generated) => {
       const machine = createMemoryStateMachine();
       const model = new DatabaseModel();
-      for (const round of played) {
+      for (const round of generated) {
         const index = machine.applied + 1;
-        const expected = round.writes.map((asked, i) => ({
+        const expected = round.writes.map((fields, i) => ({
           ok: true,
-          ...model.apply(asked as unknown as KvRequest, index + i),
+          ...model.apply(fields as unknown as KvRequest, index + i),
         }));
-        same(apply(machine, ...round.writes), expected);
-        for (const asked of round.reads)
-          same(read(machine, asked), { ok: true, ...model.read(asked as unknown as KvRequest) });
+        assertEqual(apply(machine, ...round.writes), expected);
+        for (const fields of round.reads)
+          assertEqual(read(machine, fields), {
+            ok: true,
+            ...model.read(fields as unknown as KvRequest),
+          });
       }
     }),
     { numRuns: 200 },
@@ -85,8 +88,12 @@ test('replies and reads are those of one map and one list', (t) => {
   t.pass();
 });
 
-/** A write in a session or outside, now and then under a lease; or the beginning or end of one of these. */
-function drawAsk(chance: Prng, sessions: readonly number[], leases: readonly number[]): KvRequest {
+/** Generates a write, possibly with a session or a lease, or an operation on a session or lease. */
+function generateRequest(
+  chance: Prng,
+  sessions: readonly number[],
+  leases: readonly number[],
+): KvRequest {
   const session = chance.pick([...sessions, 99]);
   const lease = chance.pick([...leases, 99]);
   const ttl = chance.whole(1, 900);
@@ -97,14 +104,16 @@ function drawAsk(chance: Prng, sessions: readonly number[], leases: readonly num
   if (kind < 6) return { op: 'lease.keep', lease };
   if (kind === 6) return { op: 'lease.revoke', lease };
   const seq = chance.whole(1, 9);
-  const place = chance.happens(0.3) ? {} : { session, seq, acked: chance.whole(0, seq - 1) };
+  const sessionFields = chance.happens(0.3)
+    ? {}
+    : { session, seq, acked: chance.whole(0, seq - 1) };
   const key = chance.pick(['a', 'b', 'c', 'd']);
-  if (kind === 7) return { op: 'delete', key, ...place };
-  if (kind < 10) return { op: 'cas', key, expect: { absent: true }, value: seq, ...place };
-  return { op: 'put', key, value: seq, ...(chance.happens(0.5) && { lease }), ...place };
+  if (kind === 7) return { op: 'delete', key, ...sessionFields };
+  if (kind < 10) return { op: 'cas', key, expect: { absent: true }, value: seq, ...sessionFields };
+  return { op: 'put', key, value: seq, ...(chance.happens(0.5) && { lease }), ...sessionFields };
 }
 
-test('C01 C02 C03 C05: sessions, leases and time are as the simplest program has them, over restarts too', (t) => {
+test('sessions, leases and expiry match the reference model across restarts', (t) => {
   const codes = new Set<unknown>();
   for (let seed = 1; seed <= 50; seed += 1) {
     const chance = new Prng(seed);
@@ -113,53 +122,53 @@ test('C01 C02 C03 C05: sessions, leases and time are as the simplest program has
     const [sessions, leases]: [number[], number[]] = [[], []];
     for (let round = 0; round < 25; round += 1) {
       const machine = openKvStateMachine(tables, LIMITS);
-      const asked = Array.from({ length: chance.whole(1, 5) }, () =>
-        drawAsk(chance, sessions, leases),
+      const requests = Array.from({ length: chance.whole(1, 5) }, () =>
+        generateRequest(chance, sessions, leases),
       );
       const index = machine.applied + 1;
-      for (const [i, found] of apply(machine, ...asked).entries()) {
+      for (const [i, found] of apply(machine, ...requests).entries()) {
         const { ok, code, ...reply } = found as ResultFields;
-        const expected = model.apply(asked[i] as KvRequest, index + i);
-        if (ok) same(reply, expected);
-        else same(code, expected['code']);
+        const expected = model.apply(requests[i] as KvRequest, index + i);
+        if (ok) assertEqual(reply, expected);
+        else assertEqual(code, expected['code']);
         codes.add(code);
-        if (asked[i]?.op === 'session.open') sessions.push(index + i);
-        if (asked[i]?.op === 'lease.grant') leases.push(index + i);
+        if (requests[i]?.op === 'session.open') sessions.push(index + i);
+        if (requests[i]?.op === 'lease.grant') leases.push(index + i);
       }
       const ms = chance.whole(0, 300);
       advanceTime(machine, ms);
       model.pass(ms);
-      for (const look of [{ op: 'range' }, { op: 'changes', since: 0 }] as const)
-        same(read(machine, look), { ok: true, ...model.read(look as KvRequest) });
+      for (const query of [{ op: 'range' }, { op: 'changes', since: 0 }] as const)
+        assertEqual(read(machine, query), { ok: true, ...model.read(query as KvRequest) });
     }
   }
   t.deepEqual([...codes].sort(), ['LEASE_EXPIRED', 'SESSION_EXPIRED', 'TIMEOUT', undefined]);
 });
 
-test('LMDB and memory, one batch and many, and a restart between: the same bytes', async (t) => {
+test('results do not depend on the store, the batch size or restarts', async (t) => {
   const directory = temporaryDirectory(t);
   let run = 0;
   await fc.assert(
-    fc.asyncProperty(fc.array(writes, { maxLength: 4 }), reads, async (batches, asked) => {
+    fc.asyncProperty(fc.array(writes, { maxLength: 4 }), reads, async (batches, requests) => {
       const path = join(directory, `${run++}`);
       const all = batches.flat();
-      const whole = createMemoryStateMachine();
+      const unbatched = createMemoryStateMachine();
       const lmdb = (): KvStateMachine => openKvStateMachine(new LmdbStore(path, fail), LIMITS);
       let batched = lmdb();
-      const [one, many] = [replies(whole, all), [] as string[]];
+      const [one, many] = [replies(unbatched, all), [] as string[]];
       for (const batch of batches) {
         many.push(...replies(batched, batch));
         await batched.close();
         batched = lmdb();
       }
-      same(many, one);
-      same(
-        asked.map((ask) => encodeReply(1, batched.read(request(ask))).toString('hex')),
-        asked.map((ask) => encodeReply(1, whole.read(request(ask))).toString('hex')),
+      assertEqual(many, one);
+      assertEqual(
+        requests.map((fields) => encodeReply(1, batched.read(request(fields))).toString('hex')),
+        requests.map((fields) => encodeReply(1, unbatched.read(request(fields))).toString('hex')),
       );
-      same(
+      assertEqual(
         [batched.digest(), batched.rev, batched.applied],
-        [whole.digest(), whole.rev, whole.applied],
+        [unbatched.digest(), unbatched.rev, unbatched.applied],
       );
       await batched.close();
     }),
@@ -168,7 +177,7 @@ test('LMDB and memory, one batch and many, and a restart between: the same bytes
   t.pass();
 });
 
-test('no bytes in the log make applying fail, and two nodes make the same of them', (t) => {
+test('arbitrary bytes in the log apply without an exception and deterministically', (t) => {
   const bytes = fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 8 });
   fc.assert(
     fc.property(bytes, writes, (junk, good) => {
@@ -177,46 +186,46 @@ test('no bytes in the log make applying fail, and two nodes make the same of the
         ...entriesAfter(0, good),
         ...junk.map((payload, i) => makeEntry(good.length + 1 + i, 1, 'command', payload)),
       ];
-      same(
-        expandApplied(one.apply(entries)).map(shown),
-        entries.flatMap((entry) => two.apply([entry])).map(shown),
+      assertEqual(
+        expandApplied(one.apply(entries)).map(serialize),
+        entries.flatMap((entry) => two.apply([entry])).map(serialize),
       );
-      same(one.digest(), two.digest());
+      assertEqual(one.digest(), two.digest());
     }),
     { numRuns: 150 },
   );
   t.pass();
 });
 
-function replies(machine: KvStateMachine, asked: readonly TestRequest[]): string[] {
-  return expandApplied(machine.apply(entriesAfter(machine.applied, asked))).map(shown);
+function replies(machine: KvStateMachine, requests: readonly TestRequest[]): string[] {
+  return expandApplied(machine.apply(entriesAfter(machine.applied, requests))).map(serialize);
 }
 
-function shown({ index, reply, changes }: Applied): string {
+function serialize({ index, reply, changes }: Applied): string {
   const bytes = reply === null ? '' : encodeReply(1, reply).toString('hex');
   return JSON.stringify([index, bytes, changes]);
 }
 
-function same(actual: unknown, expected: unknown): void {
+function assertEqual(actual: unknown, expected: unknown): void {
   if (isDeepStrictEqual(actual, expected)) return;
-  throw new Error(`${JSON.stringify(actual)} where ${JSON.stringify(expected)} was expected`);
+  throw new Error(`expected ${JSON.stringify(expected)}, got ${JSON.stringify(actual)}`);
 }
 
 function fail(): void {
-  throw new Error('no damage was expected');
+  throw new Error('unexpected corruption');
 }
 
 const zeros = (bytes: number): string => '00'.repeat(bytes);
 
-/** One or more of every format of msgpack, in encodings that no encoder of ours would choose. */
+/** Values in every MessagePack format, including non-canonical encodings. */
 const VALUES: readonly string[] = [
   ...['c0', 'c2', 'c3', '7f', 'e0', 'cc01', 'cd0001', 'ce00000001', 'cf0000000000000001'],
   ...['cfffffffffffffffff', 'd001', 'd1ffff', 'd2ffffffff', 'd38000000000000000'],
-  // floats, two of which are not a number, and minus zero
+  // Floats, including two NaNs and negative zero.
   ...['ca3f000000', 'ca7fc00001', 'cb3fb999999999999a', 'cb7ff8000000000001', 'cb8000000000000000'],
-  // text, not all of it UTF-8, and bytes
+  // Strings, including invalid UTF-8, and binary values.
   ...['a0', 'd90161', 'da000161', 'db0000000161', 'a2ff80', 'c403010203', 'c50000', 'c60000000100'],
-  // arrays, and maps with keys of all kinds, the same name twice, and __proto__
+  // Arrays, and maps with non-string keys, duplicate keys and __proto__.
   ...[
     '90',
     'dc0002c0c2',
@@ -225,18 +234,18 @@ const VALUES: readonly string[] = [
     '8501a161c0a162ca3f000000a1639101a164a1ffa165',
   ],
   ...['82a16101a16102', '81a95f5f70726f746f5f5f80', 'de0001a161c0', 'df00000001a161c0'],
-  // extensions, a time and a record of msgpackr among them
+  // Extensions, including a timestamp and a msgpackr record.
   ...['d40001', 'd5010102', 'd6ff00000000', `d77f${zeros(8)}`, `d880${zeros(16)}`, 'c70005'],
   ...['c70372010203', 'c8000142ff', 'c90000000170ff'],
-  // large, and deep
+  // A large value and a deeply nested one.
   ...[`c600011170${zeros(70_000)}`, `${'91'.repeat(20)}c0`],
 ];
 
-for (const [side, make] of [
+for (const [storeName, make] of [
   ['memory', () => new MemoryTables()],
   ['LMDB', (directory: string) => new LmdbStore(join(directory, 'db'), () => {})],
 ] as [string, (directory: string) => Tables][]) {
-  test(`${side}: values of every type come back byte for byte`, async (t) => {
+  test(`${storeName}: values of every type are returned byte for byte`, async (t) => {
     const machine = openKvStateMachine(make(temporaryDirectory(t)), LIMITS);
     const raws = VALUES.map((hex) => [hex.slice(0, 50), Buffer.from(hex, 'hex')] as const);
     const entries = entriesAfter(
@@ -249,16 +258,16 @@ for (const [side, make] of [
       raws.map(([name]) => ({ op: 'cas', key: name, expect: { absent: true }, value: 0 })),
     );
     const failed = machine.apply(cas).map(({ reply }) => reply as ResultFields | null);
-    const ranged = membersOf(machine.read(request({ op: 'range' })), 'entries');
-    const changed = membersOf(machine.read(request({ op: 'changes', since: 0 })), 'changes');
+    const ranged = listField(machine.read(request({ op: 'range' })), 'entries');
+    const changed = listField(machine.read(request({ op: 'changes', since: 0 })), 'changes');
     raws.forEach(([name, bytes], i) => {
       const read = machine.read(request({ op: 'get', key: name })) as ResultFields;
       for (const [how, found] of [
         ['read', read['value']],
-        ['told by cas', failed[i]?.['current']],
-        ['ranged over', ranged.find(({ key }) => key === name)?.['value']],
-        ['in the history', changed[i]?.['value']],
-        ['told to watchers', new Raw(applied[i]?.changes[0]?.value ?? Buffer.alloc(0))],
+        ['returned by cas', failed[i]?.['current']],
+        ['returned by range', ranged.find(({ key }) => key === name)?.['value']],
+        ['returned by changes', changed[i]?.['value']],
+        ['sent to watchers', new Raw(applied[i]?.changes[0]?.value ?? Buffer.alloc(0))],
       ] as const) {
         t.deepEqual(Buffer.from((found as Raw).bytes), bytes, `${name}, ${how}`);
       }
@@ -267,19 +276,19 @@ for (const [side, make] of [
   });
 }
 
-function membersOf(reply: object, name: string): readonly ResultFields[] {
+function listField(reply: object, name: string): readonly ResultFields[] {
   return (reply as Record<string, readonly ResultFields[]>)[name] ?? [];
 }
 
-test('wherever a crash falls, data, rev, history and applied index are of one moment', (t) => {
+test('keys, rev, change log and applied index stay consistent after a crash at any step', (t) => {
   let crashes = 0;
   for (let steps = 0; ; steps++) {
     const tables = new MemoryTables();
     openKvStateMachine(tables, LIMITS).apply(generatedEntries(1, 40));
-    const doomed = openKvStateMachine(new CrashingTables(tables, steps), LIMITS);
+    const crashing = openKvStateMachine(new CrashingTables(tables, steps), LIMITS);
     const completed = isCompleted(() => {
-      doomed.apply(generatedEntries(41, 60));
-      doomed.apply(generatedEntries(61, 61));
+      crashing.apply(generatedEntries(41, 60));
+      crashing.apply(generatedEntries(61, 61));
     });
 
     const survivor = openKvStateMachine(tables, LIMITS);
@@ -292,7 +301,7 @@ test('wherever a crash falls, data, rev, history and applied index are of one mo
     if (completed) break;
     crashes += 1;
   }
-  t.true(crashes > 20, 'there are many places to crash at');
+  t.true(crashes > 20, 'the test covered many crash points');
 });
 
 class Crash extends Error {}
@@ -307,7 +316,7 @@ function isCompleted(work: () => void): boolean {
   }
 }
 
-/** Tables whose process dies after a number of steps: writes, and ends of transactions. */
+/** Tables that simulate a crash after a number of steps. Each write and each commit is a step. */
 class CrashingTables implements Tables {
   readonly #tables: Tables;
   #left: number;

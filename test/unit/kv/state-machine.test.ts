@@ -23,8 +23,11 @@ import {
   txn,
 } from './state-machine-fixture.ts';
 
-/** What each operation of the database does, asked one after the other: a row shows it, and may need those before it. */
-const DOES: readonly (readonly [asked: TestRequest, reply: object])[] = [
+/**
+ * An example request and reply for each operation. They run in order, and may depend on earlier
+ * ones.
+ */
+const EXAMPLES: readonly (readonly [fields: TestRequest, reply: object])[] = [
   [put('a', 1), { rev: 1, index: 1 }],
   [
     { op: 'get', key: 'a' },
@@ -77,19 +80,19 @@ const DOES: readonly (readonly [asked: TestRequest, reply: object])[] = [
   ],
 ];
 
-test('every operation of the database does what its row here shows', (t) => {
+test('every operation returns the reply in its example', (t) => {
   const machine = createMemoryStateMachine();
-  for (const [asked, reply] of DOES) {
-    const told =
-      machine.route(asked.op) === 'read' ? read(machine, asked) : apply(machine, asked)[0];
-    t.deepEqual(told, { ok: true, ...reply }, asked.op);
+  for (const [fields, reply] of EXAMPLES) {
+    const actual =
+      machine.route(fields.op) === 'read' ? read(machine, fields) : apply(machine, fields)[0];
+    t.deepEqual(actual, { ok: true, ...reply }, fields.op);
   }
-  const shown = new Set(DOES.map(([{ op }]) => op));
+  const shown = new Set(EXAMPLES.map(([{ op }]) => op));
   const missing = Object.keys(OPERATIONS).filter((op) => machine.route(op) && !shown.has(op));
-  t.deepEqual(missing, [], 'these have no row');
+  t.deepEqual(missing, [], 'operations without an example');
 });
 
-test('a command in the log that cannot be done is refused without effect, and the rest goes on', (t) => {
+test('an invalid command in the log fails without effect, and later entries still apply', (t) => {
   const machine = createMemoryStateMachine();
   const junk = makeEntry(1, 1, 'command', Buffer.from([0xc1, 0xff, 0x00]));
   const others = entriesAfter(1, [
@@ -108,7 +111,7 @@ test('a command in the log that cannot be done is refused without effect, and th
   t.is(machine.rev, 1);
 });
 
-test('what can be refused is refused before it is proposed or read', (t) => {
+test('invalid requests are rejected before they are proposed or read', (t) => {
   const machine = createMemoryStateMachine();
   t.is(machine.check(request(put('a', 1))), null);
   t.is(machine.check(request({ op: 'get', key: 'a', read: 'stale', atLeast: 9 })), null);
@@ -120,7 +123,7 @@ test('what can be refused is refused before it is proposed or read', (t) => {
   t.is(read(machine, put('a', 1))['code'], 'BAD_REQUEST');
 });
 
-test('entries that do not follow what was applied are a bug, and change nothing', (t) => {
+test('apply throws and changes nothing if the entries are not consecutive', (t) => {
   const machine = createMemoryStateMachine();
   const entries = entriesAfter(0, [put('a', 1), put('a', 2), put('a', 3)]);
   t.throws(() => machine.apply(entries.slice(1)), { instanceOf: InvariantViolation });
@@ -131,10 +134,10 @@ test('entries that do not follow what was applied are a bug, and change nothing'
   t.is(read(machine, { op: 'get', key: 'a' })['value'], 2);
 });
 
-test('a digest tells apart what differs in a key, a value or a rev, and nothing else', (t) => {
-  const after = (...asked: Parameters<typeof apply>[1][]): string => {
+test('the full digest changes with keys, values and revisions, but not with no-op writes', (t) => {
+  const after = (...fields: Parameters<typeof apply>[1][]): string => {
     const machine = createMemoryStateMachine();
-    apply(machine, ...asked);
+    apply(machine, ...fields);
     return machine.digest();
   };
   const base = after(put('a', 1), put('b', 1));
@@ -145,7 +148,7 @@ test('a digest tells apart what differs in a key, a value or a rev, and nothing 
   t.not(after(put('a', 1), put('b', 1), put('c', 1), { op: 'delete', key: 'c' }), base);
 });
 
-test('tables that no machine left so are refused', (t) => {
+test('opening fails with CORRUPT if the meta row is missing or malformed', (t) => {
   const keysOnly = new MemoryTables();
   const keys = keysOnly.open('keys');
   keysOnly.transaction(() => {
@@ -157,27 +160,27 @@ test('tables that no machine left so are refused', (t) => {
     meta.put(Buffer.from('state'), Buffer.alloc(3));
   });
   for (const tables of [keysOnly, short]) {
-    const refused = t.throws(() => openKvStateMachine(tables, LIMITS), {
+    const rejection = t.throws(() => openKvStateMachine(tables, LIMITS), {
       instanceOf: StorageError,
     });
-    t.is(refused?.code, 'CORRUPT');
+    t.is(rejection?.code, 'CORRUPT');
   }
 });
 
 const LARGE = Buffer.alloc(700_000);
 const get = (key: string): TestRequest => ({ op: 'get', key });
 
-test('a txn whose results would be too large is refused, and none of it is done', (t) => {
+test('a txn whose results would be too large is rejected without effect', (t) => {
   const machine = createMemoryStateMachine();
   apply(machine, put('large', LARGE));
-  const refused = { ok: false, code: 'TOO_LARGE', outcome: 'rejected' };
+  const rejection = { ok: false, code: 'TOO_LARGE', outcome: 'rejected' };
   for (const steps of [
     [put('small', 1), get('large'), get('large')],
-    // what it writes itself counts for the steps that could read it
+    // A value that the txn writes counts for each step that could read it.
     [put('new', LARGE), get('new'), get('new')],
     [{ op: 'range' }, put('new', LARGE), { op: 'range' }],
   ]) {
-    t.like(apply(machine, txn([], steps))[0], refused);
+    t.like(apply(machine, txn([], steps))[0], rejection);
   }
   t.is(machine.rev, 1);
   const fits = [txn([], [get('large'), put('b', 2)]), txn([], Array(100).fill(get('b')))];
@@ -185,12 +188,12 @@ test('a txn whose results would be too large is refused, and none of it is done'
   for (const reply of apply(machine, ...fits, other)) t.like(reply, { ok: true });
 });
 
-test('a range has a thousand entries and a mebibyte at most, and says that there are more', (t) => {
+test('a range stops at 1000 entries or 1 MiB and sets more', (t) => {
   const machine = createMemoryStateMachine();
   const keys = Array.from({ length: 1500 }, (_, i) => `k${String(i).padStart(5, '0')}`);
   apply(machine, ...keys.map((key) => put(key, 1)));
-  const range = (asked: object) => {
-    const { entries, more } = read(machine, { op: 'range', ...asked });
+  const range = (fields: object) => {
+    const { entries, more } = read(machine, { op: 'range', ...fields });
     return [(entries as unknown[]).length, more];
   };
   t.deepEqual(range({}), [1000, true]);
@@ -199,42 +202,45 @@ test('a range has a thousand entries and a mebibyte at most, and says that there
   apply(machine, ...['a', 'b', 'c', 'd'].map((key) => put(key, Buffer.alloc(400_000))));
   t.deepEqual(range({ to: 'k' }), [3, true]);
   apply(machine, put('a', Buffer.alloc(2_000_000)));
-  t.deepEqual(range({}), [1, true], 'one always fits');
+  t.deepEqual(range({}), [1, true], 'the first entry is always returned');
 });
 
-/** Revs of the changes after `since`, or the oldest that may be asked for. */
+/**
+ * Returns the revisions of the changes after `since`, or the oldest valid `since` if they are
+ * compacted.
+ */
 function revsSince(machine: StateMachine, since: number, limit?: number): unknown {
   const reply = read(machine, { op: 'changes', since, ...(limit && { limit }) });
   if (reply['code'] === 'COMPACTED') return { oldest: reply['oldest'] };
   return (reply['changes'] as { rev: number }[]).map(({ rev }) => rev);
 }
 
-function counting(from: number, to: number): readonly number[] {
+function sequence(from: number, to: number): readonly number[] {
   return Array.from({ length: to - from + 1 }, (_, i) => from + i);
 }
 
-test('exactly the promised revs can be asked for, however they were batched, from any point', (t) => {
+test('the change log retains exactly the configured revisions for any batch size', (t) => {
   for (const batch of [1, 7, 64, 500]) {
     const machine = createMemoryStateMachine({ ...LIMITS, history: { revs: 100, bytes: 1 << 24 } });
-    while (machine.rev < 1000) apply(machine, ...counting(1, batch).map((i) => put('k', i)));
+    while (machine.rev < 1000) apply(machine, ...sequence(1, batch).map((i) => put('k', i)));
     const { rev } = machine;
     t.deepEqual(revsSince(machine, rev - 101), { oldest: rev - 100 });
-    for (const since of counting(rev - 100, rev)) {
-      t.deepEqual(revsSince(machine, since, 3), counting(since + 1, Math.min(since + 3, rev)));
+    for (const since of sequence(rev - 100, rev)) {
+      t.deepEqual(revsSince(machine, since, 3), sequence(since + 1, Math.min(since + 3, rev)));
     }
   }
 });
 
-test('history has a limit in bytes too, and so has a reply', (t) => {
+test('the change log and the replies of changes are limited in bytes', (t) => {
   const machine = createMemoryStateMachine({ ...LIMITS, history: { revs: 1000, bytes: 2 << 20 } });
   for (let i = 1; i <= 50; i++) apply(machine, put('k', Buffer.alloc(400_000, i)));
   const { oldest } = revsSince(machine, 0) as { oldest: number };
   t.true(oldest >= 44 && oldest < 47, `${oldest}`);
-  t.deepEqual(revsSince(machine, oldest), counting(oldest + 1, oldest + 3));
+  t.deepEqual(revsSince(machine, oldest), sequence(oldest + 1, oldest + 3));
   t.deepEqual(revsSince(machine, 2 ** 48), []);
 });
 
-test('history goes on over a restart, with other limits too', (t) => {
+test('the change log survives a restart, even with different limits', (t) => {
   const tables = new MemoryTables();
   const open = (revs: number) =>
     openKvStateMachine(tables, { ...LIMITS, history: { revs, bytes: 1 << 24 } });
@@ -246,58 +252,58 @@ test('history goes on over a restart, with other limits too', (t) => {
   for (let i = 301; i <= 6000; i++) apply(few, put('k', i));
   const { oldest } = revsSince(open(1000), 0) as { oldest: number };
   t.true(oldest <= 5990);
-  t.deepEqual(revsSince(open(1000), oldest), counting(oldest + 1, 6000));
+  t.deepEqual(revsSince(open(1000), oldest), sequence(oldest + 1, 6000));
   t.deepEqual([revsSince(open(0), 5999), revsSince(open(0), 6000)], [{ oldest: 6000 }, []]);
 });
 
-/** The cluster has this history from the next entry on. */
-function begin(machine: StateMachine, history: number): void {
+/** Applies a configuration entry that sets the cluster ID. */
+function setClusterId(machine: StateMachine, history: number): void {
   const configuration = { ...votersOnly([1]), version: 3, history };
   const payload = encodeConfiguration(configuration);
   machine.apply([makeEntry(machine.applied + 1, 1, 'config', payload)]);
 }
 
-test('numbers of sessions and leases are never given twice, in whatever history', (t) => {
+test('session and lease IDs are unique across log indexes and cluster IDs', (t) => {
   const machine = createMemoryStateMachine();
   t.is(openSession(machine), 1);
-  begin(machine, 1000);
+  setClusterId(machine, 1000);
   const [session, lease] = [openSession(machine), grantLease(machine)];
   t.deepEqual([session, lease], [idForEntry(1000, 3), idForEntry(1000, 4)]);
   t.like(apply(machine, { ...put('a', 1), session, seq: 1, lease })[0], { ok: true });
 
-  const given = [0, 1000, 1_000_000, 2 ** 48 - 1].flatMap((history) =>
+  const ids = [0, 1000, 1_000_000, 2 ** 48 - 1].flatMap((history) =>
     [1, 2, 3, 2 ** 40].map((index) => idForEntry(history, index)),
   );
-  t.is(new Set(given).size, given.length);
-  t.true(given.every((number) => number > 0 && number < 2 ** 48 - 1));
+  t.is(new Set(ids).size, ids.length);
+  t.true(ids.every((number) => number > 0 && number < 2 ** 48 - 1));
 });
 
-test('a first history leaves sessions as they are, another one ends them and keeps leases', (t) => {
+test('the first cluster ID keeps sessions, and a new one closes them but keeps leases', (t) => {
   const tables = new MemoryTables();
   const machine = openKvStateMachine(tables, LIMITS);
   const session = openSession(machine);
   const lease = grantLease(machine);
   apply(machine, { ...put('a', 1), session, seq: 1, lease });
-  begin(machine, 77);
+  setClusterId(machine, 77);
   t.like(apply(machine, { ...put('b', 1), session, seq: 2 })[0], { ok: true });
-  const young = openSession(machine);
+  const newer = openSession(machine);
 
-  begin(machine, 78);
+  setClusterId(machine, 78);
   const again = openKvStateMachine(tables, LIMITS);
-  for (const one of [session, young]) {
+  for (const one of [session, newer]) {
     const write = { ...put('b', 2), session: one, seq: 3 };
     t.like(apply(again, write)[0], { code: 'SESSION_EXPIRED', outcome: 'rejected' });
   }
   t.like(apply(again, { op: 'lease.keep', lease })[0], { ok: true });
   t.like(read(again, { op: 'get', key: 'a' }), { found: true });
   t.is(openSession(again), idForEntry(78, again.applied));
-  t.is(again.logTime.next, 600, 'nothing waits for the end of what has ended');
+  t.is(again.logTime.next, 600, 'closed sessions leave no deadlines');
 });
 
-test('a time is the same however it was encoded, once all programs of the cluster say so', (t) => {
+test('timestamps compare equal across encodings once the cluster has an ID', (t) => {
   const tables = new MemoryTables();
   const machine = openKvStateMachine(tables, LIMITS);
-  // 1970-01-01T00:00:05Z in 32 and in 64 bits
+  // 1970-01-01T00:00:05Z in the 32-bit and 64-bit encodings.
   const [short, long] = ['d6ff00000005', 'd7ff0000000000000005'].map(
     (hex) => new Raw(Buffer.from(hex, 'hex')),
   );
@@ -305,7 +311,7 @@ test('a time is the same however it was encoded, once all programs of the cluste
   const step = txn([{ key: 'a', expect: { value: long } }], []);
   apply(machine, put('a', short));
   t.like(apply(machine, swap, step), [{ swapped: false }, { succeeded: false }]);
-  begin(machine, 77);
+  setClusterId(machine, 77);
   t.like(apply(machine, swap, step), [{ swapped: true }, { succeeded: true }]);
   t.like(apply(openKvStateMachine(tables, LIMITS), swap), [{ swapped: true }]);
 });
@@ -316,18 +322,18 @@ function writes(count: number, from = 0): readonly TestRequest[] {
   return Array.from({ length: count }, (_, i) => put(`k${(from + i) % 100}`, from + i));
 }
 
-function applyAll(machine: KvStateMachine, asked: readonly TestRequest[], batch: number): void {
-  for (let i = 0; i < asked.length; i += batch) {
-    machine.apply(entriesAfter(machine.applied, asked.slice(i, i + batch)));
+function applyAll(machine: KvStateMachine, fields: readonly TestRequest[], batch: number): void {
+  for (let i = 0; i < fields.length; i += batch) {
+    machine.apply(entriesAfter(machine.applied, fields.slice(i, i + batch)));
   }
 }
 
-test('digests are the same however entries are batched, and wherever the database is opened again', (t) => {
+test('digests do not depend on batch sizes or restarts', (t) => {
   const all = [1, 3, 7, 64].map((batch) => {
     const tables = new MemoryTables();
     const machine = openKvStateMachine(tables, EVERY_FOUR);
     applyAll(machine, writes(10), batch);
-    begin(machine, 77);
+    setClusterId(machine, 77);
     applyAll(machine, writes(150), batch);
     const again = openKvStateMachine(tables, EVERY_FOUR);
     t.deepEqual(again.digests.recent, machine.digests.recent.slice(-1));
@@ -339,9 +345,9 @@ test('digests are the same however entries are batched, and wherever the databas
   for (const digests of all) t.deepEqual(digests, all[0]);
 });
 
-test('a database that did one thing differently has other digests from then on', (t) => {
+test('one divergent write changes all later digests', (t) => {
   const [one, other] = [createMemoryStateMachine(EVERY_FOUR), createMemoryStateMachine(EVERY_FOUR)];
-  for (const machine of [one, other]) begin(machine, 77);
+  for (const machine of [one, other]) setClusterId(machine, 77);
   applyAll(one, [...writes(10), put('x', 1), ...writes(40)], 8);
   applyAll(other, [...writes(10), put('x', 2), ...writes(40)], 8);
   const differs = one.digests.recent.map(({ sum }, i) => sum !== other.digests.recent[i]?.sum);
@@ -353,19 +359,19 @@ test('a database that did one thing differently has other digests from then on',
   t.deepEqual(differs, [false, false, ...Array.from({ length: 11 }, () => true)]);
 });
 
-test('what a disk has lost shows in the digests when its turn comes', (t) => {
+test('a row lost on disk changes the digest when the scan reaches it', (t) => {
   const tables = new MemoryTables();
-  const [whole, holed] = [
+  const [intact, corrupted] = [
     createMemoryStateMachine(EVERY_FOUR),
     openKvStateMachine(tables, EVERY_FOUR),
   ];
-  for (const machine of [whole, holed]) {
-    begin(machine, 77);
+  for (const machine of [intact, corrupted]) {
+    setClusterId(machine, 77);
     applyAll(machine, writes(100), 10);
   }
-  t.deepEqual(holed.digests.recent, whole.digests.recent);
+  t.deepEqual(corrupted.digests.recent, intact.digests.recent);
   const keys = tables.open('keys');
   tables.transaction(() => void keys.remove(Buffer.from('k50')));
-  for (const machine of [whole, holed]) applyAll(machine, writes(12, 200), 4);
-  t.notDeepEqual(holed.digests.recent.at(-1), whole.digests.recent.at(-1));
+  for (const machine of [intact, corrupted]) applyAll(machine, writes(12, 200), 4);
+  t.notDeepEqual(corrupted.digests.recent.at(-1), intact.digests.recent.at(-1));
 });

@@ -7,7 +7,7 @@ import {
 } from '../../../lib/kv/engine/store.ts';
 import { InvariantViolation } from '../../../lib/util/errors.ts';
 
-/** What every side of the table port must do, whatever it is made of. */
+/** Registers the tests that every implementation of `Tables` must pass. */
 export function testConformance(
   test: TestFn,
   storeName: string,
@@ -24,7 +24,7 @@ export function testConformance(
     });
   };
 
-  conformanceTest('a range may be left early, and the table written to after that', (t, tables) => {
+  conformanceTest('a table can be written after a scan is abandoned early', (t, tables) => {
     const table = createFilledTable(tables, ['a', 'b', 'c']);
     tables.transaction(() => {
       for (const { key } of table.rows(null, null)) if (String(key) === 'b') break;
@@ -37,21 +37,24 @@ export function testConformance(
     t.deepEqual(keysAsText(table), ['b', 'c', 'd']);
   });
 
-  conformanceTest('rows are copies that later writes and reads leave alone', (t, tables) => {
-    const table = createFilledTable(tables, ['a', 'b']);
-    const rows = [...table.rows(null, null)];
-    tables.transaction(() => {
-      table.put(Buffer.from('a'), Buffer.from('other'));
-    });
-    table.get(Buffer.from('b'));
-    t.deepEqual(
-      rows.map(({ key, value }) => `${key}=${value}`),
-      ['a=a', 'b=b'],
-    );
-  });
+  conformanceTest(
+    'scanned rows are copies that later writes and reads do not change',
+    (t, tables) => {
+      const table = createFilledTable(tables, ['a', 'b']);
+      const rows = [...table.rows(null, null)];
+      tables.transaction(() => {
+        table.put(Buffer.from('a'), Buffer.from('other'));
+      });
+      table.get(Buffer.from('b'));
+      t.deepEqual(
+        rows.map(({ key, value }) => `${key}=${value}`),
+        ['a=a', 'b=b'],
+      );
+    },
+  );
 
   conformanceTest(
-    'a transaction that throws leaves nothing behind, and the reason passes as it is',
+    'a transaction that throws is rolled back and rethrows the same error',
     (t, tables) => {
       const [one, two] = [tables.open('one'), tables.open('two')];
       tables.transaction(() => {
@@ -82,25 +85,28 @@ export function testConformance(
     },
   );
 
-  conformanceTest('what a transaction wrote is read inside it and right after it', (t, tables) => {
-    const table = createFilledTable(tables, ['a']);
-    for (let i = 0; i < 10; i++) {
-      const value = `value ${i}`;
-      // A read just before keeps a read transaction of LMDB open over the write.
-      t.not(String(table.get(Buffer.from('a'))), value);
-      tables.transaction(() => {
-        table.put(Buffer.from('a'), Buffer.from(value));
+  conformanceTest(
+    'writes are visible inside their transaction and immediately after it',
+    (t, tables) => {
+      const table = createFilledTable(tables, ['a']);
+      for (let i = 0; i < 10; i++) {
+        const value = `value ${i}`;
+        // Reading first keeps an LMDB read transaction open during the write.
+        t.not(String(table.get(Buffer.from('a'))), value);
+        tables.transaction(() => {
+          table.put(Buffer.from('a'), Buffer.from(value));
+          t.is(String(table.get(Buffer.from('a'))), value);
+          t.is(String([...table.rows(null, null)][0]?.value), value);
+          table.remove(Buffer.from('b'));
+          t.is(table.get(Buffer.from('b')), null);
+        });
         t.is(String(table.get(Buffer.from('a'))), value);
         t.is(String([...table.rows(null, null)][0]?.value), value);
-        table.remove(Buffer.from('b'));
-        t.is(table.get(Buffer.from('b')), null);
-      });
-      t.is(String(table.get(Buffer.from('a'))), value);
-      t.is(String([...table.rows(null, null)][0]?.value), value);
-    }
-  });
+      }
+    },
+  );
 
-  conformanceTest('a put copies its key and its value', (t, tables) => {
+  conformanceTest('put copies its key and value', (t, tables) => {
     const table = tables.open('copies');
     const scratch = Buffer.from('kv');
     tables.transaction(() => {
@@ -111,31 +117,37 @@ export function testConformance(
     t.is(table.get(Buffer.from('x')), null);
   });
 
-  conformanceTest('writing needs a transaction, and transactions do not nest', (t, tables) => {
-    const table = createFilledTable(tables, ['a']);
-    t.throws(() => table.put(Buffer.from('b'), Buffer.from('b')), {
-      instanceOf: InvariantViolation,
-    });
-    t.throws(() => table.remove(Buffer.from('a')), { instanceOf: InvariantViolation });
-    tables.transaction(() => {
-      t.throws(() => tables.transaction(() => {}), { instanceOf: InvariantViolation });
-    });
-    t.deepEqual(keysAsText(table), ['a']);
-  });
+  conformanceTest(
+    'writes require a transaction, and transactions cannot be nested',
+    (t, tables) => {
+      const table = createFilledTable(tables, ['a']);
+      t.throws(() => table.put(Buffer.from('b'), Buffer.from('b')), {
+        instanceOf: InvariantViolation,
+      });
+      t.throws(() => table.remove(Buffer.from('a')), { instanceOf: InvariantViolation });
+      tables.transaction(() => {
+        t.throws(() => tables.transaction(() => {}), { instanceOf: InvariantViolation });
+      });
+      t.deepEqual(keysAsText(table), ['a']);
+    },
+  );
 
-  conformanceTest('keys may be as long as promised, and never empty', (t, tables) => {
-    const table = tables.open('long');
-    const key = Buffer.alloc(KEY_BYTES_MAX, 0xff);
-    tables.transaction(() => {
-      table.put(key, Buffer.from('long'));
-      t.throws(() => table.put(Buffer.alloc(0), Buffer.from('empty')));
-    });
-    t.is(String(table.get(key)), 'long');
-    t.throws(() => table.get(Buffer.alloc(0)));
-    t.deepEqual([...table.keys(null, null)], [key]);
-  });
+  conformanceTest(
+    'keys of the maximum length are accepted, and empty keys are rejected',
+    (t, tables) => {
+      const table = tables.open('long');
+      const key = Buffer.alloc(KEY_BYTES_MAX, 0xff);
+      tables.transaction(() => {
+        table.put(key, Buffer.from('long'));
+        t.throws(() => table.put(Buffer.alloc(0), Buffer.from('empty')));
+      });
+      t.is(String(table.get(key)), 'long');
+      t.throws(() => table.get(Buffer.alloc(0)));
+      t.deepEqual([...table.keys(null, null)], [key]);
+    },
+  );
 
-  conformanceTest('values of every size come back', (t, tables) => {
+  conformanceTest('values of any size are read back unchanged', (t, tables) => {
     const table = tables.open('sizes');
     for (const size of [0, 1, 4095, 4096, 40_000, 1 << 20, (17 << 20) + 1]) {
       const value = Buffer.alloc(size, size % 251);
@@ -149,7 +161,7 @@ export function testConformance(
   });
 }
 
-/** A table with these keys, each with its own bytes as its value. */
+/** Creates a table with these keys. Each value equals its key. */
 function createFilledTable(tables: Tables, keys: readonly string[]): Table {
   const table = tables.open('filled');
   tables.transaction(() => {

@@ -11,15 +11,19 @@ import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { testConformance } from './store.conformance.ts';
 
-const undamaged = (): void => {
-  throw new Error('no damage was expected');
+const failOnCorruption = (): void => {
+  throw new Error('unexpected corruption');
 };
 
 testConformance(test, 'memory', () => new MemoryTables());
-testConformance(test, 'LMDB', (t) => new LmdbStore(join(temporaryDirectory(t), 'db'), undamaged));
+testConformance(
+  test,
+  'LMDB',
+  (t) => new LmdbStore(join(temporaryDirectory(t), 'db'), failOnCorruption),
+);
 
-test('LMDB and its twin in memory hold the same rows after the same writes', async (t) => {
-  const lmdb = new LmdbStore(join(temporaryDirectory(t), 'db'), undamaged);
+test('LMDB and the in-memory store hold the same rows after the same writes', async (t) => {
+  const lmdb = new LmdbStore(join(temporaryDirectory(t), 'db'), failOnCorruption);
   const memory = new MemoryTables();
   const sides = [lmdb.open('t'), memory.open('t')] as const;
   const key = fc.uint8Array({ minLength: 1, maxLength: 3 });
@@ -40,11 +44,11 @@ test('LMDB and its twin in memory hold the same rows after the same writes', asy
         }
         for (const order of ['rising', 'falling'] as const) {
           const [one, two] = sides.map((table) => [...table.rows(from, to, order)]);
-          same(one, two);
+          assertEqual(one, two);
         }
       }
       const [one, two] = sides.map((table) => [...table.rows(null, null)]);
-      same(one, two);
+      assertEqual(one, two);
     }),
     { numRuns: 200 },
   );
@@ -52,7 +56,7 @@ test('LMDB and its twin in memory hold the same rows after the same writes', asy
   t.pass();
 });
 
-test('tables that keep writes back show the same, and so does the store below once they are opened anew', async (t) => {
+test('the write-back store matches a plain store across checkpoints, restarts and crashes', async (t) => {
   const key = fc.oneof(
     fc.uint8Array({ minLength: 1, maxLength: 3 }),
     fc.nat(30).map((n) => Buffer.from(`key/${n}`)),
@@ -68,70 +72,70 @@ test('tables that keep writes back show the same, and so does the store below on
   const sizes = fc.constantFrom(150, 1500);
   const run = fc.array(step, { maxLength: 12 });
   await fc.assert(
-    fc.asyncProperty(run, fc.boolean(), sizes, async (steps, isSpread, generationBytes) => {
+    fc.asyncProperty(run, fc.boolean(), sizes, async (steps, isJournaled, generationBytes) => {
       const limits = { rows: 8, bytes: 1000, generationBytes };
-      const [plain, below] = [new MemoryTables(), new MemoryTables()];
+      const [plain, backing] = [new MemoryTables(), new MemoryTables()];
       const expected = plain.open('t');
-      const drafts = isSpread ? KEY_DRAFT_MERGER : undefined;
-      let staged = new WriteBackStore(below, limits);
-      let table = staged.open('t', drafts);
+      const drafts = isJournaled ? KEY_DRAFT_MERGER : undefined;
+      let store = new WriteBackStore(backing, limits);
+      let table = store.open('t', drafts);
       let rev = 0;
-      /** What each transaction left, since the tables were opened. */
-      let past = [[...expected.rows(null, null)]];
+      /** The rows after each transaction since the tables were opened. */
+      let states = [[...expected.rows(null, null)]];
       for (const { writes, next, bounds } of steps) {
         const write = (some: typeof writes): void => {
-          const leases = [[plain, expected] as const, [staged, table] as const].map(
+          const leases = [[plain, expected] as const, [store, table] as const].map(
             ([tables, side]) => {
               const found: number[] = [];
               tables.transaction(() => {
                 for (const [i, { key, value }] of some.entries()) {
                   if (!value) side.remove(key);
-                  else if (isSpread) found.push(putValue(side, key, value, rev + i + 1));
+                  else if (isJournaled) found.push(putValue(side, key, value, rev + i + 1));
                   else side.put(key, value);
                 }
               });
               return found;
             },
           );
-          same(leases[0], leases[1]);
+          assertEqual(leases[0], leases[1]);
           rev += some.length;
-          past.push([...expected.rows(null, null)]);
+          states.push([...expected.rows(null, null)]);
         };
         write(writes);
-        // what is read is no draft any more, so this is not always done
+        // Reading resolves drafts, so only some steps read.
         for (const order of next === 'read' ? (['rising', 'falling'] as const) : []) {
-          same([...table.rows(...bounds, order)], [...expected.rows(...bounds, order)]);
-          for (const { key } of writes) same(table.get(key), expected.get(key));
+          assertEqual([...table.rows(...bounds, order)], [...expected.rows(...bounds, order)]);
+          for (const { key } of writes) assertEqual(table.get(key), expected.get(key));
         }
         const all = [...expected.rows(null, null)];
         if (next === 'copy') {
-          const meanwhile = writes.map(({ key }, i) => ({
+          const concurrentWrites = writes.map(({ key }, i) => ({
             key,
             value: writes[i + 1]?.value ?? null,
           }));
           const copied = new MemoryTables();
-          await staged.checkpoint(
-            () => copied.restore(below.image()),
-            async () => write(meanwhile.splice(0, 3)),
+          await store.checkpoint(
+            () => copied.restore(backing.image()),
+            async () => write(concurrentWrites.splice(0, 3)),
           );
-          same([...copied.open('t').rows(null, null)], all);
-          same([...table.rows(null, null)], [...expected.rows(null, null)]);
+          assertEqual([...copied.open('t').rows(null, null)], all);
+          assertEqual([...table.rows(null, null)], [...expected.rows(null, null)]);
         }
         if (next === 'open' || next === 'die') {
-          if (next === 'open') await staged.close();
-          const reader = new WriteBackStore(below, limits);
+          if (next === 'open') await store.close();
+          const reader = new WriteBackStore(backing, limits);
           const found = [...reader.open('t', drafts).rows(null, null)];
-          staged = new WriteBackStore(below, limits);
-          table = staged.open('t', drafts);
-          // what the store did not get yet is in the log
+          store = new WriteBackStore(backing, limits);
+          table = store.open('t', drafts);
+          // A crash may lose recent transactions, which a node would replay from the log.
           const kept =
-            next === 'open' ? all : past.findLast((rows) => isDeepStrictEqual(rows, found));
-          same(found, kept);
+            next === 'open' ? all : states.findLast((rows) => isDeepStrictEqual(rows, found));
+          assertEqual(found, kept);
           plain.transaction(() => {
             for (const { key } of all) expected.remove(key);
             for (const { key, value } of found) expected.put(key, value);
           });
-          past = [found];
+          states = [found];
         }
       }
     }),
@@ -140,7 +144,7 @@ test('tables that keep writes back show the same, and so does the store below on
   t.pass();
 });
 
-/** Keys have leases after the first of these. @returns the lease before. */
+/** Writes a key and returns its previous lease. Writes after revision 15 use leases. */
 function putValue(table: Table, key: Uint8Array, value: Uint8Array, rev: number): number {
   const isLeased = rev > 15;
   const lease = isLeased ? rev % 3 : 0;
@@ -149,7 +153,7 @@ function putValue(table: Table, key: Uint8Array, value: Uint8Array, rev: number)
 
 const FAILURE = new Error('this transaction fails');
 
-function same(one: unknown, two: unknown): void {
+function assertEqual(one: unknown, two: unknown): void {
   if (!isDeepStrictEqual(one, two)) throw new Error(`${inspect(one)} is not ${inspect(two)}`);
 }
 

@@ -10,7 +10,7 @@ import { createConfig } from '../../../streams/index.ts';
 import { runNode } from '../../../streams/run-node.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
-/** A node by itself that has a page. */
+/** Starts a single node with an HTTP address. */
 async function start(t: ExecutionContext, settings: Record<string, unknown> = {}) {
   const [peer, client, events, http] = await freePorts(4);
   const at = (port?: number): string => `tcp://127.0.0.1:${port}`;
@@ -22,14 +22,14 @@ async function start(t: ExecutionContext, settings: Record<string, unknown> = {}
   return { page, endpoint: node.client };
 }
 
-/** What a page is told first, or the code of the refusal. */
+/** Opens the event stream and returns its hello message, or the HTTP status if it is rejected. */
 async function hello(t: ExecutionContext, url: string, headers: Record<string, string> = {}) {
   const request = get(`${url}/live`, { headers, agent: false });
   const [response] = (await once(request, 'response')) as [IncomingMessage];
   t.teardown(() => request.destroy());
   if (response.statusCode !== 200) return response.statusCode;
   const [data] = await once(response, 'data');
-  // it is read on, so that its end is noticed
+  // Keep reading, so that the end of the stream is detected.
   response.resume();
   return {
     ...JSON.parse(String(data).slice('data: '.length).split('\n')[0] ?? '').hello,
@@ -37,20 +37,20 @@ async function hello(t: ExecutionContext, url: string, headers: Record<string, s
   };
 }
 
-test('without keys, what users have written is shown on this machine only', async (t) => {
+test('without authentication, only local or logged-in browsers can read keys', async (t) => {
   const { page, endpoint } = await start(t);
   const { port } = new URL(page);
-  const visitors: readonly (readonly [Record<string, string>, boolean])[] = [
+  const cases: readonly (readonly [Record<string, string>, boolean])[] = [
     [{}, true],
     [{ host: `localhost:${port}` }, true],
     [{ host: `[::1]:${port}` }, true],
-    // another page that has its own name stand for this machine
+    // DNS rebinding: another site's name resolves to this host.
     [{ host: `elsewhere.example:${port}` }, false],
-    // somebody behind a proxy
+    // A client behind a proxy.
     [{ 'x-forwarded-for': '192.0.2.7' }, false],
     [{ authorization: 'Bearer e30.made-up' }, true],
   ];
-  for (const [headers, seesKeys] of visitors) {
+  for (const [headers, seesKeys] of cases) {
     t.like(await hello(t, page, headers), { node: 1, seesKeys }, JSON.stringify(headers));
   }
   const headers = { 'x-forwarded-for': '192.0.2.7' };
@@ -59,11 +59,11 @@ test('without keys, what users have written is shown on this machine only', asyn
   const client = connect({ endpoints: [endpoint] });
   t.teardown(() => client.close());
   const { link } = await client.request('page');
-  const authorization = `Bearer ${(await enter(String(link))).session}`;
+  const authorization = `Bearer ${(await logIn(String(link))).session}`;
   t.like(await hello(t, page, { host: 'elsewhere.example', authorization }), { seesKeys: true });
 });
 
-test('with keys, only who comes by a link sees anything, once, and for as long as the key is good', async (t) => {
+test('with authentication, the dashboard needs a single-use link and a valid client key', async (t) => {
   const root = temporaryDirectory(t);
   const keys = join(root, 'keys');
   createClusterKeys(keys, 'cluster');
@@ -73,9 +73,9 @@ test('with keys, only who comes by a link sees anything, once, and for as long a
   const client = connect({ endpoints: [endpoint], keys: join(root, 'alice.key_secret') });
   t.teardown(() => client.close());
   const { link } = await client.request('page');
-  t.true(String(link).startsWith(`${page}/#`), 'no server on the way sees what is behind the #');
-  const { session } = await enter(String(link));
-  t.regex((await enter(String(link))).error ?? '', /was already used/);
+  t.true(String(link).startsWith(`${page}/#`), 'the ticket is in the URL fragment');
+  const { session } = await logIn(String(link));
+  t.regex((await logIn(String(link))).error ?? '', /was already used/);
   const authorization = `Bearer ${session}`;
   const { response, seesKeys } = await hello(t, page, { authorization });
   t.true(seesKeys);
@@ -84,7 +84,7 @@ test('with keys, only who comes by a link sees anything, once, and for as long a
   t.is(await hello(t, page, { authorization }), 401);
 });
 
-async function enter(
+async function logIn(
   link: string,
 ): Promise<{ readonly session?: string; readonly error?: string }> {
   const { origin, hash } = new URL(link);

@@ -6,7 +6,7 @@ import type { RaftContext } from '../../../lib/server/context.ts';
 import { DashboardServer } from '../../../lib/server/dashboard/server.ts';
 import { startLocalNode } from '../../verification/fuzz/targets/network/local-node.ts';
 
-/** More than the number of pages that a node shows at a time. */
+/** More than the number of browsers that a node serves at a time. */
 const BROWSERS = 30;
 
 test('a browser that disconnects before its request is handled does not keep a slot', async (t) => {

@@ -8,8 +8,8 @@ import { idleOutput } from '../../support/idle-output.ts';
 
 const MEMBERS = [{ id: 1, peer: '', client: '', events: '', incarnation: null }];
 
-/** A node of three at the time 10 s, which has followed server 2 for long. */
-function patient() {
+/** Creates the health checks of a follower of node 2, with the clock fixed at 10 s. */
+function createFixture() {
   const clock = { now: () => 10_000 } as Clock;
   const raftMetrics = new RaftMetrics();
   const shutdown = new ShutdownSignal();
@@ -24,7 +24,7 @@ function patient() {
   };
   const service = { stalledSeconds: 0 };
   const serviceMetrics = { loops: { service } };
-  const begin = () =>
+  const attach = () =>
     health.attach({
       clock,
       serviceMetrics,
@@ -33,42 +33,42 @@ function patient() {
       stateMachine,
       identity: { node: 1 },
     } as never);
-  const problems = () =>
+  const failures = () =>
     health
       .ready()
       .flatMap(({ name, failure }) => (failure === null ? [] : [`${name}: ${failure}`]));
-  return { service, raftMetrics, shutdown, turn, begin, problems };
+  return { service, raftMetrics, shutdown, turn, attach, failures };
 }
 
 const COMMITTED = { leaderCommit: { index: 9, term: 1 } };
 
-test('a node is ready when it can serve, and says what keeps it from that', (t) => {
-  const { service, raftMetrics, shutdown, turn, begin, problems } = patient();
-  t.regex(problems().join(), /^start: still loading the log/);
-  begin();
-  t.regex(problems().join(), /^start: /);
+test('each readiness check fails with a reason while its condition is not met', (t) => {
+  const { service, raftMetrics, shutdown, turn, attach, failures } = createFixture();
+  t.regex(failures().join(), /^start: still loading the log/);
+  attach();
+  t.regex(failures().join(), /^start: /);
   turn({ now: 9900 });
-  t.deepEqual(problems(), []);
+  t.deepEqual(failures(), []);
   raftMetrics.onLink({ peer: 2, up: false });
-  t.deepEqual(problems(), ['leader: not connected to the leader (node 2)']);
+  t.deepEqual(failures(), ['leader: not connected to the leader (node 2)']);
   raftMetrics.onLink({ peer: 2, up: true });
   service.stalledSeconds = 5;
-  t.deepEqual(problems(), ['thread: the client service thread has been blocked for 5.0 s']);
+  t.deepEqual(failures(), ['thread: the client service thread has been blocked for 5.0 s']);
   service.stalledSeconds = 0;
   turn({ now: 9000 }, null);
-  t.regex(problems().join(), /^leader: no leader for 1\.0 s/);
+  t.regex(failures().join(), /^leader: no leader for 1\.0 s/);
   turn({ now: 9950, configuration: idleOutput().state.configuration });
-  t.regex(problems().join(), /^member: /);
+  t.regex(failures().join(), /^member: /);
   turn({ now: 9950, unpersistedSince: 4000 });
-  t.deepEqual(problems(), ['disk: a log write has been waiting for the disk for 6.0 s']);
+  t.deepEqual(failures(), ['disk: a log write has been waiting for the disk for 6.0 s']);
   shutdown.request();
   turn({ now: 9950 });
-  t.deepEqual(problems(), ['stop: this node is shutting down']);
+  t.deepEqual(failures(), ['stop: this node is shutting down']);
 });
 
-test('a node whose database lacks what was committed for long is not ready', (t) => {
-  const { turn, begin, problems } = patient();
-  begin();
+test('a node is not ready when its database lags behind the commit index for too long', (t) => {
+  const { turn, attach, failures } = createFixture();
+  attach();
   for (const now of [4000, 5000, 5050, 9950]) turn({ now, ...(now > 4000 && COMMITTED) });
-  t.deepEqual(problems(), ['database: 6.0 s behind: applied 0 of 9 committed entries']);
+  t.deepEqual(failures(), ['database: 6.0 s behind: applied 0 of 9 committed entries']);
 });

@@ -24,13 +24,14 @@ export function createClusterKeys(
   const metadata = { name: CLUSTER_KEY_NAME };
   const files = [`${path}.key_secret`, `${path}.key`] as const;
   const existing = files.find((file) => existsSync(file));
-  const hint = name === CLUSTER_KEY_NAME ? '; for another one: raftmq keys new --next' : '';
-  throwConfigErrorIf(!!existing && `${existing} is there already, and is left as it is${hint}`);
+  const hint =
+    name === CLUSTER_KEY_NAME ? '; to rotate the cluster key, run raftmq keys new --next' : '';
+  throwConfigErrorIf(!!existing && `${existing} already exists and was not overwritten${hint}`);
   // a node is a client of others, too
   writeKeyFile(
     files[0],
     { ...pair, metadata: { ...metadata, 'server-key': pair.publicKey } },
-    'Whoever has this file is a node of the cluster, and may do everything.',
+    'Keep this file secret: it identifies a node and grants full access to the cluster.',
   );
   writeKeyFile(files[1], { ...pair, secretKey: null, metadata });
   return [...files];
@@ -53,7 +54,8 @@ export function addClient(
   if (existsSync(publicPath)) {
     const { role: existingRole } = readClientFile(publicPath);
     throwConfigError(
-      `${publicPath} is there already, with the role ${existingRole}: write another role into it, or take it away first: raftmq keys remove ${name}`,
+      `${publicPath} already exists with role ${existingRole}: edit the role in that file, ` +
+        `or first run raftmq keys remove ${name}`,
     );
   }
   const generated: KeyPair | null = publicFile === null ? generateKeyPair() : null;
@@ -62,12 +64,12 @@ export function addClient(
     const isSame =
       readClientFile(join(directory, CLIENTS_DIRECTORY, `${other}.key`)).publicKey === publicKey;
     throwConfigErrorIf(
-      isSame && `${publicFile} holds the key of ${other}, who may come in already`,
+      isSame && `${publicFile} contains the key of ${other}, which is already authorized`,
     );
   }
   const metadata = { name, role };
   if (generated !== null) {
-    const comment = `Whoever has this file comes in as ${name}. server-key is the public key of the cluster.`;
+    const comment = `This file authenticates the client ${name}. server-key is the cluster's public key.`;
     writeKeyFile(
       secretPath,
       { ...generated, metadata: { ...metadata, 'server-key': serverKey } },
@@ -85,7 +87,9 @@ function readClusterPublicKey(directory: string): string {
   );
   const file = files.find((path) => existsSync(path));
   if (file !== undefined) return readKeyFile(file).publicKey;
-  return throwConfigError(`there is no key of the cluster in ${directory} yet: raftmq keys new`);
+  return throwConfigError(
+    `no cluster key found in ${directory}: run raftmq keys new to create one`,
+  );
 }
 
 /** Takes a client's key away, or a key of the cluster that is not in use. */
@@ -96,7 +100,7 @@ export function removeKeys(directory: string, name: string): string[] {
     ? [join(directory, `${name}.key_secret`), join(directory, `${name}.key`)]
     : [join(directory, CLIENTS_DIRECTORY, `${name}.key`)];
   const existing = paths.filter((path) => existsSync(path));
-  const missing = `there is no key called ${name} in ${directory}; raftmq keys list shows them`;
+  const missing = `no key named ${name} in ${directory}: run raftmq keys list to see the keys`;
   throwConfigErrorIf(existing.length === 0 && missing);
   for (const path of existing) rmSync(path);
   return existing;
@@ -105,11 +109,11 @@ export function removeKeys(directory: string, name: string): string[] {
 /** Nodes listen with the next key from their next start on. There is a key at any moment: they may be looking. */
 export function switchClusterKeys(directory: string): void {
   const path = (name: string, extension: string): string => join(directory, `${name}.${extension}`);
-  const missing = `there is no next key in ${directory}: raftmq keys new --next makes one`;
+  const missing = `no next key found in ${directory}: run raftmq keys new --next to create one`;
   throwConfigErrorIf(!existsSync(path('next', 'key_secret')) && missing);
   const previous = path('previous', 'key_secret');
-  const remedy = 'once no node needs it, raftmq keys remove previous';
-  throwConfigErrorIf(existsSync(previous) && `${previous} is still there: ${remedy}`);
+  const remedy = 'when no node needs it any longer, run raftmq keys remove previous';
+  throwConfigErrorIf(existsSync(previous) && `${previous} still exists: ${remedy}`);
   for (const extension of ['key_secret', 'key']) {
     if (!existsSync(path('next', extension))) continue;
     if (existsSync(path(CLUSTER_KEY_NAME, extension)))

@@ -30,20 +30,20 @@ export function readKeyFile(path: string): KeyFile {
   } = parseEntries(path, decoded.text);
   const publicKey =
     (secretKey === undefined ? declaredKey : derivePublicKey(secretKey)) ??
-    throwConfigError(`${path} is no key file: there is no public-key = "…" in it`);
-  const remedy = 'take the file as it was made';
+    throwConfigError(`${path} is not a key file: it has no public-key = "…" line`);
+  const remedy = 'restore the original file';
   const isMismatched = declaredKey !== undefined && declaredKey !== publicKey;
-  throwConfigErrorIf(
-    isMismatched && `${path}: its public-key and its secret-key are of two pairs: ${remedy}`,
-  );
+  throwConfigErrorIf(isMismatched && `${path}: public-key does not match secret-key: ${remedy}`);
   return { publicKey, secretKey: secretKey ?? null, metadata };
 }
 
 export function readSecretFile(path: string): KeyFile & KeyPair {
   const { secretKey, ...file } = readKeyFile(path);
   if (secretKey !== null) return { ...file, secretKey };
-  const secretPath = existsSync(`${path}_secret`) ? `${path}_secret` : 'the file NAME.key_secret';
-  return throwConfigError(`${path} holds the public half of a key only: ${secretPath} has both`);
+  const secretPath = existsSync(`${path}_secret`)
+    ? `${path}_secret`
+    : 'the matching NAME.key_secret file';
+  return throwConfigError(`${path} contains only a public key: use ${secretPath}`);
 }
 
 const FILE_BYTES_MAX = 64 * 1024;
@@ -54,7 +54,7 @@ function readBoundedFile(path: string): Buffer {
     file = openSync(path, 'r');
     const stats = fstatSync(file);
     const isLarge = stats.isFile() && stats.size > FILE_BYTES_MAX;
-    throwConfigErrorIf(isLarge && `${path} is no key file: it has ${stats.size} bytes`);
+    throwConfigErrorIf(isLarge && `${path} is not a key file: it has ${stats.size} bytes`);
     const bytes = readAtMost(file, FILE_BYTES_MAX + 1);
     // A pipe or a device does not report its size.
     throwConfigErrorIf(
@@ -93,10 +93,13 @@ export function checkPermissions(path: string, stats: Stats, isSecret: boolean):
   const isOwnedByRoot = stats.uid === 0 && process.getuid?.() !== 0;
   const mode = stats.mode & 0o777;
   if (isSecret && (mode & (isOwnedByRoot ? 0o037 : 0o077)) !== 0) {
-    return `${path} holds a secret, and others can read it: chmod 600 ${shellQuote(path)}`;
+    return (
+      `${path} contains a secret key and is accessible to other users: ` +
+      `run chmod 600 ${shellQuote(path)}`
+    );
   }
   if ((mode & 0o002) === 0) return null;
-  return `${path} says who may come in, and everybody can change it: chmod o-w ${shellQuote(path)}`;
+  return `${path} controls access and is writable by all users: run chmod o-w ${shellQuote(path)}`;
 }
 
 export function shellQuote(path: string): string {
@@ -132,12 +135,15 @@ function parseEntries(path: string, text: string): { readonly [name: string]: st
     const { name, value } = entry;
     const location = `${path}, line ${index + 1}: ${name}`;
     if (name.endsWith('-key') && !isValidKey(value)) {
-      const detail =
-        value.length === 40 ? 'characters that no key has' : `${value.length} characters`;
-      throwConfigError(`${location} has ${detail}, and a key has 40: copy the file as a whole`);
+      const detail = value.length === 40 ? 'invalid Z85 characters' : `${value.length} characters`;
+      throwConfigError(
+        `${location} has ${detail}, expected 40 characters of Z85: copy the complete file`,
+      );
     }
     const isConflicting = (entries.get(name) ?? value) !== value;
-    throwConfigErrorIf(isConflicting && `${location} is there twice, with two values: remove one`);
+    throwConfigErrorIf(
+      isConflicting && `${location} appears twice with different values: remove one`,
+    );
     entries.set(name, value);
   }
   return Object.fromEntries(entries);
@@ -165,7 +171,7 @@ export function writeKeyFile(
     writeFileSync(path, lines.join('\n'), { flag: 'wx', mode });
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
-    const detail = code === 'EEXIST' ? 'it is there already, and is left as it is' : message;
-    throwConfigError(`${path} cannot be written: ${detail}`);
+    const detail = code === 'EEXIST' ? 'it already exists and was not overwritten' : message;
+    throwConfigError(`cannot write ${path}: ${detail}`);
   }
 }

@@ -46,10 +46,15 @@ const NAME = /^[A-Za-z\d][\w.-]{0,63}$/;
 
 export function validateKeyName(name: string): string | null {
   if (!NAME.test(name)) {
-    return `${JSON.stringify(name)} is no name for a key: 1 to 64 letters, digits, ".", "_" or "-", and the first a letter or a digit`;
+    return (
+      `invalid key name ${JSON.stringify(name)}: use 1 to 64 letters, digits, ".", "_" or "-", ` +
+      'starting with a letter or a digit'
+    );
   }
   const isReserved = [CLUSTER_KEY_NAME, ...ROTATION_KEY_NAMES].includes(name);
-  return isReserved ? `${name} is what a key of the cluster is called: take another name` : null;
+  return isReserved
+    ? `the key name ${name} is reserved for a cluster key: choose another name`
+    : null;
 }
 
 /** What it throws names all that is wrong in the directory, and what mends it. */
@@ -78,9 +83,11 @@ export function readKeyring(directory: string): Keyring {
   for (const [name, { publicKey, role }] of Object.entries(named)) {
     const path = clientPath(name);
     const duplicate = clients.get(publicKey);
-    throwConfigErrorIf(clusterKeys.has(publicKey) && `${path} holds the key of the cluster itself`);
     throwConfigErrorIf(
-      !!duplicate && `${path} holds the same key as ${duplicate.name}.key: remove one of them`,
+      clusterKeys.has(publicKey) && `${path} contains a cluster key: give the client its own key`,
+    );
+    throwConfigErrorIf(
+      !!duplicate && `${path} contains the same key as ${duplicate.name}.key: remove one of them`,
     );
     clients.set(publicKey, { name, role });
   }
@@ -93,12 +100,14 @@ export function readKeyring(directory: string): Keyring {
 
 function readClusterKeyPair(directory: string): KeyPair {
   const path = join(directory, `${CLUSTER_KEY_NAME}.key_secret`);
-  const remedy = 'raftmq keys new makes it, or copy it from another node';
-  throwConfigErrorIf(!existsSync(directory) && `there is no directory ${directory}: ${remedy}`);
+  const remedy = 'run raftmq keys new to create it, or copy it from another node';
+  throwConfigErrorIf(
+    !existsSync(directory) && `the key directory ${directory} does not exist: ${remedy}`,
+  );
   checkDirectory(directory);
   const hasPublicKeyOnly =
     !existsSync(path) && listDirectory(directory).includes(`${CLUSTER_KEY_NAME}.key`);
-  const hint = 'copy it from where cluster.key was made';
+  const hint = 'copy it from the directory where cluster.key was created';
   throwConfigErrorIf(hasPublicKeyOnly && `${path} is missing, and every node needs it: ${hint}`);
   return readKeyPair(path);
 }
@@ -143,18 +152,17 @@ export function listClientNames(directory: string): readonly string[] {
 export function readClientFile(path: string): { readonly publicKey: string; readonly role: Role } {
   const { publicKey, secretKey, metadata } = readKeyFile(path);
   const isSecret = secretKey !== null;
-  const remedy = 'leave the line secret-key out';
+  const remedy = 'remove the secret-key line';
   throwConfigErrorIf(
-    isSecret && `${path} holds a secret that belongs to the client alone: ${remedy}`,
+    isSecret && `${path} contains a secret key, which only the client should have: ${remedy}`,
   );
   const { role: declaredRole } = metadata;
   const role = ROLES.find((known) => known === declaredRole?.toLowerCase());
   if (role !== undefined) return { publicKey, role };
-  const found = declaredRole === undefined ? 'no role' : `role ${JSON.stringify(declaredRole)}`;
+  const found =
+    declaredRole === undefined ? 'no role' : `the invalid role ${JSON.stringify(declaredRole)}`;
   const others = ROLES.slice(1).join(' or ');
-  return throwConfigError(
-    `${path} says ${found}: write role = "read" under metadata, or ${others}`,
-  );
+  return throwConfigError(`${path} has ${found}: under metadata, set role = "read" (or ${others})`);
 }
 
 /**
@@ -220,11 +228,11 @@ export function readClientCredentials(file: string): ClientCredentials {
     const path = join(dirname(file), `${name}.key`);
     return existsSync(path) ? readKeyFile(path).publicKey : undefined;
   };
-  const remedy = "put the cluster's cluster.key beside it";
+  const remedy = "copy the cluster's cluster.key to the same directory";
   const serverKey =
     readSiblingKey(CLUSTER_KEY_NAME) ??
     metadata['server-key'] ??
-    throwConfigError(`${file} does not say which cluster it is for: ${remedy}`);
+    throwConfigError(`${file} has no server-key to identify the cluster: ${remedy}`);
   const next = readSiblingKey('next');
   return {
     name: metadata['name'] ?? basename(file).replace(/\.key_secret$/, ''),

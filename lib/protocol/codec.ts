@@ -73,8 +73,8 @@ export function encodeFields<T>(codec: Codec<T>, value: T): readonly unknown[] {
 /** The value that all of `fields` are. @throws {FieldFault} */
 export function decodeFields<T>(codec: Codec<T>, fields: FieldReader): T {
   const value = codec.decode(fields);
-  if (fields.remaining > 0) throw new FieldError(`${fields.remaining} fields too many`);
-  if (fields.body) throw new FieldError('a run where none belongs');
+  if (fields.remaining > 0) throw new FieldError(`unexpected extra fields: ${fields.remaining}`);
+  if (fields.body) throw new FieldError('unexpected body frame');
   return value;
 }
 
@@ -130,7 +130,7 @@ export const u32 = integer(0, 0xffff_ffff);
 
 export function string(lengthMax: number): Codec<string> {
   const isString = (value: unknown) => typeof value === 'string' && value.length <= lengthMax;
-  return scalar(isString, `a text of at most ${lengthMax} characters`);
+  return scalar(isString, `a string of at most ${lengthMax} characters`);
 }
 
 /** For a member that is left out unless it is true. */
@@ -181,7 +181,7 @@ export function list<T>(codec: Codec<T>): Codec<T[]> {
     decode(fields) {
       const length = index.decode(fields);
       if (length > fields.remaining)
-        throw new FieldError(`${fields.name} has more items than there are`);
+        throw new FieldError(`the length of ${fields.name} exceeds the number of remaining fields`);
       return Array.from({ length }, () => codec.decode(fields));
     },
   };
@@ -234,7 +234,9 @@ export function checked<T>(codec: Codec<T>, validate: (value: T) => string | nul
 
 /** The place before the first entry has neither. */
 export const entryId = checked<EntryId>(record({ index, term: termOrNone }), (id) =>
-  (id.index === 0) === (id.term === 0) ? null : 'an entry has an index or a term, but not both',
+  (id.index === 0) === (id.term === 0)
+    ? null
+    : 'the index and term of an entry must both be zero or both be positive',
 );
 
 /** A shape for each of several types that the member `Key` tells apart, without that. */
@@ -262,7 +264,7 @@ export function variant<T extends Record<Key, string>, Key extends string>(
     decode(fields, into = {}) {
       const code = fields.next();
       const name = byCode.get(code);
-      if (name === undefined) throw new FieldError(`an unknown ${key}, ${quote(code)}`);
+      if (name === undefined) throw new FieldError(`unknown ${key} ${quote(code)}`);
       (into as Record<string, unknown>)[key] = name;
       return variants[name].decode(fields, into) as unknown as T;
     },

@@ -125,7 +125,7 @@ export function decodeEvent(topic: Uint8Array, body: Uint8Array): DecodedEvent |
   if (typeof event === 'string') return event;
   const { node, at, seq } = event;
   const header = is.tryDecodeFields(EVENT_HEADER, new is.FieldReader([node, at, seq]));
-  if (typeof header === 'string') return `an event where ${header}`;
+  if (typeof header === 'string') return `invalid event: ${header}`;
   return { topic: Buffer.from(topic).toString('utf8'), event: event as DecodedEvent['event'] };
 }
 
@@ -165,26 +165,26 @@ export function decodeHeartbeat(
   body: Uint8Array,
   identity: NodeIdentity,
 ): PeerHeartbeat | string {
-  if (Buffer.compare(topic, HEARTBEAT_TOPIC_BYTES) !== 0) return 'an event that is no beat';
-  if (body.length > HEARTBEAT_BYTES_MAX) return `a beat of ${body.length} bytes`;
+  if (Buffer.compare(topic, HEARTBEAT_TOPIC_BYTES) !== 0) return 'the event is not a heartbeat';
+  if (body.length > HEARTBEAT_BYTES_MAX) return `heartbeat is too large: ${body.length} bytes`;
   const event = unpackMap(body);
-  if (typeof event === 'string') return `a beat that is no event: ${event}`;
+  if (typeof event === 'string') return `malformed heartbeat: ${event}`;
   const { cluster, leader, incarnation, term, round, commit, commitTerm, check } = event;
   if (cluster !== identity.cluster) {
-    return `a beat of cluster ${quote(cluster)}, where this is ${quote(identity.cluster)}`;
+    return `heartbeat is from cluster ${quote(cluster)}, expected ${quote(identity.cluster)}`;
   }
   const fields = [check, leader, incarnation, term, commit, commitTerm, round];
   const decoded = is.tryDecodeFields(HEARTBEAT_EVENT, new is.FieldReader(fields));
-  if (typeof decoded === 'string') return `a beat where ${decoded}`;
+  if (typeof decoded === 'string') return `invalid heartbeat: ${decoded}`;
   const { check: actual, leader: from, incarnation: senderIncarnation } = decoded;
   const heartbeat = { kind: 'Heartbeat', ...decoded.heartbeat } as const;
-  if (from === identity.node) return `a beat of server ${from}, which is this one`;
+  if (from === identity.node) return `heartbeat is from node ${from}, which is this node's own ID`;
   const { check: expected } = createHeartbeatFields(heartbeat, {
     ...identity,
     node: from,
     incarnation: senderIncarnation,
   });
-  if (actual !== expected) return 'a beat with a wrong checksum';
+  if (actual !== expected) return 'heartbeat checksum mismatch';
   return { from, incarnation: senderIncarnation, heartbeat };
 }
 

@@ -60,7 +60,8 @@ export class Authenticator {
   ) {
     if (!hasCurve) {
       throw new ConfigError([
-        'access.keys: the ZeroMQ of this machine was built without CURVE, which keys need: install the package zeromq as it is published (npm install zeromq), or build libzmq with libsodium',
+        'access.keys: this build of ZeroMQ does not support CURVE, which authentication requires: ' +
+          'install the published zeromq package (npm install zeromq), or build libzmq with libsodium',
       ]);
     }
     this.plain = plain;

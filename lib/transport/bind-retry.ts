@@ -50,16 +50,16 @@ async function describeTransientError({ address, cause }: ListenError): Promise<
   const { code = '' } = cause as NodeJS.ErrnoException;
   if (code === 'EADDRINUSE') {
     const isEphemeral = await isUsedByConnectionsOnly(Number(port));
-    const reason = `nobody listens there, but a connection from this machine was given port ${port}`;
+    const reason = `port ${port} has no listener, but an outgoing connection from this host is using it`;
     return isEphemeral ? `${reason}; ${formatReserveHint([port])}` : null;
   }
   if (isAddress(host) || !NAME_ERROR_CODES.includes(code)) return null;
-  const remedy = 'correct the name, or what /etc/hosts or the name server says of it';
+  const remedy = 'correct the host name, or its entry in /etc/hosts or DNS';
   try {
-    return `${host} is ${await resolveHost(host)}, which is not on this machine; ${remedy}`;
+    return `${host} resolves to ${await resolveHost(host)}, which is not a local address; ${remedy}`;
   } catch (error) {
     const { code: lookupCode } = error as NodeJS.ErrnoException;
-    return `the name ${host} cannot be looked up (${lookupCode}); ${remedy}`;
+    return `cannot resolve the host name ${host} (${lookupCode}); ${remedy}`;
   }
 }
 
@@ -67,7 +67,10 @@ async function describeTransientError({ address, cause }: ListenError): Promise<
 const NAME_ERROR_CODES = ['ENODEV', 'EADDRNOTAVAIL', 'ENOTFOUND', 'EAI_AGAIN'];
 
 function formatReserveHint(ports: readonly (number | string)[]): string {
-  return `give this node ports below ${readEphemeralRange().first}, or have the system keep these free: sysctl net.ipv4.ip_local_reserved_ports=${ports.join(',')}`;
+  return (
+    `use ports below ${readEphemeralRange().first} for this node, or reserve its ports with ` +
+    `sysctl net.ipv4.ip_local_reserved_ports=${ports.join(',')}`
+  );
 }
 
 /** In hexadecimal: `0: 0100007F:9FC7 00000000:0000 0A`, place, local address, the other one, state. */

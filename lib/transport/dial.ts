@@ -120,7 +120,7 @@ export class Dial<S extends Dealer | Subscriber> {
     } catch (error) {
       socket?.close();
       const { code, message } = error as NodeJS.ErrnoException;
-      this.openError = `no socket could be opened: ${message}`;
+      this.openError = `cannot open a socket: ${message}`;
       // others may be closed soon
       if (code !== 'EMFILE') onError(error);
       this.redial(REOPEN_DELAY_MS);

@@ -114,12 +114,15 @@ function describeBindError(
 ): string {
   switch (code) {
     case 'EADDRINUSE':
-      return `the port is in use; stop what listens there (a node or cluster that was started elsewhere? lsof -i ${/:\d+/.exec(endpoint)} tells), or give this node another port`;
+      return (
+        'the port is in use; stop the process that listens on it (possibly another node; find it ' +
+        `with lsof -i ${/:\d+/.exec(endpoint)}), or give this node another port`
+      );
     case 'EADDRNOTAVAIL':
     case 'ENODEV': // what libzmq makes of a name that it cannot look up, and of IPv6 where there is none
-      return 'that address is not on this machine; give one that is, or start this node where it is';
+      return 'the address is not local; use an address of this host, or start the node on the host that has it';
     case 'EACCES':
-      return 'this user may not listen there; give this node a port above 1023';
+      return 'permission denied; give this node a port above 1023';
     default:
       return `${message}; give this node another address`;
   }

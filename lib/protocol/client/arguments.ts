@@ -110,7 +110,7 @@ const ARGUMENT_TYPES: {
     },
   },
   quorum: {
-    expected: `a list of at most ${QUORUM_MAX} integers, the quorumId of nodes`,
+    expected: `a list of at most ${QUORUM_MAX} integers, each the quorumId of a node`,
     read: readQuorum,
   },
   member: UINT,
@@ -178,7 +178,11 @@ function checkSize(value: Raw, context: ParseContext): Raw {
   // as its writer measures it: of a str or bin the content, of anything else the msgpack
   const { length } = readBytes(value) ?? textBytes(value);
   if (length <= max) return value;
-  return throwInvalid(context, `a value of ${length} bytes; at most ${max} are taken`, 'TOO_LARGE');
+  return throwInvalid(
+    context,
+    `the value has ${length} bytes, but the limit is ${max} (client.valueBytes)`,
+    'TOO_LARGE',
+  );
 }
 
 /** What follows the header of a str, or all of anything else. */
@@ -205,7 +209,7 @@ function readNode(raw: Raw, outer: ParseContext, name: string, argument: Argumen
   const table = argument.fields as (typeof OPERATIONS)['member.add']['args']['node']['fields'];
   const { http: _, version, ...node } = parseArguments(context, fields, table);
   if (new Set([node.peer, node.client, node.events]).size < 3) {
-    throwInvalid(context, 'peer, client and events must be three endpoints, and two are the same');
+    throwInvalid(context, 'peer, client and events must be three different endpoints');
   }
   return version ? { ...node, version } : node;
 }
@@ -298,7 +302,10 @@ function rejectUnknownArguments(
   names: readonly string[],
 ): void {
   const unknown = [...input].find(([name, raw]) => !names.includes(name) && !isNil(raw));
-  const hint = names.length === 0 ? 'there are none' : `known are ${names.join(', ')}`;
+  const hint =
+    names.length === 0
+      ? 'this operation takes no arguments'
+      : `valid arguments are ${names.join(', ')}`;
   if (unknown) throwInvalid(context, `unknown argument ${quote(unknown[0])}; ${hint}`);
 }
 

@@ -78,10 +78,11 @@ function validateSessionFields(
   { args }: OperationSpec,
 ): string | null {
   if (session === null) return null;
-  if (takesSessionSeq(op))
-    return seq === null ? 'a write within a session has a seq as well' : null;
-  if (!args['session']) return 'a session is not opened within another';
-  return seq === null ? null : 'takes no seq: it may be repeated as often as you like';
+  if (takesSessionSeq(op)) return seq === null ? 'a write in a session requires seq' : null;
+  if (!args['session']) return 'cannot open a session inside another session; omit session';
+  return seq === null
+    ? null
+    : 'this operation takes no seq because it is always safe to retry; omit seq';
 }
 
 /** The changes of members that a request asks for, why it cannot be taken, or null if it asks for none. */

@@ -116,20 +116,20 @@ export const OPERATIONS = {
   put: {
     ...WRITE_KEY,
     args: { key: KEY, value: VALUE, lease: LEASE_OPTION },
-    help: 'write VALUE, which is JSON or else plain text, under KEY',
+    help: 'set KEY to VALUE, which is parsed as JSON or else stored as a string',
   },
   get: {
     ...READ,
     touches: 'key',
     isStep: true,
     args: { key: KEY, ...READ_OPTIONS },
-    help: 'read KEY',
+    help: 'read the value of KEY',
   },
-  delete: { ...WRITE_KEY, args: { key: KEY }, help: 'remove KEY' },
+  delete: { ...WRITE_KEY, args: { key: KEY }, help: 'delete KEY' },
   cas: {
     ...WRITE_KEY,
     args: { key: KEY, expect: EXPECT, value: VALUE, lease: { ...LEASE_OPTION, since: 3 } },
-    help: 'write VALUE under KEY if it is as expected: absent, rev:N, or the value it must have',
+    help: 'set KEY to VALUE if KEY matches the expectation: absent, rev:N, or a value',
   },
   range: {
     ...READ,
@@ -151,25 +151,25 @@ export const OPERATIONS = {
     ...READ,
     touches: 'keys',
     args: { since: COUNT, prefix: BOUND, limit: LIMIT, ...READ_OPTIONS },
-    help: 'list what was written after the rev SINCE',
+    help: 'list the changes after revision SINCE',
   },
   'lease.grant': {
     ...LEASE,
     renewsTtl: true,
     args: { ttl: TTL },
-    help: 'grant a lease that lives for TTL ms unless it is kept',
+    help: 'grant a lease that expires after TTL ms unless it is renewed',
   },
   'lease.keep': {
     ...LEASE,
     renewsTtl: true,
     isIdempotent: true,
     args: { lease: NUMBER },
-    help: 'let a lease live for its ttl again',
+    help: 'renew a lease for its full TTL',
   },
   'lease.revoke': {
     ...LEASE,
     args: { lease: NUMBER },
-    help: 'end a lease now, and delete its keys',
+    help: 'revoke a lease and delete its keys',
   },
   'session.open': {
     ...SESSION,
@@ -183,30 +183,38 @@ export const OPERATIONS = {
     args: { session: { ...NUMBER, defaultFrom: 'session' } },
   },
   'session.close': { ...SESSION, args: { session: { ...NUMBER, defaultFrom: 'session' } } },
-  status: { ...LOCAL_QUERY, help: 'what one node says of itself' },
-  members: { ...LOCAL_QUERY, help: 'the nodes of the cluster' },
+  status: { ...LOCAL_QUERY, help: 'show the status of one node' },
+  members: { ...LOCAL_QUERY, help: 'list the members of the cluster' },
   digest: { ...LOCAL_QUERY, since: 3 },
-  page: { ...LOCAL_QUERY, since: 3, help: 'a link to the live page of a node, good for a minute' },
+  page: {
+    ...LOCAL_QUERY,
+    since: 3,
+    help: "get a link to a node's dashboard, valid for one minute",
+  },
   'member.add': {
     ...CHANGE,
     args: { node: NEW_NODE, learner: { type: 'boolean', optional: true, defaultValue: false } },
   },
-  'member.promote': { ...CHANGE, args: MEMBER_ARGS, help: 'let the learner ID vote' },
-  'member.demote': { ...CHANGE, args: MEMBER_ARGS, help: 'make a learner of the voter ID' },
-  'member.remove': { ...CHANGE, args: MEMBER_ARGS, help: 'remove the node ID, which stops' },
+  'member.promote': { ...CHANGE, args: MEMBER_ARGS, help: 'promote learner ID to a voter' },
+  'member.demote': { ...CHANGE, args: MEMBER_ARGS, help: 'demote voter ID to a learner' },
+  'member.remove': {
+    ...CHANGE,
+    args: MEMBER_ARGS,
+    help: 'remove node ID from the cluster; the node then exits',
+  },
   'member.update': { ...CHANGE, args: { node: KNOWN_NODE } },
   'member.change': { ...CHANGE, args: { changes: { type: 'changes' } } },
   transfer: {
     ...CHANGE,
     kind: 'transfer',
     args: { to: { ...MEMBER, optional: true } },
-    help: 'let another node lead: ID, or the first that is ready',
+    help: 'transfer leadership to node ID, or to the first voter that is ready',
   },
   snapshot: {
     ...LOCAL_QUERY,
     kind: 'snapshot',
     role: 'admin',
-    help: 'make a node take a snapshot of its database now',
+    help: "take a snapshot of one node's database now",
   },
 } as const satisfies Record<string, OperationSpec>;
 
@@ -235,7 +243,10 @@ const BY_NAME: ReadonlyMap<string, OperationSpec> = new Map(Object.entries(OPERA
 
 /** What is said of what came with a later version than the cluster has switched on. */
 export function formatVersionError(feature: string, since: number, version: number): string {
-  return `${feature} needs version ${since} of the cluster, which has ${version}: it is switched on once every node runs a program that speaks it`;
+  return (
+    `${feature} requires cluster version ${since}, but the cluster is at version ${version}; ` +
+    'it is enabled once every node runs a release that supports it'
+  );
 }
 
 /** The operation that a request names, or undefined: a state machine of a user has others. */

@@ -122,11 +122,11 @@ export function decodeRequest(frame: Uint8Array, limits?: RequestLimits): Reques
   const name = op ? readString(op) : null;
   if (name === null) return { id, refusal: badRequest('op must be a string') };
   if (name.length > NAME_BYTES_MAX) {
-    return { id, refusal: errorReply('UNKNOWN_OP', `no operation is called ${quote(name)}`) };
+    return { id, refusal: errorReply('UNKNOWN_OP', `unknown operation ${quote(name)}`) };
   }
   const bytesMax = limits ? limits.valueBytes + REQUEST_OVERHEAD_BYTES : frame.length;
   if (frame.length > bytesMax) {
-    const message = `a request of ${frame.length} bytes; at most ${bytesMax} are taken`;
+    const message = `the request has ${frame.length} bytes, but the limit is ${bytesMax}`;
     return { id, refusal: errorReply('TOO_LARGE', message) };
   }
   const timeoutMs = isPresent(fields, 'timeout')
@@ -139,7 +139,10 @@ export function decodeRequest(frame: Uint8Array, limits?: RequestLimits): Reques
   const hasClusterId = isPresent(fields, 'history') && findOperation(name) !== undefined;
   const history = hasClusterId ? readUintField(fields, 'history') : null;
   if (hasClusterId && !history) {
-    return { id, refusal: badRequest('history must be an integer from 1, as status tells it') };
+    return {
+      id,
+      refusal: badRequest('history must be an integer from 1: the cluster ID that status reports'),
+    };
   }
   const hasSession = isPresent(fields, 'session') || isPresent(fields, 'seq');
   const sessionFields = hasSession ? parseSessionFields(fields) : NO_SESSION;
@@ -167,7 +170,7 @@ function parseSessionFields(fields: Map<string, Raw>): SessionFields | string {
   }
   const session = readUintField(fields, 'session');
   const seq = readUintField(fields, 'seq');
-  if (session === null) return 'seq means nothing without session; leave it out';
+  if (session === null) return 'seq requires session; add session or omit seq';
   const acked = isPresent(fields, 'acked') ? readUintField(fields, 'acked') : 0;
   if (acked === null || acked >= (seq ?? 1)) return 'acked must be an integer below seq';
   for (const field of ['session', 'seq', 'acked']) fields.delete(field);

@@ -19,7 +19,7 @@ export function unpack(bytes: Uint8Array, dates = true): { readonly value: unkno
   const unpacked = unpackAt(bytes, 0, dates);
   if (typeof unpacked === 'string') return unpacked;
   const { value, end } = unpacked;
-  return end === bytes.length ? { value } : 'bytes follow the end of the value';
+  return end === bytes.length ? { value } : 'unexpected bytes after the end of the value';
 }
 
 /**
@@ -68,7 +68,7 @@ export function decodeWithoutMsgpackr(bytes: Buffer, start: number, dates: boole
 export function unpackMap(bytes: Uint8Array): Record<string, unknown> | string {
   const unpacked = unpack(bytes);
   if (typeof unpacked === 'string') return unpacked;
-  return isObject(unpacked.value) ? unpacked.value : 'not a map of names';
+  return isObject(unpacked.value) ? unpacked.value : 'not a map with string keys';
 }
 
 /** Whether an unpacked value was a map whose keys are all str. */

@@ -29,7 +29,7 @@ export function scanMap(bytes: Uint8Array, depthMax = DEPTH_MAX): Map<string, Ra
   const source = asBuffer(bytes);
   const count = readItemCount(source, 0x80);
   if (typeof count === 'string') return count;
-  if (count > FIELDS_MAX) return `a map with more than ${FIELDS_MAX} members`;
+  if (count > FIELDS_MAX) return `the map has more than ${FIELDS_MAX} fields`;
   const fields = new Map<string, Raw>();
   let at = headerBytes(source);
   for (let i = 0; i < count; i++) {
@@ -37,19 +37,19 @@ export function scanMap(bytes: Uint8Array, depthMax = DEPTH_MAX): Map<string, Ra
     const end = start < 0 ? start : valueEnd(source, at);
     if (end < 0)
       return start === NOT_A_STRING
-        ? `the name of member ${i} is not a string`
+        ? `the name of field ${i} is not a string`
         : describeScanError(end);
     if (end - start > NAME_BYTES_MAX) {
-      return `the name of member ${i} is longer than ${NAME_BYTES_MAX} bytes`;
+      return `the name of field ${i} is longer than ${NAME_BYTES_MAX} bytes`;
     }
     const name = decodeName(source, start, end);
-    if (name === null) return `the name of member ${i} is not UTF-8`;
+    if (name === null) return `the name of field ${i} is not UTF-8`;
     at = valueEnd(source, end, depthMax);
     if (at < 0) return describeScanError(at);
     fields.set(name, new Raw(source.subarray(end, at)));
-    if (fields.size !== i + 1) return `two members have the same name as member ${i}`;
+    if (fields.size !== i + 1) return `field ${i} has the same name as an earlier field`;
   }
-  return at === source.length ? fields : 'bytes follow the end of the map';
+  return at === source.length ? fields : 'unexpected bytes after the end of the map';
 }
 
 /** The items of an array of at most `itemsMax`, as views, or why there is none. */
@@ -57,7 +57,7 @@ export function scanArray(raw: Raw, itemsMax: number): readonly Raw[] | string {
   const source = asBuffer(raw.bytes);
   const count = readItemCount(source, 0x90);
   if (typeof count === 'string') return count;
-  if (count > itemsMax) return `an array with more than ${itemsMax} items`;
+  if (count > itemsMax) return `the array has more than ${itemsMax} items`;
   const items: Raw[] = [];
   let at = headerBytes(source);
   for (let i = 0; i < count; i++) {
@@ -66,7 +66,7 @@ export function scanArray(raw: Raw, itemsMax: number): readonly Raw[] | string {
     items.push(new Raw(source.subarray(at, end)));
     at = end;
   }
-  return at === source.length ? items : 'bytes follow the end of the array';
+  return at === source.length ? items : 'unexpected bytes after the end of the array';
 }
 
 /** The text of a msgpack str that is valid UTF-8, else null. */
@@ -118,7 +118,7 @@ export function isNil({ bytes }: Raw): boolean {
 /** Items of the array (`fix` is 0x90), or members of the map (0x80), that all of `source` should be. */
 function readItemCount(source: Buffer, fix: number): number | string {
   const tag = source[0];
-  if (tag === undefined) return 'no bytes';
+  if (tag === undefined) return 'the input is empty';
   if (tag >> 4 === fix >> 4) return tag & 0x0f;
   const isExpectedType = tag >> 1 === (fix === 0x80 ? 0xde : 0xdc) >> 1;
   if (isExpectedType && source.length < headerBytes(source)) return describeScanError(TRUNCATED);
@@ -126,7 +126,9 @@ function readItemCount(source: Buffer, fix: number): number | string {
   if (fix === 0x90) return 'not an array';
   // the encoders of msgpackr write objects as records of its own unless told otherwise
   const isRecord = tag === 0xd4 && source[1] === 0x72;
-  return isRecord ? 'a record of msgpackr (useRecords: false makes it a map)' : 'not a map';
+  return isRecord
+    ? 'found a msgpackr record instead of a map (set useRecords: false)'
+    : 'not a map';
 }
 
 function headerBytes(source: Buffer): number {

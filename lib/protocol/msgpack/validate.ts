@@ -55,7 +55,7 @@ export class Validator {
     this.bytesMax += 3 * text.length;
     // In a reply, msgpackr writes U+FFFD for a lone surrogate.
     if (this.#isReply || text.isWellFormed()) return text;
-    throw new UnsupportedValue('text with half a character (a lone surrogate)');
+    throw new UnsupportedValue('a string with a lone surrogate, which UTF-8 cannot encode');
   }
 
   #number(value: number): unknown {
@@ -113,11 +113,11 @@ export class Validator {
     if (types.isRegExp(value)) return this.#array([value.source, value.flags], depth);
     if (typeof value['then'] === 'function') return this.#reject('a promise: is an await missing?');
     if (types.isBoxedPrimitive(value)) {
-      return this.#reject(`an object around a ${typeof value.valueOf()}`);
+      return this.#reject(`a boxed ${typeof value.valueOf()}`);
     }
     const kind = Object.prototype.toString.call(value).slice(8, -1);
     if (kind !== 'Object' && Object.keys(value).length === 0) {
-      return this.#reject(`an object of the kind ${kind}, which shows nothing of what it holds`);
+      return this.#reject(`an object of type ${kind}, which has no enumerable properties`);
     }
     return this.#record(value, depth);
   }
@@ -125,7 +125,7 @@ export class Validator {
   #raw(bytes: Uint8Array): unknown {
     // Anything but exactly one value would corrupt the message around it.
     if (!this.#isReply && valueEnd(bytes, 0) !== bytes.length) {
-      return this.#reject('a Raw of no msgpack value');
+      return this.#reject('a Raw that does not contain exactly one msgpack value');
     }
     this.bytesMax += bytes.length;
     return new Raw(bytes);
@@ -215,7 +215,7 @@ function withWideHeader(map: Buffer, count: number, countWithOmitted: number): R
 
 function checkDepth(depth: number): void {
   if (depth < DEPTH_MAX) return;
-  throw new UnsupportedValue(`a value nested deeper than ${DEPTH_MAX} levels, or holding itself`);
+  throw new UnsupportedValue(`circular or nested deeper than ${DEPTH_MAX} levels`);
 }
 
 /** Collects the path of the value while the stack unwinds, so valid values pay nothing for it. */

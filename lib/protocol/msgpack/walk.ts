@@ -80,9 +80,9 @@ const FIXED_BYTES = [
 ];
 
 export function describeScanError(code: number): string {
-  if (code === TOO_DEEP) return 'nested too deep';
-  if (code === RESERVED) return 'the byte 0xc1, which msgpack does not use';
-  return 'bytes end before the value does';
+  if (code === TOO_DEEP) return 'the value is nested too deeply';
+  if (code === RESERVED) return 'found the byte 0xc1, which msgpack never uses';
+  return 'the value is truncated';
 }
 
 /** Where the text of the str at `at` starts, or NOT_TEXT, or SHORT. */

@@ -57,7 +57,7 @@ function inBody<T extends { readonly length: number }>(
       const items = read(fields.takeBody() ?? NO_BYTES, count, fields);
       if (typeof items === 'string') throw new is.FieldError(items);
       if (items.length === count) return items;
-      throw new is.FieldError(`${items.length} ${noun} in a run of ${count}`);
+      throw new is.FieldError(`expected ${count} ${noun} in the body, found ${items.length}`);
     },
   };
 }
@@ -250,8 +250,9 @@ export function decodePeerMessage(
   limits: { readonly recordBytes: number },
 ): PeerMessage | string {
   const [header, received] = frames;
-  if (!header || frames.length > 2) return `mail has 1 or 2 frames, not ${frames.length}`;
-  if (header.length > HEADER_BYTES_MAX) return `a header of ${header.length} bytes`;
+  if (!header || frames.length > 2)
+    return `a peer message must have 1 or 2 frames, not ${frames.length}`;
+  if (header.length > HEADER_BYTES_MAX) return `header is too large: ${header.length} bytes`;
   const items = decodeHeader(asBuffer(header), received, identity.version ?? NEWEST_VERSION);
   if (typeof items === 'string') return items;
   const addressError = validateAddressing(items, identity);
@@ -265,7 +266,7 @@ export function decodePeerMessage(
   fields.recordBytesMax = limits.recordBytes;
   const payload = is.tryDecodeFields(PAYLOAD, fields);
   if (typeof payload === 'string')
-    return `${opcodeName(items[OPCODE_INDEX])} from ${from}: ${payload}`;
+    return `invalid ${opcodeName(items[OPCODE_INDEX])} from node ${from}: ${payload}`;
   if (payload.kind === 'Introduction') return { ...payload, from, incarnation, cluster };
   if (OPCODES[payload.kind] >= OPCODES.Forward)
     return { ...payload, from, incarnation } as PeerMessage;
@@ -283,16 +284,19 @@ function decodeHeader(
   maxSupportedVersion: number,
 ): readonly unknown[] | string {
   const unpacked = unpackAt(header, 0);
-  if (typeof unpacked === 'string') return `a header that is not msgpack: ${unpacked}`;
+  if (typeof unpacked === 'string') return `header is not valid msgpack: ${unpacked}`;
   const { value, end } = unpacked;
-  if (end !== header.length - CHECKSUM_BYTES) return 'a header that does not end with a checksum';
-  if (!Array.isArray(value)) return 'a header that is not an array';
+  if (end !== header.length - CHECKSUM_BYTES) return 'header does not end with a checksum';
+  if (!Array.isArray(value)) return 'header is not an array';
   const version: unknown = value[0];
   if (!is.isUint(version) || version < OLDEST_VERSION || version > maxSupportedVersion) {
-    return `mail of version ${quote(version)}, where this program speaks up to ${maxSupportedVersion}: its sender runs a newer one`;
+    return (
+      `unsupported message version ${quote(version)}: this node supports versions up to ` +
+      `${maxSupportedVersion}; upgrade it if the sender runs a newer release`
+    );
   }
   const isIntact = readU32(header, end) === computeChecksum(header, value[OPCODE_INDEX], body);
-  return isIntact ? value : 'mail with a wrong checksum';
+  return isIntact ? value : 'message checksum mismatch';
 }
 
 /** Why mail with this head is not for us, or not from a peer. Whoever dials the wrong cluster is to be told. */
@@ -306,15 +310,18 @@ function validateAddressing(
   const isValidName =
     typeof senderCluster === 'string' && senderCluster.length <= CLUSTER_LENGTH_MAX;
   if (senderCluster !== cluster && !(isHello && isValidName)) {
-    return `mail of cluster ${quote(senderCluster)}, where this is ${quote(cluster)}`;
+    return `message is from cluster ${quote(senderCluster)}, expected ${quote(cluster)}`;
   }
-  if (!is.isUint(from) || from < 1 || from > is.NODE_MAX) return 'mail from nobody';
-  if (!is.isUint(incarnation)) return `mail from server ${from} without an incarnation`;
+  if (!is.isUint(from) || from < 1 || from > is.NODE_MAX) return 'message has no valid sender ID';
+  if (!is.isUint(incarnation)) return `message from node ${from} has no incarnation`;
   if (to !== node) {
-    return `server ${from} of cluster ${quote(senderCluster)} takes this for server ${quote(to)}, where it is server ${node}: correct its addresses`;
+    return (
+      `node ${from} of cluster ${quote(senderCluster)} addressed a message to node ${quote(to)}, ` +
+      `but this is node ${node}; correct the addresses in the sender's configuration`
+    );
   }
   const isDuplicateId = from === node && !isHello && opcode !== OPCODES.Refused;
   return isDuplicateId
-    ? `mail from server ${node}, which is this one: two nodes have one id`
+    ? `duplicate node ID: received a message from another node with ID ${node}`
     : null;
 }

@@ -47,13 +47,15 @@ export function decodeItems(
   const items: ReceivedForwardedItem[] = [];
   let at = 0;
   while (at < batch.length) {
-    if (batch.length - at < HEADER_BYTES) return `item ${items.length} of the run is cut short`;
+    if (batch.length - at < HEADER_BYTES) return `item ${items.length} of the batch is truncated`;
     const internalId = batch.readUIntLE(at, 6);
     const end = at + HEADER_BYTES + batch.readUInt32LE(at + 6);
-    if (end > batch.length) return `item ${items.length} of the run is cut short`;
-    if (items.length === count) return `more than ${count} items in the run`;
+    if (end > batch.length) return `item ${items.length} of the batch is truncated`;
+    if (items.length === count) return `the batch has more than ${count} items`;
     items.push({ internalId, frame: batch.subarray(at + HEADER_BYTES, end) });
     at = end;
   }
-  return items.length === count ? items : `${items.length} items in a run of ${count}`;
+  return items.length === count
+    ? items
+    : `expected ${count} items in the batch, found ${items.length}`;
 }

@@ -24,14 +24,14 @@ export const SNAPSHOT = is.checked(
     bytes: is.index,
     checksum: is.u32,
   }),
-  ({ index }) => (index > 0 ? null : 'a snapshot of nothing'),
+  ({ index }) => (index > 0 ? null : 'the snapshot index is 0'),
 );
 
 /** Adds that, from the next field. */
 export function withConfigurationIndex(snapshot: Snapshot, fields: is.FieldReader): Snapshot {
   const configurationIndex = is.index.decode(fields);
   if (configurationIndex <= snapshot.index) return { ...snapshot, configurationIndex };
-  throw new is.FieldError('a snapshot before its configuration');
+  throw new is.FieldError('the configuration index is greater than the snapshot index');
 }
 
 const RESULT = is.variant<is.Without<Message<'AppendEntriesReply'>, 'kind' | 'term'>, 'result'>(
@@ -49,7 +49,7 @@ const TERM = is.record({ term: is.term });
 function checkEntryTerm(term: Term, entry: EntryId): string | null {
   return entry.term <= term
     ? null
-    : `entry ${entry.index} of term ${entry.term}, a term to come after ${term}`;
+    : `entry ${entry.index} has term ${entry.term}, which is later than term ${term}`;
 }
 
 export const HEARTBEAT_CODEC = is.checked(
@@ -106,7 +106,7 @@ export function createRaftMessageCodecs(
       ({ term, snapshot, offset, chunk }) => {
         const end = offset + chunk.length;
         if (end <= snapshot.bytes) return checkEntryTerm(term, snapshot);
-        return `a chunk up to ${end}, beyond the end of a snapshot of ${snapshot.bytes} bytes`;
+        return `the chunk ends at offset ${end}, but the snapshot has only ${snapshot.bytes} bytes`;
       },
     ),
     InstallSnapshotReply: is.record({

@@ -139,7 +139,7 @@ function base64Tag(convert: (bytes: Buffer, location: Location) => Buffer): Tag 
 function validateMsgpack(bytes: Buffer, { path }: Location): Buffer {
   const end = valueEnd(bytes, 0);
   if (end === bytes.length) return bytes;
-  const reason = end < 0 ? describeScanError(end) : 'bytes follow the end of the value';
+  const reason = end < 0 ? describeScanError(end) : 'unexpected bytes after the end of the value';
   return throwConfigError(`${path} must hold exactly one msgpack value: ${reason}`);
 }
 

@@ -7,30 +7,53 @@ import { cpuUsedMs, type ShrinkResult, shrink } from './shrink.ts';
 import type { SystemUnderTest } from './system-under-test.ts';
 import { Violation } from './violation.ts';
 
-/** In how large a part of the runs each class of fault has to take effect, or nothing is proved by them. */
+/** The minimum fraction of runs in which each fault must take effect to count as tested. */
 const MIN_FAULT_RATE = 0.05;
-/** With fewer runs than this it may be chance. */
+/** With fewer runs than this, a low fault rate may be coincidence. */
 const MIN_RUNS_FOR_FAULT_RATE = 200;
-/** The same for what is rarer than faults: some of it comes once in many hundreds of runs. */
+/** The same threshold for coverage points, some of which occur once in hundreds of runs. */
 const MIN_RUNS_FOR_COVERAGE = 5000;
-/** Processor time for making a failing run small. */
+/** The CPU time budget for shrinking a failing run. */
 const SHRINK_SECONDS = 30;
 
 export type SimulateOptions = {
+  /** @default 1 */
   readonly firstSeed?: number;
+  /** The maximum number of consecutive seeds to run. */
   readonly seeds: number;
-  /** No run begins after so long; without end if left out. */
+  /**
+   * No new run starts after this many seconds.
+   * @default Infinity
+   */
   readonly seconds?: number;
-  /** Every seed is played twice: both runs must be the same. */
+  /**
+   * Runs each seed twice and fails if the two runs differ.
+   * @default false
+   */
   readonly twice?: boolean;
-  /** What is other than the seeds have it, for all runs. */
+  /** Overrides that are applied to the plan of every seed. */
   readonly changes?: PlanChanges;
 };
 
-/** The run that broke a rule, and the same made small. */
-export type SimulationFailure = { readonly whole: RunResult; readonly small: ShrinkResult };
+/** A failing run, as it was found and after shrinking. */
+export type SimulationFailure = {
+  readonly original: RunResult;
+  readonly shrunk: ShrinkResult;
+  /** @deprecated Use `original`. */
+  readonly whole: RunResult;
+  /** @deprecated Use `shrunk`. */
+  readonly small: ShrinkResult;
+};
 
-/** One seed after another, and what they came to in all. */
+/** The result of `simulate`. */
+export type SimulationResult = {
+  /** The first failing run, or null if all runs passed. */
+  readonly failed: SimulationFailure | null;
+  /** Statistics over all runs, such as the number of events, faults and leader changes. */
+  readonly summary: Readonly<Record<string, unknown>>;
+};
+
+/** Runs consecutive seeds and accumulates their statistics. */
 export class Campaign {
   readonly #startedMs = performance.now();
   readonly #startedCpuMs = cpuUsedMs();
@@ -47,47 +70,39 @@ export class Campaign {
   readonly faults = createCounters(FAULTS);
   readonly #runsWithFault = createCounters(FAULTS);
   readonly coverage = createCounters(COVERAGE_POINTS);
-  /** Of what users feel, the largest part of its bound that any run needed. */
+  /** For each latency bound, the highest ratio of measured time to limit in any run. */
   readonly #latencyRatios = createCounters(LATENCY_BOUNDS);
 
   /**
-   * Goes on until a run breaks a rule.
+   * Runs seeds until one fails or a limit is reached.
    *
-   * @param look is called after each run, and before one that failed is made small.
+   * @param onResult is called after each run, and before a failing run is shrunk.
    */
   async run<A>(
     system: SystemUnderTest<A>,
     { firstSeed = 1, seeds, seconds = Infinity, twice = false, changes = {} }: SimulateOptions,
-    onResult: (played: RunResult) => void = () => {},
+    onResult: (result: RunResult) => void = () => {},
   ): Promise<SimulationFailure | null> {
     for (let seed = firstSeed; seed < firstSeed + seeds && this.seconds < seconds; seed += 1) {
       const runWith = (changed: PlanChanges): Promise<RunResult> =>
         runPlan(generatePlan(seed, changed), system);
-      const played = await runWith(changes);
-      this.#add(played);
-      const isSame = !twice || played.violation || (await runWith(changes)).hash === played.hash;
+      const result = await runWith(changes);
+      this.#add(result);
+      const isSame = !twice || result.violation || (await runWith(changes)).hash === result.hash;
       const nondeterminism = new Violation(
         'determinism',
         `seed ${seed} produced two different runs`,
       );
-      const whole = isSame ? played : { ...played, violation: nondeterminism };
-      onResult(whole);
-      if (!isSame) return { whole, small: { changes, played: whole, runs: 0 } };
-      if (!whole.violation) continue;
-      return { whole, small: await shrink(whole, changes, runWith, SHRINK_SECONDS) };
+      const original = isSame ? result : { ...result, violation: nondeterminism };
+      onResult(original);
+      if (!isSame) return createFailure(original, { changes, played: original, runs: 0 });
+      if (!original.violation) continue;
+      return createFailure(original, await shrink(original, changes, runWith, SHRINK_SECONDS));
     }
     return null;
   }
 
-  #add({
-    events,
-    tally,
-    operations,
-    simulatedMs,
-    faults,
-    places: coverage,
-    service,
-  }: RunResult): void {
+  #add({ events, tally, operations, simulatedMs, faults, coverage, service }: RunResult): void {
     addTo(this.total, { seeds: 1, events, operations, simulatedMs, ...tally });
     addTo(this.faults, faults);
     addTo(this.coverage, coverage);
@@ -96,7 +111,7 @@ export class Campaign {
       this.#latencyRatios[name] = Math.max(this.#latencyRatios[name], service[name]);
   }
 
-  /** Processor time of this process since the campaign began, in s. */
+  /** The CPU time that this process has used since the campaign started. */
   get cpuSeconds(): number {
     return (cpuUsedMs() - this.#startedCpuMs) / 1000;
   }
@@ -105,19 +120,19 @@ export class Campaign {
     return (performance.now() - this.#startedMs) / 1000;
   }
 
-  /** Classes of faults that hardly ever took effect, though there were enough runs for it. */
+  /** The faults that almost never took effect. Empty until there are enough runs to judge. */
   get idleFaults(): readonly Fault[] {
     if (this.total.seeds < MIN_RUNS_FOR_FAULT_RATE) return [];
     return FAULT_NAMES.filter((name) => this.faultRate(name) < MIN_FAULT_RATE);
   }
 
-  /** What no run came to, though there were enough of them. */
+  /** The coverage points that no run reached. Empty until there are enough runs to judge. */
   get missedCoverage(): readonly CoveragePoint[] {
     if (this.total.seeds < MIN_RUNS_FOR_COVERAGE) return [];
     return COVERAGE_POINT_NAMES.filter((name) => this.coverage[name] === 0);
   }
 
-  /** In how large a part of the runs a class of faults took effect. */
+  /** Returns the fraction of runs in which a fault took effect. */
   faultRate(name: Fault): number {
     return this.#runsWithFault[name] / Math.max(1, this.total.seeds);
   }
@@ -148,6 +163,10 @@ export class Campaign {
       service: this.#latencyRatios,
     };
   }
+}
+
+function createFailure(original: RunResult, shrunk: ShrinkResult): SimulationFailure {
+  return { original, shrunk, whole: original, small: shrunk };
 }
 
 function addTo<Name extends string>(

@@ -6,7 +6,7 @@ import { proposedRequestIds } from '../raft/proposals.ts';
 import type { Configuration } from '../raft/types.ts';
 import { isSpare } from './identity.ts';
 
-/** Rare things that runs must come to, or they prove little: what each is, by name. */
+/** Rare situations that a campaign must reach to be meaningful, each with its description. */
 export const COVERAGE_POINTS = {
   conflict: 'a follower rejects entries because of a log conflict',
   replaced: 'entries are overwritten by those of another leader',
@@ -60,7 +60,7 @@ export type CoveragePoint = keyof typeof COVERAGE_POINTS;
 
 export const COVERAGE_POINT_NAMES = Object.keys(COVERAGE_POINTS) as readonly CoveragePoint[];
 
-/** Refusals that show that a client came to one. */
+/** The coverage points that are reached when a client receives these error codes. */
 export const COVERAGE_POINT_BY_ERROR: Readonly<Record<string, CoveragePoint>> = {
   LEADERSHIP_LOST: 'leadershipLost',
   TIMEOUT: 'timeout',
@@ -70,17 +70,17 @@ export const COVERAGE_POINT_BY_ERROR: Readonly<Record<string, CoveragePoint>> = 
   LEASE_EXPIRED: 'leaseExpired',
 };
 
-/** A turn, and what was so before it. */
+/** The inputs and output of a turn, and the state before it. */
 type ObservedTurn = Output & {
   readonly before: StateSummary;
   readonly inputs: Turn['inputs'];
-  /** A leader has ceased to lead. */
+  /** True if the node stepped down in this turn. */
   readonly lostLeadership: boolean;
-  /** What a leader has made of which configuration, if it has changed it. */
+  /** The configuration change that a leader appended in this turn, if any. */
   readonly change: { readonly now: Configuration; readonly previous: Configuration } | null;
 };
 
-/** How a turn shows that it came to one; the judge counts the others. */
+/** Predicates for the coverage points that one turn reveals. Other code counts the rest. */
 const DETECTORS: { readonly [P in CoveragePoint]?: (turn: ObservedTurn) => boolean } = {
   conflict: ({ messagesAfterSync }) =>
     messagesAfterSync.some(
@@ -106,7 +106,7 @@ const DETECTORS: { readonly [P in CoveragePoint]?: (turn: ObservedTurn) => boole
   staleLeader: ({ messages }) =>
     messages.some(({ message: m }) => m.kind === 'HeartbeatReply' && m.round === 0),
   busy: ({ rejected }) => rejected.some(({ reason }) => reason === 'Busy'),
-  // a round takes more than the turn in which it was asked for
+  // A heartbeat round takes more than one turn, so a read confirmed immediately used the lease.
   leaseRead: ({ readable, inputs }) =>
     inputs.some(
       (input) =>
@@ -115,7 +115,7 @@ const DETECTORS: { readonly [P in CoveragePoint]?: (turn: ObservedTurn) => boole
         readable.some(({ requestIds }) => requestIds === input.requestIds),
     ),
   transferred: ({ transferred, state }) => transferred.some(({ leader }) => leader !== state.id),
-  // what came with the turn itself was not under way
+  // Requests that arrived in this turn were not yet in flight.
   refusedRead: ({ rejected, lostLeadership, inputs }) => {
     const fresh = new Set(lostLeadership ? inputs.flatMap(getRequestIds) : []);
     return (
@@ -130,7 +130,7 @@ const DETECTORS: { readonly [P in CoveragePoint]?: (turn: ObservedTurn) => boole
   joined: ({ change }) => change?.now.outgoing.length === 0 && change.now.voters.some(isSpare),
   snapshotSent: ({ snapshotActions }) => snapshotActions.some(({ kind }) => kind === 'send'),
   snapshotAgain: ({ snapshotActions }) =>
-    snapshotActions.some((shipment) => shipment.kind === 'send' && shipment.attempt > 1),
+    snapshotActions.some((action) => action.kind === 'send' && action.attempt > 1),
   snapshotResumed: ({ snapshotActions }) =>
     snapshotActions.some(
       (action) =>
@@ -147,7 +147,7 @@ const DETECTOR_ENTRIES = Object.entries(DETECTORS) as [
   NonNullable<(typeof DETECTORS)[CoveragePoint]>,
 ][];
 
-/** Counts what one turn came to: `before` is what was so when it began. */
+/** Counts the coverage points that one turn reached. `before` is the state at its start. */
 export function countCoverage(
   counts: Record<CoveragePoint, number>,
   before: StateSummary,

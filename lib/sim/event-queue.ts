@@ -1,14 +1,14 @@
 type ScheduledEvent = { readonly at: number; readonly run: () => void };
 
-/** Events between two trips of the real event loop: signals and output must get their turn. */
+/** Yield to the real event loop after this many events, so that signals and output are handled. */
 const EVENTS_PER_YIELD = 4096;
 
-/** What will happen when, in simulated ms; what falls on the same moment happens in order. */
+/** The simulated clock and its scheduled events. Events with the same time run in FIFO order. */
 export class EventQueue {
   now = 0;
   events = 0;
   #wasCancelled = false;
-  /** What is due last comes first, so that the next is taken from the end. */
+  /** Sorted by descending time, so that the next event can be popped from the end. */
   readonly #items: ScheduledEvent[] = [];
 
   after(ms: number, run: () => void): void {
@@ -22,16 +22,15 @@ export class EventQueue {
     this.#items.splice(low, 0, { at, run });
   }
 
-  /** Said by what was due and has been called off meanwhile: it does nothing, and is no event. */
+  /** Called by an event that was cancelled and does nothing, so that it is not counted. */
   markCancelled(): void {
     this.#wasCancelled = true;
     this.events -= 1;
   }
 
   /**
-   * Lets things happen until `isOver`, which is asked after each, or until `end`. Each event is over,
-   * with all the promises that it settled and all that these settled, before the next one happens: as
-   * in a real process, where microtasks are done before the event loop moves on.
+   * Runs events until time `end`, or until `isDone` returns true after an event. As in a real
+   * process, all microtasks that an event causes finish before the next event runs.
    */
   runUntil(end: number, isDone: () => boolean): Promise<void> {
     return new Promise((resolve, reject) => {
@@ -40,7 +39,7 @@ export class EventQueue {
         try {
           do {
             if (!this.#step(end) || isDone()) return resolve();
-            // what did nothing has settled no promise either
+            // A cancelled event queues no microtasks, so there is nothing to wait for.
           } while (this.#wasCancelled);
         } catch (reason) {
           return reject(reason);
@@ -48,7 +47,8 @@ export class EventQueue {
         count += 1;
         void RESOLVED.then(count % EVENTS_PER_YIELD === 0 ? yieldToEventLoop : afterMicrotasks);
       };
-      // What is queued for the next tick runs once no microtask is left, however many there will be.
+      // A `nextTick` callback that is queued from a microtask runs once the microtask queue is
+      // empty.
       const afterMicrotasks = (): void => process.nextTick(next);
       const yieldToEventLoop = (): void => {
         setImmediate(next);
@@ -57,7 +57,9 @@ export class EventQueue {
     });
   }
 
-  /** @returns false, with the clock at `end`, if nothing happens until then. */
+  /**
+   * Runs the next event. If none is due by `end`, advances the clock to `end` and returns false.
+   */
   #step(end: number): boolean {
     const next = this.#items.at(-1);
     if (!next || next.at > end) {
@@ -73,5 +75,5 @@ export class EventQueue {
   }
 }
 
-/** Its `then` queues a microtask for a part of what `queueMicrotask` costs. */
+/** Calling `then` on this promise queues a microtask more cheaply than `queueMicrotask`. */
 const RESOLVED = Promise.resolve();

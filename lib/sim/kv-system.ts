@@ -12,7 +12,7 @@ import type { ClientsPlan } from './plan.ts';
 import type { Prng } from './prng.ts';
 import type { SessionWorkload, SystemUnderTest, Workload } from './system-under-test.ts';
 
-/** So little history is kept that clients meet its end. */
+/** The change log is kept short, so that clients run into compaction. */
 const LIMITS = {
   valueBytes: 1 << 16,
   history: { revs: 50, bytes: 1 << 20 },
@@ -21,6 +21,7 @@ const LIMITS = {
   digestEvery: 16,
 };
 
+/** raftmq's key-value database as a system under test. */
 export const kvSystem: SystemUnderTest<KvRequest> = {
   openMachine: (tables) => openInMemory(tables, LIMITS),
   asking: ({ clients }) => new KvWorkload(clients),
@@ -30,7 +31,7 @@ export const kvSystem: SystemUnderTest<KvRequest> = {
   },
   digest: (stateMachine) => {
     if (!(stateMachine instanceof SnapshottableKvStateMachine)) return '';
-    // what nodes tell each other of their databases must be as equal as these are
+    // Include the digest that nodes exchange, which must match whenever the databases match.
     const { index, sum } = stateMachine.digests.recent.at(-1) ?? { index: 0, sum: 0 };
     return `${stateMachine.digest()} ${index} ${sum}`;
   },
@@ -40,13 +41,16 @@ export const kvSystem: SystemUnderTest<KvRequest> = {
 
 const WRITES: readonly string[] = ['put', 'delete', 'cas', 'txn', 'lease.grant', 'lease.keep'];
 
-/** Half of what they ask reads. Values are unique, so that each names the request that wrote it. */
+/**
+ * The key-value workload. Half of its requests are reads, and each written value identifies its
+ * request.
+ */
 class KvWorkload implements Workload<KvRequest> {
   readonly sessions?: SessionWorkload<KvRequest>;
   readonly #plan: ClientsPlan;
-  /** The last rev and value that they have seen of each key. */
+  /** The last rev and value that any client has seen for each key. */
   readonly #known = new Map<string, { rev: number; value: string | null }>();
-  /** The newest first. */
+  /** The granted leases, newest first. */
   readonly #leases: number[] = [];
 
   constructor(plan: ClientsPlan) {
@@ -58,7 +62,7 @@ class KvWorkload implements Workload<KvRequest> {
     const { hasTransactions, hasLeases, paddingBytes } = this.#plan;
     const roll = prng.between(0, 1);
     const key = this.#generateKey(prng);
-    const value = `${id}:${'.'.repeat(prng.whole(0, paddingBytes))}`;
+    const value = `${id}:${'.'.repeat(prng.integer(0, paddingBytes))}`;
     let request = this.#generateWrite(prng, key, value);
     if (roll < 0.5) request = this.#generateRead(key, roll * 2);
     else if (hasTransactions && roll < 0.58) request = this.#generateTxn(prng, id);
@@ -66,7 +70,7 @@ class KvWorkload implements Workload<KvRequest> {
   }
 
   #generateKey(prng: Prng): string {
-    return `k${prng.whole(1, this.#plan.keys)}`;
+    return `k${prng.integer(1, this.#plan.keys)}`;
   }
 
   #generateWrite(prng: Prng, key: string, value: string): KvRequest {
@@ -76,7 +80,10 @@ class KvWorkload implements Workload<KvRequest> {
     return { op: 'cas', key, expect: this.#generateExpectation(prng, key), value };
   }
 
-  /** Mostly what is probably true, so that a part of the conditions hold. */
+  /**
+   * Generates a condition that is usually based on the last known state, so that some conditions
+   * hold.
+   */
   #generateExpectation(prng: Prng, key: string): KvExpectation {
     const seen = this.#known.get(key);
     if (!seen || seen.value === null || prng.happens(0.2)) return { absent: true };
@@ -89,28 +96,28 @@ class KvWorkload implements Workload<KvRequest> {
     if (roll < 0.08) return { op: 'get', key, read: 'stale' };
     if (roll < 0.16) return { op: 'get', key, read: 'stale', atLeast: last };
     if (hasTransactions && roll < 0.22) return { op: 'range', prefix: 'k' };
-    // from the beginning, which is gone in the end
+    // Request all changes from rev 0, which is eventually compacted.
     if (hasTransactions && roll < 0.23) return { op: 'changes', since: 0 };
     if (hasTransactions && roll < 0.28) return { op: 'changes', since: Math.max(0, last - 3) };
     return { op: 'get', key, read: hasLeaseReads && roll < 0.5 ? 'lease' : 'linearizable' };
   }
 
   #generateTxn(prng: Prng, id: number): KvRequest {
-    const conditions = Array.from({ length: prng.whole(1, 2) }, (): KvCondition => {
+    const conditions = Array.from({ length: prng.integer(1, 2) }, (): KvCondition => {
       const key = this.#generateKey(prng);
       return { key, expect: this.#generateExpectation(prng, key) };
     });
     const steps = (branch: string): KvRequest[] =>
-      Array.from({ length: prng.whole(1, 3) }, (_, i) => {
+      Array.from({ length: prng.integer(1, 3) }, (_, i) => {
         const key = this.#generateKey(prng);
         if (prng.happens(0.3)) return { op: 'get', key };
         return this.#generateWrite(prng, key, `${id}:${branch}${i}`);
       });
-    // biome-ignore lint/suspicious/noThenProperty: that is its name in the protocol
+    // biome-ignore lint/suspicious/noThenProperty: the protocol names this field `then`
     return { op: 'txn', if: conditions, then: steps('t'), else: steps('e') };
   }
 
-  /** Grants, keeps, uses or revokes a lease, instead of what it would ask. */
+  /** Replaces `request` with one that grants, renews, uses or revokes a lease. */
   #generateLeaseRequest(prng: Prng, request: KvRequest, id: number): KvRequest {
     const roll = prng.between(0, 1);
     if (this.#leases.length === 0 || roll < 0.15)
@@ -143,7 +150,7 @@ class KvWorkload implements Workload<KvRequest> {
 
 const ACKED_EVERY = 8;
 
-/** Each client has one write under way at a time. */
+/** Creates the session logic for clients that have one write in flight at a time. */
 function createSessionWorkload({ ttlMs }: ClientsPlan): SessionWorkload<KvRequest> {
   return {
     open: { op: 'session.open', ttl: ttlMs },
@@ -153,7 +160,7 @@ function createSessionWorkload({ ttlMs }: ClientsPlan): SessionWorkload<KvReques
       if (!WRITES.includes(request.op)) return request;
       const seq = session.next;
       session.next += 1;
-      // now and then: until then a copy of any write may find its reply
+      // Acknowledge only occasionally, so that late duplicates can still find their cached reply.
       const acked = seq % ACKED_EVERY === 0 ? { acked: seq - 1 } : {};
       return { ...request, session: session.id, seq, ...acked };
     },

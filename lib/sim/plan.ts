@@ -7,33 +7,43 @@ import { isSpare, SPARES } from './identity.ts';
 import { derivePrng, type Prng } from './prng.ts';
 
 /**
- * What one seed plays: every seed draws its own size, speeds and troubles, and leaves some kinds of
- * trouble out, so that rare combinations come up. Times in simulated ms; `part` is a share of all
- * cases.
+ * The parameters of one run. Each seed generates its own cluster size, timings and faults, and
+ * disables some kinds of fault, so that rare combinations occur. Times are in simulated
+ * milliseconds. Fields named `part` or `parts` are probabilities.
  */
 export type Plan = Readonly<ReturnType<typeof generateBasePlan>>;
 export type NetworkPlan = Readonly<ReturnType<typeof generateNetwork>>;
 export type ClientsPlan = Readonly<ReturnType<typeof generateClients>>;
 
-/** All else stays as the seed has it, so that a run from which things are left out resembles the whole one. */
+/**
+ * Overrides for a plan. All else stays as generated, so that a reduced run resembles the original.
+ */
 export type PlanChanges = {
+  /** The number of initial members. */
   readonly size?: number;
+  /** The kinds of fault to disable. */
   readonly without?: readonly Fault[];
-  /** Positions in the script to keep; all if left out. */
+  /** The indexes of the scheduled faults to keep. By default all are kept. */
   readonly keep?: readonly number[];
+  /** The duration of the fault phase. */
   readonly troubleMs?: number;
+  /** The number of client connections. */
   readonly connections?: number;
-  /** Pauses of clients are so many times as long. */
+  /**
+   * The factor by which client think time is multiplied.
+   * @default 1
+   */
   readonly calm?: number;
 };
 
-/** What may go wrong in the end, when all else is well, and in which part of the runs. */
+/** Faults that are injected at the end of a run, into a healthy cluster. */
 const FINAL_FAULTS: readonly Fault[] = ['twin', 'older', 'relic'];
 const FINAL_FAULT_PROBABILITY = 0.25;
 
+/** Generates the plan for a seed. The order of the random choices defines what each seed runs. */
 export function generatePlan(seed: number, changes: PlanChanges = {}): Plan {
   const prng = derivePrng(seed, 'plan');
-  // swarm testing: each class is left out of a third of the runs, so that none hides behind another
+  // Swarm testing: each fault is disabled in about a third of the runs, so that none masks another.
   const disabled = FAULT_NAMES.filter(() => prng.happens(0.35));
   const without = [...disabled, ...(changes.without ?? [])];
   return applyPlanChanges(generateBasePlan(seed, prng, disabled, changes), { ...changes, without });
@@ -55,36 +65,36 @@ function generateBasePlan(
   const actions = generateSchedule(derivePrng(seed, 'script'), scheduleOptions);
   return {
     seed,
-    /** Servers that the cluster begins with. */
+    /** The number of initial members. */
     size,
-    /** Servers that are added to it. */
+    /** The nodes that are added during the run. */
     spares: SPARES.filter((id) => actions.some(({ whom }) => whom.id === id)),
     settings,
-    /** How long trouble lasts before a part is healed for good. */
+    /** The duration of the fault phase. */
     troubleMs: changes.troubleMs ?? troubleMs,
-    /** A trip round the event loop takes up to so long. */
+    /** The maximum duration of one event loop iteration. */
     loopMs: prng.pick([0.02, 0.2, 1]),
-    /** How many of the processes serve clients in a thread of their own. */
+    /** The probability that a process serves clients in a worker thread. */
     threadedPart: prng.pick([0, 0, 0.5, 1]),
     network: generateNetwork(prng, electionMsMax),
     disk: generateDisk(prng, electionMsMax),
     snapshots: generateSnapshots(prng),
-    /** How far clocks run apart, each way. */
+    /** The maximum relative clock drift, in either direction. */
     drift: prng.pick([0.001, 0.02, 0.1]),
     clients: generateClients(prng, electionMsMax),
-    /** Servers whose program speaks the first version only, until the script brings a newer one. */
+    /** The nodes that support only the oldest cluster version until they are upgraded. */
     old: actions.flatMap((action): readonly NodeId[] => {
       const isNewer = action.fault === 'upgrade' && action.version === NEWEST_VERSION;
       return isNewer && !isSpare(action.whom.id) ? [action.whom.id] : [];
     }),
     endings: FINAL_FAULTS.filter(() => prng.happens(FINAL_FAULT_PROBABILITY)),
-    /** How many each server has had. */
+    /** The number of disks that each node had before this run. */
     disksBefore: 0,
     actions,
   };
 }
 
-/** A plan with some of it left out, or made smaller. */
+/** Returns a copy of `plan` with faults removed or the workload reduced. */
 export function applyPlanChanges(
   plan: Plan,
   { without = [], keep, connections, calm = 1 }: PlanChanges,
@@ -104,7 +114,7 @@ export function applyPlanChanges(
   ) as NetworkPlan['parts'];
   return {
     ...plan,
-    // as long as the slowest clock and the fastest may trust each other
+    // The longest lease that is safe between the slowest and the fastest clock.
     settings: { ...plan.settings, leaseMs: (electionMsMin * (1 - drift)) / (1 + drift) },
     drift,
     network: { ...network, parts },
@@ -140,26 +150,32 @@ function generateSettings(prng: Prng): RaftSettings {
 
 function generateClients(prng: Prng, electionMsMax: number) {
   return {
-    /** Connections, and logical clients on each: these ask together, in one message. */
-    connections: prng.whole(2, 4),
-    perConnection: prng.whole(1, 3),
+    /**
+     * The number of connections, and of clients on each. Clients on a connection batch their
+     * requests.
+     */
+    connections: prng.integer(2, 4),
+    perConnection: prng.integer(1, 3),
     keys: prng.pick([1, 3, 8]),
-    /** Mean pause between an answer and the next request. */
+    /** The mean pause between a reply and the client's next request. */
     thinkMs: prng.pick([1, 5, 30]),
     timeoutMs: prng.pick([electionMsMax / 2, electionMsMax * 3, electionMsMax * 10, 5000]),
     paddingBytes: prng.pick([0, 40, 700]),
-    /** Requests that touch several keys. */
+    /** Whether clients send requests that touch several keys. */
     hasTransactions: prng.happens(0.5),
-    /** Clocks are within the bounds that leases rely on, so some reads do. */
+    /**
+     * Whether clients use lease reads. Set only if clocks stay within the bounds that leases
+     * assume.
+     */
     hasLeaseReads: false,
     pendingRequests: prng.pick([2, 8, 10_000]),
-    /** Writes stand in sessions, and are repeated while their outcome is unknown. */
+    /** Whether writes use sessions, and are retried while their outcome is unknown. */
     hasSessions: prng.happens(0.5),
     hasLeases: prng.happens(0.25),
     ttlMs: Math.round(electionMsMax * prng.pick([0.5, 2, 20])),
-    /** Programs take turns by locks and elections. */
+    /** Whether clients contend for locks and elections. */
     hasPrograms: prng.happens(0.3),
-    /** Somebody subscribes to everything that servers publish, and some keys are watched. */
+    /** Whether nodes publish all events, and some keys are watched. */
     isWatched: prng.happens(0.3),
   };
 }
@@ -169,18 +185,18 @@ function generateNetwork(prng: Prng, electionMsMax: number) {
   return {
     delayMs: prng.pick([0.5, 2, 8]),
     lateMs: electionMsMax * prng.pick([1, 4]),
-    /** How often each comes over a piece of mail, or a beat. */
+    /** The probability of each fault for a single peer message or heartbeat. */
     parts: {
       drop: probability(0.2),
       duplicate: probability(0.3),
       late: probability(0.3),
       beats: probability(0.6),
-      /** One link never carries beats. */
+      /** 1 if one link drops all heartbeats. */
       deaf: Number(prng.happens(0.3)),
       corrupt: probability(0.3),
     },
     messagesMax: prng.pick([20, 100, 1024]),
-    /** How long a peer that does not answer goes unnoticed; a process that ends is noticed at once. */
+    /** The time to detect an unresponsive peer. A process that exits is detected immediately. */
     detectMs: electionMsMax * prng.pick([0.2, 2, 8]),
     reconnectMs: prng.pick([1, 20]),
   };
@@ -189,17 +205,17 @@ function generateNetwork(prng: Prng, electionMsMax: number) {
 function generateDisk(prng: Prng, electionMsMax: number) {
   return {
     syncMs: prng.pick([0.3, 2, 8]),
-    /** A read that is late takes up to so long. */
+    /** The maximum latency of a slow read. */
     lateReadMs: electionMsMax * 3,
-    /** Largest batch that may be synced in the thread of the loop, in bytes. */
+    /** The size of the largest batch that may be synced on the main thread. */
     inThreadBytes: prng.pick([0, 4096]),
     segmentBytes: prng.pick([2048, 8192, 65_536]),
-    /** Quiet time before a mark. */
+    /** The idle time after which the log writes a marker. */
     idleMs: prng.pick([5, 50]),
   };
 }
 
-/** When servers take snapshots, and in what parts they send them. */
+/** Generates the snapshot thresholds, chunk size and log retention. */
 function generateSnapshots(prng: Prng) {
   return {
     everyEntries: prng.pick([5, 20, 60, 200, Number.POSITIVE_INFINITY]),

@@ -1,45 +1,55 @@
 import { fraction, nextRandom } from '../util/random.ts';
 
+/** A seeded pseudorandom number generator. */
 export class Prng {
   #state: number;
 
   constructor(seed: number) {
-    // Neighbouring seeds would begin alike.
+    // Scramble the seed, because adjacent seeds would otherwise start with similar values.
     this.#state = nextRandom(Math.imul(seed + 1, 0x9e3779b1) >>> 0);
   }
 
-  /** A number from `low` up to but not including `high`. */
+  /** Returns a number from `low` up to but not including `high`. */
   between(low: number, high: number): number {
     this.#state = nextRandom(this.#state);
     return low + fraction(this.#state) * (high - low);
   }
 
-  whole(low: number, high: number): number {
+  /** Returns an integer from `low` to `high`, inclusive. */
+  integer(low: number, high: number): number {
     return Math.floor(this.between(low, high + 1));
   }
 
+  /** @deprecated Use `integer`. */
+  whole(low: number, high: number): number {
+    return this.integer(low, high);
+  }
+
+  /** Returns true with the given probability. */
   happens(probability: number): boolean {
     return this.between(0, 1) < probability;
   }
 
   pick<T>(items: readonly T[]): T {
-    return items[this.whole(0, items.length - 1)] as T;
+    return items[this.integer(0, items.length - 1)] as T;
   }
 
-  /** Some of `things`, at most `most`. */
+  /** Returns a random subset of `items` with at most `maxCount` elements. */
   some<T>(items: readonly T[], maxCount: number): T[] {
     const remaining = [...items];
     const chosen: T[] = [];
-    for (let n = this.whole(0, maxCount); n > 0 && remaining.length > 0; n -= 1) {
-      chosen.push(...remaining.splice(this.whole(0, remaining.length - 1), 1));
+    for (let n = this.integer(0, maxCount); n > 0 && remaining.length > 0; n -= 1) {
+      chosen.push(...remaining.splice(this.integer(0, remaining.length - 1), 1));
     }
     return chosen;
   }
 }
 
 /**
- * Chance of its own for one thing of a run: what one link, disk or client draws does not depend on
- * what the others do. So a run from which something was left out still resembles the whole one.
+ * Derives an independent generator for one component of a run, such as a link, disk or client. Its
+ * values do not depend on what other components do, so a shrunk run still resembles the original.
+ *
+ * The labels are part of the seed: changing one changes every run.
  */
 export function derivePrng(seed: number, ...labels: readonly (number | string)[]): Prng {
   let hash = Math.imul(seed ^ 0x5bd1e995, 0x9e3779b1);

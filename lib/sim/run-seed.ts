@@ -8,9 +8,13 @@ import type { SystemUnderTest } from './system-under-test.ts';
 import type { Tracer } from './trace/tracer.ts';
 import { Violation } from './violation.ts';
 
+/** The outcome and statistics of one run. `violation` is null if the run passed. */
 export type RunResult = Readonly<Awaited<ReturnType<typeof runPlan>>>;
 
-/** One seed: a time of trouble in which nothing may ever be wrong, then peace in which all comes right. */
+/**
+ * Runs one seed against the key-value database. The cluster must stay safe during the fault phase,
+ * and converge during the liveness phase that follows.
+ */
 export function runSeed(
   seed: number,
   changes: PlanChanges = {},
@@ -19,6 +23,7 @@ export function runSeed(
   return runPlan(generatePlan(seed, changes), kvSystem, tracers);
 }
 
+/** Runs a plan against any system under test. */
 export async function runPlan(
   plan: Plan,
   system: SystemUnderTest<unknown>,
@@ -46,13 +51,18 @@ export async function runPlan(
     seed: plan.seed,
     plan,
     violation: sim.violation,
+    /** A fingerprint of the events. It is equal for identical runs. */
     hash: sim.fingerprint.hash,
     events: sim.eventQueue.events,
     simulatedMs: sim.eventQueue.now,
     operations: sim.clients.operations.length,
     tally: sim.counters,
     faults: sim.faults,
+    /** The number of times that each coverage point was reached. */
+    coverage: sim.checker.coverage,
+    /** @deprecated Use `coverage`. */
     places: sim.checker.coverage,
+    /** For each latency bound, the highest ratio of measured time to limit. */
     service: sim.latencyRatios,
   };
 }

@@ -4,19 +4,23 @@ import { generatePlan, type Plan, type PlanChanges } from './plan.ts';
 import type { RunResult } from './run-seed.ts';
 import type { Violation } from './violation.ts';
 
+/** The smallest failing run that shrinking found. */
 export type ShrinkResult = {
+  /** The overrides that reproduce the run. */
   readonly changes: PlanChanges;
+  /** The result of the run. */
   readonly played: RunResult;
+  /** The number of candidate runs that were tried. */
   readonly runs: number;
 };
 
 /**
- * Leaves out of a failing run whatever it can fail without: actions of the script, classes of faults,
- * servers, clients, time. What remains breaks the same rule, if not in the same words.
+ * Shrinks a failing run by removing scheduled faults, kinds of fault, nodes, clients and time. The
+ * result fails with the same violation, although the numbers in its message may differ.
  *
- * @param changes what the run was played with: what it did without is not brought back.
- * @param replay plays the seed with changes.
- * @param seconds of CPU time to spend at most; the smallest run so far is given then.
+ * @param changes the overrides of the failing run. Faults that they disable stay disabled.
+ * @param replay runs the seed with the given overrides.
+ * @param seconds the CPU time budget. When it runs out, the smallest run so far is returned.
  */
 export async function shrink(
   failed: RunResult,
@@ -28,7 +32,7 @@ export async function shrink(
   const keep = getFullSchedule(failed.seed, changes).map((_, i) => i);
   let best = { changes: { keep, ...changes }, played: failed };
   let runs = 0;
-  /** @returns whether the run still fails with these changes, which are kept then. */
+  /** Keeps the extra overrides and returns true if the run still fails with them. */
   const tryChanges = async (extra: PlanChanges): Promise<boolean> => {
     if (cpuUsedMs() > endMs) return false;
     const changes = { ...best.changes, ...extra };
@@ -39,7 +43,7 @@ export async function shrink(
     best = { changes, played };
     return true;
   };
-  // what makes a run short comes first: all others are tried in it
+  // Shorten the run first, which makes all later attempts cheaper.
   if (!(await tryChanges({ keep: [], without: FAULT_NAMES })))
     await shrinkSchedule(best.changes.keep, tryChanges);
   await shrinkParameters(failed.plan, tryChanges);
@@ -52,7 +56,7 @@ export async function shrink(
 
 type TryChanges = (extra: PlanChanges) => Promise<boolean>;
 
-/** First many actions at once, in the end one by one (Zeller: delta debugging). */
+/** Removes scheduled faults in ever smaller groups (Zeller's delta debugging). */
 async function shrinkSchedule(indexes: readonly number[], tryChanges: TryChanges): Promise<void> {
   let kept = indexes;
   for (let size = kept.length; size >= 1; size = Math.floor(size / 2)) {
@@ -72,12 +76,14 @@ async function shrinkParameters(original: Plan, tryChanges: TryChanges): Promise
     if (await tryChanges({ troubleMs: Math.ceil(original.troubleMs * fraction) })) break;
 }
 
-/** The whole script, which places count in. */
+/** Returns the unshrunk fault schedule, which the indexes in `keep` refer to. */
 function getFullSchedule(seed: number, { size }: PlanChanges): readonly FaultAction[] {
   return generatePlan(seed, size === undefined ? {} : { size }).actions;
 }
 
-/** The same kind of violation in the same words, whatever the numbers. */
+/**
+ * Returns true if two violations have the same kind and start with the same text, ignoring numbers.
+ */
 function isSameViolation(a: Violation, b: Violation): boolean {
   const [first, second] = [a, b].map(({ message }) =>
     message.replace(/[^a-z ]/gi, '').slice(0, 30),
@@ -85,6 +91,7 @@ function isSameViolation(a: Violation, b: Violation): boolean {
   return a.kind === b.kind && first === second;
 }
 
+/** Returns the `raftmq simulate` flags that reproduce a run. */
 export function formatReplayFlags(seed: number, changes: PlanChanges): string {
   const { size, without = [], keep, troubleMs, connections, calm } = changes;
   const enabled = FAULT_NAMES.filter((fault) => !without.includes(fault));
@@ -102,7 +109,7 @@ export function formatReplayFlags(seed: number, changes: PlanChanges): string {
     .join(' ');
 }
 
-/** Processor time that this process has used so far, in ms. */
+/** Returns the CPU time that this process has used so far. */
 export function cpuUsedMs(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1000;

@@ -26,40 +26,42 @@ import { NewLeaderReads } from './workloads/new-leader-reads.ts';
 import { RECIPE_KINDS, RecipeWorkload } from './workloads/recipes.ts';
 import { WatchWorkload } from './workloads/watches.ts';
 
-/** A supervisor starts a process again that ended by itself, after so long. */
+/** The delay before the simulated supervisor restarts a process that exited by itself. */
 const RESTART_MS = 50;
 
-/** What watchers are told of something, besides when it happens. */
+/** The arguments of a tracer callback, without the leading timestamp. */
 type TraceArgs<Name extends keyof Tracer> =
   Parameters<Required<Tracer>[Name]> extends [Millis, ...infer Rest] ? Rest : never;
 
 export type RunCounters = { turns: number; inputs: number; elections: number; applied: number };
 
-/** A whole cluster under one seed. Nothing here goes wrong by itself (trouble.ts). */
+/** A simulated cluster with its clients and checkers. `FaultInjector` adds the scheduled faults. */
 export class Simulation {
   readonly plan: Plan;
   readonly system: SystemUnderTest<unknown>;
   readonly eventQueue = new EventQueue();
   readonly faults = createCounters(FAULTS);
   readonly counters: RunCounters = { turns: 0, inputs: 0, elections: 0, applied: 0 };
-  /** The largest part of its bound that each took; above 1 the run has failed. */
+  /**
+   * For each latency bound, the highest ratio of measured time to limit. Above 1, the run fails.
+   */
   readonly latencyRatios = createCounters(LATENCY_BOUNDS);
   readonly fingerprint = new Fingerprint();
   readonly #tracers: Tracer[];
   readonly checker: ClusterChecker;
   readonly network: SimNetwork;
-  /** Those that the cluster begins with, and then those that may be added. */
+  /** The initial members, followed by the spare nodes. */
   readonly nodes: readonly SimNode[];
   readonly clients: SimClients;
   readonly watches: WatchWorkload;
   readonly recipes: readonly RecipeWorkload[];
-  /** Why the disk of a server is no good, or it never comes back. */
+  /** The nodes whose data is damaged or that stay down permanently, each with the reason. */
   readonly unrecoverable = new Map<NodeId, string>();
-  /** Servers that nobody starts: their disk is bad, or they take no part any more, or not yet. */
+  /** The nodes that must not be restarted: they are damaged, removed, or have not joined yet. */
   readonly offline: Set<NodeId>;
   violation: Violation | null = null;
   readonly #checkLifetimes: LifetimeChecker<unknown> | undefined;
-  /** Entries that were shown to whoever looks at lives. */
+  /** The index of the last entry that was passed to the lifetime checker. */
   #checkedIndex = 0;
 
   constructor(plan: Plan, system: SystemUnderTest<unknown>, tracers: readonly Tracer[] = []) {
@@ -88,7 +90,11 @@ export class Simulation {
     return this.checker.oracle.log.entries.map(decodeCommitted);
   }
 
-  /** Some turn may have committed more. @throws {Violation} if something has lived too short by then. */
+  /**
+   * Passes newly committed entries to the lifetime checker.
+   *
+   * @throws {Violation} if something expired too early.
+   */
   checkLifetimes(): void {
     if (!this.#checkLifetimes) return;
     const { eventQueue, clients, checker, nodes } = this;
@@ -103,7 +109,7 @@ export class Simulation {
     }
   }
 
-  /** Those that lead, or believe to. */
+  /** The nodes that consider themselves leader, including stale leaders. */
   get leaders(): readonly SimNode[] {
     return this.nodes.filter(({ isLeader }) => isLeader);
   }
@@ -116,13 +122,17 @@ export class Simulation {
     }
   }
 
-  /** Goes on until `end` of the simulated time, `isOver`, or the first violation. */
+  /** Runs until simulated time `end`, until `isDone` returns true, or until the first violation. */
   async run(end: Millis, isDone: () => boolean = () => false): Promise<void> {
     await this.eventQueue.runUntil(end, () => this.violation !== null || isDone());
     if (this.violation) throw this.violation;
   }
 
-  /** @throws {Violation} saying `otherwise` if something does not come true within `ms`. */
+  /**
+   * Runs until `condition` holds.
+   *
+   * @throws {Violation} if that takes longer than `ms`.
+   */
   async waitFor(
     ms: Millis,
     condition: () => boolean,
@@ -143,7 +153,7 @@ export class Simulation {
     }
   }
 
-  /** The run has broken a rule; only the first is told. Whatever a run throws is an invariant that did not hold. */
+  /** Records the first violation of the run. Any other error counts as a violated invariant. */
   fail(reason: unknown): void {
     if (this.violation) return;
     this.violation =
@@ -151,7 +161,7 @@ export class Simulation {
     if (reason instanceof Error && reason.stack) this.violation.stack = reason.stack;
   }
 
-  /** Lets somebody look on: what is found wrong ends the run, and not the server that is looked at. */
+  /** Runs a check or tracer. If it throws, the run fails, but the node under test is unaffected. */
   observe(check: () => void): void {
     if (this.violation) return;
     try {
@@ -161,7 +171,11 @@ export class Simulation {
     }
   }
 
-  /** A process ended by itself. @param reason null if it was asked to. */
+  /**
+   * Handles a process that exited by itself, and restarts it if appropriate.
+   *
+   * @param reason the error, or null after a graceful shutdown.
+   */
   onProcessExit(node: SimNode, reason: unknown): void {
     const { id } = node;
     this.trace('onNote', id, reason === null ? 'has shut down' : `exits: ${String(reason)}`);
@@ -178,7 +192,11 @@ export class Simulation {
     });
   }
 
-  /** @throws {Error} the reason, or what it is not true of, if no process may end for that. */
+  /**
+   * Returns true if a process can be restarted after exiting with `reason`.
+   *
+   * @throws {Error} if no injected fault explains the exit.
+   */
   #canRestart({ id, storage }: SimNode, reason: unknown): boolean {
     const { checker, unrecoverable } = this;
     if (reason instanceof IdentityError) {
@@ -203,7 +221,9 @@ export class Simulation {
   }
 }
 
-/** What an entry asks for is read from the log itself, not from what clients remember. */
+/**
+ * Decodes a committed entry. The request comes from the log itself, not from the client's records.
+ */
 function decodeCommitted(entry: Entry): CommittedEntry<unknown> {
   const { index, kind } = entry;
   const none = { index, id: null, ask: null };

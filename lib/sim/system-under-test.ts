@@ -5,61 +5,71 @@ import type { CommittedEntry, History, OperationResult } from './history/operati
 import type { Plan } from './plan.ts';
 import type { Prng } from './prng.ts';
 
-/** What is simulated: a state machine, and clients that ask it. */
+/** The system to simulate: a state machine, a workload, and checks for the results. */
 export type SystemUnderTest<A> = {
+  /** Creates a node's state machine. `tables` persists across restarts of that node. */
   openMachine(tables: MemoryTables, plan: Plan): StateMachine;
+  /** Creates the workload for one run. */
   asking(plan: Plan): Workload<A>;
-  /** What is wrong with what clients saw, given what was committed; null if nothing is. */
+  /** Checks the clients' operations against the committed log. Returns the violation, or null. */
   checkHistory(history: History<A>, plan: Plan): string | null;
-  /** Names the state of a machine: equal for two that have applied the same. */
+  /**
+   * Returns a digest of the state. It must be equal on nodes that have applied the same entries.
+   */
   digest(stateMachine: StateMachine): string;
-  /** Looks at what lives and ends by log time; left out if nothing does. */
+  /** Creates a checker for TTLs that are driven by log time. Omit it if nothing expires. */
   watchLives?(plan: Plan): LifetimeChecker<A>;
+  /** Enables the lock and election workload, which needs the key-value operations. */
   readonly hasTurns?: true;
+  /** Returns the key prefixes to watch, which needs the key-value operations. */
   watched?(plan: Plan): readonly string[];
 };
 
-/** Is shown every entry when it is committed. @returns what has lived too short, or null. */
+/**
+ * Receives each entry as it is committed. Returns a message if something expired early, or null.
+ */
 export type LifetimeChecker<A> = {
   check(entry: CommittedEntry<A>, time: LifetimeClock): string | null;
 }['check'];
 
-/** Moments are those of the simulated world. */
+/** The times that a lifetime checker needs, all in simulated milliseconds. */
 export type LifetimeClock = {
   readonly now: Millis;
-  /** When the client first asked for the entry. */
+  /** The time at which the client first sent the entry's request. */
   readonly askedMs: Millis;
-  /** How far clocks have jumped ahead since a moment, all together. */
+  /** Returns the sum of all forward clock jumps since `time`. */
   readonly jumpedSince: (time: Millis) => Millis;
 };
 
-/** What clients of a state machine ask; unlike the answer it may be of any shape. */
+/** Generates the requests that simulated clients send. `A` is the request type. */
 export type Workload<A> = {
-  /** Draws the next request of a client. @param id of the request. */
+  /** Generates a client's next request. `id` is the unique ID of that request. */
   draw(prng: Prng, id: number, client: number): A;
-  /** An answer has come, for whoever wants to ask accordingly next time. */
+  /** Receives the result of a request, so that later requests can depend on it. */
   learn(client: number, request: A, result: OperationResult): void;
-  /** Whether the server that is asked answers from what it has itself. */
+  /** Returns true if a node serves the request from its local state, as for a stale read. */
   isLocal(request: A): boolean;
-  /** Whether clients may ask a quorum for it themselves; left out if they never may. */
+  /** Returns true if the request may be sent as a quorum read. Omit it to disable quorum reads. */
   isFresh?(request: A): boolean;
-  /** Left out if clients have no sessions. */
+  /** The session logic. Omit it if clients do not use sessions. */
   readonly sessions?: SessionWorkload<A>;
 };
 
-/** Its number, and the seq of the next write in it. */
+/** A session ID and the sequence number of the session's next write. */
 export type ClientSession = { readonly id: number; next: number };
 
 export type SessionWorkload<A> = {
+  /** The request that opens a session. */
   readonly open: A;
+  /** Returns the session from the result of `open`, or null if it failed. */
   opened(result: OperationResult): ClientSession | null;
-  /** A request with its place in a session, or as it is if it needs none. */
+  /** Adds the session ID and a sequence number to a request, if it needs them. */
   within(request: A, session: ClientSession): A;
-  /** Whether a request has a place: then it may be repeated while its outcome is unknown. */
+  /** Returns true if the request has a sequence number, and can therefore be retried safely. */
   hasPlace(request: A): boolean;
 };
 
-/** The same with sessions, which each client opens before it asks anything else. */
+/** Wraps a workload so that each client opens a session before it sends other requests. */
 export function withSessions<A>(workload: Workload<A>): Pick<Workload<A>, 'draw' | 'learn'> {
   const { sessions } = workload;
   if (!sessions) return workload;

@@ -1,8 +1,17 @@
 import { InvariantViolation } from '../util/errors.ts';
 
-/** Of any moment, of what clients saw, of peace, of what users feel while a part is in trouble, or of one seed played twice. */
+/**
+ * The kind of check that failed:
+ *
+ * - `invariant`: a safety property that must hold at all times.
+ * - `history`: the consistency of what clients observed.
+ * - `liveness`: convergence after the faults end.
+ * - `service`: latency and availability under a single fault.
+ * - `determinism`: two runs of the same seed differ.
+ */
 export type ViolationKind = 'invariant' | 'history' | 'liveness' | 'service' | 'determinism';
 
+/** A failed check, which ends the run. */
 export class Violation extends Error {
   override readonly name = 'Violation';
   readonly kind: ViolationKind;
@@ -13,7 +22,7 @@ export class Violation extends Error {
   }
 }
 
-/** @throws {InvariantViolation} saying `otherwise`, unless it `holds`. */
+/** Throws an `InvariantViolation` with `message` unless `condition` is true. */
 export function invariant(condition: boolean, message: string): asserts condition {
   if (!condition) throw new InvariantViolation(message);
 }

@@ -3,7 +3,7 @@ import { unpack } from '../../protocol/msgpack/decode.ts';
 import type { Applied } from '../../storage/state-machine.ts';
 import { invariant } from '../violation.ts';
 
-/** All changes that were committed, as the servers that apply them have them. */
+/** The sequence of committed key changes, collected from the nodes that apply them. */
 export class CommittedChanges {
   readonly #changes: Change[] = [];
 
@@ -20,7 +20,11 @@ export class CommittedChanges {
       });
   }
 
-  /** @throws {InvariantViolation} if there is another one of that rev. */
+  /**
+   * Records a change.
+   *
+   * @throws {InvariantViolation} if a different change has the same rev.
+   */
   add(change: Change): void {
     const { rev } = change;
     if (rev === this.#changes.length + 1) this.#changes.push(change);
@@ -35,7 +39,7 @@ export class CommittedChanges {
     return this.#changes[rev - 1] ?? null;
   }
 
-  /** The next change above `rev` of a key with this prefix. */
+  /** Returns the first change after `rev` to a key with this prefix. */
   next(rev: number, prefix: string): Change | null {
     return this.#changes.find((change, at) => at >= rev && change.key.startsWith(prefix)) ?? null;
   }
@@ -44,7 +48,7 @@ export class CommittedChanges {
     return this.#changes.slice(rev).some((change) => change.key === key);
   }
 
-  /** The last change up to `rev` of each key with this prefix that was there then. */
+  /** Returns the latest change to each key with this prefix that exists at `rev`. */
   stateAt(rev: number, prefix: string): ReadonlyMap<string, Change> {
     const stateAt = new Map<string, Change>();
     for (const change of this.#changes.slice(0, rev)) {
@@ -56,14 +60,14 @@ export class CommittedChanges {
   }
 }
 
-/** Holds what a watch hands over against what was committed. */
+/** Checks that a watch delivers exactly the committed changes, in order. */
 export class WatchChecker {
   readonly #changes: CommittedChanges;
   readonly #prefix: string;
   readonly #name: string;
-  /** Everything up to here was handed over; null until the watch says where it begins. */
+  /** All changes up to this rev were delivered. Null until the watch knows its starting rev. */
   #deliveredRev: number | null;
-  /** Keys that were handed over by a reading that goes on, and the rev of which it is. */
+  /** The reread in progress: its rev and the keys that it has delivered so far. */
   #reread: { readonly rev: number; readonly keys: Map<string, Change> } | null = null;
 
   constructor(changes: CommittedChanges, prefix: string, name: string, since: number | null) {
@@ -105,7 +109,10 @@ export class WatchChecker {
     this.#reread?.keys.set(change.key, change);
   }
 
-  /** All that was there at the rev, except for what has changed since: that comes as a change. */
+  /**
+   * Checks that a reread delivered every key that existed at `rev`. A key that was written later
+   * may be missing, because it arrives as a change.
+   */
   #checkRereadEnd(rev: number): void {
     const { keys = new Map<string, Change>() } = this.#reread ?? {};
     this.#reread = null;
@@ -136,7 +143,7 @@ function decodeValue(bytes: Uint8Array): unknown {
   return unpacked.value;
 }
 
-/** Values of simulated clients are strings. */
+/** Compares values with `===`, which is enough because simulated clients write only strings. */
 function isSame(a: Change | null | undefined, b: Change): boolean {
   return a?.rev === b.rev && a.key === b.key && a.deleted === b.deleted && a.value === b.value;
 }

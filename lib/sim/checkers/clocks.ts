@@ -7,20 +7,25 @@ import type { SimNode } from '../env/node.ts';
 import { invariant } from '../violation.ts';
 import { isQuorum } from './members.ts';
 
-/** Less than a ms is left for the next entry of time. */
+/** A clock entry may leave less than a millisecond for the next one to record. */
 const ROUNDING_MS = 1;
 
 /**
- * Judges that log time neither stands still nor runs ahead for who has seen time pass: whoever leads writes down
- * all that has passed, by its own clock, since it got the last entry that marks a moment, or since its process
- * began, whoever has led meanwhile or nobody. So nothing that lives by log time ends too soon.
+ * Checks that log time neither stalls nor runs ahead, so that no TTL expires early.
+ *
+ * A leader's clock entry must record all the time that has elapsed on its own clock since it
+ * received the last entry that marks a point in time, or since its process started. This holds
+ * regardless of which node, if any, was leader in between.
  */
 export class LogTimeChecker {
   #accountedUntil: Millis;
-  /** The term that it led before this turn: what it writes of that is its own, also in its last turn as leader. */
+  /**
+   * The term in which the node was leader before this turn. Entries of that term are its own, even
+   * if it writes them in the turn in which it steps down.
+   */
   #leaderTerm: Term | null = null;
 
-  /** @param now by the clock of a process that begins. */
+  /** @param now the node's clock when its process starts. */
   constructor(now: Millis = 0) {
     this.#accountedUntil = now;
   }
@@ -47,10 +52,11 @@ export class LogTimeChecker {
 }
 
 /**
- * While a leader may read by its lease, those that are free to vote for another are not enough to elect
- * one, each by its own clock (thesis §6.4.1). Who is down will be loyal when it is back.
+ * Checks that no quorum could elect another leader while this node holds a leader lease. Each node
+ * is judged by its own clock (thesis §6.4.1). A node that is down does not count, because it
+ * withholds its vote for an election timeout after it restarts.
  *
- * @param servers those whose votes count.
+ * @param nodes the nodes whose votes count.
  */
 export function checkLeaderLease({ id, state }: SimNode, nodes: readonly SimNode[]): void {
   if (state?.role.name !== 'leader' || !holdsLease(state, state.role)) return;
@@ -61,9 +67,9 @@ export function checkLeaderLease({ id, state }: SimNode, nodes: readonly SimNode
   invariant(!canElect, `n${id} holds a leader lease while a quorum could elect another leader`);
 }
 
-/** True if it has not heard a leader so lately that it would not vote for another. */
+/** Returns true if the node has no recent leader and could therefore vote for another candidate. */
 function canVote({ state, host }: SimNode): boolean {
-  // who is busy votes for nobody before that is over
+  // A busy node cannot vote until its current task finishes.
   if (state === null || host.aheadMs > 0) return false;
   const { role, settings } = state;
   return role.name !== 'follower' || host.now() - role.lastContactAt >= settings.electionMsMin;

@@ -30,30 +30,33 @@ import { type DurableState, type ObservedNode, Oracle, type OutgoingMessage } fr
 
 const READ_BYTES = 1 << 20;
 
-/** Kinds of mail that have to wait for the disk, as numbers of the wire. */
+/** The opcodes of the messages that must wait for fsync. */
 const SYNC_OPCODES: ReadonlySet<number> = new Set(
   Object.entries(REQUIRES_SYNC).flatMap(([kind, requiresSync]) =>
     requiresSync ? [OPCODES[kind as keyof typeof REQUIRES_SYNC]] : [],
   ),
 );
 
-/** Holds what all servers of a run do against the rules, and what they have in common. */
+/** Checks every node of a run, and the invariants that span nodes. */
 export class ClusterChecker {
   readonly oracle: Oracle;
   readonly #nodes: ReadonlyMap<NodeId, NodeChecker>;
   readonly initialConfiguration: Configuration;
   readonly disksBefore: number;
-  /** Servers that have lost their disks: what they promised, and what they say since then, does not count. */
+  /**
+   * Nodes whose data was lost, rolled back or copied. Their votes and acknowledgements are not
+   * checked.
+   */
   readonly untrusted = new Set<NodeId>();
-  /** Servers whose disks have returned to an older state: their leaders may say so. */
+  /** Nodes whose disk was rolled back. A leader may report a log regression only for these. */
   readonly rolledBack = new Set<NodeId>();
   readonly coverage = createCounters(COVERAGE_POINTS);
-  /** Of each entry the checksum of the reply that applying it gave. */
+  /** The checksum of the reply to each applied entry, by index. */
   readonly #replies: number[] = [];
-  /** Of states that were copied: what others must have who begin with a copy. */
+  /** The state machine digest at each snapshot index. A restored snapshot must match it. */
   readonly #digests = new Map<Index, string>();
 
-  /** @param ids of all servers that ever take part. */
+  /** @param ids every node that is ever part of the run. */
   constructor(ids: readonly NodeId[], plan: Plan) {
     this.initialConfiguration = votersOnly(ids.slice(0, plan.size));
     this.disksBefore = plan.disksBefore;
@@ -61,23 +64,23 @@ export class ClusterChecker {
     this.oracle = new Oracle(this.#nodes, this.untrusted, this.initialConfiguration);
   }
 
-  /** What is known of a server; null if that does not count. */
+  /** Returns the checker for a node, or null if the node is untrusted. */
   forNode(id: NodeId): NodeChecker | null {
     return this.untrusted.has(id) ? null : (this.#nodes.get(id) as NodeChecker);
   }
 
-  /** The configurations that may come to decide, whatever happens next. */
+  /** Returns every configuration that could still take effect. */
   possibleConfigurations(): readonly Configuration[] {
     const { committed } = this.oracle;
     const configurations = [...this.#nodes.values()]
-      // who was never added knows of no configuration
+      // A node that was never added has no configuration.
       .filter(({ id }) => this.hasJoined(id))
       .flatMap(({ log, disk }) => [
         ...log.configurationsSince(committed),
         ...disk.log.configurationsSince(committed),
       ])
       .map(({ configuration }) => configuration);
-    // learners become voters by themselves
+    // Learners that are being promoted become voters without another request.
     return configurations.flatMap((configuration) => {
       const voters = [...new Set([...configuration.voters, ...configuration.promoting])];
       return configuration.promoting.length > 0
@@ -86,13 +89,15 @@ export class ClusterChecker {
     });
   }
 
-  /** A server that came later knows that it was added: its own log says so. */
+  /** Returns true if the node's own log shows that it is or was a member. */
   hasJoined(id: NodeId): boolean {
     const { configurations } = (this.#nodes.get(id) as NodeChecker).log;
     return configurations.some(({ configuration }) => isMember(configuration, id));
   }
 
-  /** A server is told that it takes no part since the configuration at `at`, which must be so for good. */
+  /**
+   * Checks that a node that was notified of its removal was removed by a committed entry at `at`.
+   */
   checkRemoval(id: NodeId, at: Index): void {
     const { committed, log } = this.oracle;
     const [latest] = log.configurationsSince(at);
@@ -105,19 +110,19 @@ export class ClusterChecker {
     this.coverage.removed += 1;
   }
 
-  /** All that was ever committed is in the log of this server. */
+  /** Checks that the node's log contains every committed entry. */
   checkHasCommitted(id: NodeId): void {
     this.oracle.checkHasCommitted(this.#nodes.get(id) as NodeChecker);
   }
 
-  /** The state of a machine was copied: whoever has applied as much has the same. */
+  /** Records a snapshot, and checks that all snapshots at the same index have the same digest. */
   recordSnapshot(index: Index, digest: string): void {
     const known = this.#digests.get(index) ?? digest;
     invariant(known === digest, `two state machines differ at applied index ${index}`);
     this.#digests.set(index, digest);
   }
 
-  /** A machine jumps, to a state that another had after as many entries. */
+  /** Checks that a restored state machine equals the one that was snapshotted at that index. */
   checkRestore(id: NodeId, index: Index, digest: string): void {
     if (this.untrusted.has(id)) return;
     const known = this.#digests.get(index);
@@ -128,7 +133,7 @@ export class ClusterChecker {
     this.coverage.installed += 1;
   }
 
-  /** An entry was applied, with the same reply on every server. */
+  /** Checks that an entry produces the same reply on every node. */
   checkReply(id: NodeId, { index, reply }: Applied): void {
     const sum = reply === null ? 0 : checksum(pack(reply));
     this.#replies[index] ??= sum;
@@ -136,7 +141,7 @@ export class ClusterChecker {
     invariant(isSame, `n${id} produced a different reply to entry ${index} than other nodes`);
   }
 
-  /** All entries up to one that a snapshot ends with. */
+  /** Returns the committed log up to the last entry of a snapshot. */
   committedPrefix({ index, term }: EntryId): HashedLog {
     const log = this.oracle.log.upTo(index);
     const isKnown = log.last === index && log.termAt(index) === term;
@@ -145,22 +150,24 @@ export class ClusterChecker {
   }
 }
 
-/** Follows one server step by step, whatever its processes make of it. */
+/** Tracks the log and disk of one node across restarts, and checks each of its steps. */
 class NodeChecker implements ObservedNode {
   readonly id: NodeId;
   readonly #checker: ClusterChecker;
   log: HashedLog;
   disk: DurableState;
-  /** Of the last turn, because the state itself moves on. */
+  /**
+   * A copy of the relevant state after the last turn, because the core mutates the state in place.
+   */
   #facts: StateSummary | null = null;
   #clock = new LogTimeChecker();
-  /** Mail that has been decided and has to leave in this order, once it may. */
+  /** Messages that are waiting for fsync. They must be sent in this order. */
   #awaitingSync: OutgoingMessage[] = [];
-  /** The rev that was published last, of the process that runs now; null before the first. */
+  /** The last rev that the current process published, or null before the first. */
   #published: number | null = null;
-  /** Revs of the snapshots that it was to install: changes may go on after each of them. */
+  /** The revs of restored snapshots. Published changes may skip ahead to follow any of them. */
   #snapshotRevs: number[] = [];
-  /** Writes that the disk has been given and has not confirmed. */
+  /** Writes that were submitted to the disk but are not yet durable. */
   #pendingWrites: readonly LogWrite[] = [];
 
   constructor(checker: ClusterChecker, id: NodeId) {
@@ -170,7 +177,7 @@ class NodeChecker implements ObservedNode {
     this.disk = { hard: { term: 0, vote: null }, log: new HashedLog(checker.initialConfiguration) };
   }
 
-  /** It must find what was called stored, and of the write that was under way all or nothing. */
+  /** Checks that recovery found every durable write, and all or none of the write in progress. */
   async checkRecovery({ store, hard, base, last, notes }: RecoveredLog): Promise<void> {
     const { coverage } = this.#checker;
     const log = this.#checker.committedPrefix(base);
@@ -202,7 +209,7 @@ class NodeChecker implements ObservedNode {
     this.#facts = summarizeState(state);
   }
 
-  /** A turn was taken, and nothing of it is carried out yet. */
+  /** Checks a turn before any of its output takes effect. */
   checkTurn(turn: Turn, outcome: Output): void {
     const { id } = this;
     const { coverage, oracle, rolledBack } = this.#checker;
@@ -215,7 +222,7 @@ class NodeChecker implements ObservedNode {
       protocolErrors,
       logRegressions,
     } = outcome;
-    // whoever could say what is not true is a stranger, and strangers are not heard
+    // Invalid messages never reach the core, so only a disk rollback explains a protocol error.
     const isExplained = logRegressions.every((follower) => rolledBack.has(follower.id));
     const isExpected = isExplained && protocolErrors.length === logRegressions.length;
     invariant(
@@ -246,7 +253,7 @@ class NodeChecker implements ObservedNode {
     }
   }
 
-  /** Mail is handed to the network: what was sworn must be on the disk by now. */
+  /** Checks a message as it is sent. If it requires fsync, its data must be durable by now. */
   checkSend(to: NodeId, frames: readonly Uint8Array[]): void {
     const { id } = this;
     const kind = readOpcode(frames);
@@ -265,7 +272,9 @@ class NodeChecker implements ObservedNode {
     this.#checker.oracle.checkSend(this, outgoing);
   }
 
-  /** Changes of keys are published in order, none left out but those that a snapshot stands for. */
+  /**
+   * Checks that key changes are published in order, with gaps only where a snapshot was restored.
+   */
   checkPublish(topic: string, body: Uint8Array): void {
     if (!topic.startsWith('kv.')) return;
     const event = decodeEvent(Buffer.from(topic), body);
@@ -290,7 +299,11 @@ class NodeChecker implements ObservedNode {
     this.#pendingWrites = [];
   }
 
-  /** What its disk holds once writes that are under way have reached it. @param log that they change. */
+  /**
+   * Returns the durable state once the pending writes complete.
+   *
+   * @param log the log before those writes. It is modified in place.
+   */
   #afterPendingWrites(log: HashedLog): DurableState {
     let { hard } = this.disk;
     for (const write of this.#pendingWrites) {
@@ -301,7 +314,7 @@ class NodeChecker implements ObservedNode {
     return { hard, log };
   }
 
-  /** Entries were applied: each where it belongs. */
+  /** Checks that the state machine returned one result for each entry, in order. */
   checkApply(entries: readonly Entry[], batch: readonly Applied[]): void {
     const { id } = this;
     const results = expandApplied(batch);
@@ -323,8 +336,9 @@ class NodeChecker implements ObservedNode {
 }
 
 /**
- * True for a log that has made way for a snapshot that was received: the process ended before it was
- * told to. Who never heard of the snapshot's term has not voted in it.
+ * Returns true if recovery replaced the log with a received snapshot. That happens when the process
+ * crashed after storing the snapshot but before truncating its log. A node that had not seen the
+ * snapshot's term cannot have voted in it.
  */
 function isReplacedBySnapshot(
   candidates: readonly DurableState[],
@@ -339,7 +353,7 @@ function isReplacedBySnapshot(
   return log.last === base.index && candidates.some(isReplaced);
 }
 
-/** The same words only for the same. */
+/** Formats a durable state. Equal strings mean equal states, so callers compare the strings. */
 function formatDurableState({ hard, log }: DurableState): string {
   const name = log.hashAt(log.last)?.toString(16);
   return `term ${hard.term}, vote ${hard.vote} and ${log.last} entries (hash ${name})`;

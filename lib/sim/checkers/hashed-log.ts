@@ -1,11 +1,11 @@
 import { type Entry, payloadOf } from '../../raft/log/entry.ts';
 import type { Configuration, ConfigurationAt, Index } from '../../raft/types.ts';
 
-/** A log with a running hash, so that whole prefixes are compared as two numbers. */
+/** A log with a running hash, so that two prefixes can be compared in constant time. */
 export class HashedLog {
   readonly entries: Entry[] = [];
   readonly #hashes: number[] = [0];
-  /** That of the beginning is at 0. */
+  /** The configurations in log order. The initial one has index 0. */
   readonly configurations: ConfigurationAt[];
 
   constructor(initialConfiguration: Configuration, entries: readonly Entry[] = []) {
@@ -17,7 +17,7 @@ export class HashedLog {
     return this.entries.length;
   }
 
-  /** Entries take the place of whatever was at or after the first of them. */
+  /** Appends entries, first truncating the log at the index of the first one. */
   put(entries: readonly Entry[]): void {
     const [first] = entries;
     if (!first) return;
@@ -42,7 +42,7 @@ export class HashedLog {
     return this.configurations.at(-1) as ConfigurationAt;
   }
 
-  /** The configuration in which the entry at `index` stands, and all later ones. */
+  /** Returns the configuration in effect at `index`, followed by all later ones. */
   configurationsSince(index: Index): readonly ConfigurationAt[] {
     return this.configurations.slice(
       this.configurations.findLastIndex((item) => item.index <= index),
@@ -63,7 +63,7 @@ export class HashedLog {
   }
 }
 
-/** A record's own checksum, at offset 4, stands for its bytes. */
+/** Extends the running hash. The record's own checksum, at offset 4, represents its bytes. */
 function hash(before: number, { index, term, record }: Entry): number {
   const byte = (at: number): number => record[at] as number;
   const sum = byte(4) | (byte(5) << 8) | (byte(6) << 16) | (byte(7) << 24);

@@ -5,7 +5,7 @@ import { derivePrng, type Prng } from '../prng.ts';
 import { Violation } from '../violation.ts';
 import type { HealedCluster } from './liveness.ts';
 
-/** What takes users some time though no write is lost; each has a bound. */
+/** The latency bounds that a healed cluster must meet, each with its description. */
 export const LATENCY_BOUNDS = {
   alone: 'the average sequential request',
   crowd: 'serving a burst of requests',
@@ -17,31 +17,34 @@ export const LATENCY_BOUNDS = {
 export type LatencyBound = keyof typeof LATENCY_BOUNDS;
 
 const SCENARIO_PROBABILITY = 0.4;
-/** Longest election timeouts until a leader has noticed that it has none any more, … */
+/** A leader must notice that it lost its quorum within this many maximum election timeouts. */
 const STEP_DOWN_ELECTIONS = 3;
-/** … in which nobody else may have to be elected then, … */
+/** The term must then stay the same for this many maximum election timeouts. */
 const STABLE_ELECTIONS = 8;
-/** … and until a leader's clients hear what came of requests that were cut off with it. */
+/**
+ * A partitioned leader must reply to its pending requests within this many maximum election
+ * timeouts after it reconnects.
+ */
 const REPLY_ELECTIONS = 4;
 const IN_FLIGHT_REQUESTS = 4;
-/** Requests that are timed, one after another and then all at once. */
+/** The number of timed requests that are sent one at a time, and then all at once. */
 const SEQUENTIAL_REQUESTS = 16;
 const BURST_REQUESTS = 64;
-/** Of so many the first few come alone, and the rest in a wave. */
+/** In each wave of requests, the first few are spaced out and the rest are sent together. */
 const WAVE_REQUESTS = 16;
 const SPACED_REQUESTS = 4;
-/** What an entry weighs besides its value, about, in bytes. */
+/** The approximate size of an entry without its value. */
 const ENTRY_BYTES = 80;
-/** Segments of the log that are this small hold one batch, … */
+/** A log segment of this size or smaller holds only one batch. */
 const ONE_BATCH_BYTES = 2048;
-/** … and to begin another one takes the disk so many syncs more. */
+/** The number of extra fsyncs that starting a new segment takes. */
 const NEW_SEGMENT_SYNCS = 3;
-/** Longer than a process that stops waits for what is under way. */
+/** A disk stall that outlasts the drain timeout of a graceful shutdown. */
 const STALL_MS = 3000;
 
 const EXPECTED_ERRORS: readonly string[] = ['COMPACTED', 'LEASE_EXPIRED'];
 
-/** In peace, one trouble at a time. */
+/** Injects single faults into a healed cluster, and checks latency and availability after each. */
 export async function checkAvailability(cluster: HealedCluster): Promise<void> {
   const prng = derivePrng(cluster.sim.plan.seed, 'service');
   await checkLatency(cluster, cluster.healthy);
@@ -50,7 +53,7 @@ export async function checkAvailability(cluster: HealedCluster): Promise<void> {
   const toleratesFailure = cluster.isQuorum(cluster.without(cluster.leader));
   for (const scenario of [
     ...(hasFollower ? [restartFollower, shutDownLeader] : []),
-    // with a quorum that can talk to each other all the while
+    // These scenarios need a connected quorum without the leader.
     ...(toleratesFailure
       ? [
           partitionPartially,
@@ -89,12 +92,13 @@ async function checkLatency(cluster: HealedCluster, nodes: readonly SimNode[]): 
   for (let i = 0; i < SEQUENTIAL_REQUESTS; i += 1) await checkRequestsSucceed(cluster, nodes, 1);
   checkBound(cluster, 'alone', (eventQueue.now - from) / SEQUENTIAL_REQUESTS, 1.5 * baseline);
   from = eventQueue.now;
-  // as they have it: the leader may look at their answers later, where nothing follows from them
+  // Check the followers' logs directly, because the leader may defer acknowledgements that change
+  // nothing.
   const isReplicated = (): boolean => {
     const last = leader.state?.log.last.index;
     return nodes.every(({ state }) => state !== null && state.log.last.index === last);
   };
-  // a run looks only after something has happened, and here that may be the next beat
+  // `run` tests its condition only after an event, and the next event may be a heartbeat away.
   if (!isReplicated()) await cluster.run(cluster.leaderDeadlineMs, isReplicated);
   checkBound(cluster, 'followers', eventQueue.now - from, 3 * baseline);
   from = eventQueue.now;
@@ -108,14 +112,17 @@ async function checkLatency(cluster: HealedCluster, nodes: readonly SimNode[]): 
   await checkRequestsSucceed(cluster, nodes, 2 * WAVE_REQUESTS, plan.network.delayMs);
 }
 
-/** From a client by way of a follower to the leader and back. Who hears no beats is told by mail after one. */
+/**
+ * Returns the expected latency from a client through a follower to the leader and back. A follower
+ * that receives no heartbeats learns of a commit later, from a direct message.
+ */
 function baselineLatencyMs({ network, disk, loopMs, settings }: Plan): Millis {
   const syncs = disk.segmentBytes <= ONE_BATCH_BYTES ? 2 + NEW_SEGMENT_SYNCS : 2;
   const blackholeMs = network.parts.deaf ? 3 * settings.heartbeatMs : 0;
   return 6 * network.delayMs + syncs * disk.syncMs + 6 * loopMs + blackholeMs;
 }
 
-/** How often a leader has to wait for a follower until that has so many entries. */
+/** Returns the number of round trips that a leader needs to replicate this many entries. */
 function countRoundTrips({ settings, clients }: Plan, entries: number): number {
   const bytes = ENTRY_BYTES + clients.paddingBytes / 2;
   const entriesPerMessage = Math.max(1, settings.messageBytesMax / bytes);
@@ -124,10 +131,10 @@ function countRoundTrips({ settings, clients }: Plan, entries: number): number {
 }
 
 /**
- * So many requests, each of which must be answered well.
+ * Sends `count` requests and checks that each succeeds or fails with an expected error.
  *
- * @param apartMs between two of them, at most: then a few that come alone follow on each wave of others, and
- *   all come while those before them wait.
+ * @param maxGapMs the maximum gap after a spaced request. If it is above zero, spaced requests
+ * alternate with waves, and each arrives while earlier ones are still pending.
  */
 async function checkRequestsSucceed(
   cluster: HealedCluster,
@@ -144,12 +151,13 @@ async function checkRequestsSucceed(
     if (maxGapMs > 0 && i % WAVE_REQUESTS < SPACED_REQUESTS)
       await cluster.run(prng.between(0, maxGapMs));
   }
-  // a watch may ask a server that lags
+  // Wait only for these requests, because a watch may have one pending at a lagging node.
   await cluster.run(
     2 * cluster.leaderDeadlineMs,
     () => !requestIds.some((id) => clients.isPending(id)),
   );
-  // where beats never arrive mail may be so late that a follower doubts its leader for a moment
+  // If heartbeats never arrive, direct messages can be so late that a follower briefly has no
+  // leader.
   const leaderErrors = plan.network.parts.deaf ? ['NO_LEADER'] : [];
   const allowed = [...EXPECTED_ERRORS, ...leaderErrors, ...(count > 1 ? ['BUSY'] : [])];
   for (const { id, answer } of clients.operations.slice(before)) {
@@ -160,7 +168,7 @@ async function checkRequestsSucceed(
   }
 }
 
-/** A follower dies with requests passed on, and its next process passes on others meanwhile. */
+/** Kills a follower that has forwarded requests, and forwards new ones from its next process. */
 async function restartFollower(cluster: HealedCluster, prng: Prng): Promise<void> {
   const { eventQueue, clients, plan } = cluster.sim;
   const { electionMsMin } = plan.settings;
@@ -179,7 +187,7 @@ async function restartFollower(cluster: HealedCluster, prng: Prng): Promise<void
   await restart();
   const first = cluster.sendRequests(follower, IN_FLIGHT_REQUESTS, cluster.leaderDeadlineMs);
   await cluster.run(2 * cluster.leaderDeadlineMs, () => clients.pendingCount === 0);
-  // what was asked before may be lost
+  // Only the requests sent before the restart may be lost.
   const lost = clients.operations.find(
     ({ id, answer }) => id >= first && id < first + IN_FLIGHT_REQUESTS && answer.kind === 'unknown',
   );
@@ -191,7 +199,7 @@ async function restartFollower(cluster: HealedCluster, prng: Prng): Promise<void
   await cluster.healDisks();
 }
 
-/** A leader is asked to stop while all that it has in its log waits for the others. */
+/** Shuts down a leader whose pending entries are all waiting for stalled followers. */
 async function shutDownLeader(cluster: HealedCluster): Promise<void> {
   const { leader, sim } = cluster;
   for (const { storage } of cluster.without(leader))
@@ -204,9 +212,9 @@ async function shutDownLeader(cluster: HealedCluster): Promise<void> {
 }
 
 /**
- * Some links between servers are gone for long, one way or both, but one server reaches all others: a
- * bridge between parts, a ring, a leader that nobody answers. There must be a leader, and the same all
- * the while; whoever is reached by all serves; and nobody is elected because the links are back.
+ * Cuts random links, in one or both directions, while one hub node still reaches all others. This
+ * produces bridges, rings and leaders that receive no replies. The cluster must keep one stable
+ * leader, the hub must serve requests, and healing the links must not cause an election.
  */
 async function partitionPartially(cluster: HealedCluster, prng: Prng): Promise<void> {
   const { healthy, sim } = cluster;
@@ -222,7 +230,7 @@ async function partitionPartially(cluster: HealedCluster, prng: Prng): Promise<v
       ? null
       : `n${hub.id} does not follow the leader`;
   };
-  // a leader that has lost its quorum does not know it yet
+  // A leader that lost its quorum needs time to notice.
   await cluster.run(sim.plan.network.detectMs + cluster.electionTimeouts(STEP_DOWN_ELECTIONS));
   await cluster.run(cluster.leaderDeadlineMs, () => findLeaderProblem() === null);
   const problem = findLeaderProblem();
@@ -242,7 +250,10 @@ async function partitionPartially(cluster: HealedCluster, prng: Prng): Promise<v
   );
 }
 
-/** A leader comes back to a log that went on without it: its clients are told soon, not when their time is up. */
+/**
+ * Partitions the leader until it is replaced. Once it reconnects, it must reply to its pending
+ * requests promptly instead of letting them time out.
+ */
 async function isolateLeader(cluster: HealedCluster): Promise<void> {
   const { leader, sim, leaderDeadlineMs } = cluster;
   const { detectMs, reconnectMs } = sim.plan.network;
@@ -265,7 +276,10 @@ async function isolateLeader(cluster: HealedCluster): Promise<void> {
   checkBound(cluster, 'cutOff', sim.eventQueue.now - from, limitMs);
 }
 
-/** While a cut-off leader does not know yet that another one takes writes, nobody who reads there may miss them. */
+/**
+ * Writes at a new leader, and then reads at the partitioned old one before it steps down. The reads
+ * must not miss the writes.
+ */
 async function readAtStaleLeader(cluster: HealedCluster): Promise<void> {
   const { leader, leaderDeadlineMs, sim } = cluster;
   const { clients, plan } = sim;
@@ -281,7 +295,7 @@ async function readAtStaleLeader(cluster: HealedCluster): Promise<void> {
   await cluster.run(2 * leaderDeadlineMs, () => clients.pendingCount === 0);
 }
 
-/** @returns what connects it with the others again. */
+/** Partitions a node from all others. Returns a function that heals the partition. */
 function isolate(cluster: HealedCluster, { id }: SimNode): () => void {
   const others = cluster.healthy.filter((node) => node.id !== id);
   return cluster.sim.network.connections.cut(
@@ -289,7 +303,7 @@ function isolate(cluster: HealedCluster, { id }: SimNode): () => void {
   );
 }
 
-/** All connections of a leader break with mail under way, and are back at once: nobody else leads. */
+/** Resets the leader's connections with messages in flight. This must not cause an election. */
 async function resetLeaderConnections(cluster: HealedCluster): Promise<void> {
   const { leader, sim } = cluster;
   const { delayMs, reconnectMs } = sim.plan.network;
@@ -303,7 +317,7 @@ async function resetLeaderConnections(cluster: HealedCluster): Promise<void> {
   );
 }
 
-/** The process of one follower stands still, or its disk hardly gets on: nobody waits for it. */
+/** Pauses one follower or slows its disk. The other nodes must not wait for it. */
 async function slowDownFollower(cluster: HealedCluster, prng: Prng): Promise<void> {
   const slow = prng.pick(cluster.without(cluster.leader));
   const others = cluster.without(slow);

@@ -13,19 +13,23 @@ import { Violation } from '../violation.ts';
 import { checkAvailability } from './latency.ts';
 import { isQuorum } from './members.ts';
 
-/** Longest election timeouts from the end of trouble until there is a leader, and until all is well. */
+/**
+ * Deadlines after the faults end, in maximum election timeouts: to elect a leader, and to converge.
+ */
 const LEADER_ELECTIONS = 20;
 const CONVERGED_ELECTIONS = 60;
-/** For so many of them nobody may have to be elected after that. */
+/** After converging, the term must stay the same for this many maximum election timeouts. */
 const STABLE_ELECTIONS = 10;
-/** A process stops within so long. */
+/** The deadline for a graceful shutdown. */
 const SHUTDOWN_MS = 6000;
-/** Servers are added and removed, and those that are hear of it, within so long. */
+/** The deadline for membership changes to complete and for the affected nodes to learn of them. */
 const MEMBERSHIP_MS = 40_000;
-/** In peace a watch has everything within so long: silences of the event feed, and pages of one. */
+/**
+ * The deadline for a watch to catch up. It allows for event timeouts and for pages of one change.
+ */
 const WATCH_MS = 60_000;
 
-/** Servers that nothing ails any more, and what everybody needs who looks whether they are well. */
+/** The nodes that were healed after the fault phase, with helpers for checking their liveness. */
 export class HealedCluster {
   readonly sim: Simulation;
   readonly healthy: readonly SimNode[];
@@ -45,7 +49,7 @@ export class HealedCluster {
     return this.healthy.filter((other) => other !== node);
   }
 
-  /** True if `servers` decide by themselves, by the word of whoever leads. */
+  /** Returns true if `nodes` form a quorum in the leader's configuration. */
   isQuorum(nodes: readonly SimNode[]): boolean {
     const configuration = this.leader.state?.configuration as Configuration;
     return isQuorum(configuration, (id) => nodes.some((node) => node.id === id));
@@ -55,23 +59,23 @@ export class HealedCluster {
     return count * this.sim.plan.settings.electionMsMax;
   }
 
-  /** Within so long there is a leader whom a quorum can follow. */
+  /** The time within which a connected quorum must have a leader. */
   get leaderDeadlineMs(): Millis {
     return this.electionTimeouts(LEADER_ELECTIONS);
   }
 
-  /** Goes on for `ms`, or until `isOver`. */
+  /** Runs the simulation for `ms`, or until `isDone` returns true. */
   run(ms: Millis, isDone?: () => boolean): Promise<void> {
     return this.sim.run(this.sim.eventQueue.now + ms, isDone);
   }
 
-  /** Clients ask a server all at once. @returns the id of the first request. */
+  /** Sends `count` random requests to a node at once. Returns the ID of the first. */
   sendRequests({ id }: SimNode, count: number, timeoutMs: Millis): number {
     const ids = Array.from({ length: count }, () => this.sim.clients.sendOnce(id, null, timeoutMs));
     return ids[0] ?? 0;
   }
 
-  /** @param unrest why it has not come right, or null. */
+  /** Runs until `findProblem` returns null, and fails if that takes longer than `ms`. */
   waitUntilResolved(ms: Millis, findProblem: () => string | null): Promise<void> {
     return this.sim.waitFor(
       ms,
@@ -80,7 +84,7 @@ export class HealedCluster {
     );
   }
 
-  /** Nothing ails their disks any more, and what was slow is over. */
+  /** Clears all disk faults and waits for slow syncs to finish. */
   async healDisks(): Promise<void> {
     for (const { storage } of this.healthy) storage.heal();
     await this.sim.run(
@@ -88,20 +92,20 @@ export class HealedCluster {
     );
   }
 
-  /** Until everybody has all that is committed. */
+  /** Waits until every healthy node has applied every committed entry. */
   waitForConvergence(): Promise<void> {
     return this.waitUntilResolved(this.electionTimeouts(CONVERGED_ELECTIONS), () =>
       findConvergenceProblem(this),
     );
   }
 
-  /** The same, and clients are connected to who has just begun. */
+  /** Waits for convergence, and then for clients to reconnect to restarted nodes. */
   async waitUntilReady(): Promise<void> {
     await this.waitForConvergence();
     await this.run(2 * this.sim.plan.network.reconnectMs);
   }
 
-  /** Whoever leads by the word of `servers` leads on: nobody is elected without a cause. */
+  /** Checks that the term of `nodes` does not change for `ms`, so there is no needless election. */
   async checkTermsStable(nodes: readonly SimNode[], ms: Millis, when: string): Promise<void> {
     const terms = nodes.map(({ state }) => state?.hard.term);
     await this.run(ms);
@@ -112,7 +116,7 @@ export class HealedCluster {
     });
   }
 
-  /** Once all have what was committed, their databases are equal. */
+  /** Waits for convergence, and then checks that all databases are equal. */
   async checkDatabasesEqual(): Promise<void> {
     const { checker, system } = this.sim;
     await this.waitForConvergence();
@@ -126,14 +130,17 @@ export class HealedCluster {
   }
 }
 
-/** Peace: a majority is healed for good, all others stay as they are. It must come right in time. */
+/**
+ * Runs the liveness phase: heals a majority permanently, leaves the other nodes down, and checks
+ * that the cluster converges in time.
+ */
 export async function runLivenessPhase(
   sim: Simulation,
   operator: MembershipOperator,
 ): Promise<void> {
   const healthy = chooseHealthyNodes(sim, operator);
   const cluster = new HealedCluster(sim, healthy);
-  // those that were asked to stop may take their time
+  // Let graceful shutdowns that are in progress finish.
   await cluster.run(SHUTDOWN_MS, () => healthy.every(({ isShuttingDown }) => !isShuttingDown));
   for (const node of healthy) if (!sim.offline.has(node.id)) node.start();
   await cluster.healDisks();
@@ -152,7 +159,7 @@ export async function runLivenessPhase(
     () => findConvergenceProblem(cluster) ?? operator.findPendingChange(healthy),
   );
   operator.stop();
-  // whoever takes part now does so to the end
+  // The membership does not change after this point.
   const configuration = cluster.leader.state?.configuration as Configuration;
   await checkHealedCluster(
     new HealedCluster(
@@ -175,9 +182,9 @@ async function checkHealedCluster(cluster: HealedCluster): Promise<void> {
   await cluster.waitUntilResolved(WATCH_MS, () => sim.watches.missing);
   const { leader } = cluster;
   const isUpgraded = leader.state && committedVersion(leader.state) > OLDEST_VERSION;
-  // the power fails everywhere, and everything that was promised is there when it is back
+  // Cut the power to all nodes. Every acknowledged write must survive.
   for (const node of healthy) node.losePower({ kept: 0, torn: 0 });
-  // where programs were upgraded an older one comes back, which must be refused
+  // If the cluster was upgraded, restart one node with the old version, which must be rejected.
   if (isUpgraded && sim.plan.old.length > 0) leader.version = OLDEST_VERSION;
   for (const node of healthy) node.start();
   await cluster.checkDatabasesEqual();
@@ -187,7 +194,7 @@ async function checkHealedCluster(cluster: HealedCluster): Promise<void> {
   await checkDiskRollback(cluster);
 }
 
-/** In peace whatever has lived its time ends, although nobody asks for anything. */
+/** Checks that the next TTL expires even though no client sends a request. */
 async function checkExpiry({ sim, leader }: HealedCluster): Promise<void> {
   const time = leader.stateMachine?.logTime;
   const due = time?.next ?? null;
@@ -201,10 +208,10 @@ async function checkExpiry({ sim, leader }: HealedCluster): Promise<void> {
 }
 
 /**
- * Some majority of those that can come back.
+ * Chooses a majority among the nodes that can recover, and kills the rest.
  *
- * @throws {Error} if too many disks are beyond repair, which a script never brings about: then
- *   waiting for an operator is all a cluster can do, and the run would prove nothing.
+ * @throws {Error} if too many disks are beyond repair. The fault schedule never causes that,
+ * because such a cluster can only wait for an operator, and the run would check nothing.
  */
 function chooseHealthyNodes(sim: Simulation, operator: MembershipOperator): readonly SimNode[] {
   const { plan, nodes, unrecoverable, offline, checker } = sim;
@@ -233,7 +240,7 @@ function chooseHealthyNodes(sim: Simulation, operator: MembershipOperator): read
   return healthy;
 }
 
-/** Why the servers have not come to rest, or null. */
+/** Returns the reason why the cluster has not converged, or null if it has. */
 function findConvergenceProblem({ sim, healthy }: HealedCluster): string | null {
   const leader = healthy.find(({ isLeader }) => isLeader);
   const state = leader?.state;

@@ -14,7 +14,7 @@ import { IdentityError, StorageError } from '../../util/errors.ts';
 import { invariant } from '../violation.ts';
 import type { ObservedNode } from './safety.ts';
 
-/** A client is told that the change of who takes part is complete at `index`. */
+/** Checks a membership change that is reported to a client as complete at `index`. */
 export function checkChangeComplete(
   { id, log }: ObservedNode,
   index: Index,
@@ -30,7 +30,7 @@ export function checkChangeComplete(
   );
 }
 
-/** What a turn did to the configurations of a server follows the rules of the thesis, chapter 4. */
+/** Checks a turn's changes to a node's configurations against chapter 4 of the thesis. */
 export function checkMembership(
   { id, log }: ObservedNode,
   before: StateSummary,
@@ -65,7 +65,10 @@ export function checkMembership(
   });
 }
 
-/** An older snapshot does not tell at which entry the configuration began that was in force at its end. */
+/**
+ * Returns true if `index` is covered by a snapshot. Older snapshots do not record the index of
+ * their configuration.
+ */
 function isInSnapshot(index: Index, { base }: RaftState['log']): boolean {
   return index > 0 && index <= base.index;
 }
@@ -74,7 +77,7 @@ function checkTransition(
   previous: Configuration,
   { index, configuration: now }: ConfigurationAt,
 ): void {
-  // who has it from a snapshot has to hear again what members speak
+  // A node that restored its configuration from a snapshot must record the member versions again.
   const recordsVersions = !isSame(now, forSnapshot(now));
   invariant(
     recordsVersions || !isSame(previous, now),
@@ -101,10 +104,13 @@ function isSame(a: Configuration, b: Configuration): boolean {
   return JSON.stringify(a) === JSON.stringify(b);
 }
 
-/** What was found alike: it is compared at every turn, and frozen, so that it stays true. */
+/**
+ * Caches pairs that are known to be equivalent, because they are compared in every turn. The key is
+ * frozen so that the result stays valid.
+ */
 const KNOWN_EQUIVALENT = new WeakMap<Configuration, Configuration>();
 
-/** As a snapshot would hold them: that may be where a server has it from. */
+/** Compares two configurations as a snapshot stores them, because either may come from one. */
 function isEquivalent(a: Configuration, b: Configuration): boolean {
   if (KNOWN_EQUIVALENT.get(a) === b) return true;
   if (!isSame(forSnapshot(a), forSnapshot(b))) return false;
@@ -119,7 +125,10 @@ function freeze(value: unknown): void {
   for (const part of Object.values(value)) freeze(part);
 }
 
-/** The arithmetic of lib/raft/membership/quorum.ts once more, in other words, so that a mistake in one of them shows. */
+/**
+ * Returns true if the agreeing nodes form a quorum. This deliberately reimplements
+ * lib/raft/membership/quorum.ts, so that a mistake in either one is detected.
+ */
 export function isQuorum(
   { voters, outgoing }: Configuration,
   agrees: (id: NodeId) => boolean,
@@ -130,21 +139,20 @@ export function isQuorum(
   });
 }
 
-/** True of what ends a process because the cluster has switched on what it does not speak. */
+/** Returns true if a process exited because it does not support the cluster version. */
 export function isVersionError(reason: unknown): boolean {
   if (reason instanceof StorageError) return reason.code === 'TOO_NEW';
   return reason instanceof IdentityError && reason.message.includes('has switched to version');
 }
 
 /**
- * What is switched on, as somebody sees it who knows all programs: only what all members have said
- * that they speak, never less than before, used by nobody before it is committed, and by nobody who
- * does not speak it.
+ * Checks the cluster version. It is enabled only after every member has reported support for it, it
+ * never decreases, and no node uses it before it is committed or without supporting it.
  */
 export class VersionChecker {
-  /** What programs of a server have spoken, in all its lives; the last is that of now. */
+  /** The version that each process of a node supported. The last is that of the current process. */
   readonly #supported = new Map<NodeId, number[]>();
-  /** The highest in any log, and of those that are committed. */
+  /** The highest version in any log, and the highest committed version. */
   #appended = OLDEST_VERSION;
   #committed = OLDEST_VERSION;
 
@@ -152,7 +160,7 @@ export class VersionChecker {
     this.#supported.set(id, [...(this.#supported.get(id) ?? []), version]);
   }
 
-  /** A leader appends a configuration after another. */
+  /** Checks a configuration that a leader appends after `previous`. */
   checkAppend(previous: Configuration, { index, configuration }: ConfigurationAt): void {
     const [before, version] = [enabledVersion(previous), enabledVersion(configuration)];
     const prefix = `the configuration at index ${index} has version ${version}`;
@@ -164,7 +172,7 @@ export class VersionChecker {
         version === before || isReported,
         `${prefix}, but n${id} has not reported its version`,
       );
-      // whoever is not heard to say more is taken for the oldest
+      // A member that has not reported a version is assumed to support the oldest.
       const didSupport =
         supported === OLDEST_VERSION || this.#supported.get(id)?.includes(supported);
       invariant(
@@ -179,7 +187,7 @@ export class VersionChecker {
     this.#committed = Math.max(this.#committed, enabledVersion(configuration));
   }
 
-  /** A server goes by what it knows to be switched on. */
+  /** Checks the cluster version that a node considers enabled. */
   checkUse(id: NodeId, version: number): void {
     invariant(version <= this.#committed, `n${id} uses version ${version} before it is committed`);
     const supported = this.#supported.get(id)?.at(-1) ?? OLDEST_VERSION;
@@ -189,7 +197,10 @@ export class VersionChecker {
     );
   }
 
-  /** Before version 2 programs make the label of a snapshot anew without what members speak. */
+  /**
+   * Checks that a snapshot has no member versions before version 2, because older binaries rebuild
+   * the snapshot metadata without them.
+   */
   checkSnapshot(id: NodeId, { configuration, index }: Snapshot): void {
     const hasNoVersions = configuration.members.every(({ version }) => version === undefined);
     const isReadable = enabledVersion(configuration) > OLDEST_VERSION || hasNoVersions;

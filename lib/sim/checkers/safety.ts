@@ -10,20 +10,20 @@ import { checkChangeComplete, checkMembership, isQuorum, VersionChecker } from '
 
 export type ObservedNode = {
   readonly id: NodeId;
-  /** The log as the core has it, stored or not. */
+  /** The log as the core sees it, including entries that are not durable yet. */
   readonly log: HashedLog;
   readonly disk: DurableState;
 };
 
-/** What a disk was said to hold, and so must hold whatever happens. */
+/** The state that was reported as durable, and must therefore survive any crash. */
 export type DurableState = { readonly hard: HardState; readonly log: HashedLog };
 
-/** Mail that leaves when what it rests on is durable, and what has to be there by then. */
+/** A message that is being sent, and what must be durable by then. */
 export type OutgoingMessage = {
   readonly envelope: Envelope;
-  /** Hash of the log that an acknowledgement vouches for; null if it vouches for no entries. */
+  /** The hash of the log prefix that the message acknowledges, or null if it acknowledges none. */
   readonly ackedHash: number | null;
-  /** Of the cluster, which it is sent in; the first if left out. */
+  /** The cluster version that the message is encoded for. Defaults to the oldest. */
   readonly version?: number;
 };
 
@@ -34,20 +34,20 @@ const DISK_DEPENDENT_KINDS: ReadonlySet<Message['kind']> = new Set([
   'AppendEntriesReply',
 ]);
 
-/** Sees what takes several servers, or the past, to be seen as wrong (thesis figure 3.2). */
+/** Checks the Raft safety properties that span several nodes or turns (thesis figure 3.2). */
 export class Oracle {
   readonly #nodes: ReadonlyMap<NodeId, ObservedNode>;
-  /** Nothing is known of their disks. */
+  /** Nodes whose disk contents are unknown. */
   readonly #untrusted: ReadonlySet<NodeId>;
   readonly versions = new VersionChecker();
   readonly #leaders = new Map<Term, NodeId>();
   readonly #prefixHashes = new Map<string, number>();
   readonly #votes = new Map<string, NodeId>();
-  /** All that is committed. */
+  /** All committed entries. */
   readonly log: HashedLog;
-  /** Of each committed entry the term whose leader committed it. */
+  /** For each committed entry, the term of the leader that committed it. */
   readonly #commitTerms: Term[] = [0];
-  /** The newest term in which anybody stood for election. */
+  /** The highest term in which any node started an election. */
   #lastElectionTerm: Term = 0;
 
   constructor(
@@ -64,7 +64,7 @@ export class Oracle {
     return this.log.last;
   }
 
-  /** Judges one turn of one server; its log shows what the turn wrote already. */
+  /** Checks one turn of a node. The node's log must already include the entries of that turn. */
   checkTurn(node: ObservedNode, before: StateSummary, outcome: Output): void {
     const { state, status, write, messages, heartbeat, reconfigured } = outcome;
     const { id } = node;
@@ -93,7 +93,7 @@ export class Oracle {
     }
   }
 
-  /** Terms begin with somebody who stands for election in them. */
+  /** Checks that a node enters only a term in which some node started an election. */
   #checkTerm(id: NodeId, { term, vote }: HardState): void {
     if (vote === id) this.#lastElectionTerm = Math.max(this.#lastElectionTerm, term);
     const stored = [...this.#nodes.values()].map(({ disk }) => disk.hard.term);
@@ -110,14 +110,17 @@ export class Oracle {
     this.#leaders.set(term, id);
   }
 
-  /** Whoever voted has said so, or has the vote on its disk: its word may have been lost. */
+  /**
+   * Checks that a new leader has a quorum of votes. A vote counts if it was sent, or if it is on
+   * the voter's disk, because the message may have been lost.
+   */
   #checkElected({ id, log }: ObservedNode, { hard: { term }, commit }: RaftState): void {
     const hasVoted = (voter: NodeId): boolean => {
       const { hard } = (this.#nodes.get(voter) as ObservedNode).disk;
       const isOnDisk = hard.term === term && hard.vote === id;
       return isOnDisk || this.#votes.get(`${voter}@${term}`) === id;
     };
-    // or nobody has committed yet that it does not vote
+    // A demoted node may become leader as long as its demotion is not committed.
     const mayLead = log.configurationsSince(commit).some((item) => isVoter(item.configuration, id));
     invariant(mayLead, `n${id} became leader of term ${term}, but is not a voter`);
     const { configuration } = log.latestConfiguration;
@@ -135,7 +138,9 @@ export class Oracle {
     this.#prefixHashes.set(name, hash);
   }
 
-  /** What a leader takes a follower to have is on the follower's disk, unless that has moved on. */
+  /**
+   * Checks that each match index is on the follower's disk, unless the follower is in a later term.
+   */
   #checkMatchIndexes(
     { id, log }: ObservedNode,
     before: StateSummary,
@@ -153,7 +158,10 @@ export class Oracle {
     }
   }
 
-  /** Of what leaders of later terms have committed an old term's candidate need know nothing. */
+  /**
+   * Checks that a new leader has every entry committed in an earlier term. It need not have entries
+   * that were committed in later terms.
+   */
   #checkLeaderCompleteness({ id, log }: ObservedNode, term: Term): void {
     const index = this.#commitTerms.findLastIndex((commitTerm) => commitTerm < term);
     this.#checkCommittedPrefix(
@@ -177,7 +185,7 @@ export class Oracle {
     const hash = log.hashAt(commit) as number;
     const holds = (voter: NodeId): boolean =>
       this.#nodes.get(voter)?.disk.log.hashAt(commit) === hash;
-    // what was changed in this very turn may have been changed before or after
+    // If this turn changed the configuration, the commit may have used the old or the new one.
     const isDurable = log
       .configurationsSince(before.last.index)
       .some(({ configuration }) => isQuorum(configuration, holds));
@@ -196,7 +204,10 @@ export class Oracle {
     );
   }
 
-  /** Votes, acknowledgements and the word of a leader rest on its disk when they leave, unless their term is over. */
+  /**
+   * Checks that the term, vote and entries behind a message are durable when it is sent, unless the
+   * sender's disk is already in a later term.
+   */
   checkSend(
     { id, disk }: ObservedNode,
     { envelope: { to, message: m }, ackedHash }: OutgoingMessage,
@@ -229,13 +240,13 @@ export class Oracle {
     this.#votes.set(name, candidate);
   }
 
-  /** A server applies an entry that it has on disk. */
+  /** Checks that a node applies only committed entries that are on its own disk. */
   checkApply({ id, disk }: ObservedNode, index: Index): void {
     invariant(index <= this.committed, `n${id} applied index ${index}, which is not committed`);
     this.#checkCommittedPrefix(disk.log, index, `state machine safety: the disk of n${id}`);
   }
 
-  /** All that was acknowledged is in the log of this server. */
+  /** Checks that the node's log contains every committed entry. */
   checkHasCommitted({ id, log }: ObservedNode): void {
     this.#checkCommittedPrefix(log, this.committed, `durability: the final log of n${id}`);
   }

@@ -2,31 +2,36 @@ import type { Millis } from '../../raft/types.ts';
 import { derivePrng, type Prng } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';
 
-/** A server's number, or the number of a connection of clients, which come after the servers. */
+/** A node ID, or the number of a client connection. Client numbers follow the node IDs. */
 export type SimAddress = number;
 export type SimLink = readonly [SimAddress, SimAddress];
 
-/** @param read called when the receiver has read it: until then it takes up room. */
+/**
+ * @param onRead is called when the receiver reads the message. Until then it occupies the queue.
+ */
 type Deliver = (onRead: () => void) => void;
 
-/** As ZeroMQ over TCP: messages of a connection arrive in order, and are lost only with it, which the sender learns. */
+/**
+ * A one-way connection that behaves like ZeroMQ over TCP. Messages arrive in order and are lost
+ * only when the connection breaks, which the sender is notified of.
+ */
 export class SimConnection {
   readonly from: SimAddress;
   readonly to: SimAddress;
   readonly prng: Prng;
   readonly #connections: SimConnections;
   readonly #onStateChange: (up: boolean) => void;
-  /** Counts connections; what was sent over an earlier one is lost. */
+  /** Incremented on every disconnect. Messages that were sent in an earlier epoch are lost. */
   epoch = 0;
   isUp = false;
   #isConnecting = false;
-  /** What was sent and has not been delivered; the first `#arrived` wait for the way to be open. */
+  /** Undelivered messages. The first `#arrived` of them are waiting for a partition to heal. */
   #inFlight: Deliver[] = [];
   #arrived = 0;
   #lastArrival: Millis = 0;
   unread = 0;
 
-  /** @param told what the sender learns: its connection was made, or lost. */
+  /** @param onStateChange notifies the sender when the connection is established or lost. */
   constructor(
     connections: SimConnections,
     name: string,
@@ -53,7 +58,7 @@ export class SimConnection {
     });
   }
 
-  /** All that was under way is lost. */
+  /** Breaks the connection and drops all messages in flight. */
   break(): void {
     if (!this.isUp) return;
     this.isUp = false;
@@ -65,7 +70,7 @@ export class SimConnection {
     this.#onStateChange(false);
   }
 
-  /** Sends over this connection: arrives after `ms`, and never before what was sent earlier. */
+  /** Sends a message that arrives after `ms`, but never before an earlier message. */
   send(ms: Millis, deliver: Deliver): void {
     const { eventQueue } = this.#connections.sim;
     this.unread += 1;
@@ -79,7 +84,7 @@ export class SimConnection {
     });
   }
 
-  /** The way is open: what waited arrives. */
+  /** Delivers the messages that have arrived. */
   flush(): void {
     const epoch = this.epoch;
     const onRead = (): void => {
@@ -89,15 +94,15 @@ export class SimConnection {
   }
 }
 
-/** Who can reach whom: cuts between parties, and every connection that they concern. */
+/** All connections of a run, and the partitions that affect them. */
 export class SimConnections {
   readonly sim: Simulation;
   readonly #isRunning: (address: SimAddress) => boolean;
-  /** Directions that are cut, each as often as it is. */
+  /** The directions that are cut. Overlapping partitions each add their own entry. */
   readonly #cuts: string[] = [];
   readonly #connections = new Map<string, SimConnection>();
 
-  /** @param runs false for a server without a process. */
+  /** @param isRunning returns false for a node that has no running process. */
   constructor(sim: Simulation, isRunning: (address: SimAddress) => boolean) {
     this.sim = sim;
     this.#isRunning = isRunning;
@@ -119,7 +124,9 @@ export class SimConnections {
     return this.#connections.get(`${name} ${from}>${to}`);
   }
 
-  /** True while nothing gets through in this direction: it waits, or the connection breaks. */
+  /**
+   * Returns true if this direction is cut. Messages wait until it heals or the connection breaks.
+   */
   isCut(from: SimAddress, to: SimAddress): boolean {
     return this.#cuts.length > 0 && this.#cuts.includes(`${from}>${to}`);
   }
@@ -136,7 +143,11 @@ export class SimConnections {
     );
   }
 
-  /** Nothing gets through in these directions, and who waits notices in time. @returns what mends them. */
+  /**
+   * Cuts these directions. The connections break after the failure detection time.
+   *
+   * @returns a function that heals the partition.
+   */
   cut(links: readonly SimLink[]): () => void {
     const { eventQueue, plan } = this.sim;
     for (const [from, to] of links) {
@@ -159,7 +170,7 @@ export class SimConnections {
     }
   }
 
-  /** Breaks the connections between two parties. @returns false if there was none. */
+  /** Breaks the connections between two addresses. Returns false if none was up. */
   reset(a: SimAddress, b: SimAddress): boolean {
     const connections = this.#between(a, b);
     const wasConnected = connections.some(({ isUp }) => isUp);
@@ -170,7 +181,7 @@ export class SimConnections {
     return wasConnected;
   }
 
-  /** A process has begun: whatever was connected to the one before it has to connect again. */
+  /** Reconnects all connections of a process that has just started. */
   onProcessStart(address: SimAddress): void {
     for (const connection of this.#connections.values()) {
       if (connection.from !== address && connection.to !== address) continue;
@@ -179,7 +190,10 @@ export class SimConnections {
     }
   }
 
-  /** A process has ended. What it sent still arrives; its peers notice at once, or only in time. */
+  /**
+   * Breaks the connections to a process that exited, either immediately or after the failure
+   * detection time. Messages that it already sent still arrive.
+   */
   onProcessExit(address: SimAddress, isDetected: boolean): void {
     const { eventQueue, plan } = this.sim;
     const connections = [...this.#connections.values()].filter(({ to }) => to === address);

@@ -8,19 +8,19 @@ export type DiskOperation = {
 };
 
 /**
- * How an operation goes wrong. `io` and `full` report an error and do nothing. `lie` is for syncs:
- * it reports an error too, and afterwards the file looks as if all had been written, although at
- * most a part of it is durable and no later sync will write the rest.
+ * The ways in which a disk operation can fail. `io` and `full` return an error and have no effect.
+ * `lie` applies to syncs: it also returns an error, and the file then looks fully written, but only
+ * part of it may be durable and no later sync writes the rest.
  */
 export type DiskFault = 'io' | 'full' | 'lie';
 
-/** Left out: nothing fails, a failed sync has written nothing, and syncs end in a microtask. */
+/** By default nothing fails, a failed sync persists nothing, and syncs complete in a microtask. */
 export type MemoryDiskOptions = {
   readonly fault?: (operation: DiskOperation) => DiskFault | null;
   readonly random?: RandomSource;
-  /** Runs the end of every `sync` and `syncDirectory`. */
+  /** Schedules the completion of each `sync` and `syncDirectory`. */
   readonly scheduleSync?: (done: () => void) => void;
-  /** Told of every `syncNow`, which takes its time in the caller's thread. */
+  /** Called for each `syncNow`, which blocks the caller's thread. */
   readonly onBlockingSync?: () => void;
 };
 
@@ -35,7 +35,7 @@ export type DirectoryChange = {
 type Directory = {
   readonly names: FileMap;
   readonly durable: FileMap;
-  /** Changes of names since the last sync; each may or may not survive a crash. */
+  /** Directory changes since the last sync. Each may or may not survive a crash. */
   changes: DirectoryChange[];
 };
 
@@ -53,9 +53,9 @@ export function applyDirectoryChange(
 }
 
 /**
- * A directory in memory that can lose, tear and refuse what a real one can. What it does is decided
- * by its options alone, so the same calls have the same results. It belongs to one process: the
- * next one gets what `restart` or `crash` returns.
+ * An in-memory directory that can lose, tear and fail writes like a real one. Its behavior depends
+ * only on its options, so it is deterministic. An instance belongs to one process; the next process
+ * uses the disk that `restart` or `crash` returns.
  */
 export class MemoryDisk implements Disk {
   readonly path = 'memory';
@@ -123,13 +123,19 @@ export class MemoryDisk implements Disk {
     });
   }
 
-  /** The process ends. @returns the disk for the next one, with everything that this one wrote, synced or not. */
+  /**
+   * Simulates a process exit. Returns the disk for the next process, with all writes, synced or
+   * not.
+   */
   restart(options: MemoryDiskOptions = this.#options): MemoryDisk {
     this.#isDetached = true;
     return new MemoryDisk(options, this.#directory);
   }
 
-  /** The power fails. @returns the disk for the next process, with any part of what was not synced. */
+  /**
+   * Simulates a power failure. Returns the disk for the next process, with a random subset of the
+   * unsynced writes.
+   */
   crash(random: RandomSource, crash: CrashOptions, options: MemoryDiskOptions = {}): MemoryDisk {
     this.#isDetached = true;
     const names: FileMap = new Map(this.#directory.durable);
@@ -140,7 +146,10 @@ export class MemoryDisk implements Disk {
     return new MemoryDisk(options, createDirectory(files));
   }
 
-  /** What the next process would find if this one were killed now. Syncs that are under way never end there. */
+  /**
+   * Returns a copy of what the next process would find if this one were killed now. Syncs in
+   * progress never complete in the copy.
+   */
   fork(options: MemoryDiskOptions = {}): MemoryDisk {
     const { names, durable, changes } = this.#directory;
     const copies = new Map<MemoryFile, MemoryFile>();
@@ -158,7 +167,9 @@ export class MemoryDisk implements Disk {
     });
   }
 
-  /** What is durable, and which changes of names may or may not survive a crash; to look at only. */
+  /**
+   * The durable files, and the directory changes that may or may not survive a crash. Read-only.
+   */
   get directoryState(): Readonly<Directory> {
     return this.#directory;
   }

@@ -4,12 +4,15 @@ import type { EventQueue } from '../event-queue.ts';
 import { derivePrng, type Prng } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';
 
-/** Milliseconds since the epoch when every run begins. */
+/** The wall-clock time at which every run starts. */
 const EPOCH_MS = 1_700_000_000_000;
-/** Work in the thread that takes longer holds the process up, so that it may owe somebody an answer. */
+/** Blocking the thread for longer than this counts as an outage, which excuses a late reply. */
 const BLOCKED_MS_MIN = 50;
 
-/** The clock and the event loop of a process. What a former life of it had under way never happens in a later one. */
+/**
+ * The clock and event loop of a simulated process. Tasks that one process scheduled never run in a
+ * later process on the same host.
+ */
 export class SimHost {
   readonly id: NodeId;
   readonly #eventQueue: EventQueue;
@@ -19,18 +22,18 @@ export class SimHost {
   readonly #rate: number;
   #jumped: Millis = 0;
   readonly #jumps: { readonly at: Millis; readonly ms: Millis }[] = [];
-  /** Counts the processes that ran here. */
+  /** Incremented whenever a process starts or stops. */
   generation = 0;
   isAlive = false;
-  /** The process does nothing before this moment of the world: it is stopped, or busy. */
+  /** The process is paused or busy until this simulated time. */
   #freeAt: Millis = 0;
-  /** Work in the thread itself takes until then; its clock shows that already. */
+  /** The end of the blocking work in progress. The process's own clock already shows this time. */
   #busyUntil: Millis = 0;
   startedAt: Millis = 0;
   #unavailableUntil: Millis = 0;
   #outages = 0;
   #waiting: (() => void)[] = [];
-  /** Counts appointments to go on with it; only the last one counts. */
+  /** Identifies the latest scheduled drain of the waiting tasks. Earlier ones do nothing. */
   #drainId = 0;
 
   constructor({ eventQueue, plan: { seed, loopMs, drift } }: Simulation, id: NodeId) {
@@ -43,12 +46,12 @@ export class SimHost {
     this.#rate = prng.between(1 - drift, 1 + drift);
   }
 
-  /** Until when a process last could not run, or be reached, as far as is known. */
+  /** The end of the latest period in which the process could not run or be reached. */
   get unavailableUntil(): Millis {
     return this.#outages > 0 ? Number.POSITIVE_INFINITY : this.#unavailableUntil;
   }
 
-  /** Something comes between the process and its clients. @returns what says that it is over. */
+  /** Marks the process as unreachable for clients. Returns a function that ends the outage. */
   startOutage(): () => void {
     this.#outages += 1;
     return () => {
@@ -72,14 +75,14 @@ export class SimHost {
     this.isAlive = false;
   }
 
-  /** The monotonic clock of this host, which runs at a rate of its own. */
+  /** Returns the monotonic clock of this host, which has its own offset and rate. */
   now(): Millis {
     return (
       this.#offset + this.#jumped + Math.max(this.#eventQueue.now, this.#busyUntil) * this.#rate
     );
   }
 
-  /** How far its clock is ahead of the world: what the running task still takes, of what it did. */
+  /** How far the blocking work of the current task has put this clock ahead of simulated time. */
   get aheadMs(): Millis {
     return Math.max(0, this.#busyUntil - this.#eventQueue.now);
   }
@@ -90,7 +93,7 @@ export class SimHost {
     if (ms > BLOCKED_MS_MIN) this.#unavailableUntil = this.#freeAt;
   }
 
-  /** Until now nobody could reach the process. */
+  /** Records that the process has just become reachable. */
   markReachable(): void {
     this.#unavailableUntil = this.#eventQueue.now;
   }
@@ -100,7 +103,7 @@ export class SimHost {
     this.#unavailableUntil = this.#freeAt;
   }
 
-  /** What has waited happens in order, now or when the task is over that the process works on. */
+  /** Ends a pause. Waiting tasks run in order, as soon as the current task has finished. */
   resume(): void {
     this.#freeAt = Math.min(this.#freeAt, Math.max(this.#eventQueue.now, this.#busyUntil));
     this.#unavailableUntil = Math.min(
@@ -119,7 +122,9 @@ export class SimHost {
     return this.#jumps.reduce((sum, { at, ms }) => (at >= time ? sum + ms : sum), 0);
   }
 
-  /** Runs `task` in this process as soon as it can, and in order, unless it has ended by then. */
+  /**
+   * Runs `task` as soon as the process is free, in order. The task is dropped if the process stops.
+   */
   run(task: () => void): void {
     if (!this.isAlive) return;
     if (this.#waiting.length === 0 && this.#freeAt <= this.#eventQueue.now) return task();
@@ -127,7 +132,7 @@ export class SimHost {
     if (this.#waiting.length === 1) this.#scheduleDrain();
   }
 
-  /** What waits happens one after another, from when the process is free. */
+  /** Runs the waiting tasks, one per event, once the process is free. */
   #scheduleDrain(): void {
     this.#drainId += 1;
     const drainId = this.#drainId;
@@ -138,7 +143,9 @@ export class SimHost {
     });
   }
 
-  /** Runs `task` in this process after `ms` of the world, counted from now. @returns what calls it off. */
+  /**
+   * Runs `task` in this process after `ms` of simulated time. Returns a function that cancels it.
+   */
   after(ms: Millis, task: () => void): () => void {
     const generation = this.generation;
     let isCancelled = false;
@@ -156,14 +163,17 @@ export class SimHost {
     };
   }
 
-  /** As the process sees it. Timers of Node count whole milliseconds, and are often late. */
+  /**
+   * The clock that the process sees. Like Node.js timers, its timers use whole milliseconds and
+   * often fire late.
+   */
   readonly clock: Clock = {
     now: () => this.now(),
     wall: () => EPOCH_MS + Math.round(this.#eventQueue.now + this.#jumped),
     defer: (task) => {
       this.after(this.aheadMs + this.#prng.between(0, this.#loopMs), task);
     },
-    // nothing else happens in this process before it
+    // No random delay is added, so that the task runs before other work in this process.
     next: (task) => {
       this.after(this.aheadMs, task);
     },

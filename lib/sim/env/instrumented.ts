@@ -3,7 +3,7 @@ import type { StateMachine } from '../../storage/state-machine.ts';
 import type { Simulation } from '../simulation.ts';
 import type { SimNode } from './node.ts';
 
-/** `real` with some members that are `other`; all else is its own. */
+/** Returns a proxy of `real` in which the properties of `overrides` take precedence. */
 export function withOverrides<T extends object>(real: T, overrides: Partial<T>): T {
   return new Proxy(real, {
     get: (_, name) => {
@@ -14,7 +14,9 @@ export function withOverrides<T extends object>(real: T, overrides: Partial<T>):
   });
 }
 
-/** The log of a server, under the eyes of the judge; entries are read back as slowly as disks may be. */
+/**
+ * Wraps a node's log so that the checker sees every write, and reads have simulated disk latency.
+ */
 export function instrumentLog(
   sim: Simulation,
   { id, host, storage }: SimNode,
@@ -34,7 +36,7 @@ export function instrumentLog(
   });
 }
 
-/** The state machine of a server, whose every step the judge sees. */
+/** Wraps a node's state machine so that the checker sees every apply, snapshot and restore. */
 export function instrumentStateMachine(
   sim: Simulation,
   id: number,

@@ -1,29 +1,29 @@
 const SECTOR_BYTES = 512;
-/** A torn sector is torn between words: a disk moves several bytes at once. */
+/** A sector tears only at a word boundary, because a disk transfers several bytes at once. */
 const WORD_BYTES = 8;
 
 export type RandomSource = () => number;
 
-/** What the disk does with sectors that were never synced when the power goes. */
+/** Controls what happens to unsynced sectors in a power failure. */
 export type CrashOptions = {
-  /** Chance that a sector which was written but not synced is on the disk. */
+  /** The probability that an unsynced sector reaches the disk. */
   readonly kept: number;
-  /** Chance that such a sector is half new, half old. */
+  /** The probability that such a sector is torn: partly new and partly old. */
   readonly torn: number;
 };
 
 export type SectorVersion = { readonly write: number; readonly content: Buffer };
 
 /**
- * One file of the disk in memory: what programs see, what is on the platter, and between them
- * every content that a sector had since it was last synced. Any of those may be what a crash
- * leaves, and each sector decides for itself.
+ * A file of a `MemoryDisk`. It tracks the page cache, the durable content, and every version of
+ * each sector since its last sync. A crash can leave any of those versions, independently for each
+ * sector.
  */
 export class MemoryFile {
-  /** What it is called now, or was last. */
+  /** The current name of the file, or its last name if it was removed. */
   name = '';
   cached: Buffer;
-  /** What is durable for certain; to look at only. */
+  /** The content that is certain to be durable. Callers must not modify it. */
   durable: Buffer;
   readonly #dirty = new Map<number, SectorVersion[]>();
   #writes = 0;
@@ -37,7 +37,9 @@ export class MemoryFile {
     return this.cached.length;
   }
 
-  /** Contents that a sector had since the last sync, oldest first: a crash may leave any of them. */
+  /**
+   * The versions of each sector since the last sync, oldest first. A crash may leave any of them.
+   */
   get unsynced(): ReadonlyMap<number, readonly SectorVersion[]> {
     return this.#dirty;
   }
@@ -61,7 +63,7 @@ export class MemoryFile {
     this.#writes += 1;
     const first = Math.floor(position / SECTOR_BYTES);
     const last = Math.floor((end - 1) / SECTOR_BYTES);
-    // one copy of all sectors that were written to: what each holds is a part of it
+    // Copy the written sectors once. Each version is a view into that copy.
     const written = Buffer.from(
       this.cached.subarray(first * SECTOR_BYTES, (last + 1) * SECTOR_BYTES),
     );
@@ -74,7 +76,9 @@ export class MemoryFile {
     }
   }
 
-  /** Begins a sync. @returns what ends it: everything written before it began is on the platter. */
+  /**
+   * Starts a sync. Returns a function that completes it, which makes all earlier writes durable.
+   */
   sync(): () => void {
     const size = this.size;
     const upTo = this.#writes;
@@ -90,7 +94,10 @@ export class MemoryFile {
     };
   }
 
-  /** As on Linux: some sectors arrive, the others stay visible but count as clean, so that no later sync writes them. */
+  /**
+   * Fails a sync as Linux does: some sectors are persisted, and the others stay readable but are
+   * marked clean, so that no later sync writes them.
+   */
   failSync(random: RandomSource): void {
     for (const [sector, versions] of this.#dirty) {
       if (random() < 0.5) this.#persistSector(sector, (versions.at(-1) as SectorVersion).content);

@@ -13,9 +13,11 @@ import type { SimHost } from './host.ts';
 import { SimSockets } from './sockets.ts';
 
 /**
- * All that lies between the servers, and between them and their clients. Without faults it behaves
- * as ZeroMQ does: in order and complete on each connection, beats dropped when they pile up. Mail of
- * servers can also be lost, doubled, late or damaged one by one, which ZeroMQ would not do.
+ * The simulated network between nodes, and between nodes and clients.
+ *
+ * Without faults it behaves like ZeroMQ: each connection delivers all messages in order, and
+ * heartbeats are dropped when their queue is full. With faults, individual peer messages can also
+ * be lost, duplicated, delayed or corrupted, which ZeroMQ itself would not do.
  */
 export class SimNetwork {
   readonly connections: SimConnections;
@@ -24,7 +26,7 @@ export class SimNetwork {
   readonly #hosts: ReadonlyMap<NodeId, SimHost>;
   readonly #sockets = new Map<NodeId, SimSockets>();
   readonly #extraDelayMs = new Map<NodeId, Millis>();
-  /** To whom one more part of a snapshot is lost. */
+  /** The nodes that lose one more snapshot chunk after the network heals. */
   readonly #dropNextChunk = new Set<NodeId>();
   #isHealed = false;
 
@@ -47,6 +49,7 @@ export class SimNetwork {
     const onStateChange = (up: boolean): void => {
       this.#host(a).run(() => this.#sockets.get(a)?.onConnectionChange(b, up));
     };
+    // The connection names are seed labels, so changing them would change every run.
     this.connections.add('mail', a, b, onStateChange);
     this.connections.add('beats', a, b);
   }
@@ -56,7 +59,7 @@ export class SimNetwork {
     const onStateChange = (up: boolean): void => {
       if (up) return;
       const { now } = eventQueue;
-      // What was replied before is there first.
+      // Replies that were sent before the disconnect arrive first.
       eventQueue.after(this.#plan.delayMs, () => {
         this.#sim.clients.onDisconnect(connection, node, now);
       });
@@ -76,7 +79,11 @@ export class SimNetwork {
     return sockets;
   }
 
-  /** A process has ended. @param isNoticed by its peers at once: its machine still runs. */
+  /**
+   * Closes the sockets of a process that exited.
+   *
+   * @param isDetected true if peers notice immediately, because the host is still running.
+   */
   close(id: NodeId, isDetected: boolean): void {
     if (this.#sockets.delete(id)) this.connections.onProcessExit(id, isDetected);
   }
@@ -86,9 +93,11 @@ export class SimNetwork {
   }
 
   /**
-   * From now on mail arrives, soon, once and in order; what is cut is mended by who cut it. Only one
-   * more part of a snapshot is lost on its way to each server, if mail was ever lost: nothing that
-   * comes later makes up for that, so its sender has to notice.
+   * Ends all message faults, so that messages arrive promptly, once and in order. The fault
+   * injector heals partitions separately.
+   *
+   * If the plan drops messages, each node still loses one more snapshot chunk. No later message
+   * makes up for that loss, so the sender has to detect it.
    */
   heal(): void {
     this.#isHealed = true;
@@ -98,7 +107,7 @@ export class SimNetwork {
 
   #delay({ prng, from, to }: SimConnection): Millis {
     const slow = (this.#extraDelayMs.get(from) ?? 0) + (this.#extraDelayMs.get(to) ?? 0);
-    // what a process sends after work in its thread leaves when that is done
+    // A message that is sent after blocking work leaves when that work has finished.
     const aheadMs = this.#hosts.get(from)?.aheadMs ?? 0;
     return prng.between(0.1, 1) * this.#plan.delayMs + slow + aheadMs;
   }
@@ -110,7 +119,7 @@ export class SimNetwork {
     return isInjected;
   }
 
-  /** See Network. */
+  /** Sends a peer message. Returns false if the connection is down or its queue is full. */
   sendPeerMessage(from: NodeId, to: NodeId, sent: readonly Uint8Array[]): boolean {
     this.#sim.observe(() => {
       this.#sim.trace('onSend', from, to, sent);
@@ -121,12 +130,12 @@ export class SimNetwork {
     const { prng } = link;
     const frames = sent as readonly Buffer[];
     const kind = readOpcode(frames);
-    // a part of a snapshot, rather than the question how much is there
+    // A message without a data frame only queries the receiver's offset.
     const isChunk = frames.length > 1 && kind === OPCODES.InstallSnapshot;
     const isDroppedChunk = this.#isHealed && isChunk && this.#dropNextChunk.delete(to);
     if (isDroppedChunk || this.#shouldInject(prng, 'drop')) return true;
     this.#transmit(link, this.#maybeCorrupt(frames, prng));
-    // requests that are passed on are done as often as they come
+    // Forwarded requests are not deduplicated, so only Raft messages are duplicated.
     if (kind < FIRST_FORWARDING_OPCODE && this.#shouldInject(prng, 'duplicate'))
       this.#transmit(link, frames);
     return true;
@@ -139,14 +148,14 @@ export class SimNetwork {
   #transmit(link: SimConnection, frames: readonly Buffer[]): void {
     const { prng, from, to } = link;
     if (this.#shouldInject(prng, 'late')) {
-      // arrives whatever has become of its connection by then
+      // A delayed message arrives even if its connection has broken in the meantime.
       const ms = prng.between(0.05, 1) * this.#plan.lateMs;
       this.#sim.eventQueue.after(ms, () => this.inject('fromPeers', from, to, frames));
     } else
       link.send(this.#delay(link), (onRead) => this.inject('fromPeers', from, to, frames, onRead));
   }
 
-  /** Frames reach a server's port for mail, or for beats, as if they came from `from`. */
+  /** Delivers frames to a node's peer or heartbeat socket, as if `from` had sent them. */
   inject(
     port: 'fromPeers' | 'heartbeats',
     from: SimAddress,
@@ -162,7 +171,7 @@ export class SimNetwork {
     });
   }
 
-  /** See Network: dropped, without a word, for those that do not keep up. */
+  /** Publishes a heartbeat. It is silently dropped for subscribers whose queue is full. */
   publishHeartbeat(from: NodeId, topic: string, body: Uint8Array): void {
     const { faults } = this.#sim;
     const frames = [Buffer.from(topic), body as Buffer];
@@ -184,7 +193,10 @@ export class SimNetwork {
     }
   }
 
-  /** Clients ask a server, perhaps with the key of a visitor. @returns false if there is no connection to it. */
+  /**
+   * Sends client requests to a node, optionally authenticated. Returns false if there is no
+   * connection.
+   */
   sendRequest(
     from: SimAddress,
     to: NodeId,
@@ -208,7 +220,7 @@ export class SimNetwork {
     return true;
   }
 
-  /** A server replies over the connection that was asked over, if it is still there. */
+  /** Sends a reply over the connection that carried the request, if that connection is still up. */
   sendReply(from: NodeId, route: Buffer, frames: readonly Uint8Array[]): void {
     const to = route[0] as SimAddress;
     const requests = this.connections.find('requests', to, from);
@@ -225,15 +237,15 @@ function createRoute(address: SimAddress, epoch: number): Buffer {
   return Buffer.from([address, epoch & 0xff, epoch >> 8]);
 }
 
-/** Fields of a header before the one that says what kind of mail it is (lib/protocol/peer/envelope.ts). */
+/** The number of header fields before the opcode (see lib/protocol/peer/envelope.ts). */
 const FIELDS_BEFORE_KIND = 5;
 const DEPTH = 2;
-/** What an array of more than fifteen values begins with; its length follows. */
+/** The MessagePack marker for an array of more than 15 elements. A two-byte length follows. */
 const ARRAY_16 = 0xdc;
-/** Kinds from here on are requests and answers that servers pass on. */
+/** Opcodes from this one up belong to forwarded requests and their replies. */
 const FIRST_FORWARDING_OPCODE = 16;
 
-/** What kind of mail it is, as a number of the wire; 0 if it cannot be read. */
+/** Returns the opcode of a peer message, or 0 if the header cannot be read. */
 export function readOpcode([header]: readonly Uint8Array[]): number {
   if (!header) return 0;
   let at = header[0] === ARRAY_16 ? 3 : 1;
@@ -241,12 +253,12 @@ export function readOpcode([header]: readonly Uint8Array[]): number {
   return at > 0 ? (header[at] ?? 0) : 0;
 }
 
-/** The frames with a few bits turned over, at any place. */
+/** Returns a copy of the frames with a few random bits flipped. */
 function corrupt(frames: readonly Buffer[], prng: Prng): readonly Buffer[] {
   const bytes = Buffer.concat(frames);
   for (let flips = prng.pick([1, 1, 1, 2, 8, 32]); flips > 0; flips -= 1) {
-    const at = prng.whole(0, bytes.length - 1);
-    bytes[at] = (bytes[at] ?? 0) ^ (1 << prng.whole(0, 7));
+    const at = prng.integer(0, bytes.length - 1);
+    bytes[at] = (bytes[at] ?? 0) ^ (1 << prng.integer(0, 7));
   }
   let end = 0;
   return frames.map(({ length }) => {

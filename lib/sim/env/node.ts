@@ -31,16 +31,16 @@ import type { CrashOptions } from './memory-file.ts';
 import { isStorageError, SimStorage } from './storage.ts';
 import { startThreadedNode } from './worker.ts';
 
-/** Names of requests of one process are far from those of another. */
+/** Keeps the internal request IDs of successive processes far apart. */
 const REQUEST_IDS_PER_PROCESS = 1e9;
 
-/** @param node whose it is: the server's own, unless its data is a copy of another's. */
+/** @param node the node ID in the directory. It differs from the host's ID only for copied data. */
 function createEmptyDirectory(node: NodeId, incarnation: number) {
   const history = null as number | null;
   return { node, incarnation, hasLog: false, switchedTo: OLDEST_VERSION, history };
 }
 
-/** One server: the shipped node on a simulated machine, whose process comes and goes. */
+/** A production node on a simulated host. The object persists while its process restarts. */
 export class SimNode {
   readonly id: NodeId;
   readonly host: SimHost;
@@ -50,13 +50,15 @@ export class SimNode {
   #directory: ReturnType<typeof createEmptyDirectory>;
   #running: NodeHandle | null = null;
   #shutdown: ShutdownSignal | null = null;
-  /** True from when the process was asked to stop until it has. */
+  /** True from the request to shut down until the process exits. */
   isShuttingDown = false;
   #wasLeader = false;
-  /** Up to which version of the cluster its next process speaks, and the one that runs. */
+  /** The highest cluster version that the next process supports. */
   version: number;
   #runningVersion = OLDEST_VERSION;
-  /** As the last turn left it; null until the first, and while no process runs. */
+  /**
+   * The Raft state after the latest turn. Null until recovery finishes, and while the node is down.
+   */
   state: RaftState | null = null;
   stateMachine: StateMachine | null = null;
 
@@ -72,7 +74,7 @@ export class SimNode {
     this.version = plan.old.includes(id) ? OLDEST_VERSION : NEWEST_VERSION;
   }
 
-  /** True from the start of a process to its end, while it recovers too. */
+  /** True while a process exists, including during recovery. */
   get isUp(): boolean {
     return this.host.isAlive;
   }
@@ -89,13 +91,17 @@ export class SimNode {
     return this.#directory.incarnation;
   }
 
-  /** True if the cluster has written down what its program speaks, as another server has it. */
+  /**
+   * Returns true if the given configuration records the version that this node's process supports.
+   */
   isVersionRecordedIn({ configuration }: RaftState): boolean {
     const member = configuration.members.find(({ id }) => id === this.id);
     return member === undefined || maxSupportedVersion(member) === this.#runningVersion;
   }
 
-  /** True if it has on disk, for good, who the other server is. */
+  /**
+   * Returns true if this node has the other's incarnation in a committed, durable configuration.
+   */
   knowsIncarnation({ id }: SimNode): boolean {
     if (!this.state) return false;
     const { configuration, status, commit, log } = this.state;
@@ -114,14 +120,14 @@ export class SimNode {
     );
   }
 
-  /** It loses its disk, and will come back with another that is empty. */
+  /** Kills the process and replaces its disk with an empty one. */
   wipe(): void {
     this.kill();
     this.storage.clear();
     this.#directory = createEmptyDirectory(this.#directory.node, this.incarnation + 1);
   }
 
-  /** Its directory becomes a copy of that of the other, which may go on with its own. */
+  /** Replaces this node's data directory with a copy of the other's, which may keep running. */
   copyDataFrom(other: SimNode): void {
     this.storage.copyFrom(other.storage);
     this.#directory = { ...other.#directory, hasLog: true };
@@ -129,7 +135,7 @@ export class SimNode {
 
   #createIdentity(version: number): NodeIdentity {
     const { node, incarnation, history: clusterId } = this.#directory;
-    // of two that run at once it tells who was there first
+    // The process ID orders two processes that run at the same time by their start.
     const processId = 1 + Math.round(this.host.startedAt * 1024);
     return { cluster: CLUSTER, node, incarnation, version, processId, clusterId };
   }
@@ -140,7 +146,7 @@ export class SimNode {
     this.#runningVersion = version;
     this.#sim.observe(() => checker.oracle.versions.recordSupport(this.id, version));
     checkVersionSupported('its directory', this.#directory.switchedTo, version);
-    // until there is an identity that says so, what lies there is no log (data-directory.ts)
+    // As in a real data directory, files do not count as a log until the identity says so.
     if (!this.#directory.hasLog) this.storage.clear();
     const { disk: wal, snapshots } = this.storage;
     const { segmentBytes } = plan.disk;
@@ -183,7 +189,7 @@ export class SimNode {
     try {
       await this.#sim.checker.forNode(this.id)?.checkRecovery(log);
     } catch (reason) {
-      // a bit may flip between its reading and ours: the process would meet it later
+      // A bit can flip between recovery and this check. The process would hit that error later.
       if (isStorageError(reason) && this.#sim.unrecoverable.has(this.id)) throw reason;
       this.#sim.fail(reason);
     }
@@ -195,7 +201,7 @@ export class SimNode {
     const initialMembers = Array.from({ length: startsEmpty(this.id) ? 0 : size }, (_, i) =>
       createMember(i + 1),
     );
-    const seed = this.#prng.whole(1, 0xffff_fffe);
+    const seed = this.#prng.integer(1, 0xffff_fffe);
     const { keepBytes } = snapshots;
     const start = { id, initialMembers, isNew: !hasLog, settings, keepBytes, seed };
     return createInitialState({ ...start, now: this.host.now() }, recovered);
@@ -221,7 +227,7 @@ export class SimNode {
       identity,
       endpoints: createMember(this.id),
       configuredNodes: [],
-      // who has a history knows where it belongs, and does not ask again
+      // A node that already has members in its configuration does not join again.
       isJoining: boot.configuration.members.length === 0,
       persistIdentity: ({ removed, version, history }) => {
         if (removed !== undefined) this.#onRemoved(removed);
@@ -243,8 +249,9 @@ export class SimNode {
   }
 
   /**
-   * Of all that a node tells its operator, what must not be. A snapshot may arrive otherwise than it left only if
-   * a power failure has taken a part of it: what its sender reads is checked, and so is mail on its way.
+   * Fails the run if the node logs an event that must never occur. A snapshot may be corrupt only
+   * after a power failure or bit rot, because both the sender's reads and the messages are
+   * checksummed.
    */
   #checkLogEvent(event: string): void {
     this.#sim.observe(() => {
@@ -293,7 +300,7 @@ export class SimNode {
     this.#sim.trace('onTurn', this.id, turn, outcome);
     checker.forNode(this.id)?.checkTurn(turn, outcome);
     this.#sim.checkLifetimes();
-    // clocks that jump end a lease before its leader knows
+    // A clock jump can end a lease before its leader knows.
     if (!plan.clients.hasLeaseReads || checker.untrusted.has(this.id)) return;
     const trusted = nodes.filter((item) => !checker.untrusted.has(item.id));
     checkLeaderLease(this, trusted);
@@ -317,7 +324,7 @@ export class SimNode {
       : startNode(boot, context, listener);
   }
 
-  /** As a process does that was asked to stop: it closes what it has open, and ends. */
+  /** Completes a graceful shutdown: closes the node's resources and exits. */
   async #close(generation: number, { log, stateMachine, network }: NodeContext): Promise<void> {
     await network.close();
     this.#sim.network.close(this.id, true);
@@ -328,7 +335,11 @@ export class SimNode {
     this.#onExit(generation, null);
   }
 
-  /** The process ends by itself. @param reason null if it was asked to. */
+  /**
+   * Handles a process that exits by itself.
+   *
+   * @param reason the error, or null after a graceful shutdown.
+   */
   #onExit(generation: number, reason: unknown): void {
     if (this.host.generation !== generation) return;
     this.#terminate(true);
@@ -344,7 +355,7 @@ export class SimNode {
     if (this.isUp) this.#terminate(true);
   }
 
-  /** The machine loses power, whether a process runs or not. */
+  /** Simulates a power failure on the host, whether or not a process is running. */
   losePower(crash: CrashOptions): void {
     if (this.isUp) this.#terminate(false);
     this.storage.losePower(crash);

@@ -10,7 +10,7 @@ import type {
 import { AsyncQueue, HEARTBEAT_QUEUE_MAX } from '../../transport/receive.ts';
 import type { Simulation } from '../simulation.ts';
 
-/** The sockets of one process: the ports of lib/net, with a simulated network behind them. */
+/** The `Network` implementation for one simulated process. */
 export class SimSockets implements Network {
   readonly fromPeers: AsyncQueue<readonly Buffer[]> = new AsyncQueue();
   readonly fromClients = new AsyncQueue<ClientMessage>();
@@ -19,7 +19,7 @@ export class SimSockets implements Network {
   readonly #id: NodeId;
   readonly #sim: Simulation;
 
-  /** The parties that are dialled, by the number of the link to each. */
+  /** The address of each dialed peer, by link ID. */
   #dialled = new Map<number, NodeId>();
   readonly #up = new Set<NodeId>();
 
@@ -40,14 +40,14 @@ export class SimSockets implements Network {
     return [];
   }
 
-  /** The connection to another party was made, or lost; that is told if it is dialled. */
+  /** Records that a connection went up or down, and notifies the node if it dials that address. */
   onConnectionChange(address: NodeId, up: boolean): void {
     if (up) this.#up.add(address);
     else this.#up.delete(address);
     for (const [peer, to] of this.#dialled) if (to === address) this.links.push({ peer, up });
   }
 
-  /** True if it hears what that party publishes. */
+  /** Returns true if this process subscribes to what `address` publishes. */
   isSubscribedTo(address: NodeId): boolean {
     return [...this.#dialled.values()].includes(address);
   }

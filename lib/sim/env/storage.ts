@@ -17,23 +17,26 @@ const SLOW_READ_PROBABILITY = 0.1;
 type ScheduledFailure = {
   operations: number;
   readonly fault: 'ioError' | 'lie' | 'boundary';
-  /** Ends the process, right before the operation. */
+  /** Crashes the process just before the operation. */
   readonly crash?: () => void;
 };
 
-/** What is wrong with a disk. Operations are counted until something comes. */
+/** The active faults of a disk. */
 type DiskFaults = {
-  /** What becomes of the operation after so many, until the process ends; a lie is told by the first sync from then on. */
+  /**
+   * A failure that occurs after a number of operations, unless the process exits first. A `lie`
+   * waits for the next sync after that.
+   */
   readonly failure: ScheduledFailure | null;
   readonly stalledUntil: Millis;
   readonly fullUntil: Millis;
-  /** Syncs take so many times as long. */
+  /** The factor by which syncs are slowed down. */
   readonly slowness: number;
 };
 
 const NO_FAULTS: DiskFaults = { failure: null, stalledUntil: 0, fullUntil: 0, slowness: 1 };
 
-/** What one machine keeps while processes come and go: the files of the log, the database's image. */
+/** The storage of one host, which outlives its processes: log, snapshots and database. */
 export class SimStorage {
   readonly #sim: Simulation;
   readonly #host: SimHost;
@@ -41,15 +44,15 @@ export class SimStorage {
   disk: MemoryDisk;
   snapshots: MemoryDisk;
   #tables = new MemoryTables();
-  /** The image of the database is synced and says so. */
+  /** True if the database was closed cleanly, and is therefore durable. */
   #isClosed = false;
   #faults = NO_FAULTS;
-  /** When the last sync that has begun is over, at the latest. */
+  /** The time by which all syncs in progress will have completed. */
   busyUntil: Millis = 0;
   #isHealed = false;
-  /** True if an operation has failed that was asked for since the last process began. */
+  /** True if a disk operation has failed since the current process started. */
   hasFailed = false;
-  /** True if it ever was without power: what was not synced by then may be anything. */
+  /** True if a power failure or bit rot may have damaged a snapshot. */
   mayBeDamaged = false;
 
   constructor(sim: Simulation, host: SimHost) {
@@ -64,21 +67,21 @@ export class SimStorage {
     this.hasFailed = false;
   }
 
-  /** Makes the directory empty, as it is before a server has ever run. */
+  /** Resets the storage to an empty data directory. */
   clear(): void {
     this.disk = new MemoryDisk(this.#options());
     this.snapshots = new MemoryDisk(this.#options());
     this.#tables = new MemoryTables();
   }
 
-  /** It holds what the other one does at this moment; a database is built from that. */
+  /** Copies the log and snapshots of another storage. The database is rebuilt from them. */
   copyFrom(other: Pick<SimStorage, 'disk' | 'snapshots'>): void {
     this.clear();
     this.disk = other.disk.fork(this.#options());
     this.snapshots = other.snapshots.fork(this.#options());
   }
 
-  /** Opened by the process that runs now, so that nothing vouches for it any more. */
+  /** Opens the database, which clears its clean-shutdown marker. */
   openTables(): MemoryTables {
     this.#isClosed = false;
     return this.#tables;
@@ -94,7 +97,7 @@ export class SimStorage {
     this.snapshots = this.snapshots.restart(this.#options());
   }
 
-  /** The machine has lost power. The image is not trusted then, unless it was closed in order. */
+  /** Simulates a power failure. The database is discarded unless it was closed cleanly. */
   losePower(crash: CrashOptions): void {
     this.mayBeDamaged = true;
     this.injectFaults({ failure: null });
@@ -104,21 +107,23 @@ export class SimStorage {
     if (!this.#isClosed) this.#tables = new MemoryTables();
   }
 
-  /** Something more is wrong from now on. */
+  /** Adds faults to those that are already active. */
   injectFaults(faults: Partial<DiskFaults>): void {
     this.#faults = { ...this.#faults, ...faults };
   }
 
-  /** Everything that is wrong with the disk and can end has ended. */
+  /** Clears all active faults. Damaged data stays damaged. */
   heal(): void {
     this.#isHealed = true;
     this.#faults = NO_FAULTS;
   }
 
   /**
-   * Turns over a bit of the log, or of the newest snapshot if there is one: every other bit of a byte for either.
+   * Flips one bit. An odd `bit` targets the newest snapshot, if there is one; otherwise the log is
+   * targeted.
    *
-   * @param place in all that there is, from 0 to 1. @returns where; null if there is nothing.
+   * @param position the relative position in the data, from 0 to 1.
+   * @returns a description of the location, or null if there is no file.
    */
   flipRandomBit(position: number, bit: number): string | null {
     const listFiles = (disk: MemoryDisk, suffix: string): readonly string[] =>
@@ -146,7 +151,7 @@ export class SimStorage {
     };
   }
 
-  /** How long it takes to read entries back: now and then until others lead. */
+  /** Returns the latency of a log read. Some reads are slow enough to outlast a leader change. */
   readMs(): Millis {
     const { syncMs, lateReadMs } = this.#sim.plan.disk;
     const isSlow = !this.#isHealed && this.#prng.happens(SLOW_READ_PROBABILITY);
@@ -170,7 +175,7 @@ export class SimStorage {
   #selectFault({ kind, name }: DiskOperation): DiskFault | null {
     const { eventQueue, faults } = this.#sim;
     const { failure, fullUntil } = this.#faults;
-    // a file that is being made has no room of its own yet
+    // Only new files need space, because existing ones are preallocated.
     const isNew = kind === 'create' || (kind === 'write' && name.endsWith('.tmp'));
     if (isNew && fullUntil > eventQueue.now) {
       faults.full += 1;
@@ -187,7 +192,7 @@ export class SimStorage {
   }
 }
 
-/** True for an end that a process comes to when its disk fails it. */
+/** Returns true if a process exited because of its storage. */
 export function isStorageError(reason: unknown): reason is StorageError {
   return reason instanceof StorageError;
 }

@@ -17,10 +17,13 @@ import type { SnapshotPoint } from '../../storage/state-machine.ts';
 import { assert } from '../../util/assert.ts';
 import { StorageError } from '../../util/errors.ts';
 
-/** The twin of LMDB in memory: the same results in the same order, for up to a hundred thousand keys a table. */
+/**
+ * An in-memory replacement for LMDB that returns the same results in the same order. It is suitable
+ * for up to about 100,000 keys per table.
+ */
 export class MemoryTables implements Tables {
   readonly #tables = new Map<string, MemoryTable>();
-  /** Takes back each write of the running transaction; null outside of one. */
+  /** The undo log of the current transaction, or null outside a transaction. */
   #undo: (() => void)[] | null = null;
 
   open(name: string): Table {
@@ -57,7 +60,11 @@ export class MemoryTables implements Tables {
     return pack(tables);
   }
 
-  /** Puts what `image` gave in the place of everything, also in tables that are open. @returns false if it is none. */
+  /**
+   * Replaces all contents, including those of open tables, with the result of `image()`.
+   *
+   * @returns false if `image` cannot be decoded.
+   */
   restore(image: Buffer): boolean {
     const unpacked = unpack(image);
     if (typeof unpacked === 'string' || !Array.isArray(unpacked.value)) return false;
@@ -74,14 +81,16 @@ export class MemoryTables implements Tables {
   }
 }
 
-/** Keys are kept as strings of one character a byte, which compare as the bytes do. */
+/**
+ * A table whose keys are stored as Latin-1 strings, which sort in the same order as their bytes.
+ */
 class MemoryTable implements Table {
   readonly #recordUndo: (undo: () => void) => void;
   readonly #values = new Map<string, Buffer>();
-  /** In order; null once there is another one, or one less. */
+  /** The sorted keys, or null after a key was added or removed. */
   #names: readonly string[] | null = null;
 
-  /** @param note is told of each write how it is taken back. */
+  /** @param recordUndo receives, for each write, a function that reverts it. */
   constructor(recordUndo: (undo: () => void) => void) {
     this.#recordUndo = recordUndo;
   }
@@ -114,7 +123,7 @@ class MemoryTable implements Table {
     for (const name of this.#between(from, to, order)) yield Buffer.from(name, 'latin1');
   }
 
-  /** Writes or, given undefined, removes, without a word to the transaction. */
+  /** Writes a value, or removes the key if the value is undefined, bypassing the transaction. */
   set(name: string, value: Buffer | undefined): void {
     if (this.#values.has(name) !== (value !== undefined)) this.#names = null;
     if (value === undefined) this.#values.delete(name);
@@ -153,12 +162,12 @@ function latin1(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1');
 }
 
-/** Small, so that what is in memory and what is below it take turns in short runs as well. */
+/** Small limits, so that even short runs use both the memtable and the backing store. */
 const WRITE_BACK_LIMITS: WriteBackLimits = { rows: 32, bytes: 64 * 1024, generationBytes: 4096 };
 
 const NO_PAUSE = async (): Promise<void> => {};
 
-/** The key-value database in memory. `tables` lack what was written last, until it is closed. */
+/** Opens the key-value database in memory. `tables` lacks the latest writes until it is closed. */
 export function openInMemory(tables: MemoryTables, limits: KvLimits): SnapshottableKvStateMachine {
   let store = new WriteBackStore(tables, WRITE_BACK_LIMITS);
   let machine = openKvStateMachine(store, limits);

@@ -39,7 +39,9 @@ export function startThreadedNode(
   return node;
 }
 
-/** Both ends of a channel between threads: what is posted is cloned, and arrives later, in order. */
+/**
+ * Creates both ends of a simulated worker channel. Messages are cloned and arrive later, in order.
+ */
 function createChannel(clock: ChannelClock): readonly [ChannelPort, ChannelPort] {
   const listeners: ((value: unknown) => void)[] = [];
   const port = (mainPort: number): ChannelPort => {

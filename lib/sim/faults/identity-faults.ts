@@ -6,20 +6,21 @@ import { derivePrng } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';
 import { Violation } from '../violation.ts';
 
-/** Requests until one of them was a write, which the server acknowledges and then lacks. */
+/** The maximum number of random requests to send until the follower acknowledges a write. */
 const REQUESTS_MAX = 30;
-/** It is found out within so many longest election timeouts after its links are up. */
+/** A rollback must be detected within this many maximum election timeouts after reconnecting. */
 const DETECTION_ELECTIONS = 20;
-/** The later of two processes with the same data ends within so long: it takes several introductions. */
+/** The deadline for rejecting a duplicate process, which takes several handshakes. */
 const REJECTION_MS = 30_000;
 const THINK_MS = 200;
 
+/** Replaces a node's disk with an empty one. Its peers must reject it from then on. */
 export function wipeDisk(sim: Simulation, node: SimNode): void {
   node.wipe();
   markUntrusted(sim, node, 'wipe', 'loses its disk');
 }
 
-/** What a server says from now on is nobody's promise. */
+/** Excludes a node from the safety checks from now on, because its data was lost. */
 function markUntrusted(
   sim: Simulation,
   { id }: SimNode,
@@ -32,20 +33,23 @@ function markUntrusted(
   sim.trace('onNote', id, reason);
 }
 
-/** A follower comes back with an older state of its disk: its leader must find out, and it must end. */
+/**
+ * Restarts a follower with an earlier copy of its disk. The leader must detect the missing entries,
+ * and the follower must exit.
+ */
 export async function checkDiskRollback(cluster: HealedCluster): Promise<void> {
   const { sim, leader } = cluster;
   const { plan, offline } = sim;
   const node = derivePrng(plan.seed, 'older').pick(cluster.without(leader));
   const { state } = leader;
-  // without the others there is nobody to know it from
+  // Detection needs a leader that keeps its quorum without this follower.
   if (!plan.endings.includes('older') || !node || !state) return;
   if (!cluster.isQuorum(cluster.without(node))) return;
   const { term } = state.hard;
   const { index } = state.log.last;
   const { disk, snapshots } = node.storage;
   const backup = { disk: disk.fork(), snapshots: snapshots.fork() };
-  /** So much it must hold, as the leader knows. */
+  /** Returns the highest index that the leader knows this follower has acknowledged. */
   const getAckedIndex = (): Index => {
     const role = leader.state?.role;
     return role?.name === 'leader' ? (role.progress.get(node.id)?.ackedIndex ?? 0) : 0;
@@ -63,25 +67,26 @@ export async function checkDiskRollback(cluster: HealedCluster): Promise<void> {
   markUntrusted(sim, node, 'older', 'has its disk rolled back');
   node.start();
   const { detectMs, reconnectMs } = plan.network;
-  // a snapshot that comes before the leader is certain brings it all that it lacks
+  // A snapshot that arrives before the leader is certain restores the missing entries.
   const isResolved = (): boolean =>
     offline.has(node.id) || (node.state?.log.base.index ?? 0) >= ackedIndex;
   await cluster.run(
     detectMs + reconnectMs + cluster.electionTimeouts(DETECTION_ELECTIONS),
     isResolved,
   );
-  // who leads since then knows nothing of it, and brings it what it lacks
+  // A new leader knows nothing of the earlier acknowledgements, and simply replicates the entries.
   if (isResolved() || leader.state?.hard.term !== term) return;
   throw new Violation('liveness', `the leader did not detect the disk rollback of n${node.id}`);
 }
 
-/** A second process runs with a copy of the data of a server: it must be refused, and nothing be lost by its word. */
+/** Starts a second process with a copy of a node's data. It must be rejected without data loss. */
 export async function checkDuplicateProcess(cluster: HealedCluster): Promise<void> {
   const { sim, healthy } = cluster;
   const { plan, eventQueue, checker, faults } = sim;
-  // only who hears both can tell
+  // Only a peer that is connected to both processes can detect the duplicate.
   if (!plan.endings.includes('twin') || healthy.length < 2) return;
-  // whoever has restarted just now may be taken for its copy: the others have to have found it again
+  // Let the peers reconnect first. Otherwise a recently restarted node could be mistaken for the
+  // copy.
   const { detectMs, reconnectMs, delayMs } = plan.network;
   await cluster.run(2 * (detectMs + reconnectMs + delayMs) + cluster.electionTimeouts(1));
   const prng = derivePrng(plan.seed, 'run twice');

@@ -14,13 +14,13 @@ import { generateInvalidHeartbeat, generateInvalidMessage } from './malformed-me
 import { MembershipOperator } from './membership-changes.ts';
 import { type FaultAction, formatFault, maxFailures } from './schedule.ts';
 
-/** Clients whose keys do not allow them to write: one that may read, and one whose key was taken away. */
+/** Clients that must not be able to write: one is read-only, and the other's key was revoked. */
 const UNAUTHORIZED_CLIENTS: readonly Principal[] = [
   { name: 'reader', role: 'read' },
   { name: 'removed', role: null },
 ];
 
-/** Faults that are counted where they take effect, if they do. */
+/** Faults that are counted when they take effect rather than when they are injected. */
 const COUNTED_LATER: ReadonlySet<Fault> = new Set([
   ...(['ioError', 'lie', 'stall', 'full', 'boundary', 'wipe', 'commitCut'] as const),
 ]);
@@ -32,12 +32,12 @@ type FaultHandlers = {
   ) => unknown;
 };
 
-/** Carries out the script of a run: everything that goes wrong at a moment. */
+/** Injects the faults in a plan's schedule, each at its time. */
 export class FaultInjector {
   readonly #sim: Simulation;
-  /** What ends a trouble that lasts; done early when all is healed. */
+  /** The functions that end the active faults. `stop` calls them early. */
   readonly #activeFaults = new Set<() => void>();
-  /** They go on in peace, until all is as they want it. */
+  /** The operator keeps retrying in the liveness phase, until its changes are complete. */
   readonly operator: MembershipOperator;
   /** Durations of the `commitCut` faults that are waiting for a leader to commit a write. */
   readonly #commitCuts: Millis[] = [];
@@ -59,7 +59,7 @@ export class FaultInjector {
     }
   }
 
-  /** Nothing goes wrong any more, and what lasts is over. Servers that are down stay down. */
+  /** Stops injecting faults and ends the active ones. Nodes that are down stay down. */
   stop(): void {
     this.#isStopped = true;
     for (const stop of [...this.#activeFaults]) stop();
@@ -71,7 +71,7 @@ export class FaultInjector {
     }
   }
 
-  /** Ends after `ms`, or when all is healed, whichever is first. */
+  /** Calls `end` after `ms`, or when the fault phase ends, whichever comes first. */
   #endAfter(ms: Millis, stop: () => void): void {
     const once = (): void => {
       if (this.#activeFaults.delete(once)) stop();
@@ -80,13 +80,13 @@ export class FaultInjector {
     this.#sim.eventQueue.after(ms, once);
   }
 
-  /** The same for what comes between a server and its clients, who may be left without an answer. */
+  /** Like `#endAfter`, for a fault that excuses the node from replying to its clients. */
   #endOutageAfter({ host }: SimNode, ms: Millis, stop: () => void): void {
     this.#endAfter(ms, host.startOutage());
     this.#endAfter(ms, stop);
   }
 
-  /** Starts the server again after `ms`, unless trouble is over by then. */
+  /** Restarts the node after `ms`, unless the fault phase has ended by then. */
   #restart(node: SimNode, ms: Millis): void {
     this.#sim.eventQueue.after(ms, () => {
       if (!this.#isStopped && !this.#sim.offline.has(node.id)) node.start();
@@ -103,7 +103,7 @@ export class FaultInjector {
     if (isInjected) this.#sim.faults[fault] += 1;
   }
 
-  /** How each fault strikes a server; false if it had no effect. */
+  /** The handler for each fault. A handler returns false if the fault had no effect. */
   readonly #handlers: FaultHandlers = {
     kill: (node, { downMs }) => {
       node.kill();
@@ -168,7 +168,8 @@ export class FaultInjector {
     upgrade: (node, { version, downMs }) => {
       if (node.version === version) return false;
       node.version = version;
-      // it stops in order if it can; another program comes back, with what is on its disk
+      // Shut down gracefully if possible. The node restarts with the other version and the same
+      // data.
       if (node.isServing && !node.isShuttingDown) return node.shutDown();
       node.kill();
       return this.#restart(node, downMs);
@@ -177,7 +178,7 @@ export class FaultInjector {
       const { network, plan, clients } = this.#sim;
       const prng = derivePrng(plan.seed, 'stranger', at, kind);
       if (!isServing) return false;
-      // if it were done, others would read what nobody has written
+      // If this write succeeded, other clients would read a value that is not in the history.
       clients.sendAndForget(
         id,
         'put',
@@ -220,7 +221,10 @@ export class FaultInjector {
     this.#sim.trace('onNote', id, 'is partitioned as it commits a write');
   }
 
-  /** One of the few that may be lost for good: what every disk has lost no log can bring back. */
+  /**
+   * Picks a node from the fixed minority that may lose its data. Damaging a majority would cause
+   * data loss that Raft cannot prevent.
+   */
   #pickExpendableNode(place: number): SimNode | null {
     const count = maxFailures(this.#sim.plan.size);
     return count === 0 ? null : this.#sim.node(1 + (Math.floor(place * 1000) % count));
@@ -228,7 +232,7 @@ export class FaultInjector {
 
   #injectBitRot(place: number, bit: number): boolean {
     const { plan, unrecoverable, leaders } = this.#sim;
-    // a snapshot is best spoilt where it may have to be sent
+    // Prefer to corrupt a leader's snapshot, because it may have to be sent.
     const leader = leaders.find(
       (candidate) => bit % 2 === 1 && candidate.id <= maxFailures(plan.size),
     );
@@ -240,7 +244,10 @@ export class FaultInjector {
     return true;
   }
 
-  /** It strikes when all others know the server by its data: who does not would believe it. */
+  /**
+   * Wipes a disk once all peers know the node's incarnation. A peer that did not would accept the
+   * wiped node.
+   */
   #wipe(place: number, downMs: Millis): void {
     const { eventQueue, plan, unrecoverable, nodes, offline } = this.#sim;
     const node = this.#pickExpendableNode(place);

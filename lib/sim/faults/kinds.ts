@@ -1,4 +1,4 @@
-/** Everything that goes wrong in a simulated cluster, by class. */
+/** The faults that the simulator can inject, each with its description. */
 export const FAULTS = {
   drop: 'a peer message is lost',
   duplicate: 'a Raft message is delivered twice',
@@ -43,7 +43,7 @@ export type Fault = keyof typeof FAULTS;
 
 export const FAULT_NAMES = Object.keys(FAULTS) as readonly Fault[];
 
-/** Counts what a table names, from zero. */
+/** Returns a counter, initially zero, for each key of `table`. */
 export function createCounters<Name extends string>(table: Readonly<Record<Name, unknown>>) {
   return Object.fromEntries(Object.keys(table).map((name) => [name, 0])) as Record<Name, number>;
 }

@@ -9,7 +9,7 @@ import type { Prng } from '../prng.ts';
 
 type Generator = (prng: Prng, from: NodeId, to: NodeId) => readonly Uint8Array[];
 
-/** A term far ahead: whoever believed it would stop whoever leads. */
+/** A term far in the future. A node that accepted it would depose the leader. */
 const TERM = 1_000_000;
 const APPEND: Message = {
   kind: 'AppendEntries',
@@ -28,36 +28,37 @@ function encode(cluster: string, from: NodeId, to: NodeId, message: Message): Ui
 }
 
 const GENERATORS: readonly Generator[] = [
-  // bytes that are no mail
+  // Bytes that are not a peer message.
   () => [],
   () => [Buffer.alloc(0)],
-  (prng) => [randomBytes(prng, prng.whole(1, 200))],
+  (prng) => [randomBytes(prng, prng.integer(1, 200))],
   (prng) => [randomBytes(prng, 20), randomBytes(prng, 20), randomBytes(prng, 20)],
   () => [Buffer.alloc(1 << 20, 0x91)],
   () => [pack([1, CLUSTER, 1])],
-  // another cluster, another server, nobody
+  // The wrong cluster, the wrong recipient, the recipient as sender, and an unknown sender.
   (prng, from, to) => encode('another', from, to, prng.pick([VOTE, APPEND])),
   (prng, from, to) => encode(CLUSTER, from, to + 1, prng.pick([VOTE, APPEND])),
   (prng, _, to) => encode(CLUSTER, to, to, prng.pick([VOTE, APPEND])),
   (prng, _, to) => encode(CLUSTER, 99, to, prng.pick([VOTE, APPEND])),
-  // what no server can say
+  // Field values that no correct node sends.
   (_, from, to) => encode(CLUSTER, from, to, { ...VOTE, term: 2 ** 53 - 1 }),
   (_, from, to) => encode(CLUSTER, from, to, { ...VOTE, term: Number.NaN }),
   (_, from, to) => encode(CLUSTER, from, to, { ...VOTE, term: -1 }),
   (_, from, to) => encode(CLUSTER, from, to, { ...VOTE, last: { index: 5, term: TERM + 1 } }),
   (_, from, to) => encode(CLUSTER, from, to, appendWithGap()),
-  // the header of an entry whose bytes are others
+  // A valid header followed by random bytes instead of entries.
   (prng, from, to) => {
     const [header = Buffer.alloc(0)] = encode(CLUSTER, from, to, appendWithGap());
     return [header, randomBytes(prng, 64)];
   },
 ];
 
+/** Generates frames that the receiver must reject without changing its state. */
 export function generateInvalidMessage(prng: Prng, from: NodeId, to: NodeId): readonly Buffer[] {
   return prng.pick(GENERATORS)(prng, from, to) as readonly Buffer[];
 }
 
-/** Beats that must have no effect: of another cluster, of nobody, or not what their checksum is of. */
+/** Generates a heartbeat that must be ignored: it has the wrong cluster, sender or checksum. */
 export function generateInvalidHeartbeat(prng: Prng, from: NodeId): readonly Buffer[] {
   const [cluster, node, changed] = prng.pick([
     ['another', from, {}],
@@ -75,12 +76,12 @@ export function generateInvalidHeartbeat(prng: Prng, from: NodeId): readonly Buf
   return [Buffer.from(HEARTBEAT_TOPIC), encodeEvent(event)];
 }
 
-/** Entries that do not follow what they are said to follow. */
+/** Returns an AppendEntries message whose entries do not follow `prev`. */
 function appendWithGap(): Message {
   const entries = [makeEntry(12, TERM, 'noop')];
   return { kind: 'AppendEntries', term: TERM, prev: { index: 10, term: 2 }, entries, commit: 12 };
 }
 
 function randomBytes(prng: Prng, length: number): Buffer {
-  return Buffer.from(Array.from({ length }, () => prng.whole(0, 255)));
+  return Buffer.from(Array.from({ length }, () => prng.integer(0, 255)));
 }

@@ -5,7 +5,10 @@ import type { SimNode } from '../env/node.ts';
 import { createMember, isSpare } from '../identity.ts';
 import type { Simulation } from '../simulation.ts';
 
-/** Who changes who takes part: they wait for no answer, and ask again until it is as they want it. */
+/**
+ * A simulated operator that changes the membership. It does not wait for replies, and retries until
+ * the configuration is as requested.
+ */
 export class MembershipOperator {
   readonly #sim: Simulation;
   readonly #toRemove = new Set<NodeId>();
@@ -21,7 +24,7 @@ export class MembershipOperator {
     this.#isStopped = true;
   }
 
-  /** A configuration as it is once all are gone that are to go. */
+  /** Returns the configuration that results once all requested removals are complete. */
   withoutRemoved(configuration: Configuration): Configuration {
     const stays = (id: NodeId): boolean => !this.#toRemove.has(id);
     const { voters, outgoing } = configuration;
@@ -41,13 +44,13 @@ export class MembershipOperator {
     return sets.map((voters) => ({ ...configuration, voters }));
   }
 
-  /** Requests promotions and demotions. Returns false if there is no connection to the server. */
+  /** Requests promotions and demotions. Returns false if there is no connection to the node. */
   changeVotes(node: SimNode, changes: readonly { readonly id: NodeId }[]): boolean {
     for (const { id } of changes) this.#pendingVoteChanges.add(id);
     return this.change(node, changes);
   }
 
-  /** What they have wanted of one of `servers` and the cluster has not come to, or null. */
+  /** Describes a requested change to one of `nodes` that is not complete yet, or returns null. */
   findPendingChange(nodes: readonly SimNode[]): string | null {
     for (const node of nodes.filter(({ id }) => isSpare(id))) {
       const { id } = node;
@@ -59,16 +62,20 @@ export class MembershipOperator {
     return null;
   }
 
-  /** Only who leads can tell, and a server introduces itself to nobody but those that it knows. */
+  /**
+   * Returns true if a removed node can still learn of its removal. Only the leader can notify it,
+   * and the node connects only to the peers in its own configuration.
+   */
   #awaitsRemovalNotice(node: SimNode): boolean {
     if (!node.isServing || !this.#sim.checker.hasJoined(node.id)) return false;
     return this.#sim.leaders.some(({ id }) => hasMember(node, id));
   }
 
   /**
-   * A server asks to be added (streams/join.ts). If it was too slow to catch up an operator has it vote.
+   * Starts a spare node and adds it to the cluster, as streams/join.ts does. If the node is too
+   * slow to be promoted automatically, the operator promotes it.
    *
-   * @returns false if it has come before.
+   * @returns false if the node has been started or removed before.
    */
   join(node: SimNode): boolean {
     const { id } = node;
@@ -88,9 +95,9 @@ export class MembershipOperator {
   }
 
   /**
-   * That is asked for until the server has heard of it, or, if it never comes back, until it is no member.
+   * Requests a node's removal until the node has stopped and is no longer a member.
    *
-   * @returns false if it is none.
+   * @returns false if that is already the case.
    */
   remove({ id }: SimNode): boolean {
     const { offline } = this.#sim;
@@ -102,7 +109,7 @@ export class MembershipOperator {
     return true;
   }
 
-  /** @param change what is to be asked of who leads now; null if that is under way. */
+  /** @param change returns the change to request from the leader, or null if it is in progress. */
   #retryUntil(change: (leader: SimNode) => object | null, isDone: () => boolean): void {
     const { eventQueue, plan, leaders } = this.#sim;
     if (this.#isStopped || isDone()) return;
@@ -112,7 +119,7 @@ export class MembershipOperator {
     eventQueue.after(plan.settings.electionMsMax, () => this.#retryUntil(change, isDone));
   }
 
-  /** By the word of whoever leads, committed or not. */
+  /** Checks the leader's latest configuration, whether or not it is committed. */
   #isMember(id: NodeId): boolean {
     return this.#sim.leaders.some((leader) => hasMember(leader, id));
   }
@@ -121,7 +128,7 @@ export class MembershipOperator {
     return this.#sim.leaders.some(({ state }) => state?.configuration.voters.includes(id));
   }
 
-  /** @returns false if there is no connection to the server. */
+  /** Requests membership changes. Returns false if there is no connection to the node. */
   change({ id }: SimNode, changes: readonly object[]): boolean {
     return this.#sim.clients.sendAndForget(id, 'member.change', { changes });
   }

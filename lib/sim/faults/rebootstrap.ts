@@ -7,18 +7,20 @@ import { Simulation } from '../simulation.ts';
 import { invariant, Violation } from '../violation.ts';
 import { FAULT_NAMES } from './kinds.ts';
 
-/** All that the new cluster has to come to comes within so long. */
+/** The deadline for each step in the re-created cluster. */
 const DEADLINE_MS = 60_000;
-/** What is asked of it once more, at most, of each kind. */
+/** The maximum number of old sessions, and of old leases, that stale clients try to use. */
 const STALE_IDS_MAX = 4;
-/** So many sessions are opened, at the entries where the old cluster had its first ones. */
+/**
+ * The number of sessions and leases to open, so that they occupy the same indexes as the old ones.
+ */
 const SESSIONS = 60;
 
 /**
- * In some runs the cluster is founded anew in the end, under its old name and at its old addresses. One
- * server comes back with its disk of before, and clients go on with what they know: that server must be
- * refused, and end; no write that was meant for the old cluster may be done in the new one, neither
- * before that has its history nor after.
+ * Re-creates the cluster with the same name and addresses at the end of some runs. One node
+ * restarts with its old disk, and must be rejected and exit. Clients keep using their old cluster
+ * ID, sessions and leases, and none of their writes may succeed, either before or after the new
+ * cluster has an ID.
  */
 export async function checkRebootstrap(old: Simulation): Promise<void> {
   const { plan } = old;
@@ -58,13 +60,13 @@ export async function checkRebootstrap(old: Simulation): Promise<void> {
   );
 }
 
-/** Null if some server that runs knows of none yet. */
+/** Returns the cluster ID, or null if some running node does not know it yet. */
 function getClusterId({ nodes }: Simulation): number | null {
   const ids = nodes.flatMap(({ state }) => (state ? [committedClusterId(state)] : []));
   return ids.includes(null) ? null : (ids[0] ?? null);
 }
 
-/** What clients of the cluster as it was go on to ask, which must not be done. */
+/** Returns requests that refer to the old cluster, and must therefore fail in the new one. */
 function createStaleRequests(
   { committed, clients }: Simulation,
   clusterId: number,
@@ -89,7 +91,9 @@ function createStaleRequests(
   ];
 }
 
-/** Some server that knows the others by their data, whoever votes now. */
+/**
+ * Picks a node that knows the incarnations of all initial members, whether or not they still vote.
+ */
 function pickStaleNode({ nodes, unrecoverable, offline, plan }: Simulation): SimNode | null {
   const initialMembers = nodes.filter(({ id }) => id <= plan.size);
   const candidates = initialMembers.filter((peer) => {
@@ -99,7 +103,7 @@ function pickStaleNode({ nodes, unrecoverable, offline, plan }: Simulation): Sim
   return candidates.length === 0 ? null : derivePrng(plan.seed, 'relic').pick(candidates);
 }
 
-/** The same cluster on new disks, and nothing goes wrong. */
+/** Returns a plan for the same cluster with new disks and no faults. */
 function createFaultFreePlan(plan: Plan): Plan {
   const without = FAULT_NAMES.filter((fault) => fault !== 'drift');
   const quiet = applyPlanChanges(plan, { keep: [], without });
@@ -134,7 +138,7 @@ async function openSessionsAndLeases(sim: Simulation, [node]: readonly SimNode[]
   await waitFor(sim, () => sim.clients.pendingCount === 0, 'replies to new clients');
 }
 
-/** Old clients ask every server, as if nothing had happened. */
+/** Sends the stale requests to every node, and checks that none succeeds. */
 async function checkStaleRequestsFail(
   sim: Simulation,
   nodes: readonly SimNode[],

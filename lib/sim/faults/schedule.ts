@@ -4,10 +4,12 @@ import { isSpare, SPARES } from '../identity.ts';
 import type { Prng } from '../prng.ts';
 import type { Fault } from './kinds.ts';
 
-/** Whom it strikes: whoever leads then, or `id` if nobody does or it was not meant for the leader. */
+/**
+ * The target of a fault: the current leader if `leader` is set and there is one, otherwise `id`.
+ */
 export type FaultTarget = { readonly id: NodeId; readonly leader: boolean };
 
-/** One thing that goes wrong at a moment of a run. Times in simulated ms. */
+/** One scheduled fault. Times are in simulated milliseconds. */
 export type FaultAction = { readonly at: number; readonly whom: FaultTarget } & {
   [F in ScheduledFault]: { readonly fault: F } & ReturnType<
     (typeof SCHEDULED_FAULTS)[F]['details']
@@ -19,7 +21,7 @@ type GeneratorContext = {
   readonly size: number;
   readonly randomNode: () => NodeId;
   readonly randomTimeouts: (min: number, max: number) => number;
-  /** How long a server that ends is down, and what a power failure leaves of its last writes. */
+  /** How long a crashed node stays down, and what a power failure does to its unsynced writes. */
   readonly crash: { readonly downMs: number; readonly kept: number; readonly torn: number };
 };
 
@@ -30,12 +32,12 @@ function weighted<Details>(
   return { weight, details };
 }
 
-/** How often each fault comes compared with the others, and its details. */
+/** The relative frequency of each scheduled fault, and a generator for its parameters. */
 const SCHEDULED_FAULTS = {
   kill: weighted(4, ({ crash: { downMs } }) => ({ downMs })),
   boundary: weighted(4, ({ prng, crash: { downMs } }) => ({
-    /** Ends before so many operations of the disk from now. */
-    operations: prng.whole(0, 12),
+    /** The number of disk operations that succeed before the crash. */
+    operations: prng.integer(0, 12),
     downMs,
     losesPower: prng.happens(0.5),
   })),
@@ -60,16 +62,16 @@ const SCHEDULED_FAULTS = {
   reset: weighted(2, ({ randomNode }) => ({ peer: randomNode() })),
   stranger: weighted(2, ({ prng, randomNode }) => ({
     peer: randomNode(),
-    kind: prng.whole(0, 999),
+    kind: prng.integer(0, 999),
   })),
   jump: weighted(1, ({ randomTimeouts }) => ({ ms: randomTimeouts(0.1, 4) })),
   stall: weighted(2, generateDuration),
   ioError: weighted(1, generateDiskFailure),
   lie: weighted(1, generateDiskFailure),
   full: weighted(1, generateDuration),
-  rot: weighted(1, ({ prng }) => ({ place: prng.between(0, 1), bit: prng.whole(0, 7) })),
+  rot: weighted(1, ({ prng }) => ({ place: prng.between(0, 1), bit: prng.integer(0, 7) })),
   wipe: weighted(2, ({ prng, crash: { downMs } }) => ({ place: prng.between(0, 1), downMs })),
-  /** The program that comes back speaks up to this version of the cluster: now and then an older one. */
+  /** The node restarts with support for this cluster version. Occasionally that is a downgrade. */
   upgrade: weighted(2, ({ prng, crash: { downMs } }) => {
     return { version: prng.happens(0.8) ? NEWEST_VERSION : OLDEST_VERSION, downMs };
   }),
@@ -85,10 +87,10 @@ function generateDuration({ randomTimeouts }: GeneratorContext) {
 }
 
 function generateDiskFailure({ prng, crash: { downMs } }: GeneratorContext) {
-  return { operations: prng.whole(0, 8), downMs };
+  return { operations: prng.integer(0, 8), downMs };
 }
 
-/** A partition isolates one server, or splits the cluster somewhere. */
+/** Generates a partition that either isolates one node or splits the cluster at random. */
 function generatePartition({ prng, size, randomTimeouts }: GeneratorContext) {
   return {
     side: prng.happens(0.4) ? [] : prng.some(idsUpTo(size), size / 2),
@@ -96,16 +98,19 @@ function generatePartition({ prng, size, randomTimeouts }: GeneratorContext) {
   };
 }
 
-/** About every third link is gone, so that hardly anybody sees what the others see. */
+/** Picks about a third of the links, so that most nodes have different views of the cluster. */
 function generateLinks(prng: Prng, size: number): readonly (readonly [NodeId, NodeId])[] {
   return idsUpTo(size)
     .flatMap((b) => idsUpTo(b - 1).map((a) => [a, b] as const))
     .filter(() => prng.happens(0.35));
 }
 
-/** Only of servers whose disks may rot: among those that vote, a majority must be able to come back whatever happens. */
+/**
+ * Promotes and demotes only the nodes that may lose their data, so that a majority of the voters
+ * can always recover.
+ */
 function generateVoteChanges(prng: Prng, size: number) {
-  const ids = new Set([1, 2].map(() => prng.whole(1, maxFailures(size))));
+  const ids = new Set([1, 2].map(() => prng.integer(1, maxFailures(size))));
   return [...ids].map((id) => ({ op: prng.happens(0.6) ? 'demote' : 'promote', id }));
 }
 
@@ -113,7 +118,10 @@ function idsUpTo(last: NodeId): readonly NodeId[] {
   return Array.from({ length: last }, (_, i) => i + 1);
 }
 
-/** So many servers, the first of all, may be lost for good, and the others still decide. */
+/**
+ * Returns how many nodes can fail without loss of quorum. Only the nodes with the lowest IDs, up to
+ * this number, ever lose their data.
+ */
 export function maxFailures(size: number): number {
   return Math.ceil(size / 2) - 1;
 }
@@ -126,10 +134,12 @@ type ScheduleOptions = {
   readonly without: readonly Fault[];
 };
 
-/** How often what strikes a server is meant for one that may be added. */
+/** The probability that a fault targets a spare node. */
 const SPARE_TARGET_PROBABILITY = 0.15;
 
-/** Draws the whole misfortune of a run in advance, so that parts of it can be left out. */
+/**
+ * Generates all scheduled faults of a run in advance, so that shrinking can remove some of them.
+ */
 export function generateSchedule(prng: Prng, options: ScheduleOptions): readonly FaultAction[] {
   const { size, actions, without } = options;
   const excluded: readonly Fault[] = maxFailures(size) > 0 ? without : [...without, 'reconfigure'];
@@ -141,7 +151,7 @@ export function generateSchedule(prng: Prng, options: ScheduleOptions): readonly
   const schedule = Array.from({ length: pool.length > 0 ? actions : 0 }, () =>
     generateAction(prng, prng.pick(pool), options),
   ).sort((a, b) => a.at - b.at);
-  // whoever never comes is struck by nothing
+  // Drop the faults that target a spare node that never joins.
   const joining = schedule.filter(({ fault }) => fault === 'join').map(({ whom }) => whom.id);
   return schedule.filter(({ whom: { id } }) => !isSpare(id) || joining.includes(id));
 }
@@ -151,7 +161,7 @@ function generateAction(
   fault: ScheduledFault,
   { size, troubleMs, electionMsMax }: ScheduleOptions,
 ): FaultAction {
-  const randomNode = (): NodeId => prng.whole(1, size);
+  const randomNode = (): NodeId => prng.integer(1, size);
   const randomTimeouts = (min: number, max: number): number =>
     prng.between(min, max) * electionMsMax;
   const at = prng.between(0, troubleMs);
@@ -175,7 +185,7 @@ function generateAction(
   return { at, whom, fault, ...details } as FaultAction;
 }
 
-/** What the script does to a server: the class of fault (faults.ts), and with what. */
+/** Formats a scheduled fault as its name followed by its parameters. */
 export function formatFault({ at: _, whom: __, fault, ...rest }: FaultAction): string {
   const details = Object.entries(rest).map(([name, value]) => {
     const text = typeof value === 'number' ? Math.round(value * 100) / 100 : JSON.stringify(value);

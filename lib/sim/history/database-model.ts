@@ -5,7 +5,7 @@ import type { Freshness, KvCondition, KvRequest, ReplayModel, ReplyFields } from
 
 type StoredValue = { value: unknown; rev: number; created: number; version: number };
 type Change = { readonly rev: number; readonly key: string; readonly [more: string]: unknown };
-/** A session or a lease: when it ends, and when it is looked at next whether it has. */
+/** A session or lease, with its expiry time and the time at which its expiry is next checked. */
 type Expiring = { readonly ttl: number; expiresAt: number; checkAt: number };
 type Session = Expiring & {
   floor: number;
@@ -15,7 +15,7 @@ type Session = Expiring & {
 
 const REPLIES_MAX = 1024;
 
-/** The database as docs/protocol.md describes it, in the simplest way there is: a few maps, and a list of changes. */
+/** A reference model of the database in docs/protocol.md, built from maps and a list of changes. */
 export class DatabaseModel implements ReplayModel<KvRequest> {
   readonly keys = new Map<string, StoredValue>();
   readonly changes: Change[] = [];
@@ -38,7 +38,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     return seq !== undefined;
   }
 
-  /** Another history than the first ends the sessions of the one before. */
+  /** Sets the cluster ID. Changing it ends all sessions of the previous cluster. */
   begin(clusterId: number): void {
     if (this.#clusterId !== 0 && this.#clusterId !== clusterId) this.#sessions.clear();
     this.#clusterId = clusterId;
@@ -46,7 +46,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
 
   pass(ms: number): void {
     this.#now += ms;
-    // each has the number of its entry, so no session is called as a lease is
+    // IDs are derived from log indexes, so a session and a lease never share one.
     const due = [...this.#sessions, ...this.#leases].filter(
       ([, item]) => item.checkAt <= this.#now,
     );
@@ -57,7 +57,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     }
   }
 
-  /** What a client is told by a write that is the entry at `index`, but for `ok`. */
+  /** Applies the write at `index`, and returns its reply without the `ok` field. */
   apply(request: KvRequest, index: number): ReplyFields {
     const { session: id, seq, acked = 0 } = request;
     if (id === undefined || seq === undefined) return this.#apply(request, index);

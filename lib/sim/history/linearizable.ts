@@ -2,64 +2,72 @@ import type { CommittedEntry, History, Operation, ReplyFields } from './operatio
 
 export type LinearizabilityResult<A> = {
   readonly result: 'linearizable' | 'violated' | 'undecided';
-  /** Which part of the history the rest is of; null if it is one part, or linearizable. */
+  /**
+   * The partition that the result refers to. Null if the history is linearizable or unpartitioned.
+   */
   readonly partition: string | null;
-  /** The operation that had to be next in the longest order there is, and fits nowhere; null unless `violated`. */
+  /** The operation that could not be added to the longest valid order. Null unless `violated`. */
   readonly stuck: Operation<A> | null;
   readonly steps: number;
 };
 
 export type LinearizabilityOptions<A> = {
-  /** The log of the run, to bound writes of unknown outcome (see `boundByLog`); not used if left out. */
+  /** The committed log. If given, it bounds when writes with an unknown outcome took effect. */
   readonly committed?: readonly CommittedEntry<A>[];
-  /** After about so many steps in one part the result is `undecided`: 500,000 if left out. */
+  /**
+   * The approximate number of steps per partition after which the result is `undecided`.
+   * @default 500_000
+   */
   readonly stepsMax?: number;
 };
 
 const STEPS_MAX = 500_000;
 
 /**
- * A state machine as the linearizability checker sees it: a black box that is asked and replies.
- * `A` is what can be asked of it, `R` what it replies. States are never edited: a step gives the next one.
+ * A sequential specification of a state machine for the linearizability checker. `A` is the request
+ * type and `R` is the reply type. States are immutable: each step returns the next one.
  */
 export interface Model<State, A, R> {
   readonly init: State;
 
   /**
-   * What the machine is after it was asked `ask` and replied `reply`.
+   * Returns the state after the state machine has handled `request` and returned `reply`.
    *
-   * @param reply null if it is unknown: any will do.
-   * @returns null if it cannot have replied so in this state. A read that returns the very state it
-   *   was given costs the least.
+   * @param reply null if the reply is unknown, in which case any reply is acceptable.
+   * @returns null if the reply is impossible in this state. The search is fastest if a read returns
+   * the same state object that it was given.
    */
   step(state: State, request: A, reply: R | null): State | null;
 
-  /** Null for what need not be linearizable, and is left out: a stale read. */
+  /** Classifies a request. Returns null to exclude it from the check, as for a stale read. */
   kind(request: A): 'write' | 'read' | null;
 
   /**
-   * Which part of the state `ask` has to do with, if parts have nothing to do with each other: a
-   * key. Null if it has to do with several, and then the history is one part.
+   * Returns the independent part of the state that `request` touches, such as a key. Returns null
+   * if it touches several, in which case the history is checked as a whole.
    */
   partition(request: A): string | null;
 
   /**
-   * Whether what `ask` does follows from the state, even if its reply is unknown. If not, `step` may
-   * assume that it took effect, and it is never bounded by the log (see `boundByLog`).
+   * Returns true if the effect of `request` is determined by the state, even when its reply is
+   * unknown. Otherwise `step` may assume that it took effect, and the log is not used to bound it.
    */
   isCertain(request: A): boolean;
 
   /**
-   * Whether the machine can never again reply `reply`, once it is in `state`: because it tells a
-   * number that only rises, say. False is always right; true saves a search from going on in vain.
+   * Returns true if `reply` is impossible in `state` and in every later state, for example because
+   * it contains a counter that only increases. This prunes the search; false is always correct.
    */
   isTooLate(state: State, reply: R): boolean;
 
-  /** A string or number that two states share only if they are the same. */
+  /** Returns a key that two states share only if they are equal. */
   name(state: State): string | number;
 }
 
-/** What is known of an operation whose reply may be unknown: by when it took effect, or null if that may be never. */
+/**
+ * An operation to linearize. `reply` is null if it is unknown. `returnedAt` is the time by which
+ * the operation took effect, or null if it may never have.
+ */
 type Call<A> = {
   readonly operation: Operation<A>;
   readonly reply: ReplyFields | null;
@@ -67,17 +75,17 @@ type Call<A> = {
 };
 
 /**
- * Whether a history is linearizable: whether all that was acknowledged can be put into one order
- * that keeps to real time and that the model can have gone through. Looks at what was asked and
- * replied only, so it knows nothing of what a run was told about its own order (`checkWitness` does).
+ * Checks whether a history is linearizable: whether its acknowledged operations have a total order
+ * that respects real time and that the model accepts. It uses only requests and replies. If replies
+ * include their log position, `checkWitness` is much faster.
  *
- * A write of unknown outcome may take effect at any time after its call, or never. What was rejected
- * has no effect, a read without an answer no meaning: both are left out.
+ * A write with an unknown outcome may take effect at any time after its call, or never. Rejected
+ * operations and reads without a reply are ignored.
  *
- * Deciding takes exponential time in the number of operations that overlap, those of unknown outcome
- * above all. `undecided` is no success: make the history smaller.
+ * The search takes exponential time in the number of concurrent operations, especially those with
+ * an unknown outcome. `undecided` is not a pass: use a smaller history.
  *
- * @returns what was found in the first part that is violated, else in the first that is undecided.
+ * @returns the result for the first violated partition, or else for the first undecided one.
  * @see Horn and Kroening, "Faster linearizability checking via P-compositionality"
  */
 export function checkLinearizable<State, A>(
@@ -111,7 +119,7 @@ export function checkLinearizable<State, A>(
   return verdict;
 }
 
-/** The calls of each part, or all of them as one if one call has to do with several. */
+/** Groups calls by partition. If any call spans partitions, all calls form a single group. */
 function partitionCalls<State, A>(
   calls: readonly Call<A>[],
   model: Model<State, A, ReplyFields>,
@@ -128,11 +136,11 @@ function partitionCalls<State, A>(
 }
 
 /**
- * What the committed log knows of writes whose outcome their clients do not know, as etcd's tests
- * ask it of the files of their servers: one that is not in the log never took effect, and one that
- * is took effect before anybody was answered about a later entry.
+ * Uses the committed log to bound writes with an unknown outcome, as etcd's robustness tests do. A
+ * write that is not in the log never took effect. A write that is in the log took effect before the
+ * reply to any later entry.
  *
- * @returns by when each that is in the log has taken effect; null if that may be at any time.
+ * @returns for each such write in the log, the time by which it took effect, or null if unbounded.
  */
 function boundByLog<A>(
   { operations, committed }: History<A>,
@@ -149,7 +157,7 @@ function boundByLog<A>(
       earliestReturn = Math.min(earliestReturn, returnedAt ?? earliestReturn);
       continue;
     }
-    // in the log before it was called: the log is wrong, so it is no help
+    // If a later entry returned before this call, the log itself is wrong and gives no bound.
     const isBounded =
       isCertain(request) && calledAt < earliestReturn && Number.isFinite(earliestReturn);
     bounds.set(operation.id, isBounded ? earliestReturn : null);
@@ -157,7 +165,9 @@ function boundByLog<A>(
   return bounds;
 }
 
-/** Where the search is: which calls are in the order, the state they leave, and what may come next. */
+/**
+ * A node of the search: the calls linearized so far, the resulting state, and the next candidates.
+ */
 type SearchState<State> = {
   readonly state: State;
   readonly linearized: Uint8Array;
@@ -165,13 +175,14 @@ type SearchState<State> = {
 };
 
 /**
- * Looks for an order of all calls that must take effect, and some of the others, that keeps to real
- * time and that the model can have gone through: takes whatever may come next until nothing fits, then
- * goes back, and never goes on twice from the same state with the same calls.
+ * Searches for an order that contains all required calls and any of the optional ones, respects
+ * real time, and is accepted by the model. The search is depth-first with backtracking, and never
+ * visits the same state with the same set of calls twice.
  *
- * @param stepsMax after about so many steps nothing is decided.
- * @returns also what had to come next in the longest order, and could not.
- * @see Wing and Gong, "Testing and verifying concurrent objects"; Lowe, "Testing for linearizability"
+ * @param stepsMax the approximate number of steps after which the result is `undecided`.
+ * @returns the result and, for a violation, the call that could not extend the longest order.
+ * @see Wing and Gong, "Testing and verifying concurrent objects"; Lowe, "Testing for
+ * linearizability"
  */
 function search<State, A>(
   model: Model<State, A, ReplyFields>,
@@ -186,7 +197,10 @@ function search<State, A>(
     steps += 1;
     return model.step(state, operation.ask, reply);
   };
-  /** A read that fits and changes nothing is no choice: whatever can follow without it can follow it. */
+  /**
+   * Creates a search node. Reads that fit the state are linearized immediately, because they cannot
+   * rule out any later order.
+   */
   const enter = (state: State, linearized: Uint8Array): SearchState<State> => {
     const isFree = (call: number): boolean =>
       model.kind((calls[call] as Call<A>).operation.ask) === 'read' && step(state, call) === state;
@@ -228,13 +242,16 @@ function firstReturned<A>(required: readonly Call<A>[]): Operation<A> | null {
   return first?.operation ?? null;
 }
 
-/** What is taken, but for the many at the beginning. */
+/** Encodes the set of linearized calls compactly, by skipping the leading run of ones. */
 function encodeSet(linearized: Uint8Array): string {
   const first = linearized.indexOf(0);
   return `${first} ${linearized.subarray(first, linearized.lastIndexOf(1) + 1).join('')}`;
 }
 
-/** All that was called before the first of those that are left returned; what need not be comes last. */
+/**
+ * Returns the remaining calls that started before the earliest remaining return, required ones
+ * first.
+ */
 function findCandidates(calls: readonly Call<unknown>[], linearized: Uint8Array): number[] {
   const required: number[] = [];
   const optional: number[] = [];

@@ -5,7 +5,9 @@ export type KvExpectation = {
 };
 export type KvCondition = { readonly key: string; readonly expect: KvExpectation };
 
-/** What a client asks of the key-value database. Every write of a run has another value, which so names its write. */
+/**
+ * A request to the key-value database. Each write in a run has a unique value that identifies it.
+ */
 export type KvRequest = {
   readonly op: string;
   readonly key?: string;
@@ -28,48 +30,51 @@ export type KvRequest = {
   readonly acked?: number;
 };
 
-/** Members of a reply by name; `ok` may be among them. */
+/** The fields of a reply, which may include `ok`. */
 export type ReplyFields = { readonly [field: string]: unknown };
 
-/** How an operation ended for its client. A refusal with outcome `unknown` is `unknown` as well. */
+/**
+ * The result of an operation as its client saw it. An error with outcome `unknown` is `unknown`.
+ */
 export type OperationResult =
   | { readonly kind: 'ok'; readonly reply: ReplyFields }
   | { readonly kind: 'rejected'; readonly code: string }
   | { readonly kind: 'unknown' };
 
-/** One request of one client, from its call to its answer. */
+/** One client request, from its call to its result. */
 export type Operation<A = KvRequest> = {
-  /** Unique in a run, and in the log: so an entry names its operation. */
+  /** Unique within a run. It is stored in the log, so that each entry identifies its operation. */
   readonly id: number;
-  /** Has one operation at a time. */
+  /** The client, which has at most one operation in progress. */
   readonly client: number;
+  /** The request. */
   readonly ask: A;
-  /** Places in the order of all events of a run: whole numbers, rising, none given twice. */
+  /** Logical timestamps that order all calls and returns of a run. They are unique integers. */
   readonly calledAt: number;
   readonly returnedAt: number | null;
   readonly answer: OperationResult;
-  /** One node in one of its lives: its stale reads must not go back in time. */
+  /** The process that served a stale read. Its reads must be monotonic. */
   readonly servedBy?: string;
 };
 
-/** An entry of the log of a run. `id` and `ask` are null for what no client asked. */
+/** A committed log entry. `id` and `ask` are null if the entry is not a client request. */
 export type CommittedEntry<A = KvRequest> = {
-  /** How much time has passed, by a clock entry. */
+  /** For a clock entry, the elapsed time that it records. */
   readonly clockMs?: number;
-  /** Of a configuration: which history of the cluster this is from here on. */
+  /** For a configuration entry, the cluster ID from this entry on. */
   readonly history?: number;
   readonly index: number;
   readonly id: number | null;
   readonly ask: A | null;
 };
 
-/** All that clients saw of a run, and what was committed in it, by index from 1. */
+/** The operations that clients observed in a run, and the committed log from index 1. */
 export type History<A = KvRequest> = {
   readonly operations: readonly Operation<A>[];
   readonly committed: readonly CommittedEntry<A>[];
 };
 
-/** What is asked, as a person would type it: the operation, then its arguments. */
+/** Formats a request like a command line: the operation followed by its arguments. */
 export function formatRequest(request: unknown): string {
   if (typeof request !== 'object' || request === null) return JSON.stringify(request);
   const words = Object.entries(request).map(([name, argument]) => {
@@ -80,30 +85,36 @@ export function formatRequest(request: unknown): string {
 }
 
 /**
- * A state machine as a history is checked against it: the simplest program that does what the one under test
- * must do. That one's replies must tell `index`, of a write, and `at`, of a read: the rev of the state it saw.
+ * A reference implementation of the state machine, against which `checkWitness` replays the log.
+ * The real state machine must include `index` in each write reply, and `at`, the rev that was read,
+ * in each read reply.
  */
 export interface ReplayModel<A> {
-  /** Counts the changes of the state. As long as it stays the same, so does every answer. */
+  /** The number of state changes so far. Reads return the same results while it stays the same. */
   readonly rev: number;
 
-  /** Null for a write; for a read, how fresh what it sees must be. */
+  /** Returns the freshness that a read requires, or null for a write. */
   freshness(request: A): Freshness | null;
 
-  /** Carries out an entry. @returns the reply but for `ok`, or a refusal with `ok: false` and its `code`. */
+  /**
+   * Applies an entry. Returns the reply without `ok`, or an error with `ok: false` and a `code`.
+   */
   apply(request: A, index: number): ReplyFields;
 
+  /** Advances log time, for a clock entry. */
   pass?(ms: number): unknown;
 
-  /** The cluster has this history from here on. */
+  /** Sets the cluster ID from this entry on. */
   begin?(history: number): void;
 
-  /** Whether a request may be in the log more than once, as it is in a session. */
+  /** Returns true if the request may be in the log more than once, as a retry in a session may. */
   mayRepeat?(request: A): boolean;
 
-  /** @returns the reply to a read of the state as it is, but for `ok`. */
+  /** Returns the reply to a read of the current state, without `ok`. */
   read(request: A): ReplyFields;
 }
 
-/** A stale read may see any state of the past, but none before the rev `atLeast`. */
+/**
+ * The freshness that a read requires. A stale read may see any earlier state from rev `atLeast` on.
+ */
 export type Freshness = { readonly isStale: boolean; readonly atLeast: number };

@@ -13,7 +13,7 @@ import {
 export type WitnessViolation = {
   readonly rule: WitnessRule;
   readonly operationIds: readonly number[];
-  /** Who saw what, what must be, and at which index. */
+  /** Describes the operation, what it observed, and what was expected at which index. */
   readonly sentence: string;
 };
 
@@ -28,21 +28,22 @@ export type WitnessRule =
   | 'monotone';
 
 /**
- * Checks a history against the order that the replies themselves claim: every write tells its place
- * in the log, every read the rev it saw, so nothing has to be searched for. Takes n log n time.
+ * Checks a history against the order that its replies claim. Each write reports its log index and
+ * each read reports the rev that it saw, so no search is needed and the check takes O(n log n)
+ * time.
  *
- * If no rule is broken, the history is linearizable but for its stale reads, and
+ * If there are no violations, the history is linearizable except for its stale reads, and:
  *
- * - the log is whole, and all that is in it was asked, once each;
- * - what was acknowledged is in it, and what was rejected is not;
- * - carrying out the log gives every reply, member for member, and every read the state it claims,
- *   never one in the middle of a transaction;
- * - who asks after another was answered sees what that one saw. That holds for writes of unknown
- *   outcome too, and stale reads, which may see the past, never saw the future;
- * - a read is as fresh as it asked to be, and no node goes back in time.
+ * - The log has no gaps, and each request in it was sent by a client and appears once.
+ * - Every acknowledged write is in the log, and no rejected write took effect.
+ * - Replaying the log reproduces every field of every reply. No read sees an intermediate state of
+ *   a transaction.
+ * - An operation that starts after another returned sees at least what that one saw. This includes
+ *   writes with an unknown outcome. Stale reads may see the past, but never the future.
+ * - Each read is as fresh as it required, and the reads at each node are monotonic.
  *
- * @param replay the state machine before its first entry; it is used up.
- * @throws {InvariantViolation} if the operations are no history: then whoever wrote them down is wrong.
+ * @param replay the model in its initial state. The check modifies it.
+ * @throws {InvariantViolation} if the operations are malformed, which is a bug in the caller.
  * @see Herlihy and Wing, "Linearizability: a correctness condition for concurrent objects"
  */
 export function checkWitness<A>(
@@ -76,24 +77,24 @@ type ObservedRead<A> = {
 };
 
 /**
- * Where an operation took effect: a write at its entry of the log (`first` and `last` are its
- * index), a read anywhere after entry `first` and before the one that follows `last`.
+ * The position in the log at which an operation took effect. For a write, `first` and `last` are
+ * its index. A read took effect after entry `first` and before entry `last + 1`.
  */
 type LogRange = { readonly first: number; last: number };
 
-/** What an answer has shown to be in the log already. */
+/** A log index that the reply to an operation has shown to be committed. */
 type ObservedIndex = { readonly index: number; readonly by: Operation<unknown> };
 
 class Witness<A> {
   readonly violations: WitnessViolation[] = [];
-  /** Operations that did not take effect, or broke a rule, have no place. */
+  /** The position of each operation. Operations that had no effect or are invalid have none. */
   readonly #ranges = new Map<number, LogRange>();
   readonly #operations: readonly Operation<A>[];
   readonly #replay: ReplayModel<A>;
-  /** By the rev they saw. Those before `#nextRead` were looked at. */
+  /** The reads, sorted by the rev that they saw. Those before `#nextRead` have been checked. */
   readonly #reads: readonly ObservedRead<A>[];
   #nextRead = 0;
-  /** Between which entries the state is as it is now. Shared by all who see it. */
+  /** The range of entries over which the current state holds. All reads of that state share it. */
   #currentRange: LogRange = { first: 0, last: Number.POSITIVE_INFINITY };
 
   constructor(operations: readonly Operation<A>[], replay: ReplayModel<A>) {
@@ -113,7 +114,7 @@ class Witness<A> {
     return [];
   }
 
-  /** Carries out the log, and compares on the way. */
+  /** Replays the log, and compares each reply with the model's. */
   replayLog(committed: readonly CommittedEntry<A>[]): void {
     const byId = new Map(this.#operations.map((operation) => [operation.id, operation]));
     let last = 0;
@@ -189,7 +190,7 @@ class Witness<A> {
       );
   }
 
-  /** Compares all who saw the state that entry `index` left. */
+  /** Checks the reads that saw the state after entry `index`. */
   #checkReadsAt(index: number): void {
     this.#currentRange = { first: index, last: Number.POSITIVE_INFINITY };
     const { rev } = this.#replay;
@@ -230,9 +231,9 @@ class Witness<A> {
   }
 
   /**
-   * Holds places in the log against real time: an operation takes effect after all that was shown, by any
-   * answer, before it was asked. Then an order of all operations exists that keeps to real time: each read
-   * stands as early as what it saw, and what was shown before its call, let it.
+   * Checks log positions against real time: each operation must take effect after every entry that
+   * a reply revealed before its call. If that holds, a valid total order exists, in which each read
+   * is placed as early as its rev and the earlier replies allow.
    */
   checkRealTime(): void {
     const returns = this.#operations

@@ -7,20 +7,20 @@ import {
   formatRoleChange,
 } from './recording.ts';
 
-/** Room at the sides and above, for names and captions; between lanes; half the height of a lane. */
+/** The side margin, the top margin, the distance between lanes, and half the height of a lane. */
 const SIDE = 64;
 const TOP = 120;
 const GAP = 120;
 const HALF = 7;
-/** Least and most width of the time, and how much of it mail should have. */
+/** The width of the time axis grows with the number of messages, within these limits. */
 const WIDTH_MIN = 1320;
 const WIDTH_MAX = 5000;
 const WIDTH_PER_MESSAGE = 2.5;
 const TICKS = 12;
-/** Words of what strikes one server stand in so many rows, one after the other. */
+/** Fault labels cycle through this many rows, so that they overlap less. */
 const ROWS = 4;
 
-/** Colours that are seen on white and on black. */
+/** The colors are readable on both light and dark backgrounds. */
 const STYLE = `
 text { font: 11px ui-sans-serif, system-ui, Helvetica, Arial, sans-serif; fill: #0f172a }
 .paper { fill: #ffffff }
@@ -50,10 +50,14 @@ const LEGEND =
   'violet snapshots, grey heartbeats, brown forwarded requests and handshakes, × lost. ' +
   'Ticks in a lane are commits.';
 
-/** Where things are: time goes to the right, every server has a lane. */
+/** Maps time to the x axis, and each node to a horizontal lane. */
 type Layout = { readonly x: (at: Millis) => number; readonly y: (id: NodeId) => number };
 
-/** A space-time diagram as one SVG that needs nothing else, for light and dark. @param violation is told in red. */
+/**
+ * Renders a space-time diagram as a self-contained SVG.
+ *
+ * @param violation a message to show in red.
+ */
 export function renderSvg(diagram: Diagram, title: string, violation: string | null): string {
   const { from, to, nodes, messages, marks } = diagram;
   const inner = Math.min(WIDTH_MAX, Math.max(WIDTH_MIN, messages.length * WIDTH_PER_MESSAGE));
@@ -87,7 +91,7 @@ export function renderSvg(diagram: Diagram, title: string, violation: string | n
   return `<svg xmlns="http://www.w3.org/2000/svg" ${size}>\n${parts.join('\n')}\n</svg>\n`;
 }
 
-/** What a server is, piece by piece. */
+/** Renders a node's lane, with one segment for each role. */
 function renderLane(diagram: Diagram, { x, y }: Layout, id: NodeId): readonly string[] {
   const changes = diagram.roleChanges.filter((change) => change.id === id);
   const pieces = changes.map((change, i) => {
@@ -105,7 +109,7 @@ function renderLane(diagram: Diagram, { x, y }: Layout, id: NodeId): readonly st
   ];
 }
 
-/** From where it was sent to where it arrived; what never does ends on its way. */
+/** Renders a message as a line from sender to receiver. A lost message ends halfway. */
 function renderMessage(
   { delayMs, from }: Diagram,
   { x, y }: Layout,
@@ -134,7 +138,6 @@ function classifyMessage(kind: DiagramMessageKind): string {
 
 type Point = readonly [x: number, y: number];
 
-/** @param told what is shown when one points at it. */
 function line(kinds: string, [x1, y1]: Point, [x2, y2]: Point, tooltip: string): string {
   const position = `x1="${round(x1)}" y1="${round(y1)}" x2="${round(x2)}" y2="${round(y2)}"`;
   return `<line class="${kinds}" ${position}><title>${escapeXml(tooltip)}</title></line>`;

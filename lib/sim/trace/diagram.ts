@@ -8,12 +8,12 @@ import {
 } from './recording.ts';
 
 const LINES_MAX = 400;
-/** Columns of the time, and of each server. */
+/** The width of the time column and of each node's lane, in characters. */
 const TIME_WIDTH = 10;
 const LANE_WIDTH = 9;
 const MIDDLE = 4;
 
-/** How a server is drawn while nothing happens to it, and its letter where its role is told. */
+/** For each role, the character that draws its lane and the letter that marks a change to it. */
 const ROLE_SYMBOLS: Readonly<Record<RoleChange['role'], readonly [lane: string, letter: string]>> =
   {
     leader: ['┃', 'L'],
@@ -26,7 +26,7 @@ const ROLE_SYMBOLS: Readonly<Record<RoleChange['role'], readonly [lane: string, 
 const LEGEND =
   'L leader, F follower, c candidate, p pre-candidate, X down, ● commit, ! fault or exit, ✗ lost';
 
-/** A line to be: what is drawn over the lanes, and what is said beside them. */
+/** One output line: a function that draws over the lanes, and the text next to them. */
 type DiagramRow = {
   readonly at: Millis;
   readonly text: string;
@@ -34,13 +34,16 @@ type DiagramRow = {
   readonly change?: RoleChange;
 };
 
-/** Time goes down, every server has a lane, mail is drawn where it arrives; if it is lost, where it was sent. */
+/**
+ * Renders a space-time diagram as text. Time runs downwards and each node has a lane. A message is
+ * shown at its arrival time, or at its send time if it was lost.
+ */
 export function renderDiagram({ from, to, nodes, marks, messages, roleChanges }: Diagram): string {
   const laneColumn = (id: NodeId): number => nodes.indexOf(id) * LANE_WIDTH + MIDDLE;
   const sign = (id: NodeId, text: string) => (cells: string[]) => {
     cells.splice(laneColumn(id), text.length, ...text);
   };
-  // at the same moment causes come before what follows from them
+  // The sort is stable, so this order puts causes before effects that have the same time.
   const rows: readonly DiagramRow[] = [
     ...marks.map(({ at, id, kind, text }) => {
       return { at, text, render: sign(id, kind === 'note' ? '!' : '●') };
@@ -77,7 +80,7 @@ export function renderDiagram({ from, to, nodes, marks, messages, roleChanges }:
     .join('\n');
 }
 
-/** Draws an arrow from lane to lane; one that is lost ends on its way. */
+/** Draws an arrow between two lanes. The arrow of a lost message ends halfway. */
 function renderArrow(
   cells: string[],
   { at, sentAt, isInFlight }: DiagramMessage,

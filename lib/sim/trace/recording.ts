@@ -11,7 +11,7 @@ import { CLUSTER } from '../identity.ts';
 import type { Plan } from '../plan.ts';
 import type { Tracer } from './tracer.ts';
 
-/** What a server was from `at` on. */
+/** A node's role and term from time `at` on. */
 export type RoleChange = {
   readonly at: Millis;
   readonly id: NodeId;
@@ -19,7 +19,7 @@ export type RoleChange = {
   readonly term: Term;
 };
 
-/** Something worth a line happened to a server, or a leader found entries committed. */
+/** A point event on a node's lane: a note such as a fault, or a commit by a leader. */
 type Marker = {
   readonly at: Millis;
   readonly id: NodeId;
@@ -27,27 +27,30 @@ type Marker = {
   readonly text: string;
 };
 
-/** One way of a piece of mail, or of a beat to one server. */
+/** One transmission of a peer message, or of a heartbeat to one node. */
 type Transmission = {
   readonly from: SimAddress;
   readonly to: NodeId;
   readonly frames: readonly Uint8Array[];
-  /** Null for what no server sent: damaged on its way, or from a stranger. */
+  /** Null if no node sent these frames, because they were corrupted or injected. */
   readonly sentAt: Millis | null;
   at: Millis | null;
   readonly isDuplicate: boolean;
 };
 
-/** The part of a run that is drawn, in ms; its end if nothing is said. */
+/** The time range to render, in simulated milliseconds. The default is the last second. */
 export type TimeRange = { readonly fromMs?: number; readonly toMs?: number };
 
-/** A recording as it is drawn. */
+/** The part of a trace that is rendered. */
 export type Diagram = ReturnType<TraceRecorder['toDiagram']>;
 export type DiagramMessage = Diagram['messages'][number];
 
 const LAST_MS = 1000;
 
-/** Mail that was sent is known again by the identity of its frames, however late it comes. */
+/**
+ * Records a run for rendering as a diagram. Arrivals are matched to sends by the object identity of
+ * their frames, however late they are.
+ */
 export class TraceRecorder implements Tracer {
   readonly #plan: Plan;
   readonly #roleChanges: RoleChange[] = [];
@@ -118,10 +121,10 @@ export class TraceRecorder implements Tracer {
     this.#end = at;
   }
 
-  /** What was recorded between two moments, with mail that is read. @param hasBeats whether beats are drawn. */
+  /** Returns the events in a time range, with their messages decoded. */
   toDiagram({ fromMs, toMs = Infinity }: TimeRange = {}, includeHeartbeats = true) {
     const { size, spares, network } = this.#plan;
-    /** The longest time that mail takes if nothing is wrong. */
+    /** The maximum message delay without faults. */
     const { delayMs } = network;
     const to = Math.min(this.#end, toMs);
     const from = Math.max(0, fromMs ?? to - LAST_MS);
@@ -134,7 +137,7 @@ export class TraceRecorder implements Tracer {
       .filter((item) => nodes.includes(item.from) && nodes.includes(item.to))
       .filter(({ sentAt, at }) => isWithin(sentAt) || isWithin(at))
       .map((transmission) => {
-        /** It may only not have come yet. */
+        /** A message that was sent just before the end of the run may not be lost. */
         const isInFlight =
           transmission.at === null && this.#end - Number(transmission.sentAt) < delayMs;
         return {
@@ -148,7 +151,7 @@ export class TraceRecorder implements Tracer {
       to,
       delayMs,
       nodes,
-      /** What each server is at first, and then what they become. */
+      /** Each node's role at the start of the range, followed by the later changes. */
       roleChanges: [...first.values(), ...known.filter(({ at }) => at > from)],
       marks: this.#marks.filter(({ id, at }) => nodes.includes(id) && isWithin(at)),
       messages: messages.filter(
@@ -158,13 +161,13 @@ export class TraceRecorder implements Tracer {
   }
 }
 
-/** What a picture distinguishes: mail by its name on the wire, and what cannot be read. */
+/** The kind of a peer message, or `Unreadable` if it cannot be decoded. */
 export type DiagramMessageKind = keyof typeof OPCODES | 'Unreadable';
 
-/** Whatever a record of a simulated server may weigh. */
+/** A limit that no simulated record reaches. */
 const LIMITS = { recordBytes: 1 << 30 };
 
-/** Says what frames are: mail, a beat (two frames, the first a topic), or nothing of ours. */
+/** Describes frames as a peer message, a heartbeat (a topic and a body), or unreadable data. */
 function describeFrames(
   frames: readonly Uint8Array[],
   to: NodeId,
@@ -187,7 +190,7 @@ export function formatRoleChange({ id, role, term }: RoleChange): string {
     : `n${id} is a ${role} in term ${term}`;
 }
 
-/** Whose mail it is, what it says and how it fared. */
+/** Formats a message with its sender, receiver, content and delivery status. */
 export function formatDiagramMessage({
   from,
   to,

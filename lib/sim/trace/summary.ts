@@ -9,17 +9,19 @@ import type { Violation } from '../violation.ts';
 import { formatRoleChange } from './recording.ts';
 import { type Tracer, TranscriptTracer } from './tracer.ts';
 
-/** Lines that are kept, of details and of all else: a story looks back so far. */
+/** The number of recent lines to keep, separately for details and for other lines. */
 const KEPT_MAX = 4000;
-/** Part of a story that details of what went wrong may take, and the last moments in full. */
+/**
+ * The shares of a summary for details related to the violation, and for the last events in full.
+ */
 const RELATED_SHARE = 0.4;
 const TAIL_SHARE = 0.25;
 const TAIL_LINES_MAX = 40;
 const WIDTH = 150;
-/** Fewer answers than this are no news by themselves. */
+/** Fewer client replies than this do not get a progress line of their own. */
 const MIN_REPLIES_TO_REPORT = 10;
 
-/** How much a line matters: `detail` only where it is about what went wrong. */
+/** The importance of a line. A `detail` is shown only if it is related to the violation. */
 type Importance = 'event' | 'step' | 'detail';
 
 type SummaryLine = {
@@ -30,20 +32,22 @@ type SummaryLine = {
 };
 
 /**
- * Keeps of a run what matters to a person who wants to know how it came to its end: faults, roles
- * and terms with their reasons, votes, replaced entries. Routine is counted. It is told afterwards,
- * when it is known which entries and requests went wrong.
+ * Summarizes how a run reached its end: faults, role and term changes with their reasons, votes,
+ * and overwritten entries. Routine events are only counted. The summary is formatted after the run,
+ * when it is known which entries and requests are involved in the violation.
  */
 export class RunSummary implements Tracer {
   readonly #lines: SummaryLine[] = [];
   readonly #details: SummaryLine[] = [];
   #order = 0;
   readonly #previous = new Map<NodeId, StateSummary>();
-  /** What went on since the last line: how far leaders have committed, and answers to clients. */
+  /**
+   * The progress since the last line: each leader's commit index, and the number of client replies.
+   */
   readonly #commits = new Map<NodeId, Index>();
   #replies = 0;
   readonly #tail: string[] = [];
-  /** Has to watch as well. */
+  /** Collects the last events. The caller must register it as a tracer too. */
   readonly transcript = new TranscriptTracer((line) =>
     pushBounded(this.#tail, line, TAIL_LINES_MAX),
   );
@@ -83,7 +87,7 @@ export class RunSummary implements Tracer {
     for (const error of protocolErrors)
       this.#addLine(at, 'event', `n${id} reports a protocol error: ${error}`);
     for (const line of formatOutput(outcome)) {
-      // beats repeat what is said of entries elsewhere
+      // Heartbeats only repeat what other lines say about the entries.
       if (!line.includes('Heartbeat')) this.#addLine(at, 'detail', `n${id} ${line}`);
     }
     if (isLeader && commit > before.commit) this.#commits.set(id, commit);
@@ -96,17 +100,18 @@ export class RunSummary implements Tracer {
   }
 
   /**
-   * The story, oldest first; then the last moments in full detail.
+   * Returns the summary in chronological order, followed by the last events in full.
    *
-   * @param linesMax how many lines there is room for.
-   * @param violation what the run ended with: details of what it names are told as well.
+   * @param linesMax the maximum number of lines.
+   * @param violation if given, details about the entries and requests that it mentions are
+   * included.
    */
   format(linesMax: number, violation: Violation | null = null): readonly string[] {
     const lastMax = Math.min(TAIL_LINES_MAX, Math.floor(linesMax * TAIL_SHARE));
     const last = lastMax === 0 ? [] : this.#tail.slice(-lastMax);
     const budget = Math.max(1, linesMax - last.length - 2);
     const named = extractNumbers(violation?.message.split('\n')[0] ?? '');
-    // what follows a colon is what a request holds
+    // The text after a colon is the content of a request, whose numbers are irrelevant.
     const isNamed = ({ text }: SummaryLine): boolean =>
       extractNumbers(text.split(': ')[0] ?? '').some((item) => named.includes(item));
     const related = this.#details.filter(isNamed).slice(-Math.floor(budget * RELATED_SHARE));
@@ -148,7 +153,7 @@ function pushBounded<T>(list: T[], item: T, limit = KEPT_MAX): void {
   if (list.length > 2 * limit) list.splice(0, limit);
 }
 
-/** Entries and requests that a sentence names; of `4..7`, all that lie between. */
+/** Returns the entry indexes and request IDs in `text`. A range such as `4..7` is expanded. */
 function extractNumbers(text: string): readonly number[] {
   const rest = text.replaceAll(/\b(?:client|term|round)[ =]\d+|\/\d+/g, '');
   return [...rest.matchAll(/(?<![\w.])(\d+)(?:\.\.(\d+))?/g)].flatMap(([, first, last]) => {

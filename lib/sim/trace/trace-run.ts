@@ -7,7 +7,10 @@ import { RunSummary } from './summary.ts';
 
 type Seed = { readonly seed: number; readonly changes?: PlanChanges };
 
-/** Plays one seed and draws its last second, or the span that is asked for: as text without beats, or as one SVG. */
+/**
+ * Runs one seed and renders a time range, by default the last second, as text or as an SVG. The
+ * text format omits heartbeats.
+ */
 export async function renderRun(
   { seed, changes }: Seed,
   format: 'text' | 'svg',
@@ -22,7 +25,7 @@ export async function renderRun(
   return [`${title}, heartbeats omitted`, renderDiagram(diagram), failure ?? []].flat().join('\n');
 }
 
-/** Plays one seed and tells in at most so many lines how it came to its end, for a person. */
+/** Runs one seed and returns a readable summary of at most `linesMax` lines. */
 export async function summarizeRun({ seed, changes }: Seed, linesMax: number) {
   const summary = new RunSummary();
   const { plan, violation, simulatedMs } = await runSeed(seed, changes, [

@@ -5,28 +5,30 @@ import type { RaftState } from '../../raft/state/state.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
 import type { SimAddress } from '../env/connections.ts';
 
-/** Whoever looks on, and changes nothing. States are edited by later turns: what is kept of them has to be copied. */
+/**
+ * Observes a run. Later turns mutate the Raft state in place, so a tracer must copy what it keeps.
+ */
 export type Tracer = {
   readonly onStart?: (at: Millis, id: NodeId, state: RaftState) => void;
   readonly onStop?: (at: Millis, id: NodeId) => void;
-  /** A turn was taken; nothing of it is carried out yet. */
+  /** Called after a turn, before any of its output takes effect. */
   readonly onTurn?: (at: Millis, id: NodeId, onTurn: Turn, outcome: Output) => void;
-  /** A server hands mail, or a beat, to the network. */
+  /** Called when a node sends a peer message or a heartbeat. */
   readonly onSend?: (at: Millis, from: NodeId, to: NodeId, frames: readonly Uint8Array[]) => void;
-  /** Mail or a beat has reached a server, whole or not. */
+  /** Called when a peer message or a heartbeat reaches a node, even if it is corrupted. */
   readonly onReceive?: (
     at: Millis,
     from: SimAddress,
     to: NodeId,
     frames: readonly Uint8Array[],
   ) => void;
-  /** A fault strikes a server, its process ends or stops, or something else worth a line. */
+  /** Called for a notable event at a node, such as a fault or a process exit. */
   readonly onNote?: (at: Millis, id: NodeId, line: string) => void;
-  /** A client asks, or has an answer; told in words when asked for. */
+  /** Called when a client sends a request or receives its result. `text` formats it lazily. */
   readonly onClient?: (at: Millis, client: number, node: NodeId, text: () => string) => void;
 };
 
-/** What happened in a run, as a number: two runs with the same fingerprint did the same. */
+/** Hashes the events of a run, so that two runs can be compared for determinism. */
 export class Fingerprint implements Tracer {
   #hash = 0x811c9dc5;
 
@@ -57,12 +59,15 @@ export class Fingerprint implements Tracer {
 
   onReceive(at: Millis, from: SimAddress, to: NodeId, frames: readonly Uint8Array[]): void {
     this.#mix(at * 1000, from, to);
-    // the last bytes of a header are its checksum
+    // The last four bytes of a header are its checksum.
     for (const frame of frames) this.#mix(...frame.subarray(-4));
   }
 }
 
-/** All that happens, line by line: `<` an input, then what was decided, `=` the state it left. */
+/**
+ * Writes every event as a line. For each turn it writes the inputs (`<`), the output, and the
+ * resulting state (`=`).
+ */
 export class TranscriptTracer implements Tracer {
   readonly #write: (line: string) => void;
 

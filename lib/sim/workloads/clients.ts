@@ -15,28 +15,30 @@ import { type Workload, withSessions } from '../system-under-test.ts';
 import { Violation } from '../violation.ts';
 import { QuorumReads } from './quorum-reads.ts';
 
-/** A client gives up so much later than the server should have answered, by its own clock. */
+/** A client waits this much longer than the request's timeout before it gives up. */
 const GRACE_MS = 400;
 const GRACE_FRACTION = 0.25;
-/** After a refusal a client thinks so many times longer. */
+/** The factor by which think time increases after a rejection. */
 const BACKOFF_FACTOR = 8;
-/** So many of the writes that may be repeated come once more, later than anybody waits for them. */
+/** The probability that a completed write in a session is delivered again later. */
 const LATE_DUPLICATE_PROBABILITY = 0.1;
-/** By up to so many longest election timeouts: some server may have begun anew by then. */
+/** The maximum delay of such a duplicate, in maximum election timeouts. It can span a restart. */
 const LATE_ELECTIONS = 3;
 const ATTEMPTS_MAX = 8;
-/** For so many of the reads that may ask for it clients ask a quorum themselves. */
+/** The probability that an eligible read is sent as a quorum read. */
 const QUORUM_READ_PROBABILITY = 0.5;
-/** Number of requests to draw in search of a linearizable read. A workload may have few, or none. */
+/**
+ * The number of requests to generate in search of a linearizable read. A workload may have none.
+ */
 const READ_ATTEMPTS_MAX = 32;
 
-/** Half of the connections are made with a key. */
+/** The identity of authenticated connections, which are half of all connections. */
 const WRITER: Principal = { name: 'writer', role: 'write' };
 
-/** What a server has said; null if nobody knows what became of the request. */
+/** A node's reply, or null if none arrived and the outcome is unknown. */
 export type ReceivedReply = Reply | ErrorReply | null;
 
-/** A logical client: it asks again and again, one thing at a time, or once. */
+/** A logical client. It sends one request at a time, either in a loop or only once. */
 type Client = {
   readonly number: number;
   readonly connection: SimAddress;
@@ -44,12 +46,12 @@ type Client = {
   readonly isOnce: boolean;
   /** Always sends its read as a quorum read, and contacts enough nodes for the leader to accept it. */
   readonly usesFullQuorum?: boolean;
-  /** Waits for the answer. */
+  /** Receives the reply instead of the workload. */
   readonly onReply?: ((received: ReceivedReply) => void) | undefined;
   node: NodeId;
 };
 
-/** A request that has not been answered yet, and where it was sent last. */
+/** A request that has no result yet, and the node that it was last sent to. */
 type PendingRequest = {
   readonly id: number;
   readonly client: Client;
@@ -58,14 +60,15 @@ type PendingRequest = {
   readonly timeoutMs: Millis;
   attempts: number;
   node: NodeId;
-  /** The server in one of its lives, as far as clients can know. */
+  /** Identifies the process that the request was sent to. */
   life: string;
   askedMs: Millis;
 };
 
+/** The simulated clients of a run. They send the workload and record the history of operations. */
 export class SimClients {
   readonly operations: Operation<unknown>[] = [];
-  /** When each request was made, by its id. */
+  /** The time at which each request was first sent, by request ID. */
   readonly firstSentMs = new Map<number | null, Millis>();
   /** Highest log index of a write whose acknowledgement has reached a client. */
   acknowledgedIndex: Index = 0;
@@ -73,14 +76,14 @@ export class SimClients {
   readonly #workload: Workload<unknown>;
   readonly #sessionWorkload: Pick<Workload<unknown>, 'draw' | 'learn'>;
   readonly #pending = new Map<number, PendingRequest>();
-  /** Requests that a server has answered, whether anybody still waited for it or not. */
+  /** The IDs of the requests that received a reply, even if their client had given up. */
   readonly #replied = new Set<number>();
   readonly #retried = new Set<number>();
   readonly #outbox = new Map<string, Buffer[]>();
   readonly #quorumReads: QuorumReads;
   #lastId = 0;
   #lastClient = 0;
-  /** In the order of calls and returns. */
+  /** A counter that orders all calls and returns. */
   #logicalTime = 0;
   #isStarted = false;
   #isStopped = false;
@@ -93,7 +96,7 @@ export class SimClients {
   }
 
   #pickNode({ prng }: Client): NodeId {
-    return prng.whole(1, this.#sim.plan.size);
+    return prng.integer(1, this.#sim.plan.size);
   }
 
   #reportViolation(message: string): void {
@@ -116,7 +119,7 @@ export class SimClients {
         const prng = derivePrng(seed, 'client', i, j);
         this.#lastClient += 1;
         const client = { number: this.#lastClient, connection: size + i, prng, isOnce: false };
-        this.#scheduleNext({ ...client, node: prng.whole(1, size) });
+        this.#scheduleNext({ ...client, node: prng.integer(1, size) });
       }
     }
   }
@@ -136,7 +139,10 @@ export class SimClients {
     });
   }
 
-  /** A client of its own asks one server once; anything, if `ask` is null. @returns the id of the request. */
+  /**
+   * Sends one request from a new client, and returns its ID. If `ask` is null, the workload
+   * generates the request.
+   */
   sendOnce(node: NodeId, ask: unknown, timeoutMs: Millis, onReply?: Client['onReply']): number {
     const { size, seed } = this.#sim.plan;
     const id = this.#lastId + 1;
@@ -147,7 +153,9 @@ export class SimClients {
     return this.#startRequest({ ...client, onReply, node }, generated, timeoutMs);
   }
 
-  /** Sends one quorum read to `server` from a new client. Does nothing unless the workload is running. */
+  /**
+   * Sends one quorum read to `node` from a new client. Does nothing unless the workload is running.
+   */
   sendQuorumRead(node: NodeId): void {
     if (!this.#isStarted || this.#isStopped || !this.#workload.isFresh) return;
     const { clients, size, seed } = this.#sim.plan;
@@ -177,7 +185,9 @@ export class SimClients {
     return id;
   }
 
-  /** Somebody wants `op` to be done, and waits for no answer. @returns false if there is no connection to the server. */
+  /**
+   * Sends a request that is not recorded in the history. Returns false if there is no connection.
+   */
   sendAndForget(node: NodeId, op: string, args: object, visitor?: Principal): boolean {
     const { network, plan } = this.#sim;
     this.#lastId += 1;
@@ -218,7 +228,7 @@ export class SimClients {
     });
   }
 
-  /** A copy that was on its way for long reaches some server, which does not know that it is late. */
+  /** Occasionally delivers a delayed duplicate of a completed write to a random node. */
   #maybeSendLateDuplicate(pending: PendingRequest): void {
     const { id, client, ask } = pending;
     const { eventQueue, plan, network } = this.#sim;
@@ -233,7 +243,7 @@ export class SimClients {
     });
   }
 
-  /** A copy ended without a result: the next one goes to any server, after a while. */
+  /** Retries a request at a random node after a short delay. */
   #retry(pending: PendingRequest): void {
     const { id, client } = pending;
     const { eventQueue, plan } = this.#sim;
@@ -247,8 +257,8 @@ export class SimClients {
   }
 
   /**
-   * A copy of a request ended without a result. What its refusal says of the copies before it is nothing, unless
-   * it is the first reply once more.
+   * Handles an attempt that ended without success. A rejection of a retry says nothing about the
+   * earlier attempts, unless it is the cached reply to the first one.
    */
   #onAttemptFailed(pending: PendingRequest, error: ErrorReply | null): void {
     const { client, ask, attempts } = pending;
@@ -260,7 +270,10 @@ export class SimClients {
     else this.#complete(pending, { kind: 'unknown' }, error);
   }
 
-  /** What clients of one connection ask at the same moment goes out as one message, and some pack it into one frame. */
+  /**
+   * Batches the requests that a connection sends at the same time into one message. Some
+   * connections also pack them into a single frame.
+   */
   #enqueue({ connection, node, number }: Client, frame: Buffer): void {
     const name = `${connection}>${node}`;
     const waiting = this.#outbox.get(name);
@@ -306,7 +319,7 @@ export class SimClients {
     this.#onAttemptFailed(pending, reply);
   }
 
-  /** Whatever was asked over this connection up to `then` may have been done, or may yet be. */
+  /** Fails the attempts sent over a connection before it broke. Their outcome is unknown. */
   onDisconnect(connection: SimAddress, node: NodeId, disconnectedAt: Millis): void {
     for (const pending of [...this.#pending.values()]) {
       const { client, askedMs: firstSentMs } = pending;
@@ -344,7 +357,7 @@ export class SimClients {
       node,
       () => `receives reply ${id}: ${JSON.stringify(answer)}`,
     );
-    // nobody else meddles with the keys and leases of who waits for this answer
+    // Hide this result from the workload, so that other clients do not touch its keys and leases.
     if (onReply) onReply(received);
     else this.#sessionWorkload.learn(number, ask, answer);
     if (answer.kind === 'ok') this.#maybeSendLateDuplicate(pending);

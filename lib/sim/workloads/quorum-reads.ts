@@ -3,7 +3,7 @@ import type { NodeId } from '../../raft/types.ts';
 import type { Prng } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';
 
-/** A read, and who asks it. */
+/** A read request and the client that sends it. */
 type Reader = {
   readonly id: number;
   readonly node: NodeId;
@@ -22,18 +22,19 @@ type Read = {
 };
 
 /**
- * Some ask too few, and the leader has to see to it: in place of one of the others they ask the server itself.
- * Whoever asks once only waits for nobody else.
+ * The probability that a client queries too few nodes, which the leader must detect. Such a client
+ * queries the read's own node in place of one of the others. One-off clients query only that node,
+ * so they never wait for another.
  */
 const TOO_FEW_PROBABILITY = 0.3;
 
-/** Reads whose clients ask a quorum themselves, as the client library does (lib/client/quorum-read.ts). */
+/** Simulates the client side of quorum reads, as in lib/client/quorum-read.ts. */
 export class QuorumReads {
   readonly #sim: Simulation;
-  /** How servers are named, as they have said the last time. */
+  /** The quorum ID that each node last reported. */
   readonly #quorumIds = new Map<NodeId, number>();
   readonly #reads = new Map<number, Read>();
-  /** By the question of its status: whom it was sent to, by which name, and for which read. */
+  /** For each status request ID: the queried node, its expected quorum ID, and the read. */
   readonly #queries = new Map<number, readonly [NodeId, number | undefined, Read]>();
 
   constructor(sim: Simulation) {
@@ -41,8 +42,10 @@ export class QuorumReads {
   }
 
   /**
-   * Asks others besides the `server` that a read goes to.
-   * @param ask sends the question of its status to a server. @returns the `quorum` of the read.
+   * Sends status requests to nodes other than the one that serves the read.
+   *
+   * @param sendStatusQuery sends a status request to a node and returns the request ID.
+   * @returns the `quorum` field for the read request.
    */
   start(
     { id, node, client: { prng, isOnce, usesFullQuorum } }: Reader,
@@ -50,7 +53,7 @@ export class QuorumReads {
   ): readonly number[] {
     const read: Read = { id, awaited: 0, terms: new Set(), reply: null };
     const { size } = this.#sim.plan;
-    const first = prng.whole(1, size);
+    const first = prng.integer(1, size);
     const others = Array.from({ length: size }, (_, i) => ((first + i) % size) + 1).filter(
       (other) => other !== node,
     );
@@ -68,14 +71,16 @@ export class QuorumReads {
     return quorumIds.filter((expectedId) => expectedId !== undefined);
   }
 
-  /** Whether the read itself has its reply, and the client waits for others. */
+  /** Returns true if the read has its reply and is only waiting for status replies. */
   hasReply(id: number): boolean {
     return (this.#reads.get(id)?.reply ?? null) !== null;
   }
 
   /**
-   * A reply has come. @returns the request that is answered by now, and how: null if its client cannot tell who led then.
-   * None while others must answer.
+   * Handles a reply to any request.
+   *
+   * @returns the ID and reply of the request that is now complete, or null while status replies are
+   * outstanding. The reply is null if the client could not confirm the leader.
    */
   onReply(
     id: number,
@@ -103,7 +108,7 @@ export class QuorumReads {
     const quorumId = status?.['quorumId'];
     if (typeof quorumId === 'number') this.#quorumIds.set(node, quorumId);
     read.awaited -= 1;
-    // one without a name is not needed for the quorum: the client gets to know it
+    // A node with an unknown quorum ID was not counted in the quorum. The query only learns its ID.
     if (expectedId !== undefined) read.terms.add(quorumId === expectedId ? status?.['term'] : null);
   }
 }

@@ -14,26 +14,29 @@ import type { Simulation } from '../simulation.ts';
 import { invariant } from '../violation.ts';
 import type { ReceivedReply } from './clients.ts';
 
-/** By what programs take turns. */
+/** The client recipes that provide mutual exclusion. */
 export const RECIPE_KINDS = ['lock', 'election'] as const;
 type RecipeKind = (typeof RECIPE_KINDS)[number];
 
-/** In longest election timeouts: how long a lease lives, … */
+/** The possible lease TTLs, in maximum election timeouts. */
 const TTL_ELECTIONS = [2, 5];
-/** … how long a request may take, … */
+/** The request timeout, in maximum election timeouts. */
 const TIMEOUT_ELECTIONS = 10;
-/** … and until whoever waits has its turn, in peace, besides so many times to live. */
+/** In the liveness phase, a waiter must acquire within this many election timeouts plus TTLs. */
 const ACQUIRE_ELECTIONS = 20;
 const ACQUIRE_TTLS = 20;
-/** Clocks that differ by more may end a lease before whoever holds it knows. */
+/** With more clock drift than this, a lease may expire before its holder knows. */
 const DRIFT_MAX = 0.001;
 
-/** Programs that work one at a time, by a lock or an election. Each turn has a larger fence, and ends before the next one begins. */
+/**
+ * A workload in which clients contend for a lock or an election. It checks that fences increase and
+ * that there is only one holder at a time.
+ */
 export class RecipeWorkload {
   readonly sim: Simulation;
   readonly kind: RecipeKind;
   readonly ttlMs: Millis;
-  /** One waits while another works. */
+  /** Two contenders, so that one waits while the other holds the lock. */
   readonly #contenders: readonly Contender[];
   #latestFence = 0;
 
@@ -49,7 +52,10 @@ export class RecipeWorkload {
     for (const contender of this.#contenders) contender.start();
   }
 
-  /** In peace whoever waits has its turn, also after a program that was killed at work. Then all of them end. */
+  /**
+   * Checks that a waiter acquires the lock, even after the holder is killed. Then stops all
+   * contenders.
+   */
   async checkLiveness(): Promise<void> {
     const { sim, kind } = this;
     const ms = ACQUIRE_TTLS * this.ttlMs + ACQUIRE_ELECTIONS * sim.plan.settings.electionMsMax;
@@ -79,7 +85,10 @@ export class RecipeWorkload {
     if (fence < this.#latestFence) this.sim.checker.coverage.overtaken += 1;
   }
 
-  /** A program has looked whether it still has the turn, and goes on. Where clocks differ it may not know. */
+  /**
+   * Checks that a contender that believes it holds the lock has the latest fence. The check is
+   * skipped if clocks drift or jump, because the holder cannot know then.
+   */
   checkExclusive(fence: number): void {
     const { clients, drift } = this.sim.plan;
     const isLast = fence === this.#latestFence || !clients.hasLeaseReads || drift > DRIFT_MAX;
@@ -92,14 +101,14 @@ export class RecipeWorkload {
 
 const POLL_MS = 50;
 const LOST: ErrorReply = { ok: false, code: 'TIMEOUT', outcome: 'unknown', message: 'lost' };
-/** How often a process is stopped before a step of its work, for up to a few times what its lease lives. */
+/** The probability that a holder is paused before a step of its work, for up to three TTLs. */
 const PAUSE_PROBABILITY = 0.2;
 const FIRST_ID = 1000;
 
 /**
- * A program that waits for its turn, works for a while, and lets the next one go on: the shipped locks, elections
- * and leases, in a process that may be stopped or killed. Its requests go the way of all others; a write whose
- * outcome is unknown is never repeated, as without sessions.
+ * A client process that repeatedly acquires the lock, works for a while and releases it. It runs
+ * the production lock, election and lease code, and may be paused or killed. Its requests use the
+ * simulated clients without sessions, so a write with an unknown outcome is never retried.
  */
 class Contender {
   readonly host: SimHost;
@@ -142,7 +151,7 @@ class Contender {
     const lock = await this.#acquire();
     this.#workload.onAcquire(lock.fence);
     this.#isHolder = true;
-    for (let steps = this.#prng.whole(1, 8); steps > 0; steps -= 1) {
+    for (let steps = this.#prng.integer(1, 8); steps > 0; steps -= 1) {
       if (this.#prng.happens(PAUSE_PROBABILITY)) this.host.pause(this.#prng.between(0, 3) * ttlMs);
       await this.#sleep(this.#prng.between(0, ttlMs / 4));
       if (lock.signal.aborted) return this.#workload.onLoss(lock.fence);
@@ -189,7 +198,7 @@ class Contender {
     }
   }
 
-  /** Again and again, as long as the client library would. */
+  /** Sends a request, and retries it in the same cases as the client library. */
   async #sendWithRetry(
     op: string,
     args: object,
@@ -212,7 +221,7 @@ class Contender {
     const { clients, plan } = this.#workload.sim;
     return new Promise((resolve) => {
       clients.sendOnce(this.#node, request, timeoutMs, (reply) => {
-        if (!reply?.ok) this.#node = this.#prng.whole(1, plan.size);
+        if (!reply?.ok) this.#node = this.#prng.integer(1, plan.size);
         this.host.run(() => resolve(reply));
       });
     });

@@ -14,10 +14,10 @@ import { derivePrng, type Prng } from '../prng.ts';
 import type { Simulation } from '../simulation.ts';
 import type { ReceivedReply } from './clients.ts';
 
-/** Events that wait for the subscriber; it loses the next, as with PUB. */
+/** The size of a subscriber's queue. Further events are dropped, as by a PUB socket. */
 const WAITING_MAX = 12;
 
-/** Keys that are watched, and what comes of it: the committed changes, each once and in order. */
+/** A workload that watches key prefixes. Each watch must deliver every change once and in order. */
 export class WatchWorkload {
   readonly changes = new CommittedChanges();
   readonly #sim: Simulation;
@@ -28,7 +28,8 @@ export class WatchWorkload {
     const { seed, size } = sim.plan;
     this.#sim = sim;
     this.#watches = prefixes.map((prefix) => new SimWatch(sim, this.changes, prefix));
-    // as the client library does, or as other programs may
+    // Subscribe either to batches, as the client library does, or to single keys, as other clients
+    // may.
     const toTopic = seed % 2 === 0 ? batchTopic : keyTopic;
     this.#topics = prefixes.flatMap((prefix) => [progressTopic(prefix), toTopic(prefix)]);
     for (let id = 1; prefixes.length > 0 && id <= size; id += 1)
@@ -47,7 +48,7 @@ export class WatchWorkload {
     return this.#findConnection(id)?.isUp ? this.#topics : [];
   }
 
-  /** What servers publish arrives in order, with any part of it lost. */
+  /** Delivers a published event. Events arrive in order, but any of them may be lost. */
   onPublish(id: NodeId, topic: string, body: Uint8Array): void {
     const { eventQueue, plan, faults } = this.#sim;
     const connection = this.#findConnection(id);
@@ -71,7 +72,7 @@ export class WatchWorkload {
 
 const POLL_MS = 100;
 
-/** One watch: the shipped protocol, with simulated sockets, and a reader who takes its time. */
+/** One watch: the production watch protocol, with simulated sockets and a slow consumer. */
 class SimWatch {
   readonly checker: WatchChecker;
   readonly #sim: Simulation;
@@ -79,7 +80,7 @@ class SimWatch {
   readonly #prng: Prng;
   readonly #state: WatchState;
   readonly #waiting: { readonly item: WatchItem; readonly bytes: number }[] = [];
-  /** The server whose events it hears; null for all of them. */
+  /** The node whose events the watch receives, or null for all nodes. */
   #listensTo: NodeId | null;
   #lastEventMs = 0;
 
@@ -109,7 +110,7 @@ class SimWatch {
   }
 
   #pickNode(): NodeId {
-    return this.#prng.whole(1, this.#sim.plan.size);
+    return this.#prng.integer(1, this.#sim.plan.size);
   }
 
   start(): void {
@@ -117,7 +118,7 @@ class SimWatch {
     this.#read();
   }
 
-  /** Looks now and then whether it has to ask, and whether it hears anything. */
+  /** Periodically sends any request that is due, and switches nodes if no events arrive. */
   #poll(): void {
     const { eventQueue } = this.#sim;
     const isSilent = eventQueue.now - this.#lastEventMs > IDLE_POLL_MS;
@@ -130,7 +131,7 @@ class SimWatch {
   #read(): void {
     const { eventQueue, plan } = this.#sim;
     this.#sim.observe(() => {
-      for (const { item, bytes } of this.#waiting.splice(0, this.#prng.whole(0, 8))) {
+      for (const { item, bytes } of this.#waiting.splice(0, this.#prng.integer(0, 8))) {
         this.checker.checkItem(item);
         this.#state.onConsumed(bytes);
       }

@@ -6,11 +6,11 @@ import { version } from '../../../lib/util/version.ts';
 import { extractCoverage, STAGES, type Stage, type StageReport } from './parts.ts';
 
 /**
- * Proves all there is to prove, for about so many minutes, and writes down what came of it:
+ * Runs all verification stages for about the given number of minutes, and writes a report:
  *
  *     npm run proof -- --minutes 60 --out proof.md
  *
- * Ends with 1 if anything broke a rule, or a planted bug was not found.
+ * Exits with 1 if any stage finds a violation or a mutant survives.
  */
 const { values } = parseArgs({
   options: {
@@ -19,7 +19,7 @@ const { values } = parseArgs({
   },
 });
 
-/** A part that does not end by itself is ended after so many times its share. */
+/** A stage is terminated if it runs for this many times its share of the time. */
 const TIMEOUT_FACTOR = 4;
 
 type StageResult = {
@@ -41,18 +41,18 @@ for (const stage of STAGES) {
   const result = await runStage(stage, Math.max(5, Math.round(seconds * stage.share)));
   results.push(result);
   process.stdout.write(`${formatVerdict(result)} in ${Math.round(result.seconds)} s\n`);
-  writeFileSync(values.out, told());
+  writeFileSync(values.out, formatReport());
 }
 process.stdout.write(`summary (see ${values.out} for the full report):\n`);
 for (const result of results) {
   const { stage, report } = result;
   const covered = Object.entries(extractCoverage(stage, report));
-  const told = covered.map(([name, value]) => `${name} ${JSON.stringify(value)}`).join(', ');
-  process.stdout.write(`  ${stage.name} ${formatVerdict(result)}: ${told}\n`);
+  const summary = covered.map(([name, value]) => `${name} ${JSON.stringify(value)}`).join(', ');
+  process.stdout.write(`  ${stage.name} ${formatVerdict(result)}: ${summary}\n`);
 }
 process.exitCode = results.every(({ code }) => code === 0) ? 0 : 1;
 
-/** Runs one part. What it prints besides JSON is passed on. */
+/** Runs one stage and parses its JSON report. Its standard error is passed through. */
 async function runStage(stage: Stage, share: number): Promise<StageResult> {
   const argv = stage.argv(share);
   const startedMs = performance.now();
@@ -78,17 +78,18 @@ function parseReport(output: string): StageReport {
   try {
     return JSON.parse(output) as StageReport;
   } catch {
-    // A program that broke off has said why on standard error; its exit code tells that it did.
+    // The stage crashed. It printed the reason on standard error, and its exit code marks the
+    // failure.
     return { output: output.slice(-2000) };
   }
 }
 
 function formatVerdict({ code }: StageResult): string {
-  return code === 0 ? 'holds' : `FAILED (exit code ${code})`;
+  return code === 0 ? 'passed' : `FAILED (exit code ${code})`;
 }
 
-/** The report, in Markdown. */
-function told(): string {
+/** Formats the full report as Markdown. */
+function formatReport(): string {
   const [cpu] = cpus();
   const sections = results.map((result) => {
     const { stage, command } = result;
@@ -104,7 +105,7 @@ ${covered}
 \`\`\`
 `;
   });
-  return `# Proof of raftmq ${version()}
+  return `# Verification report for raftmq ${version()}
 
 ${new Date().toISOString()}, Node.js ${process.version}, ${process.platform}, ${cpus().length} × ${cpu?.model}
 

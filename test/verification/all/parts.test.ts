@@ -5,21 +5,24 @@ import test from 'ava';
 import { extractCoverage, STAGES, type StageReport } from './parts.ts';
 
 const PROJECT = fileURLToPath(new URL('../../../..', import.meta.url));
-/** Takes far longer than a moment; and the program of another part. */
-const LEFT_OUT = ['mutation testing', 'determinism'];
+/**
+ * Mutation testing takes too long, and the determinism stage runs the same program as the
+ * simulation.
+ */
+const SKIPPED = ['mutation testing', 'determinism'];
 
-for (const { name, argv, covered } of STAGES.filter((stage) => !LEFT_OUT.includes(stage.name))) {
+for (const { name, argv, covered } of STAGES.filter((stage) => !SKIPPED.includes(stage.name))) {
   test.serial(`a short run of the ${name} stage passes and reports its coverage`, async (t) => {
     const run = promisify(execFile);
     const { stdout } = await run(process.execPath, argv(1), { cwd: PROJECT });
     const report = JSON.parse(stdout) as StageReport;
-    for (const figure of covered) t.true(figure in report, figure);
+    for (const field of covered) t.true(field in report, field);
   });
 }
 
 test('the time shares of all stages add up to one', (t) => {
-  const all = STAGES.reduce((sum, { share }) => sum + share, 0);
-  t.true(Math.abs(all - 1) < 1e-9, `${all}`);
+  const total = STAGES.reduce((sum, { share }) => sum + share, 0);
+  t.true(Math.abs(total - 1) < 1e-9, `${total}`);
 });
 
 test('the raw output of a stage is reported if it is not JSON', (t) => {

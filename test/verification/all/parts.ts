@@ -1,15 +1,15 @@
-/** One kind of proof, as a program that runs for a time and prints JSON. */
+/** One verification stage: a program that runs for a given time and prints a JSON report. */
 export type Stage = {
   readonly name: string;
   readonly claim: string;
-  /** Share of all the time there is. */
+  /** The fraction of the total time that the stage gets. */
   readonly share: number;
   readonly argv: (seconds: number) => readonly string[];
-  /** What its report says that it has covered. */
+  /** The fields of the report that describe its coverage. */
   readonly covered: readonly string[];
 };
 
-/** What a program printed. */
+/** The JSON that a stage printed. */
 export type StageReport = Readonly<Record<string, unknown>>;
 
 const MODEL_CHECK = [
@@ -22,7 +22,7 @@ const SIMULATE = ['dist/lib/cli/main.js', 'simulate', '--json'];
 const SIMULATION_FIELDS = ['seeds', 'events', 'operations', 'leader_changes', 'simulated_hours'];
 const CRASH_STATES = ['dist/test/verification/crash-states/main.js', '--json', '--operations', '4'];
 
-/** Everything that is proved, the most telling first. */
+/** All stages, the most informative first. */
 export const STAGES: readonly Stage[] = [
   {
     name: 'simulation',
@@ -39,7 +39,7 @@ export const STAGES: readonly Stage[] = [
     covered: SIMULATION_FIELDS,
   },
   {
-    name: 'exploration',
+    name: 'model checking',
     claim: 'no event order within the bounds violates an invariant of the Raft core',
     share: 0.15,
     argv: (seconds) => [...MODEL_CHECK, '--seconds', `${seconds}`],
@@ -62,14 +62,16 @@ export const STAGES: readonly Stage[] = [
       '--minutes',
       `${seconds / 60}`,
     ],
-    covered: ['planted', 'killed', 'survivors', 'unreached', 'left', 'kinds', 'hunters'],
+    covered: ['planted', 'killed', 'survivors', 'unreached', 'left', 'kinds', 'detectors'],
   },
 ];
 
-/** What tells of a rule that is broken: in a report only if there is one. */
+/** The report fields that describe a violation. They are present only if there is one. */
 const FAILURE_FIELDS = ['failed', 'found', 'failure'];
 
-/** A report that could not be read is given as it is. */
+/**
+ * Returns the coverage and failure fields of a report. Output that was not JSON is returned as is.
+ */
 export function extractCoverage({ covered }: Stage, report: StageReport): StageReport {
   if ('output' in report) return report;
   const failures = FAILURE_FIELDS.filter((name) => report[name]);

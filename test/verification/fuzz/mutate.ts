@@ -15,12 +15,12 @@ const DEPTHS = [2, 33, 65, 511, 512, 513, 520, 521, 20_000];
 
 export function randomBytes(random: Prng, length: number): Buffer {
   const bytes = Buffer.alloc(length);
-  for (let i = 0; i < length; i += 1) bytes[i] = random.whole(0, 255);
+  for (let i = 0; i < length; i += 1) bytes[i] = random.integer(0, 255);
   return bytes;
 }
 
 function offsetIn(input: Uint8Array, random: Prng): number {
-  return random.whole(0, Math.max(0, input.length - 1));
+  return random.integer(0, Math.max(0, input.length - 1));
 }
 
 function replace(input: Buffer, offset: number, removed: number, added: Uint8Array): Buffer {
@@ -37,18 +37,18 @@ const truncate: Mutation = (input, random) => input.subarray(0, offsetIn(input, 
 
 const flipBit: Mutation = (input, random) => {
   const offset = offsetIn(input, random);
-  return overwrite(input, offset, Buffer.of((input[offset] ?? 0) ^ (1 << random.whole(0, 7))));
+  return overwrite(input, offset, Buffer.of((input[offset] ?? 0) ^ (1 << random.integer(0, 7))));
 };
 
 const setSpecialByte: Mutation = (input, random) =>
   overwrite(input, offsetIn(input, random), Buffer.of(random.pick(SPECIAL_BYTES)));
 
 const setRandomBytes: Mutation = (input, random) =>
-  overwrite(input, offsetIn(input, random), randomBytes(random, random.whole(1, 4)));
+  overwrite(input, offsetIn(input, random), randomBytes(random, random.integer(1, 4)));
 
 const insertOrRemove: Mutation = (input, random) => {
-  const added = randomBytes(random, random.whole(0, 3));
-  return replace(input, random.whole(0, input.length), random.whole(0, 3), added);
+  const added = randomBytes(random, random.integer(0, 3));
+  return replace(input, random.integer(0, input.length), random.integer(0, 3), added);
 };
 
 /** Overwrites a possible length field with an extreme value, in either byte order. */
@@ -56,7 +56,7 @@ const setExtremeLength: Mutation = (input, random) => {
   const offset = offsetIn(input, random);
   const width = random.pick([1, 2, 4, 6, 8]);
   const limit = 1n << BigInt(8 * width);
-  const remaining = BigInt(input.length - offset - width + random.whole(-1, 1));
+  const remaining = BigInt(input.length - offset - width + random.integer(-1, 1));
   const value = random.pick([0n, 1n, limit - 1n, limit / 2n, limit / 2n - 1n, remaining]);
   const field = Buffer.alloc(8);
   field.writeBigUInt64LE(BigInt.asUintN(64, value));
@@ -67,7 +67,7 @@ const setExtremeLength: Mutation = (input, random) => {
 const splice: Mutation = (input, random, samples) => {
   const other = random.pick(samples);
   const start = offsetIn(other, random);
-  const part = other.subarray(start, random.whole(start, other.length));
+  const part = other.subarray(start, random.integer(start, other.length));
   const removed = random.pick([0, part.length, input.length]);
   return replace(input, offsetIn(input, random), removed, part);
 };
@@ -79,7 +79,7 @@ const nest: Mutation = (input, random) => {
   return replace(input, offsetIn(input, random), 0, levels);
 };
 
-const replaceWithNoise: Mutation = (_input, random) => randomBytes(random, random.whole(0, 64));
+const replaceWithNoise: Mutation = (_input, random) => randomBytes(random, random.integer(0, 64));
 
 /** Small mutations are listed twice, because they get past the first checks of a parser more often. */
 const MUTATIONS: readonly Mutation[] = [

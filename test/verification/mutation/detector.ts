@@ -1,6 +1,6 @@
 import type { Detector } from './finding.ts';
 
-/** Who can hunt. A simulator that is added here takes part in every hunt of its chapters. */
+/** The available detectors, by name. registry.ts assigns them to groups of mutants. */
 export const DETECTORS: Readonly<Record<string, () => Promise<Detector>>> = {
   explore: async () => (await import('./model-check-detector.ts')).detectWithModelCheck,
   'crash-states': async () => {
@@ -14,5 +14,5 @@ export const DETECTORS: Readonly<Record<string, () => Promise<Detector>>> = {
   sim: async () => (await import('./detectors.ts')).detectWithSimulation,
 };
 
-/** Longest sequence of operations on the log, every crash state of which is tried. */
+/** The length of the longest sequence of log operations whose crash states are explored. */
 const CRASH_STATE_OPERATIONS = 3;

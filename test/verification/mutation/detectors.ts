@@ -15,9 +15,9 @@ import { watchScenario } from '../../unit/client/watch/scenario.ts';
 import { ScenarioRunner, type ScenarioStep } from '../../unit/client/watch/scenario-runner.ts';
 import type { Detector, Finding } from './finding.ts';
 
-/** The first seed and every so manieth after it are played twice, to see that they play alike. */
+/** One seed in this many, starting with the first, is run twice to check determinism. */
 const DETERMINISM_CHECK_EVERY = 10;
-/** Hunts with clusters in trouble, one a seed. */
+/** Runs the full simulation with fault injection, one cluster per seed. */
 export const detectWithSimulation = createSeedDetector(async (seed) => {
   const { violation, hash } = await runSeed(seed);
   if (violation || seed % DETERMINISM_CHECK_EVERY !== 1 || hash === (await runSeed(seed)).hash)
@@ -25,7 +25,7 @@ export const detectWithSimulation = createSeedDetector(async (seed) => {
   return new Violation('determinism', 'the same seed produced two different runs');
 });
 
-/** Hunts with programs that take turns, while their clocks are true and hardly anybody else asks. */
+/** Runs the lock and election workload with accurate clocks and little other traffic. */
 export const detectWithRecipes = createSeedDetector(async (seed) => {
   const plan = generatePlan(seed, {
     size: 3,
@@ -49,7 +49,7 @@ export const detectWithFailover = createSeedDetector(async (seed) => {
   return (await runPlan({ ...plan, ...changes }, kvSystem)).violation;
 });
 
-/** Hunts with clusters that nothing ails but what service.ts does to them. */
+/** Runs a cluster without scheduled faults through the latency and availability checks. */
 export const detectWithLatencyBounds = createSeedDetector(async (seed) => {
   const size = seed % 2 === 0 ? 3 : 5;
   const plan = generatePlan(seed, { size, keep: [], connections: 1, without: FAULT_NAMES });
@@ -68,7 +68,7 @@ export const detectWithLatencyBounds = createSeedDetector(async (seed) => {
   return sim.violation;
 });
 
-/** Until one breaks a rule, or so much processor time is used up. */
+/** Creates a detector that runs consecutive seeds until one fails or the CPU time is used up. */
 function createSeedDetector(run: (seed: number) => Promise<RunResult['violation']>): Detector {
   return async ({ firstSeed, seconds }) => {
     const endMs = cpuUsedMs() + seconds * 1000;
@@ -80,10 +80,9 @@ function createSeedDetector(run: (seed: number) => Promise<RunResult['violation'
   };
 }
 
-/** Stories of one seed. */
 const SCENARIOS_PER_SEED = 100;
 
-/** Hunts with bare watches: the shipped protocol, and nodes and a network that are no more than models. */
+/** Runs the production watch protocol against simple models of the nodes and the network. */
 export const detectWithWatchModel: Detector = async ({ firstSeed, seconds }) => {
   const endMs = cpuUsedMs() + seconds * 1000;
   for (let seed = firstSeed; cpuUsedMs() < endMs; seed += 1) {

@@ -7,29 +7,32 @@ import { createInjectionFlags } from './inject.ts';
 import type { Mutant } from './registry.ts';
 import type { DetectorResult } from './run-detector.ts';
 
-/** What has come of one mutant. */
+/** The result of evaluating one mutant. */
 export type MutantResult = {
   readonly mutant: Mutant;
-  /** Who hunted it, in this order; the last one caught it if any did. None if nobody can. */
+  /** The detectors that ran, in order. If the mutant was killed, the last one killed it. */
   readonly detectors: readonly string[];
-  /** Null if it survives. */
+  /** Null if the mutant survived. */
   readonly finding: Finding | null;
-  /** False if none of them came by what is planted: then it says nothing of them. */
+  /** False if no detector executed the mutated code. */
   readonly isReached: boolean;
-  /** Processor time of all who hunted it, in ms. */
+  /** The total CPU time of all detectors that ran. */
   readonly cpuMs: number;
 };
 
 export type EvaluationOptions = {
-  /** Names of hunters to take; all if empty. */
+  /** The names of the detectors to use. Empty means all. */
   readonly detectors: readonly string[];
-  /** For each hunter. */
+  /** The CPU time budget for each detector. */
   readonly seconds: number;
   readonly firstSeed: number;
   readonly signal: AbortSignal;
 };
 
-/** A hunter that takes so much more processor time than it may hangs in one turn: its last seed alone may take ten. */
+/**
+ * A detector that exceeds its budget by this much is considered hung. Its last seed alone can take
+ * ten seconds.
+ */
 const GRACE_SECONDS = 40;
 const MEMORY_MB = 1024;
 
@@ -40,7 +43,7 @@ function selectDetectors(
   return detectors.filter((name) => chosen.length === 0 || chosen.includes(name));
 }
 
-/** Has a mutant hunted by one hunter after the other until it is caught. */
+/** Runs one detector after another against a mutant, until one kills it. */
 export async function evaluateMutant(
   mutant: Mutant,
   options: EvaluationOptions,
@@ -61,9 +64,9 @@ export async function evaluateMutant(
 }
 
 /**
- * Every hunter first hunts for as long with no mutant in sight.
+ * Runs each detector against the unmodified code, with the same budget.
  *
- * @throws {Error} if a hunter finds a bug where none is planted: then it proves nothing.
+ * @throws {Error} if a detector reports a bug, because its kills would then be meaningless.
  */
 export async function checkBaseline(
   mutants: readonly Mutant[],
@@ -88,7 +91,7 @@ async function runDetector(
   const limits = ['--seconds', `${seconds}`, '--first-seed', `${firstSeed}`];
   const injection = mutant ? await createInjectionFlags(mutant.name, mutant) : [];
   const argv = [`--max-old-space-size=${MEMORY_MB}`, ...injection, PROGRAM, detector, ...limits];
-  // the system ends who takes too much processor time, however busy the machine is
+  // `ulimit` limits CPU time rather than wall time, so the result does not depend on system load.
   const command = ['-c', `ulimit -t ${limitSeconds}; exec "$@"`, 'sh', process.execPath, ...argv];
   const child = spawn('sh', command, { signal });
   const outputs = [text(child.stdout), text(child.stderr)] as const;

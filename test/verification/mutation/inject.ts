@@ -1,15 +1,16 @@
 import type { LoadHook, ResolveHook } from 'node:module';
 
 /**
- * A bug that is planted on purpose, to see whether the simulators find it: some of what a module of the program
- * exports, replaced by something that is wrong. The shipped program never holds it, and nothing in it can switch
- * it on.
+ * A deliberate bug that the detectors should find: faulty replacements for some exports of a
+ * module. Mutations are injected by a loader hook, so the product neither contains them nor can
+ * enable them.
  */
 export type Mutation = { readonly load: () => Promise<object>; readonly replacements: object };
 
 /**
- * In place of an export `Real`: a function is given the real one and what that was called with, anything
- * else is made once, of the real one.
+ * The replacement for an export of type `Real`. For a function, it receives the real function and
+ * the arguments of each call. For a class or constant, it receives the real value once and returns
+ * the faulty one.
  */
 type Replacement<Real> = Real extends abstract new (
   ...args: never
@@ -20,8 +21,9 @@ type Replacement<Real> = Real extends abstract new (
     : (real: Real) => Real;
 
 /**
- * Names what it replaces as the program does, so an editor that renames there renames here, and the
- * compiler says what is gone. Calls within the module itself go on to the real one.
+ * Defines a mutation. The exports are referenced by type, so that renames in an editor include them
+ * and the compiler reports any that no longer exist. Calls inside the module still reach the real
+ * export.
  *
  * @param load imports the module.
  */
@@ -40,13 +42,13 @@ export function patch<T extends object>(object: T, changes: NoInfer<Partial<T>>)
   return { ...object, ...changes };
 }
 
-/** Where bugs are written down: they name modules from there. */
+/** The directory that the import paths in mutants are relative to. */
 const MUTANTS_DIRECTORY = new URL('./mutants/', import.meta.url);
-/** What a module is asked for by whom has to have the real one. */
+/** A suffix for import specifiers that bypasses the mutation. */
 const REAL = '?real';
-const MUTATED = '?planted';
+const MUTATED = '?mutated';
 
-/** A module by its address, and what comes in its place. */
+/** The URL of the mutated module, and the source text that replaces it. */
 type MutatedModule = { readonly url: string; readonly text: string };
 
 /**
@@ -61,10 +63,10 @@ export function resolveTarget(mutant: string, { load }: Mutation): string {
 }
 
 /**
- * Options of Node.js with which a program runs with a bug in it. In place of a module comes a small one that
- * exports all that the real one does, and what is wrong instead of it.
+ * Returns the Node.js flags that run a program with a mutation. The target module is replaced by a
+ * small one that re-exports the real module and overrides the mutated exports.
  *
- * @throws {Error} if the module does not export what is planted in its place.
+ * @throws {Error} if the module lacks an export that the mutation replaces.
  */
 export async function createInjectionFlags(
   mutantName: string,
@@ -80,9 +82,9 @@ export async function createInjectionFlags(
     if (value === undefined)
       throw new Error(`mutant ${mutantName}: ${url} does not export ${name}`);
     const isFunction = typeof value === 'function' && !String(value).startsWith('class');
-    // functions are hoisted, so that modules may import each other in a circle as they did before
+    // Function declarations are hoisted, so circular imports keep working.
     return isFunction
-      ? `export function ${name}(...given) { return reach('${mutantName}').${name}(real.${name}, ...given); }`
+      ? `export function ${name}(...args) { return reach('${mutantName}').${name}(real.${name}, ...args); }`
       : `export const ${name} = make('${mutantName}', '${name}', real.${name});`;
   });
   const text = `import { make, reach } from '${new URL('./registry.js', import.meta.url)}';
@@ -95,7 +97,7 @@ register('${import.meta.url}', { data: ${data} });`;
   return ['--import', `data:text/javascript,${encodeURIComponent(program)}`];
 }
 
-/** What follows runs in the program itself: Node.js asks it for every module. */
+/** The state of the loader hooks below, which Node.js runs in the mutated process. */
 let mutated: MutatedModule;
 
 export function initialize(data: MutatedModule): void {

@@ -1,4 +1,5 @@
 import { parseArgs } from 'node:util';
+import { deprecatedFields } from './deprecated.ts';
 import {
   checkBaseline,
   type EvaluationOptions,
@@ -9,18 +10,20 @@ import { interleaveGroups, selectMutants } from './registry.ts';
 import { computeScore, formatResult, formatScore } from './report.ts';
 
 /**
- * Has every mutant hunted in a process of its own, and tells the score:
+ * Evaluates each mutant in its own process, and prints the mutation score:
  *
- *     npm run mutants -- --only reads,votes-of-half-are-enough --hunters sim --seconds 60 --jobs 2 --json
+ *     npm run mutants -- --only reads,half-of-the-votes-wins --detectors sim --seconds 60 --jobs 2
  *
- * `--only` takes names and chapters, and `--seconds` is for each hunter of a mutant. With `--minutes`
- * no mutant is begun after so long, and they come from all chapters by turns. Ends with 1 if a mutant
- * survives: then there is a hole in the simulators.
+ * `--only` takes mutant and group names. `--seconds` is the budget for each detector of each
+ * mutant. With `--minutes`, the groups are interleaved and no mutant starts after that time. Exits
+ * with 1 if a mutant survives, which indicates a gap in the detectors.
  */
 const { values } = parseArgs({
   options: {
     only: { type: 'string', default: '' },
     detectors: { type: 'string', default: '' },
+    /** @deprecated Use `--detectors`. */
+    hunters: { type: 'string' },
     seconds: { type: 'string', default: '60' },
     minutes: { type: 'string' },
     'first-seed': { type: 'string', default: '1' },
@@ -30,13 +33,13 @@ const { values } = parseArgs({
 });
 const MS_PER_MINUTE = 60_000;
 const abort = new AbortController();
-// a parent that talks to it, as a test does, takes it along
+// Also stop when a parent with an IPC channel, such as a test, exits.
 for (const end of ['SIGINT', 'SIGTERM', 'disconnect']) process.once(end, () => abort.abort());
 process.channel?.unref();
 
 const results: MutantResult[] = [];
 const options: EvaluationOptions = {
-  detectors: splitList(values.detectors),
+  detectors: splitList(values.hunters ?? values.detectors),
   seconds: Number(values.seconds),
   firstSeed: Number(values['first-seed']),
   signal: abort.signal,
@@ -56,16 +59,16 @@ try {
   process.exitCode = 130;
 }
 const score = computeScore(results);
-if (values.json)
-  console.log(
-    JSON.stringify({ ...score, left: waiting.length, mutants: results.map(toJson) }, null, 2),
-  );
+if (values.json) {
+  const report = { ...score, left: waiting.length, mutants: results.map(toJson) };
+  console.log(JSON.stringify({ ...report, ...deprecatedFields(score) }, null, 2));
+}
 for (const line of formatScore(score)) print(line);
 if (waiting.length > 0)
   print(`${waiting.length} mutants were not run because the time limit was reached`);
 if (score.survivors.length > 0) process.exitCode ??= 1;
 
-/** Chases what is waiting, one after the other. */
+/** Evaluates waiting mutants one at a time. */
 async function work(): Promise<void> {
   while (performance.now() < endMs) {
     const next = waiting.shift();
@@ -82,5 +85,6 @@ function splitList(list: string): readonly string[] {
 
 function toJson({ mutant, detectors, finding, isReached, cpuMs }: MutantResult): object {
   const { name, group } = mutant;
-  return { name, group, detectors, isReached, killed: finding !== null, ...finding, cpuMs };
+  const json = { name, group, detectors, isReached, killed: finding !== null, ...finding, cpuMs };
+  return { ...json, ...deprecatedFields(json) };
 }

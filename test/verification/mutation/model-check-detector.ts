@@ -4,10 +4,12 @@ import { explore } from '../model-check/explore.ts';
 import { StateSpace } from '../model-check/global-state.ts';
 import type { Detector } from './finding.ts';
 
-/** Worlds that are looked at within one set of bounds, at most. */
+/** The maximum number of states to explore for one set of bounds. */
 const STATES_MAX = 3_000_000;
 
-/** From small to wide: from empty disks, from disks that earlier terms have left, and with all that can go wrong. */
+/**
+ * The bounds to explore, smallest first: empty disks, logs from earlier terms, and then all faults.
+ */
 const SPACES: readonly Bounds[] = [
   BOUNDS,
   { ...BOUNDS, crashes: 0, disks: ['1'] },
@@ -16,7 +18,7 @@ const SPACES: readonly Bounds[] = [
   { ...BOUNDS, terms: 3, drops: 1, duplicates: 1, beats: 1, resignations: 1 },
 ];
 
-/** Hunts with every order of events within small bounds, breadth first. */
+/** Runs the model checker, which explores all event orders within small bounds, breadth first. */
 export const detectWithModelCheck: Detector = async ({ seconds }) => {
   for (const bounds of SPACES) {
     const limits = { states: STATES_MAX, seconds: seconds / SPACES.length };

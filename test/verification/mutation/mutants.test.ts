@@ -9,60 +9,59 @@ import { computeScore, formatResult, formatScore } from './report.ts';
 
 const MAIN = fileURLToPath(new URL('./main.js', import.meta.url));
 const { signal } = new AbortController();
-/** Of each other hunter one that it finds at once, and the rule that gives it away. */
+/** For each of these detectors, a mutant that it kills quickly and the expected violation. */
 const QUICK: readonly (readonly [detector: string, name: string, rule: RegExp])[] = [
-  ['explore', 'leader-counts-what-it-has-not-stored', /not on the disks of a quorum/],
+  ['explore', 'leader-counts-its-unpersisted-entries', /not on the disks of a quorum/],
   ['crash-states', 'batches-are-not-synced', /after any crash the log opens/],
-  ['watches', 'a-gap-is-no-gap', /hands over \d+ after \d+, where \d+ comes next/],
-  ['sim', 'commit-not-waited-for', /, its disk is in|which its disk lacks/],
+  ['watches', 'watch-ignores-gaps', /delivered rev \d+ after rev \d+, expected rev \d+/],
+  ['sim', 'log-write-not-awaited', /, but its disk is in|which its disk lacks/],
 ];
 
-test.serial('each other hunter finds what is planted in its ground', async (t) => {
+test.serial('each detector kills a mutant in the code that it covers', async (t) => {
   for (const [detector, name, rule] of QUICK) {
-    const { finding, isReached } = await hunted(named(name), detector, 30);
+    const { finding, isReached } = await evaluate(findMutant(name), detector, 30);
     t.regex(finding?.rule ?? '', rule, name);
     t.true(isReached, name);
   }
 });
 
-test.serial(
-  'a bug that no hunter comes by is told as such, and not as one that survives',
-  async (t) => {
-    const mutant = { ...named('alarm-never-rings'), detectors: ['watches'] };
-    const chased = await hunted(mutant, 'watches', 0.2);
-    t.like(chased, { finding: null, isReached: false });
-    t.regex(formatResult(chased), /NOBODY COMES BY: watches$/);
-  },
-);
+test.serial('a mutant that no detector executes is reported as not reached', async (t) => {
+  const mutant = { ...findMutant('timers-never-fire'), detectors: ['watches'] };
+  const result = await evaluate(mutant, 'watches', 0.2);
+  t.like(result, { finding: null, isReached: false });
+  t.regex(formatResult(result), /NOT REACHED by watches$/);
+});
 
-test.serial('the program tells the score as JSON', async (t) => {
-  const only = ['--only', 'commit-not-waited-for', '--hunters', 'sim', '--seconds', '3'];
+test.serial('the mutation runner prints the score as JSON', async (t) => {
+  const only = ['--only', 'log-write-not-awaited', '--detectors', 'sim', '--seconds', '3'];
   const { stdout } = await promisify(execFile)(process.execPath, [MAIN, ...only, '--json']);
   const { planted, killed, mutants } = JSON.parse(stdout);
   t.deepEqual([planted, killed], [1, 1]);
-  t.like(mutants[0], { killed: true, kind: 'invariant', detectors: ['sim'] });
+  t.like(mutants[0], { killed: true, kind: 'invariant', detectors: ['sim'], hunters: ['sim'] });
 });
 
-test.serial('exploration tells the shortest way to a bug', async (t) => {
-  const name = 'leader-counts-what-it-has-not-stored';
-  const planted = await createInjectionFlags(name, named(name));
+test.serial('the model checker reports the shortest trace to a violation', async (t) => {
+  const name = 'leader-counts-its-unpersisted-entries';
+  const flags = await createInjectionFlags(name, findMutant(name));
   const program = fileURLToPath(new URL('../model-check/main.js', import.meta.url));
-  const explored = promisify(execFile)(process.execPath, [...planted, program, '--json']);
+  const explored = promisify(execFile)(process.execPath, [...flags, program, '--json']);
   const { stdout } = await t.throwsAsync<Error & { stdout: string }>(explored);
   const { rule, lines } = JSON.parse(stdout).found;
   t.regex(rule, /not on the disks of a quorum/);
-  t.is(lines.length, 16, 'seven steps and what became of each, the last one, and the rule');
-  t.true(lines.at(-1).endsWith(rule), 'the story ends with the rule that breaks');
+  t.is(lines.length, 16, 'seven steps with their results, the last step, and the violation');
+  t.true(lines.at(-1).endsWith(rule), 'the trace ends with the violation');
 });
 
-test('mutants are chosen by name and by chapter; all if nothing is said', (t) => {
+test('mutants are selected by name or group, and all are selected by default', (t) => {
   t.deepEqual(selectMutants([]), MUTANTS);
-  const chosen = selectMutants(['disk', 'read-without-a-round']).map(({ group }) => group);
+  const chosen = selectMutants(['disk', 'read-without-heartbeat-round']).map(({ group }) => group);
   t.deepEqual([...new Set(chosen)], ['reads', 'disk']);
-  t.throws(() => selectMutants(['disk', 'no-such']), { message: 'no mutant is called no-such' });
+  t.throws(() => selectMutants(['disk', 'no-such']), {
+    message: 'unknown mutant or group: no-such',
+  });
 });
 
-test('the score counts who was killed, by what and by whom, and who survives', (t) => {
+test('the score counts kills by violation kind and detector, and lists the survivors', (t) => {
   const [mutant] = MUTANTS as [Mutant];
   const finding = { kind: 'invariant', rule: 'InvariantViolation: commit falls; but n1' } as const;
   const found: MutantResult = {
@@ -81,16 +80,16 @@ test('the score counts who was killed, by what and by whom, and who survives', (
   t.regex(formatResult(found), / 1\.0 explore invariant: commit falls$/);
   t.deepEqual(formatScore(score), [
     '2 of 4 killed: invariant 2; by explore 1, sim 1',
-    'processor time until killed: median 2.0 s, at most 3.0 s',
-    `survive: ${mutant.name}, ${mutant.name}`,
-    `nobody comes by: ${mutant.name}`,
+    'CPU time to kill: median 2.0 s, max 3.0 s',
+    `survived: ${mutant.name}, ${mutant.name}`,
+    `not reached: ${mutant.name}`,
   ]);
 });
 
-function named(name: string): Mutant {
+function findMutant(name: string): Mutant {
   return selectMutants([name])[0] as Mutant;
 }
 
-function hunted(mutant: Mutant, detector: string, seconds: number) {
+function evaluate(mutant: Mutant, detector: string, seconds: number) {
   return evaluateMutant(mutant, { detectors: [detector], seconds, firstSeed: 1, signal });
 }

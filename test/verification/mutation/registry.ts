@@ -5,14 +5,14 @@ import {
   DISK,
   FAILOVER,
   NODES,
+  RECIPES,
   SERVICE,
-  TURNS,
   WATCH,
   WIRE,
 } from './mutants/node.ts';
 import { ELECTIONS, LOG, MEMBERSHIP, READS, REPLICATION, SNAPSHOTS } from './mutants/raft.ts';
 
-/** A bug, what it does, what that is about, and who hunts it, the most promising first. */
+/** A named mutation, with its group and its detectors in the order in which they are tried. */
 export type Mutant = Mutation & {
   readonly name: string;
   readonly group: string;
@@ -36,12 +36,12 @@ const GROUPS: readonly (readonly [
   ['failover', 'failover sim', FAILOVER],
   ['wire', 'sim', WIRE],
   ['database', 'sim', DATABASE],
-  ['turns', 'turns sim', TURNS],
+  ['turns', 'turns sim', RECIPES],
   ['watch', 'watches sim', WATCH],
   ['service', 'service sim', SERVICE],
 ];
 
-/** Every bug that is planted; of many only one rule of the simulators knows. */
+/** All mutants. Many of them are caught by only one check. */
 export const MUTANTS: readonly Mutant[] = GROUPS.flatMap(([group, detectors, mutations]) =>
   Object.entries(mutations).map(([name, mutation]) => {
     return { ...mutation, name, group, detectors: detectors.split(' ') };
@@ -49,9 +49,9 @@ export const MUTANTS: readonly Mutant[] = GROUPS.flatMap(([group, detectors, mut
 );
 
 /**
- * The mutants that `wanted` names, by name or by chapter; all if it is empty.
+ * Returns the mutants that `wanted` selects by name or group, or all of them if it is empty.
  *
- * @throws {Error} if one of the words names none.
+ * @throws {Error} if a selector matches no mutant.
  */
 export function selectMutants(wanted: readonly string[]): readonly Mutant[] {
   if (wanted.length === 0) return MUTANTS;
@@ -62,7 +62,7 @@ export function selectMutants(wanted: readonly string[]): readonly Mutant[] {
   return MUTANTS.filter((mutant) => wanted.some((selector) => isNamed(mutant, selector)));
 }
 
-/** The same, the first of each chapter first, then the second of each, and so on. */
+/** Reorders mutants: the first of each group, then the second of each group, and so on. */
 export function interleaveGroups(mutants: readonly Mutant[]): Mutant[] {
   const seen = new Map<string, number>();
   const ranked = mutants.map((mutant) => {
@@ -73,23 +73,26 @@ export function interleaveGroups(mutants: readonly Mutant[]): Mutant[] {
   return ranked.sort((a, b) => a.rank - b.rank).map(({ mutant }) => mutant);
 }
 
-/** What a module of a copy of the program asks for that has something planted in it. */
+/** The replacements of a mutant, which the mutated module looks up with the functions below. */
 type Replacements = Readonly<Record<string, (...args: readonly unknown[]) => unknown>>;
 
 let wasReached = false;
 
-/** True if the program has called or made anything that is planted. */
+/** Returns true if this process has executed any mutated code. */
 export function isReached(): boolean {
   return wasReached;
 }
 
-/** What is planted by that name: called when the program comes by. */
+/** Returns a mutant's replacements and marks it as reached. Mutated functions call this. */
 export function reach(name: string): Replacements {
   wasReached = true;
   return findReplacements(name);
 }
 
-/** In place of an export that is no function, which is there before anybody comes by. */
+/**
+ * Creates the replacement for a class or constant. It is created at load time, so a proxy marks the
+ * mutant as reached on first use.
+ */
 export function make(name: string, exported: string, real: unknown): unknown {
   const replacement = findReplacements(name)[exported]?.(real) as object;
   const isClass = typeof replacement === 'function';

@@ -3,7 +3,7 @@ import type { MutantResult } from './evaluate.ts';
 
 const RULE_CHARACTERS = 72;
 
-/** One line: what has come of a mutant. */
+/** Formats the result for one mutant as a line. */
 export function formatResult({
   mutant,
   detectors,
@@ -20,7 +20,7 @@ export function formatResult({
   return `${head} ${detectors.at(-1)} ${finding.kind}: ${rule}`;
 }
 
-/** A rule without the state that broke it. */
+/** Returns the first line of a violation, without the error name and the state dump. */
 function summarizeRule(message: string): string {
   const [first = ''] = message.split('\n');
   return first.replace(/^\w+(?:Violation|Error): /, '').replace(/; but .*$/, '');
@@ -35,12 +35,12 @@ export function computeScore(results: readonly MutantResult[]) {
     planted: results.length,
     killed: killed.length,
     survivors: names(survivors),
-    /** Of the survivors those that no hunter came by: they say nothing of the hunters. */
+    /** The survivors whose mutated code no detector executed. */
     unreached: names(survivors.filter(({ isReached }) => !isReached)),
-    /** Processor time until a mutant was killed, of those that were. */
+    /** The CPU time to kill a mutant, over the killed ones. */
     medianCpuSeconds: killed.length > 0 ? median(seconds) : 0,
     maxCpuSeconds: Math.max(0, ...seconds),
-    /** How many each kind of finding has killed, and each hunter. */
+    /** The number of kills by violation kind and by detector. */
     kinds: count(killed.map(({ finding }) => finding?.kind ?? '')),
     detectors: count(killed.map(({ detectors }) => detectors.at(-1) ?? '')),
   };
@@ -48,11 +48,11 @@ export function computeScore(results: readonly MutantResult[]) {
 
 function count(keys: readonly string[]): Record<string, number> {
   const counts: Record<string, number> = {};
-  for (const word of keys) counts[word] = (counts[word] ?? 0) + 1;
+  for (const key of keys) counts[key] = (counts[key] ?? 0) + 1;
   return counts;
 }
 
-/** The score in a few lines. */
+/** Formats the mutation score as a few lines. */
 export function formatScore(score: ReturnType<typeof computeScore>): readonly string[] {
   const { planted, killed, survivors, unreached, medianCpuSeconds, maxCpuSeconds } = score;
   const formatCounts = (counts: Readonly<Record<string, number>>): string =>

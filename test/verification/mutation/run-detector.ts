@@ -5,17 +5,17 @@ import type { Finding } from './finding.ts';
 import { isReached } from './registry.ts';
 
 /**
- * One hunter against the program as it is built here, usually with a bug in it:
+ * The result of this program, which runs one detector, usually with a mutation injected:
  *
  *     node dist/test/verification/mutation/run-detector.js sim --seconds 30 --first-seed 1
  *
- * Prints one line of JSON, a Caught, as the last thing before it ends.
+ * The result is printed as JSON on the last line of the output.
  */
 export type DetectorResult = {
   readonly finding: Finding | null;
-  /** False if the hunt never came by what is planted. */
+  /** False if the detector never executed the mutated code. */
   readonly isReached: boolean;
-  /** Processor time of the whole process. */
+  /** The CPU time of the whole process. */
   readonly cpuMs: number;
 };
 
@@ -35,7 +35,7 @@ const finding = await runDetector();
 const result: DetectorResult = { finding, isReached: isReached(), cpuMs: Math.round(cpuUsedMs()) };
 process.stdout.write(`${JSON.stringify(result)}\n`, () => process.exit(0));
 
-/** A mutant that throws where nobody expects it is found as well. */
+/** Runs the detector. An unexpected exception also kills the mutant. */
 async function runDetector(): Promise<Finding | null> {
   try {
     const detect = await load?.();

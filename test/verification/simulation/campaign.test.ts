@@ -14,83 +14,77 @@ import { type RunResult, runPlan, runSeed } from '../../../lib/sim/run-seed.ts';
 import { formatReplayFlags } from '../../../lib/sim/shrink.ts';
 import { ConfigError, StorageError } from '../../../lib/util/errors.ts';
 
-/** Less trouble than a seed would have: there are many. */
+/** A shortened fault phase, because this file runs many seeds. */
 const SHORT: PlanChanges = { troubleMs: 700 };
 const FIRST_SEED = 5029;
 const SEEDS = 16;
 
-const met = new Set<string>();
+const injected = new Set<string>();
 
 for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed += 1) {
-  test.serial(`seed ${seed} breaks no rule`, async (t) => {
+  test.serial(`seed ${seed} runs without a violation`, async (t) => {
     const { violation, tally, faults } = await runSeed(seed, SHORT);
     t.is(violation, null);
     t.true(tally.elections > 0);
-    for (const name of FAULT_NAMES) if (faults[name] > 0) met.add(name);
+    for (const name of FAULT_NAMES) if (faults[name] > 0) injected.add(name);
   });
 }
 
-test.serial(
-  'C06 C07 C09–C11 C13 D14 D17 E02 E03 E21 K01–K27 L10 N10 P01–P11 R01 R03 R05–R07 R39 V01–V09: nearly all classes of faults take effect in them',
-  (t) => {
-    t.true(met.size > 0.8 * FAULT_NAMES.length, `only ${[...met]}`);
-  },
-);
+test.serial('nearly all kinds of fault take effect in the sampled seeds', (t) => {
+  t.true(injected.size > 0.8 * FAULT_NAMES.length, `only ${[...injected]}`);
+});
 
-const PLAY = join(import.meta.dirname, '../../../lib/sim/run-seed.js');
+const RUN_SEED = join(import.meta.dirname, '../../../lib/sim/run-seed.js');
 
-/** What a process of its own makes of a seed. */
-async function playElsewhere(seed: number): Promise<string> {
-  const program = `const { play } = await import(${JSON.stringify(PLAY)});
-    process.stdout.write((await play(${seed}, ${JSON.stringify(SHORT)})).hash);`;
+/** Runs a seed in a child process and returns its fingerprint. */
+async function runInChildProcess(seed: number): Promise<string> {
+  const program = `const { runSeed } = await import(${JSON.stringify(RUN_SEED)});
+    process.stdout.write((await runSeed(${seed}, ${JSON.stringify(SHORT)})).hash);`;
   const argv = ['--input-type=module', '--eval', program];
   const { stdout } = await promisify(execFile)(process.execPath, argv, { timeout: 60_000 });
   return stdout;
 }
 
 test.serial(
-  'the same seed plays the same run, here and in another process; another seed does not',
+  'a seed produces the same run in another process, and another seed does not',
   async (t) => {
     const { hash } = await runSeed(13, SHORT);
     t.not((await runSeed(6, SHORT)).hash, hash);
-    t.is(await playElsewhere(13), hash);
+    t.is(await runInChildProcess(13), hash);
   },
 );
 
-test.serial(
-  'a state machine of your own, and clients of it, are simulated as they are',
-  async (t) => {
-    const options = { firstSeed: 1, seeds: 3, changes: SHORT };
-    const { failed, summary } = await simulate(createCounterSystem(), options);
-    t.is(failed, null);
-    t.true(Number(summary['operations']) > 100, `${summary['operations']} operations`);
-  },
-);
+test.serial('simulate() runs a custom state machine and workload', async (t) => {
+  const options = { firstSeed: 1, seeds: 3, changes: SHORT };
+  const { failed, summary } = await simulate(createCounterSystem(), options);
+  t.is(failed, null);
+  t.true(Number(summary['operations']) > 100, `${summary['operations']} operations`);
+});
 
 test.serial(
-  'who looks at what ends by log time is shown each entry once, and when it was asked for',
+  'the lifetime checker receives each entry once, with the time of its request',
   async (t) => {
-    const shown: number[] = [];
+    const indexes: number[] = [];
     const watchLives: Subject<unknown>['watchLives'] = () => (entry, time) => {
-      shown.push(entry.index);
+      indexes.push(entry.index);
       t.true(time.askedMs < time.now === (entry.id !== null), `entry ${entry.index}`);
       t.true(time.jumpedSince(0) >= time.jumpedSince(time.now));
-      return entry.index === 20 ? 'it lived too short' : null;
+      return entry.index === 20 ? 'expired too early' : null;
     };
     const { violation } = await runPlan(generatePlan(1, { size: 3, keep: [] }), {
       ...createCounterSystem(),
       watchLives,
     });
-    t.is(violation?.message, 'it lived too short');
+    t.is(violation?.message, 'expired too early');
     t.deepEqual(
-      shown,
+      indexes,
       Array.from({ length: 20 }, (_, i) => i + 1),
     );
   },
 );
 
-/** Lets go of every seventh entry. */
-class Forgetful extends Counter {
+/** A faulty counter that discards the effect of every seventh entry. */
+class LossyCounter extends Counter {
   override apply(entries: readonly Entry[]): readonly Applied[] {
     return entries.flatMap((entry) => {
       const { sum } = this;
@@ -102,54 +96,59 @@ class Forgetful extends Counter {
 }
 
 test.serial(
-  'a run that breaks a rule is made small, and its options play the small one again',
+  'a failing run is shrunk, and the printed flags reproduce the shrunk run',
   async (t) => {
     const seed = 13;
     const changes = { ...SHORT, without: ['kill', 'drop'], keep: [0, 1, 2, 3, 4, 5] } as const;
-    const system = createCounterSystem(() => new Forgetful());
+    const system = createCounterSystem(() => new LossyCounter());
     const { failed } = await simulate(system, { firstSeed: seed, seeds: 1, changes });
     if (!failed) return t.fail();
-    const { whole, small } = failed;
-    t.regex(whole.violation?.message ?? '', /the counter is wrong/);
-    const { turns } = small.played.tally;
-    t.true(turns < whole.tally.turns / 4, `${turns} of ${whole.tally.turns} turns`);
-    t.is(small.played.plan.size, 1, 'one server is enough');
-    t.deepEqual(small.changes.keep, [], 'and no trouble');
+    const { original, shrunk } = failed;
+    t.true(failed.whole === original && failed.small === shrunk, 'the deprecated names still work');
+    t.is(original.places, original.coverage);
+    t.regex(original.violation?.message ?? '', /the counter is wrong/);
+    const { turns } = shrunk.played.tally;
+    t.true(turns < original.tally.turns / 4, `${turns} of ${original.tally.turns} turns`);
+    t.is(shrunk.played.plan.size, 1, 'one node is enough');
+    t.deepEqual(shrunk.changes.keep, [], 'no fault is needed');
     for (const fault of changes.without) {
-      t.true(small.changes.without?.includes(fault), `${fault} is not brought back`);
+      t.true(shrunk.changes.without?.includes(fault), `${fault} stays disabled`);
     }
-    const options = formatReplayFlags(seed, small.changes).split(' ');
+    const options = formatReplayFlags(seed, shrunk.changes).split(' ');
     const again: RunResult = await runPlan(
       generatePlan(seed, readSimulateOptions(parseCommandLine(options, SIMULATE)).changes),
       system,
     );
-    t.is(again.hash, small.played.hash);
-    t.is(again.violation?.message, small.played.violation?.message);
+    t.is(again.hash, shrunk.played.hash);
+    t.is(again.violation?.message, shrunk.played.violation?.message);
   },
 );
 
-test.serial('nobody may blame a disk that is well', async (t) => {
+test.serial('a storage error without an injected disk fault is a violation', async (t) => {
   const system = createCounterSystem();
   const { violation } = await runPlan(generatePlan(1, { size: 3, keep: [] }), {
     ...system,
     openMachine: (tables, plan) =>
       Object.assign(system.openMachine(tables, plan), {
         apply: () => {
-          throw new StorageError('IO', 'no room');
+          throw new StorageError('IO', 'no space');
         },
       }),
   });
-  t.regex(violation?.message ?? '', /n\d blames its disk, which is well: .*no room/);
+  t.regex(
+    violation?.message ?? '',
+    /n\d reported a storage error without a disk fault: .*no space/,
+  );
 });
 
-test('faults are left by the names that earlier versions gave them, too', (t) => {
-  const leave = (names: string) =>
+test('--faults accepts the fault names of earlier versions', (t) => {
+  const disabledBy = (names: string) =>
     readSimulateOptions(parseCommandLine(['--faults', names], SIMULATE)).changes.without;
-  t.deepEqual(leave('stale,replay,kill'), leave('late,kill'));
-  t.false(leave('stale')?.includes('late'));
+  t.deepEqual(disabledBy('stale,replay,kill'), disabledBy('late,kill'));
+  t.false(disabledBy('stale')?.includes('late'));
 });
 
-const WRONG: readonly (readonly [line: string, problem: RegExp])[] = [
+const INVALID_OPTIONS: readonly (readonly [line: string, problem: RegExp])[] = [
   ['--bogus', /^--bogus is no option/],
   ['--seed x', /^--seed x: allowed is an integer from 0/],
   ['--seed -1', /--seed/],
@@ -172,8 +171,8 @@ const WRONG: readonly (readonly [line: string, problem: RegExp])[] = [
   ['--seed 1 --watch svg --from 5 --to 5', /^--from 5: it has to be before --to 5/],
 ];
 
-for (const [line, problem] of WRONG) {
-  test(`${line} cannot be played`, (t) => {
+for (const [line, problem] of INVALID_OPTIONS) {
+  test(`simulate rejects ${line}`, (t) => {
     const read = (): unknown => readSimulateOptions(parseCommandLine(line.split(' '), SIMULATE));
     const error = t.throws(read, { instanceOf: ConfigError });
     const [first = '', ...others] = error?.problems ?? [];

@@ -7,9 +7,9 @@ import { generatePlan, type Plan } from '../../../lib/sim/plan.ts';
 import { Simulation } from '../../../lib/sim/simulation.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
 
-/** Between two beats, in simulated ms. */
+/** The heartbeat interval, in simulated milliseconds. */
 export const HEARTBEAT_MS = 20;
-/** Shortest election timeout; the longest is twice as long. */
+/** The minimum election timeout. The maximum is twice as long. */
 export const ELECTION_MS = 200;
 export const ELECTION_MS_MAX = 2 * ELECTION_MS;
 
@@ -68,12 +68,12 @@ const QUIET: Omit<Plan, 'size'> = {
 
 type Section = 'settings' | 'network' | 'disk' | 'snapshots' | 'clients';
 
-/** How a cluster differs from a quiet one. */
+/** Overrides for the fault-free plan. */
 export type PlanOverrides = Partial<Omit<Plan, 'size' | Section>> & {
   readonly [P in Section]?: Partial<Plan[P]>;
 };
 
-/** A cluster to which nothing happens but what a test says. */
+/** Returns a plan without faults, so that only what the test does happens. */
 export function quietPlan(size: number, changes: PlanOverrides = {}): Plan {
   return {
     ...QUIET,
@@ -87,16 +87,16 @@ export function quietPlan(size: number, changes: PlanOverrides = {}): Plan {
   };
 }
 
-/** Simulated ms in which a leader has to be found. */
+/** The deadline for electing a leader, in simulated milliseconds. */
 const LEADER_MS = 20 * ELECTION_MS;
-/** Simulated ms in which servers have to agree on a value. */
+/** The deadline for replicating a value, in simulated milliseconds. */
 const AGREE_MS = 10_000;
-/** What is said to one key after another. */
+/** The number of keys that generated writes cycle through. */
 const KEYS = 3;
 
 /**
- * The steps of a test that plays a story on shipped nodes in a simulated world. All of them take simulated
- * time. The rules of each moment are the judge's (streams/simulator/oracle).
+ * A simulated cluster that a test drives step by step, in simulated time. The checkers in
+ * lib/sim/checkers verify the invariants throughout.
  */
 export class ScriptedCluster {
   readonly sim: Simulation;
@@ -120,7 +120,7 @@ export class ScriptedCluster {
     return this.ids.filter((id) => this.node(id).isUp);
   }
 
-  /** The servers that come after `id`, round the circle. */
+  /** Returns the node that is `steps` after `id`, wrapping around. */
   after(id: NodeId, steps = 1): NodeId {
     return ((id - 1 + steps) % this.ids.length) + 1;
   }
@@ -129,7 +129,7 @@ export class ScriptedCluster {
     for (const id of ids) this.node(id).start();
   }
 
-  /** The process ends at once; the page cache of its machine survives. */
+  /** Kills the processes. The page cache survives. */
   crash(...ids: readonly NodeId[]): void {
     for (const id of ids) this.node(id).kill();
   }
@@ -139,7 +139,7 @@ export class ScriptedCluster {
     this.start(...ids);
   }
 
-  /** The machines lose power, and with it everything that was not synced. */
+  /** Cuts the power to the hosts, which lose all unsynced data. */
   powerCut(...ids: readonly NodeId[]): void {
     for (const id of ids) this.node(id).losePower({ kept: 0, torn: 0 });
   }
@@ -158,13 +158,13 @@ export class ScriptedCluster {
     if (condition()) return;
     throw new Violation(
       'liveness',
-      `${description}: not between ${from.toFixed(0)} and ${this.now} ms`,
+      `expected that ${description} between ${from.toFixed(0)} and ${this.now} ms`,
     );
   }
 
-  /** The one leader of the highest term. */
+  /** Waits for a leader in the highest term, and returns its ID. */
   async leader(): Promise<NodeId> {
-    await this.waitFor(() => this.#findLeader() !== null, 'one server leads', LEADER_MS);
+    await this.waitFor(() => this.#findLeader() !== null, 'a leader is elected', LEADER_MS);
     return this.#findLeader() as NodeId;
   }
 
@@ -175,15 +175,15 @@ export class ScriptedCluster {
     return leaders[0]?.id ?? null;
   }
 
-  /** A client asks a server. @returns the id of the request. */
+  /** Sends a request to a node, and returns the request ID. */
   send(node: NodeId, request: KvRequest, timeoutMs: Millis = ELECTION_MS_MAX): number {
     return this.sim.clients.sendOnce(node, request, timeoutMs);
   }
 
-  /** Waits for the answer to a request, however it ends. */
+  /** Waits for the result of a request, whether or not it succeeds. */
   async waitForResult(id: number): Promise<Operation<KvRequest>['answer']> {
     const found = () => this.sim.clients.operations.findLast((operation) => operation.id === id);
-    await this.waitFor(() => found() !== undefined, `request ${id} ends`);
+    await this.waitFor(() => found() !== undefined, `request ${id} completes`);
     return found()?.answer ?? { kind: 'unknown' };
   }
 
@@ -195,15 +195,15 @@ export class ScriptedCluster {
     return this.waitForResult(this.send(node, request, timeoutMs));
   }
 
-  /** A command that no other is the same as. */
+  /** Returns a write with a unique value. */
   command(): KvRequest {
     this.#values += 1;
     return { op: 'put', key: `k${1 + (this.#values % KEYS)}`, value: `value ${this.#values}` };
   }
 
   /**
-   * Asks one server after another until one does `ask`, and waits until `count` servers have applied
-   * it. @returns its index.
+   * Sends `request` to one node after another until it succeeds, and waits until `count` nodes have
+   * applied it. Returns its log index.
    */
   async replicate(
     count: number,
@@ -218,26 +218,28 @@ export class ScriptedCluster {
         const index = this.indexOf(id) as number;
         await this.waitFor(
           () => this.countApplied(index) >= count,
-          `${count} servers apply ${index}`,
+          `${count} nodes apply entry ${index}`,
         );
         return index;
       }
       await this.run(ELECTION_MS / 4);
     }
-    throw new Violation('liveness', `no server takes ${JSON.stringify(request)}`);
+    throw new Violation('liveness', `no node accepted ${JSON.stringify(request)}`);
   }
 
-  /** Where a request is in the log, or null. */
+  /** Returns the log index of a request, or null if it is not committed. */
   indexOf(request: number): number | null {
     return this.sim.committed.findLast(({ id }) => id === request)?.index ?? null;
   }
 
-  /** How many servers have applied an entry. */
+  /** Returns the number of nodes that have applied the entry at `index`. */
   countApplied(index: number): number {
     return this.ids.filter((id) => (this.node(id).stateMachine?.applied ?? 0) >= index).length;
   }
 
-  /** All that were named have applied the same, and all there is. */
+  /**
+   * Waits until the given nodes have applied all committed entries, and checks that they are equal.
+   */
   async checkConverged(...ids: readonly NodeId[]): Promise<void> {
     const hasAll = (id: NodeId): boolean => {
       const { stateMachine, state } = this.node(id);
@@ -251,11 +253,11 @@ export class ScriptedCluster {
         return stateMachine === null ? null : this.sim.system.digest(stateMachine);
       }),
     );
-    if (digests.size !== 1) throw new Violation('invariant', 'their databases differ');
+    if (digests.size !== 1) throw new Violation('invariant', 'the databases differ');
     for (const id of ids) this.sim.checker.checkHasCommitted(id);
   }
 
-  /** What lies in the directories of the logs. */
+  /** Lists the log files of all nodes, with their sizes. */
   files(): readonly string[] {
     return this.ids.flatMap((id) => {
       const { disk } = this.node(id).storage;
@@ -267,7 +269,7 @@ export class ScriptedCluster {
     return this.node(id).state?.hard.term ?? 0;
   }
 
-  /** What is wrong with what clients saw, or null. */
+  /** Checks the client history. Returns the violation, or null. */
   checkHistory(): string | null {
     const { clients, committed, plan, system } = this.sim;
     return system.checkHistory({ operations: clients.operations, committed }, plan);

@@ -10,16 +10,18 @@ import type {
 import { checkWitness } from '../../../lib/sim/history/witness.ts';
 import { Prng } from '../../../lib/sim/prng.ts';
 
-type Told = { -readonly [member in keyof Operation]: Operation[member] };
+type MutableOperation = { -readonly [Field in keyof Operation]: Operation[Field] };
 
-/** What a client saw of one request; `answer` is the reply to it, or how else it ended. */
-function told(
+/**
+ * Creates an operation. `answer` is its reply, `'unknown'`, or the code that it was rejected with.
+ */
+function createOperation(
   id: number,
   ask: KvRequest,
   answer: ReplyFields | string,
-  more: Partial<Told> = {},
-): Told {
-  const ended =
+  overrides: Partial<MutableOperation> = {},
+): MutableOperation {
+  const result =
     typeof answer !== 'string'
       ? ({ kind: 'ok', reply: answer } as const)
       : answer === 'unknown'
@@ -31,8 +33,8 @@ function told(
     ask,
     calledAt: 10 * id,
     returnedAt: 10 * id + 1,
-    answer: ended,
-    ...more,
+    answer: result,
+    ...overrides,
   };
 }
 
@@ -42,20 +44,20 @@ function put(value: string): KvRequest {
 
 const GET: KvRequest = { op: 'get', key: 'a' };
 const STALE: KvRequest = { ...GET, read: 'stale' };
-/** What is read after the first entry, and after the third. */
+/** The results of a read after the first entry and after the third. */
 const X = { found: true, value: 'x', rev: 1, created: 1, version: 1, at: 1 };
 const Y = { found: true, value: 'y', rev: 2, created: 1, version: 2, at: 2 };
 
-/** A perfect history of `x`, an entry of the cluster's own, and `y`. */
-function perfect(): { operations: Told[]; committed: CommittedEntry[] } {
+/** Returns a valid history whose log has a write of `x`, an internal entry, and a write of `y`. */
+function createValidHistory(): { operations: MutableOperation[]; committed: CommittedEntry[] } {
   return {
     operations: [
-      told(1, put('x'), { rev: 1, index: 1 }),
-      told(2, GET, X),
-      told(3, put('y'), { rev: 2, index: 3 }),
-      told(4, GET, Y),
-      told(5, put('z'), 'unknown'),
-      told(6, put('z'), 'BUSY'),
+      createOperation(1, put('x'), { rev: 1, index: 1 }),
+      createOperation(2, GET, X),
+      createOperation(3, put('y'), { rev: 2, index: 3 }),
+      createOperation(4, GET, Y),
+      createOperation(5, put('z'), 'unknown'),
+      createOperation(6, put('z'), 'BUSY'),
     ],
     committed: [
       { index: 1, id: 1, ask: put('x') },
@@ -65,21 +67,21 @@ function perfect(): { operations: Told[]; committed: CommittedEntry[] } {
   };
 }
 
-/** What is made of it, which rules are broken then, and how. */
+/** Edits to the valid history, and the rules that each one violates. */
 const HISTORIES: readonly (readonly [
-  what: string,
+  description: string,
   rules: string,
-  edit: (history: ReturnType<typeof perfect>) => unknown,
+  edit: (history: ReturnType<typeof createValidHistory>) => unknown,
 ])[] = [
-  ['a perfect history', '', () => {}],
-  ['a log with a hole', 'log', ({ committed }) => committed.splice(1, 1)],
+  ['a valid history', '', () => {}],
+  ['a log with a gap', 'log', ({ committed }) => committed.splice(1, 1)],
   [
-    'an entry that nobody asked for',
+    'an entry that no client requested',
     'log',
     ({ committed }) => committed.push({ index: 4, id: 9, ask: put('z') }),
   ],
   [
-    'an entry that is not what was asked',
+    'an entry that differs from its request',
     'log,reply',
     ({ committed }) => committed.splice(2, 1, { index: 3, id: 3, ask: put('z') }),
   ],
@@ -89,9 +91,9 @@ const HISTORIES: readonly (readonly [
     ({ committed }) => committed.push({ index: 4, id: 1, ask: put('x') }),
   ],
   [
-    'an acknowledged write that is nowhere',
+    'an acknowledged write that is not in the log',
     'acknowledged',
-    ({ operations }) => operations.push(told(7, put('z'), { rev: 3, index: 4 })),
+    ({ operations }) => operations.push(createOperation(7, put('z'), { rev: 3, index: 4 })),
   ],
   [
     'a rejected write that took effect',
@@ -101,91 +103,92 @@ const HISTORIES: readonly (readonly [
   [
     'a wrong reply',
     'reply',
-    ({ operations }) => operations.splice(0, 1, told(1, put('x'), { rev: 2, index: 1 })),
+    ({ operations }) => operations.splice(0, 1, createOperation(1, put('x'), { rev: 2, index: 1 })),
   ],
   [
-    'a read of another value',
+    'a read of the wrong value',
     'reply',
-    ({ operations }) => operations.push(told(7, GET, { ...Y, value: 'z' })),
+    ({ operations }) => operations.push(createOperation(7, GET, { ...Y, value: 'z' })),
   ],
   [
-    'a read of a state that is still to come',
+    'a read of a future state',
     'reply',
-    ({ operations }) => operations.push(told(7, GET, { ...Y, at: 3 })),
+    ({ operations }) => operations.push(createOperation(7, GET, { ...Y, at: 3 })),
   ],
   [
-    'a read that does not say what it saw',
+    'a read whose reply has no rev',
     'reply',
-    ({ operations }) => operations.push(told(7, GET, { found: false })),
+    ({ operations }) => operations.push(createOperation(7, GET, { found: false })),
   ],
   [
-    'a stale read that was not asked to be stale',
+    'a linearizable read of a stale state',
     'real time',
-    ({ operations }) => operations.push(told(7, GET, X)),
+    ({ operations }) => operations.push(createOperation(7, GET, X)),
   ],
   [
-    'a stale read that was asked to be stale',
+    'a stale read of a stale state',
     '',
-    ({ operations }) => operations.push(told(7, STALE, X)),
+    ({ operations }) => operations.push(createOperation(7, STALE, X)),
   ],
   [
-    'a write that took effect before it was asked',
+    'a write that took effect before its call',
     'real time',
-    ({ operations: [first] }) => Object.assign(first as Told, { calledAt: 70, returnedAt: 71 }),
+    ({ operations: [first] }) =>
+      Object.assign(first as MutableOperation, { calledAt: 70, returnedAt: 71 }),
   ],
   [
-    'a stale read that is older than it asked to be',
+    'a stale read that is older than its atLeast',
     'fresh',
-    ({ operations }) => operations.push(told(7, { ...STALE, atLeast: 2 }, X)),
+    ({ operations }) => operations.push(createOperation(7, { ...STALE, atLeast: 2 }, X)),
   ],
   [
-    'a node that goes back in time',
+    'non-monotonic reads at base node',
     'monotone',
     ({ operations }) => {
       const by = { servedBy: 'node 2' };
-      operations.push(told(7, STALE, Y, by), told(8, STALE, X, by));
+      operations.push(createOperation(7, STALE, Y, by), createOperation(8, STALE, X, by));
     },
   ],
 ];
 
-for (const [what, rules, edit] of HISTORIES) {
-  test(`the witness of ${what} names ${rules || 'no rule'}`, (t) => {
-    const history = perfect();
+for (const [description, rules, edit] of HISTORIES) {
+  test(`checkWitness reports ${rules || 'no violation'} for ${description}`, (t) => {
+    const history = createValidHistory();
     edit(history);
     const found = checkWitness(history, new DatabaseModel());
     t.is(found.map(({ rule }) => rule).join(), rules);
   });
 }
 
-test('the witness of a read in the middle of a transaction names reply', (t) => {
-  // biome-ignore lint/suspicious/noThenProperty: that is its name in the protocol
+test('checkWitness rejects a read of an intermediate state of a transaction', (t) => {
+  // biome-ignore lint/suspicious/noThenProperty: the protocol names this field `then`
   const ask: KvRequest = { op: 'txn', if: [], then: [put('x'), put('y')] };
-  const operations = [told(1, ask, 'unknown'), told(2, GET, X)];
+  const operations = [createOperation(1, ask, 'unknown'), createOperation(2, GET, X)];
   const committed = [{ index: 1, id: 1, ask }];
   const [violation] = checkWitness({ operations, committed }, new DatabaseModel());
   t.is(violation?.rule, 'reply');
 });
 
-test('the witness refuses operations that are no history', (t) => {
-  const one = told(1, put('x'), 'unknown');
+test('checkWitness throws if the operations are malformed', (t) => {
+  const base = createOperation(1, put('x'), 'unknown');
   for (const [other, message] of [
-    [{ ...one, calledAt: 90, returnedAt: 91 }, /one id/],
-    [{ ...one, id: 90 }, /one place/],
-    [{ ...one, id: 90, calledAt: 95, returnedAt: 94 }, /returns before/],
+    [{ ...base, calledAt: 90, returnedAt: 91 }, /the same id/],
+    [{ ...base, id: 90 }, /the same timestamp/],
+    [{ ...base, id: 90, calledAt: 95, returnedAt: 94 }, /returns before/],
   ] as const) {
     const check = () =>
-      checkWitness({ operations: [one, other], committed: [] }, new DatabaseModel());
+      checkWitness({ operations: [base, other], committed: [] }, new DatabaseModel());
     t.throws(check, { message });
   }
 });
 
-type RegisterAsk =
+type RegisterRequest =
   | { readonly op: 'read' }
   | { readonly op: 'write'; readonly value: number }
   | { readonly op: 'swap'; readonly from: number; readonly value: number };
 
-/** One number, which is 0 at first; values may repeat. */
-const REGISTER: Model<number, RegisterAsk, ReplyFields> = {
+/** A model of a register that is initially 0. Written values may repeat. */
+const REGISTER: Model<number, RegisterRequest, ReplyFields> = {
   init: 0,
   step(state, ask, reply) {
     if (ask.op === 'read') return reply?.['value'] === state ? state : null;
@@ -201,88 +204,92 @@ const REGISTER: Model<number, RegisterAsk, ReplyFields> = {
   name: (state) => state,
 };
 
-type RegisterOperation = Operation<RegisterAsk>;
+type RegisterOperation = Operation<RegisterRequest>;
 
-test('the search says of small histories what trying every order says', (t) => {
-  const said = { linearizable: 0, violated: 0 };
+test('checkLinearizable agrees with a brute-force search on small histories', (t) => {
+  const counts = { linearizable: 0, violated: 0 };
   for (let seed = 1; seed <= 1000; seed += 1) {
     const operations = randomHistory(new Prng(seed));
     const { result, stuck } = checkLinearizable(operations, REGISTER);
-    const truth = hasOrder(operations, REGISTER.init) ? 'linearizable' : 'violated';
-    t.is(result, truth, `seed ${seed}: ${JSON.stringify(operations)}`);
-    said[truth] += 1;
-    t.is(stuck === null, truth === 'linearizable');
+    const expected = hasOrder(operations, REGISTER.init) ? 'linearizable' : 'violated';
+    t.is(result, expected, `seed ${seed}: ${JSON.stringify(operations)}`);
+    counts[expected] += 1;
+    t.is(stuck === null, expected === 'linearizable');
   }
-  t.true(said.linearizable > 250 && said.violated > 250, JSON.stringify(said));
+  t.true(counts.linearizable > 250 && counts.violated > 250, JSON.stringify(counts));
 });
 
-/** Up to seven operations of up to four clients that are told anything. */
+/** Generates a short history of up to four concurrent clients, with random replies. */
 function randomHistory(prng: Prng): readonly RegisterOperation[] {
   const operations: RegisterOperation[] = [];
-  let place = 0;
+  let time = 0;
   let retired = 0;
-  const underway = new Map<number, RegisterOperation>();
-  for (let events = prng.whole(2, 14); events > 0; events -= 1) {
-    place += 1;
-    const slot = prng.whole(1, 4);
-    const operation = underway.get(slot);
+  const inFlight = new Map<number, RegisterOperation>();
+  for (let events = prng.integer(2, 14); events > 0; events -= 1) {
+    time += 1;
+    const slot = prng.integer(1, 4);
+    const operation = inFlight.get(slot);
     if (!operation) {
       const id = operations.length + 1;
       const client = slot + 4 * retired;
       const answer = { kind: 'unknown' } as const;
-      const ask = randomAsk(prng);
-      const called = { id, client, ask, calledAt: place, returnedAt: null, answer };
-      underway.set(slot, called);
+      const ask = randomRequest(prng);
+      const called = { id, client, ask, calledAt: time, returnedAt: null, answer };
+      inFlight.set(slot, called);
       operations.push(called);
     } else {
-      underway.delete(slot);
+      inFlight.delete(slot);
       if (prng.happens(0.2)) retired += 1;
-      else operations[operation.id - 1] = answered(operation, place, prng);
+      else operations[operation.id - 1] = complete(operation, time, prng);
     }
   }
   return operations;
 }
 
-function randomAsk(prng: Prng): RegisterAsk {
-  const value = prng.whole(0, 2);
+function randomRequest(prng: Prng): RegisterRequest {
+  const value = prng.integer(0, 2);
   const op = prng.pick(['read', 'write', 'swap'] as const);
   if (op === 'read') return { op };
-  return op === 'write' ? { op, value } : { op, from: prng.whole(0, 2), value };
+  return op === 'write' ? { op, value } : { op, from: prng.integer(0, 2), value };
 }
 
-function answered(operation: RegisterOperation, place: number, prng: Prng): RegisterOperation {
+function complete(operation: RegisterOperation, time: number, prng: Prng): RegisterOperation {
   const reply =
-    operation.ask.op === 'read' ? { value: prng.whole(0, 2) } : { swapped: prng.happens(0.5) };
-  return { ...operation, returnedAt: place, answer: { kind: 'ok', reply } };
+    operation.ask.op === 'read' ? { value: prng.integer(0, 2) } : { swapped: prng.happens(0.5) };
+  return { ...operation, returnedAt: time, answer: { kind: 'ok', reply } };
 }
 
-/** Tries everything that may be next, and remembers nothing. */
-function hasOrder(left: readonly RegisterOperation[], state: number): boolean {
-  if (left.every(({ answer }) => answer.kind === 'unknown')) return true;
-  const due = Math.min(...left.map(({ returnedAt }) => returnedAt ?? Number.POSITIVE_INFINITY));
-  return left.some((operation) => {
+/** Checks linearizability by trying every order, without memoization. */
+function hasOrder(remaining: readonly RegisterOperation[], state: number): boolean {
+  if (remaining.every(({ answer }) => answer.kind === 'unknown')) return true;
+  const due = Math.min(
+    ...remaining.map(({ returnedAt }) => returnedAt ?? Number.POSITIVE_INFINITY),
+  );
+  return remaining.some((operation) => {
     if (operation.calledAt > due) return false;
-    const next = stepOf(state, operation);
-    const others = left.filter((other) => other !== operation);
+    const next = stepModel(state, operation);
+    const others = remaining.filter((other) => other !== operation);
     return next !== null && hasOrder(others, next);
   });
 }
 
-function stepOf(state: number, { ask, answer }: RegisterOperation): number | null {
+function stepModel(state: number, { ask, answer }: RegisterOperation): number | null {
   if (answer.kind === 'ok') return REGISTER.step(state, ask, answer.reply);
   return ask.op === 'read' ? state : REGISTER.step(state, ask, null);
 }
 
-/** Nothing reads what is read here, and it takes long to find out. */
+/**
+ * Returns a history that is slow to refute: concurrent writes, and a read of an unwritten value.
+ */
 function hardHistory(): readonly RegisterOperation[] {
   return Array.from({ length: 12 }, (_, i): RegisterOperation => {
-    const ask: RegisterAsk = i < 11 ? { op: 'write', value: i } : { op: 'read' };
+    const ask: RegisterRequest = i < 11 ? { op: 'write', value: i } : { op: 'read' };
     const answer = { kind: 'ok', reply: { value: 99 } } as const;
     return { id: i, client: i, ask, calledAt: i, returnedAt: 100 + i, answer };
   });
 }
 
-test('a search that takes too long is undecided, and says of what', (t) => {
+test('checkLinearizable returns undecided and the partition when it reaches the step limit', (t) => {
   const verdict = checkLinearizable(hardHistory(), REGISTER, { stepsMax: 1000 });
   const { result, partition, stuck, steps } = verdict;
   t.deepEqual([result, partition, stuck], ['undecided', 'the register', null]);
@@ -290,10 +297,10 @@ test('a search that takes too long is undecided, and says of what', (t) => {
   t.is(checkLinearizable(hardHistory(), REGISTER).result, 'violated');
 });
 
-test('the log helps to see that a write came too late', (t) => {
-  const write = (value: number): RegisterAsk => ({ op: 'write', value });
-  const one = { client: 1, calledAt: 1, returnedAt: null, answer: { kind: 'unknown' } } as const;
-  const answered = (id: number, ask: RegisterAsk, reply: ReplyFields): RegisterOperation => ({
+test('checkLinearizable uses the committed log to bound a write with an unknown outcome', (t) => {
+  const write = (value: number): RegisterRequest => ({ op: 'write', value });
+  const base = { client: 1, calledAt: 1, returnedAt: null, answer: { kind: 'unknown' } } as const;
+  const complete = (id: number, ask: RegisterRequest, reply: ReplyFields): RegisterOperation => ({
     id,
     client: id,
     ask,
@@ -301,11 +308,11 @@ test('the log helps to see that a write came too late', (t) => {
     returnedAt: 2 * id + 1,
     answer: { kind: 'ok', reply },
   });
-  const swap: RegisterAsk = { op: 'swap', from: 9, value: 1 };
+  const swap: RegisterRequest = { op: 'swap', from: 9, value: 1 };
   const operations = [
-    { id: 1, ask: write(5), ...one },
-    answered(2, swap, { swapped: false }),
-    answered(3, { op: 'read' }, { value: 0 }),
+    { id: 1, ask: write(5), ...base },
+    complete(2, swap, { swapped: false }),
+    complete(3, { op: 'read' }, { value: 0 }),
   ];
   const committed = [
     { index: 1, id: 1, ask: write(5) },

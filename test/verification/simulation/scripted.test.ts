@@ -5,27 +5,27 @@ import type { Millis, NodeId } from '../../../lib/raft/types.ts';
 import { ELECTION_MS, HEARTBEAT_MS, type PlanOverrides, ScriptedCluster } from './cluster.ts';
 
 /**
- * What no seed comes to by itself, or no rule of the simulator measures, step by step on a cluster that
- * has started. In the end all that clients saw is held against the log.
+ * Defines a scripted test on a started cluster, for cases that random seeds do not reach or that no
+ * checker measures. At the end, the client history is checked against the log.
  */
-function story(
+function testScripted(
   title: string,
   size: number,
   changes: PlanOverrides,
-  play: (c: ScriptedCluster, t: ExecutionContext) => Promise<void>,
+  script: (c: ScriptedCluster, t: ExecutionContext) => Promise<void>,
 ): void {
   test.serial(title, async (t) => {
     const c = new ScriptedCluster(size, changes);
     c.start(...c.ids);
-    await play(c, t);
-    await c.waitFor(() => c.sim.clients.pendingCount === 0, 'all that was asked ends');
+    await script(c, t);
+    await c.waitFor(() => c.sim.clients.pendingCount === 0, 'all requests complete');
     t.is(c.checkHistory(), null);
   });
 }
 
-const FIRST = 'the first that matters';
+const MARKER = 'the first that matters';
 
-/** Damages what a server has on disk of an entry with this text. */
+/** Flips a bit in the on-disk log entry that contains `text`. */
 async function damage(c: ScriptedCluster, id: NodeId, text: string): Promise<void> {
   const { disk } = c.node(id).storage;
   for (const name of disk.names) {
@@ -37,58 +37,52 @@ async function damage(c: ScriptedCluster, id: NodeId, text: string): Promise<voi
 }
 
 for (const [title, entryOf] of [
-  ['D22: an entry that is damaged everywhere stops the cluster, and is never dropped', () => 1],
+  ['all nodes refuse to start and keep their files if the same entry is corrupt on each', () => 1],
   [
-    'D23: servers that are damaged in different places refuse, and drop nothing',
+    'all nodes refuse to start and keep their files if a different entry is corrupt on each',
     (id: NodeId) => id,
   ],
 ] as const) {
-  story(title, 3, {}, async (c, t) => {
+  testScripted(title, 3, {}, async (c, t) => {
     for (const id of c.ids)
-      await c.replicate(3, { op: 'put', key: `k${id}`, value: `${FIRST} to n${id}` });
+      await c.replicate(3, { op: 'put', key: `k${id}`, value: `${MARKER} to n${id}` });
     await c.replicate(3);
     await c.run(ELECTION_MS);
     c.powerCut(...c.ids);
-    for (const id of c.ids) await damage(c, id, `${FIRST} to n${entryOf(id)}`);
+    for (const id of c.ids) await damage(c, id, `${MARKER} to n${entryOf(id)}`);
     const files = c.files();
     c.start(...c.ids);
     await c.run(5 * ELECTION_MS);
-    t.is(c.running.length, 0, 'nobody runs');
-    for (const id of c.ids) t.regex(c.sim.unrecoverable.get(id) ?? '', /wal/, 'it says where');
-    t.deepEqual(c.files(), files, 'nothing was dropped');
+    t.is(c.running.length, 0, 'no node is running');
+    for (const id of c.ids)
+      t.regex(c.sim.unrecoverable.get(id) ?? '', /wal/, 'the error names the file');
+    t.deepEqual(c.files(), files, 'no file was changed');
   });
 }
 
-story(
-  'a database that has lost a key on its disk is found out by the nodes themselves',
-  3,
-  {},
-  async (c, t) => {
-    await c.replicate(3, { op: 'put', key: 'a', value: 'lost' });
-    const victim = c.after(await c.leader());
-    c.node(victim).shutDown();
-    await c.waitFor(() => !c.node(victim).isUp, 'the process stops');
-    const { storage } = c.node(victim);
-    const tables = storage.openTables();
-    storage.closeTables();
-    const written = tables.open('keys journal');
-    tables.transaction(
-      () => written.remove([...written.keys(null, null)][0] as Buffer) as undefined,
-    );
-    c.start(victim);
-    const write = async (): Promise<void> => {
-      for (let i = 0; i < 60; i += 1) {
-        await c.replicate(3);
-        await c.run(ELECTION_MS);
-      }
-    };
-    await t.throwsAsync(write, { message: /has another database than the others/ });
-    c.sim.violation = null;
-  },
-);
+testScripted('the nodes detect a database that has lost a key on disk', 3, {}, async (c, t) => {
+  await c.replicate(3, { op: 'put', key: 'a', value: 'lost' });
+  const victim = c.after(await c.leader());
+  c.node(victim).shutDown();
+  await c.waitFor(() => !c.node(victim).isUp, 'the process stops');
+  const { storage } = c.node(victim);
+  const tables = storage.openTables();
+  storage.closeTables();
+  const written = tables.open('keys journal');
+  tables.transaction(() => written.remove([...written.keys(null, null)][0] as Buffer) as undefined);
+  c.start(victim);
+  const write = async (): Promise<void> => {
+    for (let i = 0; i < 60; i += 1) {
+      await c.replicate(3);
+      await c.run(ELECTION_MS);
+    }
+  };
+  await t.throwsAsync(write, { message: /its database differs from the others/ });
+  c.sim.violation = null;
+});
 
-story(
-  'D25: a disk that gets slower and slower brings no storm of elections',
+testScripted(
+  'a leader whose disk becomes gradually slower does not cause an election storm',
   3,
   {},
   async (c, t) => {
@@ -100,14 +94,14 @@ story(
       await c.run(5 * ELECTION_MS);
     }
     const changes = c.sim.counters.elections - elections;
-    t.true(changes <= 2, `${changes} changes of leader`);
+    t.true(changes <= 2, `${changes} leader changes`);
     c.node(leader).storage.heal();
     await c.replicate(3);
   },
 );
 
-story(
-  'P10: a server that restarts again and again under load forgets nothing, and its log does not grow by it',
+testScripted(
+  'a follower that restarts repeatedly under load loses nothing and keeps its log small',
   3,
   { clients: { connections: 3, thinkMs: 10 }, disk: { segmentBytes: 2048 } },
   async (c, t) => {
@@ -120,53 +114,58 @@ story(
       c.restart(victim);
     }
     c.sim.clients.stop();
-    await c.waitFor(() => c.sim.clients.pendingCount === 0, 'all is answered');
+    await c.waitFor(() => c.sim.clients.pendingCount === 0, 'all requests complete');
     await c.replicate(3);
     await c.checkConverged(...c.ids);
-    t.is(c.term(leader), term, 'nobody else had to be elected');
+    t.is(c.term(leader), term, 'no election took place');
     const [bytes, usual] = [victim, leader].map((id) => {
       const { disk } = c.node(id).storage;
       return disk.names.reduce((sum, name) => sum + disk.sizeOf(name), 0);
     }) as [number, number];
-    t.true(bytes < 2 * usual, `${bytes} bytes, the leader ${usual}`);
+    t.true(bytes < 2 * usual, `the follower has ${bytes} bytes, the leader ${usual}`);
   },
 );
 
 const SLOW = { clients: { pendingRequests: 2 }, disk: { syncMs: 16 } };
 
-story('V06: after too much load queues are short again within seconds', 3, SLOW, async (c, t) => {
-  const leader = await c.leader();
-  await c.replicate(3);
-  /** Of one after another, on average. */
-  const latencyMs = async (): Promise<Millis> => {
-    const askedAt = c.now;
-    for (let i = 0; i < 16; i += 1) t.is((await c.request(leader, c.command())).kind, 'ok');
-    return (c.now - askedAt) / 16;
-  };
-  const before = await latencyMs();
-  const everyMs = before / SLOW.clients.pendingRequests / 2;
-  const { operations } = c.sim.clients;
-  const asked = Math.floor((20 * ELECTION_MS) / everyMs);
-  for (let i = 0; i < asked; i += 1) {
-    c.send(leader, c.command());
-    await c.run(everyMs);
-    t.true(c.sim.clients.pendingCount < 50, 'what is too much is refused, not put in a queue');
-  }
-  const refused = operations.filter(({ answer }) => answer.kind === 'rejected').length;
-  t.true(refused > asked / 2 && refused < asked * 0.8, `${refused} of ${asked} refused`);
-  t.is(await c.leader(), leader, 'load elects nobody');
-  await c.run(10 * ELECTION_MS);
-  t.true((await latencyMs()) < 2 * before);
-});
+testScripted(
+  'latency returns to normal within seconds after an overload',
+  3,
+  SLOW,
+  async (c, t) => {
+    const leader = await c.leader();
+    await c.replicate(3);
+    /** Measures the average latency of sequential writes. */
+    const latencyMs = async (): Promise<Millis> => {
+      const startedAt = c.now;
+      for (let i = 0; i < 16; i += 1) t.is((await c.request(leader, c.command())).kind, 'ok');
+      return (c.now - startedAt) / 16;
+    };
+    const before = await latencyMs();
+    const everyMs = before / SLOW.clients.pendingRequests / 2;
+    const { operations } = c.sim.clients;
+    const sent = Math.floor((20 * ELECTION_MS) / everyMs);
+    for (let i = 0; i < sent; i += 1) {
+      c.send(leader, c.command());
+      await c.run(everyMs);
+      t.true(c.sim.clients.pendingCount < 50, 'excess requests are rejected, not queued');
+    }
+    const rejected = operations.filter(({ answer }) => answer.kind === 'rejected').length;
+    t.true(rejected > sent / 2 && rejected < sent * 0.8, `${rejected} of ${sent} rejected`);
+    t.is(await c.leader(), leader, 'the overload caused no election');
+    await c.run(10 * ELECTION_MS);
+    t.true((await latencyMs()) < 2 * before);
+  },
+);
 
 const MINUTE_MS = 60_000;
 
-story(
-  'V10: an idle hour changes nothing',
+testScripted(
+  'an idle cluster does not change its state or files in an hour',
   3,
   {
     drift: 0.001,
-    // a beat a minute: what counts is how often idle servers do what they do
+    // One heartbeat a minute keeps the run short. Only the number of idle cycles matters.
     settings: {
       heartbeatMs: MINUTE_MS,
       electionMsMin: 10 * MINUTE_MS,
@@ -177,14 +176,14 @@ story(
     await c.run(60 * MINUTE_MS);
     await c.replicate(3);
     await c.run(20 * MINUTE_MS);
-    const tell = (): unknown =>
+    const captureState = (): unknown =>
       c.ids.map((id) => {
         const { hard, log, role } = c.node(id).state ?? {};
         return [hard, log?.last, role?.name, ...c.files()];
       });
-    const before = tell();
+    const before = captureState();
     await c.run(60 * MINUTE_MS);
-    t.deepEqual(tell(), before);
+    t.deepEqual(captureState(), before);
   },
 );
 
@@ -193,8 +192,8 @@ function versionAt(c: ScriptedCluster, id: NodeId): number {
   return state === null ? OLDEST_VERSION : committedVersion(state);
 }
 
-story(
-  'O01: what nobody but the rest speaks is switched on when the last that does not is gone for good',
+testScripted(
+  'the cluster enables a new version once the last node without support for it is removed',
   3,
   { old: [3] },
   async (c, t) => {
@@ -206,9 +205,12 @@ story(
     );
     if ((await c.leader()) === 3) {
       c.sim.clients.sendAndForget(3, 'transfer', { to: 1 });
-      await c.waitFor(() => c.node(3).state?.role.name === 'follower', 'n3 hands over');
+      await c.waitFor(() => c.node(3).state?.role.name === 'follower', 'n3 transfers leadership');
     }
     c.sim.clients.sendAndForget(await c.leader(), 'member.remove', { id: 3 });
-    await c.waitFor(() => versionAt(c, 1) === NEWEST_VERSION, 'the rest switches over');
+    await c.waitFor(
+      () => versionAt(c, 1) === NEWEST_VERSION,
+      'the remaining nodes enable the new version',
+    );
   },
 );

@@ -8,54 +8,64 @@ import { withOverrides } from '../../../../lib/sim/env/instrumented.ts';
 import type { Principal } from '../../../../lib/transport/authenticator.ts';
 import { patch, replace } from '../inject.ts';
 
-/** How a node carries out what its core decides, with one thread or two. */
+/** Bugs in how the runtime carries out the output of the Raft core, with one thread or two. */
 export const NODES = {
-  'commit-not-waited-for': replace(() => import('../../../../streams/persist.ts'), {
-    groupCommit: (real, log, world) =>
+  'log-write-not-awaited': replace(() => import('../../../../streams/persist.ts'), {
+    groupCommit: (real, log, context) =>
       real(
         withOverrides(log, {
           commit: async (writes) => {
             void log.commit(writes);
           },
         }),
-        world,
+        context,
       ),
   }),
-  'last-word-of-a-batch-said-for-each': replace(() => import('../../../../streams/outbound.ts'), {
-    sendMessages: (real, world, feed, decided$, durable$) => {
-      const repeated$ = durable$.pipe(
-        map((outcomes) => {
-          const all = outcomes.flatMap(({ messagesAfterSync }) => messagesAfterSync);
-          const lastLike = ({ to, message: { kind } }: Envelope): Envelope =>
-            all.findLast((mail) => mail.to === to && mail.message.kind === kind) as Envelope;
-          return outcomes.map((one) =>
-            patch(one, { messagesAfterSync: one.messagesAfterSync.map(lastLike) }),
-          );
-        }),
-      );
-      return real(world, feed, decided$, repeated$);
+  'last-message-of-batch-replaces-earlier-ones': replace(
+    () => import('../../../../streams/outbound.ts'),
+    {
+      sendMessages: (real, context, publisher, decided$, durable$) => {
+        const repeated$ = durable$.pipe(
+          map((outputs) => {
+            const messages = outputs.flatMap(({ messagesAfterSync }) => messagesAfterSync);
+            const findLastOfKind = ({ to, message: { kind } }: Envelope): Envelope =>
+              messages.findLast(
+                (envelope) => envelope.to === to && envelope.message.kind === kind,
+              ) as Envelope;
+            return outputs.map((item) =>
+              patch(item, { messagesAfterSync: item.messagesAfterSync.map(findLastOfKind) }),
+            );
+          }),
+        );
+        return real(context, publisher, decided$, repeated$);
+      },
     },
-  }),
-  'older-program-starts-from-a-newer-directory': replace(
+  ),
+  'older-binary-opens-newer-directory': replace(
     () => import('../../../../lib/storage/data-dir/identity.ts'),
     {
       checkVersionSupported: () => {},
     },
   ),
-  'alarm-never-rings': replace(() => import('../../../../streams/timers.ts'), {
+  'timers-never-fire': replace(() => import('../../../../streams/timers.ts'), {
     wakeUps: () => NEVER,
   }),
   'changes-published-twice': replace(() => import('../../../../streams/events.ts'), {
-    publishEvents: (real, feed, decided$, applied$, ...others) =>
-      real(feed, decided$, applied$.pipe(concatMap((done) => of(done, done))), ...others),
+    publishEvents: (real, publisher, decided$, applied$, ...others) =>
+      real(
+        publisher,
+        decided$,
+        applied$.pipe(concatMap((results) => of(results, results))),
+        ...others,
+      ),
   }),
 };
 
-/** The log on disk: what is promised is there, whatever a crash leaves. */
+/** Bugs in the write-ahead log that lose acknowledged data in a crash. */
 export const DISK = {
   'batches-are-not-synced': replace(() => import('../../../../lib/storage/wal/segment-writer.ts'), {
-    SegmentWriter: (Chain) =>
-      class extends Chain {
+    SegmentWriter: (SegmentWriter) =>
+      class extends SegmentWriter {
         override get segment() {
           const segment = super.segment;
           return patch(segment, {
@@ -65,12 +75,12 @@ export const DISK = {
       },
   }),
   'vote-forgotten-at-recovery': replace(() => import('../../../../lib/storage/wal/batch.ts'), {
-    decodeHeader: (real, ...given) => {
-      const header = real(...given);
+    decodeHeader: (real, ...args) => {
+      const header = real(...args);
       return header && patch(header, { hard: { ...header.hard, vote: null } });
     },
   }),
-  'damaged-batches-are-taken-for-torn-ones': replace(
+  'corrupt-batch-treated-as-torn-tail': replace(
     () => import('../../../../lib/storage/wal/torn-tail.ts'),
     {
       findTornTail: async (real, scan, laterIds) => {
@@ -79,16 +89,16 @@ export const DISK = {
       },
     },
   ),
-  'batch-whose-sync-may-have-failed-is-trusted': replace(
+  'last-batch-not-rewritten-at-recovery': replace(
     () => import('../../../../lib/storage/wal/scan.ts'),
     {
-      scanLog: async (real, ...given) => {
-        const end = await real(...given);
+      scanLog: async (real, ...args) => {
+        const end = await real(...args);
         const { scan } = end;
         if (!scan?.lastBatch) return end;
-        const { segment, ...place } = scan.lastBatch;
+        const { segment, ...location } = scan.lastBatch;
         const file = withOverrides(segment.file, { write: () => {} });
-        scan.lastBatch = { ...place, segment: withOverrides(segment, { file }) };
+        scan.lastBatch = { ...location, segment: withOverrides(segment, { file }) };
         return end;
       },
     },
@@ -97,32 +107,32 @@ export const DISK = {
 
 const WRITER: Principal = { name: 'writer', role: 'write' };
 
-type DeskWorld = ConstructorParameters<
+type ReadContext = ConstructorParameters<
   typeof import('../../../../lib/server/requests/reads.ts').ReadCoordinator
 >[0];
 
-/** Reads look at something else than the rest of the node. */
-function readsWith(other: (world: DeskWorld) => Partial<DeskWorld>) {
+/** Returns a mutation that gives the read handler a different context from the rest of the node. */
+function replaceReadContext(createOverrides: (context: ReadContext) => Partial<ReadContext>) {
   return replace(() => import('../../../../lib/server/requests/reads.ts'), {
-    ReadCoordinator: (Reads) =>
-      class extends Reads {
-        constructor(world: DeskWorld, queue: ConstructorParameters<typeof Reads>[1]) {
-          super(withOverrides(world, other(world)), queue);
+    ReadCoordinator: (ReadCoordinator) =>
+      class extends ReadCoordinator {
+        constructor(context: ReadContext, queue: ConstructorParameters<typeof ReadCoordinator>[1]) {
+          super(withOverrides(context, createOverrides(context)), queue);
         }
       },
   });
 }
 
-/** What clients are told of their requests. */
+/** Bugs in request handling and in the replies to clients. */
 export const CLIENTS = {
-  'lost-leadership-told-as-rejected': replace(
+  'leadership-loss-reported-as-rejected': replace(
     () => import('../../../../lib/protocol/client/request.ts'),
     {
       errorReply: (real, code, message, leader) =>
         real(code === 'LEADERSHIP_LOST' ? 'NO_LEADER' : code, message, leader),
     },
   ),
-  'entries-of-others-answer-lost-requests': replace(
+  'uncommitted-writes-not-failed-on-step-down': replace(
     () => import('../../../../lib/server/requests/writes.ts'),
     { failUncommittedWrites: () => {} },
   ),
@@ -137,7 +147,7 @@ export const CLIENTS = {
         },
     },
   ),
-  'rev-that-a-client-has-seen-not-waited-for': replace(
+  'read-ignores-minimum-rev': replace(
     () => import('../../../../lib/server/requests/read-queue.ts'),
     {
       ReadQueue: (ReadQueue) =>
@@ -148,16 +158,17 @@ export const CLIENTS = {
         },
     },
   ),
-  'read-in-one-trip-with-less-than-a-quorum': readsWith((world) => ({
+  'quorum-read-without-quorum': replaceReadContext((context) => ({
     getStatus() {
-      const view = world.getStatus();
-      const voters = [world.identity.node];
+      const status = context.getStatus();
+      const voters = [context.identity.node];
       return (
-        view && patch(view, { configuration: { ...view.configuration, voters, outgoing: [] } })
+        status &&
+        patch(status, { configuration: { ...status.configuration, voters, outgoing: [] } })
       );
     },
   })),
-  'answers-to-an-earlier-run-taken-for-ones-to-this': replace(
+  'request-ids-reused-after-restart': replace(
     () => import('../../../../lib/server/requests/pending.ts'),
     {
       PendingTable: (PendingTable) =>
@@ -168,25 +179,25 @@ export const CLIENTS = {
         },
     },
   ),
-  'lost-contact-told-as-rejected': replace(
+  'leader-disconnect-reported-as-rejected': replace(
     () => import('../../../../lib/server/requests/forward.ts'),
     {
       failForwardedTo: (_, { responder, pending }, node) => {
-        for (const one of pending.filter(({ forwardedTo }) => forwardedTo === node))
-          responder.reply(one, errorReply('NO_LEADER', `server ${node} cannot be reached`));
+        for (const item of pending.filter(({ forwardedTo }) => forwardedTo === node))
+          responder.reply(item, errorReply('NO_LEADER', `node ${node} is unreachable`));
       },
     },
   ),
-  'nobody-asks-for-time': replace(() => import('../../../../streams/expiry.ts'), {
+  'expiry-never-scheduled': replace(() => import('../../../../streams/expiry.ts'), {
     scheduleExpiry: () => NEVER,
   }),
-  'key-that-was-taken-away-still-opens': replace(
+  'revoked-key-still-authorized': replace(
     () => import('../../../../lib/server/requests/validate.ts'),
     {
-      Authorizer: (Rights) =>
-        class extends Rights {
-          override check(visitor: Principal, op: string) {
-            return super.check(visitor.role === null ? WRITER : visitor, op);
+      Authorizer: (Authorizer) =>
+        class extends Authorizer {
+          override check(principal: Principal, op: string) {
+            return super.check(principal.role === null ? WRITER : principal, op);
           }
         },
     },
@@ -195,25 +206,25 @@ export const CLIENTS = {
 
 /** Bugs that show only just after a leader change. */
 export const FAILOVER = {
-  'read-in-one-trip-before-an-entry-of-the-term-is-committed': readsWith((world) => ({
+  'quorum-read-before-first-commit-of-term': replaceReadContext((context) => ({
     getStatus() {
-      const view = world.getStatus();
-      return view && patch(view, { hasCommitted: view.role === 'leader' });
+      const status = context.getStatus();
+      return status && patch(status, { hasCommitted: status.role === 'leader' });
     },
   })),
 };
 
-/** Bytes from outside: nothing is believed that was not checked. */
+/** Bugs in the validation of network input. */
 export const WIRE = {
   'checksums-are-not-compared': replace(() => import('../../../../lib/util/checksum.ts'), {
     checksum: () => 0,
     checksumRange: () => 0,
   }),
-  'mail-of-who-is-no-member-taken': replace(
+  'message-from-non-member-accepted': replace(
     () => import('../../../../lib/server/peers/address-book.ts'),
     {
-      AddressBook: (Peers) =>
-        class extends Peers {
+      AddressBook: (AddressBook) =>
+        class extends AddressBook {
           override checkSender(): null {
             return null;
           }
@@ -222,7 +233,7 @@ export const WIRE = {
   ),
 };
 
-/** Keys, sessions and leases: the same everywhere, each entry once, and nothing ends before its time. */
+/** Bugs in keys, sessions and leases: nondeterminism, repeated writes and early expiry. */
 export const DATABASE = {
   'applied-index-one-entry-behind': replace(() => import('../../../../lib/kv/tables/meta.ts'), {
     writeMeta: (real, table, meta) => {
@@ -233,14 +244,13 @@ export const DATABASE = {
   'wall-clock-in-the-database': replace(() => import('../../../../lib/kv/expiry.ts'), {
     advanceLogTime: (real, expiring, ms) => real(expiring, ms + (Date.now() % 7)),
   }),
-  'writes-do-not-prolong-their-session': replace(() => import('../../../../lib/kv/expiry.ts'), {
+  'writes-do-not-renew-session': replace(() => import('../../../../lib/kv/expiry.ts'), {
     renewSession: () => {},
   }),
-  'time-that-others-wrote-down-counted-again': replace(
-    () => import('../../../../lib/raft/log-clock.ts'),
-    { trackLeaderClock: () => {} },
-  ),
-  'replies-of-a-session-lost-with-the-batch': replace(
+  'log-time-counted-twice': replace(() => import('../../../../lib/raft/log-clock.ts'), {
+    trackLeaderClock: () => {},
+  }),
+  'cached-replies-lost-after-batch': replace(
     () => import('../../../../lib/kv/tables/reply-cache.ts'),
     {
       ReplyCache: (ReplyCache) =>
@@ -251,7 +261,7 @@ export const DATABASE = {
         },
     },
   ),
-  'forgotten-writes-are-done-again': replace(
+  'acknowledged-writes-applied-again': replace(
     () => import('../../../../lib/kv/tables/reply-cache.ts'),
     {
       ReplyCache: (ReplyCache) =>
@@ -262,7 +272,7 @@ export const DATABASE = {
         },
     },
   ),
-  'key-goes-with-a-lease-that-it-had-before': replace(
+  'key-deleted-with-its-previous-lease': replace(
     () => import('../../../../lib/kv/tables/leases.ts'),
     {
       LeaseTable: (LeaseTable) =>
@@ -273,9 +283,9 @@ export const DATABASE = {
   ),
 };
 
-/** No write is lost by these, and users suffer all the same. */
+/** Bugs that lose no data but hurt latency or availability. */
 export const SERVICE = {
-  'leader-that-one-server-answers-stays': replace(
+  'check-quorum-satisfied-by-one-follower': replace(
     () => import('../../../../lib/raft/leader-lease.ts'),
     {
       lastQuorumContactAt: (real, state, leader) =>
@@ -285,11 +295,11 @@ export const SERVICE = {
         ),
     },
   ),
-  'nobody-is-loyal-to-a-leader': replace(() => import('../../../../lib/raft/election.ts'), {
+  'pre-vote-ignores-recent-leader': replace(() => import('../../../../lib/raft/election.ts'), {
     onPreVote: (real, state, from, m, out) =>
       real({ ...state, role: { name: 'follower', leader: from, lastContactAt: 0 } }, from, m, out),
   }),
-  'requests-cut-off-with-a-leader-wait-for-their-deadline': replace(
+  'writes-at-deposed-leader-wait-for-timeout': replace(
     () => import('../../../../lib/server/requests/pending.ts'),
     {
       PendingTable: (PendingTable) =>
@@ -300,27 +310,30 @@ export const SERVICE = {
         },
     },
   ),
-  'waits-for-a-beat-after-a-loss': replace(() => import('../../../../lib/raft/state/progress.ts'), {
-    recordMatch: (real, progress, index, base) => {
-      const hasLost = progress.mode === 'probe' && progress.match > 0;
-      real(progress, index, base);
-      if (!hasLost) return;
-      progress.mode = 'probe';
-      progress.probeSent = true;
+  'replication-waits-for-heartbeat-after-loss': replace(
+    () => import('../../../../lib/raft/state/progress.ts'),
+    {
+      recordMatch: (real, progress, index, base) => {
+        const hasLost = progress.mode === 'probe' && progress.match > 0;
+        real(progress, index, base);
+        if (!hasLost) return;
+        progress.mode = 'probe';
+        progress.probeSent = true;
+      },
     },
-  }),
+  ),
 };
 
-/** Programs that work one at a time, by a lock or an election. */
-export const TURNS = {
-  'office-ends-only-when-a-timer-runs': replace(
+/** Bugs in the lock and election recipes. */
+export const RECIPES = {
+  'lock-expiry-noticed-only-by-timer': replace(
     () => import('../../../../lib/client/recipes/lock.ts'),
     {
       Lock: (Lock) =>
         class extends Lock {
-          readonly #seen = super.signal;
+          readonly #cached = super.signal;
           override get signal(): AbortSignal {
-            return this.#seen;
+            return this.#cached;
           }
         },
     },
@@ -338,23 +351,23 @@ export const TURNS = {
         },
     },
   ),
-  'dead-holders-waited-for-a-hundred-times-as-long': replace(
+  'lease-ttl-multiplied-by-100': replace(
     () => import('../../../../lib/client/recipes/keep-alive-lease.ts'),
     {
       KeepAliveLease: (KeepAliveLease) =>
         Object.create(KeepAliveLease, {
           open: {
-            value: (client: never, ttlMs: number, ...given: [never, never]) =>
-              KeepAliveLease.open(client, 100 * ttlMs, ...given),
+            value: (client: never, ttlMs: number, ...args: [never, never]) =>
+              KeepAliveLease.open(client, 100 * ttlMs, ...args),
           },
         }),
     },
   ),
 };
 
-/** Every committed change once and in order, for those who watch a part of the keys. */
+/** Bugs that make a watch miss or reorder changes. */
 export const WATCH = {
-  'a-gap-is-no-gap': replace(() => import('../../../../lib/client/watch/sequence.ts'), {
+  'watch-ignores-gaps': replace(() => import('../../../../lib/client/watch/sequence.ts'), {
     ChangeSequencer: (ChangeSequencer) =>
       class extends ChangeSequencer {
         override accept(range: RevisionRange) {
@@ -362,7 +375,7 @@ export const WATCH = {
         }
       },
   }),
-  'a-change-vouches-for-all-before-it': replace(
+  'watch-range-starts-at-rev-0': replace(
     () => import('../../../../lib/client/watch/revision-range.ts'),
     {
       extractPrefixRanges: (real, event, bytes) =>

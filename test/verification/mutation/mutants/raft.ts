@@ -4,12 +4,12 @@ import type { EntryId } from '../../../../lib/raft/types.ts';
 import { withOverrides } from '../../../../lib/sim/env/instrumented.ts';
 import { patch, replace } from '../inject.ts';
 
-/** Who may lead, by whose votes, and for how long. */
+/** Bugs in elections and in stepping down. */
 export const ELECTIONS = {
   'vote-granted-before-it-is-durable': replace(() => import('../../../../lib/raft/message.ts'), {
     REQUIRES_SYNC: (real) => patch(real, { RequestVoteReply: false as true }),
   }),
-  'votes-of-half-are-enough': replace(() => import('../../../../lib/raft/membership/quorum.ts'), {
+  'half-of-the-votes-wins': replace(() => import('../../../../lib/raft/membership/quorum.ts'), {
     tally: (real, configuration, votes) => {
       const agreeing = configuration.voters.filter((id) => votes.get(id) === true);
       return agreeing.length * 2 >= configuration.voters.length
@@ -20,74 +20,84 @@ export const ELECTIONS = {
   'logs-compared-by-index': replace(() => import('../../../../lib/raft/types.ts'), {
     isUpToDate: (_, a, b) => a.index >= b.index,
   }),
-  'timeouts-all-alike': replace(() => import('../../../../lib/raft/state/state.ts'), {
+  'election-timeout-not-randomized': replace(() => import('../../../../lib/raft/state/state.ts'), {
     restartElectionTimer: (_, state) => {
       state.electionDeadline = state.now + state.settings.electionMsMin;
     },
   }),
-  'chance-from-outside': replace(() => import('../../../../lib/raft/state/state.ts'), {
-    restartElectionTimer: (real, state) => {
-      state.random = Math.floor(Math.random() * 2 ** 32);
-      real(state);
+  'election-timeout-uses-math-random': replace(
+    () => import('../../../../lib/raft/state/state.ts'),
+    {
+      restartElectionTimer: (real, state) => {
+        state.random = Math.floor(Math.random() * 2 ** 32);
+        real(state);
+      },
     },
-  }),
-  'silent-to-a-leader-of-a-lower-term': replace(() => import('../../../../lib/raft/step.ts'), {
+  ),
+  'no-reply-to-stale-leader': replace(() => import('../../../../lib/raft/step.ts'), {
     step: (real, state, turn) => {
-      const outcome = real(state, turn);
-      const isWord = ({ message: m }: (typeof outcome.messages)[number]): boolean =>
+      const output = real(state, turn);
+      const isStaleLeaderReply = ({ message: m }: (typeof output.messages)[number]): boolean =>
         m.kind === 'HeartbeatReply' && m.round === 0;
-      return patch(outcome, { messages: outcome.messages.filter((mail) => !isWord(mail)) });
+      return patch(output, {
+        messages: output.messages.filter((envelope) => !isStaleLeaderReply(envelope)),
+      });
     },
   }),
-  'leader-whose-disk-is-stuck-stays': replace(() => import('../../../../lib/raft/timeouts.ts'), {
+  'leader-ignores-disk-stall': replace(() => import('../../../../lib/raft/timeouts.ts'), {
     checkTimeouts: (real, state, out) => withoutStall(state, () => real(state, out)),
     nextDeadline: (real, state) => withoutStall(state, () => real(state)),
   }),
 };
 
-/** A leader takes no notice of what its disk owes it. */
-function withoutStall<T>(state: RaftState, look: () => T): T {
+/**
+ * Runs a function while hiding a leader's pending disk writes, so that it cannot detect a stall.
+ */
+function withoutStall<T>(state: RaftState, run: () => T): T {
   const since = state.unpersistedSince;
   if (state.role.name === 'leader') state.unpersistedSince = null;
-  const seen = look();
+  const result = run();
   state.unpersistedSince ??= since;
-  return seen;
+  return result;
 }
 
-/** The log in memory, and what a turn hands out of it. */
+/** Bugs in the in-memory log and in the writes that a turn outputs. */
 export const LOG = {
-  'news-of-an-older-write-believed': replace(() => import('../../../../lib/raft/log/log.ts'), {
-    Log: (Log) =>
-      class extends Log {
-        override markPersisted(last: number): void {
-          super.markPersisted(Math.min(last, this.last.index), this.epoch);
-        }
-      },
-  }),
-  'entries-not-written-when-the-term-moves': replace(() => import('../../../../lib/raft/step.ts'), {
+  'stale-persist-acknowledgement-accepted': replace(
+    () => import('../../../../lib/raft/log/log.ts'),
+    {
+      Log: (Log) =>
+        class extends Log {
+          override markPersisted(last: number): void {
+            super.markPersisted(Math.min(last, this.last.index), this.epoch);
+          }
+        },
+    },
+  ),
+  'entries-not-written-on-term-change': replace(() => import('../../../../lib/raft/step.ts'), {
     step: (real, state, turn) => {
-      const outcome = real(state, turn);
-      const { write } = outcome;
-      return write?.hard ? patch(outcome, { write: { ...write, entries: [] } }) : outcome;
+      const output = real(state, turn);
+      const { write } = output;
+      return write?.hard ? patch(output, { write: { ...write, entries: [] } }) : output;
     },
   }),
 };
 
-/** What followers hold, and what a leader believes that they hold. */
+/** Bugs in log replication and in the leader's tracking of its followers. */
 export const REPLICATION = {
-  'acknowledges-before-the-disk-has-it': replace(() => import('../../../../lib/raft/message.ts'), {
-    REQUIRES_SYNC: (real) => patch(real, { AppendEntriesReply: false as true }),
-  }),
-  'term-of-the-entry-before-not-compared': replace(
-    () => import('../../../../lib/raft/follower.ts'),
+  'entries-acknowledged-before-they-are-durable': replace(
+    () => import('../../../../lib/raft/message.ts'),
     {
-      onAppendEntries: (real, state, from, m, out) => {
-        const term = state.log.termAt(m.prev.index) ?? m.prev.term;
-        real(state, from, { ...m, prev: { ...m.prev, term } }, out);
-      },
+      REQUIRES_SYNC: (real) => patch(real, { AppendEntriesReply: false as true }),
     },
   ),
-  'beat-commits-whatever-is-in-its-place': replace(
+  'previous-term-not-compared': replace(() => import('../../../../lib/raft/follower.ts'), {
+    onAppendEntries: (real, state, from, m, out) => {
+      const term = state.log.termAt(m.prev.index) ?? m.prev.term;
+      real(state, from, { ...m, prev: { ...m.prev, term } }, out);
+    },
+  }),
+  'heartbeat-commits-without-term-check': replace(
     () => import('../../../../lib/raft/follower.ts'),
     {
       onHeartbeat: (real, state, from, m, out) => {
@@ -96,7 +106,7 @@ export const REPLICATION = {
       },
     },
   ),
-  'conflict-not-gone-back-for': replace(() => import('../../../../lib/raft/state/progress.ts'), {
+  'log-conflict-ignored': replace(() => import('../../../../lib/raft/state/progress.ts'), {
     recordConflict: () => {},
   }),
   'one-message-too-many-in-flight': replace(
@@ -108,12 +118,9 @@ export const REPLICATION = {
       },
     },
   ),
-  'lost-acknowledgement-not-asked-for': replace(
-    () => import('../../../../lib/raft/replication.ts'),
-    {
-      sendEmptyAppend: () => {},
-    },
-  ),
+  'lost-acknowledgement-not-retried': replace(() => import('../../../../lib/raft/replication.ts'), {
+    sendEmptyAppend: () => {},
+  }),
   'entry-of-an-old-term-committed-by-counting': replace(
     () => import('../../../../lib/raft/commit.ts'),
     {
@@ -127,7 +134,7 @@ export const REPLICATION = {
       },
     },
   ),
-  'leader-counts-what-it-has-not-stored': replace(() => import('../../../../lib/raft/commit.ts'), {
+  'leader-counts-its-unpersisted-entries': replace(() => import('../../../../lib/raft/commit.ts'), {
     advanceCommit: (real, state, leader) => {
       const { log } = state;
       const copy = patch(state, { log: withOverrides(log, { persisted: log.last.index }) });
@@ -137,26 +144,22 @@ export const REPLICATION = {
   }),
 };
 
-/** Reads without the log, and an office that is handed over. */
+/** Bugs in ReadIndex, leader leases and leadership transfer. */
 export const READS = {
-  'read-without-a-round': replace(() => import('../../../../lib/raft/leader-lease.ts'), {
+  'read-without-heartbeat-round': replace(() => import('../../../../lib/raft/leader-lease.ts'), {
     confirmedRound: (_, _state, leader) => leader.round,
   }),
-  'read-before-an-entry-of-the-term-is-committed': replace(
-    () => import('../../../../lib/raft/state/state.ts'),
-    { hasCommitted: () => true },
-  ),
-  'lease-outlives-a-nomination': replace(() => import('../../../../lib/raft/leader-lease.ts'), {
+  'read-before-first-commit-of-term': replace(() => import('../../../../lib/raft/state/state.ts'), {
+    hasCommitted: () => true,
+  }),
+  'lease-outlives-timeout-now': replace(() => import('../../../../lib/raft/leader-lease.ts'), {
     holdsLease: (real, state, leader) =>
       real({ ...state, transfer: null }, { ...leader, sentTimeoutNow: false }),
   }),
-  'restarted-voter-is-loyal-to-nobody': replace(
-    () => import('../../../../lib/raft/state/init.ts'),
-    {
-      createState: (real, boot) => real({ ...boot, lastContactAt: Number.NEGATIVE_INFINITY }),
-    },
-  ),
-  'lease-counts-from-the-answer': replace(() => import('../../../../lib/raft/leader-lease.ts'), {
+  'restarted-voter-votes-immediately': replace(() => import('../../../../lib/raft/state/init.ts'), {
+    createState: (real, boot) => real({ ...boot, lastContactAt: Number.NEGATIVE_INFINITY }),
+  }),
+  'lease-starts-at-reply-time': replace(() => import('../../../../lib/raft/leader-lease.ts'), {
     renewLease: (real, state, leader) => {
       const { lease } = leader;
       const before = lease.confirmedAt;
@@ -166,7 +169,7 @@ export const READS = {
   }),
 };
 
-/** Who takes part, while that changes. */
+/** Bugs in membership changes, cluster versions and cluster IDs. */
 export const MEMBERSHIP = {
   'one-half-of-a-joint-configuration-elects': replace(
     () => import('../../../../lib/raft/membership/quorum.ts'),
@@ -174,34 +177,34 @@ export const MEMBERSHIP = {
       tally: (real, configuration, votes) => real({ ...configuration, outgoing: [] }, votes),
     },
   ),
-  'other-voters-at-once': replace(() => import('../../../../lib/raft/membership/change.ts'), {
+  'joint-consensus-skipped': replace(() => import('../../../../lib/raft/membership/change.ts'), {
     applyChanges: (real, now, changes) => {
       const next = real(now, changes);
       return 'reason' in next ? next : patch(next, { outgoing: [] });
     },
   }),
-  'two-changes-at-once': replace(() => import('../../../../lib/raft/state/configurations.ts'), {
-    latestConfiguration: (real, known) => patch(real(known), { index: 0 }),
-  }),
+  'concurrent-membership-changes': replace(
+    () => import('../../../../lib/raft/state/configurations.ts'),
+    {
+      latestConfiguration: (real, known) => patch(real(known), { index: 0 }),
+    },
+  ),
   'configuration-stays-when-its-entry-is-replaced': replace(
     () => import('../../../../lib/raft/state/configurations.ts'),
     {
       spliceConfigurations: (real, state, found) => real(state, found, Number.POSITIVE_INFINITY),
     },
   ),
-  'learner-stands-for-election': replace(
-    () => import('../../../../lib/raft/state/configurations.ts'),
-    {
-      mayCampaign: (real, state) => real(state) || isMember(state.configuration, state.id),
-    },
-  ),
+  'learner-campaigns': replace(() => import('../../../../lib/raft/state/configurations.ts'), {
+    mayCampaign: (real, state) => real(state) || isMember(state.configuration, state.id),
+  }),
   'learner-is-never-promoted': replace(
     () => import('../../../../lib/raft/membership/catch-up.ts'),
     {
       isCaughtUp: () => false,
     },
   ),
-  'used-before-it-is-committed': replace(
+  'version-used-before-commit': replace(
     () => import('../../../../lib/raft/state/configurations.ts'),
     {
       committedVersion: (_, { configurations }) =>
@@ -214,18 +217,17 @@ export const MEMBERSHIP = {
       return real({ ...configuration, voters: [...voters, ...learners] }, reached);
     },
   }),
-  'every-history-the-same': replace(() => import('../../../../lib/raft/membership/cluster-id.ts'), {
+  'constant-cluster-id': replace(() => import('../../../../lib/raft/membership/cluster-id.ts'), {
     generateClusterId: () => 1,
   }),
 };
 
-/** The state machine as it was, in place of the log. */
+/** Bugs in snapshots and log compaction. */
 export const SNAPSHOTS = {
-  'snapshot-not-sent-again-after-it-was-given-up': replace(
-    () => import('../../../../lib/raft/state/progress.ts'),
-    { finishSnapshot: () => {} },
-  ),
-  'own-part-forgotten-with-the-log': replace(
+  'failed-snapshot-not-resent': replace(() => import('../../../../lib/raft/state/progress.ts'), {
+    finishSnapshot: () => {},
+  }),
+  'past-membership-lost-in-compaction': replace(
     () => import('../../../../lib/raft/state/configurations.ts'),
     {
       compactConfigurations: (real, state, base) => {
@@ -235,7 +237,7 @@ export const SNAPSHOTS = {
       },
     },
   ),
-  'whoever-lets-go-of-a-configuration-has-taken-part': replace(
+  'compaction-implies-past-membership': replace(
     () => import('../../../../lib/raft/state/configurations.ts'),
     {
       compactConfigurations: (real, state, base) => {
@@ -245,7 +247,7 @@ export const SNAPSHOTS = {
       },
     },
   ),
-  'log-that-parts-from-a-snapshot-is-kept': replace(
+  'log-conflicting-with-snapshot-is-kept': replace(
     () => import('../../../../lib/raft/snapshot.ts'),
     {
       onSnapshotReceived: (real, state, input, out) => {
@@ -255,7 +257,7 @@ export const SNAPSHOTS = {
       },
     },
   ),
-  'snapshot-holds-what-older-programs-do-not-read': replace(
+  'snapshot-has-fields-unknown-to-older-versions': replace(
     () => import('../../../../lib/raft/log/snapshot.ts'),
     {
       toSnapshotMembership: (real, at) => patch(real(at), { configuration: at.configuration }),

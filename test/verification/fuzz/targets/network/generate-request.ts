@@ -45,7 +45,7 @@ export function hostileValue(random: Prng): unknown {
 }
 
 function listOf(random: Prng, item: () => unknown): unknown[] {
-  const length = random.happens(0.02) ? random.pick([64, 65, 128, 129]) : random.whole(0, 3);
+  const length = random.happens(0.02) ? random.pick([64, 65, 128, 129]) : random.integer(0, 3);
   return length > 3 ? new Array(length).fill(item()) : Array.from({ length }, item);
 }
 
@@ -75,8 +75,8 @@ const PLAUSIBLE: Record<Argument['type'], (random: Prng, argument: Argument) => 
   boolean: (random) => random.happens(0.5),
   mode: (random) => random.pick(['linearizable', 'lease', 'stale']),
   quorum: (random) => listOf(random, () => random.pick(NUMBERS)),
-  member: (random) => random.whole(1, 3),
-  endpoint: (random) => `tcp://node.invalid:${random.whole(0, 66_000)}`,
+  member: (random) => random.integer(1, 3),
+  endpoint: (random) => `tcp://node.invalid:${random.integer(0, 66_000)}`,
   node: (random, { fields = {} }) => argumentsFor(fields, random),
   conditions: (random) => listOf(random, () => argumentsFor(CONDITION, random)),
   steps: (random) => listOf(random, () => step(random)),
@@ -99,16 +99,16 @@ export function generateRequest(random: Prng): Buffer {
   const number = (usual: number): unknown => (random.happens(0.12) ? random.pick(NUMBERS) : usual);
   const args = argumentsFor(TABLE[op]?.args ?? {}, random);
   const fields = Object.entries({
-    id: number(random.whole(0, 70_000)),
+    id: number(random.integer(0, 70_000)),
     op,
     ...((random.happens(0.2) || 'atLeast' in args) && { timeout: number(50) }),
     ...(random.happens(0.05) && { history: number(7) }),
-    ...(random.happens(0.35) && { session: number(SESSION), seq: number(random.whole(1, 5)) }),
+    ...(random.happens(0.35) && { session: number(SESSION), seq: number(random.integer(1, 5)) }),
     ...(random.happens(0.05) && { acked: number(0) }),
     ...args,
   });
   // Any field can come last, where a parser is most likely to read past the end.
-  fields.push(...fields.splice(0, random.whole(0, fields.length)));
+  fields.push(...fields.splice(0, random.integer(0, fields.length)));
   return pack(Object.fromEntries(fields));
 }
 

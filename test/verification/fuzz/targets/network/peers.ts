@@ -31,7 +31,7 @@ const LIMITS = { recordBytes: 1 << 20 };
 const CHECKSUM_BYTES = 4;
 const ITEMS = [1, 2].map((internalId) => ({ internalId, frame: Buffer.from('a request') }));
 const last = { index: 3, term: 1 };
-const BEAT = { kind: 'Heartbeat', term: 2, commit: last, round: 4 } as const;
+const HEARTBEAT = { kind: 'Heartbeat', term: 2, commit: last, round: 4 } as const;
 
 function raftMessages(): readonly Message[] {
   const entries = [4, 5].map((index) => makeEntry(index, 2, 'command', Buffer.from('payload')));
@@ -39,7 +39,7 @@ function raftMessages(): readonly Message[] {
   const snapshot = { ...last, configuration, configurationIndex: 1, rev: 2, bytes: 9, checksum: 7 };
   const progress = { index: 3, checksum: 7, offset: 4, granted: 9 };
   return [
-    BEAT,
+    HEARTBEAT,
     { kind: 'PreVote', term: 2, last },
     { kind: 'PreVoteReply', term: 2, granted: true },
     { kind: 'RequestVote', term: 2, last, isTransfer: true },
@@ -102,7 +102,7 @@ export const peerMessages: FuzzTarget = {
       samples: messages.map(({ header }) => header),
       generate(random) {
         const { value } = unpack(random.pick(messages).header) as { value: unknown[] };
-        return pack(value.with(random.whole(0, value.length - 1), hostileValue(random)));
+        return pack(value.with(random.integer(0, value.length - 1), hostileValue(random)));
       },
       check(input, random) {
         decode([input]);
@@ -130,14 +130,14 @@ export const forwardedBatches: FuzzTarget = {
 export const heartbeats: FuzzTarget = {
   name: 'peer-heartbeats',
   start() {
-    const event = { node: 1, at: 1, seq: 1, ...createHeartbeatFields(BEAT, SENDER) };
+    const event = { node: 1, at: 1, seq: 1, ...createHeartbeatFields(HEARTBEAT, SENDER) };
     return {
       samples: [pack(event)],
       generate: (random) => withHostileFields(event, random),
       check(input) {
-        const beat = decodeHeartbeat(Buffer.from(HEARTBEAT_TOPIC), input, RECEIVER);
+        const decoded = decodeHeartbeat(Buffer.from(HEARTBEAT_TOPIC), input, RECEIVER);
         // The checksum rejects any change to what the heartbeat says.
-        if (typeof beat !== 'string') deepStrictEqual(beat.heartbeat, BEAT);
+        if (typeof decoded !== 'string') deepStrictEqual(decoded.heartbeat, HEARTBEAT);
       },
     };
   },

@@ -74,9 +74,9 @@ export async function createLmdbFile(path: string): Promise<Buffer> {
 /** Changes numbers at the start or the end of a page, where its header and its first node are. */
 function withDamagedPage(file: Buffer, pageBytes: number, random: Prng): Buffer {
   const copy = Buffer.from(file);
-  const page = random.whole(0, file.length / pageBytes - 1) * pageBytes;
-  for (let left = random.whole(1, 3); left > 0; left -= 1) {
-    const offset = 2 * random.whole(0, random.pick([16, 80]));
+  const page = random.integer(0, file.length / pageBytes - 1) * pageBytes;
+  for (let left = random.integer(1, 3); left > 0; left -= 1) {
+    const offset = 2 * random.integer(0, random.pick([16, 80]));
     const at = page + (random.happens(0.7) ? offset : pageBytes - 2 - offset);
     copy.writeUInt16LE(random.pick([0, 1, 2, 3, 4, 5, pageBytes - 26, 0xffff]), at);
   }

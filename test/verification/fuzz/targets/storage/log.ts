@@ -78,7 +78,7 @@ function resealBatches(log: Buffer): void {
 function withChangedFields(log: Buffer, random: Prng): Buffer {
   const copy = Buffer.from(log);
   const batch = random.pick(batchOffsets(log));
-  for (let left = random.whole(1, 3); left > 0; left -= 1) {
+  for (let left = random.integer(1, 3); left > 0; left -= 1) {
     copy.writeUInt32LE(
       random.pick([0, 0, 1, 2, 3, 7, 512, 2 ** 32 - 1]),
       batch + random.pick(FIELDS),

@@ -43,7 +43,7 @@ function mutateBody(body: Buffer, random: Prng): Buffer {
     values.push(unpacked.value);
     at = unpacked.end;
   }
-  const chosen = random.whole(0, values.length - 1);
+  const chosen = random.integer(0, values.length - 1);
   const { state } = Object(values[chosen]) as { state?: unknown };
   if (state && random.happens(0.7))
     Object.assign(Object(values[chosen]), { state: mutateValue(state, random) });

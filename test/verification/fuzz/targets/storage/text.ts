@@ -99,7 +99,7 @@ const decoding: FuzzTarget = {
     ],
     async check(input, random) {
       const decoded = decodeText(input);
-      const cut = random.whole(0, input.length);
+      const cut = random.integer(0, input.length);
       const whole = await collectLines([input]);
       equal(
         'problem' in decoded,

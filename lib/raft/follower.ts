@@ -35,14 +35,14 @@ export const onAppendEntries: MessageHandler<'AppendEntries'> = (state, from, m,
   }
   const configurations = extractConfigurations(m.entries);
   if (typeof configurations === 'string')
-    return out.reportProtocolError(`server ${from} sends what cannot be: ${configurations}`);
+    return out.reportProtocolError(`node ${from} sent an invalid entry: ${configurations}`);
   const downgrade = checkVersionDowngrade(state, rejected, configurations);
   if (downgrade !== null)
-    return out.reportProtocolError(`server ${from} is not followed: ${downgrade}`);
+    return out.reportProtocolError(`rejected entries from node ${from}: ${downgrade}`);
   const { epoch, last } = state.log;
   if (!state.log.splice(m.entries, state.commit)) {
     out.reportProtocolError(
-      `server ${from} would replace committed entries after index ${m.prev.index}`,
+      `node ${from} tried to overwrite committed entries after index ${m.prev.index}`,
     );
     return;
   }
@@ -77,7 +77,8 @@ export function acceptLeader(state: RaftState, from: NodeId, out: OutputBuilder)
   const currentLeader = leaderOf(state);
   if (currentLeader !== null) {
     out.reportProtocolError(
-      `server ${from} claims to lead term ${state.hard.term}, which server ${currentLeader} leads`,
+      `node ${from} claims to be the leader of term ${state.hard.term}, ` +
+        `but node ${currentLeader} is the leader of that term`,
     );
     return false;
   }

@@ -61,7 +61,7 @@ export const onAppendEntriesReply: MessageHandler<'AppendEntriesReply'> = (state
   if (m.result === 'conflict') return recordConflict(progress, state.log, m.rejected, m.hint);
   if (m.index > state.log.last.index) {
     return out.reportProtocolError(
-      `server ${from} acknowledges index ${m.index}, which was never sent`,
+      `node ${from} acknowledged index ${m.index}, which was never sent`,
     );
   }
   recordMatch(progress, m.index, state.log);
@@ -81,7 +81,7 @@ export const onHeartbeatReply: MessageHandler<'HeartbeatReply'> = (state, from, 
   if (!progress || role.name !== 'leader') return;
   if (m.round > role.round) {
     return out.reportProtocolError(
-      `server ${from} answers beat ${m.round}, which was never published`,
+      `node ${from} replied to heartbeat round ${m.round}, which was never sent`,
     );
   }
   progress.round = Math.max(progress.round, m.round);
@@ -123,7 +123,11 @@ function checkLogRegression(
   if (!isCertain) return;
   out.logRegressions.push({ id: from, ackedIndex });
   out.reportProtocolError(
-    `server ${from} has lost what was on its disk: its log ends at entry ${last.index}, and it had acknowledged entry ${ackedIndex}. Either an older copy of its data was put in place or runs besides it, or the disk loses writes in a power cut. Bring the data back as they were, or remove server ${from} and add it anew, with an empty directory`,
+    `node ${from} has lost acknowledged entries: its log ends at index ${last.index}, but it ` +
+      `acknowledged index ${ackedIndex}. Either it was started from an older copy of its data, ` +
+      'a second process is running from such a copy, or its disk loses writes on power failure. ' +
+      `Restore the current data directory, or remove node ${from} and add it again with an ` +
+      'empty directory',
   );
 }
 

@@ -172,17 +172,18 @@ export type RejectedRequests = RequestIds & {
 
 /** Why something is refused, and what there is to say of it unless `Refused.why` says more. */
 export const REJECTION_MESSAGES = {
-  NotLeader: 'this server does not lead',
-  Busy: 'the leader holds as many uncommitted bytes as it may',
-  Transferring: 'the leader is handing over its office: try again in a moment',
-  ConfigInProgress: 'another change of who takes part is under way',
-  BadChange: 'who takes part cannot be changed like this',
-  NotAMember: 'only another voter of the cluster can be made the leader',
+  NotLeader: 'this node is not the leader',
+  Busy: 'the leader has reached its limit of uncommitted bytes; retry with backoff',
+  Transferring: 'a leadership transfer is in progress; retry shortly',
+  ConfigInProgress: 'another membership change is in progress; retry when it completes',
+  BadChange: 'the membership change is invalid',
+  NotAMember: 'leadership can only be transferred to another voter',
   NotReady:
-    'the node that was to lead could not be reached, or brought up to date in time; nothing has changed',
-  TransferReplaced: 'another transfer took the place of this one',
+    'the transfer target was unreachable or did not catch up in time; the leader is unchanged',
+  TransferReplaced: 'the leadership transfer was replaced by a later one',
   TransferUnknown:
-    'the node that was to lead was told so, but has not been heard as leader; it may yet lead',
+    'the transfer target was told to start an election but is not known to have won; ' +
+    'it may still become leader',
 } as const;
 export type RaftRejectionReason = keyof typeof REJECTION_MESSAGES;
 

@@ -27,7 +27,7 @@ export function replicate(state: RaftState, leader: Leader, out: OutputBuilder):
 /** The log has let go of what this follower needs next: the newest snapshot stands for it. */
 function sendSnapshot(state: RaftState, to: NodeId, progress: Progress, out: OutputBuilder): void {
   const { snapshot, hard, now } = state;
-  assert(snapshot !== null, 'a log lets go only of what a snapshot stands for');
+  assert(snapshot !== null, 'a compacted log must have a snapshot');
   startSnapshot(progress, snapshot, now);
   out.snapshotActions.push({
     kind: 'send',
@@ -92,7 +92,7 @@ function sendAppendEntries(
   out: OutputBuilder,
 ): void {
   const { log, hard, role } = state;
-  assert(role.name === 'leader', 'only a leader sends entries');
+  assert(role.name === 'leader', 'only a leader may send entries');
   const index = progress.next - 1;
   const term = log.termAt(index);
   if (term === null) return recordMessageLoss(progress);

@@ -34,7 +34,9 @@ function warnIfStuck(
   if (role.name !== 'follower') return;
   if (now - role.lastContactAt < STUCK_AFTER_TIMEOUTS * settings.electionMsMax) return;
   out.warnings.push(
-    `entry ${leaderCommit.index} is committed, and this server does not stand for election because its log ends at ${log.last.index}: start the servers that hold it. If they are lost for good, and you accept to lose what they alone hold, restart this one`,
+    `cannot start an election: entry ${leaderCommit.index} is committed, but this node's log ` +
+      `ends at index ${log.last.index}. Start the nodes that have the entry. If they are ` +
+      'permanently lost and you accept losing the entries that only they had, restart this node',
   );
 }
 

@@ -242,10 +242,11 @@ export function readRecords(bytes: Buffer, recordBytesMax: number): readonly Ent
   let offset = 0;
   while (offset < bytes.length) {
     const entry = readRecord(bytes, offset, recordBytesMax);
-    if (typeof entry === 'string') return `record ${entries.length} of the run: bad ${entry}`;
+    if (typeof entry === 'string')
+      return `record ${entries.length} of the batch is invalid (${entry})`;
     const previous = entries.at(-1);
     if (previous && (entry.index !== previous.index + 1 || entry.term < previous.term)) {
-      return `record ${entries.length} of the run does not follow the one before it`;
+      return `record ${entries.length} of the batch has an out-of-order index or term`;
     }
     entries.push(entry);
     offset = entry.end;

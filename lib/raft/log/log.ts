@@ -142,7 +142,10 @@ export class Log {
   #push(entries: readonly Entry[]): void {
     let { index, term } = this.last;
     for (const entry of entries) {
-      assert(entry.index === index + 1 && entry.term >= term, 'no gaps, and terms never fall');
+      assert(
+        entry.index === index + 1 && entry.term >= term,
+        'log indexes must be consecutive and terms must not decrease',
+      );
       if (entry.term !== term || this.terms.length === 0) {
         this.terms.push({ term: entry.term, first: entry.index });
       }
@@ -187,7 +190,7 @@ export class Log {
   /** Lets go of all entries up to `index`, which this log knows and has on disk. */
   compact(index: Index): void {
     const term = this.termAt(index);
-    assert(term !== null && index <= this.persisted, 'only what is stored can be compacted');
+    assert(term !== null && index <= this.persisted, 'only persisted entries can be compacted');
     while ((this.terms[1]?.first ?? Number.POSITIVE_INFINITY) <= index + 1) this.terms.shift();
     const [oldest] = this.terms;
     if (index === this.last.index) this.terms = [];

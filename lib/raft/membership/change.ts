@@ -44,7 +44,7 @@ export function applyChanges(
   const ids = changes.map(changedNodeId);
   const duplicate = ids.find((id, i) => ids.indexOf(id) !== i);
   if (duplicate !== undefined)
-    return invalidChange(`server ${duplicate} is named twice in one change`);
+    return invalidChange(`node ${duplicate} appears more than once in the change`);
   let next = current;
   for (const change of changes) {
     const existing = current.members.find(({ id }) => id === changedNodeId(change));
@@ -53,7 +53,8 @@ export function applyChanges(
     next = applyChange(next, change, existing);
   }
   if (next === current) return current;
-  if (next.voters.length === 0) return invalidChange('no voter would be left');
+  if (next.voters.length === 0)
+    return invalidChange('the change would leave the cluster without voters');
   // of all changes together: two members may have changed places
   const remaining = next.members.filter(({ id }) => isMember(next, id));
   for (const member of remaining) {
@@ -61,7 +62,7 @@ export function applyChanges(
       ? undefined
       : remaining.find(sharesEndpointWith(member));
     if (other)
-      return invalidChange(`server ${other.id} is reached at an address of server ${member.id}`);
+      return invalidChange(`node ${other.id} already uses an address of node ${member.id}`);
   }
   return pruneMembers({ ...next, outgoing: next.voters === current.voters ? [] : current.voters });
 }
@@ -75,12 +76,13 @@ function validateChange(
   const id = changedNodeId(change);
   const isNew = !isMember(current, id);
   if (change.kind !== 'add') {
-    if (isNew) return { reason: 'NotAMember', detail: `server ${id} is not a member` };
+    if (isNew) return { reason: 'NotAMember', detail: `node ${id} is not a member` };
     if (change.kind !== 'update') return null;
     const { incarnation } = change.member;
     if (existing?.incarnation && incarnation !== null && existing.incarnation !== incarnation) {
       return invalidChange(
-        `server ${id} has another incarnation: it has lost what it promised; remove it, and add it anew`,
+        `node ${id} has a different incarnation, so it has lost its votes and acknowledged ` +
+          'entries; remove it and add it again',
       );
     }
     return validateVersion(current, change.member);
@@ -96,12 +98,13 @@ function validateChange(
   }
   if (existing && !matchesMember(existing, member)) {
     return invalidChange(
-      `server ${id} is a member already, with other data: update it, or remove it first`,
+      `node ${id} is already a member with a different address or incarnation; ` +
+        'update it, or remove it first',
     );
   }
   const isAlreadyVoter = change.as === 'learner' && current.voters.includes(id);
   return isAlreadyVoter
-    ? invalidChange(`server ${id} is a voter already: demote it to make it a learner`)
+    ? invalidChange(`node ${id} is already a voter; demote it to make it a learner`)
     : null;
 }
 
@@ -113,7 +116,8 @@ function validateVersion(
   const version = enabledVersion(current);
   if (supported === undefined || supported >= version) return null;
   return invalidChange(
-    `the program of server ${id} speaks version ${supported}, and the cluster has switched to version ${version}: start it with a program that speaks that (and without clusterVersion, if that holds it back)`,
+    `node ${id} supports cluster version ${supported} at most, but the cluster has enabled ` +
+      `version ${version}; upgrade the node, or raise or remove its clusterVersion setting`,
   );
 }
 

@@ -78,6 +78,6 @@ export function forSnapshot(configuration: Configuration): Configuration {
 /** What an operator does about a program that does not speak a version. */
 export function upgradeAdvice(version: number): string {
   return version > NEWEST_VERSION
-    ? `start a newer program, one that speaks version ${version}`
-    : `start it without the setting clusterVersion, or with ${version}`;
+    ? `upgrade raftmq to a release that supports cluster version ${version}`
+    : `remove the clusterVersion setting, or set it to ${version}`;
 }

@@ -56,21 +56,22 @@ export function toConfiguration(value: unknown): Configuration | string {
     !isNodeIdList(learners) ||
     !isNodeIdList(promoting)
   ) {
-    return 'a configuration whose voters, outgoing, learners or promoting are not lists of distinct ids';
+    return 'a configuration whose voters, outgoing, learners or promoting field is not a list of distinct node IDs';
   }
   if (!Array.isArray(members) || !members.every(isStoredMember)) {
-    return 'a configuration with a member that is none';
+    return 'a configuration with an invalid member';
   }
   if (!isNodeIdList(members.map(({ id }) => id)))
-    return 'a configuration that names a member twice';
+    return 'a configuration that lists a member twice';
   const learnerIds = new Set(learners);
-  if (voters.some((id) => learnerIds.has(id))) return 'a configuration with a voter that learns';
+  if (voters.some((id) => learnerIds.has(id)))
+    return 'a configuration with a node that is both a voter and a learner';
   if (!promoting.every((id) => learnerIds.has(id))) {
-    return 'a configuration that promotes who is no learner';
+    return 'a configuration that promotes a node that is not a learner';
   }
-  if (!isVersion(version)) return 'a configuration whose version is none';
+  if (!isVersion(version)) return 'a configuration with an invalid cluster version';
   if (!(history === undefined || isClusterId(history)))
-    return 'a configuration whose history is none';
+    return 'a configuration with an invalid cluster ID';
   return {
     voters,
     outgoing,

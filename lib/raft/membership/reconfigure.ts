@@ -39,7 +39,9 @@ export const onReconfigureRequested: InputHandler<'ReconfigureRequested'> = (
   for (const change of changes) {
     if (change.kind !== 'promote' || !current.learners.includes(change.id)) continue;
     if (isCaughtUp(state, leader, change.id)) continue;
-    const detail = `server ${change.id} has not caught up with the log: try again later, or let it be promoted when it has`;
+    const detail =
+      `node ${change.id} has not caught up with the log; retry later, ` +
+      'or add it as a voter so that it is promoted automatically';
     return out.reject([requestId], 'NotReady', detail);
   }
   const next = applyChanges(current, changes);
@@ -62,15 +64,16 @@ function checkNoChangeInProgress(
   leader: Leader,
   changes: readonly MembershipChange[],
 ): string | null {
-  if (!hasCommitted(state)) return 'this leader has not committed an entry of its term yet';
+  if (!hasCommitted(state))
+    return 'the leader has not committed an entry in its term yet; retry shortly';
   const { index, configuration } = latestConfiguration(state);
   if (configuration.outgoing.length > 0 || index > state.commit) {
-    return `the change at index ${index} is under way`;
+    return `the membership change at index ${index} is still in progress; retry when it completes`;
   }
   const added = changes.flatMap((change) => (change.kind === 'add' ? [change.member.id] : []));
   const departingId = added.find((id) => leader.departing.has(id));
   if (departingId === undefined) return null;
-  return `server ${departingId} is being told that it was removed: try again in a moment`;
+  return `the removal of node ${departingId} is still in progress; retry shortly`;
 }
 
 /**
@@ -93,7 +96,10 @@ function checkQuorumReachable(
   };
   if (isQuorum(next, isResponsive)) return null;
   const unresponsive = votersOf(next).filter((id) => !isResponsive(id));
-  return `of those that would vote no majority answers: start server ${unresponsive.join()} first, or remove it`;
+  return (
+    'the new configuration would have no reachable quorum; ' +
+    `start or remove node ${unresponsive.join()} first`
+  );
 }
 
 function appendConfiguration(state: RaftState, leader: Leader, configuration: Configuration): void {
@@ -145,7 +151,8 @@ function promoteLearners(
     .map(({ id }) => id);
   if (slow.length > 0) {
     out.warnings.push(
-      `server ${slow.join()} has not caught up in ${CATCH_UP_ROUNDS_MAX} rounds: it stays a learner and does not vote`,
+      `node ${slow.join()} did not catch up within ${CATCH_UP_ROUNDS_MAX} rounds ` +
+        'and remains a non-voting learner',
     );
     return { ...current, promoting: current.promoting.filter((id) => !slow.includes(id)) };
   }
@@ -154,7 +161,7 @@ function promoteLearners(
     current,
     ready.map((id) => ({ kind: 'promote', id })),
   );
-  assert(!('reason' in next), 'a learner can become a voter');
+  assert(!('reason' in next), 'promoting a learner must be a valid change');
   return next === current ? null : next;
 }
 

@@ -126,7 +126,10 @@ export function checkVersionDowngrade(
     if (index <= state.commit) continue;
     const version = enabledVersion(configuration);
     if (version < previous) {
-      return `entry ${index} is a configuration of version ${version}, after one of version ${previous}: its leader runs an older program`;
+      return (
+        `entry ${index} lowers the cluster version from ${previous} to ${version}; ` +
+        'the leader is running an older release of raftmq'
+      );
     }
     previous = version;
   }

@@ -1,8 +1,10 @@
 /**
- * A replicated state machine of your own: a counter. `add { by }` adds to it and replies with the sum; `sum` reads it.
+ * A custom replicated state machine: a counter. `add { by }` increments it and returns the sum, and
+ * `sum` reads it.
  *
- * It keeps its state in memory only, and that is fine: what a machine holds is an image of the log, so it starts
- * empty and the log is applied to it again. `embed.ts` runs it, `simulate.ts` tries it in trouble.
+ * The state lives only in memory. That is safe because the node replays the log into an empty state
+ * machine at startup. `embed.ts` runs the counter in a cluster, and `simulate.ts` tests it with
+ * fault injection.
  */
 import {
   type Applied,
@@ -26,13 +28,13 @@ export class Counter implements StateMachine {
     return op === 'add' ? 'write' : op === 'sum' ? 'read' : null;
   }
 
-  /** Runs on the leader, before anything is in the log. */
+  /** Validates a request on the leader, before it is appended to the log. */
   check(request: Request): Refusal | null {
     if (request.op === 'sum' || by(request) !== null) return null;
-    return refuse('BAD_REQUEST', 'add takes `by`, an integer of 0 or more');
+    return refuse('BAD_REQUEST', 'add requires `by`, a non-negative integer');
   }
 
-  /** Runs on every node, with the same entries in the same order. */
+  /** Applies committed entries. Every node receives the same entries in the same order. */
   apply(entries: readonly Entry[]): readonly Applied[] {
     return entries.map((entry) => {
       const { index } = entry;

@@ -1,5 +1,5 @@
 /**
- * One of several programs leads, and another one takes over when it ends.
+ * Elects one leader among several processes. Another process takes over when the leader exits.
  *
  *     RAFTMQ_ENDPOINTS=tcp://127.0.0.1:7201 node dist/examples/elect.js
  */
@@ -10,8 +10,8 @@ const client = connect({ endpoints: RAFTMQ_ENDPOINTS.split(',') });
 const election = client.election<string>('reports');
 
 const leadership = await election.campaign(`process ${process.pid}`, { ttlMs: 5000 });
-console.log('leads:', (await election.leader())?.value);
-const work = setInterval(() => console.log('works'), 100);
+console.log('leader:', (await election.leader())?.value);
+const work = setInterval(() => console.log('working'), 100);
 leadership.signal.addEventListener('abort', () => clearInterval(work));
 
 setTimeout(async () => {

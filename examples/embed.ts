@@ -1,5 +1,5 @@
 /**
- * Runs a replicated state machine of your own: the counter, which three nodes agree on, in one process.
+ * Runs a custom state machine, the counter, on a three-node cluster inside one process.
  *
  *     node dist/examples/embed.js
  */
@@ -11,7 +11,7 @@ import { connect } from 'raftmq';
 import { createConfig, runNode, SILENT } from 'raftmq/node';
 import { Counter } from './counter.ts';
 
-/** Ports that are free now; held open until all are found, so that each is another one. */
+/** Finds free ports. Each stays open until all are found, so that they are distinct. */
 async function freePorts(count: number): Promise<readonly number[]> {
   const servers = Array.from({ length: count }, () => createServer());
   for (const server of servers) {
@@ -39,8 +39,8 @@ async function main(): Promise<void> {
   );
   const client = connect({ endpoints: nodes.map((node) => node.client) });
   const sums = await Promise.all([1, 2, 3, 4].map((n) => client.request('add', { by: n })));
-  console.log('sums after each of four adds:', sums.map((reply) => reply['sum']).join(', '));
-  console.log('what the cluster agrees on:', (await client.request('sum'))['sum']);
+  console.log('sum after each add:', sums.map((reply) => reply['sum']).join(', '));
+  console.log('final sum:', (await client.request('sum'))['sum']);
 
   await client.close();
   await Promise.all(running.map((node) => node.stop()));

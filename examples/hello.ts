@@ -1,5 +1,5 @@
 /**
- * Writes a value, reads it, and counts how often that was done.
+ * Writes a value, reads it back, and increments a counter.
  *
  *     RAFTMQ_ENDPOINTS=tcp://127.0.0.1:7201 node dist/examples/hello.js
  */
@@ -11,7 +11,7 @@ const client = connect({ endpoints: RAFTMQ_ENDPOINTS.split(',') });
 await client.put('greeting', { text: 'hello', from: process.pid });
 const { value, rev } = await client.get<{ text: string }>('greeting');
 console.log(`${value?.text}, at rev ${rev}`);
-// another program may count at the same time: none of the two is lost
+// `update` retries on a conflict, so concurrent increments are not lost.
 console.log('greetings:', await client.update<number>('greetings', (count = 0) => count + 1));
 
 await client.close();

@@ -1,5 +1,5 @@
 /**
- * A job that only one program at a time may do, however many are started.
+ * Uses a distributed lock so that only one process at a time runs a job.
  *
  *     RAFTMQ_ENDPOINTS=tcp://127.0.0.1:7201 node dist/examples/lock.js
  */
@@ -11,9 +11,9 @@ const client = connect({ endpoints: RAFTMQ_ENDPOINTS.split(',') });
 const lock = await client.lock('reports', { ttlMs: 5000 });
 try {
   for (let page = 1; page <= 3; page++) {
-    // the lock may be gone: this program stood still, or could not reach the cluster
+    // The lock may have expired if this process was paused or could not reach the cluster.
     lock.signal.throwIfAborted();
-    console.log(`writes page ${page} with fence ${lock.fence}`);
+    console.log(`writing page ${page} with fence ${lock.fence}`);
   }
 } finally {
   await lock.release();

@@ -1,5 +1,6 @@
 /**
- * A queue of jobs for any number of workers. Each job is done by one of them; if that one dies, by another.
+ * A job queue for any number of workers. One worker claims each job; if it dies, another takes
+ * over.
  *
  *     RAFTMQ_ENDPOINTS=tcp://127.0.0.1:7201 node dist/examples/queue.js
  */
@@ -9,13 +10,15 @@ const { RAFTMQ_ENDPOINTS = 'tcp://127.0.0.1:7201,tcp://127.0.0.1:7202' } = proce
 const client = connect({ endpoints: RAFTMQ_ENDPOINTS.split(',') });
 const JOBS = 5;
 
-/** The oldest job that nobody else has taken, or null. What was taken is free again when the lease ends. */
+/**
+ * Claims the first unclaimed job, or returns null. The claim is released when the lease expires.
+ */
 async function claimJob(lease: number): Promise<string | null> {
   const { entries } = await client.prefix('queue/jobs/');
   for (const { key } of entries) {
     const claimKey = key.replace('jobs', 'taken');
     const { swapped } = await client.cas(claimKey, { absent: true }, null, { lease });
-    // it may have been done since the jobs were listed
+    // Another worker may have finished the job since it was listed.
     if (swapped && (await client.get(key)).found) return key;
     if (swapped) await client.delete(claimKey);
   }
@@ -29,7 +32,7 @@ async function work(name: string): Promise<void> {
   for (;;) {
     const job = await claimJob(lease.id);
     if (job !== null) {
-      console.log(`${name} does ${job}`);
+      console.log(`${name} processes ${job}`);
       await client.delete(job);
       await client.delete(job.replace('jobs', 'taken'));
     } else if ((await client.prefix('queue/jobs/')).entries.length === 0) break;

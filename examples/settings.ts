@@ -1,5 +1,5 @@
 /**
- * Settings that a running program follows: it has them from the start, and each change as it comes.
+ * Keeps a live copy of settings: the process loads them at startup and then receives every change.
  *
  *     RAFTMQ_ENDPOINTS=tcp://127.0.0.1:7201 node dist/examples/settings.js
  */
@@ -11,7 +11,7 @@ const client = connect({ endpoints: RAFTMQ_ENDPOINTS.split(',') });
 await client.put('settings/colour', 'green');
 
 const settings = await client.mirror<string>('settings/');
-// what anybody else may do at any time
+// This write stands in for another client changing a setting.
 const changed = setTimeout(100).then(() => client.put('settings/colour', 'blue'));
 for await (const rev of settings.updates()) {
   console.log(`at rev ${rev} the colour is ${settings.get('settings/colour')}`);

@@ -1,5 +1,6 @@
 /**
- * A state machine of your own in the simulator: the counter, clients that ask it, and what they may be told.
+ * Tests a custom state machine in the simulator. It defines the requests that clients send to the
+ * counter, and a model that the replies are checked against.
  *
  *     node dist/examples/simulate.js
  */
@@ -22,7 +23,7 @@ const MODEL: Model<number, CounterRequest, { readonly [field: string]: unknown }
   name: (sum) => sum,
 };
 
-/** @param open makes the machine of a server; another one for the tests of raftmq. */
+/** @param open Creates the state machine of each node. Tests pass a faulty one here. */
 export function createCounterSystem(open = () => new Counter()): Subject<CounterRequest> {
   return {
     openMachine: open,
@@ -33,7 +34,7 @@ export function createCounterSystem(open = () => new Counter()): Subject<Counter
     }),
     checkHistory: ({ operations, committed }) => {
       const { result } = checkLinearizable(operations, MODEL, { committed });
-      return result === 'violated' ? 'the counter is wrong' : null;
+      return result === 'violated' ? 'the counter history is not linearizable' : null;
     },
     digest: (machine) => (machine instanceof Counter ? `${machine.sum}` : ''),
   };
@@ -42,6 +43,6 @@ export function createCounterSystem(open = () => new Counter()): Subject<Counter
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const { failed, summary } = await simulate(createCounterSystem(), { seeds: 5 });
   console.log(
-    failed?.whole.violation?.message ?? `${summary['operations']} requests, no broken rule`,
+    failed?.whole.violation?.message ?? `${summary['operations']} requests, no violations`,
   );
 }

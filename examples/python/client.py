@@ -1,16 +1,16 @@
 #!/usr/bin/python3
-"""A client of raftmq in Python, with nothing but ZeroMQ and msgpack.
+"""A raftmq client in Python that needs only ZeroMQ and msgpack.
 
     apt-get install -y python3-zmq python3-msgpack      (or: pip install pyzmq msgpack)
 
     python3 client.py put greeting '"hello"'
     python3 client.py get greeting
-    python3 client.py watch greet                       (Ctrl-C ends it)
-    python3 client.py                                   puts, gets and watches by itself
+    python3 client.py watch greet                       (stop with Ctrl-C)
+    python3 client.py                                   (runs a short demonstration)
 
---endpoints and --events name the nodes; without them it is a cluster on this machine as
-`npm start` runs it. --keys names the file of a key, NAME.key_secret, for a cluster that demands one.
-Exit code 0 if all went well, 1 if a request failed, 2 on bad usage.
+--endpoints and --events select the nodes; the default is the local cluster that `npm start` runs.
+--keys is the path of a NAME.key_secret file, for a cluster that requires authentication.
+The exit code is 0 on success, 1 if a request failed, and 2 for a usage error.
 """
 
 import argparse
@@ -27,33 +27,33 @@ import zmq.auth
 ENDPOINTS = ",".join(f"tcp://127.0.0.1:{7200 + n}" for n in range(1, 6))
 EVENTS = ",".join(f"tcp://127.0.0.1:{7300 + n}" for n in range(1, 6))
 
-# The node has done nothing, and may do it, or another node may, if it is asked again.
+# Transient errors: a retry, on the same node or another one, may succeed.
 ASK_AGAIN = {"NOT_LEADER", "NO_LEADER", "NOT_READY", "SHUTTING_DOWN", "BUSY", "TRANSFERRING", "OTHER_HISTORY"}
 READS = {"get", "range", "changes", "status", "members"}
-# Why a node that is connected does not answer nobody knows: what only reads is asked elsewhere.
+# A read is retried on another node if a connected node does not reply within this many seconds.
 SILENCE_S = 1.0
 
 
 def keys_in(path):
-    """The three options that a socket needs where the cluster demands a key; none without a file."""
+    """Returns the CURVE socket options from a key file, or no options if there is no path."""
     if not path:
         return {}
     public, secret = zmq.auth.load_certificate(path)
     with open(path, encoding="utf-8-sig") as file:
         server = [line.split("=", 1)[1].strip(" \t\r\n\"'") for line in file if line.strip().startswith("server-key")]
     if secret is None or not server:
-        sys.exit(f"{path} is no NAME.key_secret as `raftmq keys add` makes it")
+        sys.exit(f"{path} is not a NAME.key_secret file; create one with `raftmq keys add`")
     return {"curve_publickey": public, "curve_secretkey": secret, "curve_serverkey": server[0].encode()}
 
 
 def connect():
-    """A client of the cluster that RAFTMQ_ENDPOINTS names, or of the one of `npm start`."""
+    """Returns a client for RAFTMQ_ENDPOINTS, or for the cluster that `npm start` runs."""
     endpoints = os.environ.get("RAFTMQ_ENDPOINTS") or ENDPOINTS
     return Client(endpoints.split(","), keys_in(os.environ.get("RAFTMQ_KEYS")))
 
 
 class Refused(Exception):
-    """A request that was not carried out (`rejected`), or perhaps it was (`unknown`)."""
+    """A failed request. It either had no effect (`rejected`) or may have had one (`unknown`)."""
 
     def __init__(self, code, outcome, message):
         super().__init__(f"{code} ({outcome}): {message}")
@@ -62,7 +62,7 @@ class Refused(Exception):
 
 
 class Client:
-    """Asks one node at a time, and goes on to another when that one cannot help."""
+    """Sends requests to one node at a time, and fails over when that node cannot serve them."""
 
     def __init__(self, endpoints, keys):
         self.keys = keys
@@ -71,7 +71,7 @@ class Client:
         self.endpoints = list(endpoints)
         self.current = self.endpoints[0]
         self.last_id = 0
-        # Of the cluster that answers first: an address may pass to another one, which must not be asked.
+        # The ID of the first cluster that replies. It guards against another cluster reusing an address.
         self.history = None
         self.look_again = 0.0
         for endpoint in self.endpoints:
@@ -81,24 +81,24 @@ class Client:
         socket = self.context.socket(zmq.DEALER)
         socket.linger = 0
         socket.sndtimeo = 0
-        socket.immediate = 1  # a node that is not there is told from one that is
+        socket.immediate = 1  # Sending to a disconnected node fails instead of queueing.
         for option, value in self.keys.items():
             setattr(socket, option, value)
         socket.connect(endpoint)
         self.sockets[endpoint] = socket
 
     def request(self, op, timeout=5.0, **arguments):
-        """The reply to a request, as a dict; raises Refused."""
+        """Sends a request and returns the reply as a dict. Raises Refused on failure."""
         if op != "status" and self.history is None and time.monotonic() >= self.look_again:
             self.history = self.request("status", timeout).get("history")
-            self.look_again = time.monotonic() + SILENCE_S  # a cluster has none in its first moment
+            self.look_again = time.monotonic() + SILENCE_S  # A new cluster has no ID yet.
         self.last_id += 1
         request = {"id": self.last_id, "op": op, "timeout": int(timeout * 1000), **arguments}
         if self.history is not None:
             request["history"] = self.history
         frame = msgpack.packb(request)
         deadline = time.monotonic() + timeout
-        last = Refused("UNREACHABLE", "rejected", f"no node at {', '.join(self.endpoints)}")
+        last = Refused("UNREACHABLE", "rejected", f"cannot reach any node at {', '.join(self.endpoints)}")
         pause = 0.02
         while time.monotonic() < deadline:
             try:
@@ -107,13 +107,13 @@ class Client:
                 self.ask_another()
                 time.sleep(0.01)
                 continue
-            patience = SILENCE_S if op in READS else timeout
-            reply = self.receive(self.last_id, min(deadline, time.monotonic() + patience))
+            reply_timeout = SILENCE_S if op in READS else timeout
+            reply = self.receive(self.last_id, min(deadline, time.monotonic() + reply_timeout))
             if reply is None and op in READS:
                 self.ask_another()
                 continue
             if reply is None:
-                # It was sent and may have been carried out: asking again could do it twice.
+                # The write may have been applied, so a retry could apply it twice.
                 raise Refused("TIMEOUT", "unknown", f"no reply within {timeout} s")
             if reply["ok"]:
                 return reply
@@ -127,7 +127,7 @@ class Client:
         raise last
 
     def prefix(self, prefix):
-        """The values of all keys that start so, and the rev after which a watch goes on from there."""
+        """Returns the values of all keys under a prefix, and the revision to watch from."""
         values, since, start = {}, None, {}
         while True:
             reply = self.request("range", prefix=prefix, **start)
@@ -138,24 +138,24 @@ class Client:
             start = {"from": reply["entries"][-1]["key"] + "\0"}
 
     def watch(self, prefix, since):
-        """Every change of the keys that start so, after the rev `since`, for ever."""
+        """Yields every change under a prefix after revision `since`, indefinitely."""
         events = [member["events"] for member in self.request("members")["members"]]
         return Watch(self, events, prefix, since).changes()
 
     def receive(self, wanted, deadline):
-        """The reply with that id, or None. Replies may come several to a message."""
+        """Returns the reply with ID `wanted`, or None on a timeout. A message may hold several replies."""
         socket = self.sockets[self.current]
         while (left := deadline - time.monotonic()) > 0:
             if not socket.poll(left * 1000):
                 break
             for frame in socket.recv_multipart():
                 reply = msgpack.unpackb(frame, strict_map_key=False)
-                if reply["id"] == wanted:  # others are late replies to reads asked elsewhere
+                if reply["id"] == wanted:  # Other IDs are late replies to earlier requests.
                     return reply
         return None
 
     def follow(self, leader):
-        """To the leader, if a refusal named it: `{"id": 2, "client": "tcp://…"}`."""
+        """Switches to the leader named in an error reply, or to the next node if there is none."""
         if leader is None:
             self.ask_another()
             return
@@ -165,15 +165,15 @@ class Client:
         self.current = leader["client"]
 
     def ask_another(self):
-        place = self.endpoints.index(self.current)
-        self.current = self.endpoints[(place + 1) % len(self.endpoints)]
+        index = self.endpoints.index(self.current)
+        self.current = self.endpoints[(index + 1) % len(self.endpoints)]
 
 
 class Watch:
-    """Changes of the keys that start with `prefix`, each once, in order and with none missing.
+    """Delivers the changes under `prefix` in order, without gaps or duplicates.
 
-    `rev` is how far everything is known. Each event says that after one rev, and up to another, there
-    is no change but its own; what does not join on to `rev` shows a gap, and `changes` fills it.
+    `rev` is the revision up to which all changes have been delivered. Each event covers a range of
+    revisions. A range that starts after `rev` reveals a gap, which a `changes` request fills.
     """
 
     def __init__(self, client, endpoints, prefix, since):
@@ -184,16 +184,16 @@ class Watch:
         self.socket = None
 
     def listen(self):
-        """To one node, or to the next one: all publish the same."""
+        """Subscribes to the next node in turn. All nodes publish the same changes."""
         if self.socket is not None:
             self.socket.close()
         self.socket = zmq.Context.instance().socket(zmq.SUB)
         self.socket.linger = 0
         for option, value in self.client.keys.items():
             setattr(self.socket, option, value)
-        self.socket.reconnect_ivl = -1  # who publishes there the next time may be another cluster
+        self.socket.reconnect_ivl = -1  # After a reconnect, another cluster may be at this address.
         self.socket.subscribe(f"kv.{self.prefix}")
-        self.socket.subscribe(f"mark.{self.prefix}")  # asks for marks, and for `after` in changes
+        self.socket.subscribe(f"mark.{self.prefix}")  # Enables progress notifications and `after`.
         self.socket.connect(self.endpoints[0])
         self.endpoints = self.endpoints[1:] + self.endpoints[:1]
         self.is_ours = False
@@ -228,7 +228,7 @@ class Watch:
                 self.listen()
 
     def after(self, topic, event):
-        """Between this rev and the event's there is no change with our prefix; None: not about it."""
+        """Returns the revision after which the event's range starts, or None for another prefix."""
         if topic == f"mark.{self.prefix}":
             return event["last"]
         return dict(event.get("after", [])).get(len(self.prefix.encode()))
@@ -240,9 +240,9 @@ def show(change):
 
 
 def watch(client, events, prefix):
-    """Prints changes from now on, for ever."""
+    """Prints new changes until interrupted."""
     since = client.request("get", key=prefix or "-")["at"]
-    print(f"watching from rev {since} on", flush=True)
+    print(f"watching from rev {since}", flush=True)
     for change in Watch(client, events, prefix, since).changes():
         show(change)
 
@@ -265,31 +265,31 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--endpoints", default=ENDPOINTS, help="client endpoints, comma-separated")
     parser.add_argument("--events", default=EVENTS, help="event endpoints, comma-separated")
-    parser.add_argument("--keys", default=os.environ.get("RAFTMQ_KEYS"), help="the file of a key, NAME.key_secret")
-    parser.add_argument("--timeout", type=float, default=5.0, help="seconds a request may take")
+    parser.add_argument("--keys", default=os.environ.get("RAFTMQ_KEYS"), help="path of a NAME.key_secret file")
+    parser.add_argument("--timeout", type=float, default=5.0, help="request timeout in seconds")
     commands = parser.add_subparsers(dest="command")
     put = commands.add_parser("put", help="write a value, as JSON")
     put.add_argument("key")
     put.add_argument("value", type=json.loads)
     commands.add_parser("get", help="read a key").add_argument("key")
     commands.add_parser("watch", help="print changes").add_argument("prefix", nargs="?", default="")
-    given = parser.parse_args()
+    args = parser.parse_args()
 
-    client = Client(given.endpoints.split(","), keys_in(given.keys))
-    events = given.events.split(",")
+    client = Client(args.endpoints.split(","), keys_in(args.keys))
+    events = args.events.split(",")
     try:
-        if given.command == "put":
-            print(client.request("put", given.timeout, key=given.key, value=given.value))
-        elif given.command == "get":
-            print(client.request("get", given.timeout, key=given.key))
-        elif given.command == "watch":
-            watch(client, events, given.prefix)
+        if args.command == "put":
+            print(client.request("put", args.timeout, key=args.key, value=args.value))
+        elif args.command == "get":
+            print(client.request("get", args.timeout, key=args.key))
+        elif args.command == "watch":
+            watch(client, events, args.prefix)
         else:
             demonstrate(client, events)
-    except Refused as refused:
-        if refused.outcome == "unknown":
-            print("nobody knows whether it happened: look before asking again", file=sys.stderr)
-        print(refused, file=sys.stderr)
+    except Refused as error:
+        if error.outcome == "unknown":
+            print("the request may have taken effect; check before retrying", file=sys.stderr)
+        print(error, file=sys.stderr)
         return 1
     except KeyboardInterrupt:
         pass

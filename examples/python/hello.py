@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Writes a value, and reads it: the protocol in its simplest form.
+"""Writes a value and reads it back.
 
     RAFTMQ_ENDPOINTS=tcp://127.0.0.1:7201 python3 hello.py
 """

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A job that only one program at a time may do, however many are started, and in whatever language.
+"""Uses a distributed lock so that only one process at a time, in any language, runs a job.
 
     RAFTMQ_ENDPOINTS=tcp://127.0.0.1:7201 python3 lock.py
 """
@@ -13,10 +13,10 @@ from client import Refused, connect
 
 
 class Lock:
-    """Whoever wants it puts a key with a lease; the one whose key was created first has it."""
+    """Each waiter creates a key with a lease. The waiter with the oldest key holds the lock."""
 
     def __init__(self, name, ttl=10.0):
-        # where client.lock of the TypeScript library has it, too
+        # The TypeScript client.lock uses the same keys.
         self.prefix = "locks/" + quote(name, safe="!*'()") + "/"
         self.ttl = ttl
         self.client = connect()
@@ -43,31 +43,31 @@ class Lock:
         self.client.request("lease.revoke", lease=self.lease)
 
     def before(self, own):
-        """Who came last before us, or None."""
+        """Returns the entry of the waiter just ahead of this one, or None."""
         entries = self.client.request("range", prefix=self.prefix, limit=10_000)["entries"]
         if not any(entry["key"] == own for entry in entries):
-            raise Refused("LEASE_EXPIRED", "rejected", "the lease has ended while it waited")
+            raise Refused("LEASE_EXPIRED", "rejected", "the lease expired while waiting for the lock")
         earlier = [entry for entry in entries if entry["created"] < self.fence]
         return max(earlier, key=lambda entry: entry["created"], default=None)
 
     def keep(self):
-        client = connect()  # sockets are for one thread
+        client = connect()  # ZeroMQ sockets are not thread-safe.
         while not self.released.wait(self.ttl / 3):
-            asked = time.monotonic()
+            sent_at = time.monotonic()
             try:
                 client.request("lease.keep", self.ttl / 3, lease=self.lease)
-                self.kept = asked
-            except Refused as refused:
-                if refused.code == "LEASE_EXPIRED":
+                self.kept = sent_at
+            except Refused as error:
+                if error.code == "LEASE_EXPIRED":
                     return
 
     def is_held(self):
-        """False once it may be gone: this program stood still, or could not reach the cluster."""
+        """Returns False once the lock may have expired, after a pause or a loss of connectivity."""
         return time.monotonic() - self.kept < self.ttl * 0.99
 
 
 with Lock("reports", ttl=5) as lock:
     for page in range(1, 4):
         if not lock.is_held():
-            sys.exit("the lock may be gone")
-        print(f"writes page {page} with fence {lock.fence}")
+            sys.exit("the lock may have expired")
+        print(f"writing page {page} with fence {lock.fence}")

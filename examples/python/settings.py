@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Settings that a running program follows: it has them from the start, and each change as it comes.
+"""Keeps a live copy of settings: loads them at startup and then receives every change.
 
     RAFTMQ_ENDPOINTS=tcp://127.0.0.1:7201 python3 settings.py
 """
@@ -13,7 +13,7 @@ client.request("put", key="settings/colour", value="green")
 
 settings, rev = client.prefix("settings/")
 print(f"at rev {rev} the colour is {settings['settings/colour']}")
-# what anybody else may do at any time
+# This write stands in for another client changing a setting.
 threading.Timer(0.1, lambda: connect().request("put", key="settings/colour", value="blue")).start()
 for change in client.watch("settings/", rev):
     if change.get("deleted"):

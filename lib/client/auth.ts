@@ -7,25 +7,25 @@ import { ConfigError } from '../util/errors.ts';
 import { type MechanismProbe, probeMechanism } from './probe.ts';
 
 export type ClientAuthOptions = {
-  /** The file with its key, NAME.key_secret; null for none. */
+  /** The path of the client's NAME.key_secret file, or null to connect without authentication. */
   readonly file: string | null;
-  /** It also asks nodes that take no keys yet, in the clear. */
+  /** Whether to fall back to plaintext for nodes that do not use keys yet. */
   readonly plain?: boolean | undefined;
 };
 
-/** The key of a client, and what it has learned of each endpoint. */
+/** Holds the client's CURVE credentials and the dial strategy of each endpoint. */
 export class ClientAuth {
   readonly #options: ClientAuthOptions;
   readonly #strategies = new Map<string, ClientDialStrategy>();
   keys: ClientCredentials | null;
 
-  /** @throws {ConfigError} if the key cannot be used; says why. */
+  /** @throws {ConfigError} If the key file cannot be used. */
   constructor(options: ClientAuthOptions = { file: null }) {
     this.#options = options;
     const { file, plain = false } = options;
     this.keys = file === null ? null : readClientCredentials(file);
     if (file === null && plain) {
-      const message = 'plain: only beside keys; without them a client always asks in the clear';
+      const message = 'plain: requires keys; a client without keys always connects in plaintext';
       throw new ConfigError([message]);
     }
     if (this.keys !== null && !capability.curve) throw new ConfigError([CURVE_UNAVAILABLE]);
@@ -46,37 +46,40 @@ export class ClientAuth {
     return strategy;
   }
 
-  /** Reads the file once more: the cluster, or this client, may have got another key since. */
+  /** Reads the key file again, because the cluster key or the client key may have been rotated. */
   reloadKeys(): void {
     const { file } = this.#options;
     try {
-      // a pipe can be read only once
+      // A pipe can be read only once.
       if (file !== null && statSync(file).isFile()) this.keys = readClientCredentials(file);
     } catch {
-      // what was known before still counts
+      // Keep using the keys that were loaded before.
     }
   }
 }
 
 const CURVE_UNAVAILABLE =
-  'keys: the zeromq package was built without CURVE here: install the one that comes prebuilt';
+  'keys: the zeromq package was built without CURVE support; install its prebuilt binary';
 
-/** Handshakes that break off at once, before it is said that the key of the cluster is another one. */
+/** The number of early closes per cluster key after which a key mismatch is reported. */
 const EARLY_CLOSES_MAX = 3;
-/** Beyond what the way to the node takes. A node that is short of files ends them too, but later. */
+/**
+ * A handshake that fails within this time, plus network latency, is an early close, which suggests
+ * a wrong cluster key. A node that is out of file descriptors also closes connections, but later.
+ */
 const EARLY_CLOSE_MS = 20;
 
-/** When to dial again, in ms: another way, a node that is about to start, one that has refused. */
+/** Redial delays: to try the next key, for a node that may be starting, and after a rejection. */
 const REDIAL_MS = { nextKey: 10, starting: 100, rejected: 1000 } as const;
 
 export class ClientDialStrategy implements Dial.DialStrategy {
-  /** In words, why nobody comes in; null while that is not known. */
+  /** The reason that authentication fails, or null if no failure is known. */
   authError: string | null = null;
   readonly endpoint: string;
   readonly #auth: ClientAuth;
-  /** The place of the present way among those of the client. */
+  /** The index in `ClientAuth.serverKeys` of the key being tried. */
   #keyIndex = 0;
-  /** Handshakes in a row that broke off at once. */
+  /** The number of consecutive handshakes that the node closed early. */
   #earlyCloses = 0;
 
   constructor(auth: ClientAuth, endpoint: string) {
@@ -84,7 +87,7 @@ export class ClientDialStrategy implements Dial.DialStrategy {
     this.endpoint = endpoint;
   }
 
-  /** The options of a socket that dials with a key, or in the clear. */
+  /** The CURVE options for a new socket. Empty for a plaintext connection. */
   get credentials() {
     const { keys } = this.#auth;
     const curveServerKey = this.#serverKey;
@@ -121,7 +124,7 @@ export class ClientDialStrategy implements Dial.DialStrategy {
     return this.#recordAuthError(formatClusterKeyMismatch(file));
   }
 
-  /** The node takes connections of the other kind. */
+  /** Switches between CURVE and plaintext to match the node. Returns the redial delay. */
   #switchMechanism({ mechanism }: MechanismProbe): number {
     const isPlaintext = mechanism === 'NULL';
     const index = this.#auth.serverKeys.findIndex(
@@ -141,14 +144,22 @@ export class ClientDialStrategy implements Dial.DialStrategy {
 }
 
 const KEY_REQUIRED =
-  'the cluster demands a key: give the file NAME.key_secret that was made for this client (--keys FILE, or keys of connect)';
+  'the cluster requires a key: pass the NAME.key_secret file created for this client ' +
+  '(--keys FILE, or the keys option of connect)';
 const KEYS_NOT_ENABLED =
-  'the cluster takes no keys: leave them out, or add --plain (plain: true of connect) while it is moved to keys';
+  'the cluster does not use keys: omit the key, or add --plain (plain: true in connect) ' +
+  'while the cluster is being migrated to keys';
 
 function formatUnknownKey({ name }: ClientCredentials, file: string): string {
-  return `the nodes do not know the key of ${unambiguous(name)} in ${file}: have it added there (raftmq keys add), on every node`;
+  return (
+    `the cluster does not recognize the key of ${unambiguous(name)} in ${file}: ` +
+    'add it with raftmq keys add and install it on every node'
+  );
 }
 
 function formatClusterKeyMismatch(file: string): string {
-  return `this is not the cluster that ${file} is for: take the key of this one, or other endpoints. If the cluster has got a new key, put its cluster.key beside the file`;
+  return (
+    `cluster key mismatch: ${file} was created for a different cluster. Check the key file and ` +
+    'the endpoints. If the cluster key was rotated, put the new cluster.key next to the key file'
+  );
 }

@@ -20,12 +20,13 @@ import { ClientTransport } from './transport.ts';
 import type { AnyItem, Ready, Reread, WatchItem } from './watch/items.ts';
 import type { Watch, WatchObserver } from './watch/watch.ts';
 
+export type * from './deprecated.ts';
 export type * from './operations.ts';
-export type { Election, ElectionLeader as Elected } from './recipes/election.ts';
+export type { Election, ElectionLeader } from './recipes/election.ts';
 export type {
   Arguments,
   ClientOptions,
-  KeepAliveLease as KeptLease,
+  KeepAliveLease,
   Lock,
   Mirror,
   Ready,
@@ -41,8 +42,8 @@ export type {
 export { ConfigError, RaftmqError, Raw };
 
 /**
- * Connects to a cluster. Returns at once: connections are made in the background, and requests wait
- * for them.
+ * Creates a client for a cluster. Returns immediately; connections are established in the
+ * background, and requests wait for them.
  * @example
  * const client = connect({ endpoints: ['tcp://127.0.0.1:7201'] });
  * await client.put('greeting', 'hello');
@@ -54,11 +55,15 @@ export function connect(options: ClientOptions): Client {
 }
 
 /**
- * A client of a cluster, through one connection to each of its nodes. What is asked together leaves
- * together, so make many requests before awaiting any: these may take effect in any order.
- * What is safe to repeat is repeated until the deadline, and writes take effect once. Every
- * rejection is a RaftmqError, and its `outcome` says whether the request may have had an effect. It
- * keeps its process alive until it is closed.
+ * A raftmq client. It keeps one connection to each node, finds the leader and fails over
+ * automatically.
+ *
+ * Concurrent requests are batched, so start many before awaiting them for the best throughput. They
+ * may take effect in any order. The client retries a request until its deadline when that is safe,
+ * and a retried write takes effect only once. A failed request rejects with a `RaftmqError`, whose
+ * `outcome` indicates whether it may have taken effect.
+ *
+ * The client keeps the process alive until it is closed.
  */
 export class Client {
   readonly #transport: ClientTransport;
@@ -69,8 +74,8 @@ export class Client {
   }
 
   /**
-   * Writes `value`, anything that msgpack can hold, under `key`. With `ttlMs` the key ends by
-   * itself after that time.
+   * Writes a value under a key. The value can be anything that msgpack can represent. With `ttlMs`,
+   * the key expires after that time.
    * @example
    * await client.put('orders/7', { item: 'tea', count: 2 });
    * await client.put('online/7', true, { ttlMs: 30_000 });
@@ -92,14 +97,14 @@ export class Client {
     options: Op.PutOptions & Op.TtlOptions & RequestOptions,
   ): Promise<Op.PutResult> {
     if (options.lease !== undefined) {
-      throw clientError('put', 'BAD_REQUEST', 'a key ends with its lease or after ttlMs, not both');
+      throw clientError('put', 'BAD_REQUEST', 'specify either lease or ttlMs, not both');
     }
     const { lease } = await this.grantLease(ttlMs, options);
     return await this.#call<Op.PutResult>('put', { key, value, lease }, options);
   }
 
   /**
-   * What is under `key`: `value` is undefined if there is nothing.
+   * Reads a key. If it does not exist, `found` is false and `value` is undefined.
    * @example
    * const { found, value = 'blue', rev } = await client.get('settings/colour');
    */
@@ -108,7 +113,7 @@ export class Client {
   }
 
   /**
-   * Removes a key; `deleted` says whether it was there.
+   * Deletes a key. `deleted` indicates whether it existed.
    * @example
    * const { deleted } = await client.delete('orders/7');
    */
@@ -117,7 +122,8 @@ export class Client {
   }
 
   /**
-   * Writes `value` if the key is what `expect` says; else says what it is.
+   * Compares and swaps: writes `value` only if the key matches `expect`. Otherwise `swapped` is
+   * false and `current` holds the existing value.
    * @example
    * const { swapped } = await client.cas('owner', { absent: true }, 'me');
    * const { rev } = await client.put('stock', 5);
@@ -139,9 +145,9 @@ export class Client {
   }
 
   /**
-   * Reads a key, and writes what `change` makes of its value, again while somebody else writes it
-   * in between. `change` is given undefined for a key that is not there, and may return undefined
-   * to leave it as it is.
+   * Reads a key, applies `change` and writes the result, retrying if another client wrote the key
+   * in between. `change` receives undefined for a missing key, and can return undefined to skip the
+   * write.
    * @example
    * const visits = await client.update('visits', (count = 0) => count + 1);
    */
@@ -162,7 +168,7 @@ export class Client {
   }
 
   /**
-   * Keys from `from` on and before `to`, in the order of their bytes; null is an open end.
+   * Reads the keys from `from` (inclusive) to `to` (exclusive) in byte order. A null bound is open.
    * @example
    * const { entries, more } = await client.range('orders/100', 'orders/200', { limit: 10 });
    */
@@ -176,8 +182,8 @@ export class Client {
   }
 
   /**
-   * Keys that start with `prefix`. For the next page give `from`: the last key and a zero
-   * character.
+   * Reads the keys that start with `prefix`. For the next page, set `from` to the last key followed
+   * by `'\0'`.
    * @example
    * for (const { key, value } of (await client.prefix('orders/')).entries) console.log(key, value);
    */
@@ -186,7 +192,7 @@ export class Client {
   }
 
   /**
-   * Several steps as one, if all conditions hold: nobody ever sees a part of them.
+   * Runs an atomic transaction: `then` if all conditions hold, and `else` otherwise.
    * @example
    * const { succeeded } = await client.txn({
    *   if: [{ key: 'stock/tea', expect: { value: 1 } }],
@@ -198,8 +204,8 @@ export class Client {
   }
 
   /**
-   * Grants a lease: keys that are put with it go when nobody has kept it for `ttlMs`. Without a
-   * leader that time does not count.
+   * Grants a lease. Keys attached to it are deleted if it is not renewed within `ttlMs`. Time
+   * during which the cluster has no leader does not count.
    * @example
    * const { lease } = await client.grantLease(30_000);
    * await client.put('online/7', true, { lease });
@@ -209,17 +215,22 @@ export class Client {
   }
 
   /**
-   * Lets a lease live for its ttl again. LEASE_EXPIRED if it has ended.
+   * Renews a lease for its full TTL. Fails with `LEASE_EXPIRED` if it has already expired.
    * @example
    * const { lease } = await client.grantLease(30_000);
-   * await client.keepLease(lease);
+   * await client.renewLease(lease);
    */
   renewLease(lease: number, options: RequestOptions = NO_OPTIONS) {
     return this.#call<Op.LeaseResult>('lease.keep', { lease }, options);
   }
 
+  /** @deprecated Use {@link Client.renewLease}. */
+  keepLease(lease: number, options: RequestOptions = NO_OPTIONS) {
+    return this.renewLease(lease, options);
+  }
+
   /**
-   * Ends a lease and deletes its keys now.
+   * Revokes a lease and deletes its keys immediately.
    * @example
    * const { lease } = await client.grantLease(30_000);
    * await client.revokeLease(lease);
@@ -229,22 +240,23 @@ export class Client {
   }
 
   /**
-   * Grants a lease and keeps it, until it is closed; `signal` of it aborts once it may have ended.
+   * Grants a lease and renews it automatically until it is closed. Its `signal` aborts as soon as
+   * the lease may have expired.
    * @example
    * const lease = await client.lease(10_000);
    * await client.put('workers/7', 'here', { lease: lease.id });
-   * await lease.close(); // and the key goes with it
+   * await lease.close(); // Also deletes the key.
    */
   lease(ttlMs: number, options: RequestOptions = NO_OPTIONS): Promise<KeepAliveLease> {
     return KeepAliveLease.open(this, ttlMs, options);
   }
 
   /**
-   * Waits until nobody else has the lock `name`. Those who wait get it in the order in which they came.
+   * Acquires the distributed lock `name`. Waiters acquire it in order of arrival.
    * @example
    * const lock = await client.lock('reports');
    * try {
-   *   if (!lock.signal.aborted) console.log(`writes reports, fence ${lock.fence}`);
+   *   if (!lock.signal.aborted) console.log(`holding the lock, fence ${lock.fence}`);
    * } finally {
    *   await lock.release();
    * }
@@ -254,10 +266,10 @@ export class Client {
   }
 
   /**
-   * One leader at a time among programs that do the same work.
+   * Returns a handle for the leader election `name`, which elects one of several processes.
    * @example
    * const election = client.election('reports');
-   * await election.campaign('host-7'); // waits until it leads
+   * await election.campaign('host-7'); // Waits until this process is the leader.
    * console.log(await election.leader());
    * await election.resign();
    */
@@ -266,8 +278,8 @@ export class Client {
   }
 
   /**
-   * The keys that start with `prefix` as a Map that stays as the cluster has them. Resolves when
-   * all are there.
+   * Returns a local `Map` of the keys under `prefix` that is kept up to date. Resolves once all
+   * current keys are loaded.
    * @example
    * const settings = await client.mirror('settings/');
    * const colour = settings.get('settings/colour') ?? 'blue';
@@ -281,7 +293,7 @@ export class Client {
   }
 
   /**
-   * What was written after the rev `since`; COMPACTED if that is no longer known.
+   * Reads the changes after revision `since`. Fails with `COMPACTED` if they are no longer kept.
    * @example
    * const { changes, at } = await client.changes(0, { prefix: 'orders/' });
    */
@@ -293,13 +305,13 @@ export class Client {
   }
 
   /**
-   * Every change of the keys with a prefix, or of one key, once and in order, from now or from a
-   * rev on.
+   * Watches a prefix or a single key. Each change is delivered once and in order, starting now or
+   * after a given revision.
    * @example
    * await client.put('orders/9', 'tea');
    * for await (const { rev, key, value } of client.watch({ prefix: 'orders/', since: 0 })) {
    *   console.log(rev, key, value);
-   *   break; // which ends the watch
+   *   break; // Leaving the loop closes the watch.
    * }
    */
   watch<Value = unknown>(
@@ -317,7 +329,7 @@ export class Client {
   }
 
   /**
-   * What the node that is asked, the leader if possible, says of itself.
+   * Returns the status of one node, preferably the leader.
    * @example
    * const { node, role, leader, rev } = await client.status();
    */
@@ -326,7 +338,7 @@ export class Client {
   }
 
   /**
-   * The nodes of the cluster, and where they are.
+   * Returns the cluster's members and their endpoints.
    * @example
    * for (const { id, role, client: endpoint } of (await client.members()).members) {
    *   console.log(id, role, endpoint);
@@ -337,8 +349,8 @@ export class Client {
   }
 
   /**
-   * Makes one node, the leader if possible, take a snapshot of its database. Takes as long as
-   * copying it.
+   * Takes a snapshot on one node, preferably the leader. This takes as long as copying the
+   * database.
    * @example
    * const { index, bytes } = await client.snapshot({ timeoutMs: 60_000 });
    */
@@ -347,8 +359,7 @@ export class Client {
   }
 
   /**
-   * Adds a node, as a learner; it votes once it has caught up, unless `learner` says that it is to
-   * stay one.
+   * Adds a node as a learner. It becomes a voter once it has caught up, unless `learner` is true.
    * @example
    * const at = (port) => `tcp://127.0.0.1:${port}`;
    * await client.addMember({ id: 4, peer: at(7104), client: at(7204), events: at(7304) });
@@ -361,7 +372,7 @@ export class Client {
   }
 
   /**
-   * Lets a learner vote that has caught up; NOT_READY if it has not.
+   * Promotes a learner to a voter. Fails with `NOT_READY` if it has not caught up.
    * @example
    * await client.promoteMember(4);
    */
@@ -370,7 +381,7 @@ export class Client {
   }
 
   /**
-   * Makes a learner of a voter.
+   * Demotes a voter to a learner.
    * @example
    * await client.demoteMember(4);
    */
@@ -379,7 +390,8 @@ export class Client {
   }
 
   /**
-   * Removes a node, which stops; the leader as well, which then hands over.
+   * Removes a node from the cluster, after which it stops. A removed leader transfers its
+   * leadership.
    * @example
    * await client.removeMember(4);
    */
@@ -388,7 +400,7 @@ export class Client {
   }
 
   /**
-   * Writes down where a member is now. A member that runs says so itself.
+   * Updates a member's endpoints. A running member reports its new endpoints by itself.
    * @example
    * const at = (port) => `tcp://10.0.0.4:${port}`;
    * await client.updateMember({ id: 4, peer: at(7104), client: at(7204), events: at(7304) });
@@ -398,7 +410,7 @@ export class Client {
   }
 
   /**
-   * Several changes as one step: all of them are made, or none.
+   * Applies several membership changes atomically.
    * @example
    * await client.changeMembers([{ op: 'promote', id: 4 }, { op: 'remove', id: 3 }]);
    */
@@ -407,8 +419,8 @@ export class Client {
   }
 
   /**
-   * Makes another voter the leader: the node `to`, or the first that is ready. With TIMEOUT it may
-   * lead yet.
+   * Transfers leadership to the voter `to`, or to the first voter that is ready. After a `TIMEOUT`,
+   * the transfer may still complete.
    * @example
    * const { leader } = await client.transfer();
    */
@@ -417,10 +429,10 @@ export class Client {
   }
 
   /**
-   * Any operation by its name on the wire, for those that have no method here.
+   * Sends any operation by its wire name. Use it for operations that have no method of their own.
    * @example
    * const { found } = await client.request('get', { key: 'greeting' });
-   * @returns the reply as it came, without its id.
+   * @returns The fields of the reply, without the request ID.
    */
   request(
     op: Op.AnyOperation,
@@ -431,8 +443,8 @@ export class Client {
   }
 
   /**
-   * Rejects what is unanswered, after `waitMs` if given, and closes every socket. A worker thread
-   * has to wait for that before it ends.
+   * Closes all sockets and rejects pending requests. With `waitMs`, it first waits up to that long
+   * for their replies. A worker thread must await this call before it exits.
    * @example
    * client.put('last/words', 'goodbye');
    * await client.close({ waitMs: 1000 });

@@ -8,7 +8,7 @@ import type { ClientDialStrategy } from './auth.ts';
 import { dial } from './dial.ts';
 import { runOrWarn } from './warning.ts';
 
-/** The identity of a cluster. `history` is the cluster ID, which is null until one is committed. */
+/** The identity of a cluster. `clusterId` is null until the cluster has committed one. */
 export type ClusterIdentity = { readonly name: string | null; readonly clusterId: number | null };
 
 /** The fields of a pending request that a connection reads and updates. */
@@ -24,83 +24,94 @@ type OutgoingRequest = {
 /** Adds the IDs of the nodes that confirm a quorum read to the frame of that read. */
 type ReadQuorum = { addQuorumTo(frame: Uint8Array): Uint8Array };
 
-/** What a connection tells, until it is closed. */
+/** Receives the events of a connection until it is closed. */
 export type ConnectionListener = {
-  /** Whether `reply` receives the values of keys undecoded. */
+  /** Whether `onReply` receives the values of keys undecoded. */
   readonly rawValues: boolean;
   readonly onUp: (connection: Connection) => void;
   readonly onDown: (connection: Connection) => void;
-  /** What was sent in `life` and is not answered by now never will be. */
+  /** Called after a disconnect, once no more replies can arrive for requests sent in `epoch`. */
   readonly onLost: (connection: Connection, epoch: number) => void;
-  /** A message came, whatever it says; `reply` follows for each in it. */
+  /** Called for every incoming message, before `onReply` is called for each reply in it. */
   readonly onMessage: (connection: Connection) => void;
   readonly onReply: (connection: Connection, decoded: DecodedReply | string) => void;
-  /** The node does not let this client in (`refusal`). */
+  /** Called when the node rejects the client's credentials. See `Connection.authError`. */
   readonly onAuthRejected: () => void;
 };
 
 /**
- * Most requests in one message. Writes may be more where a frame holds many: what leaves together stays together up
- * to the disks. Reads wait for no disk: the node answers the first of them while others are on their way.
+ * The maximum number of requests in one message. Writes in multi-request frames are exempt, because
+ * a batch of writes stays together through replication and fsync. Reads are always limited, so that
+ * the node can answer the first ones while others are in transit.
  */
 export const BATCH_MAX = 256;
 const BATCH_BYTES_MAX = 1024 * 1024;
 
-/** Bytes that a node is sent ahead of its answers. What waits here can still go to another one. */
+/**
+ * The maximum size of unanswered requests per node. The rest stay queued and can still fail over.
+ */
 const INFLIGHT_BYTES_MAX = 4 * 1024 * 1024;
 
-/** ZeroMQ connects again no sooner than this after a connection was lost, in ms. */
+/** The minimum time that ZeroMQ waits before it reconnects. */
 export const RECONNECT_MS = 50;
 
-/** A node that takes nothing over a connection is dialled again after so long. */
+/** The delay before redialing a node that rejects every request on the current connection. */
 const REDIAL_MS = 1000;
-/** Replies that arrived before a connection broke may still wait to be read for so long. */
+/** The time allowed after a disconnect for reading replies that had already arrived. */
 const DRAIN_MS = 20;
 
 const SOCKET_OPTIONS = {
   sendTimeout: 0,
-  immediate: true, // nothing is queued for a node that is not there
+  immediate: true, // Do not queue messages for a disconnected node.
   sendHighWaterMark: 64,
-  receiveHighWaterMark: 0, // what may arrive is limited by what was asked
+  receiveHighWaterMark: 0, // Unlimited, because replies are bounded by pending requests.
   reconnectInterval: RECONNECT_MS,
-  reconnectMaxInterval: 200, // a node that comes back is found that soon
+  reconnectMaxInterval: 200, // Find a restarted node quickly.
 } as const;
 
 /**
- * One node, reached over one anonymous DEALER. What is asked together leaves together; while the node takes no more it
- * waits with the client, not in ZeroMQ, so that it can still go to another one. Another one may listen here after each
- * reconnection: each is a new life.
+ * A connection to one node over an anonymous DEALER socket. Requests are sent in batches. Under
+ * backpressure they wait in the client instead of in ZeroMQ, so that they can still be sent to
+ * another node.
+ *
+ * A different process may be listening after a reconnect, so each reconnect starts a new epoch, in
+ * which the node's identity is verified again.
  */
 export class Connection {
-  /** The client was told to ask it. */
+  /** Whether the endpoint came from the `endpoints` option instead of member discovery. */
   readonly isSeed: boolean;
   id: number | null = null;
   cluster: ClusterIdentity | null = null;
-  /** Whether it is of our cluster, as it has said since the connection was made. */
+  /**
+   * Whether the node belongs to the client's cluster. Null until it reports its status in this
+   * epoch.
+   */
   clusterMatch: 'same' | 'different' | 'unknown' | null = null;
-  /** Connected, but it has not said a word for too long. */
+  /** Whether the node is connected but has stopped replying. */
   isUnresponsive = false;
   lastContactAtMs = 0;
-  /** In which life of the connection it is being asked for its status. */
+  /** The epoch of the status request in flight, or null if there is none. */
   polledInEpoch: number | null = null;
-  /** How often in a row it could not say who it is. */
+  /** The number of consecutive status requests that did not establish the node's identity. */
   statusRetries = 0;
-  /** In ms, monotonic, once it has said so. */
+  /** The node's start time on the `performance.now()` clock, derived from its reported uptime. */
   startedAtMs: number | null = null;
-  /** It said that it cannot help now: asked before this moment only if all did. */
+  /** Until this time, other nodes are preferred because this one reported that it cannot serve. */
   cooldownUntilMs = 0;
-  /** As the newest list of members has it. */
+  /** Whether the node is a voter in the latest known membership. */
   isVoter = false;
-  /** It is no member any more: nothing is asked of it. */
+  /** Whether the node has been removed from the cluster. It then receives no requests. */
   isRemoved = false;
   epoch = 0;
-  /** Whether the node takes several requests in a frame, as it has said in this life. */
+  /** Whether the node has reported, in this epoch, that it accepts multi-request frames. */
   supportsMultiRequest = false;
-  /** How the `quorum` of a read names the node, as it has said in this life; null if it cannot be in one. */
+  /**
+   * The node's ID for the `quorum` argument of a read, or null if it cannot be part of a quorum.
+   */
   quorumId: number | null = null;
-  /** How long it took to answer for one the last time. */
+  /** The round-trip time of the node's last quorum check. */
   roundTripMs = 0;
-  /** Of requests that were sent in this life and are not answered. */
+  /** The total size of the unanswered requests sent in this epoch. */
   inflightBytes = 0;
   readonly #strategy: ClientDialStrategy;
   readonly #dial: Dial<Dealer>;
@@ -129,12 +140,15 @@ export class Connection {
     return this.#dial.openError;
   }
 
-  /** In words, why the node does not let this client in; null if it does, or nobody knows. */
+  /** The reason that the node rejects the client's credentials, or null if no failure is known. */
   get authError(): string | null {
     return this.#strategy.authError;
   }
 
-  /** Removes the next message's worth from what waits: nothing while the node has enough to answer. */
+  /**
+   * Removes the requests for one message from `queue`. Returns none while the in-flight limit is
+   * reached.
+   */
   dequeueBatch<Request extends OutgoingRequest>(queue: Request[]): Request[] {
     const batch: Request[] = [];
     let bytes = 0;
@@ -146,7 +160,7 @@ export class Connection {
         const inflight = this.inflightBytes + bytes;
         if (inflight > 0 && inflight + length > INFLIGHT_BYTES_MAX) break;
         if (countedRequests === BATCH_MAX || (bytes > 0 && bytes + length > BATCH_BYTES_MAX)) break;
-        // packed writes stay together as far as the disks
+        // Writes in multi-request frames do not count toward `BATCH_MAX`.
         if (!this.supportsMultiRequest || isReadOnly(request.spec.op)) countedRequests += 1;
         batch.push(request);
         bytes += length;
@@ -157,7 +171,7 @@ export class Connection {
     return batch;
   }
 
-  /** @returns false if ZeroMQ did not take it: a message is taken whole or not at all. */
+  /** Sends the batch as one atomic message. Returns false if ZeroMQ did not accept it. */
   async send(
     batch: readonly OutgoingRequest[],
     quorum: ReadQuorum | null = null,
@@ -170,11 +184,11 @@ export class Connection {
     }
     const frames = batch.map(({ frame }) => quorum?.addQuorumTo(frame) ?? frame);
     try {
-      const socket = this.#dial.socket as Dealer; // there is one while the connection is up
+      const socket = this.#dial.socket as Dealer; // The socket exists while the connection is up.
       await socket.send(this.supportsMultiRequest ? packFrames(frames) : frames);
       return true;
     } catch {
-      // EAGAIN: the pipe is full or just went away
+      // EAGAIN: the send queue is full or the connection has just closed.
       for (const request of batch) {
         this.release(request);
         request.attempts -= 1;
@@ -183,18 +197,18 @@ export class Connection {
     }
   }
 
-  /** An item was answered, or will be sent again: it is not waited for here any more. */
+  /** Stops counting a request as in flight, because it has settled or will be resent. */
   release(request: OutgoingRequest): void {
     request.sentOn = null;
     if (request.sentInEpoch === this.epoch) this.inflightBytes -= request.frame.length;
   }
 
-  /** Hangs up and dials anew: the node takes nothing over this connection. */
+  /** Disconnects and dials again, for a node that rejects every request on this connection. */
   redial(): void {
     this.#dial.redial(REDIAL_MS);
   }
 
-  /** Closes the socket for good. What was sent is lost at once. */
+  /** Closes the connection permanently and immediately reports its in-flight requests as lost. */
   async remove(): Promise<void> {
     const closed = this.close();
     this.#listener.onLost(this, this.epoch);
@@ -218,7 +232,7 @@ export class Connection {
     this.supportsMultiRequest = false;
     this.quorumId = null;
     this.inflightBytes = 0;
-    // whoever is there now has to say who it is, before it is asked anything
+    // A different process may be listening now, so verify its identity before sending requests.
     this.clusterMatch = null;
     this.statusRetries = 0;
     this.isUnresponsive = false;

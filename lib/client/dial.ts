@@ -5,14 +5,14 @@ import { HostResolver } from '../util/hosts.ts';
 import type { ClientDialStrategy } from './auth.ts';
 import { warn } from './warning.ts';
 
-/** That of all clients of this thread: the one that zeromq.js brings ends at 1023 sockets. */
+/** The context shared by all clients in this thread. The default one is limited to 1023 sockets. */
 let context: Context | null = null;
 
 const HOSTS = new HostResolver(3);
 
 /**
- * The kernel finds nodes that vanish without a word. With heartbeats of ZeroMQ, libzmq 4.3.5 aborts
- * a node that does not read from a client which dies.
+ * Dead nodes are detected with TCP keepalive. ZeroMQ heartbeats are not used, because they make
+ * libzmq 4.3.5 abort a node when a client dies while the node is not reading from it.
  */
 const SOCKET_OPTIONS = {
   linger: 0,
@@ -27,7 +27,10 @@ const SOCKET_OPTIONS = {
 
 type DialCallbacks<S> = Pick<DialOptions<S>, 'onStateChange' | 'onMessage' | 'onConnectFailure'>;
 
-/** A connection of a client to a node. @param prepare a socket that is new. */
+/**
+ * Opens a self-reconnecting client connection to a node.
+ * @param prepare Configures each new socket before it connects.
+ */
 export function dial<S extends Dealer | Subscriber>(
   strategy: ClientDialStrategy,
   Type: new (options: SocketOptions<Socket>) => S,
@@ -38,7 +41,8 @@ export function dial<S extends Dealer | Subscriber>(
   const { endpoint } = strategy;
   context ??= new Context({ blocky: false, maxSockets: 65_535 });
   const shared = context;
-  // without it a name could stand for an address where nobody binds
+  // Enable IPv6 only for literal addresses. Otherwise a host name could resolve to an IPv6 address
+  // that the node is not bound to.
   const ipv6 = endpoint.includes('[');
   return new Dial<S>({
     ...callbacks,

@@ -13,15 +13,15 @@ import { type ClientErrorReply, clientErrorReply, RaftmqError } from './error.ts
 import type { NodePool } from './nodes.ts';
 import type { ClientSettings } from './options.ts';
 import {
+  ClientRequest,
   createDeadlineError,
   isInDoubt,
   isSafeToResend,
-  PendingRequest,
   type RequestSpec,
   withFinalOutcome,
 } from './pending-request.ts';
 import { PendingRequests } from './pending-table.ts';
-import { QuorumReads } from './quorum-read.ts';
+import { QuorumReadPlanner } from './quorum-read.ts';
 import {
   type Arguments,
   clientError,
@@ -32,45 +32,54 @@ import {
   TIMEOUT_RANGE,
 } from './request.ts';
 import { backoffMs, needsClusterId, shouldRetry } from './retry.ts';
-import { ClientSession } from './session.ts';
+import { SessionManager } from './session.ts';
 import { warn } from './warning.ts';
 
 export type DispatcherContext = {
   readonly onErrorReply: (connection: Connection, errorReply: ErrorReply) => void;
   readonly wake: () => void;
-  /** What is known to be wrong with the cluster, or null. */
+  /** Returns the error that describes a detected outage, or null if there is none. */
   readonly outage: () => ClientErrorReply | null;
 };
 
-/** A node answers within the time it was given; its answer may take so much longer to get here. */
+/** Extra time after the deadline for the node's own timeout reply to arrive. */
 const GRACE_MS = 250;
-/** What is asked of one node only is not asked of whoever is there later. */
+/**
+ * A request for a specific node fails on a disconnect, because another process may listen there
+ * next.
+ */
 const NODE_DISCONNECTED = clientErrorReply('UNREACHABLE', 'the connection to the node was lost');
-const ABORTED_MESSAGE = 'its signal was aborted';
-/** Redirections that are followed at once; nodes that keep naming each other are asked slowly. */
+const ABORTED_MESSAGE = 'the request was aborted by its signal';
+/**
+ * The number of redirects followed without backoff. It stops nodes that name each other from
+ * causing a tight loop.
+ */
 const REDIRECTS_MAX = 2;
-/** Trips round a slow event loop after which requests leave without news of the connection. */
+/** The maximum number of event loop iterations that a flush waits for pending disconnect events. */
 const YIELDS_MAX = 3;
 /**
- * So many leave at once, and nodes work on them while others are still being made. With fewer in a message they have
- * more to do for each than that gains.
+ * The queue is flushed early at this length, so that the node can start work while the caller is
+ * still creating requests. Smaller batches cost the node more than the overlap gains.
  */
 const EAGER_FLUSH_SIZE = 512;
-/** Reads that leave together for which the client asks a quorum. With more the leader has less to do if it does. */
+/**
+ * The largest batch of reads for which the client checks the quorum itself. For larger batches, the
+ * leader's own check is cheaper.
+ */
 const QUORUM_READ_BATCH_MAX = 4;
-/** When to try again what ZeroMQ did not take. */
+/** The delay before retrying a message that ZeroMQ did not accept. */
 const SEND_RETRY_MS = 5;
 
 /**
- * The requests that are not answered yet, each until its reply, its deadline or the end of the
- * client, whichever comes first.
+ * Tracks each request until it gets a reply, its deadline passes or the client is closed.
  *
- *     unnumbered ──► waiting ──► sent ──► settled
- *                       ▲          │ refused or lost, and safe to repeat
- *                       └──────────┘
+ *     awaiting seq ──► queued ──► sent ──► settled
+ *                        ▲          │ rejected or lost, and safe to resend
+ *                        └──────────┘
  *
- * Writes are numbered in a session, so that they are safe to repeat; without a place in it they wait.
- * What waits leaves with the next trip round the event loop, to the node that is best then.
+ * Writes get a sequence number from the session, which makes them idempotent; they wait until one
+ * is available. The queue is flushed on the next event loop iteration, to the best node at that
+ * time.
  */
 export class Dispatcher {
   readonly #settings: ClientSettings;
@@ -78,34 +87,36 @@ export class Dispatcher {
   readonly #context: DispatcherContext;
   readonly #pending = new PendingRequests((pending) => this.#onDeadline(pending));
   readonly #fastPath = new FastRequestEncoder();
-  readonly #quorumReads: QuorumReads;
-  #queue: PendingRequest[] = [];
+  readonly #quorumReads: QuorumReadPlanner;
+  #queue: ClientRequest[] = [];
   #isFlushScheduled = false;
   #isSending = false;
   #flushedAtMs = Number.NEGATIVE_INFINITY;
-  readonly #session: ClientSession;
-  /** How many of them callers have asked for, and the bytes of these: what is limited. */
+  readonly #session: SessionManager;
+  /** The number and size of pending application requests. Internal requests are not limited. */
   #pendingCount = 0;
   #pendingBytes = 0;
   #isClosed = false;
-  /** Why the latest unreadable reply could not be read: the likely cause of a timeout. */
+  /** Describes the last reply that could not be decoded, which is a likely cause of a timeout. */
   #decodeErrorHint = '';
 
   constructor(settings: ClientSettings, nodes: NodePool, context: DispatcherContext) {
     this.#settings = settings;
     this.#nodes = nodes;
     this.#context = context;
-    this.#quorumReads = new QuorumReads(nodes, (node) =>
+    this.#quorumReads = new QuorumReadPlanner(nodes, (node) =>
       this.submit('status', {}, NO_OPTIONS, node),
     );
-    this.#session = new ClientSession(settings.session, {
+    this.#session = new SessionManager(settings.session, {
       submit: (op, args, options) => this.submit(op, args, options),
       enqueue: (pending) => this.#enqueue(pending),
       clusterId: () => nodes.cluster.clusterId,
     });
   }
 
-  /** Sends a request and settles with its reply. With `only` that node is asked, and once. */
+  /**
+   * Sends a request and resolves with its reply. With `target`, it is sent once, to that node only.
+   */
   submit(
     op: string,
     args: Arguments,
@@ -139,7 +150,7 @@ export class Dispatcher {
       };
       const extraFields =
         sessionFields ?? (mustWait ? NO_ROUTING : this.#clusterIdFields(op, args));
-      const pending = new PendingRequest(
+      const pending = new ClientRequest(
         id,
         asked,
         this.#encode(id, asked, args, extraFields),
@@ -156,13 +167,17 @@ export class Dispatcher {
   #admit(op: string): void {
     const { pendingMax } = this.#settings;
     if (this.#pendingCount >= pendingMax) {
-      const message = `${pendingMax} requests are unanswered, which is pendingMax: await some first`;
+      const message =
+        `${pendingMax} requests are already pending (pendingMax); ` +
+        'await some of them or raise the limit';
       throw clientError(op, 'TOO_MANY_PENDING', message);
     }
     this.#context.wake();
   }
 
-  /** The history that a request is meant for, if another would take it otherwise. */
+  /**
+   * Returns the cluster ID field for a request that would mean something else in another cluster.
+   */
   #clusterIdFields(op: string, args: Arguments): RequestRouting {
     const clusterId =
       needsClusterId(op, args) && !('history' in args) ? this.#nodes.cluster.clusterId : null;
@@ -186,7 +201,7 @@ export class Dispatcher {
     } catch (reason) {
       this.#session.settle(sessionFields, false);
       if (reason instanceof RaftmqError) throw reason;
-      const message = `the arguments cannot be written as msgpack: ${(reason as Error).message}`;
+      const message = `cannot encode the arguments as msgpack: ${(reason as Error).message}`;
       throw clientError(op, 'BAD_REQUEST', message);
     }
   }
@@ -194,16 +209,18 @@ export class Dispatcher {
   #checkSize(op: string, bytes: number): void {
     const { pendingBytesMax, requestBytesMax } = this.#settings;
     if (bytes > requestBytesMax) {
-      const message = `a request of ${bytes} bytes is over requestBytesMax, ${requestBytesMax}`;
+      const message = `the request is ${bytes} bytes, which exceeds requestBytesMax (${requestBytesMax})`;
       throw clientError(op, 'TOO_LARGE', message);
     }
     if (this.#pendingBytes + bytes > pendingBytesMax && this.#pendingCount > 0) {
-      const message = `unanswered requests would hold more than pendingBytesMax, ${pendingBytesMax} bytes: await some first`;
+      const message =
+        `pending requests would exceed pendingBytesMax (${pendingBytesMax} bytes); ` +
+        'await some of them or raise the limit';
       throw clientError(op, 'TOO_MANY_PENDING', message);
     }
   }
 
-  #abortOnSignal(signal: AbortSignal, pending: PendingRequest): void {
+  #abortOnSignal(signal: AbortSignal, pending: ClientRequest): void {
     const abort = (): void => this.#cancel(pending, 'ABORTED', ABORTED_MESSAGE);
     signal.addEventListener('abort', abort, { once: true });
     pending.cleanup = () => signal.removeEventListener('abort', abort);
@@ -213,12 +230,15 @@ export class Dispatcher {
     return this.#pendingCount > 0;
   }
 
-  /** The nodes that have been sent what is not answered yet. */
+  /** Returns the connections that have requests in flight. */
   connectionsInUse(): Connection[] {
     return this.#pending.all.flatMap(({ sentOn }) => (sentOn?.up ? sentOn : []));
   }
 
-  /** What waits may go, or will never go: a node takes requests again, or more is known of them. */
+  /**
+   * Schedules a flush of the queue. Call it whenever queued requests may be able to proceed or
+   * fail.
+   */
   scheduleFlush(): void {
     if (this.#isFlushScheduled || this.#queue.length === 0) return;
     this.#isFlushScheduled = true;
@@ -227,15 +247,15 @@ export class Dispatcher {
 
   onReply(connection: Connection, decoded: DecodedReply | string): void {
     if (typeof decoded === 'string') {
-      this.#decodeErrorHint = `; a reply from ${connection.endpoint} could not be read: ${decoded}`;
+      this.#decodeErrorHint = `; a reply from ${connection.endpoint} could not be decoded: ${decoded}`;
       return;
     }
     const { id, reply } = decoded;
     if (id === null && !reply.ok) {
-      this.#decodeErrorHint = `; ${connection.endpoint} says: ${reply.message}`;
+      this.#decodeErrorHint = `; ${connection.endpoint} reported: ${reply.message}`;
     }
     const pending = id === null ? null : this.#pending.find(id);
-    // none: the second reply to a read that was also asked elsewhere, or one that came too late
+    // This is a late reply, or a duplicate reply to a request that was resent.
     if (pending === null) return;
     if (reply.ok) {
       if (pending.quorum !== null && 'term' in reply)
@@ -244,32 +264,35 @@ export class Dispatcher {
     } else if (pending.sentOn === connection) this.#onErrorReply(connection, pending, reply);
   }
 
-  #resolve(pending: PendingRequest, result: Result): void {
+  #resolve(pending: ClientRequest, result: Result): void {
     this.#remove(pending, true);
     pending.spec.resolve(result);
   }
 
-  /** Whoever led in that term has answered, but another one may have been elected before. */
-  async #confirmQuorumRead(pending: PendingRequest, { term, ...result }: Result): Promise<void> {
+  /**
+   * Completes a quorum read. The leader of `term` has replied, but the result is only valid if a
+   * quorum confirms that no later leader was elected.
+   */
+  async #confirmQuorumRead(pending: ClientRequest, { term, ...result }: Result): Promise<void> {
     const isConfirmed = await pending.quorum?.confirmsTerm(term);
     if (pending.isSettled) return;
     if (isConfirmed) this.#resolve(pending, result);
     else if (pending.attempts === 1) this.#resend(pending);
   }
 
-  /** What was sent in that life of the connection will not be answered any more. */
+  /** Resends or fails the requests sent in `epoch`, whose replies can no longer arrive. */
   onLost(connection: Connection, epoch: number): void {
     for (const pending of this.#pending.all) {
       if (pending.sentOn !== connection || pending.sentInEpoch !== epoch) continue;
       if (isSafeToResend(pending)) this.#resend(pending);
       else {
-        const message = `the connection to ${connection.endpoint} was lost before the reply came`;
+        const message = `the connection to ${connection.endpoint} was lost before the reply arrived`;
         this.#fail(pending, clientErrorReply('CONNECTION_LOST', message, 'unknown'));
       }
     }
   }
 
-  /** A node stays silent: what it was not sent, and what may be repeated, is asked of another one. */
+  /** Moves queued requests, and in-flight requests that are safe to resend, to another node. */
   onUnresponsive(connection: Connection): void {
     for (const pending of this.#pending.all) {
       if (pending.sentOn === connection && isSafeToResend(pending)) this.#resend(pending);
@@ -277,7 +300,10 @@ export class Dispatcher {
     this.scheduleFlush();
   }
 
-  /** There is no majority, and will be none soon: whoever has named no deadline is told at once. */
+  /**
+   * Fails requests early when the cluster has lost its quorum. Requests with an explicit timeout
+   * keep waiting, as do those that may have taken effect.
+   */
   onOutage(errorReply: ClientErrorReply): void {
     for (const pending of this.#pending.all) {
       const isUnknown = pending.sentOn !== null || isInDoubt(pending);
@@ -285,30 +311,30 @@ export class Dispatcher {
     }
   }
 
-  /** Rejects everything that is pending, and whatever is submitted later; then ends the session. */
+  /** Rejects all pending and future requests, and then closes the session. */
   close(): Promise<void> {
-    const message = 'the client was closed before the reply came';
+    const message = 'the client was closed before the reply arrived';
     for (const pending of this.#pending.all) this.#cancel(pending, 'CLOSED', message);
     const sessionClosed = this.#session.close(this.#nodes.choose() !== null);
     this.#isClosed = true;
     return sessionClosed.finally(() => this.#pending.close());
   }
 
-  #enqueue(pending: PendingRequest): void {
+  #enqueue(pending: ClientRequest): void {
     const { target } = pending.spec;
     if (target !== null) this.#sendToTarget(pending, target).catch(warn);
     else {
       this.#queue.push(pending);
       const isBatchFull = this.#queue.length % EAGER_FLUSH_SIZE === 0;
-      // the next ones must not overtake some that ZeroMQ does not take
+      // Do not flush during a send: if that send fails, this batch would overtake it.
       if (isBatchFull && !this.#isSending && this.#hasFlushedRecently)
         this.#sendBatch().catch(warn);
       this.scheduleFlush();
     }
   }
 
-  /** At once: it goes before all that waits. */
-  async #sendToTarget(pending: PendingRequest, connection: Connection): Promise<void> {
+  /** Sends a request to a specific node immediately, bypassing the queue. */
+  async #sendToTarget(pending: ClientRequest, connection: Connection): Promise<void> {
     const { epoch } = connection;
     while (connection.up && connection.epoch === epoch && !pending.isSettled) {
       if (await connection.send([pending])) return;
@@ -318,7 +344,8 @@ export class Dispatcher {
   }
 
   async #flush(): Promise<void> {
-    // after a pause of the program, the news that a connection is lost waits to be read: it comes first
+    // If the process was paused or blocked, a disconnect event may be waiting. Yield so that it is
+    // handled before anything is sent on that connection.
     for (let yields = 0; yields < YIELDS_MAX && !this.#hasFlushedRecently; yields += 1) {
       this.#flushedAtMs = performance.now();
       await yieldToEventLoop();
@@ -333,7 +360,7 @@ export class Dispatcher {
     return performance.now() - this.#flushedAtMs < RECONNECT_MS / 2;
   }
 
-  /** A message's worth of what waits. @returns false if nobody takes it now. */
+  /** Sends one message of queued requests. Returns false if no node can accept it now. */
   async #sendBatch(): Promise<boolean> {
     const connection = this.#nodes.choose();
     if (connection === null) this.#onNoNodeAvailable();
@@ -352,7 +379,9 @@ export class Dispatcher {
     return false;
   }
 
-  /** What waits goes on waiting for a node, unless there will be none. */
+  /**
+   * Leaves requests in the queue, unless a fatal error means that no node will become available.
+   */
   #onNoNodeAvailable(): void {
     const { fatalError } = this.#nodes;
     const queued = this.#queue.filter(({ isSettled }) => !isSettled);
@@ -360,14 +389,17 @@ export class Dispatcher {
     if (fatalError !== null) for (const pending of queued) this.#fail(pending, fatalError);
   }
 
-  /** Once more, and elsewhere if possible. A late reply to the earlier attempt counts. */
-  #resend(pending: PendingRequest): void {
+  /**
+   * Resends a request, to another node if possible. A late reply to the earlier attempt still
+   * counts.
+   */
+  #resend(pending: ClientRequest): void {
     pending.sentOn?.release(pending);
     pending.mayHaveExecuted = true;
     this.#enqueue(pending);
   }
 
-  #onErrorReply(connection: Connection, pending: PendingRequest, errorReply: ErrorReply): void {
+  #onErrorReply(connection: Connection, pending: ClientRequest, errorReply: ErrorReply): void {
     this.#context.onErrorReply(connection, errorReply);
     if (errorReply.code === 'SESSION_EXPIRED' && this.#session.renumber(pending)) return;
     const { op, target } = pending.spec;
@@ -385,19 +417,19 @@ export class Dispatcher {
     setTimeout(retry, backoffMs(pending.attempts, Math.random())).unref();
   }
 
-  #onDeadline(pending: PendingRequest): void {
+  #onDeadline(pending: ClientRequest): void {
     if (pending.sentOn === null) this.#fail(pending, this.#deadlineError(pending));
     else if (pending.isOverdue) {
       const message = `no reply within ${pending.spec.timeoutMs} ms${this.#decodeErrorHint}`;
       this.#fail(pending, clientErrorReply('TIMEOUT', message, 'unknown'));
     } else {
-      // the node's own verdict may be on its way, and it knows more than the clock does
+      // Wait a little longer for the node's reply, which may give a definite outcome.
       pending.isOverdue = true;
       this.#pending.setDeadline(pending, GRACE_MS);
     }
   }
 
-  #deadlineError(pending: PendingRequest): ClientErrorReply {
+  #deadlineError(pending: ClientRequest): ClientErrorReply {
     const unreachableMessage = `${this.#nodes.describeUnreachable()} within ${pending.spec.timeoutMs} ms`;
     return createDeadlineError(
       pending,
@@ -407,24 +439,24 @@ export class Dispatcher {
     );
   }
 
-  #cancel(pending: PendingRequest, code: 'ABORTED' | 'CLOSED', message: string): void {
+  #cancel(pending: ClientRequest, code: 'ABORTED' | 'CLOSED', message: string): void {
     const outcome = pending.sentOn === null ? 'rejected' : 'unknown';
     this.#fail(pending, clientErrorReply(code, message, outcome));
   }
 
-  #fail(pending: PendingRequest, errorReply: ClientErrorReply): void {
+  #fail(pending: ClientRequest, errorReply: ClientErrorReply): void {
     this.#remove(pending, false);
     const { op, resolve } = pending.spec;
     resolve(rejectWithAsyncStack(new RaftmqError(op, withFinalOutcome(pending, errorReply))));
   }
 
-  #updateCounts({ spec, bytes }: PendingRequest, delta: 1 | -1): void {
+  #updateCounts({ spec, bytes }: ClientRequest, delta: 1 | -1): void {
     if (spec.isInternal) return;
     this.#pendingCount += delta;
     this.#pendingBytes += delta * bytes;
   }
 
-  #remove(pending: PendingRequest, succeeded: boolean): void {
+  #remove(pending: ClientRequest, succeeded: boolean): void {
     pending.isSettled = true;
     pending.sentOn?.release(pending);
     this.#pending.remove(pending);
@@ -435,18 +467,21 @@ export class Dispatcher {
   }
 }
 
-/** Whether it reads what is so now, and says nothing else of how fresh that must be. */
+/** Whether the request is a linearizable `get` or `range`. */
 function isLinearizableKeyRead(op: string, { read }: Arguments): boolean {
   return (op === 'get' || op === 'range') && (read === undefined || read === 'linearizable');
 }
 
-function isQuorumReadBatch(batch: readonly PendingRequest[]): boolean {
-  const isEligible = ({ spec, attempts }: PendingRequest): boolean =>
+function isQuorumReadBatch(batch: readonly ClientRequest[]): boolean {
+  const isEligible = ({ spec, attempts }: ClientRequest): boolean =>
     spec.isLinearizableRead && attempts === 0;
   return batch.length <= QUORUM_READ_BATCH_MAX && batch.every(isEligible);
 }
 
-/** Rejects with an error that was made where a reply was read. Two steps later V8 knows who waits for it. */
+/**
+ * Rejects with an error that was created in a socket callback. After two microtasks the caller is
+ * awaiting the promise, so V8 can include the caller in the async stack trace.
+ */
 async function rejectWithAsyncStack(error: RaftmqError): Promise<never> {
   await null;
   await null;
@@ -458,7 +493,7 @@ function yieldToEventLoop(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
-/** On the wire `id` names the request, so a member is named by `node`. */
+/** Renames the `id` argument to `node`, because `id` is the request ID on the wire. */
 function renameIdToNode({ id, ...rest }: Arguments): Arguments {
   return { node: id, ...rest };
 }

@@ -1,13 +1,13 @@
 import type { ErrorCode, ErrorReply, RequestOutcome } from '../protocol/client/request.ts';
 
 /**
- * What the client itself reports, beside the codes of the nodes:
+ * Error codes that the client generates itself, in addition to those that nodes return.
  *
  * - `UNREACHABLE`: no node could be reached before the deadline, so the request was never sent.
- * - `CONNECTION_LOST`: sent, and the connection went before the reply came.
- * - `TOO_MANY_PENDING`: the client's own limit on unanswered requests is reached.
- * - `CLOSED`: the client was closed; `unknown` if the request had been sent.
- * - `ABORTED`: its `signal` was aborted; the same.
+ * - `CONNECTION_LOST`: the request was sent, but the connection closed before the reply arrived.
+ * - `TOO_MANY_PENDING`: the client has reached its limit on pending requests.
+ * - `CLOSED`: the client was closed. The outcome is `unknown` if the request had been sent.
+ * - `ABORTED`: the request's `signal` was aborted. The outcome is as for `CLOSED`.
  */
 export type ClientErrorCode =
   | 'UNREACHABLE'
@@ -16,12 +16,12 @@ export type ClientErrorCode =
   | 'CLOSED'
   | 'ABORTED';
 
-/** A reply that is not ok as it came, or one that the client made up for its own codes. */
+/** An error reply as the client reports it: either received from a node or generated locally. */
 export type ClientErrorReply = Omit<ErrorReply, 'code'> & {
   readonly code: ErrorCode | ClientErrorCode;
 };
 
-/** One that the client makes up. */
+/** Creates an error reply for a failure that the client detected itself. */
 export function clientErrorReply(
   code: ClientErrorReply['code'],
   message: string,
@@ -31,9 +31,9 @@ export function clientErrorReply(
 }
 
 /**
- * A request that was not carried out (`outcome` is `rejected`, and repeating it is safe), or of
- * which nobody knows whether it was or may yet be (`unknown`). What was safe to repeat was repeated
- * until the deadline.
+ * The error of a failed request. If `outcome` is `rejected`, the request had no effect and is safe
+ * to retry. If it is `unknown`, the request may have taken effect or may still do so. The client
+ * has already retried until the deadline where that was safe.
  */
 export class RaftmqError extends Error {
   override readonly name = 'RaftmqError';
@@ -45,7 +45,7 @@ export class RaftmqError extends Error {
 
   constructor(op: string, reply: ClientErrorReply) {
     const { message, code, outcome } = reply;
-    // what a node says of arguments begins with the operation already
+    // Validation errors from a node already start with the operation name.
     const prefix = message.startsWith(`${op}: `) ? '' : `${op}: `;
     super(`${prefix}${message} (${code}, ${outcome})`);
     this.op = op;

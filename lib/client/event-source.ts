@@ -7,17 +7,17 @@ export type EventSourceOptions = {
   readonly endpoint: string;
   readonly topics: readonly string[];
   readonly auth: ClientAuth;
-  /** Most messages that wait to be read here; the node drops what is too much. */
+  /** The maximum number of unread messages. The node drops events beyond that. */
   readonly receiveQueueMax?: number;
   readonly onMessage: (frames: readonly Buffer[]) => void;
   readonly onUp?: () => void;
-  /** The connection was lost, or could not be made. It is tried again. */
+  /** Called when the connection is lost or cannot be established. It is retried automatically. */
   readonly onDisconnected?: () => void;
-  /** The node does not let us listen, and says or shows why. */
+  /** Called when the node rejects the client's credentials. */
   readonly onAuthRejected?: (cause: string) => void;
 };
 
-/** What one node publishes, for as long as somebody wants to hear it, whatever becomes of the connection. */
+/** A subscription to the events of one node. It reconnects automatically until it is closed. */
 export class EventSource {
   readonly #topics: Set<string>;
   readonly #dial: Dial<Subscriber>;
@@ -50,7 +50,7 @@ export class EventSource {
           if (strategy.authError !== null) onAuthRejected?.(strategy.authError);
         },
       },
-      // before the first event, or it would be missed
+      // Subscribe before connecting, so that the first events are not missed.
       (socket) => socket.subscribe(...this.#topics),
     );
   }

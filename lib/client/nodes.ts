@@ -5,30 +5,33 @@ import { type ClientErrorReply, clientErrorReply } from './error.ts';
 import type { Member, Status } from './operations.ts';
 import type { ClientSettings } from './options.ts';
 
-/** Nodes that a client connects to besides the ones it was given. */
+/** The maximum number of discovered nodes that a client connects to, in addition to its seeds. */
 const DISCOVERED_MAX = 32;
 const COOLDOWN_MS = 500;
-/** The other nodes get so long to let a client in, after one has refused to. */
+/** After one node rejects the client's credentials, the others have this long to accept them. */
 const AUTH_GRACE_MS = 1000;
 
 /**
- * The nodes a client knows, and which of them to ask: the leader, if it is known. One that stays silent
- * is asked nothing: what waits here has provably had no effect.
+ * Tracks the nodes that the client knows and chooses one for each batch, preferably the leader.
+ * Unresponsive nodes are skipped, so that queued requests remain certain to have had no effect.
  */
 export class NodePool {
-  /** The client's own: that of the first node that answers, unless it was named. */
+  /**
+   * The cluster that this client belongs to: from the options, or else from the first node that
+   * replies.
+   */
   cluster: ClusterIdentity;
   readonly #connections = new Set<Connection>();
-  /** Those whose sockets are on their way out. */
+  /** Resolves when the sockets of removed nodes have closed. */
   #closing: Promise<void> = Promise.resolve();
   readonly #settings: ClientSettings;
   readonly #auth: ClientAuth;
   readonly #listener: ConnectionListener;
-  /** Since when some node refuses to let the client in, and none does let it. */
+  /** The time of the first authentication failure since the last successful connection. */
   #authRejectedAtMs: number | null = null;
   #leaderId: number | null = null;
   #term = 0;
-  /** Where in the log the newest list of members stands that was heard. */
+  /** The log index of the latest known membership. */
   #membersIndex = -1;
 
   constructor(settings: ClientSettings, auth: ClientAuth, listener: ConnectionListener) {
@@ -50,7 +53,7 @@ export class NodePool {
     return [...this.#connections].filter(({ up }) => up);
   }
 
-  /** Those of them that may be of use, but have to say something first. */
+  /** Returns the connected nodes that cannot be used until they reply to a status request. */
   unverified(): Connection[] {
     return this.connected().filter(
       ({ isUnresponsive, clusterMatch }) =>
@@ -66,7 +69,6 @@ export class NodePool {
     return id !== null && id === this.#leaderId;
   }
 
-  /** Some node lets the client in. */
   onAuthAccepted(): void {
     this.#authRejectedAtMs = null;
   }
@@ -75,7 +77,7 @@ export class NodePool {
     this.#authRejectedAtMs ??= performance.now();
   }
 
-  /** The node to ask now, or null if none takes requests. */
+  /** Returns the best node for the next request, or null if none is available. */
   choose(): Connection | null {
     const now = performance.now();
     let best: Connection | null = null;
@@ -83,7 +85,7 @@ export class NodePool {
     for (const connection of this.#connections) {
       if (!isAvailable(connection)) continue;
       const { isSeed, cooldownUntilMs } = connection;
-      // whoever names one node means that one: others are asked while it cannot help
+      // A client with a single seed prefers that node, and uses others only while it cannot serve.
       const isPreferred = isSeed || this.#settings.endpoints.length > 1;
       const rank =
         (cooldownUntilMs > now ? 0 : 4) +
@@ -96,18 +98,18 @@ export class NodePool {
     return best;
   }
 
-  /** It said that it cannot help for now. */
+  /** Prefers other nodes for a while, because this one reported that it cannot serve requests. */
   coolDown(connection: Connection): void {
     connection.cooldownUntilMs = performance.now() + COOLDOWN_MS;
     this.clearLeader(connection);
   }
 
-  /** It does not lead any more, or cannot be reached: not to be preferred. */
+  /** Stops treating this node as the leader, because it has stepped down or is unreachable. */
   clearLeader({ id }: Connection): void {
     if (id === this.#leaderId) this.#leaderId = null;
   }
 
-  /** Of two opinions on who leads, the one of the later term counts. */
+  /** Records a node's status. When nodes disagree about the leader, the later term wins. */
   updateFromStatus(connection: Connection, status: Status): void {
     connection.cluster = { name: status.cluster, clusterId: status.history ?? null };
     connection.clusterMatch = this.#matchCluster(connection.cluster);
@@ -124,18 +126,21 @@ export class NodePool {
     }
   }
 
-  /** Addresses and names pass from one cluster to another, so the history decides. From the first nodes this learns. */
+  /**
+   * Compares a node's cluster with the client's. The cluster ID is decisive, because names and
+   * addresses can be reused. A client that has no cluster ID yet adopts the first one reported.
+   */
   #matchCluster(reported: ClusterIdentity): Connection['clusterMatch'] {
     const { name, clusterId } = this.cluster;
     if (name !== null && reported.name !== name) return 'different';
-    // a node of ours that has just begun may have to be told first
+    // A node that has just started may not have learned the cluster ID yet.
     if (clusterId !== null && reported.clusterId === null) return 'unknown';
     if (clusterId !== null && reported.clusterId !== clusterId) return 'different';
     this.cluster = reported;
     return 'same';
   }
 
-  /** Learns from a refusal that names the leader; connects to it if it is new. */
+  /** Handles an error reply that names the leader, and connects to the leader if necessary. */
   followRedirect({ id, client }: { readonly id: number; readonly client: string }): void {
     const leader = this.#byId(id) ?? this.#byEndpoint(client) ?? this.#connect(client);
     if (leader === null) return;
@@ -148,8 +153,8 @@ export class NodePool {
   }
 
   /**
-   * Connects to members that are new, and parts from those that are gone, but not from endpoints
-   * that the client was given: the cluster may have to be found there again.
+   * Connects to new members and disconnects from removed ones. Seed endpoints stay connected,
+   * because the client may need them to find the cluster again.
    */
   updateMembers(members: readonly Member[], index: number): void {
     if (!this.isNewerMembership(index) || members.length === 0) return;
@@ -171,16 +176,16 @@ export class NodePool {
     if (sameId?.endpoint === endpoint) return;
     const sameEndpoint = this.#byEndpoint(endpoint);
     if (sameId?.isSeed) {
-      // one that was given under another name is not met twice
+      // Do not open a second connection to a seed that is listed under a different address.
       if (!sameEndpoint && sameId.up) return;
-      // it has moved; if it is only away, its status will say who it is
+      // The node has probably moved. If it is only down, its next status will restore the ID.
       sameId.id = null;
     }
     const found = sameEndpoint ?? this.#connect(endpoint);
     if (found !== null) found.id = id;
   }
 
-  /** The connection to a node is down: if it is no member any more it is not made again. */
+  /** Stops redialing a disconnected node if it has been removed from the cluster. */
   dropIfRemoved(connection: Connection): void {
     const { isRemoved, isSeed } = connection;
     if (!isRemoved || isSeed || !this.#connections.delete(connection)) return;
@@ -188,7 +193,8 @@ export class NodePool {
   }
 
   /**
-   * Why there will be nobody to ask: too many are of other clusters, or none lets this client in.
+   * The error for all requests when waiting cannot help, because most nodes belong to another
+   * cluster or none accepts the client's credentials. Otherwise null.
    */
   get fatalError(): ClientErrorReply | null {
     const members = [...this.#connections].filter(({ isRemoved }) => !isRemoved);
@@ -197,11 +203,15 @@ export class NodePool {
     const foreign = this.#foreignNodes();
     const isAnyMatching = members.some(({ up, clusterMatch }) => up && clusterMatch === 'same');
     if (isAnyMatching || foreign.length * 2 <= members.length) return null;
-    const message = `${this.#describeClusterMismatch(foreign)}. It was founded anew or restored since, or given these addresses, and nothing was asked there. To go on with it on purpose, close this client and connect anew: sessions, leases and revs from before mean nothing there`;
+    const message =
+      `cluster mismatch: ${this.#describeClusterMismatch(foreign)}. Either the cluster was ` +
+      're-created or restored, or another cluster uses its addresses. No request was sent there. ' +
+      'To use that cluster, close this client and connect again; earlier sessions, leases and ' +
+      'revisions are not valid there';
     return clientErrorReply('OTHER_HISTORY', message);
   }
 
-  /** The refusal of those nodes that answer at all, if none of them lets this client in. */
+  /** Returns an authentication error if every reachable node rejects the client's credentials. */
   #authFailure(members: readonly Connection[]): ClientErrorReply | null {
     const rejecting = members.filter(({ up, authError }) => !up && authError !== null);
     const [first] = rejecting;
@@ -211,14 +221,14 @@ export class NodePool {
     return clientErrorReply('UNAUTHORIZED', `${first.authError} (${formatEndpoints(rejecting)})`);
   }
 
-  /** Of whom a majority has to be there; while nobody has said who votes, all that this client was given. */
+  /** Returns the voters, or all known nodes until the membership is known. */
   voters(): readonly Connection[] {
     const all = [...this.#connections];
     const voters = all.filter(({ isVoter }) => isVoter);
     return voters.length > 0 ? voters : all;
   }
 
-  /** In words, that nobody answers, and why if that is known. */
+  /** Describes the failure to reach any node, including the cause if it is known. */
   describeUnreachable(): string {
     const [socketError] = [...this.#connections].flatMap(
       (connection) => connection.socketError ?? [],
@@ -236,7 +246,7 @@ export class NodePool {
     );
   }
 
-  /** Whom this client looks for, and whom it has found in their place. */
+  /** Describes the cluster that the client expects and the ones that it found instead. */
   #describeClusterMismatch(foreign: readonly Connection[]): string {
     const found = groupEndpoints(
       foreign.map((connection) => [
@@ -244,8 +254,8 @@ export class NodePool {
         connection.endpoint,
       ]),
     );
-    const descriptions = found.map(([name, endpoints]) => `at ${endpoints} is ${name}`);
-    return `this client belongs to ${formatCluster(this.cluster)}, and ${descriptions.join('; ')}`;
+    const descriptions = found.map(([name, endpoints]) => `found ${name} at ${endpoints}`);
+    return `this client expects ${formatCluster(this.cluster)}, but ${descriptions.join('; ')}`;
   }
 
   #connect(endpoint: string): Connection | null {
@@ -294,5 +304,5 @@ function formatEndpoints(connections: Iterable<Connection>): string {
 
 function formatCluster({ name, clusterId }: ClusterIdentity): string {
   const label = name === null ? 'a cluster' : `cluster ${JSON.stringify(name)}`;
-  return clusterId === null ? label : `${label}, history ${clusterId}`;
+  return clusterId === null ? label : `${label} with ID ${clusterId}`;
 }

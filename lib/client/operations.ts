@@ -1,20 +1,27 @@
-/** Arguments and results of the operations a client offers by name (docs/protocol.md). */
+/** The argument and result types of the client's methods. See docs/protocol.md. */
 
 import type { OPERATIONS } from '../protocol/client/operations.ts';
 
 export type ReadOptions = {
-  /** `linearizable` sees all acknowledged writes, `lease` too unless clocks run apart. */
+  /**
+   * The consistency level. A `linearizable` read sees every acknowledged write. A `lease` read does
+   * too, provided that clock drift is bounded. A `stale` read may return older data.
+   * @default 'linearizable'
+   */
   readonly read?: 'linearizable' | 'lease' | 'stale' | undefined;
   readonly atLeast?: number | undefined;
 };
 
 export type PutOptions = {
-  /** The key goes when this lease ends. `keep`: that which holds it already. Left out: none. */
+  /**
+   * The lease to attach the key to; the key is deleted when the lease expires. Pass `'keep'` to
+   * retain the key's current lease. If omitted, the key has no lease.
+   */
   readonly lease?: number | 'keep' | undefined;
 };
 
 export type TtlOptions = {
-  /** The key ends so long after it was written, in ms, unless it is written again before. */
+  /** The key expires this many milliseconds after the write, unless it is overwritten first. */
   readonly ttlMs?: number | undefined;
 };
 
@@ -29,11 +36,13 @@ export type LeaseResult = {
 export type RevokeResult = PutResult & LeaseResult;
 
 export type RangeOptions = ReadOptions & {
-  /** Most entries; the node has a limit of its own, and `more` says whether some are left. */
+  /**
+   * The maximum number of results. The node also applies its own limit; check `more` in the result.
+   */
   readonly limit?: number | undefined;
 };
 
-/** Of the keys with a prefix, those from `from` on and before `to`. */
+/** Restricts a prefix query to the keys from `from` (inclusive) to `to` (exclusive). */
 export type PrefixOptions = RangeOptions & {
   readonly from?: string | undefined;
   readonly to?: string | undefined;
@@ -53,13 +62,13 @@ export type Expect =
 
 export type CasResult<Value = unknown> = PutResult & {
   readonly swapped: boolean;
-  /** What the key was instead, if it was there. */
+  /** The key's current value, if the comparison failed and the key exists. */
   readonly current?: Value;
 };
 
 type StoredFields<Value> = {
   readonly value: Value;
-  /** Rev of the last write to the key. */
+  /** The revision of the last write to the key. */
   readonly rev: number;
   readonly created: number;
   readonly version: number;
@@ -67,30 +76,35 @@ type StoredFields<Value> = {
 
 export type KeyValue<Value = unknown> = StoredFields<Value> & { readonly key: string };
 
-/** `at` is the rev of the state that the read saw. */
+/** The result of `get` for an existing key. `at` is the store revision that the read saw. */
 export type GetResult<Value = unknown> = StoredFields<Value> & {
   readonly found: true;
   readonly at: number;
 };
 
-/** What a key has that is there it has not, so that one can ask for both at once. */
+/**
+ * The result of `get` for a missing key. The fields of a stored key are typed as `undefined`, so
+ * you can destructure the result without checking `found` first.
+ */
 export type MissingKeyResult = { readonly [Name in keyof StoredFields<never>]?: undefined } & {
   readonly found: false;
   readonly at: number;
 };
 
-/** A page of keys. For the type of the values write `as Entries<Order>`. */
+/** One page of keys. To type the values, cast it: `as RangeResult<Order>`. */
 export type RangeResult<Value = unknown> = {
   readonly entries: readonly KeyValue<Value>[];
-  /** True if a limit left some out: ask again from the last key on. */
+  /** True if a limit truncated the result. Request the next page starting after the last key. */
   readonly more: boolean;
   readonly at: number;
 };
 
-/** Any operation by its name. Editors offer those that there are; a state machine of a user has others. */
+/**
+ * An operation name. Editors suggest the built-in ones; a custom state machine may define others.
+ */
 export type AnyOperation = keyof typeof OPERATIONS | (string & Record<never, never>);
 
-/** One operation of a transaction, with its arguments: `{ op: 'put', key: 'a', value: 1 }`. */
+/** One operation in a transaction, such as `{ op: 'put', key: 'a', value: 1 }`. */
 export type TxnOp =
   | ({ readonly op: 'put'; readonly key: string; readonly value: unknown } & PutOptions)
   | ({
@@ -105,7 +119,7 @@ export type TxnOp =
       keyof ReadOptions
     >);
 
-/** If every condition holds, `then` is carried out, else `else`; as one write, or not at all. */
+/** An atomic transaction. It runs `then` if every condition in `if` holds, and `else` otherwise. */
 export type Txn = {
   readonly if?: readonly { readonly key: string; readonly expect: Expect }[] | undefined;
   readonly then?: readonly TxnOp[] | undefined;
@@ -130,73 +144,81 @@ export type ChangesResult<Value = unknown> = {
   readonly more: boolean;
 };
 
-/** One node as it sees itself and the cluster. */
+/** The status of one node, and of the cluster as that node sees it. */
 export type Status = {
   readonly node: number;
   readonly cluster: string;
-  /** Made anew when the cluster is founded or restored: revs and leases are of one history. */
+  /**
+   * The cluster ID, which is generated when a cluster is bootstrapped or restored. Revisions and
+   * leases are only meaningful within one cluster ID.
+   */
   readonly history?: number;
   readonly role: string;
   readonly term: number;
-  /** Null while it knows of no leader. */
+  /** The ID of the leader, or null if the node does not know of one. */
   readonly leader: number | null;
   readonly commit: number;
   readonly applied: number;
-  /** Rev of the state that the node has. */
+  /** The store revision that the node has applied. */
   readonly rev: number;
   readonly last: number;
   readonly first: number;
-  /** Ids of the nodes of the cluster, and the entry that says so. */
+  /** The IDs of the cluster's members. `membersIndex` is the log index of that membership. */
   readonly members: readonly number[];
   readonly membersIndex?: number;
-  /** What the cluster has switched on, as far as the node knows; a node of the first version has none. */
+  /** The enabled cluster version, as far as the node knows. Version 1 nodes omit it. */
   readonly clusterVersion?: number;
   readonly uptime: number;
   readonly version: string;
-  /** Whether a frame may hold several requests. */
+  /** Whether the node accepts several requests in one frame. */
   readonly packed?: boolean;
-  /** How the `quorum` of a read names this node (docs/protocol.md), if it can be in one. */
+  /** The node's ID for the `quorum` argument of a read, if it can be part of a quorum. */
   readonly quorumId?: number;
-  /** The same number for all nodes that go by the same keys; without keys there is none. */
+  /**
+   * A fingerprint that is equal on all nodes with the same set of keys. Absent without
+   * authentication.
+   */
   readonly keys?: string;
 };
 
-/** A node, and where it listens: `tcp://HOST:PORT` each. */
+/** A node's ID and endpoints. Each endpoint has the form `tcp://HOST:PORT`. */
 export type NodeToAdd = {
   readonly id: number;
   readonly peer: string;
   readonly client: string;
   readonly events: string;
-  /** Of its data directory, if that is known; else the first node that is heard there counts. */
+  /** The incarnation of the node's data directory. If omitted, the first one seen is recorded. */
   readonly incarnation?: number | null;
-  /** Up to which version of the cluster its program speaks, if that is known. */
+  /** The highest cluster version that the node supports, if known. */
   readonly version?: number;
 };
 
-/** Asked of a node of the first version, members have no version. */
+/** A cluster member. Version 1 nodes do not report `version`. */
 export type Member = Required<Omit<NodeToAdd, 'version'>> & {
   readonly role: 'voter' | 'learner';
   readonly version?: number;
 };
 
-/** The last index in the node's newest snapshot, and the size of that. */
+/** The last log index in the node's newest snapshot, and the size of that snapshot. */
 export type SnapshotResult = { readonly index: number; readonly bytes: number };
 
 export type TransferResult = { readonly leader: number; readonly term: number };
 
 export type MembersResult = {
   readonly members: readonly Member[];
-  /** A change of voters is under way: both the old and the new ones decide. */
+  /** Whether the configuration is joint, so that decisions need both the old and the new voters. */
   readonly joint: boolean;
-  /** Where in the log that stands; 0 for the members that the cluster began with. */
+  /** The log index of this configuration, or 0 for the initial members. */
   readonly index: number;
-  /** Whether the node that was asked knows that to be committed. */
+  /** Whether the replying node knows that this configuration is committed. */
   readonly committed: boolean;
-  /** Learners that do not hold the log yet, if the leader was asked. */
+  /** The learners that are still catching up. Only the leader reports them. */
   readonly catchingUp: readonly LearnerProgress[];
 };
 
-/** A learner on its way: it holds the log up to `match`, and this round of it ends at `target`. */
+/**
+ * The progress of a learner. It has the log up to `match`, and its catch-up round ends at `target`.
+ */
 export type LearnerProgress = {
   readonly id: number;
   readonly match: number;

@@ -7,31 +7,67 @@ import { suggestion } from '../util/suggest.ts';
 import { clientError, isTimeout, TIMEOUT_RANGE } from './request.ts';
 
 export type ClientOptions = {
-  /** Client endpoints of some nodes, or better of all: `tcp://HOST:PORT`. */
+  /** The client endpoints of some nodes, or preferably all, in the form `tcp://HOST:PORT`. */
   readonly endpoints: readonly string[];
-  /** Name of the cluster; left out, that of the first node that answers. */
+  /**
+   * The expected cluster name. If omitted, the client adopts that of the first node that replies.
+   */
   readonly cluster?: string | undefined;
-  /** The history that is meant, as `status` tells it: for revs and leases from an earlier run. */
+  /**
+   * The expected cluster ID, from the `history` field of `status`. Set it when you reuse revisions
+   * or leases from an earlier run.
+   */
   readonly history?: number | undefined;
-  /** The file with the key of this client, NAME.key_secret, for a cluster that demands one. */
+  /** The path of the client's NAME.key_secret file, for a cluster that requires authentication. */
   readonly keys?: string | undefined;
-  /** True, beside `keys`: nodes that take no keys yet are asked as well, in the clear (false). */
+  /**
+   * Also allows plaintext connections to nodes that do not use keys yet. Requires `keys`.
+   * @default false
+   */
   readonly plain?: boolean | undefined;
-  /** Deadline of requests that name none, in ms (5000, or sooner once no majority runs). */
+  /**
+   * The default request timeout in milliseconds. If neither this option nor the request sets a
+   * timeout, requests also fail early once it is certain that the cluster has no quorum.
+   * @default 5000
+   */
   readonly timeoutMs?: number | undefined;
-  /** False: where nothing listens at any endpoint, requests fail within a second (true). */
+  /**
+   * Whether to wait for the cluster to start. If false, requests without an explicit timeout fail
+   * within a second when nothing is listening at any endpoint.
+   * @default true
+   */
   readonly awaitStart?: boolean | undefined;
-  /** Most unanswered requests (16384). One more is rejected with TOO_MANY_PENDING. */
+  /**
+   * The maximum number of pending requests. Further requests fail with `TOO_MANY_PENDING`.
+   * @default 16384
+   */
   readonly pendingMax?: number | undefined;
-  /** Most bytes that they hold (64 MiB). One that would exceed it is rejected likewise. */
+  /**
+   * The maximum total size of pending requests. Further requests fail with `TOO_MANY_PENDING`.
+   * @default 64 MiB
+   */
   readonly pendingBytesMax?: number | undefined;
-  /** Largest request (16 MiB); a larger one is rejected with TOO_LARGE. */
+  /**
+   * The maximum size of one request. A larger request fails with `TOO_LARGE`.
+   * @default 16 MiB
+   */
   readonly requestBytesMax?: number | undefined;
-  /** A node that does not answer for so long, in ms (1000), is not asked until it does. */
+  /**
+   * The node timeout in milliseconds. A node that does not reply within this time receives no
+   * requests until it replies again.
+   * @default 1000
+   */
   readonly silenceMs?: number | undefined;
-  /** False: connects to `endpoints` only (true: to members as they come and go). */
+  /**
+   * Whether to discover and connect to other members. If false, only `endpoints` are used.
+   * @default true
+   */
   readonly follow?: boolean | undefined;
-  /** False: a write whose outcome is unknown is not sent again, and each is cheaper (true). */
+  /**
+   * Whether to use a session, which makes writes safe to retry. If false, writes are slightly
+   * cheaper, but a write with an unknown outcome is not retried.
+   * @default true
+   */
   readonly session?: boolean | undefined;
   /**
    * Returns the values of keys as `Raw`, with their stored msgpack bytes, instead of decoding them.
@@ -41,27 +77,37 @@ export type ClientOptions = {
 };
 
 export type WatchOptions = {
-  /** Changes of keys that start with this; '' or left out, of all keys. */
+  /** Watches the keys that start with this prefix. If empty or omitted, all keys are watched. */
   readonly prefix?: string | undefined;
-  /** Changes of this key only. Not together with `prefix`. */
+  /** Watches a single key. It cannot be combined with `prefix`. */
   readonly key?: string | undefined;
-  /** Begin after this rev, 0 for the very first change. Left out: with what is written from now on. */
+  /**
+   * Starts after this revision; 0 starts at the first change. If omitted, only new changes are
+   * delivered.
+   */
   readonly since?: number | undefined;
-  /** Begin with the keys as they are; then comes `{ ready: true, rev }`, and every change after. */
+  /**
+   * Delivers the current keys first, then `{ ready: true, rev }`, and then every later change.
+   * @default false
+   */
   readonly initial?: boolean | undefined;
   /**
-   * When changes that are next are gone: `fail` ends the watch (the default), with COMPACTED, or OTHER_HISTORY if the
-   * cluster has never got so far; `reread` hands over all keys between two `Reread` items, and goes on from there.
+   * The behavior when the next changes are no longer available. `fail` ends the watch with
+   * `COMPACTED`, or with `OTHER_HISTORY` if the cluster has never reached that revision. `reread`
+   * delivers all current keys between two `Reread` items and then continues.
+   * @default 'fail'
    */
   readonly onCompacted?: 'fail' | 'reread' | undefined;
-  /** About how many bytes of changes may wait to be taken (4 MiB). */
+  /**
+   * The approximate maximum size of changes buffered for a slow consumer.
+   * @default 4 MiB
+   */
   readonly bufferBytes?: number | undefined;
-  /** Ends the watch, as `close` does. */
+  /** Closes the watch when aborted. */
   readonly signal?: AbortSignal | undefined;
 };
 
 type OptionRule = {
-  /** What it is if it is left out. */
   readonly defaultValue: unknown;
   readonly isValid: (value: unknown) => boolean;
   readonly requirement: string;
@@ -83,9 +129,9 @@ const booleanOption = (defaultValue: boolean) => ({
   requirement: 'be true or false',
 });
 const integerOption = (defaultValue: number) => {
-  return { defaultValue, isValid: isPositiveInteger, requirement: 'be an integer, at least 1' };
+  return { defaultValue, isValid: isPositiveInteger, requirement: 'be a positive integer' };
 };
-/** One that may be left out for good. */
+/** Creates the rule for an option that has no default. */
 const optional = <Value>(isValid: OptionRule['isValid'], requirement: string) => {
   return { defaultValue: null as Value | null, isValid, requirement };
 };
@@ -93,10 +139,13 @@ const optional = <Value>(isValid: OptionRule['isValid'], requirement: string) =>
 const CLIENT_RULES = {
   cluster: optional<string>(
     isNonEmptyString,
-    'be the name of one; leave it out to take the first that answers',
+    'be a non-empty cluster name (omit it to accept the first cluster that replies)',
   ),
-  history: optional<number>(isPositiveInteger, 'be the number that `status` tells'),
-  keys: optional<string>(isNonEmptyString, 'be the path of a file, NAME.key_secret'),
+  history: optional<number>(
+    isPositiveInteger,
+    'be a cluster ID, as in the `history` field of `status`',
+  ),
+  keys: optional<string>(isNonEmptyString, 'be the path of a NAME.key_secret file'),
   plain: booleanOption(false),
   timeoutMs: optional<number>(isTimeout, `be ${TIMEOUT_RANGE}`),
   silenceMs: { defaultValue: 1000, isValid: isTimeout, requirement: `be ${TIMEOUT_RANGE}` },
@@ -113,12 +162,12 @@ const KEY_REQUIREMENT = `be a string of at most ${KEY_BYTES_MAX} bytes of UTF-8`
 const WATCH_RULES = {
   prefix: optional<string>(isKey, KEY_REQUIREMENT),
   key: optional<string>((key) => key !== '' && isKey(key), `${KEY_REQUIREMENT}, and not empty`),
-  since: optional<number>(isUint, 'be a rev: 0 is before the first change'),
+  since: optional<number>(isUint, 'be a revision (0 starts before the first change)'),
   initial: booleanOption(false),
   onCompacted: {
     defaultValue: 'fail' as WatchOptions['onCompacted'],
     isValid: (value) => value === 'fail' || value === 'reread',
-    requirement: 'be fail or reread',
+    requirement: "be 'fail' or 'reread'",
   },
   bufferBytes: integerOption(4 << 20),
   signal: optional<AbortSignal>((value) => value instanceof AbortSignal, 'be an AbortSignal'),
@@ -129,25 +178,36 @@ export type ClientSettings = ResolvedOptions<typeof CLIENT_RULES> & {
 };
 export type WatchSettings = ResolvedOptions<typeof WATCH_RULES>;
 
-/** @throws {ConfigError} naming every one that cannot be used. */
+/**
+ * Validates the client options and fills in defaults.
+ * @throws {ConfigError} Listing the invalid options.
+ */
 export function resolveClientOptions(options: ClientOptions): ClientSettings {
   if (typeof options !== 'object' || options === null) {
-    throw new ConfigError(["options are needed, such as { endpoints: ['tcp://10.0.0.1:7201'] }"]);
+    throw new ConfigError([
+      "an options object is required, such as { endpoints: ['tcp://10.0.0.1:7201'] }",
+    ]);
   }
   const settings = resolveOptions(options, CLIENT_RULES, ['endpoints']);
   return { ...settings, endpoints: checkEndpoints(options.endpoints) };
 }
 
-/** @throws {ConfigError} with all that is wrong. */
+/**
+ * Validates the watch options and fills in defaults.
+ * @throws {ConfigError} Listing the invalid options.
+ */
 export function resolveWatchOptions(options: WatchOptions): WatchSettings {
   const settings = resolveOptions(options, WATCH_RULES);
   const { prefix, key, since, initial } = settings;
-  if (initial && since !== null) throw new ConfigError(['initial: not together with since']);
-  if (prefix !== null && key !== null) throw new ConfigError(['key: not together with prefix']);
+  if (initial && since !== null) throw new ConfigError(['initial: cannot be combined with since']);
+  if (prefix !== null && key !== null)
+    throw new ConfigError(['key: cannot be combined with prefix']);
   return settings;
 }
 
-/** What was given, and for what was left out what it is then. */
+/**
+ * Checks `options` against `rules` and fills in defaults. `extraNames` are allowed but not checked.
+ */
 function resolveOptions<Table extends OptionRules>(
   options: object,
   rules: Table,
@@ -166,33 +226,45 @@ function resolveOptions<Table extends OptionRules>(
   return Object.fromEntries(settings);
 }
 
-/** The endpoints, each once. @throws {ConfigError} naming every one that cannot be used. */
+/**
+ * Validates the endpoints and removes duplicates.
+ * @throws {ConfigError} Listing the invalid endpoints.
+ */
 export function checkEndpoints(endpoints: readonly string[]): readonly string[] {
-  // a program without types may give one endpoint as a text, or none
+  // A JavaScript caller may pass a single string, or nothing.
   if (!Array.isArray(endpoints)) {
-    throw new ConfigError(['endpoints: a list is needed, such as ["tcp://10.0.0.1:7201"]']);
+    throw new ConfigError(['endpoints: must be an array, such as ["tcp://10.0.0.1:7201"]']);
   }
   const errors = endpoints.flatMap((endpoint) => validateEndpoint(endpoint) ?? []);
-  if (endpoints.length === 0) errors.push('none given, name at least one node to connect to');
+  if (endpoints.length === 0) errors.push('the list is empty; specify at least one node');
   if (errors.length > 0) throw new ConfigError(errors.map((error) => `endpoints: ${error}`));
   return [...new Set(endpoints)];
 }
 
-/** A sentence for each option that there is not: no compiler has told a program in plain JavaScript. */
+/**
+ * Returns an error message for each unknown option. JavaScript callers have no compiler to catch
+ * them.
+ */
 function findUnknownOptions(options: object, names: readonly string[]): string[] {
   return Object.entries(options)
     .filter(([name, value]) => value !== undefined && !names.includes(name))
     .map(([name]) => {
       const completion = names.find((known) => known.startsWith(name));
       const hint = completion ? `did you mean ${completion}?` : suggestion(name, names);
-      return `${name} is no option; ${hint}`;
+      return `unknown option ${name}; ${hint}`;
     });
 }
 
-/** Of every request; the others are for programs that keep sessions of their own. */
+/**
+ * Options that every request accepts. The last four are wire fields, for callers that manage their
+ * own sessions.
+ */
 const COMMON_OPTIONS = ['timeoutMs', 'signal', 'timeout', 'session', 'seq', 'history'];
 
-/** @throws {RaftmqError} BAD_REQUEST for an option that the operation does not have: it would do nothing, silently. */
+/**
+ * Rejects options that the operation does not support, which would otherwise be silently ignored.
+ * @throws {RaftmqError} With code `BAD_REQUEST`.
+ */
 export function checkRequestOptions(op: string, options: object): void {
   if (Object.keys(options).length === 0) return;
   const { args = {} } = findOperation(op) ?? {};
@@ -201,7 +273,7 @@ export function checkRequestOptions(op: string, options: object): void {
   checkOptionNames(op, options, [...operationOptions, ...ttlOptions, ...COMMON_OPTIONS]);
 }
 
-/** @throws {RaftmqError} BAD_REQUEST for an option that is none of `names`. */
+/** @throws {RaftmqError} With code `BAD_REQUEST` if an option is not in `names`. */
 export function checkOptionNames(op: string, options: object, names: readonly string[]): void {
   const [error] = findUnknownOptions(options, names);
   if (error !== undefined) throw clientError(op, 'BAD_REQUEST', error);

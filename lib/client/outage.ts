@@ -3,19 +3,22 @@ import { type ClientErrorReply, clientErrorReply } from './error.ts';
 import { groupEndpoints, isAvailable, type NodePool } from './nodes.ts';
 import { diagnoseEndpoint, type UnreachableReason } from './probe.ts';
 
-/** A node that was started a moment ago may not be the last one. */
+/** If a node started within this time, other nodes may be about to start too. */
 const STARTUP_GRACE_MS = 10_000;
 
-/** Why a cluster does not answer, and whether that stays so unless somebody starts nodes. */
-export type Outage = { readonly errorReply: ClientErrorReply; readonly isCertain: boolean };
+/** A loss of quorum. `isCertain` means that it will last until an operator starts more nodes. */
+export type QuorumOutage = { readonly errorReply: ClientErrorReply; readonly isCertain: boolean };
 
 type MissingNode = UnreachableReason & { readonly id: number | null; readonly endpoint: string };
 
-/** @returns null if there is a majority. @param awaitsStart whether one of which no node is there may be about to start. */
+/**
+ * Probes the unavailable voters and describes the outage. Returns null if a quorum is available.
+ * @param waitForCluster Whether a cluster with no running nodes is assumed to be starting.
+ */
 export async function detectOutage(
   nodes: NodePool,
   waitForCluster: boolean,
-): Promise<Outage | null> {
+): Promise<QuorumOutage | null> {
   const voters = nodes.voters();
   const needed = majority(voters.length);
   const unavailable = voters.filter((node) => !isAvailable(node));
@@ -47,8 +50,10 @@ function createOutageError(
   const available = voterCount - missing.length;
   if (available === 0)
     return clientErrorReply('UNREACHABLE', `no node could be reached: ${reasons}`);
-  const count = `${available} of ${voterCount} nodes ${available === 1 ? 'answers' : 'answer'}`;
-  const message = `${count}, and it takes ${majority}: start ${formatNodesToStart(missing, majority - available)} (${reasons})`;
+  const count = `${available} of ${voterCount} nodes ${available === 1 ? 'is' : 'are'} available`;
+  const message =
+    `${count}, but a quorum requires ${majority}: ` +
+    `start ${formatNodesToStart(missing, majority - available)} (${reasons})`;
   return clientErrorReply('NO_LEADER', message);
 }
 

@@ -7,37 +7,44 @@ import type { Result } from './request.ts';
 
 export type RequestSpec = {
   readonly op: string;
-  /** The client asks it on its own account, of one node or for its session: limits are for callers. */
+  /**
+   * Whether the client made the request itself, to poll a node or manage its session. Such requests
+   * are exempt from limits.
+   */
   readonly isInternal: boolean;
-  /** Asked of this node only, and once; it goes before all that waits there. */
+  /** If set, the request is sent once, to this node only, and bypasses the queue. */
   readonly target: Connection | null;
   readonly timeoutMs: number;
-  /** Somebody has said how long: it is waited for that long, whatever is known of the cluster. */
+  /**
+   * Whether the caller chose the timeout. If so, the request does not fail early during an outage.
+   */
   readonly hasExplicitTimeout: boolean;
-  /** It reads what is so now, and not changes: by itself that takes one trip (quorum.ts). */
+  /**
+   * Whether this is a linearizable `get` or `range`, which can be a quorum read (quorum-read.ts).
+   */
   readonly isLinearizableRead: boolean;
   readonly resolve: (result: Result | Promise<never>) => void;
 };
 
-export class PendingRequest {
+export class ClientRequest {
   readonly id: number;
   readonly spec: RequestSpec;
   readonly bytes: number;
   frame: Uint8Array;
-  /** Where a write stands in the session of the client, if it does. */
+  /** The session ID and sequence number of a write, or null if it has none. */
   sessionFields: RequestRouting | null;
   isSettled = false;
-  /** Where it was handed to the network; null while that is certain not to have happened. */
+  /** The connection that carries the current attempt, or null if no attempt is in flight. */
   sentOn: Connection | null = null;
   sentInEpoch = 0;
   attempts = 0;
-  /** An earlier attempt may have had its effect, or may yet. */
+  /** Whether an earlier attempt may have been executed, or may still be. */
   mayHaveExecuted = false;
   deadlineMs = 0;
-  /** It is up, and only the grace for a reply that is on its way is left. */
+  /** Whether the deadline has passed and only the grace period remains. */
   isOverdue = false;
   lastError: ClientErrorReply | null = null;
-  /** Whom the client asked besides, the first time. */
+  /** The quorum check that accompanied the first attempt of a quorum read. */
   quorum: QuorumCheck | null = null;
   cleanup: (() => void) | null = null;
 
@@ -55,52 +62,60 @@ export class PendingRequest {
   }
 }
 
-/** Whether it may be sent again although an attempt may have had its effect. */
+/** Whether the request can be resent even though an earlier attempt may have been executed. */
 export function isSafeToResend({
   spec: { op, isInternal, target },
   sessionFields,
-}: PendingRequest): boolean {
+}: ClientRequest): boolean {
   return (isIdempotentOperation(op) || sessionFields !== null || isInternal) && target === null;
 }
 
-/** Whether it may have had an effect, as far as earlier attempts go. */
-export function isInDoubt({ spec, mayHaveExecuted }: PendingRequest): boolean {
+/** Whether the request is a write that an earlier attempt may have applied. */
+export function isInDoubt({ spec, mayHaveExecuted }: ClientRequest): boolean {
   return mayHaveExecuted && !isReadOnly(spec.op);
 }
 
-/** As the caller is told: a refusal speaks of the last copy only, or answers the write itself. */
+/**
+ * Sets the outcome to `unknown` if the write is in doubt, because an error reply describes only the
+ * last attempt. `LEASE_EXPIRED` is an exception: it is the result of the write itself.
+ */
 export function withFinalOutcome(
-  pending: PendingRequest,
+  pending: ClientRequest,
   errorReply: ClientErrorReply,
 ): ClientErrorReply {
   const isCertain = !isInDoubt(pending) || errorReply.code === 'LEASE_EXPIRED';
   return isCertain ? errorReply : { ...errorReply, outcome: 'unknown' };
 }
 
-/** Why a request fails of which no copy is under way in the end. `nobody` is for one never sent. */
+/**
+ * Creates the error for a request that reaches its deadline with no attempt in flight.
+ * `unreachableMessage` is used if the request never received an error reply.
+ */
 export function createDeadlineError(
-  pending: PendingRequest,
+  pending: ClientRequest,
   unreachableMessage: string,
   outage: ClientErrorReply | null,
   hint: string,
 ): ClientErrorReply {
   const { attempts, spec } = pending;
   const { timeoutMs } = spec;
-  // a node that has another reason has been there
+  // An error other than NO_LEADER is more specific than the outage, so it takes precedence.
   const isOutageLikely = pending.lastError === null || pending.lastError.code === 'NO_LEADER';
   const lastError = (isOutageLikely ? outage : null) ?? pending.lastError;
   if (isInDoubt(pending)) {
-    const detail = lastError === null ? hint : `; at last: ${lastError.message}`;
-    const message = `not known within ${timeoutMs} ms (asked ${attempts} times)${detail}`;
+    const detail = lastError === null ? hint : `; last error: ${lastError.message}`;
+    const message =
+      `request timed out after ${timeoutMs} ms (attempts: ${attempts}); ` +
+      `it may still take effect${detail}`;
     return clientErrorReply('TIMEOUT', message, 'unknown');
   }
   if (lastError === null)
     return clientErrorReply('UNREACHABLE', `${unreachableMessage}; is the cluster running?`);
   if (lastError === outage) return outage;
   if (attempts > 0) {
-    const message = `${lastError.message} (asked ${attempts} times in ${timeoutMs} ms)`;
+    const message = `${lastError.message} (attempts: ${attempts} in ${timeoutMs} ms)`;
     return { ...lastError, message };
   }
   const code = lastError.outcome === 'rejected' ? lastError.code : 'UNREACHABLE';
-  return clientErrorReply(code, `no session could be opened for it: ${lastError.message}`);
+  return clientErrorReply(code, `cannot open a session for the write: ${lastError.message}`);
 }

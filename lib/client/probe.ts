@@ -3,19 +3,24 @@ import { parseEndpoint } from '../util/endpoint.ts';
 
 const PROBE_TIMEOUT_MS = 1000;
 const MECHANISM = { from: 12, to: 32 };
-/** Signature, version 3.1, the mechanism NULL and zeros up to 64 bytes (ZMTP 3.1, RFC 37). */
+/**
+ * A ZMTP 3.1 greeting (RFC 37): signature, version, the NULL mechanism, and padding to 64 bytes.
+ */
 const ZMTP_GREETING = Buffer.alloc(64);
 ZMTP_GREETING.set([0xff, 0, 0, 0, 0, 0, 0, 0, 1, 0x7f, 3, 1]);
 ZMTP_GREETING.write('NULL', MECHANISM.from);
 
-/** How one may come in where a ZeroMQ socket listens, and how long it took to say so. */
+/** The security mechanism of a ZeroMQ socket, and the time that it took to find out. */
 export type MechanismProbe = { readonly mechanism: string; readonly tookMs: number };
 
-/** @returns null if nobody answers, as behind some proxies. */
+/**
+ * Reads the security mechanism at an endpoint. Returns null if no greeting arrives, as happens
+ * behind some proxies.
+ */
 export async function probeMechanism(endpoint: string): Promise<MechanismProbe | null> {
   const { from, to } = MECHANISM;
   const startMs = performance.now();
-  // no more than it takes to be told the mechanism
+  // Send only as much of the greeting as the peer needs to reveal its mechanism.
   const { said: received } = await exchange(
     endpoint,
     ZMTP_GREETING.subarray(0, from),
@@ -25,38 +30,41 @@ export async function probeMechanism(endpoint: string): Promise<MechanismProbe |
   return received.length < to ? null : { mechanism, tookMs: performance.now() - startMs };
 }
 
-/** Why no node answers, with `{at}` for its endpoint, and whether that stays so until somebody sees to it. */
+/**
+ * The reason that no node replies at an endpoint. `reason` contains `{at}` as a placeholder for the
+ * endpoint. `isCertain` means that the problem will last until an operator fixes it.
+ */
 export type UnreachableReason = { readonly reason: string; readonly isCertain: boolean };
 
-/** Looks who is at an endpoint for clients where no node answers. */
+/** Probes a client endpoint over plain TCP to find out why no node replies there. */
 export async function diagnoseEndpoint(endpoint: string): Promise<UnreachableReason> {
   const { said: received, code } = await exchange(endpoint, ZMTP_GREETING, (chunk) =>
     SOCKET_TYPE.test(chunk),
   );
   const knownReason = CONNECT_ERRORS[code];
   if (knownReason !== undefined) return { reason: knownReason, isCertain: true };
-  if (code !== '')
-    return { reason: `no connection can be made to {at} (${code})`, isCertain: false };
+  if (code !== '') return { reason: `cannot connect to {at} (${code})`, isCertain: false };
   if (received.length > 0 && received[0] !== '\xff') {
-    return { reason: 'something else than a node listens at {at}', isCertain: true };
+    return { reason: 'the service at {at} is not a raftmq node', isCertain: true };
   }
   if (/PUB$/.test(SOCKET_TYPE.exec(received)?.[1] ?? '')) {
-    return { reason: '{at} is for events, and clients have another port', isCertain: true };
+    return { reason: '{at} is an events port; use the client port instead', isCertain: true };
   }
-  return { reason: 'whoever listens at {at} does not answer', isCertain: false };
+  return { reason: '{at} accepts connections but does not reply', isCertain: false };
 }
 
 const CONNECT_ERRORS: Readonly<Record<string, string>> = {
-  ECONNREFUSED: 'nothing listens at {at}',
-  ENOTFOUND: 'nobody knows the host of {at}',
+  ECONNREFUSED: 'nothing is listening at {at}',
+  ENOTFOUND: 'cannot resolve the host of {at}',
 };
 
-/** In the metadata of a READY: the name, four bytes of length, the value. */
+/** Matches the socket type in a ZMTP READY command: the name, a four-byte length, and the value. */
 const SOCKET_TYPE = /Socket-Type\0\0\0.([A-Z]+)/s;
 
 /**
- * Says `hello` and listens, until it `isEnough`, the other one hangs up or time is up.
- * @returns what was said, a character for each byte, and the code of why no connection could be made.
+ * Sends `greeting` and reads until `isComplete` returns true, the peer disconnects or the probe
+ * times out.
+ * @returns The received bytes as a Latin-1 string, and the error code if the connection failed.
  */
 async function exchange(
   endpoint: string,
@@ -66,7 +74,7 @@ async function exchange(
   const parsed = parseEndpoint(endpoint);
   if (typeof parsed === 'string') return { said: '', code: '' };
   const { host, port } = parsed;
-  // ZeroMQ looks up names as IPv4
+  // ZeroMQ resolves host names to IPv4 addresses.
   const socket = connect({ host, port, family: isIP(host) || 4 });
   socket.setEncoding('latin1').setTimeout(PROBE_TIMEOUT_MS, () => socket.destroy());
   socket.write(greeting);

@@ -4,24 +4,25 @@ import type { Connection } from './connection.ts';
 import { isAvailable, type NodePool } from './nodes.ts';
 import type { Result } from './request.ts';
 
-/** The others may take as long as the leader, twice, and a little more. */
+/** Followers may take twice as long as the leader to reply, plus this margin. */
 const GRACE_MS = 5;
-/** After one was late, or knew of another term, reads go the usual way for so long. */
+/** After a failed quorum check, reads rely on the leader's own check for this long. */
 const COOLDOWN_MS = 1000;
-/** The first byte of the largest map that tells its size there. */
+/** The header of the largest msgpack fixmap, whose size is stored in its first byte. */
 const SHORT_MAP_MAX = 0x8f;
 
 type RequestStatus = (connection: Connection) => Promise<Result>;
 
 /**
- * Saves reads a trip. A leader that is asked for a read has to hear from a quorum first that nobody else was elected.
- * If its client asks them, both happen at once:
+ * Saves a round trip on linearizable reads. Normally the leader receives a read and then confirms
+ * its leadership with a quorum. Here the client queries the followers itself, in parallel:
  *
- *     read, which names the others ──► leader ──► what it has, and its term ─┐
- *     status ────────────────────────► others ──► their terms ───────────────┴─► all the same: it is the reply
- *                                                                               else the read is asked anew
+ *     read, naming the followers ──► leader ─────► value and term ─┐
+ *     status ──────────────────────► followers ──► their terms ────┴─► compare
+ *
+ * If all terms are equal, the value is the result. Otherwise the read is resent the ordinary way.
  */
-export class QuorumReads {
+export class QuorumReadPlanner {
   readonly #nodes: NodePool;
   readonly #requestStatus: RequestStatus;
   #cooldownUntilMs = 0;
@@ -31,7 +32,10 @@ export class QuorumReads {
     this.#requestStatus = requestStatus;
   }
 
-  /** The quickest that are a quorum with the `leader`; null if there are not enough, or this is no time for it. */
+  /**
+   * Selects the fastest followers that form a quorum with `leader`. Returns null if there are too
+   * few, or during a cooldown.
+   */
   selectQuorum(leader: Connection): QuorumCheck | null {
     if (leader.quorumId === null || !this.#nodes.isLeader(leader)) return null;
     if (performance.now() < this.#cooldownUntilMs) return null;
@@ -48,7 +52,7 @@ export class QuorumReads {
   }
 }
 
-/** Whoever is a quorum with the leader that some reads were sent to. */
+/** Checks the terms of the followers that form a quorum with the leader, for one batch of reads. */
 export class QuorumCheck {
   readonly #ids: ReadonlyMap<Connection, number | null>;
   readonly #requestStatus: RequestStatus;
@@ -67,7 +71,7 @@ export class QuorumCheck {
     this.#onFailure = onFailure;
   }
 
-  /** The frame of a read that names them. */
+  /** Returns the frame of a read with the followers' IDs appended as its `quorum` argument. */
   addQuorumTo(frame: Uint8Array): Uint8Array {
     if ((frame[0] as number) >= SHORT_MAP_MAX) return frame;
     const extended = packAfter(frame, ['quorum', [...this.#ids.values()]]);
@@ -75,7 +79,10 @@ export class QuorumCheck {
     return extended;
   }
 
-  /** To be called once the reads have begun: what was so before says nothing. */
+  /**
+   * Queries the followers. Call it after the reads have started, because an earlier term proves
+   * nothing.
+   */
   start(): void {
     this.#startedAtMs = performance.now();
     this.#replies = Promise.all([...this.#ids].map((node) => this.#fetchTerm(...node)));
@@ -84,11 +91,12 @@ export class QuorumCheck {
   async #fetchTerm(node: Connection, id: number | null): Promise<void> {
     const status = await this.#requestStatus(node).catch(() => null);
     node.roundTripMs = performance.now() - this.#startedAtMs;
-    // another process may answer there by now, which has promised nothing
+    // A different quorum ID means another process or disk, which is not bound by the node's earlier
+    // votes.
     this.#terms.set(node, status?.['quorumId'] === id ? status?.['term'] : null);
   }
 
-  /** Whether all of them know of no other term than this, and say so in time. */
+  /** Resolves to true if every follower reports `term` in time. */
   async confirmsTerm(term: unknown): Promise<boolean> {
     const nodes = [...this.#ids.keys()];
     if (this.#terms.size < nodes.length) {

@@ -1,22 +1,24 @@
 import { TIMEOUT_MS_MAX } from '../protocol/client/request.ts';
 import { type ClientErrorReply, clientErrorReply, RaftmqError } from './error.ts';
 
-/** Arguments of an operation by name, as docs/protocol.md lists them. */
+/** The named arguments of an operation, as listed in docs/protocol.md. */
 export type Arguments = { readonly [name: string]: unknown };
-/** The members of a successful reply besides `id` and `ok`. */
+/** The fields of a successful reply, without the request ID. */
 export type Result = { readonly [field: string]: unknown };
 
 export type RequestOptions = {
-  /** Overrides the client's own deadline, in ms. */
+  /** The timeout for this request in milliseconds. It overrides the client's `timeoutMs`. */
   readonly timeoutMs?: number | undefined;
-  /** Gives up waiting: the request is rejected with ABORTED, and its outcome is unknown if it had been sent. */
+  /**
+   * Cancels the request, which then fails with `ABORTED`. Its outcome is `unknown` if it was sent.
+   */
   readonly signal?: AbortSignal | undefined;
 };
 
-/** Of most requests: nothing is to be looked at then. */
+/** The default options. Requests that use this exact object skip option validation. */
 export const NO_OPTIONS: RequestOptions = {};
 
-/** What a deadline must be. */
+/** The valid range of a timeout, for error messages. */
 export const TIMEOUT_RANGE = `an integer from 1 to ${TIMEOUT_MS_MAX} ms`;
 
 export function isTimeout(timeoutMs: unknown): timeoutMs is number {
@@ -25,7 +27,7 @@ export function isTimeout(timeoutMs: unknown): timeoutMs is number {
   );
 }
 
-/** A request that the client itself refuses, before anything is sent. */
+/** Creates a `rejected` error for a failure that the client detected itself. */
 export function clientError(
   op: string,
   code: ClientErrorReply['code'],

@@ -1,7 +1,7 @@
 import { findOperation, isReadOnly } from '../protocol/client/operations.ts';
 import type { ErrorCode, ErrorReply } from '../protocol/client/request.ts';
 
-/** What a node says that cannot help for now. */
+/** Error codes with which a node reports that it cannot serve requests at present. */
 export const UNAVAILABLE_CODES: ReadonlySet<string> = new Set<ErrorCode>([
   'NOT_LEADER',
   'NO_LEADER',
@@ -9,7 +9,7 @@ export const UNAVAILABLE_CODES: ReadonlySet<string> = new Set<ErrorCode>([
   'SHUTTING_DOWN',
   'OTHER_HISTORY',
 ]);
-/** Refusals that pass: another node, or the same one a little later, may do what was asked. */
+/** Error codes for which a retry, on another node or a little later, may succeed. */
 const TRANSIENT_CODES: ReadonlySet<string> = new Set([
   ...UNAVAILABLE_CODES,
   'BUSY',
@@ -17,12 +17,12 @@ const TRANSIENT_CODES: ReadonlySet<string> = new Set([
   'TIMEOUT',
   'LEADERSHIP_LOST',
 ]);
-/** Of a transfer: its target cannot lead, or somebody wants another one to. */
+/** A transfer is not retried if its target cannot lead or another transfer is in progress. */
 const FINAL_FOR_TRANSFERS: ReadonlySet<string> = new Set<ErrorCode>(['NOT_READY', 'TRANSFERRING']);
 
 /**
- * Whether a request that was refused is sent once more: if that may help, and the refused one provably had no
- * effect, or it `isSafe` to have it twice.
+ * Whether to retry after an error reply. The error must be transient, and the request must either
+ * have had no effect or be idempotent.
  */
 export function shouldRetry(errorReply: ErrorReply, op: string, isIdempotent: boolean): boolean {
   const { code, outcome, limit } = errorReply;
@@ -32,7 +32,10 @@ export function shouldRetry(errorReply: ErrorReply, op: string, isIdempotent: bo
   );
 }
 
-/** Whether a request would mean something else in another history of the cluster. */
+/**
+ * Whether a request must carry the cluster ID, because it would mean something else in another
+ * cluster.
+ */
 export function needsClusterId(op: string, args: Readonly<Record<string, unknown>>): boolean {
   if (findOperation(op) === undefined) return false;
   if (isReadOnly(op)) return op === 'changes' || args['atLeast'] !== undefined;
@@ -40,10 +43,13 @@ export function needsClusterId(op: string, args: Readonly<Record<string, unknown
 }
 
 const BACKOFF_MS_MIN = 20;
-/** An election takes about so long: waiting longer would only delay the news. */
+/** An election takes about this long, so a longer backoff would only delay recovery. */
 const BACKOFF_MS_MAX = 400;
 
-/** Before attempt number `attempt` + 1: doubling, half of it left to chance. */
+/**
+ * Returns the delay after attempt number `attempt`: exponential backoff with jitter. `random` is in
+ * [0, 1).
+ */
 export function backoffMs(attempt: number, random: number): number {
   const ms = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** Math.min(attempt - 1, 10));
   return ms * (0.5 + 0.5 * random);

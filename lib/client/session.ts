@@ -3,63 +3,68 @@ import type { RequestRouting } from '../protocol/client/request.ts';
 import { pack } from '../protocol/msgpack/encode.ts';
 import { scanMap } from '../protocol/msgpack/scan.ts';
 import { RaftmqError } from './error.ts';
-import type { PendingRequest } from './pending-request.ts';
+import type { ClientRequest } from './pending-request.ts';
 import type { Arguments, RequestOptions, Result } from './request.ts';
 import { warn } from './warning.ts';
 
-/** Replies that a node keeps of one session: no write is sent that is further from an unanswered one. */
+/**
+ * The number of replies that a node keeps per session. A write is held back while it is further
+ * than this ahead of the oldest unanswered one.
+ */
 const WINDOW = 1024;
-/** A session is heard of so often in its life at least. */
 const RENEWALS_PER_TTL = 3;
-/** A timer of more ms fires at once. */
+/** Node.js fires a timer with a longer delay immediately. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
-/** An attempt to open a session that failed is followed by another after so long, in ms. */
 const OPEN_RETRY_MS = 50;
-/** How long the end of a client may wait for the end of its session, in ms. */
+/** The maximum time that closing the client waits for the session to close. */
 const CLOSE_TIMEOUT_MS = 500;
 
 type OpenSession = {
   readonly id: number;
   nextSeq: number;
-  /** No write up to this seq will be repeated; and what the cluster was told of that. */
+  /**
+   * No write up to this sequence number will be resent. `reportedAcked` is the last value sent to
+   * the cluster.
+   */
   acked: number;
   reportedAcked: number;
-  /** Those above it of which the same is true. */
+  /** The sequence numbers above `acked` that will not be resent either. */
   readonly settled: Set<number>;
   wasUsed: boolean;
   readonly timer: NodeJS.Timeout;
 };
 
-export type ClientSessionContext = {
+export type SessionManagerContext = {
   readonly submit: (op: string, args: Arguments, options: RequestOptions) => Promise<Result>;
-  readonly enqueue: (pending: PendingRequest) => void;
+  readonly enqueue: (pending: ClientRequest) => void;
   readonly clusterId: () => number | null;
 };
 
 /**
- * The session of a client (Raft thesis §6.3): a cluster does a numbered write once, however often
- * it gets it. It is opened with a write, and anew if the cluster has forgotten it.
+ * A client session (Raft thesis §6.3). The cluster deduplicates writes by session and sequence
+ * number, so a retried write is applied only once. The session is opened on the first write, and
+ * reopened if it expires.
  */
-export class ClientSession {
-  readonly #context: ClientSessionContext;
-  readonly #waiting = new Set<PendingRequest>();
+export class SessionManager {
+  readonly #context: SessionManagerContext;
+  readonly #waiting = new Set<ClientRequest>();
   #current: OpenSession | null = null;
   #isOpening = false;
-  /** False if the cluster has no sessions, or the client wants none. */
+  /** False if sessions are disabled, or the cluster does not support them. */
   #isEnabled: boolean;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(isEnabled: boolean, context: ClientSessionContext) {
+  constructor(isEnabled: boolean, context: SessionManagerContext) {
     this.#isEnabled = isEnabled;
     this.#context = context;
   }
 
-  /** Whether a request is to be numbered. One that brings a place of its own is not. */
+  /** Whether the request needs a sequence number. One that already has session fields does not. */
   covers(op: string, args: Arguments): boolean {
     return this.#isEnabled && takesSessionSeq(op) && !('session' in args) && !('seq' in args);
   }
 
-  /** The next number; null if the write has to `wait` for one. */
+  /** Allocates the next sequence number. Returns null if the write must `wait` for one. */
   allocateSeq(): RequestRouting | null {
     const current = this.#current;
     if (current === null) {
@@ -74,16 +79,16 @@ export class ClientSession {
     return { session, seq, acked };
   }
 
-  wait(pending: PendingRequest): void {
+  wait(pending: ClientRequest): void {
     this.#waiting.add(pending);
   }
 
-  remove(pending: PendingRequest, succeeded: boolean): void {
+  remove(pending: ClientRequest, succeeded: boolean): void {
     this.#waiting.delete(pending);
     if (pending.sessionFields) this.settle(pending.sessionFields, succeeded);
   }
 
-  /** A write of that number will not be repeated. */
+  /** Records that the write with this sequence number will not be resent. */
   settle({ session, seq = 0 }: RequestRouting, succeeded: boolean): void {
     const current = this.#current;
     if (current === null || current.id !== session) return;
@@ -93,13 +98,17 @@ export class ClientSession {
     else current.settled.add(seq);
     while (current.settled.size > 0 && current.settled.delete(current.acked + 1))
       current.acked += 1;
-    // once all replies that came together are settled, and before anybody who had one asks for more
+    // A microtask runs after the whole batch of replies has settled, but before their callers can
+    // submit new writes.
     if (wasFull && current.nextSeq <= current.acked + WINDOW)
       queueMicrotask(() => this.#assignWaiting());
   }
 
-  /** The cluster has forgotten the session. @returns false if the write may have had an effect. */
-  renumber(pending: PendingRequest): boolean {
+  /**
+   * Moves a write from an expired session to a new one. Returns false if that is unsafe because the
+   * write may have been applied.
+   */
+  renumber(pending: ClientRequest): boolean {
     const { sessionFields, mayHaveExecuted, isOverdue } = pending;
     if (!sessionFields) return false;
     if (this.#current?.id === sessionFields.session) this.#discard();
@@ -112,7 +121,7 @@ export class ClientSession {
     return true;
   }
 
-  /** Tells the cluster to forget the session, unless there is nobody to tell. */
+  /** Closes the session, and notifies the cluster if a node is reachable. */
   async close(isReachable: boolean): Promise<void> {
     const current = this.#current;
     this.#isEnabled = false;
@@ -121,7 +130,7 @@ export class ClientSession {
     this.#discard();
     if (!isReachable) return;
     const options = { timeoutMs: CLOSE_TIMEOUT_MS };
-    // whatever comes of it, the client is closed
+    // Errors are ignored, because the session expires on its own.
     await this.#context.submit('session.close', { session: current.id }, options).catch(() => {});
   }
 
@@ -138,7 +147,7 @@ export class ClientSession {
     }
   }
 
-  #enqueue(pending: PendingRequest, sessionFields: RequestRouting | null): void {
+  #enqueue(pending: ClientRequest, sessionFields: RequestRouting | null): void {
     this.#waiting.delete(pending);
     pending.sessionFields = sessionFields;
     pending.frame = sessionFields
@@ -147,7 +156,10 @@ export class ClientSession {
     this.#context.enqueue(pending);
   }
 
-  /** A write without a number names the history: that of a session says which one is meant. */
+  /**
+   * Adds the cluster ID to a write without a session. A session would identify the cluster
+   * implicitly.
+   */
   #withClusterId(frame: Uint8Array): Uint8Array {
     const history = this.#context.clusterId();
     return history === null ? frame : rewriteFrame(frame, (fields) => ({ history, ...fields }));
@@ -171,11 +183,12 @@ export class ClientSession {
 
   #onOpenFailed({ reply }: RaftmqError): void {
     for (const pending of this.#waiting) {
-      // whoever may open none may not write either: the node says so of each write itself
+      // A client that may not open a session may not write either. Send the write anyway, so that
+      // it gets its own error from the node.
       if (reply.code === 'UNAUTHORIZED') this.#enqueue(pending, null);
       else pending.lastError = reply;
     }
-    // whoever still waits by then asks for a number, and that opens a session
+    // Any write that is still waiting will trigger another attempt to open a session.
     this.#timer = setTimeout(() => this.#assignWaiting(), OPEN_RETRY_MS);
   }
 
@@ -195,7 +208,10 @@ export class ClientSession {
     this.#current = current;
   }
 
-  /** Keeps a session that a write may need yet. One that has none is given up: it costs the cluster. */
+  /**
+   * Runs periodically and handles a session that has not been used since the last run. It renews
+   * the session if writes are pending, and otherwise closes it to free cluster resources.
+   */
   async #renewOrClose(current: OpenSession): Promise<void> {
     const { wasUsed, nextSeq, acked } = current;
     current.wasUsed = false;
@@ -207,16 +223,16 @@ export class ClientSession {
       await this.#context.submit(op, { session: current.id }, {});
     } catch (reason) {
       if (!(reason instanceof RaftmqError)) throw reason;
-      // other troubles pass, or the next write finds out
+      // Other errors are transient, or will surface on the next write.
       if (reason.code === 'SESSION_EXPIRED' && this.#current === current) this.#discard();
     }
   }
 }
 
-/** The most members that the header of a map says in its one byte. */
+/** The header of the largest msgpack fixmap, whose size is stored in its first byte. */
 const SHORT_MAP_MAX = 0x8f;
 
-/** The frame of a request that has no place yet, with one: its last members. */
+/** Appends the session fields to an encoded request that has none. */
 function appendSessionFields(frame: Uint8Array, sessionFields: RequestRouting): Uint8Array {
   const header = (frame[0] as number) + Object.keys(sessionFields).length;
   if (header > SHORT_MAP_MAX)
@@ -226,9 +242,12 @@ function appendSessionFields(frame: Uint8Array, sessionFields: RequestRouting): 
   return longer;
 }
 
-/** With other members. Not made of the arguments again: the caller may have changed them since. */
+/**
+ * Changes the fields of an encoded request. It starts from the frame instead of the arguments,
+ * because the caller may have mutated those since.
+ */
 function rewriteFrame(frame: Uint8Array, change: (fields: Arguments) => Arguments): Uint8Array {
   const entries = scanMap(frame);
-  // a node would not read it either, and says why
+  // A malformed frame is sent unchanged, so that the node reports the error.
   return typeof entries === 'string' ? frame : pack(change(Object.fromEntries(entries)));
 }

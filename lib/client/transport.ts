@@ -7,7 +7,7 @@ import { type ClientErrorReply, RaftmqError } from './error.ts';
 import { NodePool } from './nodes.ts';
 import type { MembersResult, Status } from './operations.ts';
 import { type ClientSettings, checkRequestOptions } from './options.ts';
-import { detectOutage, type Outage } from './outage.ts';
+import { detectOutage, type QuorumOutage } from './outage.ts';
 import {
   type Arguments,
   clientError,
@@ -19,28 +19,34 @@ import { backoffMs, UNAVAILABLE_CODES } from './retry.ts';
 import { runOrWarn, warn } from './warning.ts';
 import { WatchManager } from './watch/watches.ts';
 
-/** After doubt arose, nodes are not asked again for so long. */
+/** The minimum interval between two refreshes of all nodes' statuses. */
 const REFRESH_COOLDOWN_MS = 100;
-/** An answer that is later than a silence is waited for so much longer. */
+/** A status reply is still accepted for this long after the node has been marked unresponsive. */
 const STATUS_GRACE_MS = 10_000;
-/** A node that takes less than this is as good as silent. */
+/**
+ * The slowest rate at which a node is assumed to process requests. Large requests extend its
+ * timeout accordingly.
+ */
 const MIN_BYTES_PER_MS = 2000;
-/** A client that nobody uses looks after its nodes so often: members may have come and gone. */
+/** The interval at which an idle client polls for membership changes. */
 const IDLE_POLL_MS = 60_000;
-/** How often a node that cannot say who it is is asked again out of turn: for some seconds. */
+/** The maximum number of quick status retries for an unidentified node. They span a few seconds. */
 const STATUS_RETRIES_MAX = 20;
 
-/** While requests wait, the nodes are counted so often. */
+/** The interval at which the quorum is checked while requests are pending. */
 const OUTAGE_CHECK_MS = 300;
-/** Whether all is answered is looked at so often at the end. */
 const DRAIN_POLL_MS = 5;
-/** ZeroMQ lets go of a socket within ms, or never if the process has no descriptors left. */
+/**
+ * ZeroMQ closes a socket within milliseconds, but may never do so if the process is out of file
+ * descriptors.
+ */
 const CLOSE_TIMEOUT_MS = 5000;
 
 /**
- * Carries what a client asks to the nodes, and finds out who they are. It asks them for their status: those that have
- * yet to say who they are; while requests are made, the one that serves them; all when there is doubt. A missing
- * answer tells that a node is silent. An idle client asks next to nothing.
+ * Ties together the node pool, the dispatcher and the watches, and monitors the nodes with status
+ * requests. It polls newly connected nodes to verify their identity, the serving node while
+ * requests are being made, and all nodes when the leader may have changed. A node that does not
+ * reply is marked unresponsive. An idle client polls very rarely.
  */
 export class ClientTransport implements ConnectionListener, DispatcherContext {
   readonly #settings: ClientSettings;
@@ -53,8 +59,8 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
   #isIdle = true;
   #polledAtMs = Number.NEGATIVE_INFINITY;
   #refreshedAtMs = Number.NEGATIVE_INFINITY;
-  /** Why requests are not answered; null while a majority is there, or nobody has looked. */
-  #outage: Outage | null = null;
+  /** The current outage, or null if none has been detected. */
+  #outage: QuorumOutage | null = null;
   #outageTimer: NodeJS.Timeout | null = null;
 
   constructor(settings: ClientSettings) {
@@ -79,10 +85,13 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
     return this.#dispatcher.submit(op, args, options);
   }
 
-  /** The same for a method of the client, whose options may be those of the operation too. */
+  /**
+   * Submits a request for a `Client` method. `options` may include optional arguments of the
+   * operation.
+   */
   call(op: string, args: Arguments, options: object & RequestOptions): Promise<Result> {
     if ('value' in args && !isStorable(args['value'])) {
-      const message = `a value must be something to keep, not ${typeof args['value']}: use null, or delete`;
+      const message = `cannot store a value of type ${typeof args['value']}; use null, or delete the key`;
       return Promise.reject(clientError(op, 'BAD_REQUEST', message));
     }
     return options === NO_OPTIONS
@@ -100,7 +109,7 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
     return await this.submit(op, { ...args, ...operationOptions }, { timeoutMs, signal });
   }
 
-  /** Waits until all is answered, but no longer than that. */
+  /** Waits up to `waitMs` for all pending requests to settle. */
   async drain(waitMs: number): Promise<void> {
     const endMs = performance.now() + waitMs;
     while (this.#dispatcher.isBusy && performance.now() < endMs) await pause(DRAIN_POLL_MS);
@@ -133,7 +142,7 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
 
   onAuthRejected(): void {
     this.#nodes.onAuthRejected();
-    this.#dispatcher.scheduleFlush(); // what waits for a node may learn that there is none
+    this.#dispatcher.scheduleFlush(); // Queued requests may have to fail now.
   }
 
   onReply(connection: Connection, decoded: DecodedReply | string): void {
@@ -150,13 +159,14 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
   onErrorReply(connection: Connection, { code, leader }: ErrorReply): void {
     if (UNAVAILABLE_CODES.has(code)) this.#nodes.coolDown(connection);
     if (code === 'NOT_LEADER' && leader !== undefined) this.#nodes.followRedirect(leader);
-    // whoever is behind that connection now has to say who it is; or it knows no key for it, and answers nothing there
+    // Verify the node's identity again. For UNAUTHORIZED, this also reveals whether the node
+    // rejects the whole connection.
     else if (code === 'OTHER_HISTORY' || code === 'UNAUTHORIZED') this.#requestStatus(connection);
     else if (UNAVAILABLE_CODES.has(code) || code === 'LEADERSHIP_LOST' || code === 'TIMEOUT')
       this.#refreshLeader();
   }
 
-  /** Something is asked of the client, which may have been idle. */
+  /** Records a new request, and resumes polling if the client was idle. */
   wake(): void {
     this.#hasNewRequests = true;
     this.#scheduleOutageCheck();
@@ -167,7 +177,7 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
     else this.#schedulePoll(this.#settings.silenceMs - sinceMs);
   }
 
-  /** Something happened that a change of leader would explain. */
+  /** Polls all nodes after an event that suggests a leader change. */
   #refreshLeader(): void {
     const now = performance.now();
     if (now - this.#refreshedAtMs < REFRESH_COOLDOWN_MS) return;
@@ -181,7 +191,7 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
     connection.polledInEpoch = epoch;
     const isSameEpoch = (): boolean => connection.up && connection.epoch === epoch;
     const responseTimer = this.#startResponseTimer(connection, isSameEpoch);
-    // an answer that comes late, from a busy node or to a busy program, is still an answer
+    // The long timeout accepts a late reply, whether the node or this process was busy.
     this.#dispatcher
       .submit('status', {}, { timeoutMs: this.#settings.silenceMs + STATUS_GRACE_MS }, connection)
       .finally(() => {
@@ -193,29 +203,29 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
         (reason: unknown) => {
           if (!(reason instanceof RaftmqError)) throw reason;
           if (!isSameEpoch() || reason.code === 'TIMEOUT') return;
-          // every key may ask this: the connection has none, or none any more
+          // Every key may request the status, so the node has no valid key for this connection.
           if (reason.code === 'UNAUTHORIZED') connection.redial();
-          // a refusal is an answer too: it is not ready to say anything
+          // The node is alive but not ready to report its status.
           else this.#retryStatus(connection);
         },
       )
       .catch(warn);
   }
 
-  /** Takes a node for silent that says nothing from now on. */
+  /** Starts a timer that marks the node unresponsive unless a message arrives from it first. */
   #startResponseTimer(connection: Connection, isSameEpoch: () => boolean): NodeJS.Timeout {
     const sinceMs = performance.now();
     const check = (): void => {
-      connection.polledInEpoch = null; // the next round asks it once more
+      connection.polledInEpoch = null; // Allow the next poll to send another request.
       const isUnresponsive = isSameEpoch() && connection.lastContactAtMs < sinceMs;
       if (this.#isClosed || !isUnresponsive) return;
       connection.isUnresponsive = true;
       this.#dispatcher.onUnresponsive(connection);
       this.#refreshLeader();
     };
-    // it reads what came before the question first, and may have to write that
+    // The node must first read, and possibly persist, the requests that were sent earlier.
     const timeoutMs = this.#settings.silenceMs + connection.inflightBytes / MIN_BYTES_PER_MS;
-    // if this program was busy, what the node has said waits to be read: that comes first
+    // If this process was busy, a reply may be waiting. `setImmediate` lets it be read first.
     return setTimeout(() => setImmediate(() => runOrWarn(check)), timeoutMs);
   }
 
@@ -235,9 +245,9 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
     this.#polledAtMs = performance.now();
     this.#hasNewRequests = false;
     this.#isIdle = !isBusy;
-    // a young cluster soon has its history; in others there is nothing to wait for
+    // A new cluster gets its ID soon, so poll more often until the ID is known.
     const idleMs = this.#nodes.cluster.clusterId === null ? 10 * silenceMs : IDLE_POLL_MS;
-    // those that began together do not go on together
+    // Jitter keeps clients that started together from polling in lockstep.
     this.#schedulePoll(isBusy ? silenceMs : idleMs * (0.5 + Math.random()));
     if (!isBusy && !wasIdle) return;
     this.#requestStatuses(
@@ -245,7 +255,7 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
     );
   }
 
-  /** Whom a request would be sent to now, who has been sent some, and who has to say something first. */
+  /** Returns the preferred node, the nodes with requests in flight, and the unverified nodes. */
   #nodesToPoll(): Iterable<Connection> {
     const next = this.#nodes.choose() ?? [];
     return new Set([next, this.#dispatcher.connectionsInUse(), this.#nodes.unverified()].flat());
@@ -259,20 +269,22 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
     const { clusterMatch } = connection;
     if (clusterMatch === 'unknown') this.#retryStatus(connection);
     else connection.statusRetries = 0;
-    // those that were taken for ours by their name
+    // Nodes that were matched by cluster name alone must be checked against the new ID.
     if (this.#nodes.cluster.clusterId !== previous) this.#requestStatuses(this.#nodes.connected());
-    // what waited for it may go, or will never go
+    // Queued requests may be able to proceed, or may have to fail.
     this.#dispatcher.scheduleFlush();
     if (clusterMatch !== 'same') return;
     if (this.#nodes.isNewerMembership(status.membersIndex ?? -1)) this.#requestMembers(connection);
     this.watches.observeClusterRev(status.rev);
   }
 
-  /** It has yet to learn of which cluster it is, or is not ready to say anything. */
+  /**
+   * Polls a node again with backoff, because it is not ready or does not know its cluster ID yet.
+   */
   #retryStatus(connection: Connection): void {
     connection.statusRetries += 1;
     const retries = connection.statusRetries;
-    // after some time the rounds are enough
+    // Beyond this, regular polling is enough.
     if (retries > STATUS_RETRIES_MAX) return;
     const retry = (): void => runOrWarn(() => this.#requestStatus(connection));
     setTimeout(retry, backoffMs(retries, Math.random())).unref();
@@ -283,12 +295,12 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
       .submit('members', {}, { timeoutMs: this.#settings.silenceMs }, connection)
       .then((reply) => {
         const { members, index, committed } = reply as MembersResult;
-        if (committed === false) return; // it may be taken back
+        if (committed === false) return; // An uncommitted change may be rolled back.
         this.#nodes.updateMembers(members, index);
         this.#dispatcher.scheduleFlush();
       })
       .catch((reason: unknown) => {
-        // the next status will say again that there are news
+        // The next status reply triggers another attempt.
         if (!(reason instanceof RaftmqError)) warn(reason);
       });
   }
@@ -316,7 +328,7 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
   }
 }
 
-/** What msgpack has not would silently become nil. */
+/** Whether msgpack can represent the value. These types would silently become nil. */
 function isStorable(value: unknown): boolean {
   return value !== undefined && typeof value !== 'function' && typeof value !== 'symbol';
 }

@@ -1,4 +1,4 @@
-/** Carries out a task that nobody waits for: the program is told of a fault, and goes on. */
+/** Runs a background task and reports an exception as a process warning instead of throwing it. */
 export function runOrWarn(task: () => void): void {
   try {
     task();
@@ -9,5 +9,8 @@ export function runOrWarn(task: () => void): void {
 
 export function warn(reason: unknown): void {
   const message = reason instanceof Error ? (reason.stack ?? reason.message) : String(reason);
-  process.emitWarning(`a client met a fault, and goes on: ${message}`, 'RaftmqWarning');
+  process.emitWarning(
+    `unexpected error in a background task of the raftmq client: ${message}`,
+    'RaftmqWarning',
+  );
 }

@@ -5,11 +5,14 @@ import { type WaitOptions, WaitQueue } from './wait-queue.ts';
 
 export type ElectionLeader<Value = unknown> = {
   readonly value: Value;
-  /** Grows with every leader. */
+  /** A fencing token that increases with each new leader. */
   readonly fence: number;
 };
 
-/** One leader at a time among programs that do the same work; the next one follows at once. */
+/**
+ * Elects one leader among application processes. When it resigns or expires, the next candidate
+ * takes over.
+ */
 export class Election<Value = unknown> {
   readonly #client: RecipeClient;
   readonly #queue: WaitQueue;
@@ -21,30 +24,31 @@ export class Election<Value = unknown> {
   }
 
   /**
-   * Resolves when this program leads; `signal` of the result aborts once somebody else may lead.
+   * Waits until this candidate is the leader, and publishes `value` to observers. The `signal` of
+   * the result aborts as soon as leadership may have been lost.
    */
   async campaign(value: Value, options: WaitOptions = {}): Promise<Lock> {
     this.#leadership = await this.#queue.acquire(value, options);
     return this.#leadership;
   }
 
-  /** Lets the next one lead. Nothing happens if this program does not. */
+  /** Gives up leadership. Does nothing if this candidate is not the leader. */
   async resign(): Promise<void> {
     await this.#leadership?.release();
     this.#leadership = null;
   }
 
-  /** Who leads now, or null if nobody does. */
+  /** Returns the current leader, or null if there is none. */
   async leader(): Promise<ElectionLeader<Value> | null> {
     const first = await this.#queue.first();
     return first && { value: first.value as Value, fence: first.created };
   }
 
   /**
-   * Who leads now, and whoever does after that, each as soon as it is known; null while nobody does.
+   * Yields the current leader and then each change of leader. It yields null while there is none.
    * @example
    * for await (const leader of client.election('reports').observe()) {
-   *   console.log(leader?.value ?? 'nobody');
+   *   console.log(leader?.value ?? 'no leader');
    *   break;
    * }
    */

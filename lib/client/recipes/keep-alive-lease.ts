@@ -2,9 +2,15 @@ import { RaftmqError } from '../error.ts';
 import type { LeaseResult, RevokeResult } from '../operations.ts';
 import { clientError, type RequestOptions } from '../request.ts';
 
-/** Of a lease the cluster may measure a little less time than this process: quartz differs by far less. */
+/**
+ * The safety margin for clock drift between this process and the cluster. Real drift is far
+ * smaller.
+ */
 const CLOCK_DRIFT = 0.01;
-/** It is kept so many times within its time to live; no timer is as long as the longest of these. */
+/**
+ * A lease is renewed this many times per TTL. The interval is capped, because a TTL can exceed the
+ * range of a timer.
+ */
 const RENEWALS_PER_TTL = 3;
 const RENEW_INTERVAL_MS_MAX = 600_000;
 
@@ -18,30 +24,31 @@ export interface LeaseClient {
 export type LeaseClock = {
   readonly now: () => number;
   readonly wall: () => number;
-  /** Runs `task` once after `ms`; the returned function calls it off. */
+  /** Runs `task` once after `ms`. Returns a function that cancels it. */
   readonly after: (ms: number, task: () => void) => () => void;
 };
 
 const SYSTEM_CLOCK: LeaseClock = {
   now: () => performance.now(),
   wall: () => Date.now(),
-  // the client keeps the process alive, not the timers of its leases
+  // The client keeps the process alive; lease timers must not.
   after: (ms, task) => {
     const timer = setTimeout(task, ms).unref();
     return () => clearTimeout(timer);
   },
 };
 
-/** A lease that keeps itself, until it is closed or the cluster cannot be asked in time. */
+/**
+ * A lease that is renewed automatically until it is closed or a renewal does not succeed in time.
+ */
 export class KeepAliveLease {
   readonly id: number;
   readonly #client: LeaseClient;
   readonly #ttlMs: number;
   readonly #clock: LeaseClock;
   readonly #lost = new AbortController();
-  /** Since the last request was sent that has given it its whole time. */
+  /** Returns the time since the last successful grant or renewal was sent. */
   #msSinceRenewal: () => number;
-  /** Calls off what is to be done next. */
   #cancelTimers = (): void => {};
   #closed: Promise<void> | null = null;
 
@@ -53,7 +60,7 @@ export class KeepAliveLease {
   ): Promise<KeepAliveLease> {
     let elapsedMs = startStopwatch(clock);
     const { lease } = await client.grantLease(ttlMs, options);
-    // a client that has just been made has to find the cluster first
+    // A new client may spend much of the TTL finding the cluster, so renew right away.
     if (elapsedMs() > ttlMs / RENEWALS_PER_TTL) {
       elapsedMs = startStopwatch(clock);
       await client.renewLease(lease, options);
@@ -76,13 +83,16 @@ export class KeepAliveLease {
     this.#schedule();
   }
 
-  /** Aborts once the lease may have ended; looked at, also right after a pause of the process. */
+  /**
+   * Aborts as soon as the lease may have expired. Reading this property checks the clock, so it is
+   * accurate even right after the process was paused.
+   */
   get signal(): AbortSignal {
     this.#checkExpiry();
     return this.#lost.signal;
   }
 
-  /** Ends the lease, and its keys with it. More than once is fine. */
+  /** Revokes the lease, which deletes its keys. It is safe to call more than once. */
   close(): Promise<void> {
     this.#closed ??= this.#close();
     return this.#closed;
@@ -93,7 +103,7 @@ export class KeepAliveLease {
     try {
       await this.#client.revokeLease(this.id, { timeoutMs: this.#timeoutMs });
     } catch (reason) {
-      // nobody keeps it any more, so it ends by itself
+      // If the revocation fails, the lease still expires, because it is no longer renewed.
       if (!(reason instanceof RaftmqError)) throw reason;
     }
   }
@@ -112,7 +122,7 @@ export class KeepAliveLease {
 
   #checkExpiry(): void {
     if (this.#remainingMs > 0 || this.#lost.signal.aborted) return;
-    const message = `nobody could keep it for ${this.#ttlMs} ms, so it may have ended`;
+    const message = `the lease could not be renewed within ${this.#ttlMs} ms and may have expired`;
     this.#abort(clientError('lease', 'LEASE_EXPIRED', message));
   }
 
@@ -147,7 +157,10 @@ export class KeepAliveLease {
   }
 }
 
-/** How much time has passed, by the clock that has gone further: one may stand still, or be set. */
+/**
+ * Returns a function that reports the elapsed time. It uses the larger of the monotonic and wall
+ * clock readings, because the former can stop during a suspend and the latter can be set back.
+ */
 function startStopwatch({ now, wall }: LeaseClock): () => number {
   const [monotonicStart, wallStart] = [now(), wall()];
   return () => Math.max(now() - monotonicStart, wall() - wallStart);

@@ -1,10 +1,13 @@
 import type { KeepAliveLease } from './keep-alive-lease.ts';
 
-/** Something that one program at a time has. */
+/** A held distributed lock, or the leadership of an election. */
 export class Lock {
-  /** The key that is there as long as the lock is held: a `txn` may ask for it, with `{ rev: fence }`. */
+  /** The key that exists while the lock is held. A `txn` can require it with `{ rev: fence }`. */
   readonly key: string;
-  /** Grows with every holder: a store that refuses smaller ones is safe from one that was paused. */
+  /**
+   * A fencing token that increases with each holder. A resource that rejects smaller tokens is safe
+   * from a former holder that was paused.
+   */
   readonly fence: number;
   readonly #lease: KeepAliveLease;
 
@@ -14,12 +17,12 @@ export class Lock {
     this.#lease = lease;
   }
 
-  /** Aborts once the lock may have ended: stop what it was for. */
+  /** Aborts as soon as the lock may have been lost. Stop the protected work when it does. */
   get signal(): AbortSignal {
     return this.#lease.signal;
   }
 
-  /** Lets the next one have it. More than once is fine. */
+  /** Releases the lock. It is safe to call more than once. */
   release(): Promise<void> {
     return this.#lease.close();
   }

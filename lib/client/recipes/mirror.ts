@@ -6,8 +6,8 @@ import type { Watch } from '../watch/watch.ts';
 import type { RecipeClient } from './recipe-client.ts';
 
 /**
- * The keys with a prefix as a Map that stays as the cluster has them: reading it asks nobody. What
- * one `txn` has written may be seen in parts for a moment.
+ * A local `Map` of the keys under a prefix, kept up to date by a watch. Reading it sends no
+ * requests. The writes of one `txn` may become visible one at a time.
  */
 export type Mirror<Value = unknown> = ReadonlyMap<string, Value> &
   Omit<MirrorMap<Value>, keyof Map<string, Value>>;
@@ -15,12 +15,12 @@ export type Mirror<Value = unknown> = ReadonlyMap<string, Value> &
 export class MirrorMap<Value> extends Map<string, Value> {
   readonly #watch: Watch<AnyItem<Value>>;
   readonly #closed = new AbortController();
-  /** Keys that are read anew, because changes were missed. */
+  /** Collects the keys during a reread. They replace the contents once the reread is complete. */
   #rereadKeys: Map<string, Value> | null = null;
   #rev = 0;
   #waiters: (() => void)[] = [];
 
-  /** Resolves when all keys are there. */
+  /** Opens a mirror and resolves once all current keys are loaded. */
   static async open<Value>(
     client: RecipeClient,
     prefix: string,
@@ -46,19 +46,19 @@ export class MirrorMap<Value> extends Map<string, Value> {
     this.#watch = watch;
   }
 
-  /** Aborts once the keys are no longer kept as they are; its reason says why. */
+  /** Aborts when the mirror stops updating. The signal's `reason` gives the cause. */
   get signal(): AbortSignal {
     return this.#closed.signal;
   }
 
-  /** Of the newest change that is in it. */
+  /** The revision that the mirror reflects. */
   get rev(): number {
     return this.#rev;
   }
 
   /**
-   * Its rev each time that something has changed, until it is closed. Several changes may come as one, so that
-   * nothing piles up where the reader is slow.
+   * Yields the mirror's current revision, and again after each update, until it is closed. Updates
+   * are coalesced, so nothing accumulates for a slow consumer.
    * @example
    * const settings = await client.mirror('settings/');
    * for await (const rev of settings.updates()) {
@@ -66,7 +66,7 @@ export class MirrorMap<Value> extends Map<string, Value> {
    *   break;
    * }
    * await settings.close();
-   * @throws {RaftmqError} what has ended it.
+   * @throws {RaftmqError} If the mirror stopped because of an error.
    */
   async *updates(): AsyncGenerator<number, void, undefined> {
     let lastYieldedRev = -1;
@@ -131,5 +131,5 @@ export class MirrorMap<Value> extends Map<string, Value> {
 }
 
 function closedError(): RaftmqError {
-  return clientError('mirror', 'CLOSED', 'it was closed');
+  return clientError('mirror', 'CLOSED', 'the mirror was closed');
 }

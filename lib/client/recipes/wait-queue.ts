@@ -6,27 +6,30 @@ import { Lock } from './lock.ts';
 import type { RecipeClient } from './recipe-client.ts';
 
 export type WaitOptions = {
-  /** How long the cluster waits for a holder that has gone silent, in ms (10,000). */
+  /**
+   * The TTL of the holder's lease in milliseconds: how long others wait for a holder that has died.
+   * @default 10000
+   */
   readonly ttlMs?: number | undefined;
-  /** Gives up waiting: the promise rejects with the reason of the signal. */
+  /** Cancels the wait. The promise rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
 };
 
 const DEFAULT_TTL_MS = 10_000;
 
 /**
- * Those who wait for the same thing. Each has a key, and the one created first is first. Everybody
- * watches only the one before, so that a change wakes one program and not all.
+ * A fair queue for locks and elections. Each waiter creates a key, and the oldest key holds the
+ * lock. A waiter watches only its predecessor, so that a release wakes one process instead of all.
  */
 export class WaitQueue {
   readonly prefix: string;
   readonly #client: RecipeClient;
   readonly #kind: string;
 
-  /** @throws {RaftmqError} if `name` cannot be part of a key. */
+  /** @throws {RaftmqError} If `name` cannot be part of a key. */
   constructor(client: RecipeClient, kind: string, name: string) {
     if (typeof name !== 'string' || name === '' || !name.isWellFormed()) {
-      throw clientError(kind, 'BAD_REQUEST', 'a name must be a string of one character or more');
+      throw clientError(kind, 'BAD_REQUEST', 'the name must be a non-empty, well-formed string');
     }
     this.#client = client;
     this.#kind = kind;
@@ -59,7 +62,11 @@ export class WaitQueue {
       cancelled.throwIfAborted();
       const waiters = await this.#listWaiters();
       if (!waiters.some((waiter) => waiter.key === key)) {
-        throw clientError('lease', 'LEASE_EXPIRED', `the key ${key} has ended`);
+        throw clientError(
+          'lease',
+          'LEASE_EXPIRED',
+          `the key ${key} expired or was deleted while waiting`,
+        );
       }
       const predecessor = waiters.filter(({ created }) => created < fence).at(-1);
       if (predecessor === undefined) return cancelled.throwIfAborted();
@@ -73,7 +80,7 @@ export class WaitQueue {
         if (change.deleted) return;
       }
     } catch (reason) {
-      // so much was written since that nobody knows any more: looking again tells
+      // After a compaction, the caller lists the waiters again to see whether the key still exists.
       if (!(reason instanceof RaftmqError) || reason.code !== 'COMPACTED') throw reason;
     }
   }

@@ -9,9 +9,9 @@ import {
 import type { Change } from '../operations.ts';
 
 /**
- * `changes` are all there are of the keys under a prefix, above the rev `after` and up to `upTo`.
- * What is committed never changes, so that is true for ever, on whichever node and however late it
- * is heard.
+ * The complete list of changes under a prefix for the revisions in (`after`, `upTo`]. Committed
+ * changes are immutable, so a range stays valid no matter which node sent it or how late it
+ * arrives.
  */
 export type RevisionRange = {
   readonly after: number;
@@ -22,7 +22,7 @@ export type RevisionRange = {
 
 export type PrefixRange = { readonly prefix: string; readonly range: RevisionRange };
 
-/** What an event says to those who watch, for each prefix that it speaks of. */
+/** Returns the revision range that an event establishes for each prefix it covers. */
 export function extractPrefixRanges(
   { topic, event }: DecodedEvent,
   bytes: number,
@@ -58,11 +58,11 @@ function createPrefixRange(
   return [{ prefix, range: { after, upTo, changes, bytes } }];
 }
 
-/** The first `bytes` of a key, or null if that is no number of bytes. */
+/** Returns the first `bytes` bytes of a key, or null if `bytes` is not a valid length. */
 function bytePrefix(key: string, bytes: unknown): string | null {
   if (!isUint(bytes)) return null;
   const start = key.slice(0, bytes);
-  // as many characters as bytes: ASCII
+  // Fast path for ASCII, where each character is one byte.
   return Buffer.byteLength(start) === bytes
     ? start
     : Buffer.from(key).subarray(0, bytes).toString('utf8');

@@ -5,21 +5,22 @@ const NO_CHANGES: readonly Change[] = [];
 const RANGE_OVERHEAD_BYTES = 100;
 
 /**
- * Every change under a prefix once, in order and none left out, from claims in any order, doubled
- * or missing.
- * All up to `known` was handed over. A claim that begins there or before adds what is new in it;
- * one that begins later shows a gap, and is kept aside until somebody has asked for what lies
- * between.
+ * Turns revision ranges that may be reordered, duplicated or lost into a gapless, ordered sequence
+ * of changes.
+ *
+ * All changes up to `deliveredRev` have been delivered. A range that starts at or before that
+ * revision contributes its new changes. A range that starts later reveals a gap, and is buffered
+ * until the gap is filled.
  */
 export class ChangeSequencer {
   #deliveredRev: number;
   #latestRev: number;
-  /** Claims from beyond a gap, in the order in which they came: mostly that of their revs. */
+  /** The ranges beyond a gap, in order of arrival, which is usually revision order. */
   #buffered: RevisionRange[] = [];
   #bufferedBytes = 0;
   readonly #bufferBytesMax: number;
 
-  /** Of what is more than `asideBytesMax` beyond a gap nothing is kept. */
+  /** @param bufferBytesMax The buffer is discarded when it grows beyond this size. */
   constructor(since: number, bufferBytesMax: number) {
     this.#deliveredRev = since;
     this.#latestRev = since;
@@ -30,12 +31,14 @@ export class ChangeSequencer {
     return this.#deliveredRev;
   }
 
-  /** The newest rev of which anything was heard: something is missing while it is above `known`. */
+  /**
+   * The latest revision known to exist. Changes may be missing while it is above `deliveredRev`.
+   */
   get latestRev(): number {
     return Math.max(this.#latestRev, this.#deliveredRev);
   }
 
-  /** The store has this rev: what lies between it and `known` will have to come from somewhere. */
+  /** Records that the store has reached `rev`, so changes up to it must be received or fetched. */
   observeRev(rev: number): void {
     this.#latestRev = Math.max(this.#latestRev, rev);
   }
@@ -55,11 +58,14 @@ export class ChangeSequencer {
     const isNew = (changes[0]?.rev ?? upTo) > deliveredRev;
     const next = isNew ? changes : changes.filter(({ rev }) => rev > deliveredRev);
     if (this.#buffered.length === 0) return next;
-    // a gap may be closed now, and what was heard beyond it be next
+    // This range may have closed a gap, so retry the buffered ones.
     return [...next, ...this.#drainBuffer().flatMap((buffered) => this.accept(buffered))];
   }
 
-  /** Forgets all that was heard of and is not known. Nothing is lost: the next claim shows the gap. */
+  /**
+   * Discards everything beyond `deliveredRev`. No change is lost, because the next range reveals
+   * the gap again.
+   */
   discardBuffered(): void {
     this.#drainBuffer();
     this.#latestRev = this.#deliveredRev;

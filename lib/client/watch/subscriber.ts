@@ -18,44 +18,46 @@ export type EventSubscriberOptions = {
   readonly auth: ClientAuth;
   /** Whether changes carry their values undecoded. */
   readonly rawValues?: boolean;
-  /** Who publishes in the cluster, as far as is known; resolves to nobody if nobody can be asked. */
+  /** Resolves to the nodes' event endpoints, or to an empty list if the cluster is unreachable. */
   readonly publishers: () => Promise<readonly PublisherAddress[]>;
   readonly onRange: (prefixRange: PrefixRange) => void;
-  /** Of the cluster whose keys are watched; null if it has none, and then any is taken for it. */
+  /** Returns the ID of the watched cluster. If it is null, events from any cluster are accepted. */
   readonly clusterId: () => number | null;
 };
 
-/** A node that publishes marks, and whose marks are so late, is left for another one. */
+/** The subscriber switches nodes when progress notifications are overdue by this long. */
 const PROGRESS_TIMEOUT_MS = 700;
-/** A node gets so long to connect and to send its first mark. */
+/** The time allowed for connecting and receiving the first progress notification. */
 const CONNECT_TIMEOUT_MS = 2000;
-/** A node that has not got so far as others were, so long ago, is left for another one. */
+/**
+ * The subscriber switches nodes when its node has not reached a known revision within this time.
+ */
 const LAG_TIMEOUT_MS = 1000;
-/** After a node was left the next one is tried, but not in a frenzy. */
+/** The minimum interval between connection attempts. */
 const REDIAL_MS = 250;
-/** Most messages that wait to be read. What a node drops is asked for. */
+/** The maximum number of unread messages. Watches fetch any changes that the node drops. */
 const RECEIVE_QUEUE_MAX = 1000;
 
 /**
- * The events of one node, whichever is well, for all watches of a client. What is lost while it
- * changes from one to another is asked for. Chance spreads the watchers over the nodes.
+ * Receives events from one healthy node for all watches of a client. The first node is chosen at
+ * random to spread the load. Watches fetch any changes that are lost during a switch of nodes.
  */
 export class EventSubscriber {
   readonly #options: EventSubscriberOptions;
   readonly #prefixes = new Set<string>();
   #source: EventSource | null = null;
   publisher: PublisherAddress | null = null;
-  /** It has said that it is of our cluster: until then, what it publishes may be about other keys. */
+  /** Whether the node has confirmed the cluster ID. Until it has, its events are ignored. */
   #isSameCluster = false;
-  /** It is of an older version, and publishes every change by itself. */
+  /** Whether the node runs an older version that publishes each change as a separate event. */
   #isUnbatched = false;
   #closing: Promise<void> = Promise.resolve();
   #isDialling = false;
   #dialledAtMs = Number.NEGATIVE_INFINITY;
-  /** When the node is given up unless it is heard until then. */
+  /** The time by which the next progress notification must arrive. */
   #deadlineMs = Number.POSITIVE_INFINITY;
   #rev = 0;
-  /** The cluster had this rev then, and the node had not. */
+  /** A revision that the cluster had reached at `atMs` but this node had not. */
   #behind: { readonly rev: number; readonly atMs: number } | null = null;
 
   constructor(options: EventSubscriberOptions) {
@@ -74,12 +76,12 @@ export class EventSubscriber {
     if (this.#prefixes.size === 0) this.#disconnect();
   }
 
-  /** The cluster has this rev, as some node said in passing. */
+  /** Records a revision that some node reported in its status. */
   observeClusterRev(rev: number, nowMs: number): void {
     if (rev > this.#rev) this.#behind ??= { rev, atMs: nowMs };
   }
 
-  /** To be called now and then: notices that the node is silent or left behind. */
+  /** Switches to another node if this one is unresponsive or lagging. Call it periodically. */
   checkPublisher(nowMs: number): void {
     if (this.#prefixes.size === 0 || this.#isDialling) return;
     if (this.#behind && this.#behind.rev <= this.#rev) this.#behind = null;
@@ -120,7 +122,7 @@ export class EventSubscriber {
       auth: this.#options.auth,
       receiveQueueMax: RECEIVE_QUEUE_MAX,
       onMessage: ([topic, body]) => topic && body && this.#onEvent(topic, body),
-      // who answers there the next time may be another one
+      // Do not rely on a reconnect, because another cluster may be listening there by then.
       onDisconnected: () => {
         this.#deadlineMs = 0;
       },
@@ -129,7 +131,7 @@ export class EventSubscriber {
 
   #onEvent(topic: Buffer, body: Buffer): void {
     const decoded = decodeEvent(topic, body);
-    if (typeof decoded === 'string') return; // it is no event of ours
+    if (typeof decoded === 'string') return; // Ignore malformed events.
     if (decoded.topic.startsWith(PROGRESS_TOPIC_PREFIX)) this.#onProgress(decoded.event);
     if (!this.#isSameCluster) return;
     if (this.#options.rawValues) restoreValues(decoded.event, body);
@@ -138,7 +140,9 @@ export class EventSubscriber {
     }
   }
 
-  /** The marks of longer prefixes come along with those of `prefix`. */
+  /**
+   * Returns the topics for a prefix. They also match progress notifications for longer prefixes.
+   */
   #topicsFor(prefix: string): readonly string[] {
     const topics = [progressTopic(prefix), batchTopic(prefix)];
     return this.#isUnbatched ? [...topics, keyTopic(prefix)] : topics;
@@ -161,7 +165,9 @@ export class EventSubscriber {
   }
 }
 
-/** The one after `before`, by id, of those that can be reached; any one if there was none. */
+/**
+ * Returns the next node by ID that has a valid endpoint, or a random one for the first connection.
+ */
 function pickNextPublisher(
   known: readonly PublisherAddress[],
   previous: PublisherAddress | null,

@@ -6,20 +6,20 @@ import type { AnyItem } from './items.ts';
 import type { RevisionRange } from './revision-range.ts';
 import { ChangeSequencer } from './sequence.ts';
 
-/** What to ask the cluster. */
+/** A request that a watch needs to send to the cluster. */
 export type WatchQuery = {
   /**
-   * `End`: which rev is the last one now? Everything acknowledged before is at or before it. `Changes`: what came
-   * after the rev `since`? `Keys`: which keys are there?
+   * `CurrentRev` fetches the latest revision, which covers every acknowledged write. `Changes`
+   * fetches the changes after `since`. `Keys` fetches a page of the current keys.
    */
   readonly kind: 'CurrentRev' | 'Changes' | 'Keys';
   readonly op: 'changes' | 'range';
   readonly args: Arguments & { readonly since?: number; readonly from?: string | undefined };
-  /** Any node that has this rev may answer; null for the newest state of all. */
+  /** Any node that has reached this revision may reply. Null requires a linearizable read. */
   readonly atLeast: number | null;
 };
 
-/** The reply to it, or why there is none; null if nobody knows. */
+/** The result of a query, its error reply, or null if no reply arrived. */
 export type WatchQueryReply =
   | Pick<ChangesResult, 'at'>
   | ChangesResult
@@ -27,7 +27,7 @@ export type WatchQueryReply =
   | ClientErrorReply
   | null;
 
-/** Refusals that asking again will not change. Whatever else goes wrong passes, or so we hope. */
+/** Error codes that end the watch. All other errors are treated as transient. */
 const FATAL_CODES: ReadonlySet<string> = new Set([
   'BAD_REQUEST',
   'UNKNOWN_OP',
@@ -37,48 +37,50 @@ const FATAL_CODES: ReadonlySet<string> = new Set([
   'CLOSED',
 ]);
 
-/** A watch that is to begin after the rev `since` knows all up to there. */
 export type WatchStateOptions = Omit<WatchSettings, 'prefix' | 'signal'> & {
-  /** Of the keys that are watched; a single key is a prefix of itself, and of others. */
+  /**
+   * The prefix to subscribe to. For a single key it is the key itself, and longer keys are filtered
+   * out.
+   */
   readonly prefix: string;
   readonly deliver: (item: AnyItem, bytes: number) => void;
-  /** It is over: what comes next can not be told any more, or the cluster refuses to. */
+  /** Called when the watch ends because its changes are unavailable or a fatal error occurred. */
   readonly onFailure: (errorReply: ClientErrorReply) => void;
 };
 
 export const IDLE_POLL_MS = 1000;
-/** Events of what the cluster has for certain may be so late; then ask. */
+/** The time to wait for the events of a known revision before querying for them. */
 const EVENT_GRACE_MS = 500;
 const RETRY_DELAY_MS = 200;
-/** Changes or keys in one reply; the node has a limit in bytes besides. */
+/** The maximum number of changes or keys per reply. The node also limits the size in bytes. */
 const PAGE_MAX = 10_000;
 
-/** A reading of all keys that is under way; `oldest` is null for the one with which a watch begins. */
+/** A scan of all keys in progress. `oldest` is null for the initial scan. */
 type KeyScan = {
   rev: number | null;
   from?: string;
   readonly oldest: number | null;
-  /** The newest state that a page was read of. */
+  /** The highest revision at which a page was read. */
   at: number;
 };
 
 /**
- * One watch as a state machine, without sockets and clocks: what is heard goes in, items come out,
- * and `next` says what to ask. One thing is asked at a time.
+ * The state machine of one watch, without sockets or timers. It consumes revision ranges, delivers
+ * items, and requests one query at a time through `nextQuery`.
  *
- *     End ─► following ⇄ asking for Changes
- *                ▲             │ compacted
- *                └──── Keys ◄──┘
+ *     CurrentRev ─► following ⇄ Changes
+ *                       ▲          │ compacted
+ *                       └── Keys ◄─┘
  *
- * However much of the event feed is lost, doubled or late, `Sequence` hands over every change once
- * and in order; here it is decided when to ask for what is missing. Memory is bounded: while too much
- * waits to be taken, what is heard is dropped, and asked for when there is room again.
+ * `ChangeSequencer` delivers each change once and in order; this class decides when to fetch the
+ * missing ones. Memory is bounded: while the consumer's buffer is full, events are dropped, and
+ * their changes are fetched later.
  */
 export class WatchState {
   readonly #options: WatchStateOptions;
   #sequencer: ChangeSequencer | null;
   #scan: KeyScan | null = null;
-  /** With the changes up to this rev all keys are there with which the watch begins. */
+  /** The revision that must be delivered before the initial keys are complete. */
   #readyAt: number | null = null;
   #isQueryInFlight = false;
   #hasFailed = false;
@@ -86,9 +88,9 @@ export class WatchState {
   #isFull = false;
   #lastContactAtMs = Number.NEGATIVE_INFINITY;
   #pausedUntilMs = Number.NEGATIVE_INFINITY;
-  /** No node could be found that has what was heard. */
+  /** Set after a failed query, because no node may have the revision that an event announced. */
   #needsLinearizableRead = false;
-  /** The cluster had this rev then, and we did not. */
+  /** A revision that the cluster had reached at `atMs` but this watch had not. */
   #late: { readonly rev: number; readonly atMs: number } | null = null;
 
   constructor(options: WatchStateOptions) {
@@ -112,19 +114,22 @@ export class WatchState {
     else this.#accept(range);
   }
 
-  /** The cluster has this rev, as a node has said in passing. Its event may be on the way. */
+  /**
+   * Records a revision that a node reported in its status. The events for it may still be in
+   * transit.
+   */
   observeClusterRev(rev: number, nowMs: number): void {
     const deliveredRev = this.deliveredRev;
     if (deliveredRev !== null && rev > deliveredRev) this.#late ??= { rev, atMs: nowMs };
   }
 
-  /** `bytes` of what was handed over were taken. */
+  /** Records that the consumer has read `bytes` of the delivered items. */
   onConsumed(bytes: number): void {
     this.#bufferedBytes -= bytes;
     if (this.#bufferedBytes <= this.#options.bufferBytes / 2) this.#isFull = false;
   }
 
-  /** What to ask now, if anything. Whoever gets an ask has to bring its answer. */
+  /** Returns the next query to send, if any. The caller must pass its result to `onQueryReply`. */
   nextQuery(nowMs: number): WatchQuery | null {
     if (this.#hasFailed || this.#isQueryInFlight || this.#isFull || nowMs < this.#pausedUntilMs)
       return null;
@@ -148,7 +153,7 @@ export class WatchState {
     return this.#createQuery('Changes', { since }, null);
   }
 
-  /** Committed is committed on every node, so any that has the rev `atLeast` can tell what came up to it. */
+  /** Committed changes are the same on every node, so a stale read at `atLeast` is sufficient. */
   #createQuery(
     kind: WatchQuery['kind'],
     extraArgs: WatchQuery['args'],
@@ -167,7 +172,7 @@ export class WatchState {
       this.#pausedUntilMs = nowMs + RETRY_DELAY_MS;
       this.#needsLinearizableRead = true;
     }
-    // Not before: a reader who takes what is handed over may look whether there is more to ask.
+    // Clear the flag last, because delivering an item can re-enter `nextQuery`.
     this.#isQueryInFlight = false;
   }
 
@@ -182,31 +187,37 @@ export class WatchState {
       this.#sequencer = this.#createSequencer(reply.at);
       this.#lastContactAtMs = nowMs;
     }
-    // whoever is asked for the newest state has all that anybody ever saw of this history
+    // A linearizable read sees every revision of this cluster, so `since` must come from another.
     else if (atLeast === null && reply.at < since) this.#onFutureRev(since, reply.at);
     else this.#onChanges(since, reply as ChangesResult);
   }
 
   #onChanges(since: number, { changes, at, more }: ChangesResult): void {
     const last = changes.at(-1);
-    // a node that is behind has nothing to say of what comes after its own rev
+    // A lagging node covers only the revisions up to its own.
     const upTo = more ? (last?.rev ?? since) : at;
     this.#accept({ after: since, upTo, changes, bytes: 0 });
-    // all there is, as a majority says: whatever was heard beyond it will be heard of again
+    // A linearizable read has returned everything, so discard any revisions announced beyond it.
     if (this.#needsLinearizableRead && !more) this.#sequencer?.discardBuffered();
     this.#needsLinearizableRead = false;
   }
 
   #onCompacted(oldest: number): void {
-    // the event feed brought what is missing, while it was asked for in vain
+    // Events filled the gap while the query was in flight.
     if (!this.#scan && (this.deliveredRev ?? 0) >= oldest) return;
-    const message = `changes of ${JSON.stringify(this.#options.prefix)} that are next are no longer kept: read the keys as they are, and watch from their rev`;
+    const message =
+      `the next changes under prefix ${JSON.stringify(this.#options.prefix)} have been compacted; ` +
+      'read the current keys and watch from that revision';
     this.#reread(oldest, { ...clientErrorReply('COMPACTED', message), oldest });
   }
 
-  /** What is known is of another history: this one has only got to `at`. */
+  /**
+   * Handles a position beyond the cluster's revision `at`, which must come from another cluster.
+   */
   #onFutureRev(deliveredRev: number, at: number): void {
-    const message = `it was to go on after rev ${deliveredRev}, and the cluster has only got to ${at}: it was founded anew or restored since. Read the keys as they are, and watch from their rev`;
+    const message =
+      `cannot resume after revision ${deliveredRev}: the cluster is only at revision ${at}, so it ` +
+      'has been re-created or restored. Read the current keys and watch from that revision';
     if (this.#options.onCompacted === 'reread') this.#sequencer = null;
     this.#reread(at, clientErrorReply('OTHER_HISTORY', message));
   }
@@ -229,7 +240,7 @@ export class WatchState {
     }
     const { rev } = scan;
     scan.at = Math.max(scan.at, at);
-    // what was written after the first page was read comes again, as a change
+    // Keys written after the first page are skipped here, because they arrive later as changes.
     for (const entry of entries) {
       const { key, value } = entry;
       if (entry.rev <= rev) this.#deliverChange({ rev: entry.rev, key, value });

@@ -12,27 +12,32 @@ export type WatchObserver<T> = {
 };
 
 /**
- * Changes as they happen: every one once, in the order of their revs and none left out, whatever becomes of nodes and
- * connections. For one reader, who uses either of
+ * A stream of changes in revision order, without gaps or duplicates, even across node and
+ * connection failures. It supports a single consumer, in one of these forms:
  *
- *     for await (const { rev, key, value } of watch) { … }      // leaving the loop ends it
+ *     for await (const { rev, key, value } of watch) { … }      // leaving the loop closes it
  *     watch.subscribe({ next: ({ rev, key, value }) => { … } })
  *     from(watch)                                                // RxJS
  *
- * It waits for a reader that is slow, and for a majority of nodes.
+ * The watch pauses while the consumer is slow or the cluster has no quorum.
  */
 export interface Watch<T extends AnyItem = Change> {
-  /** Resolves with the rev after which the watch begins: all that is written from then on will be handed over. */
+  /**
+   * Resolves with the revision after which the watch starts. Every later write will be delivered.
+   */
   readonly ready: Promise<number>;
-  /** Where to go on later (`since`): everything up to here was taken. Null until the watch is ready. */
+  /**
+   * The revision up to which all changes have been consumed. Pass it as `since` to resume. It is
+   * null until the starting revision is known.
+   */
   readonly rev: number | null;
-  /** True while nothing waits to be taken: all that has happened so far was handed over. */
+  /** True while no items are buffered. */
   readonly isIdle: boolean;
   next(): Promise<IteratorResult<T, undefined>>;
-  /** Ends the watch; what was not taken is dropped. More than once is fine. */
+  /** Closes the watch and discards buffered items. It is safe to call more than once. */
   close(): void;
   return(): Promise<IteratorResult<T, undefined>>;
-  /** Hands every item to `next` as it comes. Unsubscribing ends the watch. */
+  /** Passes each item to the observer. Unsubscribing closes the watch. */
   subscribe(observer: WatchObserver<T> | ((item: T) => void)): { unsubscribe(): void };
   [Symbol.asyncIterator](): this;
   [Symbol.asyncDispose](): Promise<void>;
@@ -40,7 +45,7 @@ export interface Watch<T extends AnyItem = Change> {
 
 const DONE = { done: true, value: undefined } as const;
 
-/** A watch with what its client has to know: what waits to be taken, and where it would have to go on later. */
+/** Implements `Watch`. It buffers items for the consumer and tracks the revision to resume from. */
 export class ActiveWatch implements Watch<AnyItem> {
   readonly prefix: string;
   readonly state: WatchState;
@@ -50,18 +55,19 @@ export class ActiveWatch implements Watch<AnyItem> {
   #resolveReady: (rev: number) => void = () => {};
   #rejectReady: (reason: RaftmqError) => void = () => {};
   #items: [AnyItem, number][] = [];
-  /** How many of them were taken. */
+  /** The number of items at the start of `#items` that have been consumed. */
   #consumedCount = 0;
   #waiters: (() => void)[] = [];
   #end: { readonly reason: unknown } | 'done' | null = null;
-  /** Up to here all was taken, while the keys are not being read. */
+  /** The last consumed revision. It does not advance during a key scan. */
   #rev: number | null;
   #isScanning: boolean;
   #isClosed = false;
-  /** Called once it has ended. */
   onEnded = (): void => {};
 
-  /** @param taken called when something was: there may be room for more. */
+  /**
+   * @param onConsumed Called after an item is consumed, because the buffer may have capacity again.
+   */
   constructor(settings: WatchSettings, onConsumed: () => void) {
     this.prefix = settings.key ?? settings.prefix ?? '';
     this.#since = settings.since;
@@ -82,8 +88,9 @@ export class ActiveWatch implements Watch<AnyItem> {
       this.#resolveReady = resolve;
       this.#rejectReady = reject;
     });
-    this.ready.catch(() => {}); // whoever reads the watch is told as well
-    // for RxJS: before it tries an async iterator, which cannot be unsubscribed from while it waits
+    this.ready.catch(() => {}); // The consumer also receives the error.
+    // RxJS prefers the Observable protocol to an async iterator, which cannot be unsubscribed from
+    // while it waits.
     for (const name of observableNames()) Object.defineProperty(this, name, { value: () => this });
   }
 
@@ -100,7 +107,6 @@ export class ActiveWatch implements Watch<AnyItem> {
     return isUpToDate ? (this.state.deliveredRev ?? this.#rev) : this.#rev;
   }
 
-  /** It is known now where it begins, if that was not known before. */
   resolveReadyIfKnown(): void {
     if (this.state.deliveredRev !== null)
       this.#resolveReady(this.#since ?? this.state.deliveredRev);
@@ -119,11 +125,11 @@ export class ActiveWatch implements Watch<AnyItem> {
     this.#consumedCount = 0;
     this.#finish(
       end ?? 'done',
-      clientError('watch', 'CLOSED', 'the watch was closed before it began'),
+      clientError('watch', 'CLOSED', 'the watch was closed before it was ready'),
     );
   }
 
-  /** Ends with an error, once all that waits was taken. */
+  /** Ends the watch with an error, which the consumer receives after the buffered items. */
   fail(reason: RaftmqError): void {
     if (!this.hasEnded) this.#finish({ reason }, reason);
   }
@@ -148,7 +154,8 @@ export class ActiveWatch implements Watch<AnyItem> {
       try {
         for (;;) {
           while (this.isIdle && !this.hasEnded) await this.#waitForItem();
-          // at once: what comes when nobody listens any more is not taken, and `rev` stays before it
+          // Dequeue and deliver synchronously, so that `rev` never passes an item that an
+          // unsubscribed observer missed.
           const { done, value } = this.#dequeue();
           if (done) return;
           target.next?.(value);
@@ -161,7 +168,7 @@ export class ActiveWatch implements Watch<AnyItem> {
       () => isOpen && target.complete?.(),
       (reason: unknown) => {
         if (!isOpen) return;
-        if (!target.error) throw reason; // nobody else would ever hear of it
+        if (!target.error) throw reason; // Otherwise the error would be lost.
         target.error(reason);
       },
     );
@@ -188,7 +195,7 @@ export class ActiveWatch implements Watch<AnyItem> {
     for (const wake of this.#waiters.splice(0)) wake();
   }
 
-  /** What is next, or the end, whose reason is told once. */
+  /** Returns the next item or the end of the watch. An error is thrown only once. */
   #dequeue(): IteratorResult<AnyItem, undefined> {
     const next = this.#items[this.#consumedCount];
     if (next === undefined) {
@@ -205,7 +212,7 @@ export class ActiveWatch implements Watch<AnyItem> {
     const [value, bytes] = next;
     if ('reread' in value) this.#isScanning = value.reread === 'begin';
     if ('ready' in value) this.#isScanning = false;
-    // half of what there was is nothing to go on from
+    // A partial key scan is not a valid point to resume from.
     if (!this.#isScanning) this.#rev = value.rev;
     this.state.onConsumed(bytes);
     this.#onConsumed();
@@ -213,7 +220,10 @@ export class ActiveWatch implements Watch<AnyItem> {
   }
 }
 
-/** A library knows observables by a symbol, which has to be made by someone, or by a name. */
+/**
+ * Returns the property keys that identify an Observable. `Symbol.observable` exists only with a
+ * polyfill.
+ */
 function observableNames(): readonly (string | symbol)[] {
   const { observable } = Symbol as { readonly observable?: symbol };
   return observable === undefined ? ['@@observable'] : ['@@observable', observable];

@@ -12,14 +12,20 @@ import type { WatchQuery, WatchQueryReply } from './watch-state.ts';
 
 export type SubmitRequest = (op: string, args: Arguments) => Promise<Result>;
 
-/** How often each watch looks whether it has to ask, besides when it hears something. */
+/**
+ * The interval at which each watch checks whether it needs a query, in addition to after each
+ * event.
+ */
 const TICK_MS = 100;
 
-/** All watches of a client: they share the feed of one node, and ask over the client's connections. */
+/**
+ * Manages a client's watches. They share one event subscription and query through the client's
+ * connections.
+ */
 export class WatchManager {
   readonly #submit: SubmitRequest;
   readonly #subscriber: EventSubscriber;
-  /** Those that have not ended, by their prefixes. */
+  /** The open watches, grouped by prefix. */
   readonly #byPrefix = new Map<string, Set<ActiveWatch>>();
   #timer: NodeJS.Timeout | null = null;
   #isClosed = false;
@@ -40,7 +46,7 @@ export class WatchManager {
     });
   }
 
-  /** @throws {ConfigError} if an option cannot be used; says which. */
+  /** @throws {ConfigError} If an option is invalid. */
   open<T extends AnyItem = Change>(options: WatchOptions): Watch<T> {
     const settings = resolveWatchOptions(options);
     const { signal } = settings;
@@ -63,7 +69,7 @@ export class WatchManager {
     return this.#byPrefix.size > 0;
   }
 
-  /** A node has said in passing that the cluster has this rev. */
+  /** Records a revision that a node reported in its status. */
   observeClusterRev(rev: number): void {
     const now = performance.now();
     this.#subscriber.observeClusterRev(rev, now);
@@ -128,11 +134,11 @@ export class WatchManager {
 
   async #fetchPublishers(): Promise<readonly PublisherAddress[]> {
     const reply = await this.#request('members', {});
-    // if nobody can be asked now, there will be another look
+    // If the request failed, the subscriber tries again on a later tick.
     return 'members' in reply ? (reply as MembersResult).members : [];
   }
 
-  /** The reply, or the refusal. */
+  /** Resolves with the result or the error reply. */
   async #request(op: string, args: Arguments): Promise<object> {
     try {
       return await this.#submit(op, args);

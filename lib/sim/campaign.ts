@@ -1,4 +1,4 @@
-import { LATENCY_BOUNDS, type LatencyBound } from './checkers/latency.ts';
+import { LATENCY_BOUNDS, type LatencyBound } from './checkers/latency-bounds.ts';
 import { COVERAGE_POINT_NAMES, COVERAGE_POINTS, type CoveragePoint } from './coverage.ts';
 import { createCounters, FAULT_NAMES, FAULTS, type Fault } from './faults/kinds.ts';
 import { generatePlan, type PlanChanges } from './plan.ts';

@@ -1,5 +1,8 @@
 import type { Member, NodeId } from '../raft/types.ts';
 
+/** A node ID, or the number of a client connection. Client numbers follow the node IDs. */
+export type SimAddress = number;
+
 /** The cluster name in every run. */
 export const CLUSTER = 'simulated';
 

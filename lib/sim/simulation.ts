@@ -6,8 +6,9 @@ import { decodeConfiguration } from '../raft/membership/codec.ts';
 import type { Millis, NodeId } from '../raft/types.ts';
 import { IdentityError } from '../util/errors.ts';
 import { ClusterChecker } from './checkers/cluster-checker.ts';
-import { LATENCY_BOUNDS } from './checkers/latency.ts';
+import { LATENCY_BOUNDS } from './checkers/latency-bounds.ts';
 import { isVersionError } from './checkers/members.ts';
+import type { RunCounters, SimContext, TraceArgs } from './context.ts';
 import { SimHost } from './env/host.ts';
 import { SimNetwork } from './env/network.ts';
 import { SimNode } from './env/node.ts';
@@ -29,14 +30,8 @@ import { WatchWorkload } from './workloads/watches.ts';
 /** The delay before the simulated supervisor restarts a process that exited by itself. */
 const RESTART_MS = 50;
 
-/** The arguments of a tracer callback, without the leading timestamp. */
-type TraceArgs<Name extends keyof Tracer> =
-  Parameters<Required<Tracer>[Name]> extends [Millis, ...infer Rest] ? Rest : never;
-
-export type RunCounters = { turns: number; inputs: number; elections: number; applied: number };
-
 /** A simulated cluster with its clients and checkers. `FaultInjector` adds the scheduled faults. */
-export class Simulation {
+export class Simulation implements SimContext {
   readonly plan: Plan;
   readonly system: SystemUnderTest<unknown>;
   readonly eventQueue = new EventQueue();

@@ -2,8 +2,8 @@ import { holdsLease } from '../../raft/leader-lease.ts';
 import { payloadOf } from '../../raft/log/entry.ts';
 import { decodeClock } from '../../raft/log-clock.ts';
 import type { Output } from '../../raft/output.ts';
+import type { RaftState } from '../../raft/state/state.ts';
 import type { Millis, NodeId, Term } from '../../raft/types.ts';
-import type { SimNode } from '../env/node.ts';
 import { invariant } from '../violation.ts';
 import { isQuorum } from './members.ts';
 
@@ -51,6 +51,13 @@ export class LogTimeChecker {
   }
 }
 
+/** A node's Raft state, which is null while it is down, and the clock of its host. */
+type TimedNode = {
+  readonly id: NodeId;
+  readonly state: RaftState | null;
+  readonly host: { readonly aheadMs: Millis; now(): Millis };
+};
+
 /**
  * Checks that no quorum could elect another leader while this node holds a leader lease. Each node
  * is judged by its own clock (thesis §6.4.1). A node that is down does not count, because it
@@ -58,7 +65,7 @@ export class LogTimeChecker {
  *
  * @param nodes the nodes whose votes count.
  */
-export function checkLeaderLease({ id, state }: SimNode, nodes: readonly SimNode[]): void {
+export function checkLeaderLease({ id, state }: TimedNode, nodes: readonly TimedNode[]): void {
   if (state?.role.name !== 'leader' || !holdsLease(state, state.role)) return;
   const available = nodes.filter((node) => node.id !== id && canVote(node));
   const canElect = isQuorum(state.configuration, (voter) =>
@@ -68,7 +75,7 @@ export function checkLeaderLease({ id, state }: SimNode, nodes: readonly SimNode
 }
 
 /** Returns true if the node has no recent leader and could therefore vote for another candidate. */
-function canVote({ state, host }: SimNode): boolean {
+function canVote({ state, host }: TimedNode): boolean {
   // A busy node cannot vote until its current task finishes.
   if (state === null || host.aheadMs > 0) return false;
   const { role, settings } = state;

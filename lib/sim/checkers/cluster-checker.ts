@@ -19,7 +19,7 @@ import type { RecoveredLog } from '../../storage/log-store.ts';
 import { type Applied, expandApplied } from '../../storage/state-machine.ts';
 import { checksum } from '../../util/checksum.ts';
 import { COVERAGE_POINTS, countCoverage } from '../coverage.ts';
-import { readOpcode } from '../env/network.ts';
+import { readOpcode } from '../env/opcode.ts';
 import { createCounters } from '../faults/kinds.ts';
 import { CLUSTER, initialIncarnation } from '../identity.ts';
 import type { Plan } from '../plan.ts';

@@ -3,18 +3,8 @@ import type { SimNode } from '../env/node.ts';
 import type { Plan } from '../plan.ts';
 import { derivePrng, type Prng } from '../prng.ts';
 import { Violation } from '../violation.ts';
-import type { HealedCluster } from './liveness.ts';
-
-/** The latency bounds that a healed cluster must meet, each with its description. */
-export const LATENCY_BOUNDS = {
-  alone: 'the average sequential request',
-  crowd: 'serving a burst of requests',
-  followers: 'replicating all entries to the followers',
-  leaderless: 'replacing a partitioned leader',
-  cutOff: 'replying to the requests pending at a partitioned leader',
-} as const;
-
-export type LatencyBound = keyof typeof LATENCY_BOUNDS;
+import type { HealedCluster } from './healed-cluster.ts';
+import { LATENCY_BOUNDS, type LatencyBound } from './latency-bounds.ts';
 
 const SCENARIO_PROBABILITY = 0.4;
 /** A leader must notice that it lost its quorum within this many maximum election timeouts. */

@@ -7,16 +7,9 @@ import type { Configuration, HardState, Index, NodeId, Term } from '../../raft/t
 import { invariant } from '../violation.ts';
 import { HashedLog } from './hashed-log.ts';
 import { checkChangeComplete, checkMembership, isQuorum, VersionChecker } from './members.ts';
+import type { ObservedNode } from './observed-node.ts';
 
-export type ObservedNode = {
-  readonly id: NodeId;
-  /** The log as the core sees it, including entries that are not durable yet. */
-  readonly log: HashedLog;
-  readonly disk: DurableState;
-};
-
-/** The state that was reported as durable, and must therefore survive any crash. */
-export type DurableState = { readonly hard: HardState; readonly log: HashedLog };
+export type { DurableState, ObservedNode } from './observed-node.ts';
 
 /** A message that is being sent, and what must be durable by then. */
 export type OutgoingMessage = {

@@ -1,9 +1,8 @@
 import type { Millis } from '../../raft/types.ts';
+import type { SimContext } from '../context.ts';
+import type { SimAddress } from '../identity.ts';
 import { derivePrng, type Prng } from '../prng.ts';
-import type { Simulation } from '../simulation.ts';
 
-/** A node ID, or the number of a client connection. Client numbers follow the node IDs. */
-export type SimAddress = number;
 export type SimLink = readonly [SimAddress, SimAddress];
 
 /**
@@ -96,14 +95,14 @@ export class SimConnection {
 
 /** All connections of a run, and the partitions that affect them. */
 export class SimConnections {
-  readonly sim: Simulation;
+  readonly sim: SimContext;
   readonly #isRunning: (address: SimAddress) => boolean;
   /** The directions that are cut. Overlapping partitions each add their own entry. */
   readonly #cuts: string[] = [];
   readonly #connections = new Map<string, SimConnection>();
 
   /** @param isRunning returns false for a node that has no running process. */
-  constructor(sim: Simulation, isRunning: (address: SimAddress) => boolean) {
+  constructor(sim: SimContext, isRunning: (address: SimAddress) => boolean) {
     this.sim = sim;
     this.#isRunning = isRunning;
   }

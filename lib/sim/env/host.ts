@@ -1,8 +1,8 @@
 import type { Millis, NodeId } from '../../raft/types.ts';
 import type { Clock } from '../../server/context.ts';
+import type { SimContext } from '../context.ts';
 import type { EventQueue } from '../event-queue.ts';
 import { derivePrng, type Prng } from '../prng.ts';
-import type { Simulation } from '../simulation.ts';
 
 /** The wall-clock time at which every run starts. */
 const EPOCH_MS = 1_700_000_000_000;
@@ -36,7 +36,7 @@ export class SimHost {
   /** Identifies the latest scheduled drain of the waiting tasks. Earlier ones do nothing. */
   #drainId = 0;
 
-  constructor({ eventQueue, plan: { seed, loopMs, drift } }: Simulation, id: NodeId) {
+  constructor({ eventQueue, plan: { seed, loopMs, drift } }: SimContext, id: NodeId) {
     const prng = derivePrng(seed, 'host', id);
     this.id = id;
     this.#eventQueue = eventQueue;

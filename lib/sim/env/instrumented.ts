@@ -1,7 +1,15 @@
 import type { LogStore } from '../../storage/log-store.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
-import type { Simulation } from '../simulation.ts';
-import type { SimNode } from './node.ts';
+import type { CommittedChanges } from '../checkers/changes.ts';
+import type { SimContext } from '../context.ts';
+import type { SystemUnderTest } from '../system-under-test.ts';
+import type { SimHost } from './host.ts';
+import type { SimStorage } from './storage.ts';
+
+export type InstrumentationContext = SimContext & {
+  readonly system: SystemUnderTest<unknown>;
+  readonly watches: { readonly changes: CommittedChanges };
+};
 
 /** Returns a proxy of `real` in which the properties of `overrides` take precedence. */
 export function withOverrides<T extends object>(real: T, overrides: Partial<T>): T {
@@ -18,8 +26,8 @@ export function withOverrides<T extends object>(real: T, overrides: Partial<T>):
  * Wraps a node's log so that the checker sees every write, and reads have simulated disk latency.
  */
 export function instrumentLog(
-  sim: Simulation,
-  { id, host, storage }: SimNode,
+  sim: InstrumentationContext,
+  { id, host, storage }: { id: number; host: SimHost; storage: SimStorage },
   log: LogStore,
 ): LogStore {
   const onDurable = (): void => sim.observe(() => sim.checker.forNode(id)?.onWriteDurable());
@@ -38,7 +46,7 @@ export function instrumentLog(
 
 /** Wraps a node's state machine so that the checker sees every apply, snapshot and restore. */
 export function instrumentStateMachine(
-  sim: Simulation,
+  sim: InstrumentationContext,
   id: number,
   stateMachine: StateMachine,
 ): StateMachine {

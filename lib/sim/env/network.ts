@@ -1,16 +1,24 @@
 import { splitMaps } from '../../protocol/client/multi-request.ts';
-import { valueEnd } from '../../protocol/msgpack/walk.ts';
 import { OPCODES } from '../../protocol/peer/envelope.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
 import type { Principal } from '../../transport/authenticator.ts';
 import type { ClientMessage } from '../../transport/network.ts';
 import { HEARTBEAT_QUEUE_MAX } from '../../transport/receive.ts';
+import type { SimAddress } from '../identity.ts';
 import type { NetworkPlan } from '../plan.ts';
 import type { Prng } from '../prng.ts';
-import type { Simulation } from '../simulation.ts';
-import { type SimAddress, type SimConnection, SimConnections } from './connections.ts';
+import { type SimConnection, SimConnections } from './connections.ts';
 import type { SimHost } from './host.ts';
+import { readOpcode } from './opcode.ts';
+import type { SocketsContext } from './sockets.ts';
 import { SimSockets } from './sockets.ts';
+
+type NetworkContext = SocketsContext & {
+  readonly clients: {
+    onReplies(frames: readonly Uint8Array[]): void;
+    onDisconnect(connection: SimAddress, node: NodeId, at: Millis): void;
+  };
+};
 
 /**
  * The simulated network between nodes, and between nodes and clients.
@@ -21,7 +29,7 @@ import { SimSockets } from './sockets.ts';
  */
 export class SimNetwork {
   readonly connections: SimConnections;
-  readonly #sim: Simulation;
+  readonly #sim: NetworkContext;
   readonly #plan: NetworkPlan;
   readonly #hosts: ReadonlyMap<NodeId, SimHost>;
   readonly #sockets = new Map<NodeId, SimSockets>();
@@ -30,7 +38,7 @@ export class SimNetwork {
   readonly #dropNextChunk = new Set<NodeId>();
   #isHealed = false;
 
-  constructor(sim: Simulation, hosts: readonly SimHost[]) {
+  constructor(sim: NetworkContext, hosts: readonly SimHost[]) {
     const { plan } = sim;
     this.#sim = sim;
     this.#plan = plan.network;
@@ -237,21 +245,8 @@ function createRoute(address: SimAddress, epoch: number): Buffer {
   return Buffer.from([address, epoch & 0xff, epoch >> 8]);
 }
 
-/** The number of header fields before the opcode (see lib/protocol/peer/envelope.ts). */
-const FIELDS_BEFORE_KIND = 5;
-const DEPTH = 2;
-/** The MessagePack marker for an array of more than 15 elements. A two-byte length follows. */
-const ARRAY_16 = 0xdc;
 /** Opcodes from this one up belong to forwarded requests and their replies. */
 const FIRST_FORWARDING_OPCODE = 16;
-
-/** Returns the opcode of a peer message, or 0 if the header cannot be read. */
-export function readOpcode([header]: readonly Uint8Array[]): number {
-  if (!header) return 0;
-  let at = header[0] === ARRAY_16 ? 3 : 1;
-  for (let i = 0; i < FIELDS_BEFORE_KIND && at > 0; i += 1) at = valueEnd(header, at, DEPTH);
-  return at > 0 ? (header[at] ?? 0) : 0;
-}
 
 /** Returns a copy of the frames with a few random bits flipped. */
 function corrupt(frames: readonly Buffer[], prng: Prng): readonly Buffer[] {

@@ -23,13 +23,23 @@ import { SILENT } from '../../util/logger.ts';
 import { checkLeaderLease } from '../checkers/clocks.ts';
 import { CLUSTER, createMember, initialIncarnation, startsEmpty } from '../identity.ts';
 import { derivePrng, type Prng } from '../prng.ts';
-import type { Simulation } from '../simulation.ts';
 import { invariant } from '../violation.ts';
 import type { SimHost } from './host.ts';
+import type { InstrumentationContext } from './instrumented.ts';
 import { instrumentLog, instrumentStateMachine } from './instrumented.ts';
 import type { CrashOptions } from './memory-file.ts';
+import type { SimNetwork } from './network.ts';
 import { isStorageError, SimStorage } from './storage.ts';
 import { startThreadedNode } from './worker.ts';
+
+type SimNodeContext = InstrumentationContext & {
+  readonly network: SimNetwork;
+  readonly nodes: readonly SimNode[];
+  readonly unrecoverable: ReadonlyMap<NodeId, string>;
+  readonly offline: Set<NodeId>;
+  checkLifetimes(): void;
+  onProcessExit(node: SimNode, reason: unknown): void;
+};
 
 /** Keeps the internal request IDs of successive processes far apart. */
 const REQUEST_IDS_PER_PROCESS = 1e9;
@@ -45,7 +55,7 @@ export class SimNode {
   readonly id: NodeId;
   readonly host: SimHost;
   readonly storage: SimStorage;
-  readonly #sim: Simulation;
+  readonly #sim: SimNodeContext;
   readonly #prng: Prng;
   #directory: ReturnType<typeof createEmptyDirectory>;
   #running: NodeHandle | null = null;
@@ -62,7 +72,7 @@ export class SimNode {
   state: RaftState | null = null;
   stateMachine: StateMachine | null = null;
 
-  constructor(sim: Simulation, host: SimHost) {
+  constructor(sim: SimNodeContext, host: SimHost) {
     const { plan } = sim;
     const { id } = host;
     this.#sim = sim;

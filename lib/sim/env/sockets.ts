@@ -8,7 +8,19 @@ import type {
   PeerEndpoints,
 } from '../../transport/network.ts';
 import { AsyncQueue, HEARTBEAT_QUEUE_MAX } from '../../transport/receive.ts';
-import type { Simulation } from '../simulation.ts';
+import type { SimContext } from '../context.ts';
+
+export type SocketsContext = SimContext & {
+  readonly network: {
+    sendPeerMessage(from: NodeId, to: NodeId, frames: readonly Uint8Array[]): boolean;
+    sendReply(from: NodeId, route: Buffer, frames: readonly Uint8Array[]): void;
+    publishHeartbeat(from: NodeId, topic: string, body: Uint8Array): void;
+  };
+  readonly watches: {
+    subscribed(id: NodeId): readonly string[];
+    onPublish(id: NodeId, topic: string, body: Uint8Array): void;
+  };
+};
 
 /** The `Network` implementation for one simulated process. */
 export class SimSockets implements Network {
@@ -17,13 +29,13 @@ export class SimSockets implements Network {
   readonly heartbeats: AsyncQueue<readonly Buffer[]> = new AsyncQueue(HEARTBEAT_QUEUE_MAX);
   readonly links = new AsyncQueue<LinkEvent>();
   readonly #id: NodeId;
-  readonly #sim: Simulation;
+  readonly #sim: SocketsContext;
 
   /** The address of each dialed peer, by link ID. */
   #dialled = new Map<number, NodeId>();
   readonly #up = new Set<NodeId>();
 
-  constructor(id: NodeId, sim: Simulation) {
+  constructor(id: NodeId, sim: SocketsContext) {
     this.#id = id;
     this.#sim = sim;
   }

@@ -1,7 +1,7 @@
 import type { Millis } from '../../raft/types.ts';
 import { StorageError } from '../../util/errors.ts';
+import type { SimContext } from '../context.ts';
 import { derivePrng, type Prng } from '../prng.ts';
-import type { Simulation } from '../simulation.ts';
 import {
   type DiskFault,
   type DiskOperation,
@@ -38,7 +38,7 @@ const NO_FAULTS: DiskFaults = { failure: null, stalledUntil: 0, fullUntil: 0, sl
 
 /** The storage of one host, which outlives its processes: log, snapshots and database. */
 export class SimStorage {
-  readonly #sim: Simulation;
+  readonly #sim: SimContext;
   readonly #host: SimHost;
   readonly #prng: Prng;
   disk: MemoryDisk;
@@ -55,7 +55,7 @@ export class SimStorage {
   /** True if a power failure or bit rot may have damaged a snapshot. */
   mayBeDamaged = false;
 
-  constructor(sim: Simulation, host: SimHost) {
+  constructor(sim: SimContext, host: SimHost) {
     this.#sim = sim;
     this.#host = host;
     this.#prng = derivePrng(sim.plan.seed, 'disk', host.id);

@@ -1,5 +1,5 @@
 import type { Index } from '../../raft/types.ts';
-import type { HealedCluster } from '../checkers/liveness.ts';
+import type { HealedCluster } from '../checkers/healed-cluster.ts';
 import type { SimNode } from '../env/node.ts';
 import { DUPLICATE_ID } from '../identity.ts';
 import { derivePrng } from '../prng.ts';

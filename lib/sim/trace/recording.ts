@@ -6,7 +6,7 @@ import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { RoleName } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId, Term } from '../../raft/types.ts';
-import type { SimAddress } from '../env/connections.ts';
+import type { SimAddress } from '../identity.ts';
 import { CLUSTER } from '../identity.ts';
 import type { Plan } from '../plan.ts';
 import type { Tracer } from './tracer.ts';

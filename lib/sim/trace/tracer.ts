@@ -3,7 +3,7 @@ import type { Turn } from '../../raft/input.ts';
 import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
-import type { SimAddress } from '../env/connections.ts';
+import type { SimAddress } from '../identity.ts';
 
 /**
  * Observes a run. Later turns mutate the Raft state in place, so a tracer must copy what it keeps.

@@ -7,13 +7,16 @@ import {
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
 import type { Principal } from '../../transport/authenticator.ts';
 import { COVERAGE_POINT_BY_ERROR } from '../coverage.ts';
-import type { SimAddress } from '../env/connections.ts';
+import type { SimNetwork } from '../env/network.ts';
 import { formatRequest, type Operation, type OperationResult } from '../history/operation.ts';
+import type { SimAddress } from '../identity.ts';
 import { derivePrng, type Prng } from '../prng.ts';
-import type { Simulation } from '../simulation.ts';
 import { type Workload, withSessions } from '../system-under-test.ts';
 import { Violation } from '../violation.ts';
+import type { QuorumReadContext } from './quorum-reads.ts';
 import { QuorumReads } from './quorum-reads.ts';
+
+type ClientsContext = QuorumReadContext & { readonly network: SimNetwork };
 
 /** A client waits this much longer than the request's timeout before it gives up. */
 const GRACE_MS = 400;
@@ -72,7 +75,7 @@ export class SimClients {
   readonly firstSentMs = new Map<number | null, Millis>();
   /** Highest log index of a write whose acknowledgement has reached a client. */
   acknowledgedIndex: Index = 0;
-  readonly #sim: Simulation;
+  readonly #sim: ClientsContext;
   readonly #workload: Workload<unknown>;
   readonly #sessionWorkload: Pick<Workload<unknown>, 'draw' | 'learn'>;
   readonly #pending = new Map<number, PendingRequest>();
@@ -88,7 +91,7 @@ export class SimClients {
   #isStarted = false;
   #isStopped = false;
 
-  constructor(sim: Simulation, workload: Workload<unknown>) {
+  constructor(sim: ClientsContext, workload: Workload<unknown>) {
     this.#sim = sim;
     this.#workload = workload;
     this.#sessionWorkload = withSessions(workload);

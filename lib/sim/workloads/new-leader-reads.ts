@@ -1,8 +1,11 @@
 import type { Turn } from '../../raft/input.ts';
 import type { Output } from '../../raft/output.ts';
 import type { Millis, NodeId, Term } from '../../raft/types.ts';
-import type { Simulation } from '../simulation.ts';
+import type { SimContext } from '../context.ts';
 import type { Tracer } from '../trace/tracer.ts';
+import type { SimClients } from './clients.ts';
+
+type WorkloadContext = SimContext & { readonly clients: SimClients };
 
 /**
  * A workload that sends a quorum read to every leader as soon as it is elected.
@@ -12,11 +15,11 @@ import type { Tracer } from '../trace/tracer.ts';
  * one round trip. The regular clients almost never hit it, because they back off while there is no leader.
  */
 export class NewLeaderReads implements Tracer {
-  readonly #sim: Simulation;
+  readonly #sim: WorkloadContext;
   /** The last term in which each node was elected. */
   readonly #terms = new Map<NodeId, Term>();
 
-  constructor(sim: Simulation) {
+  constructor(sim: WorkloadContext) {
     this.#sim = sim;
   }
 

@@ -1,7 +1,10 @@
 import type { ErrorReply, Reply } from '../../protocol/client/request.ts';
 import type { NodeId } from '../../raft/types.ts';
+import type { SimContext } from '../context.ts';
+import type { SimNode } from '../env/node.ts';
 import type { Prng } from '../prng.ts';
-import type { Simulation } from '../simulation.ts';
+
+export type QuorumReadContext = SimContext & { node(id: NodeId): SimNode };
 
 /** A read request and the client that sends it. */
 type Reader = {
@@ -30,14 +33,14 @@ const TOO_FEW_PROBABILITY = 0.3;
 
 /** Simulates the client side of quorum reads, as in lib/client/quorum-read.ts. */
 export class QuorumReads {
-  readonly #sim: Simulation;
+  readonly #sim: QuorumReadContext;
   /** The quorum ID that each node last reported. */
   readonly #quorumIds = new Map<NodeId, number>();
   readonly #reads = new Map<number, Read>();
   /** For each status request ID: the queried node, its expected quorum ID, and the read. */
   readonly #queries = new Map<number, readonly [NodeId, number | undefined, Read]>();
 
-  constructor(sim: Simulation) {
+  constructor(sim: QuorumReadContext) {
     this.#sim = sim;
   }
 

@@ -7,12 +7,17 @@ import { backoffMs, shouldRetry } from '../../client/retry.ts';
 import { isReadOnly } from '../../protocol/client/operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import type { Millis } from '../../raft/types.ts';
+import type { SimContext } from '../context.ts';
 import { SimHost } from '../env/host.ts';
 import type { ReplyFields } from '../history/operation.ts';
 import { derivePrng, type Prng } from '../prng.ts';
-import type { Simulation } from '../simulation.ts';
 import { invariant } from '../violation.ts';
-import type { ReceivedReply } from './clients.ts';
+import type { ReceivedReply, SimClients } from './clients.ts';
+
+type RecipeContext = SimContext & {
+  readonly clients: SimClients;
+  waitFor(ms: Millis, condition: () => boolean, describeFailure: () => string): Promise<void>;
+};
 
 /** The client recipes that provide mutual exclusion. */
 export const RECIPE_KINDS = ['lock', 'election'] as const;
@@ -33,14 +38,14 @@ const DRIFT_MAX = 0.001;
  * that there is only one holder at a time.
  */
 export class RecipeWorkload {
-  readonly sim: Simulation;
+  readonly sim: RecipeContext;
   readonly kind: RecipeKind;
   readonly ttlMs: Millis;
   /** Two contenders, so that one waits while the other holds the lock. */
   readonly #contenders: readonly Contender[];
   #latestFence = 0;
 
-  constructor(sim: Simulation, kind: RecipeKind) {
+  constructor(sim: RecipeContext, kind: RecipeKind) {
     const { seed, settings } = sim.plan;
     this.sim = sim;
     this.kind = kind;

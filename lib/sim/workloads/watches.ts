@@ -9,10 +9,13 @@ import {
 import { batchTopic, decodeEvent, keyTopic, progressTopic } from '../../protocol/events.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { CommittedChanges, WatchChecker } from '../checkers/changes.ts';
+import type { SimContext } from '../context.ts';
 import type { SimConnection } from '../env/connections.ts';
+import type { SimNetwork } from '../env/network.ts';
 import { derivePrng, type Prng } from '../prng.ts';
-import type { Simulation } from '../simulation.ts';
-import type { ReceivedReply } from './clients.ts';
+import type { ReceivedReply, SimClients } from './clients.ts';
+
+type WatchContext = SimContext & { readonly network: SimNetwork; readonly clients: SimClients };
 
 /** The size of a subscriber's queue. Further events are dropped, as by a PUB socket. */
 const WAITING_MAX = 12;
@@ -20,11 +23,11 @@ const WAITING_MAX = 12;
 /** A workload that watches key prefixes. Each watch must deliver every change once and in order. */
 export class WatchWorkload {
   readonly changes = new CommittedChanges();
-  readonly #sim: Simulation;
+  readonly #sim: WatchContext;
   readonly #watches: readonly SimWatch[];
   readonly #topics: readonly string[];
 
-  constructor(sim: Simulation, prefixes: readonly string[]) {
+  constructor(sim: WatchContext, prefixes: readonly string[]) {
     const { seed, size } = sim.plan;
     this.#sim = sim;
     this.#watches = prefixes.map((prefix) => new SimWatch(sim, this.changes, prefix));
@@ -75,7 +78,7 @@ const POLL_MS = 100;
 /** One watch: the production watch protocol, with simulated sockets and a slow consumer. */
 class SimWatch {
   readonly checker: WatchChecker;
-  readonly #sim: Simulation;
+  readonly #sim: WatchContext;
   readonly #prefix: string;
   readonly #prng: Prng;
   readonly #state: WatchState;
@@ -84,7 +87,7 @@ class SimWatch {
   #listensTo: NodeId | null;
   #lastEventMs = 0;
 
-  constructor(sim: Simulation, changes: CommittedChanges, prefix: string) {
+  constructor(sim: WatchContext, changes: CommittedChanges, prefix: string) {
     this.#sim = sim;
     this.#prefix = prefix;
     this.#prng = derivePrng(sim.plan.seed, 'watch', prefix);

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { CommittedChanges, WatchChecker } from '../../../lib/sim/checkers/changes.ts';
+import { HealedCluster } from '../../../lib/sim/checkers/healed-cluster.ts';
 import { checkAvailability } from '../../../lib/sim/checkers/latency.ts';
-import { HealedCluster } from '../../../lib/sim/checkers/liveness.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
 import { isSpare } from '../../../lib/sim/identity.ts';
 import { kvSystem } from '../../../lib/sim/kv-system.ts';

@@ -1,0 +1,145 @@
+import { isMember } from '../../raft/membership/quorum.ts';
+import { hasLostVote } from '../../raft/state/configurations.ts';
+import type { Configuration, Millis } from '../../raft/types.ts';
+import type { SimNode } from '../env/node.ts';
+import { isSpare } from '../identity.ts';
+import type { Simulation } from '../simulation.ts';
+import { Violation } from '../violation.ts';
+import { isQuorum } from './members.ts';
+
+/**
+ * Deadlines after the faults end, in maximum election timeouts: to elect a leader, and to converge.
+ */
+const LEADER_ELECTIONS = 20;
+export const CONVERGED_ELECTIONS = 60;
+
+/** The nodes that were healed after the fault phase, with helpers for checking their liveness. */
+export class HealedCluster {
+  readonly sim: Simulation;
+  readonly healthy: readonly SimNode[];
+
+  constructor(sim: Simulation, healthy: readonly SimNode[]) {
+    this.sim = sim;
+    this.healthy = healthy;
+  }
+
+  get leader(): SimNode {
+    const leader = this.healthy.find(({ isLeader }) => isLeader);
+    if (leader) return leader;
+    throw new Violation('service', 'a healthy cluster has no leader');
+  }
+
+  without(node: SimNode): readonly SimNode[] {
+    return this.healthy.filter((other) => other !== node);
+  }
+
+  /** Returns true if `nodes` form a quorum in the leader's configuration. */
+  isQuorum(nodes: readonly SimNode[]): boolean {
+    const configuration = this.leader.state?.configuration as Configuration;
+    return isQuorum(configuration, (id) => nodes.some((node) => node.id === id));
+  }
+
+  electionTimeouts(count: number): Millis {
+    return count * this.sim.plan.settings.electionMsMax;
+  }
+
+  /** The time within which a connected quorum must have a leader. */
+  get leaderDeadlineMs(): Millis {
+    return this.electionTimeouts(LEADER_ELECTIONS);
+  }
+
+  /** Runs the simulation for `ms`, or until `isDone` returns true. */
+  run(ms: Millis, isDone?: () => boolean): Promise<void> {
+    return this.sim.run(this.sim.eventQueue.now + ms, isDone);
+  }
+
+  /** Sends `count` random requests to a node at once. Returns the ID of the first. */
+  sendRequests({ id }: SimNode, count: number, timeoutMs: Millis): number {
+    const ids = Array.from({ length: count }, () => this.sim.clients.sendOnce(id, null, timeoutMs));
+    return ids[0] ?? 0;
+  }
+
+  /** Runs until `findProblem` returns null, and fails if that takes longer than `ms`. */
+  waitUntilResolved(ms: Millis, findProblem: () => string | null): Promise<void> {
+    return this.sim.waitFor(
+      ms,
+      () => findProblem() === null,
+      () => `${findProblem()}, ${Math.round(ms)} ms after the faults ended`,
+    );
+  }
+
+  /** Clears all disk faults and waits for slow syncs to finish. */
+  async healDisks(): Promise<void> {
+    for (const { storage } of this.healthy) storage.heal();
+    await this.sim.run(
+      Math.max(this.sim.eventQueue.now, ...this.healthy.map((node) => node.storage.busyUntil)),
+    );
+  }
+
+  /** Waits until every healthy node has applied every committed entry. */
+  waitForConvergence(): Promise<void> {
+    return this.waitUntilResolved(this.electionTimeouts(CONVERGED_ELECTIONS), () =>
+      findConvergenceProblem(this),
+    );
+  }
+
+  /** Waits for convergence, and then for clients to reconnect to restarted nodes. */
+  async waitUntilReady(): Promise<void> {
+    await this.waitForConvergence();
+    await this.run(2 * this.sim.plan.network.reconnectMs);
+  }
+
+  /** Checks that the term of `nodes` does not change for `ms`, so there is no needless election. */
+  async checkTermsStable(nodes: readonly SimNode[], ms: Millis, when: string): Promise<void> {
+    const terms = nodes.map(({ state }) => state?.hard.term);
+    await this.run(ms);
+    nodes.forEach(({ id, state }, i) => {
+      if (state?.hard.term === terms[i]) return;
+      const change = `from term ${terms[i]} to ${state?.hard.term}`;
+      throw new Violation('service', `n${id} moved ${change} ${when}`);
+    });
+  }
+
+  /** Waits for convergence, and then checks that all databases are equal. */
+  async checkDatabasesEqual(): Promise<void> {
+    const { checker, system } = this.sim;
+    await this.waitForConvergence();
+    for (const { id } of this.healthy) checker.checkHasCommitted(id);
+    const digests = this.healthy.map(
+      ({ stateMachine }) => stateMachine && system.digest(stateMachine),
+    );
+    const other = this.healthy[digests.findIndex((digest) => digest !== digests[0])];
+    if (other)
+      throw new Violation('invariant', `the database of n${other.id} differs from the others`);
+  }
+}
+
+/** Returns the reason why the cluster has not converged, or null if it has. */
+export function findConvergenceProblem({ sim, healthy }: HealedCluster): string | null {
+  const leader = healthy.find(({ isLeader }) => isLeader);
+  const state = leader?.state;
+  if (state?.role.name !== 'leader') return 'there is no leader';
+  if (state.configuration.outgoing.length > 0) return 'the configuration is still joint';
+  if (hasLostVote(state)) return `n${leader?.id} was removed and has not stepped down`;
+  if (sim.clients.pendingCount > 0) return `${sim.clients.pendingCount} requests have no reply`;
+  for (const node of healthy) {
+    const { id, state: nodeState, stateMachine, isServing } = node;
+    if (isSpare(id) && !isMember(state.configuration, id)) continue;
+    if (!node.isVersionRecordedIn(state))
+      return `the version of n${id} is not recorded in the configuration`;
+    if (!isServing || !nodeState || node.isShuttingDown) return `n${id} is not serving`;
+    if (nodeState.status.leader !== leader?.id) return `n${id} does not know the leader`;
+    const { last } = nodeState.log;
+    if (nodeState.hard.term !== state.hard.term) return `n${id} is in term ${nodeState.hard.term}`;
+    if (last.index !== state.log.last.index) return `the log of n${id} ends at ${last.index}`;
+    if (nodeState.commit !== last.index)
+      return `n${id} has committed ${nodeState.commit} of ${last.index} entries`;
+    if (stateMachine?.applied !== nodeState.commit)
+      return `n${id} has applied only ${stateMachine?.applied} entries`;
+    const progress = state.role.progress.get(id);
+    if (progress && progress.match !== last.index)
+      return `the leader's match index for n${id} is ${progress.match}`;
+    if (progress && progress.inflight.length > 0) return `messages to n${id} are still in flight`;
+  }
+  return null;
+}

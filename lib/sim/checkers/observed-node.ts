@@ -1,0 +1,13 @@
+import type { HardState, NodeId } from '../../raft/types.ts';
+import type { HashedLog } from './hashed-log.ts';
+
+/** What the checkers know about a node. */
+export type ObservedNode = {
+  readonly id: NodeId;
+  /** The log as the core sees it, including entries that are not durable yet. */
+  readonly log: HashedLog;
+  readonly disk: DurableState;
+};
+
+/** The state that was reported as durable, and must therefore survive any crash. */
+export type DurableState = { readonly hard: HardState; readonly log: HashedLog };

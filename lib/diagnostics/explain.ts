@@ -9,13 +9,16 @@ import { isUpToDate, type Millis, type NodeId } from '../raft/types.ts';
 import { formatConfiguration, formatEntryId, formatNodeList } from './format.ts';
 import type { StateSummary } from './invariants.ts';
 
-/** Which rule of Raft was at work, with the numbers that it went by: for people who look back. */
+/**
+ * Explains a turn in sentences: which Raft rule applied, and with which values. `raftmq replay` and
+ * simulator traces print them. Section numbers refer to the Raft thesis.
+ */
 
 type TurnContext = {
   readonly before: StateSummary;
   readonly received: readonly { readonly from: NodeId; readonly message: Message }[];
   readonly turn: Turn;
-  readonly outcome: Output;
+  readonly output: Output;
   readonly state: RaftState;
 };
 
@@ -30,9 +33,9 @@ const CHANGE_EXPLAINERS = [
   explainSnapshots,
 ];
 
-/** One sentence for each thing that happened in the turn; none if nothing changed. */
-export function explainTurn(before: StateSummary, turn: Turn, outcome: Output): readonly string[] {
-  return explainChanges(before, turn, outcome, [
+/** Returns one sentence for each thing that happened in the turn, or none if nothing changed. */
+export function explainTurn(before: StateSummary, turn: Turn, output: Output): readonly string[] {
+  return explainChanges(before, turn, output, [
     ...CHANGE_EXPLAINERS,
     explainCommit,
     explainReads,
@@ -41,15 +44,17 @@ export function explainTurn(before: StateSummary, turn: Turn, outcome: Output): 
   ]);
 }
 
-/** The same without routine: what a person who looks for a cause wants to know. */
+/**
+ * Like `explainTurn`, but omits routine events: commits, reads, rejected requests and heartbeats.
+ */
 export function explainChanges(
   before: StateSummary,
   turn: Turn,
-  outcome: Output,
+  output: Output,
   explainers = CHANGE_EXPLAINERS,
 ) {
   const received = turn.inputs.flatMap((input) => (input.kind === 'Received' ? [input] : []));
-  const context: TurnContext = { before, received, turn, outcome, state: outcome.state };
+  const context: TurnContext = { before, received, turn, output, state: output.state };
   return explainers.flatMap((explain) => [...explain(context)]);
 }
 
@@ -59,11 +64,11 @@ function* explainTerm({ before, received, state }: TurnContext): Iterable<string
   const newerTerm = received.find(({ message }) => message.term === term);
   const timeoutNow = received.find(isTimeoutNow);
   if (newerTerm && vote !== state.id) {
-    yield `term ${term} is newer than ${before.hard.term}, and n${newerTerm.from} is in it (${newerTerm.message.kind}; §3.3)`;
+    yield `advances from term ${before.hard.term} to term ${term}, seen in ${newerTerm.message.kind} from n${newerTerm.from} (§3.3)`;
   } else if (timeoutNow) {
-    yield `n${timeoutNow.from} wants it to lead, so it stands for election in a new term, ${term} (§3.10)`;
+    yield `starts an election in term ${term} because n${timeoutNow.from} is transferring leadership to it (§3.10)`;
   } else {
-    yield `a quorum would vote for it, whose log ends with ${formatEntryId(state.log.last)}, so it stands for election in a new term, ${term} (§3.4, §9.6)`;
+    yield `starts an election in term ${term} after winning the pre-vote with last entry ${formatEntryId(state.log.last)} (§3.4, §9.6)`;
   }
 }
 
@@ -71,7 +76,7 @@ function isTimeoutNow({ message }: { readonly message: Message }): boolean {
   return message.kind === 'TimeoutNow';
 }
 
-/** What the new term, or a leader that is heard, does not tell. */
+/** Explains the role changes that a new term or a new leader does not already explain. */
 function* explainRole(context: TurnContext): Iterable<string> {
   const { before, received, state } = context;
   const { role, hard } = state;
@@ -80,34 +85,35 @@ function* explainRole(context: TurnContext): Iterable<string> {
     yield explainStepDown(context);
   }
   if (role.name === 'precandidate') {
-    const { leader, heardAt } = before;
-    const lastContact = `${leader === null ? 'a leader' : `n${leader}`} was last heard ${formatMs(state.now - heardAt)} ago`;
-    const silence = Number.isFinite(heardAt) ? lastContact : 'no leader was heard';
-    yield `the election deadline passed ${formatMs(state.now - before.electionDeadline)} ago and ${silence}: it asks whether it could win (§9.6)`;
+    const { leader, lastContactAt } = before;
+    const lastContact = `last contact with ${leader === null ? 'a leader' : `n${leader}`} was ${formatMs(state.now - lastContactAt)} ago`;
+    const silence = Number.isFinite(lastContactAt) ? lastContact : 'no leader has made contact';
+    yield `starts a pre-vote: the election deadline passed ${formatMs(state.now - before.electionDeadline)} ago and ${silence} (§9.6)`;
   }
   if (role.name === 'leader') {
     const granted = received.filter(({ message: m }) => 'granted' in m && m.granted);
     const voters = new Set([...before.voters, ...granted.map(({ from }) => from)]);
-    yield `a quorum voted for it in term ${hard.term}, its own vote on disk included: ${formatNodeList([...voters])} (§3.4)`;
+    yield `becomes leader: a quorum voted for it in term ${hard.term} (${formatNodeList([...voters])}) and its own vote is durable (§3.4)`;
   }
 }
 
 function explainStepDown({ before, state }: TurnContext): string {
   const { settings, now } = state;
-  if (before.role !== 'leader') return 'a quorum of voters refused: it gives up (§3.4)';
+  if (before.role !== 'leader')
+    return 'abandons the election: a quorum of voters rejected it (§3.4)';
   if (!isVoter(state.configuration, state.id)) {
-    return 'that it does not vote any more is committed: it leaves the office to others (§4.2.2)';
+    return 'steps down: a configuration in which it is not a voter is committed (§4.2.2)';
   }
   if (now - (before.unpersistedSince ?? now) >= settings.diskStallMs) {
-    return `its disk has not finished a write for ${formatMs(settings.diskStallMs)}`;
+    return `steps down: its disk has not completed a write for ${formatMs(settings.diskStallMs)}`;
   }
-  return `a quorum has not answered for ${formatMs(settings.electionMsMax)}: it could only keep others waiting (check-quorum, §6.2)`;
+  return `steps down: a quorum has not replied for ${formatMs(settings.electionMsMax)} (check-quorum, §6.2)`;
 }
 
 function* explainVotes(context: TurnContext): Iterable<string> {
   for (const { to, message: reply } of [
-    ...context.outcome.messagesAfterSync,
-    ...context.outcome.messages,
+    ...context.output.messagesAfterSync,
+    ...context.output.messages,
   ]) {
     if (reply.kind !== 'RequestVoteReply' && reply.kind !== 'PreVoteReply') continue;
     const request = context.received.find(({ from, message: { kind } }) => {
@@ -116,7 +122,7 @@ function* explainVotes(context: TurnContext): Iterable<string> {
     if (!request) continue;
     const voteKind = reply.kind === 'PreVoteReply' ? 'pre-vote' : 'vote';
     const reason = explainVoteReply(context, request.message as Message<'RequestVote'>, reply);
-    yield `n${to} gets ${reply.granted ? 'its' : 'no'} ${voteKind}: ${reason}`;
+    yield `${reply.granted ? 'grants' : 'denies'} its ${voteKind} to n${to}: ${reason}`;
   }
 }
 
@@ -127,132 +133,133 @@ function explainVoteReply(
 ): string {
   const [theirs, ours] = [formatEntryId(last), formatEntryId(state.log.last)];
   if (granted) {
-    return `its log, up to ${theirs}, is as up to date as ours, up to ${ours} (§3.6.1)`;
+    return `the candidate's last entry ${theirs} is at least as up to date as the local ${ours} (§3.6.1)`;
   }
   if (term < before.hard.term || ownTerm > term) {
-    return `it asks for term ${term}, and this is term ${ownTerm} (§3.3)`;
+    return `the request is for term ${term}, but the current term is ${ownTerm} (§3.3)`;
   }
   if (!isUpToDate(last, state.log.last)) {
-    return `its log ends with ${theirs}, ours with ${ours} (§3.6.1)`;
+    return `the candidate's last entry ${theirs} is behind the local ${ours} (§3.6.1)`;
   }
   if (!isElectable(state, last)) {
-    return `its log ends with ${theirs}, and ${formatEntryId(state.leaderCommit)} is committed (§3.6.3)`;
+    return `the candidate's last entry is ${theirs}, but ${formatEntryId(state.leaderCommit)} is committed (§3.6.3)`;
   }
-  if (kind === 'PreVoteReply') return 'a leader is heard (§4.2.3, §9.6)';
-  return `n${state.hard.vote ?? '?'} has the one of term ${ownTerm} (§3.4)`;
+  if (kind === 'PreVoteReply') return 'the current leader is still active (§4.2.3, §9.6)';
+  return `it already voted for n${state.hard.vote ?? '?'} in term ${ownTerm} (§3.4)`;
 }
 
 function* explainLeader({ before, state }: TurnContext): Iterable<string> {
   const { role } = state;
   if (role.name !== 'follower' || role.leader === before.leader) return;
   yield role.leader === null
-    ? `n${before.leader} leads no more`
-    : `n${role.leader} leads term ${state.hard.term}: it sent entries or a beat (§3.4)`;
+    ? `n${before.leader} is no longer the leader`
+    : `n${role.leader} is the leader of term ${state.hard.term}: it sent entries or a heartbeat (§3.4)`;
 }
 
-function* explainLog({ before, outcome, state }: TurnContext): Iterable<string> {
-  if (outcome.write?.base) {
-    yield `the log begins anew after ${formatEntryId(outcome.write.base)}: the leader's snapshot ends there, and this log did not hold that entry (§5.3)`;
+function* explainLog({ before, output, state }: TurnContext): Iterable<string> {
+  if (output.write?.base) {
+    yield `resets the log to start after ${formatEntryId(output.write.base)}: the leader's snapshot ends with that entry, which is not in this log (§5.3)`;
   } else if (state.log.epoch !== before.epoch) {
-    yield `entries after a conflict were replaced by the leader's (§3.5)`;
+    yield `replaces conflicting entries with the leader's (§3.5)`;
   }
-  for (const { to, message: m } of outcome.messagesAfterSync) {
+  for (const { to, message: m } of output.messagesAfterSync) {
     if (m.kind !== 'AppendEntriesReply' || m.result !== 'conflict') continue;
-    yield `n${to} is told of a conflict: the entry ${m.rejected} before its entries is not in this log; ${formatEntryId(m.hint)} may be common (§3.5)`;
+    yield `reports a conflict to n${to}: the previous entry ${m.rejected} does not match this log; the logs may match at ${formatEntryId(m.hint)} (§3.5)`;
   }
 }
 
-function* explainMembership({ before, outcome, state }: TurnContext): Iterable<string> {
+function* explainMembership({ before, output, state }: TurnContext): Iterable<string> {
   const { index, configuration } = latestConfiguration(state);
   const [previous] = state.configurations.slice(-2);
   const formatted = formatConfiguration(configuration);
   const previousIndex = before.configurationIndex;
   if (index < previousIndex) {
-    yield `the entry ${previousIndex} with a configuration was replaced: that of ${index} is effective again, ${formatted} (§4.1)`;
+    yield `the configuration entry ${previousIndex} was replaced, so the one at ${index} is active again: ${formatted} (§4.1)`;
   } else if (index > previousIndex && state.role.name !== 'leader') {
-    yield `the configuration of entry ${index} is effective: ${formatted} (§4.1)`;
+    yield `the configuration at entry ${index} is active: ${formatted} (§4.1)`;
   } else if (index > previousIndex) {
     yield configuration.outgoing.length > 0
-      ? `other voters are to decide, so both sets must agree from now on (§4.3): ${formatted}`
-      : `the configuration of ${previousIndex} is committed, and another follows it (§4.3): ${formatted}`;
+      ? `enters a joint configuration, which needs a majority of both old and new voters (§4.3): ${formatted}`
+      : `appends a new configuration after committing the one at ${previousIndex} (§4.3): ${formatted}`;
     const version = enabledVersion(configuration);
     if (previous && version > enabledVersion(previous.configuration)) {
-      yield `all members speak version ${version}: what it brings may be used once that is committed`;
+      yield `all members support cluster version ${version}, which is enabled once this entry is committed`;
     }
   }
-  for (const { requestId, index: at } of outcome.reconfigured) {
-    yield `the change ${requestId} is complete: the configuration of ${at} is committed (§4.3)`;
+  for (const { requestId, index: at } of output.reconfigured) {
+    yield `membership change ${requestId} is complete: the configuration at ${at} is committed (§4.3)`;
   }
   if (state.status.isRemoved && committedConfiguration(state).index > before.commit) {
-    yield 'its removal is committed: it takes part no more (§4.2.2)';
+    yield 'is no longer a member: its removal is committed (§4.2.2)';
   }
 }
 
-function* explainTransfer({ outcome, state }: TurnContext): Iterable<string> {
-  for (const { to } of outcome.messages.filter(isTimeoutNow)) {
-    yield `n${to} is told to stand for election: it has all up to ${state.log.last.index}, and that is committed (§3.10)`;
+function* explainTransfer({ output, state }: TurnContext): Iterable<string> {
+  for (const { to } of output.messages.filter(isTimeoutNow)) {
+    yield `sends TimeoutNow to n${to}, which has all entries up to ${state.log.last.index}, all of them committed (§3.10)`;
   }
-  for (const { leader, term } of outcome.transferred) {
-    yield `the transfer is done: n${leader} leads term ${term} (§3.10)`;
-  }
-}
-
-function* explainSnapshots({ outcome, state }: TurnContext): Iterable<string> {
-  for (const shipment of outcome.snapshotActions) {
-    if (shipment.kind !== 'send') continue;
-    const { to, snapshot, attempt } = shipment;
-    const retry = attempt > 1 ? `; it is the ${attempt}th since it last kept up` : '';
-    yield `n${to} is sent the snapshot up to ${formatEntryId(snapshot)}: it needs entries before ${state.log.first}, where the log begins (§5.3)${retry}`;
+  for (const { leader, term } of output.transferred) {
+    yield `the leadership transfer is complete: n${leader} is the leader of term ${term} (§3.10)`;
   }
 }
 
-/** What became committed, and what follows from it for memory and disk. */
-function* explainCommit({ before, outcome, state }: TurnContext): Iterable<string> {
+function* explainSnapshots({ output, state }: TurnContext): Iterable<string> {
+  for (const action of output.snapshotActions) {
+    if (action.kind !== 'send') continue;
+    const { to, snapshot, attempt } = action;
+    const retry = attempt > 1 ? `; attempt ${attempt} since the follower was last caught up` : '';
+    yield `sends snapshot ${formatEntryId(snapshot)} to n${to}, which needs entries before the start of the log at ${state.log.first} (§5.3)${retry}`;
+  }
+}
+
+/** Explains a new commit index and its effects: applying, loading and compacting entries. */
+function* explainCommit({ before, output, state }: TurnContext): Iterable<string> {
   const { commit, role, log, snapshot } = state;
   if (commit !== before.commit && role.name === 'leader') {
     const matches = [...role.progress].map(([peer, { match }]) => ` n${peer}=${match}`);
-    yield `committed up to ${commit}: a quorum has it on disk, and it is of this term (n${state.id}=${log.persisted}${matches.join('')}; §3.6.2)`;
+    yield `committed up to ${commit}: the entry is from this term and durable on a quorum (n${state.id}=${log.persisted}${matches.join('')}; §3.6.2)`;
   } else if (commit !== before.commit) {
     yield snapshot?.index === commit
-      ? `committed up to ${commit}: a snapshot of the leader ends there (§5.3)`
-      : `committed up to ${commit}: the leader said so, of entries that are in this log (§3.5)`;
+      ? `committed up to ${commit}: the leader's snapshot ends there (§5.3)`
+      : `committed up to ${commit}: the leader's commit index covers these entries (§3.5)`;
   }
-  const { applyBatch, loads, compact } = outcome;
+  const { applyBatch, loads, compact } = output;
   if (applyBatch) {
-    yield `released up to ${applyBatch.upTo}: committed up to ${commit}, and stored here up to ${log.persisted}`;
+    yield `ready to apply up to ${applyBatch.upTo}: committed up to ${commit} and persisted up to ${log.persisted}`;
   }
   for (const { to, from } of loads) {
-    yield `n${to} needs entry ${from}, and memory begins at ${log.firstCached}: it is read from disk`;
+    yield `reads entry ${from} from disk for n${to}: the entry cache starts at ${log.firstCached}`;
   }
   if (compact) {
-    yield `the log lets go of entries up to ${compact.index}: a durable snapshot stands for all up to ${snapshot?.index} (§5.1)`;
+    yield `compacts the log up to ${compact.index}: a durable snapshot covers entries up to ${snapshot?.index} (§5.1)`;
   }
 }
 
-function* explainReads({ turn, outcome, state }: TurnContext): Iterable<string> {
-  for (const { requestIds, index } of outcome.readable) {
-    // a round takes another turn
+function* explainReads({ turn, output, state }: TurnContext): Iterable<string> {
+  for (const { requestIds, index } of output.readable) {
+    // Only a lease read is ready in the turn that requested it. A heartbeat round takes another
+    // turn.
     const isByLease = turn.inputs.some(
       (input) => input.kind === 'ReadIndexRequested' && input.requestIds === requestIds,
     );
     const evidence = isByLease
-      ? `followed it less than ${formatMs(state.settings.leaseMs)} ago, so nobody else can lead yet (§6.4.1)`
-      : 'has answered a beat that left after they came (§6.4)';
+      ? `confirmed its leadership less than ${formatMs(state.settings.leaseMs)} ago, so the leader lease is valid (§6.4.1)`
+      : 'replied to a heartbeat that was sent after they arrived (§6.4)';
     yield `reads may be served at ${index}: a quorum ${evidence}`;
   }
 }
 
-function* explainRejections({ outcome }: TurnContext): Iterable<string> {
-  for (const { requestIds, reason, leader, detail: why } of outcome.rejected) {
-    const leaderHint = leader === null ? 'no leader is known' : `n${leader} leads`;
+function* explainRejections({ output }: TurnContext): Iterable<string> {
+  for (const { requestIds, reason, leader, detail: why } of output.rejected) {
+    const leaderHint = leader === null ? 'no leader is known' : `the leader is n${leader}`;
     const detail = reason === 'NotLeader' ? leaderHint : (why ?? REJECTION_MESSAGES[reason]);
-    yield `${requestIds.length} requests are refused (${reason}): ${detail}`;
+    yield `rejects ${requestIds.length} requests (${reason}): ${detail}`;
   }
 }
 
 function* explainHeartbeat({
   before,
-  outcome: { heartbeat, messages },
+  output: { heartbeat, messages },
   state: { role },
 }: TurnContext): Iterable<string> {
   if (role.name !== 'leader') return;
@@ -260,15 +267,15 @@ function* explainHeartbeat({
     .filter(({ message }) => message.kind === 'Heartbeat')
     .map(({ to }) => to);
   if (!heartbeat && recipients.length > 0) {
-    yield `beat ${role.round} begins a round for reads: ${formatNodeList(recipients)} answered the last one first (§6.4)`;
+    yield `heartbeat ${role.round} starts a read round with ${formatNodeList(recipients)}, the first to reply in the previous round (§6.4)`;
   }
   if (!heartbeat) return;
   const { round, commit } = heartbeat;
-  if (role.reads.inflight?.round === round) yield `beat ${round} begins a round for reads (§6.4)`;
-  else if (before.role !== 'leader') yield `beat ${round} tells everybody who leads (§3.4)`;
+  if (role.reads.inflight?.round === round) yield `heartbeat ${round} starts a read round (§6.4)`;
+  else if (before.role !== 'leader') yield `heartbeat ${round} announces the new leader (§3.4)`;
   else if (commit.index > before.commit)
-    yield `beat ${round} tells that ${commit.index} is committed`;
-  else yield `beat ${round} is due`;
+    yield `heartbeat ${round} announces commit index ${commit.index}`;
+  else yield `heartbeat ${round} is due`;
 }
 
 function formatMs(value: Millis): string {

@@ -9,15 +9,21 @@ import type { Progress } from '../raft/state/progress.ts';
 import type { Leader, RaftState } from '../raft/state/state.ts';
 import type { Configuration, EntryId, NodeId, Term } from '../raft/types.ts';
 
-/** An entry is `index/term`, a run of entries of one term `first..last/term`. */
+/**
+ * Compact text forms of Raft states, inputs and outputs. An entry is written as `index/term`, and a
+ * range of entries in one term as `first..last/term`.
+ */
 
-/** One line: who this server is, what it holds, and as a leader what it knows of the others. */
+/**
+ * Formats a node's role, term and log on one line. For a leader, the line includes each follower's
+ * progress.
+ */
 export function formatState(state: RaftState): string {
   const { id, role, hard, log, commit, applyingIndex } = state;
   const base = log.base.index > 0 ? ` base=${formatEntryId(log.base)}` : '';
   const summary = `${formatFields(hard)}${base} log=${formatLog(log)} commit=${commit}`;
-  const stored = log.persisted === log.last.index ? '' : ` stored=${log.persisted}`;
-  const applying = applyingIndex === commit ? '' : ` released=${applyingIndex}`;
+  const stored = log.persisted === log.last.index ? '' : ` persisted=${log.persisted}`;
+  const applying = applyingIndex === commit ? '' : ` applying=${applyingIndex}`;
   const leadership = role.name === 'leader' ? formatLeader(role) : '';
   const members = `${formatMembership(state)}${formatTransfer(state)}`;
   return `${formatNode(id)} ${formatRole(state)} ${summary}${stored}${applying}${members}${leadership}`;
@@ -25,7 +31,7 @@ export function formatState(state: RaftState): string {
 
 function formatTransfer({ transfer }: RaftState): string {
   if (!transfer) return '';
-  return ` transfer=${transfer.to === null ? 'anybody' : formatNode(transfer.to)}${transfer.sentTimeoutNow ? '(sent)' : ''}`;
+  return ` transfer=${transfer.to === null ? 'any' : formatNode(transfer.to)}${transfer.sentTimeoutNow ? '(sent)' : ''}`;
 }
 
 function formatRole({ role }: RaftState): string {
@@ -59,7 +65,7 @@ export function formatProgress(progress: Progress): string {
   return parts.join(' ');
 }
 
-/** The whole log as runs of one term, `1..3/1 4/2`; `-` if it is empty. */
+/** Formats the whole log as one range per term, such as `1..3/1 4/2`, or `-` if it is empty. */
 export function formatLog({ terms, last }: Log): string {
   const ranges = terms.map(({ term, first }, i) => {
     return formatRange(first, (terms[i + 1]?.first ?? last.index + 1) - 1, term);
@@ -67,7 +73,7 @@ export function formatLog({ terms, last }: Log): string {
   return ranges.join(' ') || '-';
 }
 
-/** `2..5/1 6/2`: the entries 2 to 5 of term 1, and 6 of term 2. */
+/** Formats entries as ranges: `2..5/1 6/2` means entries 2 to 5 in term 1 and entry 6 in term 2. */
 export function formatEntries(entries: readonly EntryId[]): string {
   const ranges: string[] = [];
   for (let from = 0; from < entries.length; ) {
@@ -81,8 +87,8 @@ export function formatEntries(entries: readonly EntryId[]): string {
 }
 
 /**
- * A message, or anything else that happens to a server or is decided by it: each member as `name=value`, or as its
- * name alone if it is true.
+ * Formats the fields of a message, an input or an action as `name=value`. A field that is true is
+ * shown by its name alone.
  */
 export function formatFields(fields: object): string {
   return Object.entries(fields)
@@ -102,7 +108,7 @@ function formatField(name: string, value: unknown): string {
 const NODE_FIELDS: ReadonlySet<string> = new Set(['id', 'from', 'to', 'peer', 'leader', 'vote']);
 
 function formatValue(name: string, value: unknown): string {
-  if (NODE_FIELDS.has(name)) return value === null ? 'nobody' : formatNode(value as NodeId);
+  if (NODE_FIELDS.has(name)) return value === null ? 'none' : formatNode(value as NodeId);
   if (name === 'entries') return formatEntries(value as readonly EntryId[]);
   if (value instanceof Uint8Array) return `${value.length}B`;
   if (Array.isArray(value)) return value.map((item) => formatValue('', item)).join();
@@ -114,14 +120,14 @@ function formatValue(name: string, value: unknown): string {
 
 export function formatInput(input: Input): string {
   if (input.kind !== 'Proposed') return formatFields(input);
-  return `Proposed tokens=${proposedRequestIds(input.proposals).join()}`;
+  return `Proposed requestIds=${proposedRequestIds(input.proposals).join()}`;
 }
 
 const NON_ACTION_FIELDS: ReadonlySet<string> = new Set(['state', 'status', 'wakeAt']);
 
-/** One line a decision, in the order in which they may be carried out; none if nothing is to do. */
-export function formatOutput(outcome: Output): readonly string[] {
-  return Object.entries(outcome).flatMap(([name, value]) => {
+/** Returns one line per action in the output, in an order in which the actions may be performed. */
+export function formatOutput(output: Output): readonly string[] {
+  return Object.entries(output).flatMap(([name, value]) => {
     const items = NON_ACTION_FIELDS.has(name) ? [] : [value ?? []].flat();
     return items.map((item) => `${name} ${typeof item === 'object' ? formatFields(item) : item}`);
   });
@@ -144,7 +150,7 @@ export function formatNodeList(ids: readonly NodeId[]): string {
   return ids.map(formatNode).join(' ');
 }
 
-/** Nothing as long as the configuration is the one that the log starts from. */
+/** Returns an empty string while the configuration is still the one that the log starts with. */
 function formatMembership(state: RaftState): string {
   const { index, configuration } = latestConfiguration(state);
   const isFirst = state.configurations.length === 1;
@@ -152,8 +158,13 @@ function formatMembership(state: RaftState): string {
 }
 
 /**
- * `n1,n2,n3`; `n1,n4<n1,n2` while joint; learners after a `+`, with a `^` if they are promoted; and the
- * version that is switched on, ` v2`, unless that is the first; and the history, ` h` and its number.
+ * Formats a configuration. The parts after the voters appear only if they apply:
+ *
+ *     n1,n2,n3       voters
+ *     n1,n4<n1,n2    joint configuration: new voters, then outgoing voters
+ *     +n5,n6^        learners; ^ marks one that will be promoted
+ *     v2             enabled cluster version, unless it is the first
+ *     h7             cluster ID
  */
 export function formatConfiguration(configuration: Configuration): string {
   const { voters, outgoing, learners, promoting } = configuration;

@@ -18,12 +18,16 @@ import { InvariantViolation } from '../util/errors.ts';
 import { formatState } from './format.ts';
 
 /**
- * What one server must keep, each rule by a name that says it. What takes several servers to see (election safety,
- * log matching) is for whoever watches them all.
+ * A property that must hold on a single node. Its name is the message shown when it fails.
+ * Properties that span nodes, such as election safety and log matching, are checked by the
+ * simulator.
  */
 type Invariant<Args extends readonly unknown[]> = (...args: Args) => boolean;
 
-/** What must be remembered of a state to judge and explain the next one, because `step` edits it in place. */
+/**
+ * Copies the parts of a state that are needed to check and explain the next turn. The copy is
+ * necessary because `step` modifies the state in place.
+ */
 export function summarizeState(state: RaftState) {
   const { id, role, hard, now, commit, applyingIndex, electionDeadline, unpersistedSince, log } =
     state;
@@ -45,12 +49,12 @@ export function summarizeState(state: RaftState) {
     windowFirst: firstCached,
     role: role.name,
     round: role.name === 'leader' ? role.round : 0,
-    /** Whom a follower follows, and when it last heard a leader. */
+    /** On a follower: the current leader, and the time of the last contact with a leader. */
     leader: role.name === 'follower' ? role.leader : null,
-    heardAt: role.name === 'follower' ? role.lastContactAt : Number.NEGATIVE_INFINITY,
-    /** Who has voted for a candidate. */
+    lastContactAt: role.name === 'follower' ? role.lastContactAt : Number.NEGATIVE_INFINITY,
+    /** On a candidate: the nodes that granted their vote. */
     voters: votes.flatMap(([voter, isGranted]) => (isGranted ? [voter] : [])),
-    /** Of the effective configuration. */
+    /** The log index of the active configuration. */
     configurationIndex: latestConfiguration(state).index,
     isRemoved: state.status.isRemoved,
     matches: new Map(progress.map(([peer, { match }]) => [peer, match])),
@@ -59,15 +63,19 @@ export function summarizeState(state: RaftState) {
 
 export type StateSummary = Readonly<ReturnType<typeof summarizeState>>;
 
-/** @throws {InvariantViolation} naming the first rule that does not hold. */
-export function checkStep(before: StateSummary, outcome: Output): void {
-  checkState(outcome.state);
-  const { state } = outcome;
-  check(TURN_INVARIANTS, [outcome, before], state);
+/**
+ * Checks the state after a turn, and the turn's output against the state before it.
+ *
+ * @throws {InvariantViolation} naming the first invariant that does not hold.
+ */
+export function checkStep(before: StateSummary, output: Output): void {
+  checkState(output.state);
+  const { state } = output;
+  check(TURN_INVARIANTS, [output, before], state);
   const { role, hard } = state;
   const isSameLeadership = before.role === 'leader' && before.hard.term === hard.term;
   if (isSameLeadership && role.name === 'leader')
-    check(LEADERSHIP_INVARIANTS, [outcome, before, role], state);
+    check(LEADERSHIP_INVARIANTS, [output, before, role], state);
 }
 
 export function checkState(state: RaftState): void {
@@ -86,71 +94,82 @@ function check<Args extends readonly unknown[]>(
   state: RaftState,
   prefix = '',
 ): void {
-  // taking each pair apart would cost more than most rules do
+  // Destructuring each pair would cost more than most of the checks.
   for (const invariant of invariants) {
     const holds = invariant[1];
     if (!holds(...args)) {
-      throw new InvariantViolation(`${prefix}${invariant[0]}; but ${formatState(state)}`);
+      throw new InvariantViolation(
+        `${prefix}expected that ${invariant[0]}; state: ${formatState(state)}`,
+      );
     }
   }
 }
 
 const STATE_INVARIANTS = Object.entries<Invariant<[RaftState]>>({
-  'stored is at most last': ({ log }) => log.persisted <= lastIndex(log),
-  'commit is at most last': ({ commit, log }) => commit <= lastIndex(log),
-  'released is as far as the log is committed and stored': ({ applyingIndex, commit, log }) =>
-    applyingIndex === Math.min(commit, log.persisted),
-  'a snapshot stands for whatever the log has let go, and all that was released': (state) => {
+  'the persisted index is at most the last index': ({ log }) => log.persisted <= lastIndex(log),
+  'the commit index is at most the last index': ({ commit, log }) => commit <= lastIndex(log),
+  'the applying index is the lower of the commit and persisted indexes': ({
+    applyingIndex,
+    commit,
+    log,
+  }) => applyingIndex === Math.min(commit, log.persisted),
+  'compacted entries are covered by a snapshot and the applying index': (state) => {
     const { index } = state.log.base;
     return index === 0 || ((state.snapshot?.index ?? 0) >= index && index <= state.applyingIndex);
   },
-  'the log holds whatever a snapshot stands for': ({ snapshot, log }) =>
+  'the snapshot index is at most the last index': ({ snapshot, log }) =>
     (snapshot?.index ?? 0) <= lastIndex(log),
-  'no entry is of a term to come': ({ log, hard }) => log.last.term <= hard.term,
-  'memory holds whatever is not stored': ({ log }) => log.firstCached <= log.persisted + 1,
-  'only a vote of a term can be cast': ({ hard }) => hard.vote === null || hard.term > 0,
+  'no entry is from a future term': ({ log, hard }) => log.last.term <= hard.term,
+  'every unpersisted entry is in the cache': ({ log }) => log.firstCached <= log.persisted + 1,
+  'no vote is cast in term 0': ({ hard }) => hard.vote === null || hard.term > 0,
   'a candidate or leader has voted for itself': ({ role, hard, id }) =>
     (role.name !== 'candidate' && role.name !== 'leader') || hard.vote === id,
-  'a server that does not lead has a deadline ahead': ({ role, now, electionDeadline }) =>
-    role.name === 'leader' || electionDeadline > now,
-  // who takes part
-  'the latest configuration is effective': ({ configuration, configurations }) =>
+  'a node that is not leader has an election deadline in the future': ({
+    role,
+    now,
+    electionDeadline,
+  }) => role.name === 'leader' || electionDeadline > now,
+  // Membership.
+  'the latest configuration is the active one': ({ configuration, configurations }) =>
     configurations.at(-1)?.configuration === configuration,
-  'configurations rise, up to the end of the log': ({ configurations: all, log }) =>
+  'configuration indexes increase and are within the log': ({ configurations: all, log }) =>
     all.every(({ index }, i) => index > (all[i - 1]?.index ?? -1) && index <= lastIndex(log)),
-  'only learners are promoted, and nobody is a voter and a learner': ({ configuration: now }) =>
+  'only learners are promoted, and no node is both voter and learner': ({ configuration: now }) =>
     now.promoting.every((id) => now.learners.includes(id)) &&
     now.learners.every((id) => !now.voters.includes(id)),
-  'what is switched on is spoken by every member that has told': ({ configuration: now }) =>
-    now.members.every(({ version = enabledVersion(now) }) => version >= enabledVersion(now)),
-  // what the log starts from may be of later than its place: that of a snapshot
-  'what is switched on is never switched off': ({ configurations: [, ...all] }) =>
+  'every member with a known version supports the enabled cluster version': ({
+    configuration: now,
+  }) => now.members.every(({ version = enabledVersion(now) }) => version >= enabledVersion(now)),
+  // The first configuration is skipped: it may come from a snapshot and be newer than its index
+  // suggests.
+  'the cluster version never decreases': ({ configurations: [, ...all] }) =>
     all.every((current, i) => {
       const before = all[i - 1] ?? current;
       return enabledVersion(current.configuration) >= enabledVersion(before.configuration);
     }),
-  // an office that is handed over
-  'a transfer is given up in time': ({ transfer, now }) => !transfer || transfer.deadline > now,
-  'only an office that was held is handed over': ({ transfer, hard }) =>
+  // Leadership transfer.
+  'a leadership transfer is aborted at its deadline': ({ transfer, now }) =>
+    !transfer || transfer.deadline > now,
+  'a leadership transfer is not from a future term': ({ transfer, hard }) =>
     !transfer || transfer.term <= hard.term,
-  'who is told to stand has a name': ({ transfer }) =>
+  'a transfer that has sent TimeoutNow has a target': ({ transfer }) =>
     !transfer?.sentTimeoutNow || transfer.to !== null,
 });
 
 const LEADER_INVARIANTS = Object.entries<Invariant<[state: RaftState, role: Leader]>>({
-  'a leader has an entry of its own term at its end': ({ log, hard }) =>
-    log.last.term === hard.term,
-  'uncommittedBytes are those of the entries after commit': ({ log, commit }, role) =>
+  "the leader's last entry is from its own term": ({ log, hard }) => log.last.term === hard.term,
+  'uncommittedBytes is the size of the entries after the commit index': ({ log, commit }, role) =>
     role.uncommittedBytes === recordBytes(log.cached(commit + 1, lastIndex(log))),
-  'a beat tells no more than is committed': (state, role) => role.announcedCommit <= state.commit,
-  'reads are attached to a beat that was published, at an index that is committed': (
+  'the announced commit index is at most the commit index': (state, role) =>
+    role.announcedCommit <= state.commit,
+  'in-flight reads belong to a heartbeat that was sent, at a committed index': (
     { commit },
     { reads: { inflight }, round },
   ) => !inflight || (inflight.round <= round && inflight.index <= commit),
-  'reads are attached only once an entry of the term is committed': (state, { reads }) =>
+  'a read round starts only after an entry of the current term is committed': (state, { reads }) =>
     !reads.inflight || hasCommittedInTerm(state),
-  // who takes part
-  'a leader replicates to every member but itself, and to nobody else but those that depart': (
+  // Membership.
+  'the leader replicates to exactly the other members and the departing nodes': (
     { configuration, id },
     { progress, departing },
   ) => {
@@ -162,27 +181,27 @@ const LEADER_INVARIANTS = Object.entries<Invariant<[state: RaftState, role: Lead
       [...all].every((peer) => progress.has(peer))
     );
   },
-  'only learners catch up, each once': ({ configuration }, { catchUps }) =>
+  'only learners are catching up, and none is listed twice': ({ configuration }, { catchUps }) =>
     catchUps.every(({ id }) => configuration.learners.includes(id)) &&
     new Set(catchUps.map(({ id }) => id)).size === catchUps.length,
-  'nobody waits for a change that is complete': (state, { change }) =>
+  'no request is waiting for a membership change that is complete': (state, { change }) =>
     !change || state.configuration.outgoing.length > 0 || hasUncommittedConfiguration(state),
   'a joint configuration is left as soon as it is committed': (state) =>
     state.configuration.outgoing.length === 0 ||
     !hasCommittedInTerm(state) ||
     hasUncommittedConfiguration(state),
-  'a leader votes, until it is committed that it does not; then it hands over': (state) =>
+  'a leader transfers leadership once its removal from the voters is committed': (state) =>
     !hasLostVote(state) || state.transfer !== null,
-  // what is known of a quorum
-  'contact is not of the future': ({ now }, { lease }) =>
+  // Leader lease and check-quorum.
+  "the leader lease's times are not in the future": ({ now }, { lease }) =>
     lease.electedAt <= now && lease.confirmedAt <= now,
-  'beats are noted in their order, and were published': ({ now }, { lease, round }) =>
-    lease.unconfirmed.every((beat, i) => {
+  'unconfirmed heartbeats are in order and have been sent': ({ now }, { lease, round }) =>
+    lease.unconfirmed.every((sent, i) => {
       const before = lease.unconfirmed[i - 1];
-      const isLater = !before || (before.round < beat.round && before.sentAt <= beat.sentAt);
-      return isLater && beat.round <= round && beat.sentAt <= now;
+      const isLater = !before || (before.round < sent.round && before.sentAt <= sent.sentAt);
+      return isLater && sent.round <= round && sent.sentAt <= now;
     }),
-  'whoever was told to stand is remembered': ({ transfer, hard }, role) =>
+  'the leader remembers that it sent TimeoutNow': ({ transfer, hard }, role) =>
     !transfer?.sentTimeoutNow || transfer.term !== hard.term || role.sentTimeoutNow,
 });
 
@@ -190,56 +209,61 @@ const PROGRESS_INVARIANTS = Object.entries<
   Invariant<[of: Progress, state: RaftState, role: Leader]>
 >({
   'match is less than next': ({ match, next }) => match < next,
-  'next is at most one past the end': ({ next }, { log }) => next <= lastIndex(log) + 1,
-  'nobody answers a beat to come': (progress, _state, role) => progress.round <= role.round,
-  'nobody is heard in the future': (progress, state) => progress.lastContactAt <= state.now,
-  'inflightBytes are those of the messages in flight': ({ inflight, inflightBytes }) =>
+  'next is at most one past the last index': ({ next }, { log }) => next <= lastIndex(log) + 1,
+  'no follower has replied to a future heartbeat': (progress, _state, role) =>
+    progress.round <= role.round,
+  'the last contact is not in the future': (progress, state) => progress.lastContactAt <= state.now,
+  'inflightBytes is the total size of the messages in flight': ({ inflight, inflightBytes }) =>
     inflightBytes === inflight.reduce((sum, { bytes }) => sum + bytes, 0),
-  'messages in flight are as many as may be': ({ inflight }, { settings }) =>
+  'the number of messages in flight is within the limit': ({ inflight }, { settings }) =>
     inflight.length <= settings.inflightMessagesMax,
-  'messages in flight end after match, rise, and end before next': ({ match, next, inflight }) =>
+  'messages in flight are in order, after match and up to next': ({ match, next, inflight }) =>
     inflight.every(({ last }, i) => last > (inflight[i - 1]?.last ?? match)) &&
     (inflight.at(-1)?.last ?? next - 1) === next - 1,
-  'a snapshot is on its way to whoever waits for one, and the log goes on where it ends': (
+  'a follower in snapshot mode has a pending snapshot that the log continues from': (
     { mode, pendingSnapshot },
     { log },
   ) => mode !== 'snapshot' || (pendingSnapshot > 0 && pendingSnapshot >= log.base.index),
-  'what is kept for a follower after its snapshot is in the log, and missing there': (
+  'entries retained after a snapshot are in the log and missing on the follower': (
     { mode, pendingSnapshot, match },
     { log },
   ) =>
     mode === 'snapshot' ||
     pendingSnapshot === 0 ||
     (pendingSnapshot > match && pendingSnapshot <= lastIndex(log)),
-  'a probe has nothing else in flight': ({ mode, inflight }) =>
+  'only a follower in replicate mode has messages in flight': ({ mode, inflight }) =>
     mode === 'replicate' || inflight.length === 0,
-  'only a probe waits for its answer': ({ mode, probeSent }) => mode === 'probe' || !probeSent,
-  'whoever lacks entries and has room was sent some': (progress, { log, settings }) =>
-    progress.next > lastIndex(log) || !canSend(progress, settings),
+  'probeSent is set only in probe mode': ({ mode, probeSent }) => mode === 'probe' || !probeSent,
+  'a follower that lacks entries has been sent as many as flow control allows': (
+    progress,
+    { log, settings },
+  ) => progress.next > lastIndex(log) || !canSend(progress, settings),
 });
 
 const TURN_INVARIANTS = Object.entries<Invariant<[Output, before: StateSummary]>>({
-  'time never goes back': ({ state }, before) => before.now <= state.now,
-  'the term never falls': ({ state }, before) => before.hard.term <= state.hard.term,
-  'a vote stands as long as its term': ({ state }, { hard }) =>
+  'time never goes backwards': ({ state }, before) => before.now <= state.now,
+  'the term never decreases': ({ state }, before) => before.hard.term <= state.hard.term,
+  'a vote does not change within its term': ({ state }, { hard }) =>
     hard.term !== state.hard.term || hard.vote === null || hard.vote === state.hard.vote,
-  'commit never falls': ({ state }, before) => before.commit <= state.commit,
-  'what was committed is never replaced': ({ state }, before) =>
+  'the commit index never decreases': ({ state }, before) => before.commit <= state.commit,
+  'committed entries are never replaced': ({ state }, before) =>
     state.log.last.index >= before.commit && state.log.persisted >= before.released,
-  'entries are replaced only in a new epoch of the log': ({ state: { log } }, before) =>
+  'replacing entries starts a new log epoch': ({ state: { log } }, before) =>
     log.epoch !== before.epoch || log.has(before.last),
-  'what replaces entries is not stored yet, unless it is a snapshot': (
+  'replacement entries do not count as persisted, unless they come from a snapshot': (
     { write, state: { log } },
     before,
   ) =>
     log.epoch === before.epoch ||
     log.persisted === write?.base?.index ||
     log.persisted < (write?.entries[0]?.index ?? 0),
-  'memory lets go of nothing that is not released': ({ state: { log, applyingIndex } }, before) =>
-    log.firstCached <= Math.max(before.windowFirst, applyingIndex + 1),
-  'a new term or vote is written down in its turn': ({ write, state: { hard } }, before) =>
+  'the cache evicts no entry above the applying index': (
+    { state: { log, applyingIndex } },
+    before,
+  ) => log.firstCached <= Math.max(before.windowFirst, applyingIndex + 1),
+  'a new term or vote is written in the same turn': ({ write, state: { hard } }, before) =>
     (hard.term === before.hard.term && hard.vote === before.hard.vote) || write?.hard === hard,
-  'new entries are written down in their turn, to the end of the log': (
+  'new entries are written in the same turn, up to the last index': (
     { write, state: { log } },
     before,
   ) =>
@@ -247,16 +271,19 @@ const TURN_INVARIANTS = Object.entries<Invariant<[Output, before: StateSummary]>
     (write?.entries.at(-1)?.index === log.last.index &&
       startsAtValidIndex(before, write.entries)) ||
     (write?.base !== undefined && coversWholeLog(write, log.last.index)),
-  'a receipt speaks of the state that its write left': ({ write, state: { log, hard } }) =>
+  'the persist acknowledgement matches the state after its write': ({
+    write,
+    state: { log, hard },
+  }) =>
     write === null ||
     (write.onPersisted.term === hard.term &&
       write.onPersisted.last === log.last.index &&
       write.onPersisted.epoch === log.epoch),
-  'free mail is free': (outcome) =>
-    outcome.messages.every(({ message }) => !REQUIRES_SYNC[message.kind]),
-  'sworn mail is sworn': (outcome) =>
-    outcome.messagesAfterSync.every(({ message }) => REQUIRES_SYNC[message.kind]),
-  'nobody speaks for a term ahead of its own, but to ask before an election': ({
+  'no message that requires a sync is sent immediately': (output) =>
+    output.messages.every(({ message }) => !REQUIRES_SYNC[message.kind]),
+  'only messages that require a sync wait for one': (output) =>
+    output.messagesAfterSync.every(({ message }) => REQUIRES_SYNC[message.kind]),
+  'only pre-vote messages have a term above the current one': ({
     messages,
     messagesAfterSync,
     heartbeat,
@@ -267,12 +294,12 @@ const TURN_INVARIANTS = Object.entries<Invariant<[Output, before: StateSummary]>
         term <= hard.term || kind === 'PreVote' || kind === 'PreVoteReply',
     ) &&
     (heartbeat === null || heartbeat.term === hard.term),
-  'a vote that is granted is the vote that is cast': ({ messagesAfterSync, state: { hard } }) =>
+  'a granted vote matches the vote in the hard state': ({ messagesAfterSync, state: { hard } }) =>
     messagesAfterSync.every(
       ({ to, message: m }) =>
         m.kind !== 'RequestVoteReply' || !m.granted || m.term < hard.term || hard.vote === to,
     ),
-  'an acknowledgement is of entries that are in the log': ({ messagesAfterSync, state }) =>
+  'an acknowledgement covers only entries that are in the log': ({ messagesAfterSync, state }) =>
     messagesAfterSync.every(
       ({ message: m }) =>
         m.kind !== 'AppendEntriesReply' ||
@@ -280,7 +307,7 @@ const TURN_INVARIANTS = Object.entries<Invariant<[Output, before: StateSummary]>
         m.result === 'conflict' ||
         m.index <= state.log.last.index,
     ),
-  'entries are released in order, none twice': ({ applyBatch, state }, before) =>
+  'entries are applied in order and only once': ({ applyBatch, state }, before) =>
     (applyBatch?.upTo ?? before.released) === state.applyingIndex &&
     (applyBatch === null ||
       applyBatch.entries.every((entry, i) => {
@@ -288,7 +315,7 @@ const TURN_INVARIANTS = Object.entries<Invariant<[Output, before: StateSummary]>
         const previous = Math.max(before.released, applyBatch.install?.index ?? 0);
         return index > previous && entry.index === index && state.log.has(entry);
       })),
-  'a log begins anew after a snapshot of more than was committed, which is installed': (
+  'a log reset installs a snapshot that is ahead of the previous commit index': (
     { write, applyBatch, state },
     before,
   ) =>
@@ -297,22 +324,23 @@ const TURN_INVARIANTS = Object.entries<Invariant<[Output, before: StateSummary]>
       : applyBatch?.install === state.snapshot &&
         write?.base?.index === applyBatch?.install?.index &&
         (write?.base?.index ?? 0) > before.commit,
-  'the log lets go only of what it says, in its turn': (
+  'the log base changes only through a compaction or reset in the output': (
     { compact, write, state: { log } },
     before,
   ) => log.base === (compact ?? write?.base ?? before.base),
-  'a committed configuration stays': ({ state: { configurations } }, before) =>
+  'a committed configuration is never lost': ({ state: { configurations } }, before) =>
     before.configurationIndex > before.commit ||
     configurations.some(({ index }) => index >= before.configurationIndex),
-  'who was removed stays so until it is a member again for good': ({ state }, before) =>
+  'a removed node stays removed until a committed configuration includes it': ({ state }, before) =>
     !before.isRemoved ||
     state.status.isRemoved ||
     isMember(committedConfiguration(state).configuration, state.id),
-  'who is told to stand holds all, and all is committed': isTransferTargetCaughtUp,
-  'who hands over takes nothing new': rejectsProposalsDuringTransfer,
-  'the next turn is due after this one': ({ wakeAt, state }) =>
+  'TimeoutNow is sent only when the target has the whole log and it is committed':
+    isTransferTargetCaughtUp,
+  'no proposal is accepted during a leadership transfer': rejectsProposalsDuringTransfer,
+  'the next turn is due at a finite time in the future': ({ wakeAt, state }) =>
     wakeAt > state.now && wakeAt < Number.POSITIVE_INFINITY,
-  'the view shows the state': ({ status, state }) => {
+  'the status matches the state': ({ status, state }) => {
     const expected = Object.entries(buildStatus(state)) as [keyof RaftStatus, unknown][];
     return expected.every(([name, value]) => status[name] === value);
   },
@@ -336,31 +364,36 @@ const LEADERSHIP_INVARIANTS = Object.entries<
 >({
   'a leader only appends to its log': ({ state: { log } }, before) =>
     log.epoch === before.epoch && log.has(before.last),
-  'a leader changes who takes part only once the change before is committed, and an entry of its term':
-    ({ state }, before) =>
-      state.configurations.every(({ index }, i) => {
-        const previous = state.configurations[i - 1]?.index ?? 0;
-        return (
-          index <= before.last.index || (previous <= state.commit && hasCommittedInTerm(state))
-        );
-      }),
-  'no read at a leader waits for its disk': ({ readable, state }) =>
+  'a membership change waits until the previous one and an entry of this term are committed': (
+    { state },
+    before,
+  ) =>
+    state.configurations.every(({ index }, i) => {
+      const previous = state.configurations[i - 1]?.index ?? 0;
+      return index <= before.last.index || (previous <= state.commit && hasCommittedInTerm(state));
+    }),
+  "no read on the leader waits for the leader's disk": ({ readable, state }) =>
     readable.every(({ index }) => index <= state.applyingIndex),
-  'rounds never fall': (_outcome, before, role) => before.round <= role.round,
-  'a leader commits by counting only entries of its own term': ({ state }, before) =>
+  'the heartbeat round never decreases': (_output, before, role) => before.round <= role.round,
+  'a leader commits by counting replicas only for entries of its own term': ({ state }, before) =>
     state.commit === before.commit || hasCommittedInTerm(state),
-  'no match is taken back': (_outcome, before, role) =>
+  "a follower's match index never decreases": (_output, before, role) =>
     [...role.progress].every(([id, { match }]) => match >= (before.matches.get(id) ?? 0)),
 });
 
-/** Nothing is proposed to a leader that has begun to hand over, but in the turn in which it begins. */
+/**
+ * A leader accepts no proposals during a leadership transfer, except in the turn that starts it.
+ */
 function rejectsProposalsDuringTransfer({ accepted, state }: Output): boolean {
   const { transfer, settings, now } = state;
   if (transfer === null || accepted.length === 0) return true;
   return transfer.deadline - settings.electionMsMax >= now;
 }
 
-/** Only who holds all, when all is committed, is told to stand: at least by a leader that stays. */
+/**
+ * A node that is still leader sends TimeoutNow only when the target has the whole log and all of it
+ * is committed.
+ */
 function isTransferTargetCaughtUp({ messages, state }: Output): boolean {
   const { role, log, commit } = state;
   return messages.every(({ to, message }) => {
@@ -373,13 +406,13 @@ function lastIndex({ last }: Log): Index {
   return last.index;
 }
 
-// not asked of the core, which they judge
+// This duplicates a function of the core on purpose: a check must not rely on the code that it
+// checks.
 
 function hasCommittedInTerm({ log, commit, hard }: RaftState): boolean {
   return log.termAt(commit) === hard.term;
 }
 
-/** The effective configuration is not committed yet. */
 function hasUncommittedConfiguration({ configurations, commit }: RaftState): boolean {
   return (configurations.at(-1)?.index ?? 0) > commit;
 }

@@ -2,49 +2,58 @@ import type { Entry } from '../raft/log/entry.ts';
 import type { LogWrite } from '../raft/output.ts';
 import type { ConfigurationAt, EntryId, HardState, Index, Term } from '../raft/types.ts';
 
-/** The log on disk: the only place where a promise becomes keepable. */
+/**
+ * Durable storage for the Raft log and the hard state. A node may send a vote or acknowledge an
+ * entry only after it is stored here.
+ */
 export interface LogStore {
   /**
    * Makes `writes` durable, in order, with one sync. A write whose first entry is at or below the
-   * last stored index replaces that suffix; one with a `base` replaces everything. One call at a
-   * time.
+   * last stored index replaces that suffix, and a write with a `base` replaces the whole log. Only
+   * one commit may be in progress at a time.
    *
-   * @returns nothing if all is durable on return (a lone small write is synced in this thread), or
-   *   a promise of it.
-   * @throws {StorageError} if any byte may be missing. The log is then closed for good: after a
-   *   failed sync the kernel may have dropped the dirty pages, so trying again would lie.
-   * @see Raft thesis §3.8 (what must be stored before answering), §10.2.1 (writing in parallel)
+   * @returns nothing if the writes are already durable (a single small write is synced in this
+   * thread), otherwise a promise that resolves when they are.
+   * @throws {StorageError} if any byte may be missing. The log is then closed permanently: after a
+   * failed sync the kernel may have dropped the dirty pages, so a retry could report false success.
+   * @see Raft thesis §3.8 (persistent state), §10.2.1 (writing to disk in parallel)
    */
   commit(writes: readonly LogWrite[]): Promise<void> | void;
 
-  /** The commit that is under way; null if there is none. Left out by logs that do not say. */
+  /** The commit in progress, or null if there is none. Implementations may omit this. */
   readonly pendingCommit?: Promise<void> | null;
 
   /**
-   * Reads stored entries back: consecutive, from `from` on, at least one, about `bytesMax` of them.
-   * The caller makes sure that `from` is stored; what is read may have been replaced meanwhile.
-   * Nothing if the log has let go of `from`.
+   * Reads about `bytesMax` of consecutive entries, starting at `from`. Returns at least one entry,
+   * or none if `from` has been compacted. The caller must ensure that `from` has been stored, and
+   * must allow for entries being replaced during the read.
    */
   read(from: Index, bytesMax: number): Promise<readonly Entry[]>;
 
   /**
-   * Gives back the space of what lies at or before `upTo`, as far as it fills whole files. Allowed up
-   * to the index of a snapshot that is durable. One call at a time; commits and reads go on.
+   * Removes the files that hold only entries at or before `upTo`, which must be covered by a
+   * durable snapshot. Only one compaction may run at a time. Commits and reads continue meanwhile.
    *
-   * @returns the place before the first entry that is still there, at most `upTo`.
+   * @returns the new base: the entry before the first remaining one. Its index is at most `upTo`.
    */
   compact(upTo: Index): Promise<EntryId>;
 
-  /** About how many bytes the entries after `index` take on disk. */
+  /** Returns the approximate size on disk of the entries after `index`. */
   bytesAfter(index: Index): number;
 
   close(): Promise<void>;
 
-  /** Rejects when storing fails while nobody waits for it. Left out by logs that store only what they are asked to. */
+  /**
+   * Rejects if a background write fails, which no caller of `commit` would see. Implementations
+   * without background writes omit this.
+   */
   readonly failed?: Promise<never> | undefined;
 }
 
-/** From `low` to `high` the last entry before the newest ones, which take at most `bytesMax` on disk. */
+/**
+ * Returns the lowest index from `low` to `high` after which the log takes at most `bytesMax` on
+ * disk.
+ */
 export function findTailBoundary(
   log: Pick<LogStore, 'bytesAfter'>,
   bytesMax: number,
@@ -64,13 +73,13 @@ export type RecoveredLog = {
   readonly hard: HardState;
   readonly base: EntryId;
   readonly last: EntryId;
-  /** The newest snapshot that the log goes on from; null if it begins with the first entry. */
+  /** The newest snapshot that the log continues from, or null if there is none. */
   readonly snapshot: EntryId | null;
-  /** Where each term begins: terms rise, and every entry from `first` on has `term` until the next. */
+  /** The first index of each term, in ascending order. */
   readonly terms: readonly { readonly term: Term; readonly first: Index }[];
-  /** The newest entries, at most `tailBytes` of them, ending with `last`. */
+  /** The newest entries, up to `tailBytes` of them, ending with `last`. */
   readonly tail: readonly Entry[];
   readonly configurations: readonly ConfigurationAt[];
-  /** What was repaired, and why it was safe. */
+  /** Messages that describe each repair and why it was safe. */
   readonly notes: readonly string[];
 };

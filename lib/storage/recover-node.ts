@@ -12,7 +12,7 @@ import { type RecoverOptions, recoverLog } from './wal/recover.ts';
 export type NodeFiles<Machine extends RecoverableStateMachine> = {
   readonly wal: Disk;
   readonly snapshots: Disk;
-  /** It has applied nothing if what lay there cannot be trusted. */
+  /** Opens the state machine. It starts empty if its files cannot be trusted. */
   readonly openStateMachine: (logLast: Index) => Promise<Machine>;
 };
 
@@ -20,8 +20,8 @@ export type RecoveredNode<Machine extends RecoverableStateMachine = StateMachine
   readonly log: RecoveredLog;
   readonly snapshots: DiskSnapshots;
   /**
-   * The newest one whose label can be read. It says which configuration the log starts from, and
-   * stands for what the log has let go, as long as the state machine is whole.
+   * The newest snapshot with readable metadata. It provides the configuration that the log starts
+   * from. Its content is not needed as long as the state machine is intact.
    */
   readonly snapshot: Snapshot | null;
   readonly stateMachine: Machine;
@@ -29,15 +29,16 @@ export type RecoveredNode<Machine extends RecoverableStateMachine = StateMachine
 };
 
 /**
- * Brings log, snapshots and state machine of a server together after a start:
+ * Reconciles a node's log, snapshots and state machine at startup:
  *
- * - The log goes on from a snapshot, or makes way for one that was received (`recover`).
- * - A state machine that has applied less than the newest snapshot gets that; if its content is
- *   damaged, the one before it; and if none is whole, none, provided that the log holds what comes
- *   next. What is left is applied from the log by the caller.
+ * - The log either continues from a snapshot or is replaced by a received one (`recoverLog`).
+ * - A state machine that is behind the newest snapshot is restored from it. If that snapshot is
+ *   corrupt, the previous one is used. If none is intact, the log must hold all missing entries.
  *
- * @throws {StorageError} CORRUPT if something is nowhere any more that had been applied, and all that
- *   `recover` throws. What was opened until then is closed.
+ * The caller then applies the rest of the log.
+ *
+ * @throws {StorageError} CORRUPT if compacted entries are in neither the state machine nor a
+ * snapshot, or any error from `recoverLog`. Everything opened so far is closed first.
  * @see docs/durability.md
  */
 export async function recoverNode<Machine extends RecoverableStateMachine>(
@@ -78,7 +79,7 @@ async function restoreStateMachine(
     const { index } = next.position;
     return [
       ...notes,
-      `installed the snapshot of entry ${index}: the database had applied ${applied}`,
+      `restored the database from the snapshot at entry ${index}; it had applied up to entry ${applied}`,
     ];
   }
   const error = checkGap(applied, base.index, files[0]?.path ?? null);
@@ -86,7 +87,7 @@ async function restoreStateMachine(
   return notes;
 }
 
-/** The newest snapshot that is whole, of entry `from` or later. For one that is damaged an older one steps in. */
+/** Returns the newest snapshot at index `from` or later whose content passes verification. */
 export async function findNewestIntact(
   snapshots: readonly SnapshotFile[],
   from: Index,
@@ -98,12 +99,17 @@ export async function findNewestIntact(
   return null;
 }
 
-/** Why a state machine that has applied so much does not go with a log that begins after `base`, or null. */
+/**
+ * Returns an error if there is a gap between the applied index and a log that starts after `base`.
+ */
 export function checkGap(applied: Index, base: Index, newest: string | null): StorageError | null {
   if (applied >= base) return null;
   const reason = newest === null ? 'there is no snapshot' : `the snapshot ${newest} is damaged`;
   return new StorageError(
     'CORRUPT',
-    `the database has applied entry ${applied}, the log begins after entry ${base}, and ${reason}: what lies between is nowhere on this disk. Nothing that was promised is lost in the cluster: retire this node and bring in a new one under another id, or put back a copy of the whole data directory`,
+    `cannot rebuild the database: it has applied entry ${applied}, the log starts after entry ` +
+      `${base}, and ${reason}. The entries in between are missing from this disk; other nodes are ` +
+      'not affected. Remove this node and add a new one with a different ID, or restore a copy of ' +
+      'the whole data directory',
   );
 }

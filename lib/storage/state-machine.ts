@@ -4,73 +4,89 @@ import type { Entry } from '../raft/log/entry.ts';
 import type { EntryId, Index, NodeId } from '../raft/types.ts';
 
 /**
- * The replicated thing: a deterministic function of the log. The key-value database is one; users
- * embed their own. Called from one thread, never concurrently.
+ * The replicated state machine: a deterministic function of the log. The key-value database is one
+ * implementation, and applications can embed their own. All methods are called from one thread,
+ * never concurrently.
  */
 export interface StateMachine {
-  /** Index of the last entry applied. Stored in the same transaction as what it describes. */
+  /**
+   * The index of the last applied entry. Store it in the same transaction as the entry's effects.
+   */
   readonly applied: Index;
-  /** Counts the writes that changed the state: 1, 2, 3, …; the same on every node at `applied`. */
+  /**
+   * The number of writes that have changed the state. It is the same on every node at a given
+   * `applied`.
+   */
   readonly rev: number;
 
-  /** What kind of operation `op` is to this machine, or null if it has none of that name. */
+  /** Returns whether `op` is a write or a read, or null if the operation is unknown. */
   route(op: string): 'write' | 'read' | null;
 
   /**
-   * Looks at a request before it is proposed or read; what is refused here never takes effect.
+   * Validates a request before it is proposed or read. A rejected request never takes effect.
    *
-   * @param version what the cluster has switched on. What an older program would not do like this one has
-   *   to be refused below the version that it came with, or nodes would differ while they are upgraded.
+   * @param version the enabled cluster version. Reject any request that an older release would
+   * apply differently until the version that introduced it is enabled. Otherwise nodes would
+   * diverge during a rolling upgrade.
+   * @returns an error reply, or null if the request is valid.
    */
   check(request: Request, version?: number): ErrorReply | null;
 
   /**
-   * Applies committed entries, in order, in one transaction. Of entries that are no commands, a
-   * machine without `logTime` only notes that they were applied.
-   * Must not fail on any bytes that a leader let through: a command that cannot be done has a reply
-   * that says so, the same on every node.
+   * Applies committed entries in order, in one transaction. For an entry that is not a command, a
+   * state machine without `logTime` only advances `applied`.
+   *
+   * This must not throw for any payload that a leader accepted. A command that fails returns an
+   * error reply, which must be the same on every node.
    */
   apply(entries: readonly Entry[]): readonly Applied[];
 
-  /** For a machine with things that end by log time; one that has none leaves it out. */
+  /** The replicated clock that drives TTLs. Omit it if nothing in the state machine expires. */
   readonly logTime?: LogTime | undefined;
 
   /**
-   * By which nodes find out whether their states are still the same (lib/server/requests/consistency-check.ts).
-   * A machine that takes no digests leaves it out.
+   * State digests, which nodes compare to detect divergence. Omit this if the state machine
+   * computes none.
    */
   readonly digests?: DigestTracker | undefined;
 
-  /** How much it holds, for the metrics: asked after every batch, so it must be known. Or left out. */
+  /**
+   * Optional counts for metrics. They are read after every batch, so reading them must be cheap.
+   */
   readonly sizes?: StateMachineSizes | undefined;
 
   /**
-   * For a machine that does plain puts and gets (lib/protocol/client/fast-batch.ts) whatever they hold: these are neither checked
-   * nor made requests of. A machine with operations of its own leaves it out.
+   * The fast path for simple puts and gets, which bypasses `check` and request decoding. Provide it
+   * only if the state machine accepts such requests with any key and value. A state machine with
+   * its own operations omits it.
    */
   readonly keys?: FastPath | undefined;
 
-  /** Answers a read from the state as it is now. */
+  /** Serves a read from the current state. */
   read(request: Request): Reply | ErrorReply;
 
   /**
-   * Writes the whole state down, as it is when it is called, piece by piece: `write` is called again
-   * only when it has resolved, and then the bytes may be used anew. Goes on applying meanwhile. A
-   * machine without `copy` and `install` has no snapshots: its log is never compacted, and is applied
-   * from the first entry whenever the state is lost.
+   * Takes a snapshot: streams the whole state, as of the time of the call, to `write`. Wait for
+   * each `write` to resolve before calling it again or reusing its buffer. Entries continue to be
+   * applied during the snapshot.
    *
-   * @returns how far the copied state is.
-   * @throws {StorageError} of its own, or what `write` throws.
+   * A state machine without `copy` and `install` has no snapshots. Its log is never compacted, and
+   * is applied from the first entry whenever the state is lost.
+   *
+   * @returns the last applied entry and the revision of the state that was written.
+   * @throws {StorageError} if reading the state fails, or any error from `write`.
    */
   copy?(write: (bytes: Uint8Array) => Promise<void>): Promise<SnapshotPoint>;
 
   /**
-   * Replaces the whole state by one that `copy` wrote; `applied` and `rev` are those of the copied
-   * state afterwards. The pieces are others than they were, and each is valid until the next is asked
-   * for. If it fails or the process dies on the way, the state may be lost, but must not be taken for
-   * whole by the next start. Nothing is applied or read meanwhile.
+   * Restores a snapshot: replaces the whole state with one that `copy` wrote, including `applied`
+   * and `rev`. Chunk boundaries may differ from those that `copy` used, and each chunk is valid
+   * only until the next is requested. No entries are applied and no reads are served meanwhile.
    *
-   * @throws {StorageError} CORRUPT if that is no state of such a machine; FULL or IO.
+   * If this fails or the process crashes, the state may be lost, but the next start must not treat
+   * a partial state as complete.
+   *
+   * @throws {StorageError} CORRUPT if the content is not a valid snapshot; FULL or IO.
    */
   install?(content: AsyncIterable<Uint8Array>): Promise<void>;
 
@@ -78,47 +94,58 @@ export interface StateMachine {
 }
 
 export interface FastPath {
-  /** Of the state as it is now. */
+  /** The current revision. */
   readonly rev: number;
-  /** @returns false if there is no such key; else `found` says all of it, until the machine is asked again. */
+  /**
+   * Looks up a key and stores the result in `found`, which is valid until the next call to the
+   * state machine.
+   *
+   * @returns false if the key does not exist.
+   */
   find(key: Uint8Array, found: FastGetResult): boolean;
 }
 
 export type StateMachineSizes = { readonly sessions: number; readonly leases: number };
 
-/** What a machine must say of log time (lib/raft/log-clock.ts), in ms. */
+/**
+ * A state machine's view of log time, the replicated clock that drives TTLs. Times are in
+ * milliseconds.
+ */
 export type LogTime = {
-  /** What the clock entries that were applied add up to. */
+  /** The current log time: the sum of all applied clock entries. */
   readonly now: number;
-  /** How many clock entries were applied since the machine was opened. */
+  /** The number of clock entries applied since the state machine was opened. */
   readonly entries: number;
-  /** The log time at which to have another clock entry because something may end; null for never. */
+  /**
+   * The log time of the next possible expiry, when a clock entry is needed, or null if there is
+   * none.
+   */
   readonly next: number | null;
-  /** Whether a write begins or prolongs the life of something. */
+  /** Returns whether a write starts or renews a TTL. */
   isTimed(request: Request): boolean;
 };
 
 export type StateDigest = { readonly index: Index; readonly sum: number };
 
-/** How the newest digest of two nodes that both have compares. */
+/** The result of comparing the newest digest that two nodes have in common. */
 export type DigestComparison = { readonly index: Index; readonly isSame: boolean };
 
 export interface DigestTracker {
-  /** The newest ones, the oldest first. */
+  /** The most recent digests, oldest first. */
   readonly recent: readonly StateDigest[];
-  /** Nodes that were found to have another state, when they were compared last. */
+  /** The nodes whose state differed from this node's at the last comparison. */
   readonly differing: readonly NodeId[];
-  /** @returns null if no digest is known of both. */
+  /** Compares another node's digests with the local ones. Returns null if they share no index. */
   compare(node: NodeId, theirs: readonly StateDigest[]): DigestComparison | null;
 }
 
-/** What recovery and snapshots need of a state machine, wherever it is. */
+/** The part of a state machine that recovery and snapshots use. It may run in another thread. */
 export type RecoverableStateMachine = Pick<
   StateMachine,
   'applied' | 'rev' | 'copy' | 'install' | 'close'
 >;
 
-/** How far a copy of the state is: the last entry applied to it, and its `rev`. */
+/** The position of a snapshot: its last applied entry and its revision. */
 export type SnapshotPoint = { readonly applied: EntryId; readonly rev: number };
 
 export type Applied = {
@@ -126,13 +153,15 @@ export type Applied = {
   readonly reply: Reply | ErrorReply | null;
   readonly changes: readonly Change[];
   /**
-   * How many writes one after the other this stands for, if more than one: each changed one key, and the replies
-   * are alike but for `rev` and `index`, which count up.
+   * The number of consecutive writes that this result covers, if more than one. Each write changed
+   * one key, and their replies differ only in `rev` and `index`, which increase by one.
    */
   readonly count?: number;
 };
 
-/** The reply for whoever asked for the entry at `index`, which is one of those that `applied` stands for. */
+/**
+ * Returns the reply for the entry at `index`, which must be one of those that the result covers.
+ */
 export function replyForIndex(
   { index: first, reply }: Applied,
   index: Index,
@@ -141,7 +170,7 @@ export function replyForIndex(
   return { ...reply, rev: (reply['rev'] as number) + index - first, index };
 }
 
-/** The same with one for each entry. */
+/** Expands results that cover several entries into one result per entry. */
 export function expandApplied(batch: readonly Applied[]): readonly Applied[] {
   return batch.flatMap((applied) => {
     const { index, changes, count = 1 } = applied;
@@ -152,7 +181,7 @@ export function expandApplied(batch: readonly Applied[]): readonly Applied[] {
   });
 }
 
-/** One key changed. `value` is the raw msgpack, or null if the key was deleted. */
+/** A change to one key. `value` is the raw msgpack, or null if the key was deleted. */
 export type Change = {
   readonly rev: number;
   readonly key: string;

@@ -21,7 +21,7 @@ import { CHANGES } from './membership-changes.ts';
  * one changes the format.
  */
 
-/** A snapshot that is there; one on its way has the fields of the wire. */
+/** Codec for a stored snapshot. A snapshot inside a peer message uses the wire fields instead. */
 const SNAPSHOT: is.Codec<Snapshot> = {
   encode(fields, snapshot) {
     UNNAMED.encode(fields, snapshot);
@@ -42,7 +42,7 @@ const LEADER = is.record<Omit<Leader, 'name'>>({
   announcedCommit: is.number,
   uncommittedBytes: is.number,
   reads: is.record({
-    // before format 4 a leader had a clock of its own, which stood here
+    // Before format 4, the leader's own clock was stored here.
     waiting: is.afterRemovedField(4, is.number, is.list(is.number)),
     inflight: is.orNull(
       is.record({ round: is.number, index: is.number, requestIds: is.list(is.number) }),
@@ -93,7 +93,10 @@ const LEADER = is.record<Omit<Leader, 'name'>>({
 
 const CANDIDATE = is.record({ votes: is.map(is.number, is.boolean) });
 
-/** A new member of the state is added behind the others of its type, `since` the format that has it (segment.ts). */
+/**
+ * Codec for the Raft state. Add a new field at the end of its record, wrapped in `since` with the
+ * format that introduces it (segment.ts).
+ */
 export const STATE = is.record<SavedState>({
   id: is.number,
   settings: is.record({
@@ -149,8 +152,8 @@ export const STATE = is.record<SavedState>({
 });
 
 /**
- * A turn in a recording: its moment, then each input as a list of fields. Of commands only the length is
- * kept: a recording shows what a node decided, not what its clients stored.
+ * Encodes a turn as its time followed by one list of fields per input. Only the length of each
+ * command is kept, so a recording shows what a node decided but not what clients stored.
  */
 export function encodeTurn({ now, inputs }: Turn): readonly unknown[] {
   const items: unknown[] = [now];
@@ -179,7 +182,9 @@ export function countEntries(input: Input): number {
   return 'entries' in carrier ? carrier.entries.length : 0;
 }
 
-/** Tokens count up, mostly by one: each is written as what it is more than the one before. */
+/**
+ * Request IDs usually increase by one, so each is stored as the difference from the previous ID.
+ */
 const REQUEST_IDS: is.Codec<number[]> = {
   encode(fields, requestIds) {
     fields.push(requestIds.length);
@@ -201,7 +206,10 @@ const REQUEST_IDS: is.Codec<number[]> = {
 const NUMBERS = is.list(is.number);
 const PAYLOAD = is.integer(0, 1 << 28);
 
-/** The tokens of all commands, and then of each the bytes of its payload, doubled, and one more if it is timed. */
+/**
+ * Stores the request IDs of all commands, then one number per command: twice its payload size, plus
+ * one if the command is timed.
+ */
 const PROPOSALS: is.Codec<Proposal[]> = {
   encode(fields, proposals) {
     REQUEST_IDS.encode(fields, proposedRequestIds(proposals));
@@ -222,11 +230,14 @@ const PROPOSALS: is.Codec<Proposal[]> = {
   },
 };
 
-/** The fields that it has on the wire. Of a part of a snapshot the length is kept, of entries what the core reads. */
+/**
+ * Stores a message with its wire fields, except that a snapshot chunk is reduced to its length and
+ * entries to the parts that the core reads.
+ */
 const MESSAGE = is.variant<Message, 'kind'>(
   'kind',
   createRaftMessageCodecs(
-    // before format 5 their number stood in front
+    // Before format 5, the number of entries came first.
     is.afterRemovedField(5, is.number, ENTRIES),
     {
       encode: (fields, chunk) => void fields.push(chunk.length),
@@ -236,7 +247,7 @@ const MESSAGE = is.variant<Message, 'kind'>(
   OPCODES,
 );
 
-/** Most inputs are messages: they are written without a look at the table. */
+/** Most inputs are messages, so their encoder is written by hand to skip the generic field loop. */
 const RECEIVED: is.Codec<Omit<Input<'Received'>, 'kind'>> = {
   ...is.record({ from: is.number, message: MESSAGE }),
   encode(fields, { from, message }) {
@@ -245,7 +256,7 @@ const RECEIVED: is.Codec<Omit<Input<'Received'>, 'kind'>> = {
   },
 };
 
-/** In the order of their numbers: a new kind comes last. */
+/** The position of each kind is its stored tag. Add new kinds at the end. */
 const INPUT = is.variant<Input, 'kind'>('kind', {
   Tick: is.record({}),
   Received: RECEIVED,

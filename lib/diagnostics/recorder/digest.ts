@@ -27,19 +27,20 @@ import { hashScalar, hashString, list, map, mix, numbers, object, scalar, tag } 
 const { imul } = Math;
 
 /**
- * Returns a 32-bit hash of a turn's output and of the state after the turn. The recorder stores it with each turn,
- * and a replay compares it to detect the first turn that differs.
+ * Returns a 32-bit hash of a turn's output and of the state after the turn. The recorder stores it
+ * with each turn, and a replay compares it to detect the first turn that differs.
  *
- * An object's hash is the weighted sum of its fields. The numbers in this file are the weights, and they are part
- * of recording format 7: keep them when you rename a field or a tag. Hashing a new field requires a new format.
- * Settings, configurations and the view are left out, because they never change or are derived from the rest.
+ * An object's hash is the weighted sum of its fields. The numbers in this file are the weights, and
+ * they are part of recording format 7: keep them when you rename a field or a tag. Hashing a new
+ * field requires a new format. Settings, configurations and the status are omitted, because they
+ * never change or are derived from the rest.
  */
-export function computeDigest(outcome: Output): number {
-  const { base, last, persisted, epoch, firstCached } = outcome.state.log;
+export function computeDigest(output: Output): number {
+  const { base, last, persisted, epoch, firstCached } = output.state.log;
   const ends = mix(mix(mix(base.index, base.term), last.index), last.term);
   const log = mix(mix(mix(ends, persisted), epoch), firstCached);
   return (
-    (mix(log, hashState(outcome.state)) + hashOutput(outcome) + hashTexts(outcome, ownLength)) >>> 0
+    (mix(log, hashState(output.state)) + hashOutput(output) + hashTexts(output, ownLength)) >>> 0
   );
 }
 
@@ -57,9 +58,9 @@ const SEARCHED_TEXTS_MAX = 2;
  *
  * @returns `unknown` if the digests differ and the output has too many distinct texts to search.
  */
-export function compareDigest(outcome: Output, recorded: number): 'match' | 'mismatch' | 'unknown' {
-  if (computeDigest(outcome) === recorded) return 'match';
-  const { protocolErrors, warnings, rejected } = outcome;
+export function compareDigest(output: Output, recorded: number): 'match' | 'mismatch' | 'unknown' {
+  if (computeDigest(output) === recorded) return 'match';
+  const { protocolErrors, warnings, rejected } = output;
   const texts = [
     ...new Set([...protocolErrors, ...warnings, ...rejected.flatMap(({ detail }) => detail ?? [])]),
   ];
@@ -67,9 +68,9 @@ export function compareDigest(outcome: Output, recorded: number): 'match' | 'mis
   // The digest is a sum, so the search needs to recompute only the part that has the texts.
   const lengths = texts.map(({ length }) => length);
   const lengthOf = (text: string): number => lengths[texts.indexOf(text)] as number;
-  const target = (recorded - computeDigest(outcome) + hashTexts(outcome, lengthOf)) | 0;
+  const target = (recorded - computeDigest(output) + hashTexts(output, lengthOf)) | 0;
   const search = (from: number): boolean => {
-    if (from === texts.length) return hashTexts(outcome, lengthOf) === target;
+    if (from === texts.length) return hashTexts(output, lengthOf) === target;
     for (let length = 1; length <= TEXT_LENGTH_MAX; length += 1) {
       lengths[from] = length;
       if (search(from + 1)) return true;
@@ -301,22 +302,22 @@ function hashSentHeartbeat(heartbeat: LeaderLease['unconfirmed'][number]): numbe
 }
 
 /** Hashes the fields of an output that have no texts. */
-function hashOutput(outcome: Output): number {
+function hashOutput(output: Output): number {
   return (
-    (object(5, outcome.write, hashWrite) +
-      object(4, outcome.heartbeat, hashMessage) +
-      list(4, outcome.messages, hashEnvelope) +
-      list(5, outcome.messagesAfterSync, hashEnvelope) +
-      list(8, outcome.accepted, hashAccepted) +
-      list(12, outcome.reconfigured, hashReconfigured) +
-      list(11, outcome.transferred, hashTransferred) +
-      list(8, outcome.readable, hashReadable) +
-      object(7, outcome.applyBatch, hashApplyBatch) +
-      list(5, outcome.loads, hashLoad) +
-      list(9, outcome.snapshotActions, hashSnapshotAction) +
-      object(7, outcome.compact, hashEntryId) +
-      list(9, outcome.logRegressions, hashLogRegression) +
-      mix(6, outcome.wakeAt)) |
+    (object(5, output.write, hashWrite) +
+      object(4, output.heartbeat, hashMessage) +
+      list(4, output.messages, hashEnvelope) +
+      list(5, output.messagesAfterSync, hashEnvelope) +
+      list(8, output.accepted, hashAccepted) +
+      list(12, output.reconfigured, hashReconfigured) +
+      list(11, output.transferred, hashTransferred) +
+      list(8, output.readable, hashReadable) +
+      object(7, output.applyBatch, hashApplyBatch) +
+      list(5, output.loads, hashLoad) +
+      list(9, output.snapshotActions, hashSnapshotAction) +
+      object(7, output.compact, hashEntryId) +
+      list(9, output.logRegressions, hashLogRegression) +
+      mix(6, output.wakeAt)) |
     0
   );
 }

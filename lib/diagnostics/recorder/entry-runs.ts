@@ -8,23 +8,25 @@ import {
 } from '../../raft/log/entry.ts';
 
 /**
- * Entries in a recording: what the core reads of them, which is everything but their payload, and of
- * a configuration the payload too. They are their first index and, as bytes, runs of entries that
- * are alike; each run is three numbers, and a configuration is a run of its own with its payload
- * behind them:
+ * Run-length encoding of log entries in a recording. It keeps what the core reads: the metadata of
+ * every entry, and the payload of configuration entries.
  *
- *     count, term, length of the record × 4 + kind
+ * A list of entries is stored as its first index and a byte string of runs. Each run of similar
+ * entries is three unsigned LEB128 varints. A configuration entry is a run of its own, followed by
+ * its payload.
  *
- * A number is seven bits a byte, the lowest first, with 128 added to all bytes but the last. A state
- * may hold hundreds of thousands of entries, of as many lengths, and its node waits until they are
- * written down: this takes milliseconds, where as many msgpack integers would take a heartbeat.
+ *     count, term, record length × 4 + kind
+ *
+ * A state may hold hundreds of thousands of entries of different lengths, and the node is blocked
+ * while they are encoded. Varints take milliseconds, whereas msgpack integers would take a whole
+ * heartbeat interval.
  */
 
 /** The most entries accepted in one state or one turn. Runs are compressed, so the input size is no bound. */
 export const ENTRIES_MAX = 1 << 24;
 const RECORD_BYTES_MAX = 1 << 28;
 
-/** What the three numbers of a run take at most. */
+/** The maximum size of the three varints of a run. */
 const RUN_BYTES_MAX = 3 * 8;
 const EMPTY = new Uint8Array(0);
 
@@ -67,7 +69,9 @@ function writeVarint(bytes: Buffer, offset: number, value: number): number {
   return end;
 }
 
-/** Records have the right length, and are blank but for configurations. */
+/**
+ * Decoded records have their original length, but only configuration entries have their content.
+ */
 function decodeEntries(fields: is.FieldReader): readonly Entry[] {
   let index = is.index.decode(fields);
   const runs = is.bytes.decode(fields);
@@ -94,7 +98,9 @@ function decodeEntries(fields: is.FieldReader): readonly Entry[] {
     );
     const isValid = kind && count >= 1 && term >= 1 && bytes >= RECORD_HEADER_BYTES;
     if (!isValid || bytes > RECORD_BYTES_MAX || entries.length + count > ENTRIES_MAX)
-      throw new TypeError('a run of entries that cannot be');
+      throw new TypeError(
+        `the run of entries at index ${index} has an invalid count, term or size`,
+      );
     if (kind === 'config' && (count > 1 || payload.length < bytes - RECORD_HEADER_BYTES)) {
       throw new TypeError(`configuration entry ${index} is truncated or repeated`);
     }
@@ -107,7 +113,7 @@ function decodeEntries(fields: is.FieldReader): readonly Entry[] {
   return entries;
 }
 
-/** Stands for bytes that were not recorded: the core asks for nothing but how many they are. */
+/** Returns a placeholder for bytes that were not recorded. The core reads only their length. */
 export function zeroFilled(length: number): Buffer {
   if (length > zeroes.length) zeroes = Buffer.alloc(2 * length);
   return zeroes.subarray(0, length);

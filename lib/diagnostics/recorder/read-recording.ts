@@ -20,34 +20,41 @@ export class RecordingError extends Error {
 
 export type RecordingSegment = ReturnType<typeof readSegment>;
 
-/** `digest` is null of a turn that did not come to its end. */
+/** A turn and its digest. `digest` is null if the turn did not finish. */
 export type RecordedTurn = { readonly turn: Turn; readonly digest: number | null };
 
 /**
- * `full`: goes on in the next file. `closed`: the node closed its recording. `open`: the process
- * that wrote it ended at once, or still writes. `torn`: bytes that are no whole block are at the end.
+ * How a segment ends:
+ * - `full`: the recording continues in the next file.
+ * - `closed`: the node closed the recording.
+ * - `open`: the process was killed, or is still writing.
+ * - `torn`: the file ends with an incomplete block.
  */
 export type SegmentEnd =
   | { readonly kind: 'full' | 'closed' | 'open' }
   | { readonly kind: 'torn'; readonly bytes: number };
 
-/** @param path a file of a recording, a directory of them, or the directory of a node's data. */
+/**
+ * Reads the segments of a recording, oldest first.
+ *
+ * @param path a segment file, a directory of segment files, or a node's data directory.
+ */
 export function* readRecording(path: string): Generator<RecordingSegment> {
   for (const file of listSegmentFiles(path)) {
     const bytes = readIfExists(file);
-    // made ahead, and not used yet
+    // An empty file was created in advance and has not been used yet.
     if (bytes.length > 0) yield readSegment(bytes, file);
   }
 }
 
-/** Nothing if the node, which still records, has removed the file meanwhile. */
+/** Returns an empty buffer if a running node has removed the file in the meantime. */
 function readIfExists(file: string): Buffer {
   try {
     return readFileSync(file);
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT') return Buffer.alloc(0);
-    throw new RecordingError(`${file} cannot be read: ${message}`);
+    throw new RecordingError(`cannot read ${file}: ${message}`);
   }
 }
 
@@ -58,23 +65,27 @@ function listSegmentFiles(path: string): readonly string[] {
     const names = readdirSync(directory).filter((name) => segmentId(name) !== null);
     if (names.length > 0) return names.sort().map((name) => join(directory, name));
   }
-  throw new RecordingError(`${path} holds no flight recording`);
+  throw new RecordingError(
+    `${path} contains no flight recording; start the node with --record to create one`,
+  );
 }
 
-/** What a crash leaves at the end is no fault. */
+/**
+ * Decodes one segment file. A torn block at the end is not an error, because a crash can leave one.
+ */
 export function readSegment(bytes: Buffer, name: string) {
   try {
     const format = readFormat(bytes);
     const first = readBlock(bytes, MAGIC_BYTES);
-    if (first?.kind !== 'S') throw new TypeError('its first state is not whole');
+    if (first?.kind !== 'S') throw new TypeError('its start block is incomplete or corrupt');
     const decoded = decodeStart(first.body, format);
     const { turns, end } = readTurns(bytes, first, format);
-    // an older program may have decided otherwise than this one
+    // An older version may have made different decisions than this one.
     const isOlder = format < FORMAT;
     return { name, bytes: bytes.length, format, isOlder, ...decoded, turns, end };
   } catch (error) {
     const { message } = error as Error;
-    throw new RecordingError(`${name} cannot be replayed: ${message}`, { cause: error });
+    throw new RecordingError(`cannot replay ${name}: ${message}`, { cause: error });
   }
 }
 
@@ -99,7 +110,7 @@ function decodeTurns(body: Buffer, format: number, into: OpenTurn[]): void {
   for (let offset = 0; offset < body.length; ) {
     const unpacked = unpackAt(body, offset);
     if (typeof unpacked === 'string')
-      throw new TypeError(`turn ${into.length + 1} in it: ${unpacked}`);
+      throw new TypeError(`turn ${into.length + 1} is malformed: ${unpacked}`);
     const { value, end } = unpacked;
     const last = into.at(-1);
     if (typeof value !== 'number') into.push(toRecordedTurn(value, format, end - offset));

@@ -18,13 +18,13 @@ import {
   TurnsBlock,
 } from './segment.ts';
 
-/** How long a turn may wait before it is written, in ms: what kill -9 takes at most. */
+/** The longest time a turn stays in memory, and therefore the most that `kill -9` can lose. */
 const FLUSH_MS = 50;
 
 export type RecorderOptions = {
   readonly owner: NodeIdentity;
   readonly version: string;
-  /** `now` is the clock of the turns, `wall` ms since the epoch. */
+  /** `now` is the monotonic clock that turns use. `wall` returns milliseconds since the epoch. */
   readonly clock: Timer & { readonly wall: () => number };
   readonly logger: Logger;
 };
@@ -32,13 +32,13 @@ export type RecorderOptions = {
 type OpenSegment = { readonly file: DiskFile; fullAt: number; bytes: number };
 
 /**
- * Writes down what goes into the fold of a node: states and turns. Whoever has both can take every
- * step again (replay.ts).
+ * Records the inputs of a node's Raft core: a starting state per segment, and every turn after it.
+ * That is enough to replay each step (replay.ts).
  *
- * It must not harm the node that it watches. Turns become bytes at once and wait in memory for
- * FLUSH_MS at most; then they are written in this thread, like the log, because that costs less than
- * to wake another one. If the next file is not there in time, turns are left out until it is, and
- * the recording goes on with a new state. Whatever fails ends the recording, not the node.
+ * The recorder must never harm the node. It encodes turns immediately and buffers them for at most
+ * `FLUSH_MS`. Like the WAL, it writes from the calling thread, which is cheaper than waking another
+ * one. If the next file is not ready in time, it skips turns and resumes with a new state. Any
+ * error stops the recording but not the node.
  */
 export class FlightRecorder {
   readonly #ring: SegmentRing;
@@ -51,7 +51,9 @@ export class FlightRecorder {
   #turns = 0;
   #skippedTurns = 0;
   #isStopped = false;
-  /** An end of the process that nothing else sees, such as an uncaught exception. */
+  /**
+   * Flushes when the process exits without closing the recorder, as after an uncaught exception.
+   */
   readonly #onExit = (): void => this.flush();
 
   constructor(ring: SegmentRing, options: RecorderOptions) {
@@ -61,7 +63,7 @@ export class FlightRecorder {
     process.once('exit', this.#onExit);
   }
 
-  /** A turn is about to be taken. Told before, so that one which ends the node is in the recording. */
+  /** Records a turn before it runs, so that a turn that crashes the node is in the recording. */
   before(state: RaftState, turn: Turn): void {
     if (this.#isStopped) return;
     try {
@@ -78,9 +80,9 @@ export class FlightRecorder {
     }
   }
 
-  after(outcome: Output): void {
+  after(output: Output): void {
     this.#withSegment((segment) => {
-      this.#buffer.add(pack(computeDigest(outcome)));
+      this.#buffer.add(pack(computeDigest(output)));
       if (this.#buffer.size >= BLOCK_BYTES) this.#write(segment);
       if (segment.bytes + this.#buffer.size >= segment.fullAt) this.#closeSegment(segment, 'f');
     });
@@ -90,7 +92,7 @@ export class FlightRecorder {
     const file = this.#ring.takeNext();
     if (!file) return;
     const segment: OpenSegment = { file, fullAt: 0, bytes: 0 };
-    // whoever stops from here on closes it
+    // Set this first, so that `#stop` closes the file if anything below throws.
     this.#segment = segment;
     const { owner, version, clock, logger } = this.#options;
     const skippedTurns = this.#skippedTurns;
@@ -106,7 +108,10 @@ export class FlightRecorder {
     this.#preparing = this.#ring.prepareNext(segment.bytes).catch((error) => this.#stop(error));
   }
 
-  /** The operating system keeps them if the process is killed. */
+  /**
+   * Writes the buffered turns without syncing. They survive a kill of the process in the page
+   * cache.
+   */
   flush(): void {
     this.#withSegment((segment) => this.#write(segment));
   }
@@ -137,13 +142,13 @@ export class FlightRecorder {
     segment.file.close().catch((error: unknown) => this.#stop(error));
   }
 
-  /** Nothing that goes wrong here may touch the node. */
+  /** Stops recording after an error. This must not throw, or the error would reach the node. */
   #stop(error: unknown): void {
     if (this.#isStopped) return;
     this.#isStopped = true;
     this.#cancelFlush?.();
     this.#buffer.clear();
-    void this.#segment?.file.close().catch(() => {}); // it cannot matter any more
+    void this.#segment?.file.close().catch(() => {}); // The recording has already failed.
     this.#segment = null;
     warnStopped(this.#options.logger, error);
   }
@@ -153,7 +158,8 @@ export class FlightRecorder {
     this.#withSegment((segment) => this.#closeSegment(segment, 'c'));
     this.#isStopped = true;
     await this.#preparing;
-    await this.#ring.close().catch(() => {}); // an empty file is left, which the next run removes
+    // On failure an empty file remains, which the next start removes.
+    await this.#ring.close().catch(() => {});
   }
 }
 
@@ -162,7 +168,10 @@ function warnStopped(logger: Logger, error: unknown): void {
   logger.warn('record.stopped', { reason: message });
 }
 
-/** Goes on after recordings of earlier runs. Null if nothing can be written there: the log says why. */
+/**
+ * Opens a recorder that continues after any earlier recordings in `directory`. If the directory is
+ * not writable, logs a warning and returns null.
+ */
 export async function openRecorder(
   directory: string,
   bytesMax: number,

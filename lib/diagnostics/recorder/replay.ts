@@ -11,15 +11,18 @@ import { STATE } from './codecs.ts';
 import { compareDigest } from './digest.ts';
 import { type RecordedTurn, RecordingError, type RecordingSegment } from './read-recording.ts';
 
-/** One turn, taken again. It is true until the next one is asked for: then its state has moved on. */
+/**
+ * One replayed turn. It is valid only until the next turn is replayed, which modifies its state.
+ */
 export type ReplayedTurn = ReturnType<typeof replayTurn>;
 
 /**
- * Takes every turn of a recording again. What comes of each is compared with what was recorded, and
- * the state at the end of a segment, bit for bit, with the one that the next segment begins with. What
- * an older program has recorded is only shown: it may have decided otherwise.
+ * Replays every turn of a recording. Each output is compared with the recorded digest, and the
+ * state at the end of a segment is compared byte for byte with the start of the next. Recordings in
+ * an older format are replayed but not verified, because that version may have made different
+ * decisions.
  *
- * @throws {RecordingFault} naming the first turn that differs.
+ * @throws {RecordingError} naming the first turn that differs.
  */
 export function* replay(segments: Iterable<RecordingSegment>): Generator<ReplayedTurn> {
   let last: { segment: RecordingSegment; state: RaftState; isVerified: boolean } | null = null;
@@ -52,7 +55,7 @@ function restoreSegmentState({ image, name, format }: RecordingSegment): RaftSta
     checkState(state);
     return state;
   } catch (error) {
-    throw new RecordingError(`${name} cannot be replayed: its first state is impossible: ${error}`);
+    throw new RecordingError(`cannot replay ${name}: its starting state is invalid: ${error}`);
   }
 }
 
@@ -79,33 +82,37 @@ function replayTurn(
     outcome = segment.isOlder ? stepLegacy(state, turn, segment.format) : step(state, turn);
   } catch (error) {
     const wasCompleted = digest !== null && !segment.isOlder;
-    if (wasCompleted) throw mismatchError(segment, number, `it now ends with ${error}`);
+    if (wasCompleted) throw mismatchError(segment, number, `the replay throws ${error}`);
     const thrown = error instanceof Error ? error : new Error(String(error));
     return { ...replayed, result: { thrown }, isVerified: false };
   }
   if (segment.isOlder) return { ...replayed, result: { outcome }, isVerified: false };
   const comparison = digest === null ? 'unknown' : compareDigest(outcome, digest);
   if (comparison === 'mismatch')
-    throw mismatchError(segment, number, `it now comes to ${formatState(state)}`);
+    throw mismatchError(segment, number, `the replay results in ${formatState(state)}`);
   return { ...replayed, result: { outcome }, isVerified: comparison === 'match' };
 }
 
-/** As programs did that wrote an older format, as far as others answered otherwise for it. */
+/**
+ * Runs a turn from an older recording format, compensating for differences in that version's
+ * behavior that show up in the replies of its peers.
+ */
 function stepLegacy(state: RaftState, turn: Turn, format: number): Output {
   const { role, hard } = state;
   for (const input of turn.inputs) {
     if (role.name !== 'leader' || input.kind !== 'Received') continue;
     const { message } = input;
     if (message.kind !== 'HeartbeatReply' || message.term !== hard.term) continue;
-    // they published more beats than would be published now, and these were answered
+    // Older versions sent more heartbeats than this one does, and followers replied to them.
     role.round = Math.max(role.round, message.round);
   }
   return format < 4 ? stepFormat3(state, turn) : step(state, turn);
 }
 
 /**
- * In format 3 time counted from when a leader took office, and none was written before a transfer. Else
- * there would be entries that its disk never heard of.
+ * In format 3, the log clock counted from the leader's election, and no clock entry was appended
+ * before a transfer. Without this emulation, the replay would create entries that the node never
+ * stored.
  */
 function stepFormat3(state: RaftState, turn: Turn): Output {
   const { role, clockAt } = state;

@@ -2,16 +2,21 @@ import type { Disk, DiskFile } from '../../storage/fs/disk.ts';
 import { withFile } from '../../storage/fs/files.ts';
 import { segmentId, segmentName } from './segment.ts';
 
-/** A ring has so many segments at least: one that is removed takes its part of the recording with it. */
+/**
+ * The minimum number of segments, so that removing one loses only a small part of the recording.
+ */
 const SEGMENTS_MIN = 8;
-/** Whoever replays a segment has it in memory. */
+/** A replay holds a whole segment in memory. */
 const SEGMENT_BYTES_MAX = 16 << 20;
-/** Short runs leave short segments: a node that dies again and again must not fill a directory. */
+/**
+ * The lowest cap on the number of files. A cap is needed because a node in a crash loop leaves many
+ * short segments, which would fill the directory long before the size limit is reached.
+ */
 const FILES_MIN = 64;
 
 /**
- * The files of a recording: the newest segments, of which the oldest are removed so that all of them
- * have room for two more. The next one is always made ahead, so that it is there when it is needed.
+ * The segment files of a recording. The oldest are removed to keep space for two more within the
+ * size limit. The next file is always created in advance, so that it is ready when it is needed.
  */
 export class SegmentRing {
   readonly #segmentBytes: number;
@@ -35,7 +40,7 @@ export class SegmentRing {
     const ring = new SegmentRing(disk, bytesMax, segmentId(names.at(-1) ?? '') ?? 0);
     for (const name of names) {
       const bytes = await withFile(disk, name, (file) => file.size());
-      // made ahead by a run that ended before it was needed
+      // An earlier process created this file in advance and exited before using it.
       if (bytes === 0) await disk.remove(name);
       else ring.#retained.push({ name, bytes });
     }
@@ -44,8 +49,10 @@ export class SegmentRing {
   }
 
   /**
-   * And room for it and the one that is being written, whose first state takes `startBytes`: the next will be
-   * alike.
+   * Creates the next file, after freeing space for it and for the current one.
+   *
+   * @param startBytes the size of the current segment's starting state. The next is assumed to be
+   * similar.
    */
   async prepareNext(startBytes: number): Promise<void> {
     const budget = this.#bytesMax - 2 * this.fullAt(startBytes);
@@ -59,12 +66,15 @@ export class SegmentRing {
     this.#next = await this.#disk.create(segmentName(this.#id));
   }
 
-  /** When a segment is full: with a large state, turns follow that are worth it. */
+  /**
+   * Returns the size at which a segment is full. After a large starting state, the segment still
+   * gets enough turns to justify storing that state.
+   */
   fullAt(startBytes: number): number {
     return Math.max(this.#segmentBytes, startBytes + Math.floor(this.#segmentBytes / 2));
   }
 
-  /** The next file, or null if it is not there yet; whoever takes it has the one after it made. */
+  /** Returns the next file, or null if it is not ready. The caller must then call `prepareNext`. */
   takeNext(): DiskFile | null {
     const next = this.#next;
     this.#next = null;

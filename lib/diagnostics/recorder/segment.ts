@@ -8,24 +8,23 @@ import { checksum } from '../../util/checksum.ts';
 import { STATE } from './codecs.ts';
 
 /**
- * The file format of a flight recording, outer part: one segment is one file, and can be replayed
- * without any other.
+ * The file format of a flight recording. Each segment is one file and can be replayed on its own.
  *
- *     16 bytes     "raftmq flight 1\n": the number is that of the format
- *     blocks       each: u32 length of its body, u32 CRC-32 of kind and body, u8 kind, body
+ *     16 bytes     "raftmq flight 7\n", where the number is the format
+ *     blocks       each: u32 body length, u32 CRC-32 of kind and body, u8 kind, body
  *
- *     'S'  start   one msgpack map: whose recording this is, and the state before its first turn
- *     'T'  turns   for each turn a msgpack list (shapes.ts) and the digest of what came of it; a
- *                  last turn without one did not come to its end
- *     'E'  end     one byte: 'f' the segment is full, 'c' the node has closed its recording
+ *     'S'  start   one msgpack map: the node's identity, and the state before the first turn
+ *     'T'  turns   per turn, a msgpack list (codecs.ts) and the digest of its output; a last
+ *                  turn without a digest did not finish
+ *     'E'  end     one byte: 'f' if the segment is full, 'c' if the node closed the recording
  *
- * All numbers outside msgpack are little-endian. Blocks are appended and never synced. A process
- * that is killed leaves whole blocks and no end; a power cut may leave a part of one.
+ * Numbers outside msgpack are little-endian. Blocks are appended and never synced. A killed process
+ * leaves complete blocks and no end block. A power failure may leave a partial block.
  */
 export const FORMAT = 7;
 /**
- * The oldest that is still read. Before 7 a leader asked all nodes sooner for a read, before 5 digests were made of
- * other things, before 4 a state knew less.
+ * The oldest readable format. Before format 7, a leader sent read heartbeats to all nodes sooner.
+ * Before format 5, digests covered other fields. Before format 4, the state had fewer fields.
  */
 const FORMAT_MIN = 3;
 const MAGIC = 'raftmq flight ';
@@ -36,15 +35,19 @@ export type BlockKind = 'S' | 'T' | 'E';
 export type EndReason = 'f' | 'c';
 
 export type SegmentStart = Pick<NodeIdentity, 'cluster' | 'node' | 'incarnation'> & {
-  /** Of the program: only the same one surely decides the same. */
+  /** The raftmq version. Only the same version is certain to make the same decisions. */
   readonly version: string;
-  /** When this run of the node began, in ms since the epoch: tells its runs apart. */
+  /** When the node started, in milliseconds since the epoch. It identifies the process. */
   readonly startedAt: number;
-  /** One moment by two clocks: ms since the epoch, and the clock of the turns. */
+  /**
+   * The same instant on two clocks: `wall` is milliseconds since the epoch, and `now` is turn time.
+   */
   readonly wall: number;
   readonly now: Millis;
   readonly turnsBefore: number;
-  /** How many right before it were not recorded, because the disk could not keep up. */
+  /**
+   * The number of turns just before this segment that were skipped because the disk was too slow.
+   */
   readonly skippedTurns: number;
 };
 
@@ -63,14 +66,14 @@ export function encodeMagic(): Buffer {
   return Buffer.from(`${MAGIC}${FORMAT}\n`.padEnd(MAGIC_BYTES), 'latin1');
 }
 
-/** @throws {TypeError} if that is no recording that can be read. */
+/** @throws {TypeError} if `bytes` is not a recording, or its format is not supported. */
 export function readFormat(bytes: Buffer): number {
   const head = bytes.toString('latin1', 0, MAGIC_BYTES);
   const format = Number(new RegExp(`^${MAGIC}(\\d+)\\s*\n?$`).exec(head)?.[1]);
   if (Number.isNaN(format)) throw new TypeError('it is not a flight recording');
   if (format >= FORMAT_MIN && format <= FORMAT) return format;
-  const supported = `this version reads ${FORMAT_MIN} to ${FORMAT}`;
-  throw new TypeError(`it is a recording of format ${format}, where ${supported}`);
+  const supported = `this version supports formats ${FORMAT_MIN} to ${FORMAT}`;
+  throw new TypeError(`it has recording format ${format}, but ${supported}`);
 }
 
 export function encodeBlock(kind: BlockKind, body: Uint8Array): Buffer {
@@ -88,7 +91,9 @@ function writeBlockHeader(block: Buffer, kind: BlockKind): void {
 
 export type RecordingBlock = { readonly kind: string; readonly body: Buffer; readonly end: number };
 
-/** Null if there is none that is whole. The body is a view. */
+/**
+ * Returns the block at `offset`, or null if it is incomplete or corrupt. The body is not copied.
+ */
 export function readBlock(bytes: Buffer, offset: number): RecordingBlock | null {
   if (offset + BLOCK_HEADER_BYTES > bytes.length) return null;
   const end = offset + BLOCK_HEADER_BYTES + bytes.readUInt32LE(offset);
@@ -104,7 +109,7 @@ export function encodeStart(start: SegmentStart, image: SavedState): Buffer {
   return pack({ ...stored, state: is.encodeFields(STATE, image) });
 }
 
-/** @throws {TypeError} if that is no start. */
+/** @throws {TypeError} if `body` is not a valid start block. */
 export function decodeStart(
   body: Buffer,
   format: number,
@@ -145,13 +150,16 @@ const START_KEYS = [
   'lost',
 ];
 
-/** Turns are written when there are so many bytes of them, and usually before. */
+/**
+ * Buffered turns are written once they reach this size, although the flush timer usually fires
+ * first.
+ */
 export const BLOCK_BYTES = 1 << 16;
 
 /**
- * A block of turns in the making. Its memory is used again for every block, and bytes are copied
- * into it at once: whatever waited for the disk instead would outlive the collections of young
- * garbage, together with the chunk of memory that it is a view of, and cost more than to write it.
+ * A buffer that collects turns into a block. Bytes are copied in immediately, and the memory is
+ * reused for every block. Holding on to the encoded turns instead would keep their pooled buffers
+ * alive past young-generation garbage collections, which costs more than the copy.
  */
 export class TurnsBlock {
   #bytes = Buffer.allocUnsafeSlow(2 * BLOCK_BYTES);
@@ -171,7 +179,7 @@ export class TurnsBlock {
     this.#size += bytes.length;
   }
 
-  /** The whole block, which is then empty again. True until something is added. */
+  /** Returns the finished block and empties the buffer. The block is valid until the next `add`. */
   drain(): Buffer {
     const block = this.#bytes.subarray(0, this.#size);
     writeBlockHeader(block, 'T');
@@ -181,7 +189,7 @@ export class TurnsBlock {
 
   clear(): void {
     this.#size = BLOCK_HEADER_BYTES;
-    // one large turn must not keep its memory
+    // Free the memory that an unusually large turn needed.
     if (this.#bytes.length > 4 * BLOCK_BYTES) this.#bytes = Buffer.allocUnsafeSlow(2 * BLOCK_BYTES);
   }
 }

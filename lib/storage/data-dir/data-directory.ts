@@ -21,7 +21,7 @@ import {
 import { acquireLock, releaseLock } from './lock.ts';
 import { checkNotMisplaced } from './misplaced.ts';
 
-/** Where a node keeps what. */
+/** Returns the absolute paths of a node's data directory and its subdirectories. */
 export function nodePaths(directory: string) {
   const path = resolve(directory);
   return {
@@ -33,19 +33,25 @@ export function nodePaths(directory: string) {
   };
 }
 
-/** The directory of one node, held by this process alone until it is closed. Its identity is that of the start. */
+/**
+ * A node's data directory, locked by this process until it is closed. The identity fields keep the
+ * values that they had when it was opened.
+ */
 export type DataDirectory = Awaited<ReturnType<typeof openDataDirectory>>;
 
-/** `randomInt` takes a range below 2^48. */
+/** `randomInt` requires a range below 2^48. */
 const INCARNATION_MAX = 2 ** 48 - 1;
 
 /**
- * Takes the data directory of one node; makes it if it does not exist.
+ * Opens and locks a node's data directory, creating it if necessary.
  *
- * @param path of this node's own directory, not of the directory that holds those of all nodes.
- * @throws {StorageError} LOCKED if another process holds it, FOREIGN if it belongs to another node or cluster, or the
- *   node's data lies elsewhere, REMOVED if the cluster has removed it and it does not join, TOO_NEW, CORRUPT if it has
- *   lost its log or its identity, FULL, IO.
+ * @param path the node's own directory (`DATA/N`), not the parent that holds all nodes.
+ * @throws {StorageError} with one of these codes:
+ * - LOCKED: another process holds the lock.
+ * - FOREIGN: the directory belongs to another node or cluster, or the node's data is misplaced.
+ * - REMOVED: the cluster removed the node, and it is not joining again.
+ * - CORRUPT: the log or the identity file is lost.
+ * - TOO_NEW, FULL or IO.
  */
 export async function openDataDirectory(path: string, expected: ExpectedIdentity) {
   const paths = nodePaths(path);
@@ -63,10 +69,10 @@ export async function openDataDirectory(path: string, expected: ExpectedIdentity
     return {
       ...identity,
       ...paths,
-      /** It was made by this very call: no server has run from it, and promised anything. */
+      /** True if this call created the directory, so the node has never voted or stored entries. */
       isNew: identity.incarnation === incarnation,
       change: (change: Partial<MutableFields>) => identityFile.change(change),
-      /** What is stored in it must be closed before. */
+      /** Releases the lock. Close the log and the state machine first. */
       close: async () => {
         await identityFile.written;
         releaseLock(lock);
@@ -78,15 +84,17 @@ export async function openDataDirectory(path: string, expected: ExpectedIdentity
   }
 }
 
-/** Null if nothing was ever stored there. */
+/**
+ * Reads a node's identity without changing anything. Returns null if the directory was never used.
+ */
 export function readIdentity(directory: string, expected: ExpectedIdentity | null = null) {
   const { path, walPath } = nodePaths(directory);
   return findIdentity(readOnlyDisk(path), readOnlyDisk(walPath), expected);
 }
 
 /**
- * Makes the directory of the log and those above it, and makes them durable: each is recorded in
- * the one above it. Those two levels up may have been made by a start that was cut short.
+ * Creates the WAL directory and its ancestors, and makes each durable by syncing its parent. The
+ * two levels above `root` are always synced, because an interrupted start may have created them.
  */
 async function createDirectories(root: string, walPath: string): Promise<void> {
   const created = await withStorageError('make', walPath, makeDirectory(walPath));
@@ -103,7 +111,7 @@ async function syncIfReadable(path: string): Promise<void> {
   try {
     await syncDirectory(path);
   } catch (error) {
-    // What we may not even read was made by somebody else, long before.
+    // This process did not create a directory that it cannot read, so there is nothing to sync.
     const { cause } = error as StorageError;
     if ((cause as NodeJS.ErrnoException | undefined)?.code !== 'EACCES') throw error;
   }
@@ -111,10 +119,10 @@ async function syncIfReadable(path: string): Promise<void> {
 
 type MutableFields = Pick<Identity, 'members' | 'listens' | 'removed' | 'version' | 'history'>;
 
-/** The identity of a directory that is held: its changes are written one after the other. */
+/** The identity file of an open data directory. Changes are written one at a time, in order. */
 export class IdentityFile {
   identity: Identity;
-  /** Resolves once all changes so far are on disk, or have failed. */
+  /** Resolves once every change so far is on disk or has failed. */
   written: Promise<void> = Promise.resolve();
   readonly #root: Disk;
 
@@ -123,14 +131,14 @@ export class IdentityFile {
     this.identity = identity;
   }
 
-  /** Versions of a cluster only rise. */
+  /** Persists a change. The cluster version never decreases, so a lower one is ignored. */
   async change(change: Partial<MutableFields>): Promise<void> {
     const version = Math.max(this.identity.version, change.version ?? OLDEST_VERSION);
     const identity = { ...this.identity, ...change, version };
     if (isDeepStrictEqual(identity, this.identity)) return;
     this.identity = identity;
     const written = this.written.then(() => writeIdentity(this.#root, identity));
-    this.written = written.catch(() => {}); // whoever asked is told
+    this.written = written.catch(() => {}); // The caller gets the error below.
     await written;
   }
 }

@@ -14,25 +14,31 @@ import { type LogOwner, segmentId } from '../wal/segment.ts';
 import { createLog } from '../wal/segment-writer.ts';
 
 /**
- * `identity.json` says whose data directory this is, and from which members its cluster began. It is
- * written twice: first with `hasLog` false, before anything else; then with `hasLog` true, once an
- * empty log is durable. Nobody gets the directory before that, so as long as `hasLog` is false
- * nothing was ever stored there, and once it is true a directory without a log has lost one. Later
- * it is only written when the cluster removes the node, takes it back, switches on another version or
- * gets its history.
+ * The contents of `identity.json`: which node owns the data directory, and the initial members of
+ * its cluster. The field names are the stored JSON keys, so do not rename them.
+ *
+ * A new node writes the file twice: first with `hasLog` false, and again with `hasLog` true once an
+ * empty log is durable. The directory is not used before that. So if `hasLog` is false, nothing was
+ * ever stored, and if it is true, a missing log means data loss.
+ *
+ * After that, the file changes only when the node is removed or added again, or when the cluster
+ * enables a new version or gets its cluster ID.
  */
 export type Identity = LogOwner & {
   readonly format: number;
-  /** The configuration before the first entry of the log: its voters. None if the node was added. */
+  /** The voters before the first log entry. Empty if the node joined an existing cluster. */
   readonly members: readonly Member[];
-  /** Where a node that was added listens, until its log says so. */
+  /** The endpoints of a node that joined, for use until they appear in its log. */
   readonly listens: Endpoints | null;
-  /** The entry of the configuration by which the cluster has removed the node. */
+  /** The index of the configuration entry that removed the node from the cluster. */
   readonly removed: Index | null;
-  /** What the cluster has switched on: an older program must not touch the directory. */
+  /** The enabled cluster version. A binary that does not support it must not open the directory. */
   readonly version: number;
   readonly history: number | null;
-  /** Of a restored or recovered node: the checksum of the snapshot that it began with, which tells histories apart. */
+  /**
+   * For a restored or recovered node, the checksum of the snapshot that it started from. It
+   * distinguishes clusters that were restored from different backups.
+   */
   readonly origin: number | null;
   readonly hasLog: boolean;
 };
@@ -43,9 +49,11 @@ export type ExpectedIdentity = {
   readonly cluster: string;
   readonly node: NodeId;
   readonly members: readonly Member[];
-  /** Where a node listens that is to be added to a cluster; null for one that founds it. */
+  /**
+   * The node's endpoints if it is joining an existing cluster, or null if it is an initial member.
+   */
   readonly joinEndpoints?: Endpoints | null;
-  /** Up to which version of the cluster the program speaks; all that it knows if left out. */
+  /** The highest cluster version that the node supports. Defaults to the newest one. */
   readonly version?: number;
   readonly origin?: number;
 };
@@ -60,12 +68,18 @@ export function toInitialMembers(
 
 export const IDENTITY_FILE = 'identity.json';
 export const IDENTITY_TEMP_FILE = 'identity.json.tmp';
-/** 1 held the ids of the voters only: nothing could be added to them. */
+/** Format 1 stored only the voters' IDs, which did not allow for membership changes. */
 const FORMAT = 2;
-/** Of a cluster above version 1: programs that know no versions refuse the directory by that. */
+/**
+ * Used above cluster version 1, so that binaries that predate cluster versions reject the
+ * directory.
+ */
 const FORMAT_WITH_VERSION = 3;
 
-/** Makes sure that the directory belongs to this node, and has a log. A new directory is given both. */
+/**
+ * Verifies that the directory belongs to this node and has a log. A new directory gets both an
+ * identity and a log.
+ */
 export async function ensureIdentity(
   root: Disk,
   wal: Disk,
@@ -99,7 +113,10 @@ export async function ensureIdentity(
 
 const DEFAULTS = { removed: null, version: OLDEST_VERSION, history: null };
 
-/** What a start finds, null if nothing; refuses what it must not go on with, and changes nothing. */
+/**
+ * Reads and validates the identity without changing anything. Returns null if the directory is
+ * unused, and throws if the node must not start from it.
+ */
 export async function findIdentity(
   root: Disk,
   wal: Disk,
@@ -116,19 +133,22 @@ export async function findIdentity(
   checkVersionSupported(root.path, stored.version, expected?.version);
   const checked = expected === null ? stored : checkOwnerAndUpgrade(stored, expected, root.path);
   if (stored.hasLog && !hasSegments) {
-    throw missingLogError(wal.path, `${IDENTITY_FILE} says that there is a log, but it is gone`);
+    throw missingLogError(
+      wal.path,
+      `the log is missing, although ${IDENTITY_FILE} shows that it was created`,
+    );
   }
   return checked;
 }
 
-/** @throws {StorageError} CORRUPT, naming what is wrong with it. */
+/** @throws {StorageError} CORRUPT, with the reason why the file is invalid. */
 export function parseIdentity(bytes: Uint8Array, path: string): Identity {
   const decoded = decodeText(bytes);
   if ('problem' in decoded) throw unreadableError(path, decoded.problem);
   const read = readJson(decoded.text);
-  if ('problem' in read) throw unreadableError(path, `it is not JSON: ${read.problem}`);
+  if ('problem' in read) throw unreadableError(path, `it is not valid JSON: ${read.problem}`);
   const identity = validateIdentity(read.value);
-  if (identity === null) throw unreadableError(path, 'what it says is not whole');
+  if (identity === null) throw unreadableError(path, 'it has missing or invalid fields');
   return identity;
 }
 
@@ -155,7 +175,10 @@ function membersFromIds(voters: unknown): readonly Member[] | null {
   return voters.map((id) => ({ id, peer: '', client: '', events: '', incarnation: null }));
 }
 
-/** @param version that the cluster of what is stored at `path` has switched on. @param spoken by the program. */
+/**
+ * @param version the cluster version that the data at `path` requires.
+ * @throws {StorageError} TOO_NEW if this node does not support that version.
+ */
 export function checkVersionSupported(
   path: string,
   version: number,
@@ -164,7 +187,8 @@ export function checkVersionSupported(
   if (version <= maxSupportedVersion) return;
   throw new StorageError(
     'TOO_NEW',
-    `${path} is of a cluster that has switched to version ${version}, and this program speaks version ${maxSupportedVersion} at most: ${upgradeAdvice(version)}`,
+    `${path} requires cluster version ${version}, but this node supports at most version ` +
+      `${maxSupportedVersion}: ${upgradeAdvice(version)}`,
   );
 }
 
@@ -172,7 +196,8 @@ function checkFormat({ format }: Identity, path: string): void {
   if (format <= FORMAT_WITH_VERSION) return;
   throw new StorageError(
     'TOO_NEW',
-    `${path} has format ${format}, this program knows ${FORMAT_WITH_VERSION}: start the version that wrote it, or a newer one`,
+    `${path} has format ${format}, but this version of raftmq supports at most ` +
+      `${FORMAT_WITH_VERSION}: use the version that wrote it, or a newer one`,
   );
 }
 
@@ -184,13 +209,17 @@ function checkOwnerAndUpgrade(
   if (stored.cluster !== expected.cluster || stored.node !== expected.node) {
     throw new StorageError(
       'FOREIGN',
-      `${path} belongs to node ${stored.node} of cluster "${stored.cluster}", not to node ${expected.node} of "${expected.cluster}": give this node a directory of its own, or correct the configuration`,
+      `${path} belongs to node ${stored.node} of cluster "${stored.cluster}", not to node ` +
+        `${expected.node} of "${expected.cluster}": give this node its own directory, or correct ` +
+        'the configuration',
     );
   }
   if (stored.removed !== null && !expected.joinEndpoints) {
     throw new StorageError(
       'REMOVED',
-      `${path} is of node ${stored.node}, which was removed from its cluster (entry ${stored.removed}): start it with --join and the client endpoint of a member to add it again, or bring in another node, under a new id or with an empty directory`,
+      `${path} belongs to node ${stored.node}, which was removed from its cluster (entry ` +
+        `${stored.removed}): start it with --join and the client endpoint of a member to add it ` +
+        'again, or add a new node with a new ID or an empty directory',
     );
   }
   if (stored.format > 1) return stored;
@@ -200,13 +229,15 @@ function checkOwnerAndUpgrade(
     const ids = stored.members.map(({ id }) => id).join(', ');
     throw new StorageError(
       'FOREIGN',
-      `${path} was written by an earlier version, for a cluster of nodes ${ids}, and the configuration does not say where node ${member.id} is: name the same nodes once more for this start`,
+      `${path} was written by an earlier version for a cluster of nodes ${ids}, but the ` +
+        `configuration has no endpoints for node ${member.id}: list the same nodes for this ` +
+        'one start, so that the directory can be upgraded',
     );
   });
   return { ...stored, members };
 }
 
-/** What the file holds, in the oldest format that can hold it. */
+/** Returns the JSON object to store, in the oldest format that can represent the identity. */
 export function toStoredIdentity(identity: Omit<Identity, 'format'>): object {
   const { version, history, origin, ...required } = identity;
   return {
@@ -236,17 +267,21 @@ function unreadableError(path: string, reason: string): StorageError {
   return identityError(path, `${IDENTITY_FILE} cannot be read: ${reason}`);
 }
 
-/** The file can be mended or made again, and nothing that the node promised is in it. */
+/** The identity file holds no votes or entries, so it is safe to repair or re-create. */
 function identityError(path: string, detail: string): StorageError {
   return new StorageError(
     'CORRUPT',
-    `${path}: ${detail}. The log may be whole: mend that file, or put back a copy of it from this directory, never that of another node; raftmq doctor ${path} --config FILE says what it has to say, as far as the log proves it`,
+    `${path}: ${detail}. The log may be intact. Repair the file or restore this node's own copy ` +
+      `of it, never that of another node. raftmq doctor ${path} --config FILE prints the ` +
+      'correct content if it can be derived from the log',
   );
 }
 
 function missingLogError(path: string, detail: string): StorageError {
   return new StorageError(
     'CORRUPT',
-    `${path}: ${detail}. What this node promised may be lost, so it must not go on under its name: put the missing files back, or retire this node and bring in a new one under another id`,
+    `${path}: ${detail}. The node may have lost its vote and acknowledged entries, so it must not ` +
+      'start with this identity. Restore the missing files, or remove this node from the cluster ' +
+      'and add a new one with a different ID',
   );
 }

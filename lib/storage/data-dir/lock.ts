@@ -6,12 +6,15 @@ import { storageError } from '../fs/node-disk.ts';
 
 export const LOCK_FILE = 'lock';
 
-/** What is used of the addon: of `length` 0 the whole file is locked. Throws EAGAIN if another has it. */
+/**
+ * The part of the addon that is used. A `length` of 0 locks the whole file. `tryLock` throws EAGAIN
+ * if another process holds the lock.
+ */
 type Addon = { tryLock(fd: number, offset: number, length: number, exclusive: boolean): void };
 
 /**
- * The addon of fs-native-extensions for this machine. Its own loader finds none on Alpine, although
- * the build for glibc runs there: all it needs of the C library is in musl as well.
+ * Loads the fs-native-extensions addon for this platform. The package's own loader finds none on
+ * Alpine, but the glibc build works there because musl provides every function that it needs.
  */
 function loadAddon(): Addon {
   const host = `${process.platform}-${process.arch}`;
@@ -21,7 +24,9 @@ function loadAddon(): Addon {
   } catch (cause) {
     throw new StorageError(
       'IO',
-      `nothing can lock a directory here (${host}), and without a lock two nodes could write to one: ${(cause as Error).message.split('\n')[0]}; install raftmq anew on this machine, and run it on Linux or macOS with an x64 or arm64 processor`,
+      `cannot load the file locking addon for ${host}: ${(cause as Error).message.split('\n')[0]}. ` +
+        'Without a lock, two nodes could write to one directory. Reinstall raftmq on this host; ' +
+        'it requires Linux or macOS on x64 or arm64',
       { cause },
     );
   }
@@ -40,7 +45,11 @@ function tryLock(fd: number, exclusive: boolean): boolean {
 
 let addon: Addon | undefined;
 
-/** Takes the kernel's lock, which ends with the process however that ends. @returns the descriptor that holds it. */
+/**
+ * Locks the data directory. The kernel releases the lock when the process exits for any reason.
+ *
+ * @returns the file descriptor that holds the lock.
+ */
 export function acquireLock(root: string): number {
   const path = join(root, LOCK_FILE);
   try {
@@ -62,24 +71,26 @@ export function acquireLock(root: string): number {
   const holder = readFileSync(path, 'utf8').trim();
   throw new StorageError(
     'LOCKED',
-    `another process holds ${root}${holder && ` (pid ${holder})`}: stop that one first, or give this node a directory of its own`,
+    `${root} is locked by another process${holder && ` (pid ${holder})`}: stop that process, or ` +
+      'give this node its own directory',
   );
 }
 
 export function releaseLock(fd: number): void {
   try {
-    // or who kills the process that stands there may hit another that was given its number since
+    // Clear the pid, or an operator might kill an unrelated process that has reused it.
     ftruncateSync(fd);
   } catch {
-    // it says more than it should, on a disk that takes no writes: nothing depends on it
+    // A disk that rejects writes keeps the stale pid. Nothing depends on it.
   } finally {
     closeSync(fd);
   }
 }
 
 /**
- * The pid of who holds the lock, maybe empty; null if nobody does. A node that starts meanwhile is told it is
- * held.
+ * Returns the pid of the process that holds the lock (possibly an empty string), or null if the
+ * directory is not locked. This briefly takes a shared lock, so a node that starts at that instant
+ * fails with LOCKED.
  */
 export function lockHolder(root: string): string | null {
   const path = join(root, LOCK_FILE);
@@ -93,6 +104,6 @@ export function lockHolder(root: string): string | null {
     return readFileSync(path, 'utf8').trim();
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
-    throw storageError('look at', path, error);
+    throw storageError('inspect', path, error);
   }
 }

@@ -6,9 +6,10 @@ import { IDENTITY_FILE, type Identity, parseIdentity } from './identity.ts';
 type NodeName = Pick<Identity, 'cluster' | 'node'>;
 
 /**
- * Keeps a node from beginning anew in a directory that only seems to be its own: one inside of the directory of a
- * node, which was named in place of the one above it; or one into which a copy was put a level too deep, as
- * `cp -r` and `rsync` do where the directory is there already.
+ * Prevents a node from starting empty because of a path mistake. It detects two cases:
+ * - `root` is inside another node's directory, because `DATA/N` was configured instead of `DATA`.
+ * - The node's data is one level too deep inside `root`, which is what `cp -r` and `rsync` produce
+ *   when the target directory already exists.
  */
 export function checkNotMisplaced(root: string): void {
   if (existsSync(join(root, IDENTITY_FILE))) return;
@@ -17,18 +18,23 @@ export function checkNotMisplaced(root: string): void {
     if (!isNodeDirectory(ancestor)) continue;
     throw new StorageError(
       'FOREIGN',
-      `${ancestor} is the directory of one node, and another would begin anew inside of it: name the directory above it, ${dirname(ancestor)}`,
+      `cannot create a node inside ${ancestor}, which is already a node's directory: set the data ` +
+        `directory to its parent, ${dirname(ancestor)}`,
     );
   }
   const nested = listChildren(root).find(isNodeDirectory);
   if (nested === undefined) return;
   throw new StorageError(
     'FOREIGN',
-    `${root} is empty, and there is a node in ${nested}: move what is in it to ${root}, or move it away to begin a new node`,
+    `${root} has no node data, but its subdirectory ${nested} does: move those files up to ` +
+      `${root}, or move them elsewhere to start a new node`,
   );
 }
 
-/** Other data of a node that has begun anew: it may have been moved there on purpose, or copied a level too deep. */
+/**
+ * Looks next to a new data directory for existing data of the same node. That data may have been
+ * moved aside on purpose, or copied one level too deep.
+ */
 export function findMisplacedData(root: string, name: NodeName): string | null {
   const folders = listChildren(dirname(root)).map((folder) => join(folder, basename(root)));
   return folders.find((folder) => isNodeDirectory(folder) && belongsTo(folder, name)) ?? null;
@@ -42,16 +48,16 @@ function listChildren(path: string): readonly string[] {
   try {
     return readdirSync(path).map((name) => join(path, name));
   } catch {
-    return []; // what is not there, or may not be read, holds nothing of this node
+    return []; // A missing or unreadable directory holds no data of this node.
   }
 }
 
-/** Others may keep their clusters side by side. */
+/** Compares the identity, because several clusters may keep their data side by side. */
 function belongsTo(path: string, { cluster, node }: NodeName): boolean {
   try {
     const identity = parseIdentity(readFileSync(join(path, IDENTITY_FILE)), path);
     return identity.cluster === cluster && identity.node === node;
   } catch {
-    return false; // what cannot be read is nobody's, or another user's
+    return false; // The file is invalid, or belongs to another user.
   }
 }

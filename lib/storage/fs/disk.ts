@@ -1,44 +1,52 @@
 import type { Millis } from '../../raft/types.ts';
 
 /**
- * What the store asks of the world below it. Each port has a real side (`*-real.ts`) and a twin in
- * memory (`*-memory.ts`) that can lose, tear and refuse what a real one can.
+ * The file system interfaces that the storage layer depends on. node-disk.ts implements them with
+ * real files. The simulator has an in-memory implementation that can lose, tear and fail writes as
+ * a real disk can.
  */
 
-/** One directory of files, as a write-ahead log needs it. Names are plain file names. */
+/** A single directory of files. Names are file names without a path. */
 export interface Disk {
   readonly path: string;
   list(): Promise<readonly string[]>;
   open(name: string): Promise<DiskFile>;
-  /** Makes a new file; fails if the name exists. Durable only after `file.sync` and `syncDirectory`. */
+  /**
+   * Creates a file, and fails if it exists. It is durable only after `file.sync` and
+   * `syncDirectory`.
+   */
   create(name: string): Promise<DiskFile>;
   rename(from: string, to: string): Promise<void>;
   remove(name: string): Promise<void>;
-  /** Makes creations, renames and removals durable. */
+  /** Makes earlier creations, renames and removals durable. */
   syncDirectory(): Promise<void>;
 }
 
-/** Every failure is a StorageError: `FULL` if the disk is full, else `IO`. */
+/** An open file. Every error is a StorageError: `FULL` if the disk is full, otherwise `IO`. */
 export interface DiskFile {
   readonly name: string;
   size(): Promise<number>;
   /**
-   * Fewer than `length` only at the end of the file. @param scratch may be read into: then what is returned is
-   * only valid until it is used again. For reading very much without leaving as much memory behind.
+   * Reads `length` bytes, or fewer at the end of the file.
+   *
+   * @param scratch a buffer to read into, which avoids allocations in long scans. The result is
+   * then valid only until the buffer is reused.
    */
   read(position: number, length: number, scratch?: Buffer): Promise<Buffer>;
-  /** Hands all of `bytes` to the operating system, in this thread; typically 5 to 25 µs. */
+  /** Writes all of `bytes` to the page cache, blocking this thread for a few microseconds. */
   write(position: number, bytes: readonly Uint8Array[]): void;
-  /** Makes every write so far durable (fdatasync) without blocking this thread. */
+  /** Makes all earlier writes durable (fdatasync) without blocking this thread. */
   sync(): Promise<void>;
-  /** The same in this thread: blocks it for the length of a sync, but saves two thread switches. */
+  /**
+   * Like `sync`, but blocks this thread until the sync finishes, which saves two thread switches.
+   */
   syncBlocking(): void;
   close(): Promise<void>;
 }
 
-/** Time, for work that waits for a quiet moment. */
+/** A clock and timer for background work. */
 export interface Timer {
-  /** Monotonic, in ms. */
+  /** Returns monotonic time in milliseconds. */
   readonly now: () => Millis;
   readonly after: (ms: Millis, task: () => void) => () => void;
 }

@@ -5,7 +5,7 @@ export function isDirectory(path: string): boolean {
   return statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
 }
 
-/** Has a file open for as long as `work` takes. */
+/** Opens a file, runs `work` on it and closes it. */
 export async function withFile<T>(
   disk: Disk,
   name: string,
@@ -19,13 +19,16 @@ export async function withFile<T>(
   }
 }
 
-/** All that is in a file; null if there is none. */
+/** Reads a whole file, or returns null if it does not exist. */
 export async function readFile(disk: Disk, name: string): Promise<Buffer | null> {
   if (!(await disk.list()).includes(name)) return null;
   return withFile(disk, name, async (file) => file.read(0, await file.size()));
 }
 
-/** Writes a file anew, by way of one called `temporary`: after a crash all of either is there. */
+/**
+ * Replaces a file atomically by renaming `temporary`. A crash leaves either the old or the new
+ * content.
+ */
 export async function replaceFile(
   disk: Disk,
   name: string,

@@ -22,7 +22,9 @@ export function realDisk(path: string): Disk {
   };
 }
 
-/** For those who only look: a directory that is not there holds nothing. */
+/**
+ * A disk for inspection tools. It opens files read-only and treats a missing directory as empty.
+ */
 export function readOnlyDisk(path: string): Disk {
   const disk = realDisk(path);
   return {
@@ -45,7 +47,10 @@ export function removeFile(path: string): Promise<void> {
   return withStorageError('remove', path, fs.promises.rm(path, { recursive: true, force: true }));
 }
 
-/** Open files that are kept for when there are no others: a log that waits for its next segment stalls. */
+/**
+ * File descriptors held in reserve for when the process runs out. Without them, the WAL would stall
+ * on opening its next segment.
+ */
 const RESERVED_FDS = 4;
 const reservedFds: number[] = [];
 let isRefilling = false;
@@ -55,7 +60,7 @@ function reserveFds(): void {
   try {
     while (reservedFds.length < RESERVED_FDS) reservedFds.push(fs.openSync('/dev/null', 'r'));
   } catch {
-    // none now: later
+    // No descriptors are available, so try again later.
     isRefilling = true;
     void setTimeout(RETRY_DELAY_MS, null, { ref: false }).then(() => {
       isRefilling = false;
@@ -64,7 +69,10 @@ function reserveFds(): void {
   }
 }
 
-/** Tries for a while if open files are used up: clients that dial all at once take them until they are turned away. */
+/**
+ * Runs `open`, and retries for a while if the process is out of file descriptors. A burst of client
+ * connections can use them all until the excess connections are rejected.
+ */
 async function retryOnFdLimit<T>(action: string, path: string, open: () => Promise<T>): Promise<T> {
   for (let attempt = 1; ; attempt += 1) {
     try {
@@ -75,7 +83,7 @@ async function retryOnFdLimit<T>(action: string, path: string, open: () => Promi
       const { code } = error as NodeJS.ErrnoException;
       const isFdLimit = code === 'EMFILE' || code === 'ENFILE';
       if (!isFdLimit || attempt === ATTEMPTS_MAX) throw storageError(action, path, error);
-      // one is given up for whoever asks the system next
+      // Free a reserved descriptor. Another thread may get it first.
       const reserved = reservedFds.pop();
       if (reserved === undefined) await setTimeout(RETRY_DELAY_MS);
       else fs.closeSync(reserved);
@@ -99,13 +107,13 @@ async function openFile(path: string, name: string, flags: string): Promise<Disk
   };
   return {
     name,
-    size: async () => guard('look at', () => fs.fstatSync(fd).size),
+    size: async () => guard('inspect', () => fs.fstatSync(fd).size),
     read: (position, length, scratch) =>
       withStorageError('read', path, readAll(fd, position, length, scratch)),
     write(position, bytes) {
       for (const part of bytes) {
         let written = 0;
-        // The system may take less than it is given, for instance just before it is full.
+        // A write can be partial, for example when the disk is almost full.
         while (written < part.length) {
           written += guard('write', () =>
             fs.writeSync(fd, part, written, part.length - written, position + written),
@@ -131,7 +139,7 @@ async function readAll(
   length: number,
   scratch?: Buffer,
 ): Promise<Buffer> {
-  // Views of it may be kept, so it must not share memory with anything else.
+  // Callers may keep slices of the result, so it must not come from the shared buffer pool.
   const buffer = scratch?.subarray(0, length) ?? Buffer.allocUnsafeSlow(length);
   let filled = 0;
   while (filled < length) {
@@ -162,27 +170,32 @@ export function storageError(action: string, path: string, error: unknown): Stor
   if (error instanceof StorageError) return error;
   const { code = '', message } = error as NodeJS.ErrnoException;
   const isFull = code === 'ENOSPC' || code === 'EDQUOT';
-  const remedy = REMEDIES[code] ?? 'check the disk and the kernel log, then start again';
+  const remedy = REMEDIES[code] ?? 'check the disk and the kernel log, then restart';
   const text = `cannot ${action} ${path}: ${message}; ${remedy}`;
   return new StorageError(isFull ? 'FULL' : 'IO', text, { cause: error });
 }
 
 const REMEDIES: Record<string, string> = {
-  ENOENT: 'correct the path, or make what is missing',
-  ENOTDIR: 'a part of the path is a file: name a directory',
-  EISDIR: 'that is a directory: name a file',
-  EEXIST: 'move away what is there, or name another place',
-  ENOSPC: 'make room on this disk, then start again',
-  EDQUOT: 'raise the quota or make room, then start again',
-  EACCES: 'give this user the right to read and write there',
-  EPERM: 'give this user the right to read and write there',
-  EROFS: 'the file system is read-only: often a sign of a failing disk',
-  ENOLCK: 'this file system has no locks: keep the data on a disk of this machine',
-  EMFILE: 'raise the limit of open files (ulimit -n)',
-  ENFILE: 'raise the limit of open files of the system',
+  ENOENT: 'correct the path, or create the missing file or directory',
+  ENOTDIR: 'a component of the path is a file, so specify a directory instead',
+  EISDIR: 'the path is a directory, so specify a file instead',
+  EEXIST: 'move the existing file away, or specify another path',
+  ENOSPC: 'free up space on this disk, then restart',
+  EDQUOT: 'raise the quota or free up space, then restart',
+  EACCES: 'give this user read and write permission',
+  EPERM: 'give this user read and write permission',
+  EROFS: 'the file system is read-only, which often indicates a failing disk',
+  ENOLCK: 'this file system does not support locks, so keep the data on a local disk',
+  EMFILE: 'raise the open file limit (ulimit -n)',
+  ENFILE: 'raise the system-wide open file limit',
 };
 
-/** Not with `recursive` of mkdir: that tries for ever in /proc. @returns the topmost directory that was made. */
+/**
+ * Creates a directory and any missing ancestors. This avoids the `recursive` option of `mkdir`,
+ * which loops forever under /proc.
+ *
+ * @returns the topmost directory that was created, or undefined if `path` already existed.
+ */
 export async function makeDirectory(path: string): Promise<string | undefined> {
   try {
     await mkdir(path);

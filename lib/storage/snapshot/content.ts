@@ -41,7 +41,7 @@ class ContentWriter {
   }
 }
 
-/** Written between two syncs, so that the syncs of the log never wait behind much. */
+/** Sync after this many bytes, so that a WAL sync never queues behind a large snapshot write. */
 const SYNC_BYTES = 4 * 1024 * 1024;
 
 async function computeChunkChecksums(file: DiskFile, bytes: number): Promise<number[]> {
@@ -50,7 +50,9 @@ async function computeChunkChecksums(file: DiskFile, bytes: number): Promise<num
   return chunkChecksums;
 }
 
-/** A content of `bytes` bytes, unchecked: a chunk at a time, each valid until the next is asked for. */
+/**
+ * Reads the content in chunks, without verifying it. Each chunk is valid until the next is read.
+ */
 async function* readChunks(file: DiskFile, bytes: number): AsyncGenerator<Buffer> {
   const scratch = Buffer.allocUnsafeSlow(Math.min(CHUNK_BYTES, bytes));
   for (let chunk = 0; chunk < chunkCount(bytes); chunk += 1) {
@@ -68,17 +70,23 @@ function readChunk(
   return file.read(start, Math.min(CHUNK_BYTES, bytes - start), scratch);
 }
 
-/** What a snapshot will say about itself, besides what follows from its content. */
+/** The metadata of a new snapshot, except for the fields that are computed from its content. */
 export type SnapshotInfo = {
   readonly cluster: string;
   readonly snapshot: Omit<Snapshot, 'bytes' | 'checksum'>;
   readonly isReceived: boolean;
 };
 
-/** Puts bytes one after the other, as `StateMachine.copy` gives them, into a content. */
+/**
+ * Streams a snapshot's content to `write`, as `StateMachine.copy` does, and returns its metadata.
+ */
 export type SnapshotSource = (write: (bytes: Uint8Array) => Promise<void>) => Promise<SnapshotInfo>;
 
-/** @param name null for the one that a node gives it. */
+/**
+ * Writes a snapshot to a temporary file, syncs it and renames it.
+ *
+ * @param name the file name, or null for the standard name in a node's snapshot directory.
+ */
 export async function writeSnapshot(
   disk: Disk,
   name: string | null,
@@ -98,13 +106,13 @@ export async function writeSnapshot(
     await finalize(disk, file, trailer, name ?? snapshotName(trailer.metadata.snapshot));
     return trailer.metadata;
   } catch (error) {
-    await file.close().catch(() => {}); // the reason is told, whatever else fails with it
+    await file.close().catch(() => {}); // Report the original error.
     await disk.remove(temporary).catch(() => {});
     throw error;
   }
 }
 
-/** Ends a content with its label. The file has its name only when it is whole and durable. */
+/** Appends the trailer. The file gets its final name only when it is complete and durable. */
 async function finalize(
   disk: Disk,
   file: DiskFile,
@@ -118,19 +126,22 @@ async function finalize(
   await disk.syncDirectory();
 }
 
-/** A snapshot on its way in. */
+/** A snapshot that is being received from the leader. */
 export type SnapshotDownload = {
-  /** How much of the content is there: the next byte that is wanted. */
+  /** The number of bytes received so far, which is the offset of the next byte. */
   readonly offset: number;
-  /** Adds what comes next. One call at a time. */
+  /** Appends the next bytes. Only one call may be in progress at a time. */
   write(bytes: Uint8Array): Promise<void>;
-  /** Makes it durable. `damaged`: what came is not what the sender has, and is dropped: begin anew. */
+  /**
+   * Verifies the snapshot and makes it durable. `damaged` means that the checksum did not match:
+   * the file is removed, and the transfer must start over.
+   */
   finish(): Promise<'complete' | 'damaged'>;
-  /** Stops; what is there stays, so that it may go on. */
+  /** Closes the file but keeps it, so that the transfer can resume later. */
   suspend(): Promise<void>;
 };
 
-/** Receives a snapshot into a file of its own until it is whole, or goes on with what is there of it. */
+/** Starts receiving a snapshot into a `.part` file, or resumes if that file exists. */
 export async function receiveSnapshot(
   disk: Disk,
   cluster: string,
@@ -141,10 +152,10 @@ export async function receiveSnapshot(
   const exists = (await disk.list()).includes(name);
   const file = await (exists ? disk.open(name) : disk.create(name));
   const writer = new ContentWriter(file);
-  // Behind the content there may be a label already, which was not durable yet.
+  // The content may already be followed by a trailer that never became durable.
   const receivedBytes = Math.min(await file.size(), snapshot.bytes);
-  // A sync of it may have failed in an earlier process. Then the page cache shows what the disk has lost, and only what
-  // is written anew is written by the next sync.
+  // Rewrite the existing bytes. If a sync failed in an earlier process, the page cache may hold
+  // data that the disk lost, and the next sync writes only the pages that are dirtied again.
   for await (const chunk of readChunks(file, receivedBytes)) await writer.write(chunk);
   return {
     get offset() {
@@ -152,7 +163,10 @@ export async function receiveSnapshot(
     },
     write: (bytes) => writer.write(bytes),
     async finish() {
-      assert(writer.bytes === snapshot.bytes, 'a snapshot is finished when all of it is there');
+      assert(
+        writer.bytes === snapshot.bytes,
+        'cannot finish a snapshot before all of its bytes are received',
+      );
       const chunkChecksums = await computeChunkChecksums(file, snapshot.bytes);
       const trailer = encodeTrailer({ cluster, snapshot, chunkChecksums, isReceived: true });
       if (trailer.metadata.snapshot.checksum !== snapshot.checksum) {
@@ -168,7 +182,7 @@ export async function receiveSnapshot(
   };
 }
 
-/** One that is there already: nothing of it is wanted. */
+/** Returns a finished download, for a snapshot that is already on disk. */
 export function completedDownload({ bytes }: Snapshot): SnapshotDownload {
   return {
     offset: bytes,
@@ -181,9 +195,12 @@ export function completedDownload({ bytes }: Snapshot): SnapshotDownload {
 export class SnapshotFile {
   readonly metadata: SnapshotMetadata;
   readonly name: string;
-  /** How many need it: it is not removed meanwhile. */
+  /**
+   * The number of readers and senders that use the file. It is not removed while this is above
+   * zero.
+   */
   pinCount = 0;
-  /** Its content is not what was written. What its label says still holds. */
+  /** True once the content has failed a checksum. The metadata is still valid. */
   isDamaged = false;
   readonly #disk: Disk;
   #cachedChunk: { readonly chunk: number; readonly bytes: Buffer } | null = null;
@@ -204,10 +221,13 @@ export class SnapshotFile {
     return { index, term, isReceived, isDamaged: this.isDamaged };
   }
 
-  /** As much of that part as lies in one chunk. Null, and it is damaged, if it is not what was written. */
+  /**
+   * Reads up to `length` bytes, stopping at the end of a chunk. If the chunk fails its checksum,
+   * marks the file as damaged and returns null.
+   */
   async read(offset: number, length: number): Promise<Buffer | null> {
     const chunk = Math.floor(offset / CHUNK_BYTES);
-    // neighbours mostly ask for parts of the same chunk, so the last one is kept
+    // Consecutive reads usually hit the same chunk, so the last one is cached.
     if (this.#cachedChunk?.chunk !== chunk) {
       const { snapshot, chunkChecksums } = this.metadata;
       const bytes = await withFile(this.#disk, this.name, (file) => {
@@ -220,7 +240,9 @@ export class SnapshotFile {
     return this.isDamaged ? null : this.#cachedChunk.bytes.subarray(start, start + length);
   }
 
-  /** All of the content, unchecked: a chunk at a time, each valid until the next is asked for. */
+  /**
+   * Reads the content in chunks, without verifying it. Each chunk is valid until the next is read.
+   */
   async *content(): AsyncGenerator<Buffer> {
     const file = await this.#disk.open(this.name);
     try {
@@ -230,7 +252,7 @@ export class SnapshotFile {
     }
   }
 
-  /** The same content, checked on the way, for another file. */
+  /** Returns a source that copies this file's content and verifies each chunk as it goes. */
   source(info: SnapshotInfo): SnapshotSource {
     return async (write) => {
       let chunk = 0;

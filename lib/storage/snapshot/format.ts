@@ -4,28 +4,27 @@ import { checksum } from '../../util/checksum.ts';
 import type { DiskFile } from '../fs/disk.ts';
 
 /**
- * The file format of snapshots. What the state machine wrote comes first, so that it can write it by
- * itself, and what is known about it afterwards:
+ * The file format of snapshots. The content comes first, so that the state machine can stream it,
+ * and the metadata follows in a trailer:
  *
  *     content       the state machine's own bytes
- *     sums          u32  CRC-32 of each chunk of the content; a chunk has 1 MiB, the last one maybe less
- *     description   JSON: cluster, index, term, rev, bytes of the content, configuration; in format 2
- *                   the index of the configuration as well, and in format 3 a configuration that
- *                   names the history of the cluster
- *     end           the last 32 bytes
+ *     checksums     u32 CRC-32 of each 1 MiB chunk of the content; the last chunk may be shorter
+ *     description   JSON: cluster, index, term, rev, content bytes and configuration. Format 2 adds
+ *                   the configuration's index, and format 3 adds the cluster ID (`history`)
+ *     footer        the last 32 bytes
  *
- *     end  0  u32  magic "RMQP"       4  u32  CRC-32 of the rest of the end
- *          8  u32  format            12  u32  CRC-32 of sums and description: the snapshot's checksum
- *         16  u48  bytes of content  22  u32  bytes of the description
- *         26  u8   1 if it came from another server, 0 if it was taken here
- *         27  zeros
+ *     footer  0  u32  magic "RMQP"      4  u32  CRC-32 of the rest of the footer
+ *             8  u32  format           12  u32  snapshot checksum: CRC-32 of checksums and description
+ *            16  u48  content bytes    22  u32  description bytes
+ *            26  u8   1 if received from another node, 0 if created locally
+ *            27  zeros
  *
- * All numbers are little-endian. But for the mark of where it came from, two files of one
- * snapshot are equal on all servers of a cluster.
+ * All numbers are little-endian. Copies of a snapshot on different nodes are identical except for
+ * the received flag.
  */
 export const CHUNK_BYTES = 1024 * 1024;
 export const FOOTER_BYTES = 32;
-/** The newest that can be read. What a cluster does not know yet is not written (features.ts). */
+/** The newest readable format. A format is written only once the cluster version enables it. */
 const FORMAT = 3;
 const MAGIC = 0x50514d52;
 
@@ -40,7 +39,7 @@ type UnsealedMetadata = Omit<SnapshotMetadata, 'snapshot'> & {
   readonly snapshot: Omit<Snapshot, 'checksum'>;
 };
 
-/** The label with the checksum of its snapshot, and the bytes that go behind the content. */
+/** Returns the trailer's bytes, and the metadata completed with the snapshot checksum. */
 export function encodeTrailer({
   cluster,
   snapshot,
@@ -90,20 +89,21 @@ export function chunkCount(bytes: number): number {
   return Math.ceil(bytes / CHUNK_BYTES);
 }
 
-/** The label of a snapshot, or what is wrong with it. */
+/** Returns a snapshot's metadata, or a string that explains why it cannot be read. */
 export async function readMetadata(file: DiskFile): Promise<SnapshotMetadata | string> {
   const size = await file.size();
   const footer = await file.read(Math.max(0, size - FOOTER_BYTES), FOOTER_BYTES);
   if (footer.length < FOOTER_BYTES || footer.readUInt32LE(0) !== MAGIC)
-    return 'it does not end like a snapshot';
-  if (footer.readUInt32LE(4) !== checksum(footer.subarray(8))) return 'its end is damaged';
+    return 'it has no snapshot footer';
+  if (footer.readUInt32LE(4) !== checksum(footer.subarray(8))) return 'its footer is damaged';
   const format = footer.readUInt32LE(8);
-  if (format > FORMAT) return `it has format ${format}, and this version knows ${FORMAT}`;
+  if (format > FORMAT)
+    return `it has format ${format}, but this version supports at most ${FORMAT}`;
   const contentBytes = footer.readUIntLE(16, 6);
   const chunks = chunkCount(contentBytes);
   const metadataBytes = 4 * chunks + footer.readUInt32LE(22);
   const expectedSize = contentBytes + metadataBytes + FOOTER_BYTES;
-  if (size !== expectedSize) return `it has ${size} bytes, and should have ${expectedSize}`;
+  if (size !== expectedSize) return `it has ${size} bytes instead of ${expectedSize}`;
 
   const bytes = await file.read(contentBytes, metadataBytes);
   const sum = checksum(bytes);
@@ -138,7 +138,7 @@ function parseDescription(
     return 'its description has an invalid configuration index';
   }
   const configuration = toConfiguration(described['configuration']);
-  if (typeof configuration === 'string') return `it is of ${configuration}`;
+  if (typeof configuration === 'string') return `its description is invalid: ${configuration}`;
   const optional = configurationIndex === undefined ? {} : { configurationIndex };
   return { cluster, snapshot: { index, term, rev, bytes, ...optional, configuration } };
 }
@@ -151,7 +151,7 @@ export const TEMP_SNAPSHOT_FILE = 'taking.tmp';
 
 type SnapshotId = Pick<Snapshot, 'index' | 'term' | 'checksum'>;
 
-/** `INDEX-TERM-CHECKSUM.snapshot`, in hexadecimal: sorted by name is sorted by index. */
+/** Returns `INDEX-TERM-CHECKSUM.snapshot` in fixed-width hexadecimal, so names sort by index. */
 export function snapshotName({ index, term, checksum }: SnapshotId): string {
   const digits = (count: number, length: number) => count.toString(16).padStart(length, '0');
   return `${digits(index, 12)}-${digits(term, 12)}-${digits(checksum, 8)}.snapshot`;
@@ -163,9 +163,9 @@ export function partialName(snapshot: SnapshotId): string {
 
 const NAME = /^([0-9a-f]{12})-([0-9a-f]{12})-([0-9a-f]{8})\.snapshot(\.part)?$/;
 
-/** What a file in the directory of snapshots is by its name; `unknown` is not one of ours. */
+/** Classifies a file in the snapshot directory. An `unknown` file was not created by raftmq. */
 export function classifyFileName(name: string): 'snapshot' | 'part' | 'temporary' | 'unknown' {
-  // the database puts a lock file beside a copy while it is looked into
+  // Match by prefix, because the database creates a lock file next to a copy that it inspects.
   if (name.startsWith(TEMP_SNAPSHOT_FILE)) return 'temporary';
   const match = NAME.exec(name);
   if (match === null) return 'unknown';

@@ -21,19 +21,19 @@ import {
 } from './format.ts';
 
 /**
- * The snapshots of one node on disk. Everything handed out as a `Snapshot` is complete, was checked
- * when it was written, and is durable: the log may be compacted up to its index.
+ * The snapshots of one node. Every `Snapshot` that this class returns is complete and durable and
+ * was checksummed when it was written, so the log may be compacted up to its index.
  *
- * Kept are the newest one, the one before it as long as `keepFrom` says that the log still
- * continues it, those that are yet to be installed, and those that are held.
+ * The store keeps the newest snapshot, the previous one while the log still continues from it (see
+ * `setLogBase`), snapshots that are waiting to be installed, and pinned snapshots.
  */
 export class DiskSnapshots {
   readonly #disk: Disk;
   readonly #cluster: string;
   #files: SnapshotFile[];
-  /** Files that say nothing any more; they go with the next snapshot that is there to stay. */
+  /** Files with unusable metadata, by name. They are removed when the next snapshot is added. */
   #unusable: ReadonlyMap<string, string>;
-  /** The log begins after it, as far as is known. */
+  /** The last known base of the log. The log holds the entries after this index. */
   #logBase: Index = 0;
   #stateMachine: RecoverableStateMachine | null = null;
 
@@ -48,7 +48,7 @@ export class DiskSnapshots {
     return this.#files;
   }
 
-  /** Replaced by `take`, and by a `Receiving` that is complete. */
+  /** The newest snapshot that is not known to be damaged. */
   get newest(): Snapshot | null {
     return this.#files.find(({ isDamaged }) => !isDamaged)?.metadata.snapshot ?? null;
   }
@@ -64,12 +64,13 @@ export class DiskSnapshots {
   }
 
   /**
-   * Copies the state machine, which goes on applying, and makes the copy durable. One call at a time.
+   * Creates a durable snapshot while the state machine keeps applying entries. Only one call may be
+   * in progress at a time.
    *
-   * @param configurationAt asked once, for the index that the copy turns out to have.
-   * @returns the newest snapshot then: if nothing was applied since it, the one there was; null if
-   *   nothing was applied at all, or the state machine cannot be copied.
-   * @throws {StorageError} FULL or IO, with nothing changed but a temporary file.
+   * @param configurationAt called once, with the index that the snapshot turns out to have.
+   * @returns the new snapshot, or the existing one if nothing was applied since. Returns null if
+   * nothing was ever applied or the state machine does not support snapshots.
+   * @throws {StorageError} FULL or IO. Only a temporary file has been written in that case.
    */
   async create(configurationAt: (index: Index) => ConfigurationAt): Promise<Snapshot | null> {
     const stateMachine = this.#stateMachine;
@@ -93,7 +94,10 @@ export class DiskSnapshots {
     }
   }
 
-  /** At most `length` bytes, and some; null if that snapshot is gone, or damaged, which makes it go. */
+  /**
+   * Reads between 1 and `length` bytes. Returns null if the snapshot has been removed or is
+   * damaged. A damaged snapshot is no longer used.
+   */
   async read(snapshot: Snapshot, offset: number, length: number): Promise<Buffer | null> {
     const file = this.#find(snapshot);
     if (!file || file.isDamaged) return null;
@@ -105,7 +109,10 @@ export class DiskSnapshots {
     }
   }
 
-  /** Keeps a snapshot, that may be sent, from being removed, until the returned function is called: once. */
+  /**
+   * Prevents a snapshot from being removed while it is sent. Call the result exactly once to unpin
+   * it.
+   */
   pin(snapshot: Snapshot): () => void {
     const file = this.#find(snapshot);
     if (file) file.pinCount += 1;
@@ -114,7 +121,10 @@ export class DiskSnapshots {
     };
   }
 
-  /** Goes on with what was received of exactly this one, maybe before a restart; others are dropped. One at a time. */
+  /**
+   * Starts or resumes receiving a snapshot, even across a restart. Partial files of other snapshots
+   * are removed. Only one download may be open at a time.
+   */
   async receive(snapshot: Snapshot): Promise<SnapshotDownload> {
     if (this.#find(snapshot)?.isDamaged === false) return completedDownload(snapshot);
     const ownName = partialName(snapshot);
@@ -122,13 +132,13 @@ export class DiskSnapshots {
     return receiveSnapshot(this.#disk, this.#cluster, snapshot, (metadata) => this.#add(metadata));
   }
 
-  /** Replaces the whole state of the state machine, to which nothing may be applied meanwhile. */
+  /** Restores the state machine from a snapshot. The caller must not apply entries meanwhile. */
   async install(snapshot: Snapshot): Promise<void> {
     const file = this.#find(snapshot);
     const stateMachine = this.#stateMachine;
     assert(
       file !== undefined && stateMachine?.install !== undefined,
-      'what is installed is there, and can be',
+      'cannot install a snapshot: it is not on disk, or the state machine has no install method',
     );
     const corruptError = (detail: string) =>
       new StorageError('CORRUPT', `the snapshot ${file.path} ${detail}`);
@@ -136,10 +146,12 @@ export class DiskSnapshots {
     await stateMachine.install(file.content());
     const { applied } = stateMachine;
     if (applied === snapshot.index) return;
-    throw corruptError(`is of entry ${snapshot.index}, and its content of entry ${applied}`);
+    throw corruptError(
+      `is labeled with entry ${snapshot.index}, but its content is at entry ${applied}`,
+    );
   }
 
-  /** The log now begins after `base`: what can no longer be continued by it may go. */
+  /** Records that the log starts after `base`, and removes snapshots that are no longer needed. */
   async setLogBase(base: Index): Promise<void> {
     this.#logBase = base;
     await this.#prune();
@@ -160,9 +172,9 @@ export class DiskSnapshots {
   }
 
   /**
-   * Removes what nobody needs: all but the newest, the one before it as long as the log goes on from
-   * there, and those that are being sent. A damaged one goes when there is a newer one: until then
-   * its label may be all that tells the configuration.
+   * Removes the snapshots that are no longer needed (see the class comment). A damaged snapshot is
+   * removed only when a newer one exists, because until then its metadata may be the only record of
+   * the configuration.
    */
   async #prune(): Promise<void> {
     const [newest, previous] = this.#files.filter(({ isDamaged }) => !isDamaged);
@@ -184,7 +196,7 @@ export class DiskSnapshots {
   }
 }
 
-/** What the loop of a node asks of them. */
+/** The snapshot operations that a running node uses. */
 export type SnapshotStore = Pick<
   DiskSnapshots,
   'newest' | 'create' | 'read' | 'pin' | 'receive' | 'install' | 'setLogBase'
@@ -195,21 +207,21 @@ function newestFirst(a: SnapshotFile, b: SnapshotFile): number {
 }
 
 /**
- * Opens the directory of the snapshots of a node of `cluster`. A snapshot whose label cannot be
- * read, or that is of another cluster, is as good as none. What is left of one that was being
- * made is removed; what is left of one that was being received stays, so that it may go on.
+ * Opens a node's snapshot directory. Snapshots with unreadable metadata or from another cluster are
+ * ignored. Temporary files are removed, but partial downloads are kept so that they can resume.
  *
- * The content of those that other servers sent is read and checked, because the log may have to make
- * way for it; that of those taken here when it is used.
+ * Received snapshots are verified here, because one of them may have to replace the log. Locally
+ * created snapshots are verified when they are used.
  */
 export async function openSnapshots(disk: Disk, cluster: string) {
   const listing = await listSnapshots(disk, cluster);
   for (const name of listing.temporary) await disk.remove(name);
-  // Also for the names that are there: the process that made them may have ended before its sync.
+  // Sync even if nothing was removed: the previous process may have exited before syncing its
+  // files.
   await disk.syncDirectory();
   for (const file of listing.snapshotFiles) if (file.metadata.isReceived) await file.verify();
   const others = listing.unknown.map((name) => {
-    return `${disk.path}/${name}: not a file of this program, left alone`;
+    return `${disk.path}/${name}: ignored because it is not a raftmq file`;
   });
   const notes = [...others, ...listing.unusable.values()];
   return { snapshots: new DiskSnapshots(disk, cluster, listing), notes };
@@ -218,23 +230,26 @@ export async function openSnapshots(disk: Disk, cluster: string) {
 export type SnapshotListing = Awaited<ReturnType<typeof listSnapshots>>;
 
 /**
- * Snapshots whose labels can be read, the newest first, and the names of others. Changes nothing.
+ * Lists the snapshots with readable metadata, newest first, and the names of all other files. It
+ * does not modify the directory.
  *
- * @param cluster null if it does not matter whose they are.
+ * @param cluster the expected cluster name, or null to accept any.
  */
 export async function listSnapshots(disk: Disk, cluster: string | null) {
   const names = [...(await disk.list())].sort();
   const namesOfKind = (kind: ReturnType<typeof classifyFileName>) =>
     names.filter((name) => classifyFileName(name) === kind);
   const snapshotFiles: SnapshotFile[] = [];
-  /** By their names, what is wrong with those that say nothing, or nothing for this cluster. */
+  /**
+   * Maps the name of each unreadable or foreign snapshot to a message that explains the problem.
+   */
   const unusable = new Map<string, string>();
   for (const name of namesOfKind('snapshot')) {
     const metadata = await withFile(disk, name, readMetadata);
     const problem = findProblem(metadata, name, cluster);
     if (problem === null)
       snapshotFiles.unshift(new SnapshotFile(disk, metadata as SnapshotMetadata));
-    else unusable.set(name, `${disk.path}/${name}: of no use: ${problem}`);
+    else unusable.set(name, `${disk.path}/${name}: unusable snapshot: ${problem}`);
   }
   return {
     snapshotFiles,
@@ -252,6 +267,6 @@ function findProblem(
 ): string | null {
   if (typeof metadata === 'string') return metadata;
   if (cluster !== null && metadata.cluster !== cluster)
-    return `it is of cluster "${metadata.cluster}"`;
-  return snapshotName(metadata.snapshot) === name ? null : 'its name is that of another';
+    return `it belongs to cluster "${metadata.cluster}"`;
+  return snapshotName(metadata.snapshot) === name ? null : 'its name does not match its metadata';
 }

@@ -12,30 +12,30 @@ import { readU32, readU48, writeU32, writeU48 } from '../../util/little-endian.t
 import { corruptLogError, type LogPosition, SECTOR_BYTES } from './segment.ts';
 
 /**
- * The file format of the write-ahead log, inner part: one batch is what one sync makes durable.
+ * The format of a batch in the write-ahead log. A batch is the unit that one sync makes durable.
  *
- *     header    96 bytes, below
- *     records   as they are everywhere (lib/raft/log/entry.ts), one run of consecutive indexes
- *     zeros     up to the end of the last sector
- *     end       the last 16 bytes of that sector
+ *     header    96 bytes, see below
+ *     records   entries with consecutive indexes, in the format of lib/raft/log/entry.ts
+ *     zeros     padding up to the footer
+ *     footer    the last 16 bytes of the last sector
  *
  *     header  0  u32  magic "RMQB"         4  u32  CRC-32 of the rest of the header
- *             8  u32  owner               12  u32  number of records
- *            16  u48  segment id          22  u48  offset in the segment
- *            28  u48  bytes of the batch  34  u48  sequence: counts batches from 1
- *            40  u32  checksum of the batch before, 0 for the first of all
- *            44  u48  index of the first record: it and all after it are replaced
- *            50  u48  term                56  u48  vote, 0 for none
- *            62  u48  segment that continues the log, 0 unless this batch ends its segment
+ *             8  u32  owner checksum      12  u32  number of records
+ *            16  u48  segment ID          22  u48  offset in the segment
+ *            28  u48  batch size          34  u48  sequence number, starting at 1
+ *            40  u32  checksum of the previous batch, or 0 for the first batch
+ *            44  u48  index of the first record; replaces any entries from that index on
+ *            50  u48  term                56  u48  vote, or 0 for none
+ *            62  u48  ID of the next segment if this batch ends its segment, otherwise 0
  *            68  u48  mark: segment       74  u48  mark: offset
- *            80  u48  mark: last index    86  u48  mark: its term
- *            92  u32  1 if the log begins with this batch: all that lies before it is gone, else 0
- *     end     0  u32  CRC-32 of the batch up to here
- *             4  u48  sequence            10  u16  zero
+ *            80  u48  mark: last index    86  u48  mark: last term
+ *            92  u32  1 if the log starts with this batch and earlier ones are obsolete, otherwise 0
+ *     footer  0  u32  CRC-32 of the batch up to the footer
+ *             4  u48  sequence number     10  u16  zero
  *            12  u32  magic "RMQE"
  *
- * The mark says what was durable before this batch was written. So whoever finds a batch, or only
- * its header, knows that everything before the mark may have been acknowledged.
+ * The mark is the position up to which the log was durable when this batch was written. An intact
+ * header therefore shows that everything before its mark may have been acknowledged.
  */
 export type BatchHeader = {
   readonly owner: number;
@@ -47,7 +47,10 @@ export type BatchHeader = {
   readonly first: Index;
   readonly hard: HardState;
   readonly nextSegment: number;
-  /** Everything before it is durable. A batch is written when that is so of all before it: so it is its place. */
+  /**
+   * Everything before this position is durable. A batch is written only after all earlier batches
+   * are durable, so this equals `position`.
+   */
   readonly mark: LogPosition;
   readonly previous: EntryId;
   readonly startsLog: boolean;
@@ -63,10 +66,10 @@ export function batchBytes(entries: readonly Entry[]): number {
   return Math.ceil(bytes / SECTOR_BYTES) * SECTOR_BYTES;
 }
 
-/** What follows neither from the entries nor from the place. */
+/** The header fields that cannot be derived from the entries or the position. */
 type NewHeader = Omit<BatchHeader, 'bytes' | 'count' | 'first' | 'mark'>;
 
-/** Fills `into` with the whole batch. @returns its checksum, which the next batch carries on. */
+/** Encodes a batch into `into`, and returns its checksum for the next batch's header. */
 export function encodeBatch(header: NewHeader, entries: readonly Entry[], into: Buffer): number {
   encodeHeader(header, entries, into);
   const offset = copyRecords(entries, into, HEADER_BYTES);
@@ -103,14 +106,16 @@ function encodeHeader(header: NewHeader, entries: readonly Entry[], into: Buffer
   writeU32(into, 4, checksumRange(into, 8, HEADER_BYTES));
 }
 
-/** Null if that is no header of a batch of `owner` written to exactly `place`. */
+/**
+ * Returns the header at `offset`, or null unless it is intact and has the given owner and position.
+ */
 export function decodeHeader(
   bytes: Buffer,
   offset: number,
   owner: number,
   position: LogPosition,
 ): BatchHeader | null {
-  // Cheapest first: this is asked of every sector when a log is searched for later batches.
+  // Check the magic first, because the search for later batches calls this for every sector.
   if (bytes.length - offset < HEADER_BYTES || readU32(bytes, offset) !== MAGIC) return null;
   if (readU32(bytes, offset + 4) !== checksumRange(bytes, offset + 8, offset + HEADER_BYTES))
     return null;
@@ -133,7 +138,7 @@ export function decodeHeader(
   };
 }
 
-/** Null if the batch is not complete, or not as it was written. */
+/** Returns the batch's checksum, or null if the batch is incomplete or corrupt. */
 export function verifyBatch(batch: Buffer): number | null {
   const end = batch.length - FOOTER_BYTES;
   const sum = checksumRange(batch, 0, end);
@@ -141,8 +146,8 @@ export function verifyBatch(batch: Buffer): number | null {
 }
 
 /**
- * How much of the end of batch number `sequence` the last bytes of `sector` show. One flipped bit
- * leaves a part, so a rotten batch does not pass for one that was never finished.
+ * Reports how much of the footer of batch `sequence` is at the end of `sector`. A single flipped
+ * bit still leaves a partial match, so a corrupt batch is not mistaken for an unfinished one.
  */
 export function matchFooter(sector: Buffer, sequence: number): 'whole' | 'part' | 'none' {
   const end = sector.length - FOOTER_BYTES;
@@ -152,7 +157,10 @@ export function matchFooter(sector: Buffer, sequence: number): 'whole' | 'part' 
   return hasSequence || hasMagic ? 'part' : 'none';
 }
 
-/** The records must follow each other, before any of them counts. @returns the configurations among them. */
+/**
+ * Verifies that a batch's records are consecutive and well formed, and returns the configuration
+ * entries among them.
+ */
 export function checkRecords(
   header: BatchHeader,
   batch: Buffer,
@@ -171,19 +179,19 @@ export function checkRecords(
       throw corruptLogError(
         path,
         header.position.offset + offset,
-        'the records of a batch do not fit together',
+        'a record in the batch has an invalid size, index or term',
       );
     }
     if (kind === 'config') {
       const configuration = decodeConfiguration(
         batch.subarray(offset + RECORD_HEADER_BYTES, offset + bytes),
       );
-      // none is ever stored that cannot be read
+      // Configurations are validated before they are stored, so an invalid one means corruption.
       if (typeof configuration === 'string') {
         throw corruptLogError(
           path,
           header.position.offset + offset,
-          `entry ${index} of the log is ${configuration}`,
+          `entry ${index} is invalid: ${configuration}`,
         );
       }
       configurations.push({ index, configuration });

@@ -3,18 +3,21 @@ import type { LogWrite } from '../../raft/output.ts';
 import type { EntryId, HardState } from '../../raft/types.ts';
 import { assert } from '../../util/assert.ts';
 
-/** What is to be stored, without whom to tell of it. */
+/** A write without its persist acknowledgement. */
 export type WalWrite = Omit<LogWrite, 'onPersisted'>;
 
-/** What a batch stores: the hard state as it then is, and one run of entries. */
+/** The content of a batch: the current hard state and a list of consecutive entries. */
 export type BatchContent = { readonly hard: HardState; readonly entries: readonly Entry[] };
 
-/** Several writes in one. With a `base` the log begins anew after it, and the entries follow it. */
+/**
+ * Several writes merged into one. If `base` is set, the log restarts after it with these entries.
+ */
 export type CoalescedWrite = BatchContent & { readonly base: EntryId | null };
 
 /**
- * What several writes come to when they become durable together; null if nothing. A later write replaces what an
- * earlier one put at or past its first entry, and one with a base all that any put.
+ * Merges writes that will be synced together, or returns null if there is nothing to store. A later
+ * write replaces earlier entries from its first index on, and a write with a `base` replaces all of
+ * them.
  */
 export function coalesce(
   writes: readonly WalWrite[],
@@ -26,7 +29,10 @@ export function coalesce(
   let changed = false;
   for (const write of writes) {
     if (write.hard !== null) {
-      assert(!regresses(hard, write.hard), `term and vote would go back from term ${hard.term}`);
+      assert(
+        !regresses(hard, write.hard),
+        `the write would revert the term or vote of term ${hard.term}`,
+      );
       hard = write.hard;
       changed = true;
     }
@@ -41,14 +47,14 @@ export function coalesce(
   return { hard, entries, base };
 }
 
-/** What comes of `run` when `added` is written after it. Mostly there is one of them, which stays as it is. */
+/** Writes `added` over the end of `entries`. Usually one list is empty, and nothing is copied. */
 function splice(entries: readonly Entry[], added: readonly Entry[]): readonly Entry[] {
   const [first] = added;
   const [oldest] = entries;
   if (first === undefined) return entries;
   if (oldest === undefined) return added;
   const kept = first.index - oldest.index;
-  assert(kept <= entries.length, `entry ${first.index} does not follow the write before it`);
+  assert(kept <= entries.length, `entry ${first.index} does not follow the previous write`);
   return kept <= 0 ? added : [...entries.slice(0, kept), ...added];
 }
 
@@ -67,9 +73,9 @@ function checkEntries(entries: readonly Entry[], hard: HardState, last: EntryId)
   for (let i = 1; i < entries.length; i += 1) {
     const entry = entries[i] as Entry;
     const follows = entry.index === previous.index + 1 && entry.term >= previous.term;
-    // words cost more than the check, so they are made only if it fails
+    // Build the message only on failure, because it costs more than the check.
     if (!follows) assert(false, `entry ${entry.index} does not follow entry ${previous.index}`);
     previous = entry;
   }
-  assert(previous.term <= hard.term, `entry ${previous.index} is of a term that is not stored yet`);
+  assert(previous.term <= hard.term, `entry ${previous.index} has a term above the stored term`);
 }

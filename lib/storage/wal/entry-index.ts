@@ -4,30 +4,33 @@ import type { EntryId, Index, Term } from '../../raft/types.ts';
 import { assert } from '../../util/assert.ts';
 import { HEADER_BYTES } from './batch.ts';
 
-/** Where entries that follow each other lie in one segment. */
+/** The location of consecutive entries within one segment. */
 export type Extent = {
   readonly segment: number;
   readonly offsets: Uint32Array;
   readonly end: number;
 };
 
-/** What the log has in one segment: consecutive entries, of which `first + i` begins at `offsets[i]`. */
+/**
+ * The live entries of one segment. They are consecutive, and entry `first + i` is at `offsets[i]`.
+ */
 type SegmentIndex = {
   readonly segment: number;
-  /** What its batches build on. */
+  /** The last entry of the log when this segment was started. */
   readonly previous: EntryId;
-  /** The lowest entry that one of its batches begins with. */
+  /** The lowest index that any batch in this segment starts with. */
   lowest: Index;
   first: Index;
   offsets: Uint32Array;
   count: number;
-  /** Where the last one ends. */
+  /** The offset just past the last entry. */
   end: number;
 };
 
 /**
- * Where each entry of the log lies on disk, and the term of each. Four to eight bytes an entry: a segment's
- * entries are consecutive, so only their offsets are kept.
+ * An in-memory index of each log entry's location on disk and its term. It takes four to eight
+ * bytes per entry, because the entries in a segment are consecutive and only their offsets are
+ * stored.
  */
 export class EntryIndex {
   #base: EntryId;
@@ -49,12 +52,14 @@ export class EntryIndex {
     return this.#last;
   }
 
-  /** Where each term begins; those of entries that were forgotten may be among them. */
+  /** The first index of each term. It may include terms whose entries have been compacted. */
   get terms(): readonly TermStart[] {
     return this.#terms;
   }
 
-  /** Takes note of the next batch, at `offset` of `segment`: its `count` entries replace `first` and all after it. */
+  /**
+   * Indexes the batch at `offset` in `segment`. Its `count` entries replace those from `first` on.
+   */
   add(segment: number, offset: number, batch: Buffer, first: Index, count: number): void {
     const last = this.#segments.at(-1) as SegmentIndex;
     const part = last.segment === segment ? last : this.#addSegment(segment);
@@ -98,7 +103,7 @@ export class EntryIndex {
 
   #truncate(from: Index): void {
     if (from > this.#last.index) return;
-    assert(from > this.#base.index, `entry ${from} is no longer in the log`);
+    assert(from > this.#base.index, `cannot replace entry ${from}: it has been compacted`);
     for (let i = this.#segments.length - 1; i >= 0; i -= 1) {
       const part = this.#segments[i] as SegmentIndex;
       const count = Math.max(0, from - part.first);
@@ -113,10 +118,11 @@ export class EntryIndex {
   }
 
   /**
-   * Forgets the segments before the latest one that the log can begin with, at or before `upTo`. No batch in that, or
-   * after it, may replace anything that lay there before it: else it could not be replayed without that.
+   * Drops as many leading segments as possible without dropping an entry after `upTo`. A segment
+   * can become the first only if no batch in it or after it replaces an entry from before it,
+   * because recovery could not replay that batch without the earlier segments.
    *
-   * @returns the first segment of the log, or null if it has not changed.
+   * @returns the ID of the new first segment, or null if nothing was dropped.
    */
   compact(upTo: Index): number | null {
     let lowest = Number.POSITIVE_INFINITY;
@@ -140,7 +146,7 @@ export class EntryIndex {
     return bytes;
   }
 
-  /** True if that is the entry at its index, or the place before the first one. */
+  /** Returns whether the log has an entry with this index and term. The base counts as an entry. */
   contains({ index, term }: EntryId): boolean {
     const isInRange = index >= this.#base.index && index <= this.#last.index;
     return isInRange && this.termBefore(index + 1) === term;
@@ -151,8 +157,8 @@ export class EntryIndex {
   }
 
   /**
-   * The offsets of `from` and of what follows it in the same segment and in so many `bytes`, and where the last
-   * of them ends at the latest. A copy: it stays right when the log is rewritten meanwhile.
+   * Locates entry `from` and the entries after it that are in the same segment and within `bytes`.
+   * The result is a copy, so it stays valid if the log is truncated during a read.
    */
   extent(from: Index, bytes: number): Extent {
     const part = this.#segments.find(({ first, count }) => first <= from && from < first + count);

@@ -1,11 +1,12 @@
 import { SECTOR_BYTES } from './segment.ts';
 
 /**
- * The pattern of sectors that nothing was written to yet.
+ * The pattern that fills the unwritten sectors of a segment.
  *
- * Each sector repeats one word of eight bytes that depends on the owner, the segment and the sector, and that
- * no payload holds but by a chance of 2^-64. So a blank word inside a batch is proof that the disk
- * did not get all of it, which zeros would not be: payloads are full of zeros.
+ * Each sector repeats an 8-byte word derived from the owner, the segment ID and the sector number.
+ * A payload is practically certain not to contain that word, so finding it inside a batch proves
+ * that the batch was not completely written. Zeros would prove nothing, because payloads are full
+ * of them.
  */
 export class FillPattern {
   readonly #seed: number;
@@ -46,7 +47,7 @@ export class FillPattern {
     return false;
   }
 
-  // Every byte has its high bit set: never zero, and never the letters that a batch begins with.
+  // Every byte has its high bit set, so it is never zero and never part of a batch's magic.
   #low(sector: number): number {
     return (mix(this.#seed ^ sector) | 0x80808080) >>> 0;
   }
@@ -56,7 +57,7 @@ export class FillPattern {
   }
 }
 
-/** The finishing steps of MurmurHash3: every bit of the input moves about half of the output. */
+/** The MurmurHash3 finalizer. Each input bit flips about half of the output bits. */
 function mix(value: number): number {
   let x = value | 0;
   x = Math.imul(x ^ (x >>> 16), 0x85ebca6b);

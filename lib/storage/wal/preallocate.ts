@@ -2,14 +2,14 @@ import { StorageError } from '../../util/errors.ts';
 import type { Timer } from '../fs/disk.ts';
 import type { SegmentFiles, WalSegment } from './segment-files.ts';
 
-/** Between two steps in the background: leaves most of the disk to the commits. */
+/** The pause between background writes, which leaves most of the disk's bandwidth to commits. */
 const PAUSE_MS = 20;
 
-/** The segment after the active one, made in the background, so that commits need not wait for it. */
+/** Preallocates the next segment in the background, so that commits do not have to wait for it. */
 export class PreallocatedSegment {
   readonly #files: SegmentFiles;
   readonly #timer: Timer;
-  /** Of null if it could not be made: until it is needed nothing depends on it. */
+  /** Resolves to null if preallocation failed. That is harmless until the segment is needed. */
   #segment: Promise<WalSegment | null> | null = null;
   #isUrgent = false;
   #endPause = (): void => {};
@@ -27,12 +27,13 @@ export class PreallocatedSegment {
       if (error instanceof StorageError) return null;
       throw error;
     });
-    this.#segment.catch(() => {}); // a bug is told to whoever takes the segment
+    this.#segment.catch(() => {}); // `take` rethrows unexpected errors.
   }
 
   /**
-   * Hands over segment `id`, waiting for it or making it if need be: what was wrong when it was made in advance
-   * may be over. One that is too small for an entry is thrown away and made anew.
+   * Returns segment `id`, waiting for preallocation to finish if necessary. The segment is created
+   * again if preallocation failed, since the cause may be gone, or if it is smaller than
+   * `bytesMin`.
    */
   async take(id: number, bytesMin: number, bytes: number): Promise<WalSegment> {
     this.start(id, Math.max(bytes, bytesMin));
@@ -47,13 +48,16 @@ export class PreallocatedSegment {
     if (segment !== null) await this.#files.remove(segment);
   }
 
-  /** The next start removes what was made in advance. */
+  /** Closes the preallocated segment. The next start removes the file. */
   async close(): Promise<void> {
     const segment = await this.#finishNow();
-    await segment?.file.close().catch(() => {}); // nothing was stored in it
+    await segment?.file.close().catch(() => {}); // It holds no data.
   }
 
-  /** The segment, which is whoever asks's own from now on, as soon as it can be had. */
+  /**
+   * Finishes preallocation without further pauses, and passes ownership of the segment to the
+   * caller.
+   */
   async #finishNow(): Promise<WalSegment | null> {
     this.#isUrgent = true;
     this.#endPause();

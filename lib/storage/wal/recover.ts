@@ -24,22 +24,21 @@ import { Wal, type WalOptions } from './wal.ts';
 
 export type RecoverOptions = WalOptions & {
   readonly owner: LogOwner;
-  /** Newest entries to hand over in memory: at most so many bytes of the log. */
+  /** The maximum size of the newest entries that are returned in memory. */
   readonly tailBytes: number;
-  /** Those that are there, newest first. The log may begin after one of them. */
+  /** The node's snapshots, newest first. The log may start after one of them. */
   readonly snapshots?: readonly SnapshotPosition[];
 };
 
 /**
- * Opens the log of a node, and repairs what a crash has left behind.
+ * Opens a node's log and repairs the effects of a crash.
  *
- * Only what provably was never acknowledged is dropped: the remains of one unfinished batch at the
- * end. All else that is not as it was written is refused, and then nothing is changed. That
- * includes a last batch that is complete but damaged and that no mark covers yet: it may have been
- * acknowledged, so it is not dropped, and the node does not start.
+ * Recovery drops only data that provably was never acknowledged: one unfinished batch at the end.
+ * On any other damage it fails without changing anything. That includes a last batch that is
+ * complete but corrupt, even if no mark covers it, because it may have been acknowledged.
  *
- * @throws {StorageError} CORRUPT, FOREIGN, TOO_NEW, FULL, IO.
- * @see docs/durability.md for the table of what is found, what is done and why that is safe.
+ * @throws {StorageError} CORRUPT, FOREIGN, TOO_NEW, FULL or IO.
+ * @see docs/durability.md for each case, the action taken and why it is safe.
  */
 export async function recoverLog(disk: Disk, options: RecoverOptions): Promise<RecoveredLog> {
   const files = new SegmentFiles(disk, ownerChecksum(options.owner));
@@ -47,9 +46,10 @@ export async function recoverLog(disk: Disk, options: RecoverOptions): Promise<R
     const inspection = await inspectWal(files, options.snapshots ?? []);
     const { names, scan, torn, snapshot, isReplaced, error } = inspection;
     if (error !== null) throw error;
-    assert(scan !== null, 'a log without a fault was read');
+    assert(scan !== null, 'the inspection returned neither a scan nor an error');
     const notes = [...(await repair(scan, torn)), ...(await removeUnusedSegments(files, names))];
-    // before the log is there: it would write a mark some time later, whatever became of its files
+    // Read before creating the Wal. If the read failed afterwards, its timer would still write a
+    // mark.
     const tail = isReplaced ? [] : await readTail(scan, options.tailBytes);
     const store = new Wal(scan, options);
     if (snapshot !== null && isReplaced) notes.push(await resetToSnapshot(store, scan, snapshot));
@@ -63,7 +63,7 @@ export async function recoverLog(disk: Disk, options: RecoverOptions): Promise<R
   }
 }
 
-/** A snapshot was received and is durable, but the process ended before the log made way for it. */
+/** Resets the log to a received snapshot that became durable just before the process exited. */
 async function resetToSnapshot(
   store: Wal,
   { hard, entryIndex }: LogScan,
@@ -71,18 +71,19 @@ async function resetToSnapshot(
 ): Promise<string> {
   const { index, term } = snapshot;
   const { last } = entryIndex;
-  // Whoever never heard of the snapshot's term has not voted in it either.
+  // If the node never saw the snapshot's term, it has not voted in that term.
   const newHard = term > hard.term ? { term, vote: null } : hard;
   await store.commit([{ hard: newHard, base: snapshot, entries: [] }]);
-  return `the log ended at entry ${last.index} of term ${last.term}, and a snapshot that was received takes its place: it begins anew after entry ${index} of term ${term}`;
+  return `replaced the log, which ended at entry ${last.index} of term ${last.term}, with a received snapshot; it now starts after entry ${index} of term ${term}`;
 }
 
 /**
- * Writes and syncs the last intact batch once more, and makes the space after it blank again. It is the only one
- * whose sync may have failed: the page cache may show it although the disk lost it.
+ * Rewrites and syncs the last intact batch, and overwrites a torn tail with the fill pattern. The
+ * last batch is the only one whose sync may have failed, in which case the page cache may still
+ * show data that the disk lost.
  */
 async function repair(scan: LogScan, torn: TornTail | null): Promise<string[]> {
-  assert(scan.lastBatch !== null, 'a log without a fault has a batch');
+  assert(scan.lastBatch !== null, 'an intact log must have at least one batch');
   const { segment, offset, bytes } = scan.lastBatch;
   segment.file.write(offset, [await segment.file.read(offset, bytes)]);
   const { owner, last: active } = scan.files;
@@ -93,21 +94,23 @@ async function repair(scan: LogScan, torn: TornTail | null): Promise<string[]> {
   if (active !== segment) await active.file.sync();
   if (torn === null) return [];
   return [
-    `${active.path} at offset ${scan.end}: dropped ${torn.bytes} bytes of an unfinished batch (${torn.why}); its sync cannot have returned, so nothing in it was acknowledged`,
+    `${active.path} at offset ${scan.end}: dropped ${torn.bytes} bytes of an unfinished batch ` +
+      `(${torn.why}); its sync never completed, so nothing in it was acknowledged`,
   ];
 }
 
-/** Removes segments that are not in use, or not any more; makes the names of the others durable for certain. */
+/** Removes unused and obsolete segments, and syncs the directory. */
 async function removeUnusedSegments(
   { disk, segments }: SegmentFiles,
   { ids, temporary, unknown }: LogListing,
 ): Promise<string[]> {
-  // left behind when the log began anew, or made in advance
+  // These were preallocated, or made obsolete by a log reset.
   const unused = ids.filter((id) => segments.every((segment) => segment.id !== id));
   for (const name of [...temporary, ...unused.map(segmentName)]) await disk.remove(name);
-  // Also for the names that are there: the process that made them may have ended before its sync.
+  // Sync even if nothing was removed: the previous process may have exited before syncing its
+  // files.
   await disk.syncDirectory();
-  return unknown.map((name) => `${disk.path}/${name}: not a file of this program, left alone`);
+  return unknown.map((name) => `${disk.path}/${name}: ignored because it is not a raftmq file`);
 }
 
 async function readTail(scan: LogScan, bytesMax: number): Promise<Entry[]> {
@@ -121,28 +124,31 @@ async function readTail(scan: LogScan, bytesMax: number): Promise<Entry[]> {
   return tail;
 }
 
-/** The same entries without the bytes that lay between them: they stay in memory for long. */
+/**
+ * Copies entries into a tight buffer, so that caching them does not retain the padding between
+ * batches.
+ */
 function copyCompactly(entries: readonly Entry[]): readonly Entry[] {
   const run = Buffer.allocUnsafeSlow(recordBytes(entries));
   copyRecords(entries, run, 0);
   return decodeEntries(run, 0, entries.length);
 }
 
-/** What lies in the directory of a log. */
+/** The files in a WAL directory, by kind. */
 export type LogListing = Awaited<ReturnType<typeof listLogFiles>>;
 
-/** What a log must know of a snapshot. */
+/** The facts about a snapshot that log recovery needs. */
 export type SnapshotPosition = EntryId & {
-  /** It came from another server, so the log may never have held what it stands for. */
+  /** True if the snapshot came from another node, so this log may never have held its entries. */
   readonly isReceived: boolean;
-  /** Its content is known not to be what was written. */
+  /** True if the content is known to be corrupt. */
   readonly isDamaged: boolean;
 };
 
 type SnapshotMatch = {
-  /** The snapshot that the log goes on from; null if it begins with the first entry. */
+  /** The snapshot that the log continues from, or null if there is none. */
   readonly snapshot: EntryId | null;
-  /** That snapshot takes the place of the whole log, which then begins anew after it. */
+  /** True if the snapshot replaces the whole log, which must restart after it. */
   readonly isReplaced: boolean;
 };
 
@@ -155,12 +161,15 @@ export async function listLogFiles(disk: Disk) {
 }
 
 /**
- * The verdict of recovery. Changes nothing. @param snapshots newest first.
- * @returns also what can be read, and what follows the end and would be dropped.
+ * Decides how the log would be recovered, without changing anything.
+ *
+ * @param snapshots the node's snapshots, newest first.
+ * @returns the readable part of the log, the torn tail to drop, and any error that prevents
+ * recovery.
  */
 export async function inspectWal(files: SegmentFiles, snapshots: readonly SnapshotPosition[]) {
   const names = await listLogFiles(files.disk);
-  assert(names.ids.length > 0, 'who looks at a log has seen that there is one');
+  assert(names.ids.length > 0, 'cannot inspect a log that has no segments');
   let { scan, error }: ScanResult = { scan: null, error: null };
   let torn: TornTail | null = null;
   let match: SnapshotMatch = { snapshot: null, isReplaced: false };
@@ -180,8 +189,9 @@ export async function inspectWal(files: SegmentFiles, snapshots: readonly Snapsh
 }
 
 /**
- * Finds the newest snapshot that the log goes on from, or that takes its place. Refuses a log that has lost
- * something: its beginning without a snapshot that stands for it, or what a snapshot was taken of.
+ * Finds the newest snapshot that the log continues from or that replaces the log. Throws if the log
+ * has lost entries: either its start with no snapshot to cover it, or the entry of a local
+ * snapshot.
  */
 function matchSnapshot(
   { entryIndex, files }: LogScan,
@@ -192,16 +202,16 @@ function matchSnapshot(
     if (index < base.index) break;
     const snapshot = { index, term };
     if (entryIndex.contains(snapshot)) return { snapshot, isReplaced: false };
-    // It is of what this log held, so a log that does not has lost it.
+    // A local snapshot was taken from entries in this log, so the log has lost them.
     if (!isReceived) throw lostEntriesError(files.last.path, last, snapshot);
-    // One that was received may be of entries that never came here. A damaged one never came itself.
+    // A received snapshot may cover entries that this log never had. Ignore it if it is damaged.
     if (!isDamaged) return { snapshot, isReplaced: true };
   }
   if (base.index === 0) return { snapshot: null, isReplaced: false };
   throw corruptLogError(
     (files.segments[0] as WalSegment).path,
     0,
-    `the log begins after entry ${base.index}, and no snapshot stands for what came before`,
+    `the log starts after entry ${base.index}, but no snapshot covers the earlier entries`,
   );
 }
 
@@ -209,11 +219,13 @@ function lostEntriesError(path: string, last: EntryId, { index, term }: EntryId)
   const detail =
     index > last.index
       ? `the log ends at entry ${last.index}, although this node took a snapshot at ${index}`
-      : `entry ${index} is not of term ${term}, although this node took a snapshot of it`;
+      : `entry ${index} does not have term ${term}, although this node took a snapshot at that entry`;
   return corruptLogError(path, 0, detail);
 }
 
-/** The segment that a log begins with: the last one that says so, or the oldest that there is. */
+/**
+ * Returns the ID of the last segment whose first batch starts the log, or else the oldest segment.
+ */
 async function findFirstSegment(files: SegmentFiles, ids: readonly number[]): Promise<number> {
   for (const id of [...ids].reverse()) {
     const begins = await withFile(files.disk, segmentName(id), async (file) => {

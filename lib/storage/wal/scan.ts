@@ -9,14 +9,14 @@ import type { SegmentFiles, WalSegment } from './segment-files.ts';
 import { SegmentWriter } from './segment-writer.ts';
 
 export type ScanResult = {
-  /** What the intact part holds; null if there is no intact first batch. */
+  /** The intact part of the log, or null if even the first batch is not intact. */
   readonly scan: LogScan | null;
   readonly error: StorageError | null;
 };
 
 export type ReplayedBatch = {
   readonly header: BatchHeader;
-  /** The whole batch; a view that is valid until the next one. */
+  /** The whole batch. The buffer is reused for the next batch. */
   readonly bytes: Buffer;
   readonly segment: WalSegment;
   readonly isMark: boolean;
@@ -25,13 +25,13 @@ export type ReplayedBatch = {
 type BatchVisitor = (batch: ReplayedBatch) => Promise<boolean>;
 
 /**
- * Reads a log from its first batch on, each segment from front to back, and replays it: a batch
- * replaces the entries from its first one on. Changes nothing on disk.
+ * Reads a log sequentially and replays its batches, each of which replaces the entries from its
+ * first index on. It does not write to the disk.
  *
- * @param first id of the oldest segment.
- * @param watch is shown each batch, and waited for; the log ends for it where it returns false.
- * @returns with the fault CORRUPT if an intact batch contradicts what comes before it, or a segment
- *   is missing or has a damaged header; FOREIGN, TOO_NEW, IO.
+ * @param first the ID of the oldest segment.
+ * @param visit called and awaited for each batch. The scan stops if it returns false.
+ * @returns the scan and any error. The error is CORRUPT if an intact batch contradicts earlier
+ * ones, or if a segment is missing or has a corrupt header. It can also be FOREIGN, TOO_NEW or IO.
  */
 export async function scanLog(
   files: SegmentFiles,
@@ -69,7 +69,7 @@ async function readBatches(
   while (scan.end < segment.bytes && scan.nextSegment === 0) {
     const offset = scan.end;
     const place = { segment: segment.id, offset };
-    // to wait for what was read costs more than to look at it
+    // Avoid `await` when the bytes are already buffered, because it costs more than decoding them.
     const sector = buffer.at(offset, SECTOR_BYTES) ?? (await buffer.read(offset, SECTOR_BYTES));
     const header = decodeHeader(sector, 0, scan.files.owner, place);
     if (header === null) return;
@@ -85,7 +85,7 @@ async function readBatches(
   }
 }
 
-/** A part of a file in memory that moves forward as it is read: few system calls, and always the same memory. */
+/** A reusable read-ahead buffer that moves forward through a file, to minimize system calls. */
 class ReadBuffer {
   #memory = Buffer.allocUnsafeSlow(1024 * 1024);
   #file: DiskFile | null = null;
@@ -98,7 +98,7 @@ class ReadBuffer {
     this.#bytes = this.#memory.subarray(0, 0);
   }
 
-  /** A view, valid until the next reading; null if these bytes are yet to be read. */
+  /** Returns a slice that is valid until the next `read`, or null if the bytes are not buffered. */
   at(offset: number, length: number): Buffer | null {
     const inside = offset - this.#start;
     return inside + length > this.#bytes.length
@@ -106,7 +106,7 @@ class ReadBuffer {
       : this.#bytes.subarray(inside, inside + length);
   }
 
-  /** Fewer than `length` if the file ends before. */
+  /** Refills the buffer from `offset`. Returns fewer than `length` bytes at the end of the file. */
   async read(offset: number, length: number): Promise<Buffer> {
     if (length > this.#memory.length) this.#memory = Buffer.allocUnsafeSlow(length);
     const file = this.#file as DiskFile;
@@ -136,27 +136,32 @@ function findHeaderProblem({
   return null;
 }
 
-/** What a log holds from its first batch up to the first place where no intact batch follows. */
+/**
+ * The state of a log after replaying its batches, up to the first position without an intact batch.
+ */
 export class LogScan extends SegmentWriter {
-  /** The entries that carry a configuration, rising by index. */
+  /** The configuration entries, in index order. */
   readonly configurations: ConfigurationAt[] = [];
-  /** How many batches say nothing new. */
+  /** The number of batches with no entries and no change to the hard state. */
   emptyBatches = 0;
   lastBatch: {
     readonly segment: WalSegment;
     readonly offset: number;
     readonly bytes: number;
   } | null = null;
-  /** Id of the segment that continues the log, or 0 if it ends here. */
+  /** The ID of the segment that continues the log, or 0 if the log ends in this one. */
   nextSegment = 0;
 
-  /** The header is intact and was written to this very place: anything odd is not a torn write. */
+  /**
+   * Validates a header that has the right checksum and position. A torn write cannot produce such a
+   * header with wrong fields, so any inconsistency is corruption.
+   */
   check(header: BatchHeader): void {
     const { position, bytes, sequence, previousChecksum } = header;
     const { offset } = position;
     const { path, bytes: bytesMax } = this.segment;
     if (bytes < SECTOR_BYTES || bytes > bytesMax - offset || bytes % SECTOR_BYTES !== 0) {
-      throw corruptLogError(path, offset, `a batch claims ${bytes} bytes, which cannot be`);
+      throw corruptLogError(path, offset, `a batch has an invalid size of ${bytes} bytes`);
     }
     const problem = findHeaderProblem(header);
     if (problem !== null) throw corruptLogError(path, offset, problem);
@@ -166,9 +171,11 @@ export class LogScan extends SegmentWriter {
   }
 
   /**
-   * Segments that are not needed any more are removed one by one, the oldest first. Where a crash came
-   * in between, the first that is left may replace entries of those that are gone (`Positions.compact`): then
-   * what it carries was to go as well, a snapshot stands for it, and the log begins behind it.
+   * Replays an intact batch.
+   *
+   * Compaction removes segments one at a time, oldest first. After a crash in the middle, the first
+   * remaining segment may replace entries of a removed one (see `EntryIndex.compact`). That segment
+   * was about to be removed too, and a snapshot covers it, so the log starts after such a batch.
    */
   add(header: BatchHeader, bytes: Buffer, checksum: number): void {
     const { segment } = this;

@@ -23,22 +23,24 @@ export type WalSegment = {
   readonly path: string;
 };
 
-/** Written and synced at a time, so that the syncs of commits never wait behind much. */
+/**
+ * A new segment is filled and synced in steps of this size, so that commits never wait behind much.
+ */
 const STEP_BYTES = 512 * 1024;
 
 export type CreateSegmentOptions = {
-  /** The first batch, where the log begins with this segment. */
+  /** The first batch, if the log starts with this segment. */
   readonly firstBatch?: Buffer;
-  /** Waited for between two steps; default not at all. */
+  /** Awaited between steps. By default there is no pause. */
   readonly pause?: () => Promise<void>;
 };
 
-/** The files of one log in their directory, and whose they are. Whoever makes one closes it. */
+/** The segment files of one log. The code that creates an instance must close it. */
 export class SegmentFiles {
   readonly disk: Disk;
-  /** What `ownerCheck` says of the owner. */
+  /** The result of `ownerChecksum` for the node that owns the log. */
   readonly owner: number;
-  /** What is open of the log, the oldest first. */
+  /** The open segments, oldest first. */
   readonly segments: WalSegment[] = [];
   readonly #reads = new Set<Promise<unknown>>();
   #removed: Promise<void> = Promise.resolve();
@@ -56,14 +58,14 @@ export class SegmentFiles {
     return `${this.disk.path}/${segmentName(id)}`;
   }
 
-  /** Opens the segment that the log begins with, or goes on in. */
+  /** Opens the first segment of the log, or the one that follows the last open segment. */
   async openNext(id: number): Promise<WalSegment> {
     const [name, path, previous] = [segmentName(id), this.pathOf(id), this.segments.at(-1)];
     if (previous !== undefined && !(await this.disk.list()).includes(name)) {
       throw corruptLogError(
         path,
         0,
-        `the file is missing, although ${previous.path} goes on in it`,
+        `the file is missing, although ${previous.path} continues in it`,
       );
     }
     const file = await this.disk.open(name);
@@ -80,8 +82,8 @@ export class SegmentFiles {
   }
 
   /**
-   * Makes a new segment of at least `bytesMin`, blank and durable. It gets its name only when it is complete, so a
-   * crash on the way leaves a temporary file and nothing else.
+   * Creates a durable segment of at least `bytesMin`, filled with the fill pattern. The file is
+   * renamed only when it is complete, so a crash leaves at most a temporary file.
    */
   async create(
     id: number,
@@ -91,7 +93,7 @@ export class SegmentFiles {
     const bytes = Math.max(SEGMENT_BYTES_MIN, Math.ceil(bytesMin / SECTOR_BYTES) * SECTOR_BYTES);
     assert(
       bytes <= SEGMENT_BYTES_MAX,
-      `a segment of ${bytes} bytes is larger than positions reach`,
+      `segment size ${bytes} exceeds the maximum of ${SEGMENT_BYTES_MAX} bytes`,
     );
     let name = temporaryName(id);
     const file = await this.disk.create(name);
@@ -102,12 +104,12 @@ export class SegmentFiles {
         await file.sync();
       }
       const exists = (await this.disk.list()).includes(segmentName(id));
-      assert(!exists, `segment ${id} exists, a new one would replace what is stored in it`);
+      assert(!exists, `cannot create segment ${id}: it already exists`);
       await this.disk.rename(name, segmentName(id));
       name = segmentName(id);
       await this.disk.syncDirectory();
     } catch (error) {
-      // The reason is told, whatever else fails with it, and recovery removes temporary files.
+      // Report the original error. Recovery removes the temporary file if this cleanup fails.
       await file.close().catch(() => {});
       await this.disk.remove(name).catch(() => {});
       throw error;
@@ -127,7 +129,10 @@ export class SegmentFiles {
     }
   }
 
-  /** Entries from `from` on, about `bytes` of them; the first is read whole even if it is larger. */
+  /**
+   * Reads about `bytes` of entries, starting at `from`. The first entry is read whole even if it is
+   * larger.
+   */
   async read(entryIndex: EntryIndex, from: Index, bytes: number): Promise<readonly Entry[]> {
     const extent = entryIndex.extent(from, bytes);
     const segment = this.segments.find(({ id }) => id === extent.segment) as WalSegment;
@@ -141,8 +146,8 @@ export class SegmentFiles {
   }
 
   /**
-   * Removes the segments before `id`, in which nobody looks for anything from now on. Each is gone for
-   * good before the next one is touched: what is left of the log must have no gap.
+   * Removes the segments before `id`. The caller must not start new reads in them. Each removal is
+   * synced before the next one, so that a crash cannot leave a gap in the log.
    */
   removeBefore(id: number): Promise<void> {
     const previous = this.#removed.catch(() => {});
@@ -165,7 +170,7 @@ export class SegmentFiles {
   }
 
   async close(): Promise<void> {
-    // how it ends is told to who asked for it
+    // The caller of `removeBefore` gets any error.
     await this.#removed.catch(() => {});
     for (const { file } of this.segments.splice(0)) await file.close();
   }
@@ -173,7 +178,7 @@ export class SegmentFiles {
 
 const READ_BYTES = 1024 * 1024;
 
-/** Reads the entries `from` to `to` of a log, a stretch at a time. */
+/** Reads the entries `from` to `to`, inclusive, one extent at a time. */
 export async function* readEntries(
   { entryIndex, files }: { readonly entryIndex: EntryIndex; readonly files: SegmentFiles },
   from: Index,
@@ -204,7 +209,7 @@ async function readExtent(
       throw corruptLogError(
         path,
         offset,
-        `entry ${entry.index} lies where ${expectedIndex} was stored`,
+        `expected entry ${expectedIndex}, but found entry ${entry.index}`,
       );
     }
     entries.push(entry);

@@ -14,12 +14,12 @@ import {
 } from './segment.ts';
 import { SegmentFiles, type WalSegment } from './segment-files.ts';
 
-/** Small, so that a node is up at once; each segment after it is larger, up to the full size. */
+/** The first segment is small, so that a node starts quickly. Later ones grow to the full size. */
 const FIRST_SEGMENT_BYTES = 1024 * 1024;
-/** Kept from one batch to the next; larger batches get a buffer of their own. */
+/** The maximum size of the reusable write buffer. A larger batch gets a buffer of its own. */
 const BUFFER_BYTES_MAX = 8 * 1024 * 1024;
 
-/** A batch as it lies on the disk. Its bytes are valid until the next one is written or read. */
+/** A batch as it is stored on disk. `bytes` is valid until the next batch is written or read. */
 export type EncodedBatch = {
   readonly hard: HardState;
   readonly first: number;
@@ -28,18 +28,24 @@ export type EncodedBatch = {
   readonly checksum: number;
 };
 
-/** What the batches of a log come to, whether they are read or written: each adds to it once it is durable. */
+/**
+ * Appends batches to the log and tracks the resulting state. Recovery builds the same state from
+ * the batches that it reads (`LogScan`). A batch counts only once it is durable.
+ */
 export class SegmentWriter {
   readonly files: SegmentFiles;
   entryIndex = new EntryIndex(ORIGIN, 0);
   hard: HardState = { term: 0, vote: null };
-  /** Number of the last batch, counted from 1. */
+  /** The sequence number of the last batch. Numbering starts at 1. */
   sequence = 0;
-  /** Of the last batch. */
+  /** The checksum of the last batch. */
   checksum = 0;
-  /** The last batch says nothing new, but that all before it is durable. */
+  /**
+   * True if the last batch is only a mark: it has no data, and shows that all earlier ones are
+   * durable.
+   */
   hasMark = false;
-  /** Where the next batch goes. */
+  /** The offset of the next batch in the active segment. */
   end = FIRST_BATCH_OFFSET;
   #buffer = Buffer.allocUnsafeSlow(0);
 
@@ -47,17 +53,23 @@ export class SegmentWriter {
     this.files = files;
   }
 
-  /** Where the log ends: the last one that is open. */
+  /** The active segment, in which the log ends. */
   get segment(): WalSegment {
     return this.files.last;
   }
 
-  /** True if the batch fits into the segment, and after it the one that ends the segment. */
+  /**
+   * Returns whether the batch fits in the active segment, leaving a sector for the closing batch.
+   */
   fits({ entries }: BatchContent): boolean {
     return this.end + batchBytes(entries) + SECTOR_BYTES <= this.segment.bytes;
   }
 
-  /** Hands a batch to the operating system. @param next id of the next segment, if this batch ends this one. */
+  /**
+   * Writes a batch without syncing it.
+   *
+   * @param nextSegment the ID of the next segment, if this batch closes the active one.
+   */
   write({ hard, entries }: BatchContent, nextSegment = 0): EncodedBatch {
     const bytes = this.#reserve(batchBytes(entries));
     const position = { segment: this.segment.id, offset: this.end };
@@ -67,7 +79,7 @@ export class SegmentWriter {
     return { hard, first: entries[0]?.index ?? 0, count: entries.length, bytes, checksum };
   }
 
-  /** The batch is durable. */
+  /** Updates the state with a batch that is durable. */
   recordDurable({ hard, first, count, bytes, checksum }: EncodedBatch): void {
     this.entryIndex.add(this.segment.id, this.end, bytes, first, count);
     this.hasMark = count === 0 && hard.term === this.hard.term && hard.vote === this.hard.vote;
@@ -78,8 +90,8 @@ export class SegmentWriter {
   }
 
   /**
-   * Goes on in a new segment, with which the log begins after `base`: its first batch says so, and is in it
-   * before it has its name.
+   * Starts the log after `base` in a new segment. The segment's first batch has the `startsLog`
+   * flag and is synced before the file gets its final name.
    */
   async startLog(segmentBytes: number, hard: HardState, base: EntryId): Promise<void> {
     const id = (this.files.segments.at(-1)?.id ?? 0) + 1;
@@ -125,7 +137,9 @@ export class SegmentWriter {
   }
 }
 
-/** Makes the log of a node that never stored anything, over what a start has left behind that was cut short. */
+/**
+ * Creates an empty log for a new node, after removing anything left by an interrupted first start.
+ */
 export async function createLog(
   disk: Disk,
   owner: LogOwner,

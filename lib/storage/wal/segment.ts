@@ -3,51 +3,54 @@ import { checksum } from '../../util/checksum.ts';
 import { StorageError } from '../../util/errors.ts';
 
 /**
- * The file format of the write-ahead log, outer part: one segment is one file.
+ * The format of a segment file of the write-ahead log.
  *
- *     sector 0     header, below; the rest of the sector is zero
- *     sector 1 …   batches (batch.ts), each beginning at a sector and following the one before it
- *     then         blank sectors (blank.ts), which nothing has been written to yet
+ *     sector 0     the header, see below, padded with zeros
+ *     sector 1 …   batches (batch.ts), each starting at the sector after the previous one
+ *     the rest     unwritten sectors, which hold the fill pattern (fill-pattern.ts)
  *
- *     offset  0  u32  magic "RMQS"       4  u32  CRC-32 of the rest of the sector
- *             8  u32  format (1)        12  u32  owner
- *            16  u48  segment id        22  u48  bytes of the whole file
+ *     header  0  u32  magic "RMQS"       4  u32  CRC-32 of the rest of the sector
+ *             8  u32  format (1)        12  u32  owner checksum
+ *            16  u48  segment ID        22  u48  file size
  *
- * All numbers are little-endian. A segment has its full size, and is blank and synced, before its
- * first batch is written, so that a later sync has data to write but no size or block to record.
+ * All numbers are little-endian. A segment is filled to its full size and synced before it is used,
+ * so that later syncs write only data and no file system metadata.
  */
 export const SECTOR_BYTES = 512;
 export const FIRST_BATCH_OFFSET = SECTOR_BYTES;
 export const FORMAT = 1;
 const MAGIC = 0x53514d52;
 
-/** Room for the header, a first batch, another one, and the batch that ends the segment. */
+/** Enough for the header, a first batch, one more batch, and the batch that closes the segment. */
 export const SEGMENT_BYTES_MIN = 4 * SECTOR_BYTES;
-/** Positions are kept in 32 bits. */
+/** The entry index stores offsets in 32 bits. */
 export const SEGMENT_BYTES_MAX = 2 ** 32 - SECTOR_BYTES;
 
-/** Each segment is up to so many times the one before it, until they have their full size. */
+/** Each segment is this many times larger than the previous one, up to the configured size. */
 const GROWTH = 4;
 
 export function nextSegmentBytes(bytes: number, full: number): number {
   return Math.min(full, bytes * GROWTH);
 }
 
-/** A place in the log on disk. Segment ids rise, so places have an order. */
+/** A position in the log on disk. Segment IDs increase, so positions are ordered. */
 export type LogPosition = { readonly segment: number; readonly offset: number };
 
 export function isBefore(a: LogPosition, b: LogPosition): boolean {
   return a.segment < b.segment || (a.segment === b.segment && a.offset < b.offset);
 }
 
-/** Whose log this is. A new incarnation of a node begins a new log. */
+/** The node that owns a log. Each incarnation of a node has its own log. */
 export type LogOwner = {
   readonly cluster: string;
   readonly node: NodeId;
   readonly incarnation: number;
 };
 
-/** Stands for the owner in every header, so that files cannot change hands unnoticed. */
+/**
+ * Returns the checksum that identifies the owner in every header, so that foreign files are
+ * detected.
+ */
 export function ownerChecksum({ cluster, node, incarnation }: LogOwner): number {
   return checksum(Buffer.from(JSON.stringify([cluster, node, incarnation])));
 }
@@ -63,7 +66,9 @@ export function segmentId(name: string): number | null {
   return digits === undefined ? null : Number.parseInt(digits, 16);
 }
 
-/** Name of a segment while it is being prepared: it holds nothing that anyone relies on. */
+/**
+ * Returns the name of a segment that is still being created. Such a file is always safe to remove.
+ */
 export function temporaryName(id: number): string {
   return `${segmentName(id)}.tmp`;
 }
@@ -88,7 +93,12 @@ export function readOwnerChecksum(sector: Buffer): number | null {
   return isHeader ? sector.readUInt32LE(12) : null;
 }
 
-/** Refuses the file at `path` if its first sector is not what it must be. @param size as the file system tells it. */
+/**
+ * Validates the first sector of a segment file.
+ *
+ * @param size the actual size of the file.
+ * @throws {StorageError} CORRUPT, TOO_NEW or FOREIGN.
+ */
 export function checkSegmentHeader(
   sector: Buffer,
   size: number,
@@ -98,36 +108,42 @@ export function checkSegmentHeader(
     sector.length === SECTOR_BYTES &&
     sector.readUInt32LE(0) === MAGIC &&
     sector.readUInt32LE(4) === checksum(sector.subarray(8));
-  if (!intact) throw corruptLogError(path, 0, 'the header of the segment is damaged');
+  if (!intact) throw corruptLogError(path, 0, 'the segment header is damaged');
 
   const format = sector.readUInt32LE(8);
   if (format > FORMAT) {
     throw new StorageError(
       'TOO_NEW',
-      `${path} has format ${format}, this program knows ${FORMAT}: start the version that wrote it, or a newer one`,
+      `${path} has format ${format}, but this version of raftmq supports at most ${FORMAT}: ` +
+        'use the version that wrote it, or a newer one',
     );
   }
   if (sector.readUInt32LE(12) !== owner) {
     throw new StorageError(
       'FOREIGN',
-      `${path} belongs to the log of another node: put back the files of this node's own directory`,
+      `${path} belongs to the log of another node: restore this node's own files`,
     );
   }
   const headerId = sector.readUIntLE(16, 6);
   if (headerId !== id)
-    throw corruptLogError(path, 0, `its header says segment ${headerId}, its name ${id}`);
+    throw corruptLogError(
+      path,
+      0,
+      `the header has segment ID ${headerId}, but the file name has ${id}`,
+    );
   const bytes = sector.readUIntLE(22, 6);
   if (bytes === size) return;
-  throw corruptLogError(path, size, `the file has ${size} bytes, it was made with ${bytes}`);
+  throw corruptLogError(path, size, `the file has ${size} bytes, but was created with ${bytes}`);
 }
 
-/** Says that bytes which may have been acknowledged cannot be read back. */
+/** Returns the error for log data that cannot be read back and may have been acknowledged. */
 export function corruptLogError(path: string, offset: number, detail: string): StorageError {
   return new StorageError(
     'CORRUPT',
-    `${path} at offset ${offset}: ${detail}. Acknowledged entries may be in it, so nothing was changed. ${REMEDY}`,
+    `${path} at offset ${offset}: ${detail}. Acknowledged entries may be affected, so nothing was changed. ${REMEDY}`,
   );
 }
 
 const REMEDY =
-  'Restore this data directory from a copy of the same disk, or retire this node and bring in a new one under another id; do not delete or edit the file.';
+  'Restore this data directory from a copy of the same disk, or remove this node and add a new one ' +
+  'with a different ID. Do not delete or edit the file.';

@@ -12,22 +12,25 @@ import {
   segmentName,
 } from './segment.ts';
 
-/** What is left of a batch that never became durable: `bytes` from the end of the log on. */
+/**
+ * An unfinished batch after the end of the log: its size, and the evidence that it never became
+ * durable. `raftmq log --json` prints these fields.
+ */
 export type TornTail = { readonly bytes: number; readonly why: string };
 
 const CHUNK_BYTES = 1024 * 1024;
 
 /**
- * Looks at what follows the last intact batch, and decides whether it may be dropped.
+ * Examines the data after the last intact batch, and decides whether it is safe to drop.
  *
- * A sync covers one batch, and a batch is begun only when the one before it is durable. So all that a crash can
- * leave behind the last intact batch is a part of one batch that nobody was told about. It is
- * that if nothing was begun after it, and if it is visibly incomplete: a word of it is still
- * blank, or its end is not there. Anything else was complete once and has changed since.
+ * Each sync covers one batch, and a batch is written only after the previous one is durable. A
+ * crash can therefore leave at most part of one unacknowledged batch. The data is such a torn tail
+ * if no later batch exists and it is visibly incomplete: it still contains the fill pattern, or its
+ * footer is missing. Anything else was once complete and has been corrupted since.
  *
- * @param laterIds segments after the one where the log ends.
- * @returns null if nothing follows.
- * @throws {StorageError} CORRUPT if what follows may have been acknowledged.
+ * @param laterIds the segments after the one in which the log ends.
+ * @returns null if nothing follows the last intact batch.
+ * @throws {StorageError} CORRUPT if the data may have been acknowledged.
  */
 export async function findTornTail(
   scan: LogScan,
@@ -51,9 +54,7 @@ export async function findTornTail(
   const tail = await segment.file.read(scan.end, bytes);
   const why = findProofOfTear(tail, owner, end, scan.sequence + 1);
   if (why === null) {
-    throw corruptError(
-      'the last batch is complete but damaged, and no later one tells whether it was acknowledged',
-    );
+    throw corruptError('the last batch is complete but damaged, and it may have been acknowledged');
   }
   return { bytes, why };
 }
@@ -62,7 +63,10 @@ function describeLostBatch(path: string, later: LogPosition): string {
   return `no intact batch, although the batch at offset ${later.offset} of ${path} was written after it`;
 }
 
-/** Why the batch that began at `place` cannot have become durable, or null if it may have. */
+/**
+ * Returns the reason why the batch at `position` cannot have become durable, or null if it may
+ * have.
+ */
 function findProofOfTear(
   tail: Buffer,
   owner: number,
@@ -71,32 +75,35 @@ function findProofOfTear(
 ): string | null {
   const pattern = new FillPattern(owner, position.segment);
   const unwritten = pattern.findUnwrittenSectors(tail, position.offset);
-  if (unwritten[0]) return 'its beginning was never written';
+  if (unwritten[0]) return 'its first sector was never written';
 
   const header = decodeHeader(tail, 0, owner, position);
   if (header !== null) {
-    // More than this batch: another one was begun, so this one was durable.
+    // Data after this batch means that another one was started, so this one was durable.
     if (header.bytes < tail.length) return null;
-    if (header.bytes > tail.length) return 'its end was never written';
-    if (pattern.hasWord(tail, position.offset)) return 'a part of it was never written';
-    return matchFooter(tail, sequence) === 'none' ? 'it has no end' : null;
+    if (header.bytes > tail.length) return 'its last sectors were never written';
+    if (pattern.hasWord(tail, position.offset)) return 'part of it was never written';
+    return matchFooter(tail, sequence) === 'none' ? 'it has no footer' : null;
   }
 
   for (let at = 0; at < tail.length && !unwritten[at / SECTOR_BYTES]; at += SECTOR_BYTES) {
     const upTo = tail.subarray(0, at + SECTOR_BYTES);
     if (matchFooter(upTo, sequence) !== 'whole') continue;
-    return pattern.hasWord(upTo, position.offset) ? 'a part of it was never written' : null;
+    return pattern.hasWord(upTo, position.offset) ? 'part of it was never written' : null;
   }
-  return 'it has neither a beginning nor an end';
+  return 'it has neither a header nor a footer';
 }
 
-/** Finds where the last sector ends that is not blank, and a batch that was begun when `from` was durable. */
+/**
+ * Finds the end of the last written sector, and any batch that was written after `from` became
+ * durable.
+ */
 async function searchSegment(file: DiskFile, owner: number, segment: number, from: LogPosition) {
   const pattern = new FillPattern(owner, segment);
   const start = segment === from.segment ? from.offset : FIRST_BATCH_OFFSET;
   const size = Math.floor((await file.size()) / SECTOR_BYTES) * SECTOR_BYTES;
   let writtenTo = start;
-  // new memory for each part would cost more than the search
+  // Reuse the buffers, because allocating per chunk would cost more than the search.
   const chunkBytes = Math.max(0, Math.min(CHUNK_BYTES, size - start));
   const readBuffer = Buffer.allocUnsafeSlow(chunkBytes);
   const patternBuffer = new ArrayBuffer(chunkBytes);

@@ -11,35 +11,46 @@ import { FIRST_BATCH_OFFSET, nextSegmentBytes, SECTOR_BYTES } from './segment.ts
 import type { EncodedBatch, SegmentWriter } from './segment-writer.ts';
 
 export type WalOptions = {
-  /** Full size of a segment; the first ones of a log are smaller. An entry may be larger. */
+  /**
+   * The full size of a segment. The first segments are smaller, and one with a huge entry is
+   * larger.
+   */
   readonly segmentBytes: number;
   readonly timer: Timer;
-  /** Largest batch that may be synced in this thread; 0 for none. Default 4 KiB. */
+  /**
+   * The size of the largest batch that may be synced in this thread, or 0 to never do so.
+   *
+   * @default 4096
+   */
   readonly inThreadBytes?: number;
-  /** Quiet time after which a mark is written, within a factor of two. Default 50 ms. */
+  /**
+   * A mark is written after the log has been idle for between one and two times this long.
+   *
+   * @default 50
+   */
   readonly idleMs?: Millis;
 };
 
 const IN_THREAD_BYTES = 4096;
 const IDLE_MS = 50;
-/** A disk slower than this on average would hold up the whole node if it were waited for. */
+/** If syncs average longer than this, syncing in this thread would stall the whole node. */
 const IN_THREAD_MS_MAX = 1;
-/** Entries of a batch that may be synced in this thread: more of them mean that there is load. */
+/** A batch with more entries than this indicates load, so it is synced in the thread pool. */
 const IN_THREAD_ENTRIES_MAX = 2;
-/** Weight of the past in the mean time of a sync. */
+/** The smoothing factor of the moving average of sync times: each sync has a weight of 1/8. */
 const SYNCS_AVERAGED = 8;
 
-/** The write-ahead log: a chain of batches, one a sync, in segments that are made in advance. */
+/** The write-ahead log: a chain of batches, one per sync, in preallocated segment files. */
 export class Wal implements LogStore {
   readonly #options: Required<WalOptions>;
   readonly #writer: SegmentWriter;
   readonly #preallocated: PreallocatedSegment;
-  /** Why nothing can be stored or read any more. */
+  /** The error that every call throws once the log has failed or been closed. */
   #closeReason: Error | null = null;
-  /** It is being closed: the last mark is on its way, and nothing may come between. */
+  /** True once `close` has been called. No commit may start before the final mark is written. */
   #isClosing = false;
   pendingCommit: Promise<void> | null = null;
-  /** The mark that is being written. It never fails: a failure is kept in `#closed`. */
+  /** The mark that is being written. It never rejects; a failure is stored in `#closeReason`. */
   #pendingMark: Promise<void> | null = null;
   #commits = 0;
   #stopTimer: (() => void) | null = null;
@@ -53,7 +64,7 @@ export class Wal implements LogStore {
     this.#options = { inThreadBytes: IN_THREAD_BYTES, idleMs: IDLE_MS, ...options };
     this.#writer = writer;
     this.#preallocated = new PreallocatedSegment(writer.files, options.timer);
-    // Whoever does not ask is told by the next call.
+    // Callers need not observe `failed`, because their next call throws the same error.
     this.failed.catch(() => {});
     if (!writer.hasMark) this.#startTimer();
   }
@@ -61,7 +72,7 @@ export class Wal implements LogStore {
   commit(writes: readonly WalWrite[]): Promise<void> | void {
     this.#assertOpen();
     assert(!this.#isClosing, 'the log is being closed');
-    assert(this.pendingCommit === null, 'the log takes one commit at a time');
+    assert(this.pendingCommit === null, 'another commit is already in progress');
     const content = coalesce(writes, this.#writer.hard, this.#writer.entryIndex.last);
     if (content === null) return;
     this.#commits += 1;
@@ -77,7 +88,7 @@ export class Wal implements LogStore {
   async read(from: Index, bytesMax: number): Promise<readonly Entry[]> {
     this.#assertOpen();
     const { entryIndex, files } = this.#writer;
-    // it was there when the caller looked, and has been compacted since
+    // The entry may have been compacted since the caller checked.
     return from <= entryIndex.base.index ? [] : files.read(entryIndex, from, bytesMax);
   }
 
@@ -93,10 +104,13 @@ export class Wal implements LogStore {
     return this.#writer.entryIndex.bytesAfter(index);
   }
 
-  /** Waits for the commit in flight, and marks all that is stored unless storing has failed. */
+  /**
+   * Waits for the commit in progress, writes a final mark unless the log has failed, and closes the
+   * files.
+   */
   async close(): Promise<void> {
     this.#isClosing = true;
-    // How it ends is told to who committed, and kept in #closed.
+    // The caller of `commit` gets any error, which is also stored in `#closeReason`.
     await this.pendingCommit?.catch(() => {});
     this.#stopTimer?.();
     await this.#pendingMark;
@@ -144,8 +158,9 @@ export class Wal implements LogStore {
   }
 
   /**
-   * Leaves all segments behind for a new one that says so. It is durable before the others go, so
-   * recovery finds either log, and knows from the snapshot which of them counts.
+   * Replaces all segments with a new one that starts the log after `base`. The new segment is
+   * durable before the old ones are removed, so a crash leaves either log, and recovery uses the
+   * snapshot to finish the reset.
    */
   async #reset(hard: HardState, base: EntryId): Promise<void> {
     this.#assertOpen();
@@ -166,8 +181,9 @@ export class Wal implements LogStore {
   }
 
   /**
-   * Ends the active segment with a batch that names the next one, and goes on there. The next one
-   * was durable before it is named, and is named before it is used: so a lost file is missed.
+   * Closes the active segment with a batch that names the next one, and switches to it. The next
+   * segment is durable before it is named, and named before it is used, so recovery detects a
+   * missing file.
    */
   async #rotate({ entries }: BatchContent): Promise<void> {
     const id = this.#writer.segment.id + 1;
@@ -176,7 +192,7 @@ export class Wal implements LogStore {
     try {
       await this.#append(this.#emptyContent(), id);
     } finally {
-      // closed with the others, whatever comes of it
+      // Register the segment even on failure, so that `close` closes its file.
       this.#writer.files.segments.push(next);
     }
     this.#writer.end = FIRST_BATCH_OFFSET;
@@ -200,7 +216,7 @@ export class Wal implements LogStore {
     return nextSegmentBytes(this.#writer.segment.bytes, this.#options.segmentBytes);
   }
 
-  /** A lone small write on a quick disk is over sooner without a detour through the thread pool. */
+  /** A single small write on a fast disk finishes sooner without a handoff to the thread pool. */
   #canSyncInThread(content: CoalescedWrite): boolean {
     return (
       content.base === null &&
@@ -219,8 +235,9 @@ export class Wal implements LogStore {
   }
 
   /**
-   * Once nothing was committed for a while, writes a batch with nothing in it whose mark covers
-   * all there is. Until then no mark covers the last batch, however long ago it was acknowledged.
+   * Writes a mark once the log is idle: an empty batch which shows that all earlier batches are
+   * durable. Without it, recovery could not know that the last batch was acknowledged, however long
+   * ago.
    */
   #onTimer(commits: number): void {
     this.#stopTimer = null;
@@ -233,7 +250,8 @@ export class Wal implements LogStore {
       () => {
         this.#pendingMark = null;
       },
-      // Nobody waits for a mark, so its node would go on with a log that takes nothing more.
+      // No caller awaits a mark, so report the failure or the node would keep running with a dead
+      // log.
       (error: unknown) => this.#reportFailure(error),
     );
   }
@@ -242,7 +260,10 @@ export class Wal implements LogStore {
     if (this.#closeReason !== null) throw this.#closeReason;
   }
 
-  /** The end: what the disk holds now is found out by reading it back after a restart. */
+  /**
+   * Closes the log permanently after an error. Only recovery can find out what the disk holds at this
+   * point.
+   */
   #fail(error: unknown): unknown {
     this.#closeReason ??= error as Error;
     this.#stopTimer?.();

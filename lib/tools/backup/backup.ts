@@ -28,7 +28,10 @@ import { readMetadata, type SnapshotMetadata } from '../../storage/snapshot/form
 import { StorageError } from '../../util/errors.ts';
 import { listNodeSnapshots } from '../doctor/check-snapshots.ts';
 
-/** Copies the newest whole snapshot of a node, which may run: a snapshot never changes. Every byte is checked. */
+/**
+ * Copies a node's newest intact snapshot to `out`, verifying every byte. The node may be running,
+ * because snapshot files never change.
+ */
 export async function createBackup(root: string, out: string): Promise<SnapshotMetadata> {
   const file = resolve(out);
   checkNotExists(file);
@@ -41,32 +44,34 @@ export async function createBackup(root: string, out: string): Promise<SnapshotM
   }
   throw new StorageError(
     'CORRUPT',
-    `${nodePaths(root).snapshotsPath} holds no snapshot that is whole: start the node if it does not run, ask it for one (raftmq snapshot), and try again`,
+    `${nodePaths(root).snapshotsPath} contains no intact snapshot: start the node if it is stopped, ` +
+      'create a snapshot with raftmq snapshot, and try again',
   );
 }
 
 export function checkNotExists(path: string): void {
   if (!existsSync(path)) return;
-  throw new StorageError('IO', `${path} exists already: name another one, or move it away`);
+  throw new StorageError('IO', `${path} already exists: specify another path, or move it away`);
 }
 
 export async function requireIdentity(root: string): Promise<Identity> {
   const identity = await readIdentity(root);
   if (identity?.hasLog) return identity;
-  throw new StorageError('CORRUPT', `${root} holds nothing that a node ever stored`);
+  throw new StorageError('CORRUPT', `${root} contains no node data`);
 }
 
-/** The cluster that begins with a state that is there. */
+/** A new cluster that starts from existing data. */
 export type NewCluster = {
   readonly cluster: string;
   readonly members: readonly Member[];
-  /** Up to which version of a cluster its program speaks; all that this one knows if left out. */
+  /** The highest cluster version that its nodes support. Defaults to the newest one. */
   readonly maxSupportedVersion?: number;
 };
 
 /**
- * What a snapshot says that such a cluster begins with. All that its program speaks is switched on, so that it has a
- * history of its own before anybody is served: numbers of sessions and leases in that state are of another one.
+ * Returns the metadata of a new cluster's first snapshot. It enables the highest supported version
+ * right away, so that the cluster has its own cluster ID before it serves any client. That matters
+ * because the session and lease IDs in the data were issued by the old cluster.
  */
 export function initialSnapshotInfo(
   { cluster, members, maxSupportedVersion = NEWEST_VERSION }: NewCluster,
@@ -79,7 +84,7 @@ export function initialSnapshotInfo(
   return { cluster, snapshot: { index, term, rev, ...membership }, isReceived: true };
 }
 
-/** Makes the data directories of several nodes, all of them or none. */
+/** Creates the data directories of several nodes from a backup: either all of them or none. */
 export function restoreNodes(
   file: string,
   data: string,
@@ -92,7 +97,7 @@ export function restoreNodes(
     for (const node of nodes) restored.push(await restoreNode(file, data, node, newCluster));
     return restored;
   };
-  // one inside of the other: if anything fails, all of them go
+  // Nest the calls, so that any failure cleans up every directory.
   const restoreAll = nodes.reduceRight(
     (work, node) => () => inEmptyDirectory(join(data, `${node}`), work),
     fill,
@@ -100,7 +105,10 @@ export function restoreNodes(
   return restoreAll();
 }
 
-/** Makes a directory for `work` to fill, if need be. If that fails, whatever was made there goes again. */
+/**
+ * Runs `work` to fill an empty directory, which is created if necessary. If `work` fails,
+ * everything that was created is removed.
+ */
 export async function inEmptyDirectory<T>(directory: string, work: () => Promise<T>): Promise<T> {
   const path = resolve(directory);
   checkEmpty(path);
@@ -114,7 +122,7 @@ export async function inEmptyDirectory<T>(directory: string, work: () => Promise
   }
 }
 
-/** A start takes the snapshot for one that was received, and goes on from it. */
+/** Stores the backup as a received snapshot, which the node installs when it starts. */
 async function restoreNode(
   file: string,
   data: string,
@@ -125,8 +133,8 @@ async function restoreNode(
   const [disk, name] = [readOnlyDisk(dirname(path)), basename(path)];
   const metadata = await withFile(disk, name, readMetadata);
   if (typeof metadata === 'string') {
-    const remedy = 'name a file that raftmq backup has written, or another copy of it';
-    throw new StorageError('CORRUPT', `${path} is no whole backup: ${metadata}; ${remedy}`);
+    const remedy = 'specify a file that raftmq backup wrote, or use another copy of it';
+    throw new StorageError('CORRUPT', `${path} is not a valid backup: ${metadata}; ${remedy}`);
   }
   checkNewClusterName(path, metadata, newCluster.cluster);
   checkVersionSupported(
@@ -145,7 +153,7 @@ async function restoreNode(
   );
 }
 
-/** Fills the directory of a node that begins with a snapshot, and with it a new history. */
+/** Creates the data directory of a node that starts a new cluster from a snapshot. */
 export async function createNodeDirectory(
   root: string,
   node: NodeId,
@@ -155,7 +163,7 @@ export async function createNodeDirectory(
 ): Promise<SnapshotMetadata> {
   const { snapshotsPath } = nodePaths(root);
   await withStorageError('make', snapshotsPath, makeDirectory(snapshotsPath));
-  // First the state, then the name under which a node may use it.
+  // Write the snapshot before the identity, so that a crash cannot leave a valid but empty node.
   const metadata = await writeSnapshot(realDisk(snapshotsPath), null, source);
   const origins = { origin: origin ?? metadata.snapshot.checksum };
   const directory = await openDataDirectory(root, { cluster, node, members, ...origins });
@@ -169,12 +177,12 @@ export async function createNodeDirectory(
 
 export function checkEmpty(root: string): void {
   if (!existsSync(root)) return;
-  if (!statSync(root).isDirectory()) throw new StorageError('IO', `${root} is no directory`);
+  if (!statSync(root).isDirectory()) throw new StorageError('IO', `${root} is not a directory`);
   const [first] = readdirSync(root);
   if (first === undefined) return;
   throw new StorageError(
     'IO',
-    `${root} holds ${first} already, and only an empty directory is filled: name another one, or move that away`,
+    `${root} is not empty (it contains ${first}): specify an empty directory, or move its contents away`,
   );
 }
 
@@ -186,6 +194,7 @@ export function checkNewClusterName(
   if (metadata.cluster !== cluster) return;
   throw new StorageError(
     'FOREIGN',
-    `${path} is of cluster ${JSON.stringify(cluster)}, and a new cluster needs a name of its own, so that the old nodes are refused: name one with --cluster`,
+    `${path} is from cluster ${JSON.stringify(cluster)}, and the new cluster needs a different ` +
+      'name so that it rejects the old nodes: set one with --cluster',
   );
 }

@@ -23,10 +23,10 @@ import {
   requireIdentity,
 } from './backup.ts';
 
-/** What a node that has outlived its cluster still holds. */
+/** The data of a surviving node from a cluster that has permanently lost its quorum. */
 export type RecoverySource = Awaited<ReturnType<typeof inspectRecoverySource>>;
 
-/** Looks at the directory of a node that does not run, and reads its snapshots. Changes nothing. */
+/** Inspects the log and snapshots of a stopped node, without changing anything. */
 export async function inspectRecoverySource(root: string) {
   checkNotRunning(root);
   const { cluster, node, version } = await requireIdentity(root);
@@ -34,10 +34,10 @@ export async function inspectRecoverySource(root: string) {
   try {
     const snapshot = await findUsableSnapshot(root, log);
     const positions = log.scan?.entryIndex;
-    // one that the log does not hold takes its place, whatever comes after it there
+    // A snapshot whose last entry is not in the log replaces the log, including any later entries.
     const replacesLog = snapshot !== null && !positions?.contains(snapshot.position);
     const { index, term } = replacesLog ? snapshot.position : (positions?.last ?? ORIGIN);
-    // what its cluster has switched on, as far as is known here
+    // The highest cluster version that this node knows to be enabled.
     const enabledVersion = Math.max(version, findClusterVersion(log));
     return { root, cluster, node, snapshot, last: { index, term }, version: enabledVersion };
   } finally {
@@ -46,8 +46,8 @@ export async function inspectRecoverySource(root: string) {
 }
 
 /**
- * Makes the data directory of a new cluster of one, in `data`: this node, with all that it holds, whether it was
- * ever acknowledged or not. Its own directory stays as it is.
+ * Creates the data directory of a new single-node cluster in `data`. It contains every entry that
+ * the source node has, whether committed or not. The source directory is not modified.
  */
 export async function forceNewCluster(
   source: RecoverySource,
@@ -99,7 +99,7 @@ async function rebuild(
   }
 }
 
-/** Null if the log is enough. */
+/** Returns the snapshot to rebuild from, or null if the log alone is enough. */
 async function findUsableSnapshot(
   root: string,
   { snapshotFiles, scan, snapshot, isReplaced }: ReadableLog,
@@ -114,14 +114,15 @@ async function findUsableSnapshot(
   if (found !== null || index === 0) return found;
   throw new StorageError(
     'CORRUPT',
-    `${nodePaths(root).snapshotsPath} holds no whole snapshot of entry ${index} or later, where the log begins: recover another node, or restore a backup`,
+    `${nodePaths(root).snapshotsPath} contains no intact snapshot at or after entry ${index}, ` +
+      'where the log starts: recover another node, or restore a backup',
   );
 }
 
 function findClusterVersion({ scan, isReplaced, snapshotFiles, snapshot }: ReadableLog): number {
   const { configuration } = (isReplaced ? undefined : scan?.configurations.at(-1)) ?? {};
   if (configuration !== undefined) return enabledVersion(configuration);
-  // what it says of itself holds, whatever became of its content
+  // The metadata is valid even if the content is damaged.
   const file = snapshotFiles.find(({ position }) => position.index === snapshot?.index);
   return file ? enabledVersion(file.metadata.snapshot.configuration) : OLDEST_VERSION;
 }
@@ -139,6 +140,6 @@ function checkNotRunning(root: string): void {
   if (holder === null) return;
   throw new StorageError(
     'LOCKED',
-    `a node runs in ${root} (pid ${holder || 'unknown'}): stop it first`,
+    `a node is running in ${root} (pid ${holder || 'unknown'}): stop it first`,
   );
 }

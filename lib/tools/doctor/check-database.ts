@@ -12,7 +12,12 @@ import { storageError } from '../../storage/fs/node-disk.ts';
 import { StorageError } from '../../util/errors.ts';
 import { type CheckResult, fatal, isSystemError, note, ok, warning } from './finding.ts';
 
-/** Whether the image of the log would be trusted, and goes with the log. @returns what it has applied, if known. */
+/**
+ * Checks whether a starting node would trust the database, and whether it is consistent with the
+ * log.
+ *
+ * @returns the applied index, or null if it is unknown.
+ */
 export async function* checkDatabase(
   root: string,
   logLast: Index | null,
@@ -21,7 +26,7 @@ export async function* checkDatabase(
   if (!isDirectory(directory)) {
     if (existsSync(directory)) yield fatal(storageError('make', directory, NOT_A_DIRECTORY));
     else {
-      const message = `${directory}: there is none; a start makes it from the newest snapshot and the log`;
+      const message = `${directory}: there is no database; the node will build it from the newest snapshot and the log`;
       yield note(message);
     }
     return 0;
@@ -43,8 +48,8 @@ export async function* checkDatabase(
       return 0;
     }
     if (thrown instanceof StorageError || isSystemError(thrown)) {
-      // such as no room for temporary files, which a start does not need
-      yield warning(`${directory}: not looked into: ${thrown.message}`);
+      // For example, there is no space for temporary files, which a starting node does not need.
+      yield warning(`${directory}: not checked: ${thrown.message}`);
       return null;
     }
     throw thrown;
@@ -52,15 +57,15 @@ export async function* checkDatabase(
 }
 
 function describeRebuild(directory: string, cause: string): string {
-  return `${directory}: a start rebuilds it from the newest snapshot and the log: ${cause}`;
+  return `${directory}: the node will rebuild the database from the newest snapshot and the log: ${cause}`;
 }
 
-const NOT_A_DIRECTORY = { code: 'ENOTDIR', message: 'ENOTDIR: it is no directory' };
+const NOT_A_DIRECTORY = { code: 'ENOTDIR', message: 'ENOTDIR: not a directory' };
 
 /**
- * What an image of the database that nobody uses has applied. The file is opened through a link elsewhere, because
- * LMDB puts its lock file beside the name that it is given. The image must be trusted (`doubtIn`): LMDB ends the
- * process over some that are torn.
+ * Reads the applied index of a database that is not in use. The file is opened through a symlink in
+ * a temporary directory, because LMDB creates its lock file next to the path that it is given. The
+ * caller must first check that the database can be trusted, because a torn file can crash LMDB.
  */
 async function readAppliedIndex(directory: string): Promise<Index> {
   const file = resolve(directory, FILE_NAME);

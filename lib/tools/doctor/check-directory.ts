@@ -16,13 +16,16 @@ import { type CheckResult, type Finding, fatal, note, ok, runCheck, warning } fr
 import { findLostIdentity, type ReadableLog, readLog } from './read-log.ts';
 
 export type DoctorOptions = {
-  /** Null to take the directory as it is. */
+  /** The configured cluster to compare the directory with, or null to skip the comparison. */
   readonly cluster: { readonly name: string; readonly nodes: readonly Member[] } | null;
   readonly maxSupportedVersion?: number;
   readonly segmentBytes: number;
 };
 
-/** The verdicts are those of a start. Changes nothing, and does not need the node to be stopped. */
+/**
+ * Checks a node's data directory with the same code that a starting node runs. It changes nothing,
+ * and the node may be running.
+ */
 export async function* checkDirectory(
   path: string,
   options: DoctorOptions,
@@ -40,40 +43,44 @@ export async function* checkDirectory(
   yield* runCheck('space', checkSpace(root, log, options.segmentBytes));
   yield* runCheck('files', checkFileNames(root));
   yield* runCheck('recordings', checkRecordings(root));
-  // the last: whatever else there is to say is said before LMDB reads a file
+  // Check the database last, so that all other findings are reported even if LMDB crashes.
   const last = found === NEW ? 0 : (log?.last ?? null);
   yield* runCheck('database', checkRecoverable(root, last, log?.base ?? 0, snapshots ?? []));
 }
 
 function* checkLock(root: string): Generator<CheckResult> {
   const holder = lockHolder(root);
-  if (holder === null) yield ok('nobody holds the directory');
+  if (holder === null) yield ok('the directory is not locked');
   else {
-    const message = `held by pid ${holder || 'unknown'}: the node runs, so what follows of the log and the recordings may be in motion, and the database is not looked into`;
+    const message = `locked by pid ${holder || 'unknown'}: the node is running, so the log and recordings may change during the check, and the database is not checked`;
     yield note(message);
   }
 }
 
-/** Nothing was ever stored: a log would be empty, whatever there is of a database. */
+/**
+ * A directory that was never used. A starting node creates an empty log, even if a database exists.
+ */
 const NEW = 'new';
 
 async function* checkIdentity(root: string): AsyncGenerator<CheckResult, Identity | typeof NEW> {
   const found = await readIdentity(root);
   if (!found?.hasLog) {
     checkNotMisplaced(root);
-    const message = `${root}: nothing was ever stored here, and a start makes a new node of it; if node ${basename(root)} has run elsewhere, bring its directory here first`;
+    const message = `${root}: this directory has never been used, so the node will start empty; if node ${basename(root)} has run elsewhere, move its directory here first`;
     yield note(message);
     return NEW;
   }
   const { node, cluster, incarnation, members, version, history } = found;
   const voters = members.map(({ id }) => id).join(', ');
-  const initial = voters === '' ? 'added to it' : `first voters ${voters}`;
-  const message = `node ${node} of cluster ${JSON.stringify(cluster)}, ${initial}, incarnation ${incarnation}, cluster version ${version}${history === null ? '' : `, history ${history}`}`;
+  const initial = voters === '' ? 'joined after bootstrap' : `initial voters ${voters}`;
+  const message = `node ${node} of cluster ${JSON.stringify(cluster)}, ${initial}, incarnation ${incarnation}, cluster version ${version}${history === null ? '' : `, cluster ID ${history}`}`;
   yield ok(message);
   return found;
 }
 
-/** Whether the configuration is for this directory: the node of its number will want it. */
+/**
+ * Checks the directory against the configuration, as the node with the directory's number would.
+ */
 async function* checkAgainstConfig(
   root: string,
   { node, version }: Identity,
@@ -90,22 +97,22 @@ async function* checkAgainstConfig(
   );
   if (configuredIds.includes(node)) return;
   yield warning(
-    `the configuration names the nodes ${configuredIds.join(', ')}, and none of them is ${node}: correct the configuration, or the directory is not used`,
+    `the configuration lists nodes ${configuredIds.join(', ')} but not node ${node}, so this directory will not be used: correct the configuration`,
   );
 }
 
-/** Whose directory it is, where that cannot be read but is known all the same. */
+/** Suggests the content of a lost identity file, if it can be reconstructed. */
 async function* checkLostIdentity(
   root: string,
   { cluster }: DoctorOptions,
 ): AsyncGenerator<CheckResult> {
   const text = await findLostIdentity(root, cluster === null ? [] : [cluster.name]);
   if (text === null) return;
-  const message = `by the log and the snapshots, which prove whose they are, identity.json has to say: ${text}`;
+  const message = `according to the log and the snapshots, identity.json should contain: ${text}`;
   yield note(message);
 }
 
-/** The verdict of recovery on the log. @returns null if it would be refused. */
+/** Reports what recovery would do with the log. Returns null if recovery would fail. */
 async function* checkLog(root: string) {
   const { walPath } = nodePaths(root);
   const log = await readLog(walPath);
@@ -117,7 +124,7 @@ async function* checkLog(root: string) {
   const { names, scan, torn, holder } = log;
   if (torn !== null) {
     yield note(
-      `${active.path} at offset ${scan.end}: ${torn.bytes} bytes of an unfinished batch (${torn.why}); nothing in it was acknowledged, and a start drops it`,
+      `${active.path} at offset ${scan.end}: ${torn.bytes} bytes of an unfinished batch (${torn.why}); nothing in it was acknowledged, and the node will drop it at startup`,
     );
   }
   const preallocated = names.ids
@@ -125,7 +132,7 @@ async function* checkLog(root: string) {
     .map((id) => join(walPath, segmentName(id)));
   for (const path of holder === null ? preallocated : []) {
     yield note(
-      `${path}: made in advance and not used; a start removes it, and makes it anew when it is needed`,
+      `${path}: unused preallocated segment; the node will remove it at startup and create it again when needed`,
     );
   }
   const preallocatedBytes = preallocated
@@ -133,7 +140,7 @@ async function* checkLog(root: string) {
     .reduce((sum, bytes) => sum + bytes, 0);
   yield ok(describeLog(log, scan));
   const { last, base } = scan.entryIndex;
-  // of the segment where the log ends, and of those that were made in advance
+  // The sizes are those of the active segment and of the preallocated segments.
   return { last: last.index, base: base.index, activeBytes: active.bytes, preallocatedBytes };
 }
 
@@ -144,19 +151,20 @@ function describeLog(
   const { base, last } = entryIndex;
   const count = last.index - base.index;
   const range = count === 0 ? 'no entries' : `entries ${base.index + 1} to ${last.index}`;
-  const vote = hard.vote === null ? 'no vote' : `vote for node ${hard.vote}`;
-  const running = holder !== null ? '; the node may write on, so its very end is not judged' : '';
-  return `segments: ${segments.length}, batches: ${sequence}, every one as it was written: ${range}, term ${hard.term}, ${vote}${running}`;
+  const vote = hard.vote === null ? 'no vote' : `voted for node ${hard.vote}`;
+  const running =
+    holder !== null ? '; the end of the log is not checked because the node is running' : '';
+  return `segments: ${segments.length}, batches: ${sequence}, all intact: ${range}, term ${hard.term}, ${vote}${running}`;
 }
 
-/** Whether the database goes with the log, or what makes it anew is there. */
+/** Checks that the database is consistent with the log, or can be rebuilt from a snapshot. */
 async function* checkRecoverable(
   root: string,
   last: Index | null,
   base: Index,
   snapshots: readonly SnapshotFile[],
 ): AsyncGenerator<CheckResult> {
-  // asked again: a node may have started since, and LMDB would not know of this reader
+  // Check the lock again: a node may have started since, and its LMDB would not see this reader.
   if (lockHolder(root) !== null) return;
   const applied = yield* checkDatabase(root, last);
   const hasIntactSnapshot = snapshots.some(

@@ -8,12 +8,17 @@ import { StorageError } from '../../util/errors.ts';
 import { type CheckResult, fatal, note, ok, warning } from './finding.ts';
 import { isKnownFile, listNames, SUBDIRECTORIES } from './layout.ts';
 
-/** Whether whoever asks may read and write all that a node must, and whose the files are. */
+/**
+ * Checks that the current user can read and write the node's files, and that they have one owner.
+ */
 export function* checkPermissions(root: string, access = accessSync): Generator<CheckResult> {
   const rootError = findAccessError(root, statSync(root), access);
   if (rootError?.code === 'EROFS') {
-    // said once: it holds for every file
-    const message = `${root}: this file system is mounted read-only, and a start writes from the first moment on. Systems do that to a disk that fails: see the kernel's log, check the disk, and mount it for writing (mount -o remount,rw)`;
+    // Report this once instead of for every file.
+    const message =
+      `${root}: the file system is mounted read-only, so the node cannot start. The kernel does ` +
+      'this to a failing disk: check the kernel log and the disk, then remount it for writing ' +
+      '(mount -o remount,rw)';
     yield fatal(new StorageError('IO', message));
     return;
   }
@@ -25,7 +30,7 @@ export function* checkPermissions(root: string, access = accessSync): Generator<
     const error = findAccessError(path, stats, access);
     if (error !== null) {
       const finding = fatal(storageError('open', path, error));
-      // a node that cannot record starts all the same
+      // A node starts even if it cannot write recordings.
       const isRecording = relative(root, path).split(sep)[0] === 'flight';
       yield isRecording ? warning(finding.says) : finding;
     }
@@ -34,12 +39,12 @@ export function* checkPermissions(root: string, access = accessSync): Generator<
   const [first] = foreignOwned;
   if (first !== undefined) {
     yield warning(
-      `${first}${foreignOwned.length > 1 ? ` and ${foreignOwned.length - 1} more` : ''}: owned by another user than ${root}, as after a start by the wrong one; chown them alike`,
+      `${first}${foreignOwned.length > 1 ? ` and ${foreignOwned.length - 1} more` : ''}: owned by a different user than ${root}, probably because the wrong user started the node; use chown to give all files the same owner`,
     );
-  } else yield ok(`${files.length} files and directories, all of one owner`);
+  } else yield ok(`${files.length} files and directories, all with the same owner`);
 }
 
-/** The directory, and all in it that a node would make. */
+/** Returns the directory itself and every file or subdirectory in it that a node would create. */
 function listNodeFiles(root: string): readonly string[] {
   const files = SUBDIRECTORIES.flatMap((part) => {
     const known = listNames(join(root, part)).filter((name) => isKnownFile(part, name));
@@ -48,7 +53,7 @@ function listNodeFiles(root: string): readonly string[] {
   return [root, ...files];
 }
 
-/** Null also of a file that has gone meanwhile, as those of a running node may. */
+/** Returns null if the file is accessible, or if a running node has removed it in the meantime. */
 function findAccessError(path: string, stats: Stats | undefined, access: typeof accessSync) {
   const { R_OK, W_OK, X_OK } = constants;
   try {
@@ -65,22 +70,22 @@ export function* checkFileNames(root: string): Generator<CheckResult> {
     for (const name of listNames(join(root, part))) {
       const path = join(root, part, name);
       if (!isKnownFile(part, name)) {
-        yield note(`${path}: not a file of this program, left alone`);
+        yield note(`${path}: ignored because it is not a raftmq file`);
       } else if (part === 'wal' && isTemporary(name)) {
-        const message = `${path}: a segment that was being made; it holds nothing, and a start removes it`;
+        const message = `${path}: temporary file of an unfinished segment; it holds no data, and the node will remove it at startup`;
         yield note(message);
       } else if (part === 'snapshots' && classifyFileName(name) === 'temporary') {
-        const message = `${path}: a snapshot that was being taken; it counts for nothing, and a start removes it`;
+        const message = `${path}: temporary file of an unfinished snapshot; the node will remove it at startup`;
         yield note(message);
       }
     }
   }
 }
 
-/** A start writes some small files, of a block each, over those that there are. */
+/** The free space that a starting node needs to replace a few small files, one block at a time. */
 const START_BYTES = 4096;
 
-/** Whether the disk takes what a start writes, and then the segment after the active one. */
+/** Checks that the disk has space for a node to start, and then for the next WAL segment. */
 export function* checkSpace(
   path: string,
   log: { readonly activeBytes: number; readonly preallocatedBytes: number } | null,
@@ -88,11 +93,11 @@ export function* checkSpace(
   stat: (path: string) => StatsFs = statfsSync,
 ): Generator<CheckResult> {
   const { bavail, bfree, bsize, files, ffree } = stat(path);
-  // what is kept back for root is there for a node of root too
+  // A node that runs as root can also use the reserved blocks.
   const usable = (process.getuid?.() === 0 ? bfree : bavail) * bsize;
   if (usable < START_BYTES || (files > 0 && ffree === 0)) {
     const amount = usable < START_BYTES ? `${usable} bytes` : 'no inodes';
-    const message = `${amount} free on the disk of ${path}: a start writes some small files first, and fails; make room on this disk, or bring the directory to a larger one`;
+    const message = `${amount} free on the disk of ${path}: the node cannot start without writing a few small files; free up space on this disk, or move the directory to a larger one`;
     yield fatal(new StorageError('FULL', message));
     return;
   }
@@ -100,12 +105,12 @@ export function* checkSpace(
   const message = `${free} bytes free on the disk of ${path}`;
   const next = log ? nextSegmentBytes(log.activeBytes, segmentBytes) : 0;
   if (log === null) yield ok(message);
-  // what was made in advance is used, or removed before it is made anew
+  // A preallocated segment counts as free space, because it is either used or removed first.
   else if (free + log.preallocatedBytes >= next) {
-    yield ok(`${message}; the next segment of the log takes ${next}`);
+    yield ok(`${message}; the next log segment needs ${next}`);
   } else {
     yield warning(
-      `${message}, and the next segment of the log takes ${next}: the node ends when it needs it; make room before`,
+      `${message}, but the next log segment needs ${next}: the node will exit when the current segment is full; free up space before then`,
     );
   }
 }

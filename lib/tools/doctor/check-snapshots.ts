@@ -8,7 +8,7 @@ import type { SnapshotFile } from '../../storage/snapshot/content.ts';
 import { listSnapshots, type SnapshotListing } from '../../storage/snapshot/store.ts';
 import { type CheckResult, note, ok, warning } from './finding.ts';
 
-/** Reads and checks every snapshot of a node. @returns those whose labels can be read, newest first. */
+/** Verifies every snapshot of a node, and returns those with readable metadata, newest first. */
 export async function* checkSnapshots(
   root: string,
   cluster: string,
@@ -23,7 +23,7 @@ export async function* checkSnapshots(
     yield isIntact ? ok(describeSnapshot(file)) : damageWarning(file);
   }
   for (const name of parts) {
-    const message = `${nodePaths(root).snapshotsPath}/${name}: received in part; it goes on when the leader sends that one again, else it is removed`;
+    const message = `${nodePaths(root).snapshotsPath}/${name}: partially received; the transfer resumes if the leader sends the same snapshot again, and otherwise the file is removed`;
     yield note(message);
   }
   return present;
@@ -33,7 +33,7 @@ export function listNodeSnapshots(root: string, cluster: string | null): Promise
   return listSnapshots(readOnlyDisk(nodePaths(root).snapshotsPath), cluster);
 }
 
-/** @returns null of one that has gone meanwhile, as those of a running node may. */
+/** Returns null if a running node has removed the file in the meantime. */
 async function verifyIfPresent(file: SnapshotFile): Promise<boolean | null> {
   try {
     return await file.verify();
@@ -45,8 +45,8 @@ async function verifyIfPresent(file: SnapshotFile): Promise<boolean | null> {
 
 function describeSnapshot({ path, metadata }: SnapshotFile): string {
   const { index, term, rev, bytes } = metadata.snapshot;
-  const from = metadata.isReceived ? 'received' : 'taken here';
-  return `${path}: ${from}, entry ${index} of term ${term}, rev ${rev}, ${bytes} bytes as they were written, ${describeMembership(metadata.snapshot)}`;
+  const from = metadata.isReceived ? 'received' : 'created locally';
+  return `${path}: ${from}, entry ${index} of term ${term}, rev ${rev}, ${bytes} bytes verified, ${describeMembership(metadata.snapshot)}`;
 }
 
 export function describeMembership({ configuration, configurationIndex }: Snapshot): string {
@@ -67,6 +67,6 @@ function describeConfiguration(configuration: Configuration): string {
 
 function damageWarning({ path }: SnapshotFile): CheckResult {
   return warning(
-    `${path}: its content is damaged; the node starts as long as its database is whole or an older snapshot steps in: start it, and ask it for another one (raftmq snapshot)`,
+    `${path}: its content is damaged. The node can start if its database is intact or an older snapshot is usable: start it, and create a new snapshot with raftmq snapshot`,
   );
 }

@@ -3,16 +3,21 @@ import { type StorageCode, StorageError } from '../../util/errors.ts';
 
 export type Finding = {
   readonly level: FindingLevel;
-  /** What was looked at, such as `log`. */
+  /** The part of the directory that was checked, such as `log`. */
   readonly part: string;
-  /** A sentence: what, where, and what to do if anything is to be done. */
+  /**
+   * The message: what was found, where, and what to do. `doctor --json` prints these field names.
+   */
   readonly says: string;
   readonly code: StorageCode | null;
 };
 
 /**
- * `ok`: as it should be. `note`: worth knowing, and a start takes care of it. `warning`: the node starts,
- * but somebody should see to it. `refuses`: the node does not start.
+ * The severity of a finding:
+ * - `ok`: nothing is wrong.
+ * - `note`: informational; a starting node handles it.
+ * - `warning`: the node starts, but an operator should act.
+ * - `refuses`: the node does not start.
  */
 export type FindingLevel = 'ok' | 'note' | 'warning' | 'refuses';
 
@@ -30,7 +35,7 @@ export function fatal({ code, message }: StorageError): CheckResult {
   return { level: 'refuses', says: message, code };
 }
 
-/** Carries out the check of a part. What the operating system or the store ends it with is a refusal. */
+/** Runs the check for one part. A storage or system error becomes a `refuses` finding. */
 export async function* runCheck<T>(
   part: string,
   results: Generator<CheckResult, T> | AsyncGenerator<CheckResult, T>,
@@ -44,7 +49,7 @@ export async function* runCheck<T>(
   } catch (error) {
     if (error instanceof StorageError) yield { part, ...fatal(error) };
     else if (isSystemError(error)) {
-      yield { part, ...fatal(storageError('look at', error.path ?? '', error)) };
+      yield { part, ...fatal(storageError('inspect', error.path ?? '', error)) };
     } else throw error;
     return null;
   }

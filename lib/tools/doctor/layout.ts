@@ -19,7 +19,7 @@ const KNOWN_FILES: Readonly<Record<string, readonly string[]>> = {
   db: [FILE_NAME, `${FILE_NAME}-lock`, MARKER_NAME, TEMPORARY_NAME],
 };
 
-/** The directories of nodes that are meant by `path`: itself, or those below it, by their numbers. */
+/** Returns `path` if it is a node's directory, or else its numbered subdirectories in order. */
 export function findNodeDirectories(path: string): readonly string[] {
   const names = readdirSync(path);
   if (names.some((name) => NODE_MARKERS.includes(name))) return [path];
@@ -33,13 +33,13 @@ function isNodeId(name: string): boolean {
   return /^[1-9]\d{0,14}$/.test(name);
 }
 
-/** None if there is no such directory, or it may not be read. */
+/** Returns an empty list if the directory is missing or unreadable. */
 export function listNames(path: string): readonly string[] {
   if (!isDirectory(path)) return [];
   try {
     return readdirSync(path).sort();
   } catch (error) {
-    // the check of rights says it
+    // `checkPermissions` reports this.
     if ((error as NodeJS.ErrnoException).code === 'EACCES') return [];
     throw error;
   }

@@ -20,17 +20,20 @@ import { SegmentFiles } from '../../storage/wal/segment-files.ts';
 import { StorageError } from '../../util/errors.ts';
 import { listNodeSnapshots } from './check-snapshots.ts';
 
-/** The verdict of recovery on the log of a node, and what lies beside it. */
+/** A log opened read-only, with the result of inspecting it and the node's snapshots. */
 export type ReadableLog = NonNullable<Awaited<ReturnType<typeof readLog>>>;
 
-/** Opens a log for reading, whatever state it is in, and while its node runs. Null if it has no segments. */
+/**
+ * Opens a log read-only, even if it is corrupt or its node is running. Returns null if it has no
+ * segments.
+ */
 export async function readLog(walPath: string, disk: Disk = readOnlyDisk(walPath)) {
   const [oldest] = (await listLogFiles(disk)).ids;
   if (oldest === undefined) return null;
   const root = dirname(resolve(walPath));
-  /** Null if no identity tells whose it is. */
+  /** Null if there is no readable identity file. */
   const owner = await readOwner(root);
-  /** What every segment says of its owner (segment.ts). */
+  /** The owner checksum that every segment header must have (segment.ts). */
   const check = owner === null ? await readSegmentOwner(disk, oldest) : ownerChecksum(owner);
   const { files, ...inspection } = await inspectUntilStable(
     root,
@@ -40,7 +43,9 @@ export async function readLog(walPath: string, disk: Disk = readOnlyDisk(walPath
   );
   const { scan } = inspection;
   const segments = scan === null ? [] : [...files.segments];
-  /** Shows every batch that was there at the opening, in their order; stops when that returns false. */
+  /**
+   * Visits in order each batch that existed when the log was opened, until `visit` returns false.
+   */
   const batches = async (visit: (batch: ReplayedBatch) => Promise<boolean>): Promise<void> => {
     const [first] = segments;
     if (!scan || !first) return;
@@ -53,7 +58,7 @@ export async function readLog(walPath: string, disk: Disk = readOnlyDisk(walPath
   return { ...inspection, owner, check, segments, batches, close: () => files.close() };
 }
 
-/** Null of a log without an identity beside it that can be read: it can be shown all the same. */
+/** Returns null if the identity file is unreadable. The log can still be shown in that case. */
 async function readOwner(root: string): Promise<LogOwner | null> {
   try {
     return await readIdentity(root);
@@ -69,13 +74,16 @@ function readSegmentOwner(disk: Disk, id: number): Promise<number> {
   });
 }
 
-/** A log that changes under the reader looks damaged once, and not so often at the same place. */
+/**
+ * A concurrent write can look like corruption once, but not this many times at the same position.
+ */
 const REPEATS_REQUIRED = 3;
 const ATTEMPTS = 10;
 
 /**
- * The verdict on a log that its node may write to meanwhile. What it writes just then can look like damage, but then
- * it has gone on a moment later: only what is found again and again counts. The end of a log in motion is not judged.
+ * Inspects a log that a running node may be writing to. A write in progress can look like
+ * corruption, but only briefly, so an error is reported only if it repeats. A torn tail is not
+ * reported while the node runs.
  */
 async function inspectUntilStable(root: string, disk: Disk, owner: number, cluster: string | null) {
   const errors: string[] = [];
@@ -86,7 +94,7 @@ async function inspectUntilStable(root: string, disk: Disk, owner: number, clust
     const positions = snapshotFiles.map(({ position }) => position);
     const inspection = { ...(await inspectWal(files, positions)), snapshotFiles, files };
     const { error } = inspection;
-    // whoever has it now may have written to it before it was read
+    // A node may have started or stopped during the read, so check the lock before and after.
     const holder = lockHolder(root) ?? (isRunning ? '' : null);
     if (holder === null) return { ...inspection, holder };
     if (error !== null) errors.push(error.message);
@@ -99,7 +107,10 @@ async function inspectUntilStable(root: string, disk: Disk, owner: number, clust
   }
 }
 
-/** How many entries of a batch were not replaced by a later one: always the first of them. */
+/**
+ * Returns how many entries of a batch no later batch has replaced. They are always a prefix of the
+ * batch.
+ */
 export function countLiveEntries(
   { header, segment, bytes }: ReplayedBatch,
   { entryIndex }: LogScan,
@@ -116,12 +127,12 @@ export function countLiveEntries(
 }
 
 /**
- * What a lost `identity.json` has to say, if the log and the snapshots beside it still tell. They name
- * members with their incarnations, and every segment bears a checksum of whose it is: what fits that is
- * proved.
+ * Reconstructs a lost `identity.json` from the log and snapshots. Their configurations list the
+ * members with their incarnations, and each segment has a checksum of its owner, so a member that
+ * matches the checksum is the owner.
  *
- * @param clusters names that the cluster may have, besides those that snapshots tell.
- * @returns null if nothing fits.
+ * @param clusters possible cluster names, in addition to those in the snapshots.
+ * @returns the JSON text, or null if no member matches.
  */
 export async function findLostIdentity(
   root: string,

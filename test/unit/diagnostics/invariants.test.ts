@@ -9,13 +9,17 @@ import { InvariantViolation } from '../../../lib/util/errors.ts';
 import { append, entries, entryId, from, heartbeat, type Recovered } from '../raft/builders.ts';
 import { leader, proposed, stableLeader, TestNode } from '../raft/test-node.ts';
 
-/** The rules that are checked in every turn, here and in running nodes, and those that it tells. */
+/**
+ * Tests for the invariants that are checked after every turn, and for the explanations of turns.
+ */
 
 const takesEntries = from(2, append(3, '1/1', '3 3'));
 const votes = from(2, { kind: 'RequestVote', term: 3, last: entryId('9/2') });
 const matched: Message = { kind: 'AppendEntriesReply', term: 3, result: 'matched', index: 9 };
 
-/** What a turn decides, told wrongly, and the rule that finds it. */
+/**
+ * Each case has the invariant that must fail, an input, and a function that falsifies the output.
+ */
 const WRONG: readonly [rule: RegExp, input: Input, wrong: (right: Output) => Partial<Output>][] = [
   [/term or vote is written down/, votes, () => ({ write: null })],
   [/is not stored yet/, takesEntries, () => ({ write: null })],
@@ -59,7 +63,7 @@ const WRONG: readonly [rule: RegExp, input: Input, wrong: (right: Output) => Par
   [/the view shows the state/, votes, ({ status }) => ({ status: { ...status, term: 1 } })],
 ];
 for (const [rule, input, wrong] of WRONG) {
-  test(`a turn is wrong unless ${rule.source}`, (t) => {
+  test(`checkStep rejects an output that violates: ${rule.source}`, (t) => {
     const n1 = new TestNode(1, { log: '1 1' });
     const before = summarizeState(n1.output.state);
     const outcome = n1.turn(input);
@@ -74,7 +78,9 @@ for (const [rule, input, wrong] of WRONG) {
 const asks = (kind: 'RequestVote' | 'PreVote', term: number, last: string): Input =>
   from(2, { kind, term, last: entryId(last) });
 
-/** A follower of whom n3 said that 2/1 is committed, which it lacks; its loyalty is over. */
+/**
+ * A follower that lacks entry 2/1, which n3 reported as committed. Leader stickiness has expired.
+ */
 function outpaced(): TestNode {
   const n1 = new TestNode(1, { log: '1' });
   n1.receive(3, heartbeat(1, 1, '2/1'));
@@ -90,7 +96,7 @@ function asked(): TestNode {
 
 const confirms = from(2, { kind: 'HeartbeatReply', term: 1, round: 2, last: entryId('1/1') });
 
-/** A server in a situation, what happens to it, and the rules of the thesis that its turn went by. */
+/** Each case has a node, an input, and text that each sentence of the explanation must contain. */
 const WHY: readonly (readonly [
   what: string,
   one: Recovered | (() => TestNode),
@@ -98,27 +104,73 @@ const WHY: readonly (readonly [
   ...rules: string[],
 ])[] = [
   ['nothing', {}, { kind: 'Tick' }],
-  ['a vote', { log: '1 1' }, asks('RequestVote', 2, '2/1'), '§3.3', 'its log, up to 2/1'],
-  ['a log that is behind', { log: '1 2' }, asks('RequestVote', 3, '9/1'), '§3.3', '(§3.6.1)'],
-  ['a log that lacks', outpaced, asks('RequestVote', 2, '1/1'), '§3.3', '(§3.6.3)', 'n3'],
-  ['a term that is over', { term: 3 }, asks('RequestVote', 2, '0/0'), 'and this is term 3'],
-  ['another has it', { term: 3, vote: 3 }, asks('RequestVote', 3, '0/0'), 'of term 3 (§3.4)'],
-  ['a leader leads', leader, asks('PreVote', 9, '9/8'), 'a leader is heard'],
-  ['a leader that is heard', {}, from(2, heartbeat(4, 1)), '§3.3', 'n2 leads term 4'],
   [
-    'logs that part',
+    'a granted vote',
+    { log: '1 1' },
+    asks('RequestVote', 2, '2/1'),
+    '§3.3',
+    'last entry 2/1 is at least as up to date',
+  ],
+  [
+    'a candidate whose log is behind',
+    { log: '1 2' },
+    asks('RequestVote', 3, '9/1'),
+    '§3.3',
+    '(§3.6.1)',
+  ],
+  [
+    'a candidate that lacks a committed entry',
+    outpaced,
+    asks('RequestVote', 2, '1/1'),
+    '§3.3',
+    '(§3.6.3)',
+    'n3',
+  ],
+  [
+    'a vote request from an old term',
+    { term: 3 },
+    asks('RequestVote', 2, '0/0'),
+    'the current term is 3',
+  ],
+  [
+    'a vote that was already cast',
+    { term: 3, vote: 3 },
+    asks('RequestVote', 3, '0/0'),
+    'in term 3 (§3.4)',
+  ],
+  [
+    'a pre-vote while a leader is active',
+    leader,
+    asks('PreVote', 9, '9/8'),
+    'the current leader is still active',
+  ],
+  ['a new leader', {}, from(2, heartbeat(4, 1)), '§3.3', 'n2 is the leader of term 4'],
+  [
+    'a log conflict',
     { log: '1 1' },
     from(2, append(1, '5/1')),
-    'n2 leads',
-    'conflict: the entry 5',
+    'n2 is the leader',
+    'conflict to n2: the previous entry 5',
   ],
-  ['replaced', { log: '1 1', term: 2 }, from(2, append(2, '1/1', '2')), 'n2 leads', '(§3.5)'],
-  ['a commit', leader, from(2, { ...matched, term: 1, index: 1 }), 'a quorum', 'released up to 1'],
-  ['a read that a round confirms', asked, confirms, 'reads may be served at 1'],
-  ['a refusal', {}, proposed([1]), 'no leader is known'],
+  [
+    'replaced',
+    { log: '1 1', term: 2 },
+    from(2, append(2, '1/1', '2')),
+    'n2 is the leader',
+    '(§3.5)',
+  ],
+  [
+    'a commit',
+    leader,
+    from(2, { ...matched, term: 1, index: 1 }),
+    'a quorum',
+    'ready to apply up to 1',
+  ],
+  ['a read that a heartbeat round confirms', asked, confirms, 'reads may be served at 1'],
+  ['a rejected proposal', {}, proposed([1]), 'no leader is known'],
 ];
 for (const [what, one, input, ...rules] of WHY) {
-  test(`it is told why: ${what}`, (t) => {
+  test(`explainTurn explains ${what}`, (t) => {
     const n1 = typeof one === 'function' ? one() : new TestNode(1, one);
     const before = summarizeState(n1.output.state);
     const told = explainTurn(before, { now: n1.now, inputs: [input] }, n1.turn(input));
@@ -127,7 +179,7 @@ for (const [what, one, input, ...rules] of WHY) {
   });
 }
 
-test('why an office changes hands: a deadline, votes, and the silence of a quorum', (t) => {
+test('explainTurn explains an election timeout, a won election and a check-quorum step-down', (t) => {
   const n1 = new TestNode(1);
   const why = (act: () => Output): string => {
     const before = summarizeState(n1.output.state);
@@ -148,10 +200,10 @@ test('why an office changes hands: a deadline, votes, and the silence of a quoru
   );
 });
 
-test('states, inputs and decisions are told in words, entries as runs of a term', (t) => {
+test('states, inputs and outputs are formatted as text, with entries as ranges per term', (t) => {
   const n1 = stableLeader({ log: '1 1 1' });
   t.regex(formatState(n1.output.state), /^n1 leader term=2 .* log=1\.\.3\/1 4\/2 commit=4 /);
-  t.is(formatInput(proposed([5, 6])), 'Proposed tokens=5,6');
+  t.is(formatInput(proposed([5, 6])), 'Proposed requestIds=5,6');
   const told = formatOutput(n1.propose(5, 6));
   t.regex(
     told.join('\n'),

@@ -18,7 +18,7 @@ import { findLongest, recordSeed } from './tape.ts';
 const RING_BYTES = 8 << 10;
 const { image, turns } = findLongest(await recordSeed(2)).segment;
 
-/** A recorder on a disk in memory, and a server that takes the turns of a long life. */
+/** Creates a recorder on an in-memory disk, and a node that runs the turns of a long recording. */
 async function setUp(
   options: MemoryDiskOptions = {},
   disk = new MemoryDisk(options),
@@ -43,7 +43,7 @@ async function setUp(
   return { clock, disk, recorder, state, take, warned };
 }
 
-/** Lets what waits for the disk go on. */
+/** Lets pending disk operations finish. */
 const settle = () => new Promise((resolve) => setImmediate(resolve));
 
 async function filesOf(disk: MemoryDisk): Promise<Map<string, Buffer>> {
@@ -60,7 +60,7 @@ async function segmentsOf(disk: MemoryDisk): Promise<RecordingSegment[]> {
   return files.map(([name, bytes]) => readSegment(bytes, name));
 }
 
-test('the files never have more bytes than they may, and the newest turns stay', async (t) => {
+test('the recorder stays within its size limit and keeps the newest turns', async (t) => {
   const { disk, recorder, take, warned } = await setUp();
   const seen = new Set<string>();
   for (let taken = 0; taken < turns.length; taken += 1) {
@@ -68,7 +68,7 @@ test('the files never have more bytes than they may, and the newest turns stay',
     await settle();
     const files = await filesOf(disk);
     const bytes = [...files.values()].reduce((sum, { length }) => sum + length, 0);
-    // a segment is full after the turn that fills it, and states grow a little
+    // Allow some slack: the last turn of a segment overshoots its size, and states grow a little.
     if (bytes > RING_BYTES + 1024) t.fail(`${bytes} bytes`);
     for (const name of files.keys()) seen.add(name);
   }
@@ -77,14 +77,14 @@ test('the files never have more bytes than they may, and the newest turns stay',
   t.true(seen.size > 2 * segments.length);
   const ends = segments.map(({ end }) => end.kind);
   t.true(ends.slice(0, -1).every((kind) => kind === 'full'));
-  t.not(ends.at(-1), 'open', 'closed, unless the last turn has filled it');
+  t.not(ends.at(-1), 'open', 'the last segment is closed or full');
   t.deepEqual(warned, []);
   t.true((segments[0]?.start.turnsBefore ?? 0) > 0);
   const last = [...replay(segments)].at(-1);
   t.is((segments[0]?.start.turnsBefore ?? 0) + (last?.number ?? 0), turns.length);
 });
 
-test('a process that is killed leaves all but the last moments', async (t) => {
+test('a killed process loses only the turns since the last flush', async (t) => {
   const { clock, disk, take } = await setUp({}, new MemoryDisk(), 1 << 20);
   take(10);
   clock.advance(49);
@@ -96,7 +96,7 @@ test('a process that is killed leaves all but the last moments', async (t) => {
   t.is(segment?.end.kind, 'open');
 });
 
-test('a turn that ends the node is in the recording', async (t) => {
+test('the recording includes a turn that crashes the node', async (t) => {
   const { disk, recorder, state, take } = await setUp();
   take(3);
   recorder.before(state, { now: 7, inputs: [] });
@@ -109,7 +109,7 @@ test('a turn that ends the node is in the recording', async (t) => {
   );
 });
 
-test('a node that dies again and again leaves no more than so many files', async (t) => {
+test('a node in a crash loop leaves a bounded number of files', async (t) => {
   let disk = new MemoryDisk();
   for (let run = 0; run < 100; run += 1) {
     const { recorder, take } = await setUp({}, disk, 1 << 20);
@@ -123,7 +123,7 @@ test('a node that dies again and again leaves no more than so many files', async
   t.is(segments.at(-1)?.turns.length, 1);
 });
 
-test('turns are left out, counted and told while the next file is not there', async (t) => {
+test('the recorder skips turns and logs their count while the next file is not ready', async (t) => {
   const disk = new MemoryDisk();
   const create = disk.create.bind(disk);
   let made = 0;
@@ -145,7 +145,7 @@ test('turns are left out, counted and told while the next file is not there', as
   await recorder.close();
   const segments = await segmentsOf(disk);
   const [before, after] = segments;
-  if (!before || !after) return t.fail('there are two segments');
+  if (!before || !after) return t.fail('expected two segments');
   const { skippedTurns, turnsBefore } = after.start;
   t.is(before.turns.length + skippedTurns, 1000);
   t.is(turnsBefore, 1000);
@@ -154,7 +154,7 @@ test('turns are left out, counted and told while the next file is not there', as
   t.is([...replay(segments)].length, segments.flatMap(({ turns }) => turns).length);
 });
 
-/** Counts the files of a disk that are open. */
+/** Returns a function that counts the open files of a disk. */
 function countOpen(disk: MemoryDisk): () => number {
   const [create, open] = [disk.create.bind(disk), disk.open.bind(disk)];
   let count = 0;
@@ -189,7 +189,7 @@ const stops = test.macro({
     t.is(warned[0]?.event, 'record.stopped');
     t.regex(String(warned[0]?.fields['reason']), reason);
   },
-  title: (name = '') => `${name} ends the recording, once and with a word, and not the node`,
+  title: (name = '') => `${name} stops the recording with one warning, but not the node`,
 });
 
 test(
@@ -199,13 +199,13 @@ test(
   /full|space/i,
 );
 test(
-  'a write that fails',
+  'a failed write',
   stops,
   { fault: ({ kind, name }) => (kind === 'write' && name === segmentName(2) ? 'io' : null) },
   /^write of memory\/0000000002/,
 );
 test(
-  'a file that cannot be made',
+  'a failed file creation',
   stops,
   { fault: ({ kind, name }) => (kind === 'create' && name === segmentName(3) ? 'io' : null) },
   /^create of memory\/0000000003/,

@@ -35,14 +35,14 @@ import { findLongest, type MemoryRecording, recordSeed, SMALL } from './tape.ts'
 
 const SEED = 6;
 const TAPES = await recordSeed(SEED);
-/** One life of a server, to cut, alter and spoil. */
+/** The recording of one node process, which tests truncate, alter and corrupt. */
 const LIFE = findLongest(TAPES.filter(receivesMessages), 200);
 
 function receivesMessages({ segment }: MemoryRecording): boolean {
   return segment.turns.some(({ turn }) => turn.inputs.some(({ kind }) => kind === 'Received'));
 }
 
-/** A list as it comes back from a file. */
+/** Returns a list after a round trip through msgpack. */
 function fromDisk(value: unknown): unknown[] {
   const unpacked = unpack(pack(value));
   if (typeof unpacked === 'string') throw new Error(unpacked);
@@ -53,10 +53,10 @@ function packState(state: SavedState): Buffer {
   return pack(encodeFields(STATE, state));
 }
 
-test('a state and a turn that were on disk give the same outcome and the same next state', async (t) => {
+test('a decoded state and turn produce the same output and next state as the originals', async (t) => {
   let turns = 0;
   const roles = new Set<string>();
-  /** By server: its state as it was written down before the turn. */
+  /** The encoded state of each node before its next turn. */
   const written = new Map<NodeId, Buffer>();
   const onStart = (_: Millis, id: NodeId, state: RaftState) =>
     void written.set(id, packState(state));
@@ -84,19 +84,19 @@ test('a state and a turn that were on disk give the same outcome and the same ne
   t.deepEqual([...roles].sort(), ['candidate', 'follower', 'leader', 'precandidate']);
 });
 
-test('every life of every server of a cluster in trouble replays to its end', (t) => {
+test('every node process of a simulated cluster with faults replays to its end', (t) => {
   for (const { segment } of TAPES) {
     let last = 0;
     for (const { number, isVerified } of replay([segment])) {
       last = number;
-      if (!isVerified) t.fail(`turn ${number} is not proven`);
+      if (!isVerified) t.fail(`turn ${number} is not verified`);
     }
     t.is(last, segment.turns.length);
   }
   t.true(TAPES.length > 3);
 });
 
-test('a turn that was altered is named, whichever part of it was', (t) => {
+test('replay reports a turn whose time, inputs or digest were altered', (t) => {
   const { segment } = LIFE;
   const { turns } = segment;
   const at = turns.findIndex(({ turn }) => turn.inputs.some(({ kind }) => kind === 'Received'));
@@ -114,7 +114,7 @@ test('a turn that was altered is named, whichever part of it was', (t) => {
   }
 });
 
-test('a turn that ends the node is the last one, and replays to the same end', (t) => {
+test('replay reports the exception of a last turn that crashed the node', (t) => {
   const { segment } = LIFE;
   const bad = { kind: 'Unheard' } as unknown as Input;
   const turns = [{ turn: { now: 0, inputs: [bad] }, digest: null }];
@@ -123,7 +123,7 @@ test('a turn that ends the node is the last one, and replays to the same end', (
   t.true(moment && 'thrown' in moment.result && moment.result.thrown instanceof InvariantViolation);
 });
 
-test('a next segment that begins with another state is named', (t) => {
+test('replay reports a segment that starts from a different state than the previous one ended in', (t) => {
   const { segment } = LIFE;
   const start = { ...segment.start, turnsBefore: segment.turns.length };
   const { image } = segment;
@@ -132,7 +132,7 @@ test('a next segment that begins with another state is named', (t) => {
   t.regex(error.message, /^next: turn \d+ differs .* the state after it is n\d+ /);
 });
 
-test('whatever is cut off, what is left replays, and the rest is told', (t) => {
+test('a truncated recording replays its complete blocks and reports the torn bytes', (t) => {
   const { bytes, segment } = LIFE;
   const whole = [];
   for (let length = bytes.length; length > bytes.length - 300; length -= 7) {
@@ -145,7 +145,7 @@ test('whatever is cut off, what is left replays, and the rest is told', (t) => {
   t.true((whole.at(-1) ?? 0) < segment.turns.length);
 });
 
-test('a bit that flips ends the recording before its block, or makes it unreadable', (t) => {
+test('a flipped bit ends the recording before the affected block, or makes it unreadable', (t) => {
   const { bytes, segment } = LIFE;
   for (let at = 0; at < bytes.length; at += 131) {
     const rotten = Buffer.from(bytes);
@@ -160,7 +160,7 @@ test('a bit that flips ends the recording before its block, or makes it unreadab
   }
 });
 
-test('garbage with sound checksums is refused, or replayed, but never an accident', (t) => {
+test('random bytes with valid checksums either replay or throw a RecordingError', (t) => {
   const { bytes } = LIFE;
   let random = 1;
   const chance = (below: number): number => {
@@ -187,15 +187,15 @@ test('garbage with sound checksums is refused, or replayed, but never an acciden
         return t.fail(`run ${run}: ${(reason as Error).stack}`);
     }
   }
-  t.log(`${refused} refused`);
+  t.log(`${refused} rejected`);
   t.true(refused > 500);
 });
 
 for (const [what, received] of [
   ['names', receivedWithConfigurationIndex('9/1', 4, {})],
-  ['does not name', snapshotReceived('9/1')],
+  ['without', snapshotReceived('9/1')],
 ] as const) {
-  test(`S26: a recording holds a snapshot that ${what} the entry of its configuration`, (t) => {
+  test(`a recording preserves a snapshot ${what} a configuration index`, (t) => {
     const { snapshot } = received;
     const n2 = createNode(2, { term: 1 });
     step(n2, turn(received));
@@ -221,7 +221,7 @@ for (const [what, received] of [
 
 const SPEAKING = { ...createMember(2), version: 2 };
 
-test('a recording keeps what a member tells of its program', (t) => {
+test('a recording preserves the supported version of a member in a membership change', (t) => {
   const changes: readonly MembershipChange[] = [
     { kind: 'update', member: SPEAKING },
     { kind: 'add', member: { ...createMember(4), version: 3 }, as: 'learner' },
@@ -234,7 +234,7 @@ test('a recording keeps what a member tells of its program', (t) => {
   t.deepEqual(decodeTurn(fromDisk(encodeTurn(turn)), FORMAT), turn);
 });
 
-test('a recording keeps what is switched on, from which entry on', (t) => {
+test('a recording preserves the enabled cluster version and the index of each configuration', (t) => {
   const configurations = [
     { index: 0, configuration: bootstrapConfiguration([createMember(1), SPEAKING]) },
     {
@@ -247,7 +247,7 @@ test('a recording keeps what is switched on, from which entry on', (t) => {
   t.deepEqual(again.configurations, configurations);
 });
 
-/** The last file of a recording that was made long ago. */
+/** Returns the last segment of a recording that an older version wrote. */
 function olderSegment(t: ExecutionContext, name: string): RecordingSegment | undefined {
   const file = `test/fixtures/${name}`;
   if (name.endsWith('.flight.gz')) return readSegment(gunzipSync(readFileSync(file)), name);
@@ -261,7 +261,7 @@ for (const [name, format, committed] of [
   ['version-2.tar.gz', 3, 33],
   ['recording-4.flight.gz', 4, 6757],
 ] as const) {
-  test(`a recording of format ${format} is shown to its end, and not taken for proven: ${name}`, (t) => {
+  test(`a format ${format} recording replays to its end without being verified: ${name}`, (t) => {
     const segment = olderSegment(t, name);
     if (!segment) return t.fail('it is empty');
     t.deepEqual([segment.format, segment.isOlder, segment.end.kind], [format, true, 'closed']);
@@ -276,11 +276,11 @@ for (const [name, format, committed] of [
     }
     t.is(turns, segment.turns.length);
     t.is([...roles].at(-1), 'leader');
-    t.is(commit, committed, 'as when it was recorded');
+    t.is(commit, committed, 'the commit index matches the original run');
   });
 }
 
-test('a leader of format 5 is read whatever states have gained since: a new member says since when', (t) => {
+test('the state of a leader in format 5 is decoded although fields were added later', (t) => {
   const segment = olderSegment(t, 'recording-5.flight.gz');
   const { format, image, turns } = segment ?? {};
   t.deepEqual([format, image?.commit, image?.log.last, turns?.length], [5, 31, LAST, 60]);
@@ -289,7 +289,7 @@ test('a leader of format 5 is read whatever states have gained since: a new memb
 
 const LAST = { index: 34, term: 2 };
 
-test('a recording of format 6 is shown to its end', (t) => {
+test('a format 6 recording replays to its end', (t) => {
   const segment = olderSegment(t, 'recording-6.flight.gz');
   if (!segment) return t.fail('it is empty');
   t.deepEqual([segment.format, segment.end.kind, segment.turns.length], [6, 'closed', 104]);

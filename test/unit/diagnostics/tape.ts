@@ -16,10 +16,10 @@ import type { RaftState } from '../../../lib/raft/state/state.ts';
 import type { NodeId } from '../../../lib/raft/types.ts';
 import { runSeed } from '../../../lib/sim/run-seed.ts';
 
-/** What is played of a seed. */
+/** A small, short simulation. */
 export const SMALL = { size: 3, troubleMs: 600, connections: 1 };
 
-/** A recording of one life of a server, made in memory: one segment, a block a turn. */
+/** An in-memory recording of one node process: a single segment with one block per turn. */
 export class MemoryRecording {
   readonly #blocks: Buffer[];
 
@@ -45,7 +45,7 @@ export class MemoryRecording {
   }
 }
 
-/** Recordings of all lives of all servers of a small cluster in trouble. */
+/** Simulates a small cluster with fault injection, and returns a recording of each node process. */
 export async function recordSeed(seed: number): Promise<readonly MemoryRecording[]> {
   const recordings: MemoryRecording[] = [];
   const running = new Map<NodeId, MemoryRecording>();
@@ -62,7 +62,7 @@ export async function recordSeed(seed: number): Promise<readonly MemoryRecording
   return recordings;
 }
 
-/** The longest of these lives that has no more than so many turns. */
+/** Returns the longest recording that has at most `turnsMax` turns. */
 export function findLongest(
   recordings: readonly MemoryRecording[],
   turnsMax = Number.POSITIVE_INFINITY,
@@ -71,6 +71,6 @@ export function findLongest(
   const [longest] = recordings
     .filter((recording) => lengthOf(recording) <= turnsMax)
     .sort((a, b) => lengthOf(b) - lengthOf(a));
-  if (!longest) throw new Error('no life is that short');
+  if (!longest) throw new Error(`no recording has at most ${turnsMax} turns`);
   return longest;
 }

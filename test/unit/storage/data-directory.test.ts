@@ -36,7 +36,7 @@ async function refused(t: ExecutionContext, path: string, node = NODE): Promise<
   return (await t.throwsAsync(opening, { instanceOf: StorageError })) as StorageError;
 }
 
-test('a new directory is made with all above it, and keeps its incarnation', async (t) => {
+test('a new data directory is created with its ancestors and keeps its incarnation when reopened', async (t) => {
   const path = join(temporaryDirectory(t), 'a', 'b', '3');
   const first = await openDataDirectory(path, NODE);
   t.is(first.path, path);
@@ -58,17 +58,17 @@ test('a new directory is made with all above it, and keeps its incarnation', asy
   await other.close();
 });
 
-test('a directory is held by one opener at a time', async (t) => {
+test('a data directory cannot be opened while it is locked', async (t) => {
   const path = temporaryDirectory(t);
   const directory = await openDataDirectory(path, NODE);
   const { code, message } = await refused(t, path);
   t.is(code, 'LOCKED');
-  t.regex(message, new RegExp(`another process holds ${path} \\(pid ${process.pid}\\)`));
+  t.regex(message, new RegExp(`${path} is locked by another process \\(pid ${process.pid}\\)`));
   await directory.close();
   await (await openDataDirectory(path, NODE)).close();
 });
 
-test('a directory is let go once what is to be kept in it is written', async (t) => {
+test('closing a data directory waits for pending identity changes', async (t) => {
   const path = temporaryDirectory(t);
   const directory = await openDataDirectory(path, NODE);
   const changes = [1, 2, 3].map((history) => directory.change({ history }));
@@ -77,7 +77,7 @@ test('a directory is let go once what is to be kept in it is written', async (t)
   await Promise.all(changes);
 });
 
-test('the lock is the one that earlier programs take, with the loader of the addon', async (t) => {
+test('the lock is compatible with the one that older versions take through the addon loader', async (t) => {
   const { tryLock } = createRequire(import.meta.url)('fs-native-extensions');
   const path = temporaryDirectory(t);
   const earlier = openSync(join(path, 'lock'), 'a+');
@@ -94,11 +94,11 @@ test('the lock is the one that earlier programs take, with the loader of the add
   t.is(
     readFileSync(join(path, 'lock'), 'utf8'),
     '',
-    'a number that may be given to another process',
+    'the pid is cleared, because another process may reuse it',
   );
 });
 
-test('the directory of another node or cluster is refused', async (t) => {
+test('the directory of another node or cluster is rejected', async (t) => {
   const path = temporaryDirectory(t);
   await (await openDataDirectory(path, NODE)).close();
 
@@ -116,7 +116,7 @@ test('the directory of another node or cluster is refused', async (t) => {
   await (await openDataDirectory(path, NODE)).close();
 });
 
-test('the members that a directory began with count, whatever the configuration names later', async (t) => {
+test('the stored initial members take precedence over a later configuration', async (t) => {
   const path = temporaryDirectory(t);
   const first = await openDataDirectory(path, NODE);
   t.deepEqual(first.members, MEMBERS);
@@ -130,7 +130,7 @@ test('the members that a directory began with count, whatever the configuration 
   }
 });
 
-test('a node that is added to a cluster begins without members, and keeps where it listens', async (t) => {
+test('a joining node has no initial members and stores its endpoints', async (t) => {
   const path = temporaryDirectory(t);
   const joinEndpoints = { peer: 'tcp://a:1', client: 'tcp://a:2', events: 'tcp://a:3' };
   const first = await openDataDirectory(path, { ...NODE, joinEndpoints });
@@ -142,7 +142,7 @@ test('a node that is added to a cluster begins without members, and keeps where 
   await again.close();
 });
 
-test('a removed node does not start from its directory again, unless it joins anew', async (t) => {
+test('a removed node cannot start from its directory unless it joins again', async (t) => {
   const path = temporaryDirectory(t);
   const directory = await openDataDirectory(path, NODE);
   await directory.change({ removed: 12 });
@@ -159,7 +159,7 @@ test('a removed node does not start from its directory again, unless it joins an
   await (await openDataDirectory(path, NODE)).close();
 });
 
-test('an identity of format 1, which names ids only, is read and written anew', async (t) => {
+test('a format 1 identity, which has only node IDs, is upgraded when it is opened', async (t) => {
   const path = temporaryDirectory(t);
   const { incarnation, ...made } = await openDataDirectory(path, NODE);
   await made.close();
@@ -177,15 +177,15 @@ test('an identity of format 1, which names ids only, is read and written anew', 
   await (await openDataDirectory(path, { ...NODE, members: [] })).close();
 });
 
-test('no node begins anew where its data lies a level too deep, or inside of another node', async (t) => {
+test('a node does not start empty inside another node or when its data is one level too deep', async (t) => {
   const data = temporaryDirectory(t);
   const path = join(data, '3');
   await (await openDataDirectory(path, NODE)).close();
 
   const inside = await refused(t, join(path, '3'));
   t.is(inside.code, 'FOREIGN');
-  t.true(inside.message.includes(`name the directory above it, ${data}`), inside.message);
-  t.true((await refused(t, join(path, 'wal', '3'))).message.includes(`above it, ${data}`));
+  t.true(inside.message.includes(`set the data directory to its parent, ${data}`), inside.message);
+  t.true((await refused(t, join(path, 'wal', '3'))).message.includes(`its parent, ${data}`));
 
   cpSync(path, join(data, 'copy', '3', '3'), { recursive: true });
   const nested = await refused(t, join(data, 'copy', '3'));
@@ -197,7 +197,7 @@ test('no node begins anew where its data lies a level too deep, or inside of ano
   t.is(findMisplacedData(join(above, '3'), { ...NODE, cluster: 'other' }), null);
 });
 
-test('the path of a file, or one that may not be made, is an error that names it', async (t) => {
+test('opening a path below a regular file fails with an error that includes the path', async (t) => {
   const path = temporaryDirectory(t);
   writeFileSync(join(path, 'file'), '');
   const { code, message } = await refused(t, join(path, 'file', 'x'));
@@ -206,8 +206,8 @@ test('the path of a file, or one that may not be made, is an error that names it
 });
 
 /**
- * Calls `play` again and again with a disk on which another operation fails, and all after it, until
- * none is left to fail. Operations count from when `isArmed` is set.
+ * Calls `play` repeatedly with a disk that fails from its first operation on, then from its second,
+ * and so on until no operation fails. Operations are counted once `isArmed` is set.
  */
 async function failAtEach(
   seeds: number,
@@ -231,7 +231,7 @@ async function failAtEach(
   }
 }
 
-/** True if it is done, false if the disk failed. */
+/** Resolves to true if `work` succeeds, or false if it fails with a StorageError. */
 function isDone(work: Promise<unknown>): Promise<boolean> {
   return work.then(
     () => true,
@@ -242,7 +242,7 @@ function isDone(work: Promise<unknown>): Promise<boolean> {
   );
 }
 
-test('D09: a first start that is cut short at any operation can be repeated, and a later loss is still seen', async (t) => {
+test('a first start can be repeated after a crash at any operation, and a later loss of the log is detected', async (t) => {
   let states = 0;
   await failAtEach(2, async (failing, random) => {
     const [root, wal] = [failing.disk(), failing.disk()];
@@ -263,9 +263,9 @@ test('D09: a first start that is cut short at any operation can be repeated, and
   t.true(states > 25, `${states}`);
 });
 
-// The one device that is always full exists on Linux only.
+// /dev/full exists only on Linux.
 (existsSync('/dev/full') ? test : test.skip)(
-  'a lock that cannot be written to is not held',
+  'the lock is released if the pid cannot be written to it',
   async (t) => {
     const path = temporaryDirectory(t);
     symlinkSync('/dev/full', join(path, 'lock'));
@@ -280,7 +280,7 @@ async function textOf(root: MemoryDisk): Promise<Record<string, unknown>> {
   return JSON.parse((await file.read(0, await file.size())).toString());
 }
 
-test('O02: a directory has the first format until the cluster switches on more, and then a newer one', async (t) => {
+test('the identity keeps format 2 until the cluster enables a newer version', async (t) => {
   const [root, wal] = [new MemoryDisk(), new MemoryDisk()];
   const kept = new IdentityFile(root, await ensureIdentity(root, wal, NODE, 7));
   t.like(await textOf(root), { format: 2, version: undefined });
@@ -298,14 +298,14 @@ test('O02: a directory has the first format until the cluster switches on more, 
   );
 });
 
-test('changes that are asked for at once are all made', async (t) => {
+test('concurrent identity changes are all persisted', async (t) => {
   const [root, wal] = [new MemoryDisk(), new MemoryDisk()];
   const kept = new IdentityFile(root, await ensureIdentity(root, wal, NODE, 7));
   await Promise.all([kept.change({ version: 2 }), kept.change({ removed: 9 })]);
   t.like(await textOf(root), { version: 2, removed: 9 });
 });
 
-test('O02: a crash while a directory is brought to a new format leaves what opens again', async (t) => {
+test('the directory opens after a crash at any point of a format upgrade', async (t) => {
   const outcomes = new Set<string>();
   await failAtEach(4, async (failing, random) => {
     const [root, wal] = [failing.disk(), new MemoryDisk()];
@@ -316,7 +316,8 @@ test('O02: a crash while a directory is brought to a new format leaves what open
     const found = await ensureIdentity(crashed, wal, NODE, 8);
     t.is(found.incarnation, 7);
     if (isChanged) t.is(found.version, 2);
-    // an older program takes it back as long as it does not say more, and refuses it from then on
+    // An older version can open the directory until the new cluster version is stored, but not
+    // afterwards.
     const older = ensureIdentity(crashed.restart(), wal, OLDER, 9);
     if (found.version === 1) t.is((await older).incarnation, 7);
     else await t.throwsAsync(older, { instanceOf: StorageError, code: 'TOO_NEW' });

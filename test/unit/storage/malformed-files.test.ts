@@ -76,7 +76,7 @@ test('log recovery rejects a batch header whose fields contradict each other', a
   }
 });
 
-test('keptOf counts no entries of a batch that lies before the start of the log', async (t) => {
+test('countLiveEntries returns 0 for a batch that lies before the start of the log', async (t) => {
   const disk = await diskWith(await logStartingWith(3));
   const log = await readLog(join(temporaryDirectory(t), 'wal'), disk);
   const kept: number[] = [];
@@ -86,7 +86,7 @@ test('keptOf counts no entries of a batch that lies before the start of the log'
   t.deepEqual(kept, [0]);
 });
 
-test('readLabel reports a malformed snapshot description', async (t) => {
+test('readMetadata reports a malformed snapshot description', async (t) => {
   const read = (description: Buffer) =>
     withFile(MemoryDisk.fromFiles([['file', snapshotWith(description)]]), 'file', readMetadata);
   t.like(await read(jsonBytes(DESCRIPTION)), { snapshot: { index: 9, configurationIndex: 3 } });

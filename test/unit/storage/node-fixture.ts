@@ -10,7 +10,7 @@ import { createMemoryStateMachine, LIMITS } from '../kv/state-machine-fixture.ts
 import { initialConfiguration } from './snapshot-fixture.ts';
 import { hard, hasLog, ManualTimer, OWNER, readRange, write } from './wal-fixture.ts';
 
-/** What a server keeps while its processes come and go. */
+/** The storage of a node, which outlives its processes. */
 export type NodeDisks = {
   readonly wal: MemoryDisk;
   readonly snapshots: MemoryDisk;
@@ -21,12 +21,12 @@ export function createDisks(): NodeDisks {
   return { wal: new MemoryDisk(), snapshots: new MemoryDisk(), tables: new MemoryTables() };
 }
 
-/** The same after the process has ended. */
+/** Returns the storage as the next process finds it after a kill. */
 export function restarted({ wal, snapshots, tables }: NodeDisks): NodeDisks {
   return { wal: wal.restart(), snapshots: snapshots.restart(), tables };
 }
 
-/** A server that holds the generated log, whose entries have term 1. */
+/** The storage layer of one node process. Its log holds generated entries, all in term 1. */
 export class NodeProcess {
   readonly recovered: RecoveredNode;
   readonly stateMachine: SnapshottableKvStateMachine;
@@ -57,7 +57,7 @@ export class NodeProcess {
     return this.recovered.log;
   }
 
-  /** Stores the entries up to `index`, each in a batch of its own, and applies them. */
+  /** Stores the entries up to `index`, one per batch, and applies them. */
   async store(index: number): Promise<void> {
     const { store } = this.log;
     if (this.#last === 0) await store.commit([write([], hard(1))]);
@@ -68,7 +68,7 @@ export class NodeProcess {
     await this.applyAll();
   }
 
-  /** As the loop does after a start: applies what the log holds. */
+  /** Applies the rest of the log, as a node does after it starts. */
   async applyAll(): Promise<void> {
     const from = this.stateMachine.applied + 1;
     if (from > this.#last) return;
@@ -84,7 +84,7 @@ export class NodeProcess {
     await this.recovered.snapshots.setLogBase(base.index);
   }
 
-  /** Takes in the newest snapshot of another server, and goes on from there. */
+  /** Receives and installs the newest snapshot of another node. */
   async installFrom(from: NodeProcess): Promise<void> {
     await this.receive(from);
     await this.resetTo(from);
@@ -104,7 +104,7 @@ export class NodeProcess {
 
   async resetTo(from: NodeProcess): Promise<void> {
     const { newest } = from.recovered.snapshots;
-    if (newest === null) throw new Error('there is no snapshot to go on from');
+    if (newest === null) throw new Error('there is no snapshot to install');
     const { index, term } = newest;
     await this.log.store.commit([{ ...write([]), base: { index, term } }]);
     await this.recovered.snapshots.install(newest);
@@ -112,7 +112,10 @@ export class NodeProcess {
     this.#last = index;
   }
 
-  /** What is wrong with it, or null: it holds the generated log up to `last`, and all of its effects. */
+  /**
+   * Checks that the log and state machine match the generated log up to `last`. Returns any
+   * mismatch.
+   */
   async findProblem(last: number): Promise<string | null> {
     const { log, snapshot } = this.recovered;
     if (log.last.index !== last) return `the log ends at ${log.last.index}, not at ${last}`;
@@ -122,12 +125,14 @@ export class NodeProcess {
     for (let index = log.base.index + 1; index <= last; index += 1) {
       const [entry] = await readRange(log.store, index, index);
       if (!entry || !Buffer.from(entry.record).equals(generatedEntry(index).record)) {
-        return `entry ${index} is another`;
+        return `entry ${index} differs from the generated one`;
       }
     }
     await this.applyAll();
     const expected = createMemoryStateMachine();
     if (last > 0) expected.apply(generatedEntries(1, last));
-    return this.stateMachine.digest() === expected.digest() ? null : 'the state machine is another';
+    return this.stateMachine.digest() === expected.digest()
+      ? null
+      : 'the state machine has the wrong state';
   }
 }

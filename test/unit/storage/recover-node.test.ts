@@ -4,7 +4,9 @@ import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
 import { type Crash, kills, powerCuts } from '../../verification/crash-states/faults.ts';
 import { createDisks, type NodeDisks, NodeProcess, restarted } from './node-fixture.ts';
 
-/** Snapshots at 20 and 40, entries up to 50; the log begins at or before `base`. */
+/**
+ * Returns disks with snapshots at 20 and 40, entries up to 50, and a log compacted up to `base`.
+ */
 async function seasoned(base: number): Promise<NodeDisks> {
   const site = createDisks();
   const server = await NodeProcess.start(site);
@@ -18,12 +20,12 @@ async function seasoned(base: number): Promise<NodeDisks> {
   return restarted(site);
 }
 
-/** The same after a power cut: the database is lost. */
+/** Returns the disks after a power failure, which loses the database. */
 function withoutDatabase(site: NodeDisks): NodeDisks {
   return { ...site, tables: new MemoryTables() };
 }
 
-/** Turns over a bit of the content of the newest snapshot. */
+/** Flips a bit in the content of the newest snapshot. */
 function rotNewest({ snapshots }: NodeDisks): void {
   const [newest] = snapshots.names
     .filter((name) => name.endsWith('.snapshot'))
@@ -32,7 +34,7 @@ function rotNewest({ snapshots }: NodeDisks): void {
   snapshots.flipBit(newest as string, 100, 3);
 }
 
-test('rule 18: for a damaged snapshot the one before it steps in, if the log goes on from it', async (t) => {
+test('recovery falls back to the previous snapshot when the newest is damaged and the log reaches back to it', async (t) => {
   const site = withoutDatabase(await seasoned(20));
   rotNewest(site);
   const server = await NodeProcess.start(site);
@@ -42,7 +44,7 @@ test('rule 18: for a damaged snapshot the one before it steps in, if the log goe
   t.is(server.recovered.snapshots.newest?.index, 20);
 });
 
-test('S12: a snapshot that was received is gone on from, wherever the process ended', async (t) => {
+test('recovery finishes installing a received snapshot after a crash at any stage', async (t) => {
   const leader = await NodeProcess.start(await seasoned(40));
   for (const stop of ['received', 'begun', 'installed'] as const) {
     const site = createDisks();
@@ -65,7 +67,7 @@ test('S12: a snapshot that was received is gone on from, wherever the process en
 
 const RECEIPT = { kind: 'LogPersisted', last: 40, term: 1, epoch: 1 } as const;
 
-test('a snapshot that rotted before the log made way for it never came', async (t) => {
+test('recovery ignores a received snapshot that was damaged before the log was reset', async (t) => {
   const leader = await NodeProcess.start(await seasoned(40));
   const site = createDisks();
   const server = await NodeProcess.start(site);
@@ -76,16 +78,16 @@ test('a snapshot that rotted before the log made way for it never came', async (
   t.is(await again.findProblem(5), null);
   t.is(again.recovered.snapshot, null);
   t.is(again.recovered.snapshots.newest, null);
-  // it can be sent again
+  // The leader can send the snapshot again.
   await again.installFrom(leader);
   t.is(again.recovered.snapshots.newest?.index, 40);
   t.is(again.stateMachine.applied, 40);
 });
 
-/** Of each disk so many of the things that a power cut may leave are tried, spread over all of them. */
+/** The number of crash states that are sampled per disk, evenly spread. */
 const CUTS_MAX = 25;
 
-/** What a next process may find, and where the log then has to end: one of these. */
+/** A crash state, and the indexes at which its recovered log may end. */
 type Found = {
   readonly site: NodeDisks;
   readonly lasts: readonly number[];
@@ -93,8 +95,8 @@ type Found = {
 };
 
 /**
- * Does `work` in a process that `site` belongs to, and takes down what a kill or a power cut may
- * leave before every operation of either disk, and at the end.
+ * Runs `work` in a node process. Collects the states that a kill or power failure could leave
+ * before each operation on either disk, and at the end.
  */
 async function cutAtEachStep(
   start: NodeDisks,
@@ -135,7 +137,7 @@ function* crashesOf({
   const [a, b] = [first(kills(wal, null)), first(kills(snapshots, null))];
   yield { site: { wal: a.start({}), snapshots: b.start({}), tables: copy }, describe: 'killed' };
   const [logs, files] = [spread(powerCuts(wal)), spread(powerCuts(snapshots))];
-  // either disk in all that may be left of it, with the other one in two ways: as little, as much
+  // Combine every sampled state of each disk with the first and last state of the other.
   for (const log of logs) for (const file of ends(files)) yield lost(log, file);
   for (const file of files) for (const log of ends(logs)) yield lost(log, file);
 }
@@ -147,10 +149,10 @@ function lost(log: Crash, file: Crash): { site: NodeDisks; describe: string } {
 
 function first<T>(all: Iterable<T>): T {
   for (const one of all) return one;
-  throw new Error('there is none');
+  throw new Error('the iterable is empty');
 }
 
-/** Different ones, the first and the last among them. */
+/** Samples distinct crashes, including the first and the last. */
 function spread(crashes: Iterable<Crash>): readonly Crash[] {
   const all = [...new Map([...crashes].map((crash) => [crash.key, crash])).values()];
   const step = Math.max(1, all.length / CUTS_MAX);
@@ -165,7 +167,7 @@ function ends(crashes: readonly Crash[]): readonly Crash[] {
   return [...new Set([crashes[0] as Crash, crashes.at(-1) as Crash])];
 }
 
-/** Starts a process on everything that was found, checks it, and sees that it goes on. */
+/** Recovers from each crash state, checks the contents, and checks that the node keeps working. */
 async function recoverAll(t: ExecutionContext, all: readonly Found[]): Promise<void> {
   for (const { site, lasts, describe } of all) {
     try {
@@ -177,7 +179,7 @@ async function recoverAll(t: ExecutionContext, all: readonly Found[]): Promise<v
       await server.snapshot();
       await server.compact(last.index);
       const again = await NodeProcess.start({ ...restarted(site), tables: new MemoryTables() });
-      t.is(await again.findProblem(last.index + 1), null, `${describe}, and once more`);
+      t.is(await again.findProblem(last.index + 1), null, `${describe}, after a second restart`);
     } catch (reason) {
       return t.fail(`${describe}: ${reason}`);
     }
@@ -196,7 +198,7 @@ async function grown(last: number, snapshotAt: readonly number[]): Promise<NodeD
   return restarted(site);
 }
 
-test('S17 D18: a snapshot is taken and the log compacted, whatever a crash leaves of it', async (t) => {
+test('a node recovers from a crash at any point of a snapshot and compaction', async (t) => {
   const found = await cutAtEachStep(await grown(24, [8]), [24], async (server) => {
     await server.snapshot();
     await server.compact(20);
@@ -206,7 +208,7 @@ test('S17 D18: a snapshot is taken and the log compacted, whatever a crash leave
   await recoverAll(t, found);
 });
 
-test('S17 D18: entries are stored while the log is compacted, whatever a crash leaves of it', async (t) => {
+test('a node recovers from a crash at any point of storing entries during a compaction', async (t) => {
   const found = await cutAtEachStep(await grown(24, [8, 24]), [24, 25, 26], async (server) => {
     await Promise.all([server.store(26), server.compact(24)]);
   });
@@ -214,7 +216,7 @@ test('S17 D18: entries are stored while the log is compacted, whatever a crash l
   await recoverAll(t, found);
 });
 
-test('S22: a snapshot is received and gone on from, whatever a crash leaves of it', async (t) => {
+test('a node recovers from a crash at any point of receiving and installing a snapshot', async (t) => {
   const leader = await NodeProcess.start(await grown(40, [40]));
   for (const before of [await grown(6, []), await grown(24, [8, 20])]) {
     const { last } = (await NodeProcess.start(restarted(before))).log;

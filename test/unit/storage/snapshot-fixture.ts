@@ -16,14 +16,14 @@ import { generatedEntries } from '../../support/generated-log.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { LIMITS } from '../kv/state-machine-fixture.ts';
 
-/** Snapshots of the state machine of one server, small and under control. */
+/** Helpers for creating, sending and installing snapshots of a small state machine. */
 
 export const CLUSTER = 'test';
 export const MEMBERS = votersOnly([1, 2, 3]);
-/** What a cluster began with, which has switched nothing on. */
+/** Returns the configuration of a newly bootstrapped cluster at the oldest cluster version. */
 export const initialConfiguration = (): ConfigurationAt => ({ index: 0, configuration: MEMBERS });
 
-/** A server: what lies on its disk, and its state machine. */
+/** A node's snapshot store and state machine. */
 export type SnapshotNode = {
   readonly disk: Disk;
   readonly snapshots: DiskSnapshots;
@@ -60,7 +60,7 @@ export async function openNode(
   return { disk, snapshots, stateMachine };
 }
 
-/** Applies the entries up to `index` of a log that all servers have. */
+/** Applies the generated entries up to `index`, which are the same on every node. */
 export function applyUpTo(stateMachine: SnapshottableKvStateMachine, index: number): void {
   for (let next = stateMachine.applied + 1; next <= index; next += 50) {
     stateMachine.apply(generatedEntries(next, Math.min(index, next + 49)));
@@ -75,11 +75,11 @@ export async function snapshotAt(
 ): Promise<Snapshot> {
   applyUpTo(stateMachine, index);
   const snapshot = await snapshots.create(configurationAt);
-  if (snapshot === null) throw new Error('nothing was taken');
+  if (snapshot === null) throw new Error('no snapshot was created');
   return snapshot;
 }
 
-/** Sends a snapshot, `length` bytes at a time, until all or `upTo` is there. */
+/** Sends a snapshot in chunks of `length` bytes, until the receiver has `upTo` bytes. */
 export async function send(
   from: DiskSnapshots,
   snapshot: Snapshot,
@@ -94,7 +94,7 @@ export async function send(
   }
 }
 
-/** Sends all of a snapshot and has it installed. */
+/** Sends a whole snapshot and installs it on the receiver. */
 export async function transferSnapshot(
   from: SnapshotNode,
   to: SnapshotNode,

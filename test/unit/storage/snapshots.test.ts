@@ -22,14 +22,14 @@ import {
 } from './snapshot-fixture.ts';
 
 for (const kind of KINDS) {
-  test(`S23: what a snapshot is installed to is as what it was taken of, ${kind}`, async (t) => {
+  test(`installing a snapshot reproduces the state that it was taken from, ${kind}`, async (t) => {
     const from = await createNode(t, kind);
     const to = await createNode(t, kind);
     const snapshot = await snapshotAt(from, 700);
     t.deepEqual(snapshot.configuration, MEMBERS);
     t.deepEqual([snapshot.index, snapshot.term, snapshot.rev], [700, 1, from.stateMachine.rev]);
 
-    // what the other one has applied does not matter, and it goes on from there
+    // The snapshot replaces whatever the receiver had applied.
     applyUpTo(to.stateMachine, 30);
     t.is(await transferSnapshot(from, to, snapshot), 'complete');
     t.is(to.stateMachine.digest(), from.stateMachine.digest());
@@ -40,7 +40,7 @@ for (const kind of KINDS) {
     await to.stateMachine.close();
   });
 
-  test(`S21: entries go on being applied while the state is copied, ${kind}`, async (t) => {
+  test(`the state machine keeps applying entries while a snapshot is created, ${kind}`, async (t) => {
     const from = await createNode(t, kind);
     applyUpTo(from.stateMachine, 500);
     const digest = from.stateMachine.digest();
@@ -67,7 +67,7 @@ for (const kind of KINDS) {
     await to.stateMachine.close();
   });
 
-  test(`S15: a snapshot that was received in part goes on after a restart, ${kind}`, async (t) => {
+  test(`a partially received snapshot resumes after a restart, ${kind}`, async (t) => {
     const from = await createNode(t, kind);
     const to = await createNode(t, kind);
     const older = await snapshotAt(from, 200);
@@ -82,14 +82,14 @@ for (const kind of KINDS) {
     t.is(await receiving.finish(), 'complete');
     t.deepEqual(again.snapshots.newest, older);
 
-    // one that is there is not asked for again
+    // A snapshot that is already on disk needs no more bytes.
     t.is((await again.snapshots.receive(older)).offset, older.bytes);
     await from.stateMachine.close();
     await to.stateMachine.close();
   });
 }
 
-test('D21: a snapshot that arrives otherwise than it left is dropped, and can be sent anew', async (t) => {
+test('a snapshot that is corrupted in transit is dropped and can be sent again', async (t) => {
   const from = await createNode(t, 'in memory');
   const to = await createNode(t, 'in memory');
   const snapshot = await snapshotAt(from, 200);
@@ -102,7 +102,7 @@ test('D21: a snapshot that arrives otherwise than it left is dropped, and can be
   t.is(await transferSnapshot(from, to, snapshot), 'complete');
 });
 
-test('one of another cluster, configuration or term does not pass for it', async (t) => {
+test('a received snapshot is rejected if its cluster, index, term, rev or configuration differs', async (t) => {
   const from = await createNode(t, 'in memory');
   const snapshot = await snapshotAt(from, 200);
   const others = [
@@ -124,7 +124,7 @@ test('one of another cluster, configuration or term does not pass for it', async
   t.is(await receiving.finish(), 'damaged');
 });
 
-test('S26: what names the entry of its configuration arrives and is opened with it', async (t) => {
+test('the configuration index of a snapshot survives a transfer and a restart', async (t) => {
   const from = await createNode(t, 'in memory');
   const to = await createNode(t, 'in memory');
   const configuration = { ...MEMBERS, version: 2 };
@@ -138,10 +138,10 @@ test('S26: what names the entry of its configuration arrives and is opened with 
   const other = await createNode(t, 'in memory');
   const receiving = await other.snapshots.receive({ ...snapshot, configurationIndex: 149 });
   await send(from.snapshots, snapshot, receiving);
-  t.is(await receiving.finish(), 'damaged', 'another entry does not pass for it');
+  t.is(await receiving.finish(), 'damaged', 'a different configuration index is rejected');
 });
 
-test('S26: what names none is written as by a program that knows no versions', (t) => {
+test('a snapshot without a configuration index is written in format 1', (t) => {
   const snapshot = { index: 9, term: 2, configuration: MEMBERS, rev: 4, bytes: 5 };
   const label = { cluster: 'test', snapshot, chunkChecksums: [77], isReceived: false };
   const { bytes } = encodeTrailer(label);
@@ -151,7 +151,7 @@ test('S26: what names none is written as by a program that knows no versions', (
   t.is(formatIn(named.bytes), 2);
 });
 
-/** Where docs/durability.md says that it stands. */
+/** Reads the format number from its documented offset in the footer. */
 function formatIn(bytes: Buffer): number {
   return bytes.readUInt32LE(bytes.length - FOOTER_BYTES + 8);
 }
@@ -159,7 +159,7 @@ function formatIn(bytes: Buffer): number {
 const DESCRIPTION_OF_OLDER =
   '{"cluster":"test","index":9,"term":2,"rev":4,"bytes":5,"configuration":{"voters":[1,2,3],"outgoing":[],"learners":[],"promoting":[],"members":[]}}';
 
-test('the newest stays, the one before it as long as the log goes on from it, and what is sent', async (t) => {
+test('the store keeps the newest snapshot, pinned ones, and the previous one while the log reaches it', async (t) => {
   const server = await createNode(t, 'in memory');
   const { disk, snapshots } = server;
   const first = await snapshotAt(server, 10);
@@ -177,7 +177,7 @@ test('the newest stays, the one before it as long as the log goes on from it, an
   t.deepEqual(await there(), [snapshotName(third)]);
 });
 
-test('D21: rot is found when a snapshot is read, and it is no snapshot any more', async (t) => {
+test('reading a corrupt snapshot detects the damage and stops it from being used', async (t) => {
   const server = await createNode(t, 'in memory');
   const snapshot = await snapshotAt(server, 100);
   (server.disk as MemoryDisk).flipBit(snapshotName(snapshot), 500, 3);
@@ -188,12 +188,12 @@ test('D21: rot is found when a snapshot is read, and it is no snapshot any more'
     message: /is damaged/,
   });
   t.is(server.stateMachine.applied, 100);
-  // the state machine is all right, so there can be another
+  // The state machine is intact, so it can create the snapshot again.
   t.deepEqual(await server.snapshots.create(initialConfiguration), snapshot);
   t.truthy(await server.snapshots.read(snapshot, 0, 100));
 });
 
-test('a directory of snapshots is opened as it was left; what is of no use is told', async (t) => {
+test('openSnapshots finds the usable snapshots and reports the other files', async (t) => {
   const server = await createNode(t, 'in memory');
   const disk = server.disk as MemoryDisk;
   const first = await snapshotAt(server, 10);
@@ -210,7 +210,7 @@ test('a directory of snapshots is opened as it was left; what is of no use is to
   t.regex(notes.join('\n'), /of no use: its description is damaged/);
   t.is(await snapshots.read(first, 0, 1), null);
 
-  // with the next one, what says nothing goes
+  // The next snapshot removes the unusable file.
   snapshots.attach(server.stateMachine);
   applyUpTo(server.stateMachine, 40);
   const fourth = await snapshots.create(initialConfiguration);
@@ -222,7 +222,7 @@ test('a directory of snapshots is opened as it was left; what is of no use is to
   t.regex(other.notes.join('\n'), /of no use: it is of cluster "test"/);
 });
 
-test('S18: of two snapshots that come in the newest counts, whichever is whole first', async (t) => {
+test('the snapshot with the highest index is the newest, even if an older one arrives later', async (t) => {
   const from = await createNode(t, 'in memory');
   const older = await snapshotAt(from, 200);
   const release = from.snapshots.pin(older);
@@ -236,7 +236,7 @@ test('S18: of two snapshots that come in the newest counts, whichever is whole f
   release();
 });
 
-test('what is yet to be installed stays, however many newer ones come', async (t) => {
+test('a snapshot that is waiting to be installed is kept when newer ones arrive', async (t) => {
   const from = await createNode(t, 'in memory');
   const to = await createNode(t, 'in memory');
   const all: Snapshot[] = [];
@@ -255,7 +255,7 @@ test('what is yet to be installed stays, however many newer ones come', async (t
   t.deepEqual(await there(), all.slice(2).map(snapshotName));
 });
 
-test('a disk that is full leaves all as it was', async (t) => {
+test('creating a snapshot on a full disk fails and leaves no files', async (t) => {
   const tables = new MemoryTables();
   const machine = openInMemory(tables, LIMITS);
   const disk = new MemoryDisk({ fault: ({ kind }) => (kind === 'write' ? 'full' : null) });
@@ -267,11 +267,11 @@ test('a disk that is full leaves all as it was', async (t) => {
   t.is(server.snapshots.newest, null);
 });
 
-test('rule 9: a snapshot that goes on after a failed sync is durable in all of its parts', async (t) => {
+test('a download that resumes after a failed sync makes the whole snapshot durable', async (t) => {
   const from = await createNode(t, 'in memory');
   const snapshot = await snapshotAt(from, 100);
   const machine = openInMemory(new MemoryTables(), LIMITS);
-  // the kernel gives up what it could not write, and shows it all the same
+  // The kernel drops the pages that it failed to write, but reads still return them.
   const disk = new MemoryDisk({ fault: ({ kind }) => (kind === 'sync' ? 'lie' : null) });
   const receiving = await (await openNode(disk, machine)).snapshots.receive(snapshot);
   await send(from.snapshots, snapshot, receiving);

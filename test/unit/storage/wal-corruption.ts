@@ -4,7 +4,7 @@ import { checksum } from '../../../lib/util/checksum.ts';
 import { StorageError } from '../../../lib/util/errors.ts';
 import { diskWith, entries, hard, openLog, readAll, readFiles, write } from './wal-fixture.ts';
 
-/** Logs to damage, and what recovery makes of them. */
+/** Helpers for corrupting WAL files and running recovery on them. */
 
 export const OPTIONS = { segmentBytes: 8192 };
 export const FIRST = '000000000001.wal';
@@ -13,7 +13,10 @@ export const THIRD = '000000000003.wal';
 
 export type LogFiles = Record<string, Buffer>;
 
-/** Two entries of 600 bytes, then one of 5; the last is covered by no mark unless the log is closed. */
+/**
+ * Returns a log with two 600-byte entries and a 5-byte one. A mark covers the last only if `close`
+ * is true.
+ */
 export async function threeEntries(close: boolean): Promise<LogFiles> {
   const disk = new MemoryDisk();
   const { store } = await openLog(disk, OPTIONS);
@@ -36,13 +39,13 @@ export function editFile(files: LogFiles, name: string, change: (bytes: Buffer) 
   return { ...files, [name]: bytes };
 }
 
-/** Changes a field of the header of the batch at `offset`, and makes the checksum fit. */
+/** Sets a header field of the batch at `offset`, and updates the header checksum. */
 export function setHeaderField(bytes: Buffer, offset: number, field: number, value: number): void {
   bytes.writeUIntLE(value, offset + field, 6);
   bytes.writeUInt32LE(checksum(bytes.subarray(offset + 8, offset + HEADER_BYTES)), offset + 4);
 }
 
-/** Makes the checksum of a batch fit what is in it. */
+/** Updates the checksum of a batch to match its content. */
 export function fixBatchChecksum(bytes: Buffer, offset: number, length: number): void {
   const end = offset + length - FOOTER_BYTES;
   bytes.writeUInt32LE(checksum(bytes.subarray(offset, end)), end);
@@ -51,7 +54,10 @@ export function fixBatchChecksum(bytes: Buffer, offset: number, length: number):
 export const BYTES_FIELD = 28;
 export const SEQUENCE_FIELD = 34;
 
-/** What recovery says: the entries, or the error it refuses with. Nothing is changed by a refusal. */
+/**
+ * Returns the recovered entries or the recovery error. Throws if a failed recovery changed any
+ * file.
+ */
 export async function tryRecover(files: LogFiles): Promise<string[] | StorageError> {
   const disk = await diskWith(files);
   try {

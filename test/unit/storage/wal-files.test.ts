@@ -32,13 +32,13 @@ import {
 } from './wal-fixture.ts';
 
 /**
- * Files of a log: what can be damaged in thousands of ways, where a log may begin, and its bytes. Single
- * damages, and what is said of them: doctor/damages.ts.
+ * Tests for the files of the WAL: exhaustive corruption, compaction and the byte format. Individual
+ * corruption cases and their messages are in test/unit/tools/corruption-cases.ts.
  */
 
 const ACKNOWLEDGED = ['1/1 one', '2/1 two'];
 
-/** A log with two acknowledged entries, as it was before the last batch, and after. */
+/** Returns a segment with two acknowledged entries, before and after one more batch is written. */
 async function withLastBatch(...payloads: string[]) {
   const disk = new MemoryDisk();
   const { store } = await openLog(disk, OPTIONS);
@@ -51,7 +51,10 @@ async function withLastBatch(...payloads: string[]) {
   return { before, after, start, end: start + sectors * SECTOR_BYTES };
 }
 
-/** Recovers the segment, stores one more entry, recovers again, and tells what was there. */
+/**
+ * Recovers the segment and returns its contents, after checking that it accepts and keeps one more
+ * entry.
+ */
 async function survivors(segment: Buffer): Promise<{ found: string[]; term: number }> {
   const disk = await diskWith({ [FIRST]: segment });
   const recovered = await openLog(disk, OPTIONS);
@@ -63,7 +66,7 @@ async function survivors(segment: Buffer): Promise<{ found: string[]; term: numb
   return { found, term: recovered.hard.term };
 }
 
-/** What may lie where a batch was not written: what was there before, zeros, garbage. */
+/** What the unwritten part of a batch may contain: the previous bytes, zeros or garbage. */
 const FILLS: readonly ((before: Buffer) => Buffer)[] = [
   (before) => before,
   ({ length }) => Buffer.alloc(length),
@@ -73,7 +76,7 @@ const FILLS: readonly ((before: Buffer) => Buffer)[] = [
   },
 ];
 
-test('D01: a last batch cut at every byte, whatever follows, is kept whole or dropped whole', async (t) => {
+test('a last batch that is cut at any byte is either kept or dropped as a whole', async (t) => {
   const payloads = ['three', 'x'.repeat(700), 'five'];
   const { before, after, start, end } = await withLastBatch(...payloads);
   const whole = [...ACKNOWLEDGED, ...payloads.map((payload, i) => `${3 + i}/2 ${payload}`)];
@@ -92,7 +95,7 @@ test('D01: a last batch cut at every byte, whatever follows, is kept whole or dr
   t.true(kept > 0);
 });
 
-test('D02: a last batch of which any subset of sectors arrived is dropped, unless all did', async (t) => {
+test('a last batch is dropped unless all of its sectors were written', async (t) => {
   const payloads = ['a'.repeat(900), 'b'.repeat(1800), '\0'.repeat(900)];
   const { before, after, start, end } = await withLastBatch(...payloads);
   const sectors = (end - start) / SECTOR_BYTES;
@@ -108,7 +111,7 @@ test('D02: a last batch of which any subset of sectors arrived is dropped, unles
   }
 });
 
-test('what is dropped is told with its place, and gone for good before anything new is stored', async (t) => {
+test('recovery reports the position of a torn tail and erases it durably', async (t) => {
   const { before, after, start } = await withLastBatch('x'.repeat(1000));
   const torn = Buffer.concat([after.subarray(0, start + 512), before.subarray(start + 512)]);
   const disk = await diskWith({ [FIRST]: torn });
@@ -119,7 +122,7 @@ test('what is dropped is told with its place, and gone for good before anything 
   t.true((await fileBytes(afterCrash, FIRST)).equals(before));
 });
 
-test('D03: every bit that rots in a last batch without a mark is refused, or does not matter', async (t) => {
+test('a flipped bit in an unmarked last batch either fails recovery or is harmless', async (t) => {
   const files = await threeEntries(false);
   const whole = await tryRecover(files);
   let refused = 0;
@@ -129,14 +132,15 @@ test('D03: every bit that rots in a last batch without a mark is refused, or doe
     if (found instanceof StorageError) refused += 1;
     else t.deepEqual(found, whole, `bit ${bit - start}`);
   }
-  // The last 12 bytes tell where a batch ends; its checksum does without them.
+  // The checksum does not cover the last 12 bytes, which only identify the footer.
   t.is(refused, (SECTOR_BYTES - 12) * 8);
 });
 
-test('D06: any length that rots is refused at its place, and nothing of that size is allocated', async (t) => {
+test('a corrupt length fails recovery at its offset without allocating that much memory', async (t) => {
   const files = await threeEntries(true);
   const before = process.memoryUsage().arrayBuffers;
-  // the length of a batch, 6 bytes at 28, and that of its first record, 4 bytes at 96
+  // The batch size is 6 bytes at offset 28, and the size of its first record is 4 bytes at offset
+  // 96.
   for (const [field, bytes] of [
     [28, 6],
     [96, 4],
@@ -152,7 +156,7 @@ test('D06: any length that rots is refused at its place, and nothing of that siz
   t.true(process.memoryUsage().arrayBuffers - before < 64 * 1024 * 1024);
 });
 
-test('a last batch is not taken for an unfinished one if there is a part of its end, or anything after it', async (t) => {
+test('a damaged last batch is not treated as torn if part of its footer or any later data exists', async (t) => {
   const files = await threeEntries(false);
   const end = 7 * SECTOR_BYTES - FOOTER_BYTES;
   for (const damage of [
@@ -164,7 +168,7 @@ test('a last batch is not taken for an unfinished one if there is a part of its 
   }
 });
 
-test('a stored entry that rots while the log is open is refused when it is read', async (t) => {
+test('reading an entry that was corrupted after the log was opened fails with CORRUPT', async (t) => {
   const disk = new MemoryDisk();
   const { store } = await openLog(disk, OPTIONS);
   await store.commit([write(entries(1, 1, 'x'.repeat(600), 'y'), hard(1))]);
@@ -177,7 +181,7 @@ test('a stored entry that rots while the log is open is refused when it is read'
 
 const SMALL = { segmentBytes: 2048 };
 
-/** A log of many segments: entries 1 to `last`, one a batch, each of a sector. */
+/** Creates a log of many segments with entries 1 to `last`, each in a batch of one sector. */
 async function longLog(disk: MemoryDisk, last: number) {
   const log = await openLog(disk, SMALL);
   await log.store.commit([write([], hard(1))]);
@@ -187,7 +191,7 @@ async function longLog(disk: MemoryDisk, last: number) {
   return log.store;
 }
 
-test('compaction gives back whole segments, and never more than was asked for', async (t) => {
+test('compaction removes whole segments and never goes past the requested index', async (t) => {
   const disk = new MemoryDisk();
   const store = await longLog(disk, 12);
   const segments = disk.names.length;
@@ -195,7 +199,7 @@ test('compaction gives back whole segments, and never more than was asked for', 
     const base = await store.compact(upTo);
     t.true(base.index <= upTo, `asked for ${upTo}, got ${base.index}`);
     t.true(upTo - base.index <= 4, 'a segment holds three entries at most');
-    t.deepEqual(await store.read(base.index, 1), [], 'what is gone reads as nothing');
+    t.deepEqual(await store.read(base.index, 1), [], 'reading a compacted entry returns nothing');
     t.deepEqual((await store.read(base.index + 1, 1)).map(showEntry), [
       `${base.index + 1}/1 ${base.index + 1}`,
     ]);
@@ -204,7 +208,7 @@ test('compaction gives back whole segments, and never more than was asked for', 
   await store.close();
 });
 
-test('a compacted log is found as it was left, if a snapshot stands for what is gone', async (t) => {
+test('a compacted log is recovered only if a snapshot covers the removed entries', async (t) => {
   const disk = new MemoryDisk();
   const store = await longLog(disk, 12);
   const base = await store.compact(8);
@@ -230,13 +234,13 @@ test('a compacted log is found as it was left, if a snapshot stands for what is 
   await found.store.close();
 });
 
-test('a log is not made to begin where later batches replace what lay before', async (t) => {
+test('compaction does not make a segment the first if later batches replace entries before it', async (t) => {
   const disk = new MemoryDisk();
   const log = await openLog(disk, SMALL);
   await log.store.commit([write(entries(1, 1, 'a', 'b', 'c', 'd'), hard(1))]);
   await log.store.commit([write(entries(5, 1, 'e'))]);
   await log.store.commit([write(entries(6, 1, 'f'))]);
-  // a new leader replaces 3 to 6 from a segment that began when 6 was the last entry
+  // A new leader replaces entries 3 to 6, in a segment that was started after entry 6.
   await log.store.commit([write(entries(3, 2, 'C', 'D', 'E', 'F'), hard(2))]);
   for (let index = 7; index <= 12; index += 1) {
     await log.store.commit([write(entries(index, 2, `${index}`))]);
@@ -252,14 +256,14 @@ test('a log is not made to begin where later batches replace what lay before', a
   await log.store.close();
 });
 
-test('wherever a crash comes between the removals of segments, the log is found', async (t) => {
+test('the log is recovered after a crash between any two segment removals', async (t) => {
   const disk = new MemoryDisk();
   const log = await openLog(disk, SMALL);
   await log.store.commit([write(entries(1, 1, 'a', 'b', 'c', 'd'), hard(1))]);
   for (let index = 5; index <= 8; index += 1) {
     await log.store.commit([write(entries(index, 3, `${index}`), hard(3))]);
   }
-  // a leader that never heard of term 3 replaces what it brought
+  // A leader that never saw term 3 replaces that term's entries.
   await log.store.commit([write(entries(5, 2, 'E', 'F', 'G', 'H'), hard(4))]);
   for (let index = 9; index <= 16; index += 1) {
     await log.store.commit([write(entries(index, 4, `${index}`))]);
@@ -270,7 +274,7 @@ test('wherever a crash comes between the removals of segments, the log is found'
 
   const snapshots = [{ ...last, isReceived: false, isDamaged: false }];
   const bases: string[] = [];
-  // the newest is the one that was made in advance
+  // Keep the active segment and the preallocated one.
   for (const name of [...disk.names].sort().slice(0, -2)) {
     await disk.remove(name);
     const found = await openLog(disk.fork(), { ...SMALL, snapshots });
@@ -287,10 +291,10 @@ test('wherever a crash comes between the removals of segments, the log is found'
     t.deepEqual((await found.store.read(17, 1)).map(showEntry), ['17/4 next']);
     await found.store.close();
   }
-  t.true(bases.includes('8/2'), `one begins behind what was replaced: ${bases}`);
+  t.true(bases.includes('8/2'), `expected a log that starts after the replaced entries: ${bases}`);
 });
 
-test('entries that are being read stay until they were read', async (t) => {
+test('compaction waits for reads in progress before removing their segments', async (t) => {
   const disk = new MemoryDisk();
   const store = await longLog(disk, 12);
   const reading = store.read(1, 1);
@@ -299,7 +303,7 @@ test('entries that are being read stay until they were read', async (t) => {
   await store.close();
 });
 
-test('rule 15: a log that has lost what this node took a snapshot of is refused', async (t) => {
+test('recovery fails if the log lacks the last entry of a local snapshot', async (t) => {
   const disk = new MemoryDisk();
   await (await longLog(disk, 5)).close();
   for (const [index, term, message] of [
@@ -312,7 +316,7 @@ test('rule 15: a log that has lost what this node took a snapshot of is refused'
   }
 });
 
-test('how much the log holds after an index is known without reading it', async (t) => {
+test('bytesAfter decreases as the index grows and is 0 at the end of the log', async (t) => {
   const store = await longLog(new MemoryDisk(), 12);
   const bytes = [0, 3, 6, 9, 12, 20].map((index) => store.bytesAfter(index));
   t.deepEqual(
@@ -327,27 +331,30 @@ test('how much the log holds after an index is known without reading it', async 
 const U32 = 4;
 const U48 = 6;
 
-/** Older programs read what newer ones write, so nothing of this may change (docs/durability.md). */
-test('the bytes of a log are those that every program of this format writes', async (t) => {
+/**
+ * Older versions must be able to read new logs, so none of these bytes may change
+ * (docs/durability.md).
+ */
+test('the log is written byte for byte in format 1', async (t) => {
   const disk = new MemoryDisk();
   const { store } = await openLog(disk, { segmentBytes: 4096 });
   await store.commit([write(entries(1, 3, 'one'), hard(3, 2))]);
   await store.commit([write(entries(2, 3, 'two'))]);
   const bytes = await fileBytes(disk, '000000000001.wal');
   const owner = ownerChecksum(OWNER);
-  const at = 1536; // after the header, the batch that begins the log, and that of entry 1
+  const at = 1536; // After the segment header, the first batch, and the batch of entry 1.
   const fields: readonly (readonly [place: number, size: number, value: number, name: string])[] = [
     [8, U32, 1, 'format of the segment'],
     [12, U32, owner, 'owner'],
     [16, U48, 1, 'id of the segment'],
-    [22, U48, 4096, 'its bytes'],
+    [22, U48, 4096, 'size of the segment'],
     [at + 8, U32, owner, 'owner of the batch'],
     [at + 12, U32, 1, 'records'],
-    [at + 16, U48, 1, 'its segment'],
-    [at + 22, U48, at, 'its offset'],
-    [at + 28, U48, 512, 'its bytes'],
+    [at + 16, U48, 1, 'segment of the batch'],
+    [at + 22, U48, at, 'offset of the batch'],
+    [at + 28, U48, 512, 'size of the batch'],
     [at + 34, U48, 3, 'sequence'],
-    [at + 40, U32, checksum(bytes.subarray(1024, at - 16)), 'checksum of the batch before'],
+    [at + 40, U32, checksum(bytes.subarray(1024, at - 16)), 'checksum of the previous batch'],
     [at + 44, U48, 2, 'first index'],
     [at + 50, U48, 3, 'term'],
     [at + 56, U48, 2, 'vote'],
@@ -355,14 +362,14 @@ test('the bytes of a log are those that every program of this format writes', as
     [at + 68, U48, 1, 'mark: segment'],
     [at + 74, U48, at, 'mark: offset'],
     [at + 80, U48, 1, 'mark: last index'],
-    [at + 86, U48, 3, 'mark: its term'],
+    [at + 86, U48, 3, 'mark: last term'],
     [at + 512 - 16, U32, checksum(bytes.subarray(at, at + 512 - 16)), 'checksum of the batch'],
-    [at + 512 - 12, U48, 3, 'sequence, at its end'],
+    [at + 512 - 12, U48, 3, 'sequence in the footer'],
   ];
   for (const [place, size, value, name] of fields) t.is(bytes.readUIntLE(place, size), value, name);
   const magic = [0, at, at + 512 - 4].map((place) => bytes.toString('latin1', place, place + 4));
   t.deepEqual(magic, ['RMQS', 'RMQB', 'RMQE']);
-  // records, and the blank sectors that tell a torn batch from a rotten one
+  // The hash also covers the records and the fill pattern.
   t.is(
     createHash('sha256').update(bytes).digest('hex'),
     'f9a6732aa5c62d0865f6e7a8aa1c644e7a951825d8501a8fcd702e540b0fcd45',

@@ -9,11 +9,11 @@ import { type LogOwner, segmentId } from '../../../lib/storage/wal/segment.ts';
 import { createLog } from '../../../lib/storage/wal/segment-writer.ts';
 import { fraction, nextRandom } from '../../../lib/util/random.ts';
 
-/** A log with what it needs around it, small and under control. */
+/** Helpers for opening, writing and reading a small WAL with a manual clock. */
 
 export const OWNER: LogOwner = { cluster: 'test', node: 1, incarnation: 7 };
 
-/** Time that passes only when it is told to. */
+/** A timer that moves only when `advance` is called. */
 export class ManualTimer implements Timer {
   #now = 0;
   #tasks: { readonly at: number; readonly task: () => void }[] = [];
@@ -40,7 +40,7 @@ export class ManualTimer implements Timer {
   }
 }
 
-/** The log on `disk`, which is made if there is none. */
+/** Opens the log on `disk`, creating it if necessary. */
 export async function openLog(
   disk: Disk,
   options: Partial<RecoverOptions> = {},
@@ -65,7 +65,7 @@ export function hard(term: Term, vote: NodeId | null = null): HardState {
   return { term, vote };
 }
 
-/** A write of entries `first`, `first + 1`, …, one for each payload. */
+/** Creates one entry per payload, starting at index `first`. */
 export function entries(first: Index, term: Term, ...payloads: (string | Buffer)[]): Entry[] {
   return payloads.map((payload, i) =>
     makeEntry(first + i, term, 'command', Buffer.from(payload as string)),
@@ -80,7 +80,7 @@ export function write(stored: readonly Entry[], state: HardState | null = null):
   };
 }
 
-/** An entry in a form that prints well: `index/term payload`. */
+/** Formats an entry as `index/term payload`. */
 export function showEntry(entry: Entry): string {
   return `${entry.index}/${entry.term} ${Buffer.from(payloadOf(entry)).toString('latin1')}`;
 }
@@ -106,13 +106,13 @@ export async function readRange(
   return found.slice(0, to - from + 1);
 }
 
-/** What a file holds, as programs see it. */
+/** Returns a file's content as a process sees it, including unsynced writes. */
 export async function fileBytes(disk: Disk, name: string): Promise<Buffer> {
   const file = await disk.open(name);
   return file.read(0, await file.size());
 }
 
-/** A disk with these files, all durable. */
+/** Returns a disk on which the given files are durable. */
 export async function diskWith(files: Record<string, Buffer>): Promise<MemoryDisk> {
   const disk = new MemoryDisk();
   for (const [name, bytes] of Object.entries(files)) {
@@ -124,7 +124,7 @@ export async function diskWith(files: Record<string, Buffer>): Promise<MemoryDis
   return disk;
 }
 
-/** Everything a disk holds, by file name. */
+/** Returns the content of every file on a disk, by name. */
 export async function readFiles(disk: Disk): Promise<Record<string, Buffer>> {
   const files: Record<string, Buffer> = {};
   for (const name of [...(await disk.list())].sort()) files[name] = await fileBytes(disk, name);
@@ -140,7 +140,7 @@ export function seededRandom(seed: number): () => number {
   };
 }
 
-/** Until all that waits for nothing else has run. */
+/** Resolves after all pending microtasks have run. */
 export function settled(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

@@ -3,12 +3,12 @@ import type { HardState } from '../../../lib/raft/types.ts';
 import type { RecoveredLog } from '../../../lib/storage/log-store.ts';
 import { readAll, showEntry } from './wal-fixture.ts';
 
-/** What a log must hold, kept in the simplest way there is. */
+/** A reference model of a log's contents. */
 export type LogModel = { readonly hard: HardState; readonly entries: readonly string[] };
 
 export const EMPTY_LOG: LogModel = { hard: { term: 0, vote: null }, entries: [] };
 
-/** The log after a commit. */
+/** Returns the model after committing `writes`. */
 export function applyWrites(model: LogModel, writes: readonly LogWrite[]): LogModel {
   let { hard, entries } = model;
   for (const write of writes) {
@@ -20,7 +20,9 @@ export function applyWrites(model: LogModel, writes: readonly LogWrite[]): LogMo
   return { hard, entries };
 }
 
-/** What recovery found, read back from disk, and checked against what it says about it. */
+/**
+ * Reads a recovered log back from disk, and checks it against the metadata that recovery returned.
+ */
 export async function readModel(recovered: RecoveredLog): Promise<LogModel> {
   const all = await readAll(recovered, 2000);
   const { tail, terms, last } = recovered;

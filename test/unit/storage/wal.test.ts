@@ -29,14 +29,14 @@ import {
 
 const SMALL = { segmentBytes: 8192 };
 
-/** Stores entries one by one, each a batch of two sectors. */
+/** Stores entries one at a time, each in a batch of two sectors. */
 async function fill(store: LogStore, from: number, to: number): Promise<void> {
   for (let index = from; index <= to; index += 1) {
     await store.commit([write(entries(index, 1, 'x'.repeat(600)), hard(1))]);
   }
 }
 
-test('configurations are found again, but for those that were replaced', async (t) => {
+test('recovery returns the configuration entries that were not replaced', async (t) => {
   const config = (index: number, term: number, ...voters: number[]) =>
     makeEntry(index, term, 'config', encodeConfiguration(votersOnly(voters)));
   const disk = new MemoryDisk();
@@ -51,8 +51,8 @@ test('configurations are found again, but for those that were replaced', async (
   await t.throwsAsync(openLog(disk), { code: 'CORRUPT', message: /entry 4 of the log is/ });
 });
 
-test('any size of segments will do, and an entry larger than one gets its own', async (t) => {
-  // the last has segments that are larger than what is read of one at a time
+test('the log works with any segment size, including entries that are larger than a segment', async (t) => {
+  // The last size is larger than the read buffer of the scan.
   for (const segmentBytes of [1, 512, 2049, 5000, 4 << 20]) {
     const unit = segmentBytes > 5000 ? 200_000 : 100;
     const disk = new MemoryDisk();
@@ -69,7 +69,7 @@ test('any size of segments will do, and an entry larger than one gets its own', 
   }
 });
 
-test('a read returns about as many bytes as asked for, and at least one entry', async (t) => {
+test('a read returns about the requested number of bytes, and at least one entry', async (t) => {
   const disk = new MemoryDisk();
   const { store } = await openLog(disk);
   await store.commit([write(entries(1, 1, ...Array(10).fill('p'.repeat(100))), hard(1))]);
@@ -78,7 +78,7 @@ test('a read returns about as many bytes as asked for, and at least one entry', 
     await Promise.all([counts(1, 0), counts(3, 1), counts(1, 3 * 124), counts(6, 1_000_000)]),
     [1, 1, 3, 5],
   );
-  // of the newest ones that are handed over at a start there are at most as many bytes as allowed
+  // The tail that recovery returns is limited to `tailBytes`.
   const { tail } = await openLog(disk, { tailBytes: 350 });
   t.deepEqual(
     tail.map(({ index }) => index),
@@ -87,7 +87,7 @@ test('a read returns about as many bytes as asked for, and at least one entry', 
   t.deepEqual((await openLog(disk, { tailBytes: 99 })).tail, []);
 });
 
-test('after a quiet time a mark is written, once, and only then', async (t) => {
+test('the log writes exactly one mark after it becomes idle', async (t) => {
   const timer = new ManualTimer();
   let writes = 0;
   const fault = ({ kind }: DiskOperation): null => {
@@ -109,7 +109,7 @@ test('after a quiet time a mark is written, once, and only then', async (t) => {
   t.is(timer.waiting, 0);
 });
 
-test('a lone small write is durable on return, others and those on a slow disk in a promise', async (t) => {
+test('a single small write is synced in the calling thread, unless the disk is slow', async (t) => {
   const timer = new ManualTimer();
   let syncMs = 0;
   const scheduleSync = (end: () => void): void => {
@@ -130,16 +130,16 @@ test('a lone small write is durable on return, others and those on a slow disk i
   t.true(commit(7, 'y') instanceof Promise);
 });
 
-test('what cannot be a Raft log is a bug of the caller', async (t) => {
+test('a write that would violate the Raft log invariants throws an InvariantViolation', async (t) => {
   const { store } = await openLog(new MemoryDisk());
   await store.commit([write(entries(1, 2, 'a', 'b'), hard(2, 1))]);
   const bugs = {
     'a gap': write(entries(4, 2, 'gap')),
-    'a gap within': write([...entries(3, 2, 'a'), ...entries(5, 2, 'b')]),
-    'a term that falls': write([...entries(3, 2, 'a'), ...entries(4, 1, 'b')]),
-    'a term that is not stored': write(entries(3, 3, 'a')),
+    'a gap within the write': write([...entries(3, 2, 'a'), ...entries(5, 2, 'b')]),
+    'a decreasing term': write([...entries(3, 2, 'a'), ...entries(4, 1, 'b')]),
+    'a term above the stored one': write(entries(3, 3, 'a')),
     'an older term': write([], hard(1)),
-    'another vote': write([], hard(2, 3)),
+    'a changed vote': write([], hard(2, 3)),
   };
   for (const [bug, one] of Object.entries(bugs)) {
     t.throws(() => store.commit([one]), { instanceOf: InvariantViolation }, bug);
@@ -147,7 +147,7 @@ test('what cannot be a Raft log is a bug of the caller', async (t) => {
   await t.throwsAsync(store.read(3, 100), { instanceOf: InvariantViolation });
 });
 
-test('a log that is closed, or being closed, takes and gives nothing; there is nothing left to mark', async (t) => {
+test('closing the log writes a final mark and rejects further commits and reads', async (t) => {
   const disk = new MemoryDisk();
   const { store } = await openLog(disk);
   const inFlight = store.commit([write(entries(1, 1, 'a'), hard(1))]);
@@ -163,7 +163,9 @@ test('a log that is closed, or being closed, takes and gives nothing; there is n
   t.is(timer.waiting, 0);
 });
 
-/** A disk that fails once, with `fault`, at the next operation of that kind after it was armed. */
+/**
+ * Returns a disk that injects `fault` once, at the first operation of that kind after it is armed.
+ */
 function failing(kind: DiskOperation['kind'], fault: DiskFault) {
   let isArmed = false;
   const disk = new MemoryDisk({
@@ -184,7 +186,7 @@ for (const [kind, fault, code] of [
   ['write', 'io', 'IO'],
   ['write', 'full', 'FULL'],
 ] as const) {
-  test(`D13 D15: one ${kind} that fails (${fault}) closes the log for good`, async (t) => {
+  test(`a failed ${kind} (${fault}) closes the log permanently`, async (t) => {
     for (const inThreadBytes of [0, 4096]) {
       const { disk, arm } = failing(kind, fault);
       const { store } = await openLog(disk, { inThreadBytes });
@@ -192,14 +194,14 @@ for (const [kind, fault, code] of [
       arm();
       const commit = async () => store.commit([write(entries(2, 1, 'b'))]);
       const failed = await t.throwsAsync(commit, { instanceOf: StorageError, code });
-      // the disk works again, and still nothing may be stored: who knows what is missing
+      // The disk works again, but the log stays closed because data may be missing.
       t.is(await t.throwsAsync(commit), failed);
       t.is(await t.throwsAsync(store.read(1, 100)), failed);
       await store.close();
     }
   });
 
-  test(`a mark whose ${kind} fails (${fault}) does so, too, and tells it though nobody waits`, async (t) => {
+  test(`a failed ${kind} (${fault}) of a mark closes the log and rejects its failed promise`, async (t) => {
     const timer = new ManualTimer();
     const { disk, arm } = failing(kind, fault);
     const { store } = await openLog(disk, { timer });
@@ -211,7 +213,7 @@ for (const [kind, fault, code] of [
   });
 }
 
-test('the next segment is made in small steps, which leave the disk to the commits', async (t) => {
+test('the next segment is preallocated in small steps with pauses between them', async (t) => {
   const timer = new ManualTimer();
   let steps = 0;
   const fault = ({ kind, name }: DiskOperation): null => {
@@ -229,13 +231,13 @@ test('the next segment is made in small steps, which leave the disk to the commi
     timer.advance(20);
   }
   t.deepEqual(seen, [1, 2, 3, 4, 5]);
-  // who needs it now does not wait for pauses
+  // A commit that needs the segment skips the remaining pauses.
   await store.commit([write(entries(2, 1, 'x'.repeat(700_000)))]);
   t.is((await openLog(disk)).last.index, 2);
 });
 
 for (const kind of ['create', 'write', 'sync', 'rename', 'syncDirectory'] as const) {
-  test(`a segment whose ${kind} fails in advance is made when it is needed; only then it matters`, async (t) => {
+  test(`a failed ${kind} during preallocation is retried when the segment is needed`, async (t) => {
     for (const isOverInTime of [true, false]) {
       let isWrong = false;
       const disk = new MemoryDisk({
@@ -257,7 +259,7 @@ for (const kind of ['create', 'write', 'sync', 'rename', 'syncDirectory'] as con
   });
 }
 
-test('a recovery that a read ends, whichever it is, leaves nothing that would write later', async (t) => {
+test('a recovery that fails at any read leaves no timer that would write later', async (t) => {
   let last = 1;
   for (let ends = true; ends; last += 1) {
     const timer = new ManualTimer();
@@ -283,11 +285,11 @@ test('a recovery that a read ends, whichever it is, leaves nothing that would wr
   t.true(last > 4);
 });
 
-test('a log that makes way while it is recovered is not marked meanwhile, however slow the disk', async (t) => {
+test('no mark is written while recovery resets the log to a snapshot on a slow disk', async (t) => {
   const disk = new MemoryDisk();
   const { store } = await openLog(disk);
   await store.commit([write(entries(1, 1, 'a'), hard(1))]);
-  // killed here, with a snapshot of entry 9 that was received
+  // The process is killed here, after receiving a snapshot at entry 9.
   const snapshots = [{ index: 9, term: 1, isReceived: true, isDamaged: false }];
   const timer = new ManualTimer();
   const scheduleSync = (done: () => void): void => {
@@ -300,31 +302,34 @@ test('a log that makes way while it is recovered is not marked meanwhile, howeve
   t.deepEqual(await readAll(await openLog(disk.restart({}), { snapshots })), ['10/1 b']);
 });
 
-test('what the system refuses is an error that says what, where and what to do', async (t) => {
+test('a system error becomes a StorageError with the action, the path and a remedy', async (t) => {
   const disk = realDisk(temporaryDirectory(t));
   const failed = await t.throwsAsync(disk.open('missing'), { instanceOf: StorageError });
   t.is((failed as StorageError).code, 'IO');
   t.regex(failed?.message ?? '', /^cannot open .*missing: ENOENT.*; correct the path/);
 });
 
-// The one device that is always full exists on Linux only.
-(existsSync('/dev/full') ? test : test.skip)('a full disk is told apart', async (t) => {
-  const file = await realDisk('/dev').open('full');
-  const failed = t.throws(() => file.write(0, [Buffer.from('x')]), { instanceOf: StorageError });
-  t.is((failed as StorageError).code, 'FULL');
-  t.regex(failed?.message ?? '', /make room on this disk/);
-  await file.close();
-});
+// /dev/full exists only on Linux.
+(existsSync('/dev/full') ? test : test.skip)(
+  'a write to a full disk fails with code FULL',
+  async (t) => {
+    const file = await realDisk('/dev').open('full');
+    const failed = t.throws(() => file.write(0, [Buffer.from('x')]), { instanceOf: StorageError });
+    t.is((failed as StorageError).code, 'FULL');
+    t.regex(failed?.message ?? '', /make room on this disk/);
+    await file.close();
+  },
+);
 
-test('D17: a file system that went read-only is an error that says so', (t) => {
+test('the error for a read-only file system suggests a failing disk', (t) => {
   const reason = Object.assign(new Error('EROFS: read-only file system'), { code: 'EROFS' });
   const { code, message } = storageError('write', '/data/1/wal/000000000001.wal', reason);
   t.is(code, 'IO');
   t.regex(message, /cannot write .*000000000001\.wal.*read-only: often a sign of a failing disk/);
 });
 
-// Replaces a function of the process for as long as it takes, so nothing else may run.
-test.serial('D15: a write of which the system takes only a part is gone on with', async (t) => {
+// This test patches `fs.writeSync`, so it must run alone.
+test.serial('a partial write is continued until all bytes are written', async (t) => {
   const disk = realDisk(temporaryDirectory(t));
   const file = await disk.create('a');
   const { writeSync } = fs;
@@ -342,11 +347,14 @@ test.serial('D15: a write of which the system takes only a part is gone on with'
   await file.close();
 });
 
-/** The disk in memory, which loses and tears as it is told. */
+/**
+ * The remaining tests cover the in-memory disk. These options make a crash lose every unsynced
+ * write.
+ */
 const LOST = { kept: 0, torn: 0 };
 const never = (): number => 0.999;
 
-test('a sync covers what was written before it began, and nothing after', async (t) => {
+test('a MemoryDisk sync covers only the writes that were made before it started', async (t) => {
   const ends: (() => void)[] = [];
   const disk = new MemoryDisk({ scheduleSync: (end) => ends.push(end) });
   const file = await disk.create('a');
@@ -363,7 +371,7 @@ test('a sync covers what was written before it began, and nothing after', async 
   t.is((await fileBytes(disk.crash(never, LOST), 'a')).toString(), 'old');
 });
 
-test('a sync that fails may lie: what it lost stays visible, and only a new write brings it back', async (t) => {
+test('data lost in a failed MemoryDisk sync stays readable, and is durable only after a rewrite', async (t) => {
   let fails = true;
   const make = async () => {
     const disk = new MemoryDisk({ fault: ({ kind }) => (kind === 'sync' && fails ? 'lie' : null) });

@@ -25,14 +25,14 @@ import {
 } from '../storage/wal-corruption.ts';
 import { changeLog, LAST } from './node-directory.ts';
 
-/** What a data directory may have been through, and what follows. */
+/** One way to corrupt a data directory, and the expected results. */
 export type CorruptionCase = {
-  /** How the node ended before; in order, unless told. */
+  /** The template directory to start from. Defaults to a clean shutdown. */
   readonly template?: 'killed' | 'compacted';
   readonly damage: (root: string) => void;
-  /** What is said of it, besides that all else is well. */
+  /** The expected findings, other than those with level `ok`. */
   readonly findings: readonly ExpectedFinding[];
-  /** The last entry that is there after a start; all of them, unless told. */
+  /** The last entry that the node has after starting. Defaults to `LAST`. */
   readonly last?: number;
 };
 type ExpectedFinding = readonly [FindingLevel, part: string, says: string, StorageCode?];
@@ -46,7 +46,7 @@ export function changeFile(path: string, change: (bytes: Buffer) => void): void 
   writeFileSync(path, bytes);
 }
 
-/** Where the last batch of a segment begins. */
+/** Returns the offset of the last batch in a segment. */
 export function lastBatch(bytes: Buffer): number {
   let at = 0;
   for (let from = 0; from < bytes.length; from += SECTOR_BYTES) {
@@ -55,7 +55,7 @@ export function lastBatch(bytes: Buffer): number {
   return at;
 }
 
-/** The last batch without its last sector, as a power cut may leave it. */
+/** Zeroes the last sector of the last batch, as a power failure might. */
 export function tearLast(root: string): void {
   changeFile(join(root, 'wal', THIRD), (bytes) => {
     const end = lastBatch(bytes) + 2 * SECTOR_BYTES;
@@ -76,7 +76,7 @@ const inJson =
   };
 
 const put =
-  (name: string, text = 'of somebody'): Corrupt =>
+  (name: string, text = 'foreign content'): Corrupt =>
   (root) =>
     writeFileSync(join(root, name), text);
 
@@ -90,7 +90,7 @@ function snapshotIn(root: string): string {
   return join('snapshots', readdirSync(join(root, 'snapshots'))[0] ?? '');
 }
 
-/** One byte of the snapshot rots, counted from its end if `at` is negative. */
+/** Flips a bit in byte `at` of the snapshot. A negative offset counts from the end. */
 const inSnapshot =
   (at: number): Corrupt =>
   (root) =>
@@ -99,13 +99,13 @@ const inSnapshot =
       bytes[offset] = (bytes[offset] ?? 0) ^ 4;
     });
 
-/** The node starts, and holds what it held. */
+/** A case in which the node starts without losing data. */
 const note = (part: string, says: string, damage: Corrupt): CorruptionCase => {
   return { damage, findings: [['note', part, says]] };
 };
 const rebuilt = (says: string, damage: Corrupt): CorruptionCase => note('database', says, damage);
 
-/** The node does not start, and this is why. */
+/** A case in which the node fails to start with the given error. */
 const refused = (
   part: string,
   code: StorageCode,
@@ -118,98 +118,99 @@ const corrupt = (says: string, damage: Corrupt) => refused('log', 'CORRUPT', say
 const lost = (says: string, damage: Corrupt) => refused('identity', 'CORRUPT', says, damage);
 
 const NEVER_USED: readonly ExpectedFinding[] = [
-  ['note', 'identity', 'nothing was ever stored here'],
-  ['note', 'database', 'there is none'],
+  ['note', 'identity', 'has never been used'],
+  ['note', 'database', 'there is no database'],
 ];
 
-/** A start, `raftmq doctor` and `raftmq log` say the same of each. */
+/** For each case, a starting node, `raftmq doctor` and `raftmq log` must agree. */
 export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
   nothing: { damage: () => {}, findings: [] },
   'kill -9': { template: 'killed', damage: () => {}, findings: [] },
 
-  // the log
-  'a last batch without its end': {
+  // The log.
+  'a last batch without its footer': {
     template: 'killed',
     damage: (root) => {
       tearLast(root);
       remove('db')(root);
     },
     findings: [
-      ['note', 'log', '1024 bytes of an unfinished batch (it has no end)'],
-      ['note', 'database', 'there is none'],
+      ['note', 'log', '1024 bytes of an unfinished batch (it has no footer)'],
+      ['note', 'database', 'there is no database'],
     ],
     last: LAST - 1,
   },
-  'a segment made in advance': note('log', 'made in advance', put('wal/000000000004.wal')),
-  'a segment being made': note('files', 'was being made', put('wal/000000000009.wal.tmp')),
-  'a file of others in the log': note('files', 'not a file of this', put('wal/notes.txt')),
-  'a file of others': note('files', 'not a file of this program', put('README')),
-  'a batch in the middle that rots': corrupt(
+  'a preallocated segment': note('log', 'unused preallocated segment', put('wal/000000000004.wal')),
+  'a temporary segment file': note('files', 'unfinished segment', put('wal/000000000009.wal.tmp')),
+  'a foreign file in the WAL directory': note('files', 'not a raftmq file', put('wal/notes.txt')),
+  'a foreign file': note('files', 'not a raftmq file', put('README')),
+  'a corrupt batch in the middle of the log': corrupt(
     `${FIRST} at offset 1024: no intact batch, although`,
     (root) => changeLog(root, (files) => flipBit(files, FIRST, (SECOND_BATCH + 300) * 8)),
   ),
-  'a last batch that is complete and rots': {
+  'a complete but corrupt last batch': {
     ...corrupt(
       'complete but damaged',
       inLog(THIRD, (bytes) => bytes.fill(7, lastBatch(bytes) + 200, lastBatch(bytes) + 201)),
     ),
     template: 'killed',
   },
-  'a first batch that rots': corrupt(
+  'a corrupt first batch': corrupt(
     'the first batch of the log is damaged',
     inLog(FIRST, (bytes) => bytes.fill(7, SECTOR_BYTES, SECOND_BATCH)),
   ),
-  'a batch that claims more than its segment': corrupt(
-    'at offset 1024: a batch claims',
+  'a batch that is larger than its segment': corrupt(
+    'at offset 1024: a batch has an invalid size',
     inLog(FIRST, (bytes) => setHeaderField(bytes, SECOND_BATCH, BYTES_FIELD, 2 ** 47)),
   ),
-  'a batch that does not follow': corrupt(
+  'a batch with the wrong sequence number': corrupt(
     'batch 9 does not follow batch 1',
     inLog(FIRST, (bytes) => setHeaderField(bytes, SECOND_BATCH, SEQUENCE_FIELD, 9)),
   ),
-  'a record that claims more than its batch': corrupt(
-    'at offset 1120: the records of a batch do not fit together',
+  'a record that is larger than its batch': corrupt(
+    'at offset 1120: a record in the batch has an invalid size, index or term',
     inLog(FIRST, (bytes) => {
       bytes.writeUInt32LE(0xffff_ffff, SECOND_BATCH + HEADER_BYTES);
       fixBatchChecksum(bytes, SECOND_BATCH, 2 * SECTOR_BYTES);
     }),
   ),
-  'the oldest segment missing': corrupt('the log begins after entry', remove(`wal/${FIRST}`)),
-  'a segment missing in the middle': corrupt(`${SECOND} at offset 0`, remove(`wal/${SECOND}`)),
-  'the last segment missing': corrupt('the file is missing', remove(`wal/${THIRD}`)),
-  'a segment cut short': corrupt('has 7000 bytes, it was made with 8192', (root) =>
+  'a missing first segment': corrupt('the log starts after entry', remove(`wal/${FIRST}`)),
+  'a missing middle segment': corrupt(`${SECOND} at offset 0`, remove(`wal/${SECOND}`)),
+  'a missing last segment': corrupt('the file is missing', remove(`wal/${THIRD}`)),
+  'a truncated segment': corrupt('has 7000 bytes, but was created with 8192', (root) =>
     truncateSync(join(root, 'wal', FIRST), 7000),
   ),
-  'a segment whose header rots': corrupt(
-    'the header of the segment is damaged',
+  'a corrupt segment header': corrupt(
+    'the segment header is damaged',
     inLog(SECOND, (bytes) => bytes.fill(0, 0, 8)),
   ),
-  'a segment under the name of another': corrupt('its header says segment 3, its name 2', (root) =>
-    copyFileSync(join(root, 'wal', THIRD), join(root, 'wal', SECOND)),
+  'a segment with the wrong file name': corrupt(
+    'the header has segment ID 3, but the file name has 2',
+    (root) => copyFileSync(join(root, 'wal', THIRD), join(root, 'wal', SECOND)),
   ),
-  'a segment of a newer format': refused(
+  'a segment in a newer format': refused(
     'log',
     'TOO_NEW',
-    'has format 2, this program knows 1',
+    'has format 2, but this version of raftmq supports at most 1',
     inLog(FIRST, (bytes) => {
       bytes.writeUInt32LE(2, 8);
       bytes.writeUInt32LE(checksum(bytes.subarray(8, SECTOR_BYTES)), 4);
     }),
   ),
-  'the log of an earlier life': refused(
+  'a log from another incarnation': refused(
     'log',
     'FOREIGN',
     'belongs to the log of another node',
     inJson('identity.json', { incarnation: 5 }),
   ),
 
-  // the identity
-  'no identity and no log': {
+  // The identity file.
+  'a directory without an identity or a log': {
     damage: remove('identity.json', 'wal', 'db'),
     findings: NEVER_USED,
     last: 0,
   },
-  'an identity that says there is no log yet': {
+  'an identity with hasLog false': {
     damage: (root) => {
       inJson('identity.json', { hasLog: false })(root);
       remove('db')(root);
@@ -217,7 +218,10 @@ export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
     findings: NEVER_USED,
     last: 0,
   },
-  'a lost log': lost('says that there is a log, but it is gone', remove('wal')),
+  'a lost log': lost(
+    'the log is missing, although identity.json shows that it was created',
+    remove('wal'),
+  ),
   'a lost identity': lost('there is a log, but no identity.json', remove('identity.json')),
   'an identity that an editor saved in UTF-16': {
     damage: (root) => {
@@ -226,67 +230,88 @@ export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
     },
     findings: [],
   },
-  'an empty identity': lost('cannot be read: it is not JSON: column 1', put('identity.json', '')),
-  'an identity that is none': lost('identity.json cannot be read', put('identity.json', '[1]')),
-  'an identity that is not whole': lost(
-    'what it says is not whole',
+  'an empty identity': lost(
+    'cannot be read: it is not valid JSON: column 1',
+    put('identity.json', ''),
+  ),
+  'an identity that is a JSON array': lost(
+    'identity.json cannot be read',
+    put('identity.json', '[1]'),
+  ),
+  'an identity with missing fields': lost(
+    'it has missing or invalid fields',
     put('identity.json', '{"format":1,"cluster":"test"}'),
   ),
-  'an identity with a member that is none': lost(
+  'an identity with an invalid member': lost(
     'identity.json cannot be read',
     inJson('identity.json', { members: [1] }),
   ),
-  'an identity of a newer format': refused(
+  'an identity in a newer format': refused(
     'identity',
     'TOO_NEW',
     'has format 4',
     inJson('identity.json', { format: 4 }),
   ),
-  'the identity of a node that was removed': refused(
+  'the identity of a removed node': refused(
     'identity',
     'REMOVED',
     'was removed from its cluster (entry 7): start it with --join',
     inJson('identity.json', { removed: 7 }),
   ),
 
-  // the database, which a start makes anew from the newest snapshot and the log
-  'no database': rebuilt('there is none', remove('db')),
+  // The database, which a starting node rebuilds from the newest snapshot and the log.
+  'a missing database': rebuilt('there is no database', remove('db')),
   'a database without its file': rebuilt('data.mdb is missing', remove('db/data.mdb')),
-  'a database that is text': rebuilt('not start like', put('db/data.mdb', 'text\n'.repeat(9000))),
-  'a database that is zeros': rebuilt('not start like', put('db/data.mdb', '\0'.repeat(90_000))),
-  'a database that is cut': rebuilt('pages are missing at its end', (root) =>
+  'a database file that contains text': rebuilt(
+    'not start like',
+    put('db/data.mdb', 'text\n'.repeat(9000)),
+  ),
+  'a database file that contains only zeros': rebuilt(
+    'not start like',
+    put('db/data.mdb', '\0'.repeat(90_000)),
+  ),
+  'a truncated database file': rebuilt('pages are missing at its end', (root) =>
     truncateSync(join(root, 'db/data.mdb'), 12_288),
   ),
-  'a database without its stamp': rebuilt('nothing says how it was left', remove('db/stamp.json')),
-  'a stamp that is garbage': rebuilt('stamp.json is damaged', put('db/stamp.json', '\0\u0001')),
-  'a stamp that is none': rebuilt('stamp.json is damaged', put('db/stamp.json', '{"format":"1"}')),
-  'a database that its process died of': rebuilt(
+  'a database without its shutdown marker': rebuilt(
+    'nothing says how it was left',
+    remove('db/stamp.json'),
+  ),
+  'a shutdown marker that is not JSON': rebuilt(
+    'stamp.json is damaged',
+    put('db/stamp.json', '\0\u0001'),
+  ),
+  'a shutdown marker with invalid fields': rebuilt(
+    'stamp.json is damaged',
+    put('db/stamp.json', '{"format":"1"}'),
+  ),
+  'a database that crashed the process that opened it': rebuilt(
     'died while it opened it',
     inJson('db/stamp.json', { now: { format: 3, state: 'opening' } }),
   ),
-  'a database that a power cut may have torn': {
+  'a database that a power failure may have torn': {
     ...rebuilt('restarted before it was closed', inJson('db/stamp.json', { boot: 'before' })),
     template: 'killed',
   },
-  'a database that an earlier program was killed with': {
+  'a database left by an older version that was killed': {
     ...rebuilt('', inJson('db/stamp.json', { mount: undefined })),
     template: 'killed',
   },
-  'a database of an older format': rebuilt('', inJson('db/stamp.json', { format: 0 })),
-  'a database of a newer format': refused(
+  'a database in an older format': rebuilt('', inJson('db/stamp.json', { format: 0 })),
+  'a database in a newer format': refused(
     'database',
     'TOO_NEW',
     'has format 5',
     inJson('db/stamp.json', { format: 5 }),
   ),
-  'a database that was left without its log': {
+  'a database without its log': {
     damage: remove('identity.json', 'wal'),
     findings: [
-      ['note', 'identity', 'nothing was ever stored here'],
+      ['note', 'identity', 'has never been used'],
       ['refuses', 'database', 'has applied entry 16, but the log ends at 0', 'CORRUPT'],
     ],
   },
-  'a database ahead of its log, as a disk that lied about a sync leaves it': {
+  'a database that is ahead of its log after a lost sync': {
     template: 'killed',
     damage: tearLast,
     findings: [
@@ -295,23 +320,23 @@ export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
     ],
   },
 
-  // snapshots
-  'a snapshot, and a log that begins late': {
+  // Snapshots.
+  'a snapshot and a compacted log': {
     template: 'compacted',
     damage: () => {},
     findings: [],
   },
-  'a lost database that a snapshot stands for (rule 13)': {
+  'a missing database that a snapshot can rebuild': {
     template: 'compacted',
     damage: remove('db'),
-    findings: [['note', 'database', 'there is none']],
+    findings: [['note', 'database', 'there is no database']],
   },
-  'a snapshot whose content rots': {
+  'a snapshot with corrupt content': {
     template: 'compacted',
     damage: inSnapshot(5000),
     findings: [['warning', 'snapshots', 'its content is damaged']],
   },
-  'a snapshot that rots, and no database': {
+  'a corrupt snapshot and no database': {
     template: 'compacted',
     damage: (root) => {
       inSnapshot(5000)(root);
@@ -319,19 +344,19 @@ export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
     },
     findings: [
       ['warning', 'snapshots', 'its content is damaged'],
-      ['note', 'database', 'there is none'],
-      ['refuses', 'database', 'what lies between is nowhere on this disk', 'CORRUPT'],
+      ['note', 'database', 'there is no database'],
+      ['refuses', 'database', 'The entries in between are missing from this disk', 'CORRUPT'],
     ],
   },
-  'a snapshot that does not say what it is': {
+  'a snapshot with corrupt metadata': {
     template: 'compacted',
     damage: inSnapshot(-40),
     findings: [
       ['warning', 'snapshots', ''],
-      ['refuses', 'log', 'no snapshot stands for', 'CORRUPT'],
+      ['refuses', 'log', 'no snapshot covers the earlier entries', 'CORRUPT'],
     ],
   },
-  'snapshots that were being taken and received': {
+  'temporary and partially received snapshots': {
     template: 'compacted',
     damage: (root) => {
       put('snapshots/taking.tmp')(root);
@@ -343,14 +368,14 @@ export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
     ],
   },
 
-  'a recording that is garbage': {
+  'an invalid recording': {
     damage: (root) => {
       mkdirSync(join(root, 'flight'));
       put('flight/0000000001.flight')(root);
       put('flight/notes')(root);
     },
     findings: [
-      ['note', 'files', 'notes: not a file of this program'],
+      ['note', 'files', 'notes: ignored because it is not a raftmq file'],
       ['note', 'recordings', 'it is not a flight recording; it may be removed'],
     ],
   },

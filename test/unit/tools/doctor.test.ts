@@ -48,7 +48,7 @@ import {
 for (const [name, { template = 'closed', damage, findings, last = LAST }] of Object.entries(
   CORRUPTION_CASES,
 )) {
-  test(`of ${name} doctor and log say what a start makes of it`, async (t) => {
+  test(`doctor and log agree with a starting node on ${name}`, async (t) => {
     const root = await copyTemplate(t, template);
     damage(root);
     const found = (await runDoctor(root)).filter(({ level }) => level !== 'ok');
@@ -67,7 +67,7 @@ for (const [name, { template = 'closed', damage, findings, last = LAST }] of Obj
   });
 }
 
-/** Why `raftmq log` cannot show all of a log; null if it can, or there is none. */
+/** Returns the error that `raftmq log` would report, or null if the log is intact or missing. */
 async function faultOfLog(root: string): Promise<string | null> {
   const log = await readLog(join(root, 'wal'));
   await log?.close();
@@ -78,7 +78,7 @@ function messageOfLog(refusal: Finding | undefined): string | null {
   return refusal?.part === 'log' ? refusal.says : null;
 }
 
-test('a snapshot is told with what it says about itself', async (t) => {
+test('doctor reports the metadata of a snapshot', async (t) => {
   const told = (await runDoctor(await copyTemplate(t, 'compacted'))).find(
     ({ part }) => part === 'snapshots',
   );
@@ -88,7 +88,7 @@ test('a snapshot is told with what it says about itself', async (t) => {
   );
 });
 
-test('a directory that the configuration does not name is a warning, one of another cluster is refused', async (t) => {
+test('doctor warns about a node that is not in the configuration, and rejects one from another cluster', async (t) => {
   const root = await copyTemplate(t, 'closed');
   const among = (ids: number[], name = 'test') =>
     runDoctor(root, { ...EXPECTED, cluster: { name, nodes: membersOf(ids) } });
@@ -103,7 +103,7 @@ test('a directory that the configuration does not name is a warning, one of anot
   t.true(alone.every(({ level }) => level === 'ok' || level === 'note'));
 });
 
-/** What is free on a disk, what its log takes, and what is said of both. */
+/** Each case has the disk statistics, the log's segment sizes, and the expected finding. */
 const ROOM: readonly (readonly [disk: object, log: object | null, level: string, says: RegExp])[] =
   [
     [{}, {}, 'ok', /./],
@@ -117,11 +117,11 @@ const ROOM: readonly (readonly [disk: object, log: object | null, level: string,
     [{ bavail: 0, bfree: 0 }, {}, 'refuses', /^0 bytes free .* make room/],
     [{ bavail: 0, bfree: 0 }, null, 'refuses', /^0 bytes free .* make room/],
     [{ ffree: 0 }, {}, 'refuses', /^no inodes free/],
-    // a file system that counts none
+    // Some file systems do not count inodes.
     [{ files: 0, ffree: 0 }, {}, 'ok', /./],
   ];
 
-test('no room for the next segment is a warning before it is an end, as of a start', (t) => {
+test('doctor warns if the next segment will not fit, and reports a full disk as fatal', (t) => {
   const root = temporaryDirectory(t);
   const whole = { ...statfsSync(root), bsize: 4096, bavail: 99, bfree: 99, files: 9, ffree: 9 };
   for (const [disk, log, level, says] of ROOM) {
@@ -133,7 +133,7 @@ test('no room for the next segment is a warning before it is an end, as of a sta
   }
 });
 
-test('a disk that takes no writes is refused', (t) => {
+test('doctor reports a read-only file system as fatal', (t) => {
   const [found, ...others] = checkPermissions(temporaryDirectory(t), () => {
     throw Object.assign(new Error('read-only'), { code: 'EROFS' });
   });
@@ -141,7 +141,7 @@ test('a disk that takes no writes is refused', (t) => {
   t.regex(found?.says ?? '', /mounted read-only.*remount,rw/);
 });
 
-test('the database of a node that starts meanwhile is not looked into', async (t) => {
+test('doctor skips the database if the node starts during the check', async (t) => {
   const root = await copyTemplate(t, 'closed');
   const parts: string[] = [];
   for await (const { part } of checkDirectory(root, EXPECTED)) {
@@ -153,12 +153,13 @@ test('the database of a node that starts meanwhile is not looked into', async (t
   t.deepEqual(parts, ['rights', 'lock', 'identity', 'log', 'space']);
 });
 
-test('whatever is in the files, it comes to the verdict of a start', async (t) => {
+test('doctor agrees with a starting node on randomly corrupted files', async (t) => {
   const random = seededRandom(7);
   const verdicts = new Map<string, number>();
   for (let round = 0; round < 30; round += 1) {
     const root = await copyTemplate(t, random() < 0.5 ? 'closed' : 'killed');
-    // LMDB itself reads data.mdb, and ends the process over what a stamp wrongly vouches for
+    // data.mdb is excluded: LMDB can crash on a corrupt file that the shutdown marker declares
+    // clean.
     const names = ['identity.json', 'lock', 'db/stamp.json'].concat(
       readdirSync(join(root, 'wal')).flatMap((name) => [`wal/${name}`, `wal/${name}`]),
     );
@@ -180,10 +181,10 @@ test('whatever is in the files, it comes to the verdict of a start', async (t) =
 
 const isRoot = process.getuid?.() === 0;
 
-test('files of another user are a warning', async (t) => {
+test('doctor warns about files that another user owns', async (t) => {
   const root = await copyTemplate(t, 'closed');
   if (!isRoot) {
-    t.pass('only root can give files away');
+    t.pass('only root can change the owner of a file');
     return;
   }
   chownSync(join(root, 'wal', SECOND), 12_345, 12_345);
@@ -191,10 +192,10 @@ test('files of another user are a warning', async (t) => {
   t.regex(found?.says ?? '', /000000000002\.wal: owned by another user .* chown them alike/);
 });
 
-test('what may not be written is refused, as a start would', async (t) => {
+test('doctor reports an unwritable segment as fatal, like a starting node', async (t) => {
   const root = await copyTemplate(t, 'closed');
   if (isRoot) {
-    t.pass('root may do everything');
+    t.pass('root ignores permissions');
     return;
   }
   chmodSync(join(root, 'wal', SECOND), 0o400);
@@ -205,9 +206,9 @@ test('what may not be written is refused, as a start would', async (t) => {
   t.is((await tryStart(root))?.code, 'IO');
 });
 
-test('recordings that may not be read or written are a warning: the node starts without them', async (t) => {
+test('inaccessible recordings are only a warning, because the node starts without them', async (t) => {
   if (isRoot) {
-    t.pass('root may do everything');
+    t.pass('root ignores permissions');
     return;
   }
   const root = await copyTemplate(t, 'closed');
@@ -229,7 +230,7 @@ test('recordings that may not be read or written are a warning: the node starts 
   }
 });
 
-test('a recording that its node removes just then is no fault', (t) => {
+test('doctor ignores a recording that the node removes during the check', (t) => {
   const root = temporaryDirectory(t);
   mkdirSync(join(root, 'flight'));
   symlinkSync(join(root, 'gone'), join(root, 'flight', '0000000001.flight'));
@@ -240,7 +241,7 @@ test('a recording that its node removes just then is no fault', (t) => {
 });
 
 test.serial(
-  'without a place for temporary files the database is not looked into, which is no refusal',
+  'doctor skips the database with a warning if there is no temporary directory',
   async (t) => {
     const root = await copyTemplate(t, 'closed');
     process.env['TMPDIR'] = '/no/where';
@@ -253,7 +254,9 @@ test.serial(
   },
 );
 
-/** A disk whose log goes on, as `goOn` does it, whenever a reader turns to what follows the end. */
+/**
+ * Wraps a disk so that `appendEntries` runs just before a reader searches past the end of the log.
+ */
 function moving(disk: Disk, goOn: () => Promise<void>): Disk {
   return {
     ...disk,
@@ -264,7 +267,7 @@ function moving(disk: Disk, goOn: () => Promise<void>): Disk {
       let sizes = 0;
       return {
         name,
-        // asked for once to check the header, and once more before the rest is searched
+        // The first call checks the header, and the second precedes the search for a torn tail.
         size: async () => {
           sizes += 1;
           if (sizes === 2) await goOn();
@@ -277,7 +280,7 @@ function moving(disk: Disk, goOn: () => Promise<void>): Disk {
   };
 }
 
-test('what a running node writes between two looks is damage to a hasty reader, not to a patient one', async (t) => {
+test('concurrent writes look like corruption to inspectWal, but readLog retries until they do not', async (t) => {
   const directory = await openDataDirectory(join(temporaryDirectory(t), '1'), NODE);
   t.teardown(() => directory.close());
   const owner = { ...NODE, incarnation: directory.incarnation };
@@ -304,13 +307,13 @@ test('what a running node writes between two looks is damage to a hasty reader, 
   }
 });
 
-test('what a node that starts while its log is read does to it is not taken for damage', async (t) => {
+test('readLog does not report corruption when a node starts during the read', async (t) => {
   const root = await copyTemplate(t, 'killed');
   const directory = await openDataDirectory(root, NODE);
   await directory.close();
   const owner = { ...NODE, incarnation: directory.incarnation };
   const path = join(root, 'wal');
-  // as one that was made in advance: a start removes it
+  // This looks like a preallocated segment, which a starting node removes.
   writeFileSync(join(path, segmentName(4)), '');
   const running = new CleanupStack();
   t.teardown(() => running.close());
@@ -331,12 +334,12 @@ test('what a node that starts while its log is read does to it is not taken for 
   t.is(found?.scan?.entryIndex.last.index, LAST);
 });
 
-test('the log tells what a lost identity has to say, and proves it', async (t) => {
+test('doctor reconstructs a lost identity file from the log', async (t) => {
   const root = join(temporaryDirectory(t), '1');
   const directory = await openDataDirectory(root, NODE);
   const { incarnation } = directory;
   const { store } = await openLog(realDisk(directory.walPath), { owner: { ...NODE, incarnation } });
-  // whom a leader has heard it names by their incarnations
+  // The leader records the incarnation of each member that has connected to it.
   const heard = NODE.members.map((one) => ({
     ...one,
     incarnation: one.id === 1 ? incarnation : 7,
@@ -360,7 +363,7 @@ test('the log tells what a lost identity has to say, and proves it', async (t) =
     said.map(({ level }) => level),
     ['refuses', 'note'],
   );
-  t.true(said[1]?.says.endsWith(`identity.json has to say: ${text}`));
+  t.true(said[1]?.says.endsWith(`identity.json should contain: ${text}`));
 
   writeFileSync(file, text ?? '');
   const again = await openDataDirectory(root, NODE);

@@ -29,9 +29,9 @@ import type { LogFiles } from '../storage/wal-corruption.ts';
 import { OPTIONS } from '../storage/wal-corruption.ts';
 import { hard, ManualTimer, openLog, readRange, write } from '../storage/wal-fixture.ts';
 
-/** Data directories of a node on a real disk: to damage, to look into and to start. */
+/** Data directories on a real disk, for tests that corrupt, inspect and recover them. */
 
-/** Nodes on loopback, as a cluster begins with them. */
+/** Returns initial members with loopback endpoints. */
 export function membersOf(ids: readonly number[]): readonly Member[] {
   const at = (port: number): string => `tcp://127.0.0.1:${port}`;
   const endpoints = (id: number) => ({
@@ -52,19 +52,22 @@ export const LAST = 16;
 const templates = mkdtempSync(join(tmpdir(), 'raftmq-templates-'));
 test.after.always(() => rmSync(templates, { recursive: true, force: true }));
 
-/** A put of some 600 bytes: a batch of two sectors. */
+/** Returns a put of about 600 bytes, which makes a batch of two sectors. */
 function entryAt(index: number): Entry {
   const put = { key: `k${index % 7}`, value: `${index}`.padEnd(560, 'x') };
   return makeEntry(index, 1, 'command', encodeRequest(index, 'put', put));
 }
 
-/** Made once: sixteen entries in three segments, applied; `closed` in order, as of a kill, or compacted. */
+/**
+ * The templates are created once. Each has sixteen applied entries in three segments: `closed`
+ * after a clean shutdown, `killed` after a crash, and `compacted` after a snapshot.
+ */
 const templatesReady = makeTemplates();
 
 async function makeTemplates(): Promise<void> {
   const root = join(templates, 'closed');
   const directory = await openDataDirectory(root, NODE);
-  // the log that a directory comes with has a large first segment
+  // Replace the default log, whose first segment is too large for these tests.
   for (const name of readdirSync(directory.walPath)) rmSync(join(directory.walPath, name));
   const owner = { ...NODE, incarnation: directory.incarnation };
   const { store } = await openLog(realDisk(directory.walPath), { ...OPTIONS, owner });
@@ -78,7 +81,7 @@ async function makeTemplates(): Promise<void> {
     await store.commit([write(stored, hard(1))]);
     machine.apply(stored);
   }
-  // a copy brings the file to where the database is
+  // Taking a snapshot flushes the database to its file.
   await machine.copy(async () => {});
   cpSync(root, join(templates, 'killed'), { recursive: true });
   await machine.close();
@@ -87,7 +90,7 @@ async function makeTemplates(): Promise<void> {
   await compact();
 }
 
-/** The same with a snapshot of all there is, and a log that begins as late as it may. */
+/** Creates the `compacted` template: a snapshot of all entries, and a fully compacted log. */
 async function compact(): Promise<void> {
   const root = join(templates, 'compacted');
   cpSync(join(templates, 'closed'), root, { recursive: true });
@@ -104,7 +107,7 @@ async function compact(): Promise<void> {
   await opened.close();
 }
 
-/** A copy of one of them, in a directory by the number of the node. */
+/** Copies a template to a temporary directory that is named after the node ID. */
 export async function copyTemplate(
   t: { teardown(undo: () => void): void },
   template: 'closed' | 'killed' | 'compacted',
@@ -115,7 +118,7 @@ export async function copyTemplate(
   return root;
 }
 
-/** Changes the files of the log. */
+/** Rewrites the WAL files. */
 export function changeLog(root: string, change: (files: LogFiles) => LogFiles): void {
   const wal = join(root, 'wal');
   const before = Object.fromEntries(
@@ -127,7 +130,7 @@ export function changeLog(root: string, change: (files: LogFiles) => LogFiles): 
   }
 }
 
-/** What the doctor says; nothing is changed by it. */
+/** Returns the doctor's findings, and throws if it modified the directory. */
 export async function runDoctor(root: string, expected = EXPECTED): Promise<readonly Finding[]> {
   const before = fingerprint(root);
   const found: Finding[] = [];
@@ -136,7 +139,7 @@ export async function runDoctor(root: string, expected = EXPECTED): Promise<read
   return found;
 }
 
-/** What a start makes of the files of a node. */
+/** Runs a node's startup recovery on the directory. */
 export function recoverDirectory(
   { walPath, snapshotsPath, dbPath }: DataDirectory,
   owner: LogOwner,
@@ -151,10 +154,10 @@ export function recoverDirectory(
 }
 
 /**
- * Starts as a node does, without its sockets.
+ * Opens and recovers the directory as a starting node does, without opening sockets.
  *
- * @param last the newest entry that has to be there then, and in the database.
- * @returns why it does not start, or null.
+ * @param last the last entry that the log and the database must have afterwards.
+ * @returns the error that prevents the start, or null.
  */
 export async function tryStart(root: string, last?: number): Promise<StorageError | null> {
   const opened = new CleanupStack();

@@ -1,10 +1,10 @@
 import test from 'ava';
 import { explore, replay, SETTINGS } from './search.ts';
 
-/** So many operations in each setting; `npm run proof` tries more. */
+/** The sequence length for each setting. The full verification run tries longer sequences. */
 const OPERATIONS = [2, 1, 1];
 
-test('D04 D05 D10 D11 D26: whatever a crash or rot leaves of two operations, nothing acknowledged is lost', async (t) => {
+test('no acknowledged write is lost in any crash state or corruption of up to two operations', async (t) => {
   for (const [number, setting] of SETTINGS.entries()) {
     const operations = OPERATIONS[number] ?? 1;
     const { exhaustiveTo, failure, ...met } = await explore({
@@ -18,7 +18,7 @@ test('D04 D05 D10 D11 D26: whatever a crash or rot leaves of two operations, not
   }
 });
 
-test('D26: a longer sequence goes through two segments and survives as well', async (t) => {
+test('a longer sequence that spans two segments survives every crash state', async (t) => {
   const operations = ['small', 'large', 'replace', 'two', 'vote'] as const;
   for (const setting of SETTINGS) {
     const { failure, distinct } = await replay(setting, operations, false);

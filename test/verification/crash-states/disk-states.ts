@@ -6,30 +6,38 @@ import {
 import type { MemoryFile } from '../../../lib/sim/env/memory-file.ts';
 import { SECTOR_BYTES } from '../../../lib/storage/wal/segment.ts';
 
-/** One of the things that a power cut may leave of a disk. */
+/** One possible state of a disk after a power failure. */
 export type CrashState = {
-  /** Equal if and only if the files are, but for a chance of about 2^-64. */
+  /** A fingerprint of the files. States with equal keys are treated as identical. */
   readonly key: string;
   readonly files: readonly (readonly [string, Buffer])[];
-  /** Which changes and sectors arrived, in words. */
+  /** Describes which directory changes and sectors reached the disk. */
   readonly describe: () => string;
 };
 
-/** Up to so many choices of the sectors of one file all are tried; of more, a systematic family. */
+/**
+ * Up to this many sector combinations per file, all are tried. Beyond that, a systematic subset is.
+ */
 const CHOICES_MAX = 128;
-/** Up to so many combinations of what several files hold all are tried. */
+/** Up to this many combinations of file contents, all are tried. */
 const COMBINATIONS_MAX = 512;
-/** Up to so many changes of names every subset is tried; of more, all beginnings and all but one. */
+/**
+ * Up to this many directory changes, every subset is tried. Beyond that, every prefix is, and every
+ * subset that omits one change.
+ */
 const CHANGES_MAX = 4;
-/** Where a sector is torn: twice in the header of a batch, after it, before its end and in it. */
+/**
+ * The offsets at which a sector is torn: twice in a batch header, after it, before the footer and
+ * in it.
+ */
 const CUTS = [8, 48, 96, 496, 504];
-/** So many sectors of a file are torn, from the front and from the back. */
+/** This many dirty sectors at each end of a file are candidates for tearing. */
 const TORN_MAX = 3;
 
 /**
- * Everything that may be on the disk when the power comes back now: each change of names that was
- * not synced did or did not happen, each sector that was not synced holds what it held at the last
- * sync or anything that was written to it since, and one may be torn.
+ * Enumerates the states that the disk could have if the power failed now. Each unsynced directory
+ * change may or may not have happened. Each dirty sector holds either its synced content or any
+ * version written since. One sector per file may be torn.
  */
 export function* enumerateCrashStates(disk: MemoryDisk): Generator<CrashState> {
   const { durable, changes } = disk.directoryState;
@@ -57,7 +65,10 @@ export function* enumerateCrashStates(disk: MemoryDisk): Generator<CrashState> {
   }
 }
 
-/** Tells apart all that a process can see of a disk and all that a power cut can leave of it. */
+/**
+ * Returns a key that covers both what a process sees on the disk and what a power failure could
+ * leave.
+ */
 export function stateKey(disk: MemoryDisk): string {
   const { names, durable, changes } = disk.directoryState;
   const keys = [names, durable].map((files) =>
@@ -91,13 +102,16 @@ function* enumerateSubsets(
   for (let i = 0; i < length; i += 1) yield changes.toSpliced(i, 1);
 }
 
-/** One content of a file after a power cut. */
+/** One possible content of a file after a power failure. */
 type Content = { readonly key: string; readonly bytes: Buffer; readonly describe: () => string };
 
-/** A sector that differs from what is durable, and what it may hold. */
+/** A sector with unsynced writes, and the versions that it may hold. */
 type DirtySector = { readonly sector: number; readonly options: readonly Buffer[] };
 
-/** What a file may hold; first nothing of what was not synced, then all of it. */
+/**
+ * Returns the possible contents of a file. The first has no unsynced writes, and the second has
+ * all.
+ */
 function enumerateContents(file: MemoryFile): readonly Content[] {
   const dirty: DirtySector[] = [];
   for (const [sector, versions] of [...file.unsynced].sort(([a], [b]) => a - b)) {
@@ -116,7 +130,7 @@ function enumerateContents(file: MemoryFile): readonly Content[] {
   return [...found.values()];
 }
 
-/** What each loose sector holds; null for what it held at the last sync. */
+/** The content of each dirty sector, or null for its content at the last sync. */
 type Choice = readonly (Buffer | null)[];
 
 function enumerateChoices(dirty: readonly DirtySector[]): readonly Choice[] {
@@ -145,8 +159,8 @@ function enumerateChoices(dirty: readonly DirtySector[]): readonly Choice[] {
 }
 
 /**
- * One sector is half new and half old, of the others all or none arrived. Not in a file that was
- * never synced: that it may be empty says enough about it.
+ * Returns choices in which one sector is torn, and the others are all old or all new. A file that
+ * was never synced is skipped, because the case in which it is empty already covers it.
  */
 function enumerateTornChoices(file: MemoryFile, dirty: readonly DirtySector[]): readonly Choice[] {
   if (file.durable.length === 0) return [];
@@ -194,7 +208,10 @@ function describeChoice(dirty: readonly DirtySector[], choice: Choice): string {
   return sectors.length > 0 ? `sectors ${sectors.join(', ')}` : 'as synced';
 }
 
-/** One of each list; if there are too many such, each list in turn with the others old or new. */
+/**
+ * Yields the Cartesian product of the lists. If that is too large, it varies one list at a time,
+ * with the others all old or all new.
+ */
 function* combinations<T>(lists: readonly (readonly T[])[]): Generator<readonly T[]> {
   const count = lists.reduce((product, { length }) => product * length, 1);
   if (count <= COMBINATIONS_MAX) {
@@ -212,7 +229,7 @@ function* combinations<T>(lists: readonly (readonly T[])[]): Generator<readonly 
   }
 }
 
-/** 64 bits that tell contents apart; quick, because it is asked of every state. */
+/** Returns a 64-bit hash. It must be fast, because it is computed for every state. */
 function fingerprint(bytes: Uint8Array): string {
   const isAligned = bytes.byteOffset % 4 === 0 && bytes.length % 4 === 0;
   const { buffer, byteOffset, length } = isAligned ? bytes : Buffer.concat([bytes, PADDING]);

@@ -18,31 +18,34 @@ import {
   type ProcessSetting,
 } from './operations.ts';
 
-/** What was found wrong, and all that is needed to see it again. */
+/** A violated rule, with everything needed to reproduce it. */
 export type CrashFailure = {
   readonly rule: string;
   readonly setting: ProcessSetting;
   readonly operations: readonly LogOperation[];
-  /** What happened, one line a step; the last line says what is wrong. */
+  /** One line per step. The last line describes the violation. */
   readonly story: readonly string[];
 };
 
-const DURABILITY = 'after any crash the log holds all that was acknowledged, and no part of more';
-const NO_SILENT_LOSS = 'a log of which something has rotted is refused, or holds all that it held';
-const RECOVERABILITY = 'after any crash the log opens and goes on';
+const DURABILITY = 'after any crash, the log has every acknowledged write and no partial commit';
+const NO_SILENT_LOSS = 'a corrupted log either fails recovery or is recovered in full';
+const RECOVERABILITY = 'after any crash, the log opens and accepts writes';
 
-/** A disk that a process may find when it starts. */
+/** A disk state that a starting process may find. */
 type Case = {
   readonly start: Crash['start'];
   readonly expected: ExpectedLog;
-  /** How many processes had the disk before. */
+  /** The number of processes that have used the disk before. */
   readonly depth: number;
   readonly story: () => readonly string[];
 };
 
-/** Crashes that follow each other: one in the sequence, one in the recovery or what comes after it. */
+/** The number of consecutive crashes: one during the sequence, and one during or after recovery. */
 const DEPTH_MAX = 2;
-/** What is done after a recovery, to see that it left a log that goes on; each survives a power cut. */
+/**
+ * Operations that run after a recovery, to check that the log still works and survives another
+ * crash.
+ */
 const FOLLOW_UPS: readonly (readonly LogOperation[])[] = [
   ['large'],
   ['small', 'large'],
@@ -51,16 +54,16 @@ const FOLLOW_UPS: readonly (readonly LogOperation[])[] = [
 const DEFAULT_SETTING: ProcessSetting = { segmentBytes: 4096, inThreadBytes: 0, spare: 'between' };
 
 /**
- * Plays operations, and recovers from everything that a power cut, a kill or a sync that fails and
- * lies may leave at each of their disk operations. The same files with the same promises are
- * recovered once.
+ * Runs operations on a log, and recovers from every state that a power failure, a kill or a failed
+ * sync could leave at each disk operation. Cases with the same files and the same expected contents
+ * are checked only once.
  */
 export class Exploration {
   sequences = 0;
-  /** Things that a crash may leave: met, and different. */
+  /** The number of crash states that were generated, and the number of distinct ones. */
   states = 0;
   distinct = 0;
-  /** Logs of which something had rotted. */
+  /** The number of corrupted logs that were checked. */
   rotten = 0;
   failure: CrashFailure | null = null;
   readonly #isOutOfTime: () => boolean;
@@ -68,7 +71,7 @@ export class Exploration {
   readonly #expectations = new Map<string, number>();
   readonly #expectationIds = new WeakMap<ExpectedLog, number>();
   #cases: Case[] = [];
-  /** What is being played. */
+  /** The setting and operations of the current sequence. */
   #setting: ProcessSetting = DEFAULT_SETTING;
   #operations: readonly LogOperation[] = [];
   #writesAfterRecovery = true;
@@ -78,11 +81,11 @@ export class Exploration {
   }
 
   /**
-   * Plays one sequence on an empty disk. Crashes are tried during its last operation only: those
-   * before it belong to the shorter sequences.
+   * Runs one sequence on an empty disk. Crashes are injected only during its last operation,
+   * because shorter sequences cover the earlier ones.
    *
-   * @param goesOn whether to store something after each recovery, too.
-   * @returns false if it was cut short, by a failure or because time is over.
+   * @param writesAfterRecovery whether to also run `FOLLOW_UPS` after each recovery.
+   * @returns false if a rule was violated or time ran out.
    */
   async run(
     setting: ProcessSetting,
@@ -100,7 +103,7 @@ export class Exploration {
     const logProcess = await this.#runProcess(empty, operations);
     if (logProcess !== null) await this.#injectCorruption(logProcess.disk.fork());
     if (operations.length > 0) await this.#failSyncs(empty);
-    // First come, first served: so the first failure has the shortest story.
+    // Search breadth first, so that the first failure has the shortest trace.
     for (let next = 0; next < this.#cases.length && this.failure === null; next += 1) {
       if (this.#isOutOfTime()) return false;
       await this.#checkCase(this.#cases[next] as Case);
@@ -109,7 +112,9 @@ export class Exploration {
     return this.failure === null;
   }
 
-  /** Recovers, and checks what is found; then sees whether that log goes on. */
+  /**
+   * Recovers from a crash state, checks the log's contents, and then checks that it accepts writes.
+   */
   async #checkCase(found: Case): Promise<void> {
     this.distinct += 1;
     const logProcess = await this.#runProcess(found, []);
@@ -117,12 +122,12 @@ export class Exploration {
     if (!this.#isNew(`after ${stateKey(logProcess.disk)}`)) return;
     const copy = logProcess.disk.fork();
     const start: Case['start'] = (options) => copy.fork(options);
-    const story = () => [...found.story(), 'recovery, and one more start'];
+    const story = () => [...found.story(), 'recovery, then another restart'];
     const next = { ...found, start, expected: logProcess.expected, story };
     for (const operations of FOLLOW_UPS) await this.#runProcess(next, operations);
   }
 
-  /** One process: recovers, then does the operations. */
+  /** Runs one process, which recovers the log and then performs the operations. */
   async #runProcess(
     { start, expected, depth, story }: Case,
     operations: readonly LogOperation[],
@@ -150,7 +155,9 @@ export class Exploration {
     }
   }
 
-  /** Lets a bit rot, and then anything that a mark covers. */
+  /**
+   * Injects bit flips, then writes a mark and injects faults that affect whole sectors and files.
+   */
   async #injectCorruption(disk: MemoryDisk): Promise<void> {
     const nothing = { acknowledged: EMPTY_LOG, attempted: EMPTY_LOG };
     const start: Case['start'] = (options) => disk.restart(options);
@@ -187,8 +194,9 @@ export class Exploration {
   }
 
   /**
-   * Plays a sequence once for each sync of its last operation, which fails and lies. The process
-   * goes on, but the log must not: what it takes then has to be there after a power cut.
+   * Runs the sequence once for each sync in its last operation, making that sync fail and lose
+   * data. The process keeps running, and any write that the log accepts afterwards must survive a
+   * power failure.
    */
   async #failSyncs({ start, expected, story }: Case): Promise<void> {
     const operations = this.#operations;
@@ -202,7 +210,7 @@ export class Exploration {
       });
       const describe = () => [
         ...story(),
-        `${operations}, and sync ${failing} of the last one lies`,
+        `${operations}, and sync ${failing} of the last one fails and loses data`,
       ];
       try {
         await logProcess.recover();
@@ -223,7 +231,7 @@ export class Exploration {
     return null;
   }
 
-  /** Takes down everything that a crash may leave at this point. */
+  /** Queues every state that a crash at this point could leave. */
   #collectCrashes(
     logProcess: LogProcess,
     operation: DiskOperation | null,
@@ -250,7 +258,7 @@ export class Exploration {
     return true;
   }
 
-  /** A number for what is promised, the same for equal promises. */
+  /** Returns a number that is the same for equal expectations. */
   #expectationId(expected: ExpectedLog): number {
     const known = this.#expectationIds.get(expected);
     if (known !== undefined) return known;
@@ -262,14 +270,14 @@ export class Exploration {
   }
 }
 
-/** A disk that fails ends the log; anything else is a bug. */
+/** A disk failure must surface as a StorageError. Any other error is a bug. */
 function expectStorageError(error: unknown): void {
   if (!(error instanceof StorageError)) throw error;
 }
 
-/** What is wrong with what was found, or null. */
+/** Describes how the recovered log differs from the expected one, or returns null. */
 function compare(found: LogModel, { acknowledged, attempted }: ExpectedLog): string | null {
   const text = JSON.stringify(found);
   if (text === JSON.stringify(acknowledged) || text === JSON.stringify(attempted)) return null;
-  return `found ${text}, but ${JSON.stringify(acknowledged)} was acknowledged and ${JSON.stringify(attempted)} under way`;
+  return `found ${text}, but ${JSON.stringify(acknowledged)} was acknowledged and ${JSON.stringify(attempted)} was in progress`;
 }

@@ -9,35 +9,36 @@ import { ownerChecksum, SECTOR_BYTES, segmentId } from '../../../lib/storage/wal
 import { OWNER } from '../../unit/storage/wal-fixture.ts';
 import { type CrashState, enumerateCrashStates, stateKey } from './disk-states.ts';
 
-/** One way in which a process may end, and the disk that the next one finds. */
+/** One way in which a process may crash, and the disk that the next process finds. */
 export type Crash = {
-  /** Equal if the next process finds the same. */
+  /** Equal for crashes that leave the same disk state. */
   readonly key: string;
   readonly describe: () => string;
   readonly start: (options: MemoryDiskOptions) => MemoryDisk;
 };
 
-/** Which sectors a sync that fails has written: none, or every other one. */
+/** The sectors that a failed sync has written: none, or every other one. */
 const FAILED_SYNC_PATTERNS: readonly (() => RandomSource)[] = [
   () => () => 1,
   () => everyOther(0),
   () => everyOther(1),
 ];
 
-/** Everything that a power cut may leave of the disk as it is now. */
+/** Yields every state that a power failure could leave the disk in. */
 export function* powerCuts(disk: MemoryDisk): Generator<Crash> {
   for (const { key, files, describe } of enumerateCrashStates(disk)) {
     yield {
       key,
-      describe: () => `power cut, ${describe()}`,
+      describe: () => `power failure, ${describe()}`,
       start: (options) => MemoryDisk.fromFiles(files, options),
     };
   }
 }
 
 /**
- * The process is killed: the next one finds all that it wrote, synced or not. If a sync is due, also:
- * it fails, which ends the process, and what the next one sees of the file may not be on the disk.
+ * Yields a kill, after which the next process sees all writes, synced or not. If `operation` is a
+ * sync, also yields crashes caused by that sync failing, after which the next process may see data
+ * that is not on disk.
  */
 export function* kills(disk: MemoryDisk, operation: DiskOperation | null): Generator<Crash> {
   const state = stateKey(disk);
@@ -48,7 +49,7 @@ export function* kills(disk: MemoryDisk, operation: DiskOperation | null): Gener
   for (const [number, lie] of FAILED_SYNC_PATTERNS.entries()) {
     yield {
       key: `lie ${number} of ${operation.name} ${state}`,
-      describe: () => `it fails and lies (${number})`,
+      describe: () => `the sync fails and loses data (pattern ${number})`,
       start: (options) => {
         const dying = copy.fork();
         dying.failSync(operation.name, lie());
@@ -58,7 +59,7 @@ export function* kills(disk: MemoryDisk, operation: DiskOperation | null): Gener
   }
 }
 
-/** Chance that comes out low and high by turns. */
+/** Returns a fake random source that alternates between 0 and 1. */
 function everyOther(first: number): RandomSource {
   let turns = first;
   return () => {
@@ -67,23 +68,27 @@ function everyOther(first: number): RandomSource {
   };
 }
 
-/** Bytes of a sector in which a bit rots: in a header, in the middle, in the end of a batch. */
+/** The bytes of a sector in which a bit is flipped: in a batch's header, middle and footer. */
 const FLIPPED_BYTES = [20, 300, 498];
 
 type Files = CrashState['files'];
-/** The files of a log, of which one thing is not what it was. */
+/** The files of a log with one injected fault. */
 export type CorruptedLog = { readonly describe: string; readonly files: Files };
 
-/** One bit that turned over, anywhere: even in a batch that no mark covers yet. */
+/** Yields logs with one flipped bit, which may be in a batch that no mark covers yet. */
 export function* bitFlips(files: Files): Generator<CorruptedLog> {
   yield* corruptSectors(files, (sector) =>
-    FLIPPED_BYTES.map((byte) => [`bit ${byte * 8} turned over`, flipped(sector, byte)]),
+    FLIPPED_BYTES.map((byte) => [`bit ${byte * 8} flipped`, flipped(sector, byte)]),
   );
 }
 
-/** One sector that was lost or went astray, or one file that is gone, where a mark covers all. */
+/**
+ * Yields logs with one lost or misdirected sector, or one missing file. A mark must cover the whole
+ * log.
+ */
 export function* sectorFaults(files: Files): Generator<CorruptedLog> {
-  // An empty directory becomes a new log; that there was one is known from the identity.
+  // Never remove the only file: an empty directory is detected by the identity file, not by the
+  // WAL.
   if (files.length > 1) {
     for (const [at, [name]] of files.entries()) {
       yield { describe: `${name} is gone`, files: files.toSpliced(at, 1) };
@@ -95,9 +100,12 @@ export function* sectorFaults(files: Files): Generator<CorruptedLog> {
     const pattern = new FillPattern(ownerChecksum(OWNER), segmentId(name) ?? 0);
     return [
       ['is full of zeros', Buffer.alloc(SECTOR_BYTES)],
-      ['is blank as it was', pattern.bytes(start, SECTOR_BYTES)],
-      ['got the next one', bytes.subarray(start + SECTOR_BYTES, start + 2 * SECTOR_BYTES)],
-      ['got that of another file', others.subarray(start, start + SECTOR_BYTES)],
+      ['reverted to the fill pattern', pattern.bytes(start, SECTOR_BYTES)],
+      [
+        'overwritten by the next sector',
+        bytes.subarray(start + SECTOR_BYTES, start + 2 * SECTOR_BYTES),
+      ],
+      ['overwritten by a sector of another file', others.subarray(start, start + SECTOR_BYTES)],
     ];
   });
 }

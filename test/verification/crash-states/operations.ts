@@ -11,19 +11,24 @@ import { isTemporary } from '../../../lib/storage/wal/segment.ts';
 import { entries, hard, ManualTimer, openLog, write } from '../../unit/storage/wal-fixture.ts';
 import { applyWrites, type LogModel, readModel } from '../../unit/storage/wal-model.ts';
 
-/** What a server may ask of its log. Short names, because they are typed to replay a failure. */
+/**
+ * An operation that a node performs on its log. The names are short because they are typed on the
+ * command line to reproduce a failure.
+ */
 export type LogOperation =
-  /** Appends one entry: a batch of one sector. */
+  /** Appends one entry, in a batch of one sector. */
   | 'small'
   /** Appends one entry that needs three sectors, most of them zeros. */
   | 'large'
-  /** Takes away up to two entries and puts one of a new term in their place. */
+  /** Replaces up to two entries with one entry of a new term. */
   | 'replace'
-  /** A vote in this term, or the next term if the vote is given; just when a mark is begun. */
+  /**
+   * Votes, or advances the term if it has already voted. It runs just as a mark is being written.
+   */
   | 'vote'
   /** Two writes in one commit; the second replaces what the first appended. */
   | 'two'
-  /** Nothing for a while, so that the log writes a mark. */
+  /** Stays idle until the log writes a mark. */
   | 'mark';
 
 export const OPERATIONS: readonly LogOperation[] = [
@@ -38,9 +43,9 @@ export const OPERATIONS: readonly LogOperation[] = [
 const LARGE_BYTES = 900;
 
 /**
- * What `operation` commits to a log that holds `image`; nothing for a mark.
+ * Returns the writes that `operation` commits to a log with the given contents. A mark has none.
  *
- * @param number of the operation, so that no two of them store the same.
+ * @param number the operation's position in the sequence, which makes its payload unique.
  */
 export function createWrites(
   operation: LogOperation,
@@ -75,7 +80,7 @@ function newLeader(first: number, term: Term, ...payloads: string[]): LogWrite {
   return write(entries(first, term + 1, ...payloads), hard(term + 1));
 }
 
-/** Every sequence of `length` operations, in order. */
+/** Yields every sequence of `length` operations. */
 export function* enumerateSequences(length: number): Generator<readonly LogOperation[]> {
   if (length === 0) {
     yield [];
@@ -86,33 +91,41 @@ export function* enumerateSequences(length: number): Generator<readonly LogOpera
   }
 }
 
-/** How a process runs. */
+/** The WAL options and scheduling of a process. */
 export type ProcessSetting = {
   readonly segmentBytes: number;
-  /** 0: every sync is waited for; else small batches are synced in the thread. */
+  /**
+   * With 0, every sync is asynchronous. Otherwise small batches are synced in the calling thread.
+   */
   readonly inThreadBytes: number;
-  /** When the next segment is made: between operations, during the next one, when it is needed. */
+  /**
+   * When the next segment is preallocated: between operations, during the next one, or when it is
+   * needed.
+   */
   readonly spare: 'between' | 'during' | 'late';
 };
 
-/** What a log must hold after a power cut: this, or that and all of the commit under way. */
+/**
+ * After a crash, the log must equal `acknowledged`, or `attempted`, which adds the commit in
+ * progress.
+ */
 export type ExpectedLog = { readonly acknowledged: LogModel; readonly attempted: LogModel };
 
 /**
- * Told before each disk operation, which may be made to fail, and with null when something was
- * promised or came to its end.
+ * Called before each disk operation, and may return a fault to inject. It is also called with null
+ * whenever the expected contents change or an operation ends.
  */
 export type DiskObserver = (
   logProcess: LogProcess,
   operation: DiskOperation | null,
 ) => DiskFault | null;
 
-/** Longer than it takes until a mark is written. */
+/** Longer than the idle time after which the log writes a mark. */
 const QUIET_MS = 60;
 
 type PendingSync = { readonly isPreallocation: boolean; readonly end: () => void };
 
-/** One process and its log. No sync ends before all else that could happen before it has happened. */
+/** One process and its log. Each sync completes only after all other runnable work has run. */
 export class LogProcess {
   readonly disk: MemoryDisk;
   expected: ExpectedLog;
@@ -145,7 +158,7 @@ export class LogProcess {
     });
   }
 
-  /** Opens the log, and from then on promises what is found in it. */
+  /** Opens the log. From then on, the recovered contents count as acknowledged. */
   async recover(): Promise<LogModel> {
     const { segmentBytes, inThreadBytes } = this.#setting;
     const options = { segmentBytes, inThreadBytes, timer: this.#timer };
@@ -157,7 +170,7 @@ export class LogProcess {
   }
 
   /**
-   * Does one operation, the whole of it unless the next segment may be made later.
+   * Runs one operation to completion. Depending on the setting, preallocation may remain pending.
    *
    * @throws {StorageError} if the disk fails, or has failed before.
    */
@@ -182,14 +195,15 @@ export class LogProcess {
       const committing = this.#log?.store.commit(writes);
       if (committing !== undefined) await this.#finish(committing);
     } catch (error) {
-      // If the log had failed before, it took nothing now: what was under way then still is.
+      // A log that had already failed accepted nothing, so the earlier commit is still the one in
+      // doubt.
       if (before.attempted !== acknowledged) this.expected = before;
       throw error;
     }
     this.expected = { acknowledged: attempted, attempted };
   }
 
-  /** Twice the idle time: the first may only find that there was a commit meanwhile. */
+  /** Waits for two idle periods, because the first timer may only notice a recent commit. */
   async #idle(): Promise<void> {
     for (let i = 0; i < 2; i += 1) {
       this.#timer.advance(QUIET_MS);
@@ -197,7 +211,7 @@ export class LogProcess {
     }
   }
 
-  /** Lets syncs end, one by one, until `work` is done. */
+  /** Completes pending syncs one at a time until `work` settles. */
   async #finish<T>(work: Promise<T>): Promise<T> {
     let isDone = false;
     const done = (): void => {
@@ -205,7 +219,7 @@ export class LogProcess {
     };
     work.then(done, done);
     await this.#settle(() => (isDone ? undefined : this.#next()));
-    if (!isDone) throw new Error('the log waits for nothing');
+    if (!isDone) throw new Error('the log is stuck: no sync is pending');
     return work;
   }
 
@@ -228,7 +242,7 @@ export class LogProcess {
   }
 }
 
-/** Until everything that waits for nothing else has run. */
+/** Resolves after all pending microtasks have run. */
 function turn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

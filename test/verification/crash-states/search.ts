@@ -1,7 +1,10 @@
 import { type CrashFailure, Exploration } from './exploration.ts';
 import { enumerateSequences, type LogOperation, type ProcessSetting } from './operations.ts';
 
-/** Two smallest segments, which go over into the next within two operations, and some more room. */
+/**
+ * Two settings with the smallest segments, which rotate within two operations, and one with larger
+ * ones.
+ */
 export const SETTINGS: readonly ProcessSetting[] = [
   { segmentBytes: 2048, inThreadBytes: 0, spare: 'between' },
   { segmentBytes: 2048, inThreadBytes: 0, spare: 'during' },
@@ -9,29 +12,32 @@ export const SETTINGS: readonly ProcessSetting[] = [
 ];
 
 export type SearchOptions = {
-  /** Longest sequence; something is stored after the recoveries of all but the longest. */
+  /** The maximum sequence length. Shorter sequences also write to the log after each recovery. */
   readonly operations: number;
-  /** Stops after so many of CPU time. */
+  /** The limit on CPU time. */
   readonly seconds: number;
-  /** Default: all. */
+  /** Defaults to all settings. */
   readonly settings?: readonly ProcessSetting[];
 };
 
 export type SearchReport = {
   readonly sequences: number;
-  /** Crash states met, and those that were recovered because their like was not met before. */
+  /**
+   * The number of crash states that were generated, and the number of distinct ones that were
+   * recovered.
+   */
   readonly states: number;
   readonly distinct: number;
-  /** Logs that had rotted at one place, in addition. */
+  /** The number of logs with one injected fault that were also checked. */
   readonly rotten: number;
-  /** The longest sequences all of which were tried; -1 if time was over before. */
+  /** The greatest length for which all sequences were tried, or -1 if time ran out before that. */
   readonly exhaustiveTo: number;
   readonly cpuSeconds: number;
   readonly distinctPerCpuMinute: number;
   readonly failure: CrashFailure | null;
 };
 
-/** Tries all sequences, short ones first, until one fails or time is over. */
+/** Tries all sequences, shortest first, until one fails or time runs out. */
 export async function explore(options: SearchOptions): Promise<SearchReport> {
   const { operations, seconds, settings = SETTINGS } = options;
   const before = process.cpuUsage();
@@ -45,9 +51,9 @@ export async function explore(options: SearchOptions): Promise<SearchReport> {
 }
 
 /**
- * Tries one sequence in one setting: replays what failed.
+ * Runs one sequence in one setting, to reproduce a failure.
  *
- * @param goesOn whether to store something after each recovery, too.
+ * @param writesAfterRecovery whether to also write to the log after each recovery.
  */
 export async function replay(
   setting: ProcessSetting,
@@ -60,7 +66,7 @@ export async function replay(
   return createReport(exploration, before, -1);
 }
 
-/** For a search for planted bugs: what went wrong first, or null. */
+/** The detector for mutation testing. Returns the first violation, or null. */
 export async function findCrashViolation(
   options: SearchOptions,
 ): Promise<{ rule: string; kind: 'invariant'; story: string } | null> {

@@ -139,7 +139,7 @@ export class Dispatcher {
       const mustWait = usesSession && sessionFields === null;
       const id = this.#pending.nextId();
       const isLinearizableRead = target === null && isLinearizableKeyRead(op, args);
-      const asked = {
+      const spec = {
         op,
         isInternal,
         target,
@@ -148,12 +148,11 @@ export class Dispatcher {
         isLinearizableRead,
         resolve,
       };
-      const extraFields =
-        sessionFields ?? (mustWait ? NO_ROUTING : this.#clusterIdFields(op, args));
+      const routing = sessionFields ?? (mustWait ? NO_ROUTING : this.#clusterIdFields(op, args));
       const pending = new ClientRequest(
         id,
-        asked,
-        this.#encode(id, asked, args, extraFields),
+        spec,
+        this.#encode(id, spec, args, routing),
         sessionFields,
       );
       this.#pending.add(pending, timeoutMs);
@@ -188,18 +187,18 @@ export class Dispatcher {
     id: number,
     { op, isInternal, timeoutMs }: RequestSpec,
     args: Arguments,
-    sessionFields: RequestRouting,
+    routing: RequestRouting,
   ): Uint8Array {
     try {
       const wireTimeoutMs = timeoutMs === TIMEOUT_MS_DEFAULT ? undefined : timeoutMs;
       const wireArgs = args['id'] === undefined ? args : renameIdToNode(args);
       const fastPathFrame =
-        wireTimeoutMs === undefined ? this.#fastPath.encode(id, op, args, sessionFields) : null;
-      const frame = fastPathFrame ?? encodeRequest(id, op, wireArgs, wireTimeoutMs, sessionFields);
+        wireTimeoutMs === undefined ? this.#fastPath.encode(id, op, args, routing) : null;
+      const frame = fastPathFrame ?? encodeRequest(id, op, wireArgs, wireTimeoutMs, routing);
       if (!isInternal) this.#checkSize(op, frame.length);
       return frame;
     } catch (reason) {
-      this.#session.settle(sessionFields, false);
+      this.#session.settle(routing, false);
       if (reason instanceof RaftmqError) throw reason;
       const message = `cannot encode the arguments as msgpack: ${(reason as Error).message}`;
       throw clientError(op, 'BAD_REQUEST', message);
@@ -367,10 +366,10 @@ export class Dispatcher {
     const batch = connection?.dequeueBatch(this.#queue) ?? [];
     if (connection === null || batch.length === 0) return false;
     this.#isSending = true;
-    const others = isQuorumReadBatch(batch) ? this.#quorumReads.selectQuorum(connection) : null;
-    const sent = connection.send(batch, others);
-    if (others !== null) for (const pending of batch) pending.quorum = others;
-    others?.start();
+    const quorum = isQuorumReadBatch(batch) ? this.#quorumReads.selectQuorum(connection) : null;
+    const sent = connection.send(batch, quorum);
+    if (quorum !== null) for (const pending of batch) pending.quorum = quorum;
+    quorum?.start();
     const isSent = await sent;
     this.#isSending = false;
     if (isSent) return true;

@@ -144,7 +144,8 @@ export class NodePool {
   followRedirect({ id, client }: { readonly id: number; readonly client: string }): void {
     const leader = this.#byId(id) ?? this.#byEndpoint(client) ?? this.#connect(client);
     if (leader === null) return;
-    Object.assign(leader, { id, restsUntilMs: 0 });
+    leader.id = id;
+    leader.cooldownUntilMs = 0;
     this.#leaderId = id;
   }
 
@@ -265,9 +266,9 @@ export class NodePool {
     return this.#add(endpoint, false);
   }
 
-  #add(endpoint: string, isGiven: boolean): Connection {
-    const approach = this.#auth.strategyFor(endpoint);
-    const connection = new Connection(approach, isGiven, this.#listener);
+  #add(endpoint: string, isSeed: boolean): Connection {
+    const strategy = this.#auth.strategyFor(endpoint);
+    const connection = new Connection(strategy, isSeed, this.#listener);
     this.#connections.add(connection);
     return connection;
   }
@@ -293,7 +294,7 @@ export function groupEndpoints(
   pairs: readonly (readonly [label: string, endpoint: string])[],
 ): (readonly [label: string, endpoints: string])[] {
   return [...new Set(pairs.map(([label]) => label))].map((label) => {
-    const matching = pairs.filter((connection) => connection[0] === label);
+    const matching = pairs.filter((pair) => pair[0] === label);
     return [label, matching.map(([, endpoint]) => endpoint).join(', ')];
   });
 }

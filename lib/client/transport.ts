@@ -314,14 +314,16 @@ export class ClientTransport implements ConnectionListener, DispatcherContext {
     this.#outageTimer ??= setTimeout(() => this.#checkOutage().catch(warn), OUTAGE_CHECK_MS);
   }
 
-  /** Whether there is a majority for what waits. If there will be none, whoever has named no deadline is told at once. */
+  /**
+   * Checks for a quorum while requests are pending, and fails them early if an outage is certain.
+   */
   async #checkOutage(): Promise<void> {
     const previous = this.#outage;
     const { isBusy } = this.#dispatcher;
     this.#outage = isBusy ? await detectOutage(this.#nodes, this.#settings.awaitStart) : null;
     this.#outageTimer = null;
     if (this.#dispatcher.isBusy) this.#scheduleOutageCheck();
-    // one that is restarted is away for a moment
+    // Require two consecutive checks, because a restarting node is briefly down.
     const isCertain = this.#outage?.isCertain && previous?.isCertain;
     if (this.#outage && isCertain && !this.#isClosed)
       this.#dispatcher.onOutage(this.#outage.errorReply);

@@ -7,88 +7,88 @@ import { TestCluster } from './cluster.ts';
 import { untilChanged, untilVoters } from './members.ts';
 
 /**
- * A cluster of real processes that grows and shrinks, 1 → 3 → 5 → 3 → 1, under load: first in peace,
- * then again and again with a kill -9 every two seconds. Tells the longest time without an
- * acknowledged write, of planned changes without a kill apart from all others. In the end every
- * acknowledged write must be there, and no planned change may have held up writes for too long.
+ * Grows and shrinks a cluster of real processes (1 → 3 → 5 → 3 → 1) under load, first without
+ * faults and then with a kill -9 every two seconds. It reports the longest gap between acknowledged
+ * writes, separately for membership changes with and without a kill. It fails if an acknowledged
+ * write is lost, or if a change without a kill stalls writes for too long.
  *
  *     node dist/test/e2e/churn.js --seconds 60 --outstanding 16
  */
 const KILL_EVERY_MS = 2000;
-/** For how long a planned change may hold up all writes. */
+/** The longest that a planned membership change may stall writes. */
 const GAP_MS_MAX = 1000;
-/** Of the time, until the first kill. */
-const PEACE_PART = 1 / 3;
+/** The fraction of the run before the first kill. */
+const FAULT_FREE_FRACTION = 1 / 3;
 const IDS: readonly number[] = [1, 2, 3, 4, 5];
-/** The sizes that a cluster of one goes through, and is back where it began. */
+/** The sizes in one cycle, which starts and ends with a single node. */
 const SIZES: readonly number[] = [3, 5, 3, 1];
 
-/** A process that was killed is back by then. */
-const BACK_MS = 10_000;
+/** The time allowed for a killed process to restart. */
+const RESTART_TIMEOUT_MS = 10_000;
 
 /**
- * Kills one member after another with -9, at a steady pace, and starts each again at once, as a
- * supervisor does. It does not wait for the one before, as long as enough of the others run. Where
- * they are too few (on a slow machine, in a small cluster) a kill comes late, or they would be away
- * for good: it comes as long after all are back and something was written.
+ * Kills one member after another with SIGKILL at a steady pace, and restarts each immediately, as a
+ * supervisor would. It does not wait for the previous restart as long as a quorum would survive.
+ * Otherwise (on a slow host or in a small cluster) the cluster might never make progress, so the
+ * kill is postponed until one interval after all nodes are back and a write has succeeded.
  */
-class Kills {
+class NodeKiller {
   readonly #cluster: TestCluster;
-  /** Those who are to take part now. */
+  /** The intended members at this moment. */
   readonly #members: readonly number[];
-  readonly #away = new Set<number>();
-  readonly #returns = new Set<Promise<void>>();
-  readonly #isWriting: () => Promise<void>;
-  /** When each fell, by the clock of `performance`. */
-  readonly #fellAt: number[] = [];
+  readonly #down = new Set<number>();
+  readonly #restarts = new Set<Promise<void>>();
+  readonly #waitForWrite: () => Promise<void>;
+  /** The time of each kill, from `performance.now()`. */
+  readonly #killedAt: number[] = [];
   late = 0;
 
-  /** @param isWriting resolves once something more was written. */
-  constructor(cluster: TestCluster, members: readonly number[], isWriting: () => Promise<void>) {
+  /** @param waitForWrite Resolves after the next acknowledged write. */
+  constructor(cluster: TestCluster, members: readonly number[], waitForWrite: () => Promise<void>) {
     this.#cluster = cluster;
     this.#members = members;
-    this.#isWriting = isWriting;
+    this.#waitForWrite = waitForWrite;
   }
 
   get count(): number {
-    return this.#fellAt.length;
+    return this.#killedAt.length;
   }
 
-  /** True if nobody that was killed is still away. */
-  get isAllBack(): boolean {
-    return this.#away.size === 0;
+  /** Whether every killed node has restarted. */
+  get isAllRunning(): boolean {
+    return this.#down.size === 0;
   }
 
-  hasFallenSince(sinceMs: number): boolean {
-    return (this.#fellAt.at(-1) ?? Number.NEGATIVE_INFINITY) >= sinceMs;
+  hasKilledSince(sinceMs: number): boolean {
+    return (this.#killedAt.at(-1) ?? Number.NEGATIVE_INFINITY) >= sinceMs;
   }
 
-  /** Goes on until `isOver`, and then until all that were killed are back. */
+  /** Kills a node every `ms` until `isOver` returns true, and then waits for all restarts. */
   async every(ms: number, isOver: () => boolean): Promise<void> {
     for (let dueMs = performance.now() + ms; ; dueMs += ms) {
       await pause(dueMs - performance.now());
       if (isOver()) break;
-      if (!this.#isEnoughLeft()) {
+      if (!this.#canKill()) {
         this.late += 1;
-        await Promise.all(this.#returns);
-        await this.#isWriting();
+        await Promise.all(this.#restarts);
+        await this.#waitForWrite();
         await pause(ms);
         dueMs = performance.now();
       }
       await this.#next();
     }
-    await Promise.all(this.#returns);
+    await Promise.all(this.#restarts);
   }
 
   async #next(): Promise<void> {
     const id = this.#victim();
-    this.#fellAt.push(performance.now());
-    this.#away.add(id);
+    this.#killedAt.push(performance.now());
+    this.#down.add(id);
     await this.#cluster.kill(id);
-    // one that is about to be removed stays away
-    if (!this.#members.includes(id)) return void this.#away.delete(id);
-    const back = this.#again(id).finally(() => this.#returns.delete(back));
-    this.#returns.add(back);
+    // A node that is being removed is not restarted.
+    if (!this.#members.includes(id)) return void this.#down.delete(id);
+    const restarted = this.#restart(id).finally(() => this.#restarts.delete(restarted));
+    this.#restarts.add(restarted);
   }
 
   #victim(): number {
@@ -97,34 +97,36 @@ class Kills {
   }
 
   get #up(): readonly number[] {
-    return this.#members.filter((id) => !this.#away.has(id));
+    return this.#members.filter((id) => !this.#down.has(id));
   }
 
-  /** A cluster of one or two is without a majority after any kill, until that one is back. */
-  #isEnoughLeft(): boolean {
+  /**
+   * Whether another kill is allowed. A cluster of one or two nodes loses its quorum on any kill.
+   */
+  #canKill(): boolean {
     const { length } = this.#up;
     return length === this.#members.length || (length - 1) * 2 > this.#members.length;
   }
 
-  /** With the same command line every time. */
-  async #again(id: number): Promise<void> {
+  /** Restarts a node, always with the same command line. */
+  async #restart(id: number): Promise<void> {
     this.#cluster.join(id, this.#members.find((member) => member !== id) ?? id);
     const client = this.#cluster.singleNodeClient(id);
-    await client.status({ timeoutMs: BACK_MS }).catch(() => {
-      // it was killed again, or removed meanwhile: what came of it is seen in the end
+    await client.status({ timeoutMs: RESTART_TIMEOUT_MS }).catch(() => {
+      // The node was killed again or removed. The final verification covers that.
     });
     await client.close();
-    this.#away.delete(id);
+    this.#down.delete(id);
   }
 }
 
-/** The longest times without an acknowledged write. */
+/** Tracks the longest gap between acknowledged writes for each kind of change. */
 class Gaps {
   readonly #longest = new Map<string, number>();
   changes = 0;
 
-  note(what: string, gapMs: number): void {
-    this.#longest.set(what, Math.max(this.#longest.get(what) ?? 0, gapMs));
+  record(label: string, gapMs: number): void {
+    this.#longest.set(label, Math.max(this.#longest.get(label) ?? 0, gapMs));
   }
 
   get longestMs(): number {
@@ -132,7 +134,7 @@ class Gaps {
   }
 
   get fields(): object {
-    const gaps = [...this.#longest].map(([what, gap]) => [`${what}_ms`, Math.round(gap)]);
+    const gaps = [...this.#longest].map(([label, gap]) => [`${label}_ms`, Math.round(gap)]);
     return { changes: this.changes, ...Object.fromEntries(gaps) };
   }
 }
@@ -142,52 +144,52 @@ class Churn {
   readonly client: Client;
   readonly load: WriteTracker;
   readonly members: number[] = [1];
-  readonly kills: Kills;
-  /** Of changes during which all members ran. */
+  readonly kills: NodeKiller;
+  /** The gaps of changes during which all members were running. */
   planned = new Gaps();
-  /** Of changes into which a kill fell, and of the time between changes. */
+  /** The gaps of changes that overlapped a kill, and the gaps between changes. */
   readonly disturbed = new Gaps();
-  #turn = 0;
+  #removals = 0;
 
   constructor(cluster: TestCluster, outstanding: number) {
     this.cluster = cluster;
     this.client = cluster.client(IDS);
     this.load = cluster.load(outstanding, cluster.client(IDS), 5);
-    this.kills = new Kills(cluster, this.members, () => this.load.waitForAcks(1));
+    this.kills = new NodeKiller(cluster, this.members, () => this.load.waitForAcks(1));
   }
 
-  /** Goes to `size` members, one change after another. */
+  /** Adds or removes one member at a time until there are `size`. */
   async resize(size: number): Promise<void> {
-    while (this.members.length < size) await this.#measured('add', () => this.#add());
-    while (this.members.length > size) await this.#measured('remove', () => this.#remove());
+    while (this.members.length < size) await this.#measure('add', () => this.#add());
+    while (this.members.length > size) await this.#measure('remove', () => this.#remove());
   }
 
-  async #measured(what: string, change: () => Promise<void>): Promise<void> {
+  async #measure(label: string, change: () => Promise<void>): Promise<void> {
     await this.load.waitForAcks(20);
-    this.disturbed.note('between', this.load.sampleGapMs());
+    this.disturbed.record('between', this.load.sampleGapMs());
     const fromMs = performance.now();
-    const { isAllBack } = this.kills;
+    const { isAllRunning } = this.kills;
     await change();
     await this.load.waitForAcks(20);
-    const isPlanned = isAllBack && !this.kills.hasFallenSince(fromMs);
+    const isPlanned = isAllRunning && !this.kills.hasKilledSince(fromMs);
     const gaps = isPlanned ? this.planned : this.disturbed;
-    gaps.note(what, this.load.sampleGapMs());
+    gaps.record(label, this.load.sampleGapMs());
     gaps.changes += 1;
   }
 
   async #add(): Promise<void> {
-    const id = IDS.find((one) => !this.members.includes(one)) as number;
-    // a node that was removed comes back as a new one
+    const id = IDS.find((candidate) => !this.members.includes(candidate)) as number;
+    // A removed node must rejoin with an empty data directory.
     await rm(this.cluster.dataOf(id), { recursive: true, force: true });
     this.members.push(id);
     this.cluster.join(id, this.members[0] as number);
     await untilVoters(this.client, this.members);
   }
 
-  /** Whose turn it is, so that leaders are removed like any other. */
+  /** Removes members round-robin, so that leaders are removed too. */
   async #remove(): Promise<void> {
-    this.#turn += 1;
-    const id = this.members[this.#turn % this.members.length] as number;
+    this.#removals += 1;
+    const id = this.members[this.#removals % this.members.length] as number;
     this.members.splice(this.members.indexOf(id), 1);
     await untilChanged(() => this.client.removeMember(id));
     await untilVoters(this.client, this.members);
@@ -202,44 +204,44 @@ async function main(): Promise<number> {
       outstanding: { type: 'string', default: '16' },
     },
   });
-  const forMs = Number(values.seconds) * 1000;
-  const peaceEndMs = performance.now() + forMs * PEACE_PART;
+  const durationMs = Number(values.seconds) * 1000;
+  const faultFreeEndMs = performance.now() + durationMs * FAULT_FREE_FRACTION;
   const cluster = await TestCluster.start({ nodes: 1, reserve: IDS.length - 1 });
   try {
     await cluster.leader();
     const churn = new Churn(cluster, Number(values.outstanding));
     do {
       for (const size of SIZES) await churn.resize(size);
-    } while (performance.now() < peaceEndMs);
-    say('in peace', churn.planned.fields);
+    } while (performance.now() < faultFreeEndMs);
+    report('without faults', churn.planned.fields);
     let { longestMs } = churn.planned;
     churn.planned = new Gaps();
 
     let isOver = false;
     const killing = churn.kills.every(KILL_EVERY_MS, () => isOver);
     const fromMs = performance.now();
-    while (performance.now() < fromMs + forMs * (1 - PEACE_PART)) {
+    while (performance.now() < fromMs + durationMs * (1 - FAULT_FREE_FRACTION)) {
       for (const size of SIZES) await churn.resize(size);
     }
     const seconds = Math.round((performance.now() - fromMs) / 1000);
     isOver = true;
     await killing;
     await churn.load.close();
-    const faults = await cluster.verifyWrites(churn.load, churn.members);
-    say('with kill -9', { seconds, kills: churn.kills.count, late: churn.kills.late });
-    say('changes without a kill', churn.planned.fields);
-    say('changes with a kill', churn.disturbed.fields);
+    const discrepancies = await cluster.verifyWrites(churn.load, churn.members);
+    report('with kill -9', { seconds, kills: churn.kills.count, late: churn.kills.late });
+    report('changes without a kill', churn.planned.fields);
+    report('changes with a kill', churn.disturbed.fields);
     const { acknowledged, unknown, rejected } = churn.load;
-    say('writes', {
+    report('writes', {
       acknowledged: acknowledged.size,
       unknown: unknown.size,
       rejected: rejected.size,
-      lost: faults.length,
+      lost: discrepancies.length,
     });
-    for (const fault of faults) process.stdout.write(`LOST ${fault}\n`);
+    for (const discrepancy of discrepancies) process.stdout.write(`LOST ${discrepancy}\n`);
     longestMs = Math.max(longestMs, churn.planned.longestMs);
-    if (longestMs > GAP_MS_MAX) process.stdout.write(`SLOW a planned change held up writes\n`);
-    return faults.length === 0 && longestMs <= GAP_MS_MAX ? 0 : 1;
+    if (longestMs > GAP_MS_MAX) process.stdout.write('SLOW a planned change stalled writes\n');
+    return discrepancies.length === 0 && longestMs <= GAP_MS_MAX ? 0 : 1;
   } catch (reason) {
     process.stdout.write(`${cluster.allLogs()}\n`);
     throw reason;
@@ -248,8 +250,8 @@ async function main(): Promise<number> {
   }
 }
 
-function say(what: string, fields: object): void {
-  process.stdout.write(`${what}: ${JSON.stringify(fields)}\n`);
+function report(label: string, fields: object): void {
+  process.stdout.write(`${label}: ${JSON.stringify(fields)}\n`);
 }
 
 process.exit(await main());

@@ -10,10 +10,10 @@ import { fileContext } from '../support/file-context.ts';
 import { command } from '../unit/cli/command.ts';
 import { retryUntilDone, testCluster } from './cluster.ts';
 
-/** Only a hang exceeds it. */
+/** A timeout that only a hang exceeds. */
 const EVENT_MS = 30_000;
 
-/** Three processes, in which the log soon begins anew with a snapshot. */
+/** Three processes with small limits, so that snapshots and log compaction happen early. */
 const started = testCluster(fileContext(), {
   nodes: 3,
   settings: {
@@ -32,7 +32,7 @@ const started = testCluster(fileContext(), {
 });
 
 test.serial(
-  'L01 L11: any node takes writes, and reads what was acknowledged, in every way',
+  'every node accepts writes and serves acknowledged values at every consistency level',
   async (t) => {
     const cluster = (await started).ensureRunning();
     await cluster.leader();
@@ -55,26 +55,27 @@ test.serial(
 );
 
 test.serial(
-  'the dashboard and the alerts ask for what the nodes tell, and Prometheus takes all of it',
+  'the Grafana dashboard and alerts use only exported metrics, and promtool accepts them',
   async (t) => {
     const cluster = (await started).ensureRunning();
     await cluster.leader();
-    const told = await Promise.all(
+    const metrics = await Promise.all(
       cluster.ids.map(async (id) => (await fetch(`${cluster.address(id).http}/metrics`)).text()),
     );
-    if (process.platform !== 'linux') return t.log('not run: some numbers are told on Linux only');
-    // told by nodes that have keys
-    const all = [...told, await formatMetrics(new AuthMetrics().metrics)].join('\n');
+    if (process.platform !== 'linux')
+      return t.log('skipped: some metrics are exported only on Linux');
+    // Add the metrics that only nodes with authentication export.
+    const all = [...metrics, await formatMetrics(new AuthMetrics().metrics)].join('\n');
     for (const file of [
       'monitoring/dashboard.json',
       'monitoring/alerts.yaml',
       'docs/monitoring.md',
     ]) {
-      t.deepEqual(unknownIn(file, all), [], file);
+      t.deepEqual(findUnknownMetrics(file, all), [], file);
     }
-    const linted = told.map((text) => promtool(['check', 'metrics'], text));
-    if (linted.includes(null)) return t.log('not all was run: promtool is not installed');
-    // its name is older than the rule
+    const linted = metrics.map((text) => promtool(['check', 'metrics'], text));
+    if (linted.includes(null)) return t.log('partly skipped: promtool is not installed');
+    // This metric breaks a naming rule, but its name is kept for compatibility.
     for (const found of linted) t.regex(`${found}`, /^raftmq_uptime_milliseconds .*\n$/);
     t.regex(`${promtool(['check', 'rules', 'monitoring/alerts.yaml'])}`, /SUCCESS/);
     const tested = promtool(['test', 'rules', 'test/unit/monitoring/alerts.test.yaml']);
@@ -83,7 +84,7 @@ test.serial(
 );
 
 test.serial(
-  'T01 T07 O07: under load the office changes hands, and no write is lost or left unknown',
+  'a leadership transfer under load loses no write and leaves no outcome unknown',
   async (t) => {
     const cluster = (await started).ensureRunning();
     const client = cluster.client();
@@ -92,7 +93,7 @@ test.serial(
     const id = ((leader ?? 0) % 3) + 1;
     t.like(await retryUntilDone(() => client.transfer(id)), { leader: id });
     await load.waitForAcks(100);
-    // a leader that is told to stop hands over, and answers what it holds
+    // On a graceful shutdown, the leader transfers leadership and replies to pending requests.
     t.is(await cluster.signal(id, 'SIGTERM'), 0);
     await load.waitForAcks(100);
     await load.close();
@@ -103,7 +104,7 @@ test.serial(
 );
 
 test.serial(
-  'kill -9 of any node under load: nothing acknowledged is lost, and a watch sees each change once, in order',
+  'kill -9 of any node under load loses no acknowledged write, and a watch sees each change once, in order',
   async (t) => {
     const cluster = (await started).ensureRunning();
     let { leader, term } = await cluster.leader();
@@ -147,7 +148,7 @@ test.serial(
   },
 );
 
-test.serial('what was acknowledged survives kill -9 of every node at once', async (t) => {
+test.serial('acknowledged writes survive a simultaneous kill -9 of all nodes', async (t) => {
   const cluster = (await started).ensureRunning();
   const { term } = await cluster.leader();
   const keys = Array.from({ length: 300 }, (_, i) => `key/${String(i).padStart(3, '0')}`);
@@ -164,7 +165,7 @@ test.serial('what was acknowledged survives kill -9 of every node at once', asyn
 });
 
 test.serial(
-  'S02 S07: a node that was away until the logs of the others had moved on catches up by a snapshot',
+  'a node that was down while the log was compacted catches up from a snapshot',
   async (t) => {
     const cluster = (await started).ensureRunning();
     const { leader } = await cluster.leader();
@@ -183,9 +184,9 @@ test.serial(
     t.deepEqual(await cluster.verifyWrites(load), []);
 
     const client = cluster.client([missed]);
-    const taken = await client.snapshot();
-    t.true(taken.index > (index as number) && taken.bytes > 0);
-    // started anew it has the same, and all nodes tell the same members, of the same entry
+    const snapshot = await client.snapshot();
+    t.true(snapshot.index > (index as number) && snapshot.bytes > 0);
+    // The node has the same data after a restart, and all nodes report the same membership.
     const before = await dump(client, '');
     await cluster.kill(missed);
     cluster.boot(missed);
@@ -199,40 +200,37 @@ test.serial(
     );
     for (const other of others) t.deepEqual(other, first);
     const files = await readdir(`${cluster.dataOf(leader)}/wal`);
-    t.true(files.length < 20, `the log was given back: ${files.length} files are left`);
+    t.true(files.length < 20, `the log must be compacted, but ${files.length} files remain`);
   },
 );
 
-test.serial(
-  'L09: a leader that was paused comes back as a follower, and answers nothing old',
-  async (t) => {
-    const cluster = (await started).ensureRunning();
-    const { leader, term } = await cluster.leader();
-    const others = cluster.client(cluster.ids.filter((id) => id !== leader));
-    const watch = cluster.client().watch({ key: 'x' });
-    await watch.ready;
-    await others.put('x', 'old');
-    await cluster.signal(leader, 'SIGSTOP');
-    const { leader: next } = await cluster.leader(term);
-    t.not(next, leader);
-    await retryUntilDone(() => others.put('x', 'new'));
-    // whichever node it was that was watched
-    for (const value of ['old', 'new']) t.like(await watch.next(), { value: { value } });
+test.serial('a paused leader resumes as a follower and serves no stale reads', async (t) => {
+  const cluster = (await started).ensureRunning();
+  const { leader, term } = await cluster.leader();
+  const others = cluster.client(cluster.ids.filter((id) => id !== leader));
+  const watch = cluster.client().watch({ key: 'x' });
+  await watch.ready;
+  await others.put('x', 'old');
+  await cluster.signal(leader, 'SIGSTOP');
+  const { leader: next } = await cluster.leader(term);
+  t.not(next, leader);
+  await retryUntilDone(() => others.put('x', 'new'));
+  // The watch must receive both values, whichever node it subscribed to.
+  for (const value of ['old', 'new']) t.like(await watch.next(), { value: { value } });
 
-    const answer = cluster.client([leader]).get('x', { timeoutMs: EVENT_MS });
-    const follows = cluster.events.next(
-      (topic, event) =>
-        topic === 'raft.leader' && event['node'] === leader && event['leader'] === next,
-      EVENT_MS,
-    );
-    await cluster.signal(leader, 'SIGCONT');
-    await follows;
-    t.like(await answer, { value: 'new' });
-  },
-);
+  const read = cluster.client([leader]).get('x', { timeoutMs: EVENT_MS });
+  const follows = cluster.events.next(
+    (topic, event) =>
+      topic === 'raft.leader' && event['node'] === leader && event['leader'] === next,
+    EVENT_MS,
+  );
+  await cluster.signal(leader, 'SIGCONT');
+  await follows;
+  t.like(await read, { value: 'new' });
+});
 
 test.serial(
-  'a second process on the same data directory refuses, and the first goes on',
+  'a second process on the same data directory exits, and the first keeps running',
   async (t) => {
     const cluster = (await started).ensureRunning();
     const { code, output } = await cluster.runSecondProcess(1);
@@ -242,7 +240,7 @@ test.serial(
   },
 );
 
-test.serial('a node that was killed left a recording that replays bit for bit', async (t) => {
+test.serial('the flight recording of a killed node replays exactly', async (t) => {
   const cluster = (await started).ensureRunning();
   const client = cluster.client();
   const load = cluster.load(4);
@@ -276,46 +274,51 @@ test.serial('a node that was killed left a recording that replays bit for bit', 
   }
 });
 
-/** What Prometheus adds to each number that it takes from a node, and `le` by which histograms are read. */
-const ADDED = ['job', 'instance', 'alertname', 'le'];
+/** The labels that Prometheus adds itself, and the histogram bucket label. */
+const PROMETHEUS_LABELS = ['job', 'instance', 'alertname', 'le'];
 
-/** Labels with their values, by the names of the numbers that have them. */
-type Told = ReadonlyMap<string, ReadonlyMap<string, ReadonlySet<string>>>;
+/** Maps each metric name to its labels and their values. */
+type MetricLabels = ReadonlyMap<string, ReadonlyMap<string, ReadonlySet<string>>>;
 
-function toldIn(exposition: string): Told {
-  const told = new Map<string, Map<string, Set<string>>>();
+function parseMetrics(exposition: string): MetricLabels {
+  const metrics = new Map<string, Map<string, Set<string>>>();
   for (const [, name = '', labels = ''] of exposition.matchAll(/^(\w+)(?:\{(.*)\})? /gm)) {
-    const known = told.get(name) ?? new Map<string, Set<string>>();
-    told.set(name, known);
+    const known = metrics.get(name) ?? new Map<string, Set<string>>();
+    metrics.set(name, known);
     for (const [, label = '', value = ''] of labels.matchAll(/(\w+)="([^"]*)"/g)) {
       known.set(label, (known.get(label) ?? new Set()).add(value));
     }
   }
-  return told;
+  return metrics;
 }
 
-/** What the expressions of a file name, and no node tells: numbers, labels, or values of them. */
-function unknownIn(file: string, exposition: string): readonly string[] {
-  const told = toldIn(exposition);
+/** Returns the metrics, labels and label values that a file uses but no node exports. */
+function findUnknownMetrics(file: string, exposition: string): readonly string[] {
+  const metrics = parseMetrics(exposition);
   const text = readFileSync(file, 'utf8').replaceAll('\\"', '"');
-  const labels = new Set([...ADDED, ...[...told.values()].flatMap((known) => [...known.keys()])]);
+  const labels = new Set([
+    ...PROMETHEUS_LABELS,
+    ...[...metrics.values()].flatMap((known) => [...known.keys()]),
+  ]);
   const unknown = [...text.matchAll(/\b(?:by|on) \(([^)]+)\)/g)]
     .flatMap(([, names = '']) => names.split(', '))
     .filter((name) => !labels.has(name));
-  for (const [, name = '', chosen = ''] of text.matchAll(
+  for (const [, name = '', selectors = ''] of text.matchAll(
     /\b((?:raftmq|process|nodejs)_\w+)(?:\{([^}]*)\})?/g,
   )) {
-    if (!told.has(name) && !told.has(`${name}_count`)) unknown.push(name);
-    for (const [, label = '', values = ''] of chosen.matchAll(/(\w+)=~?"([^"]*)"/g)) {
-      if (ADDED.includes(label)) continue;
-      const missing = values.split('|').filter((value) => !told.get(name)?.get(label)?.has(value));
+    if (!metrics.has(name) && !metrics.has(`${name}_count`)) unknown.push(name);
+    for (const [, label = '', values = ''] of selectors.matchAll(/(\w+)=~?"([^"]*)"/g)) {
+      if (PROMETHEUS_LABELS.includes(label)) continue;
+      const missing = values
+        .split('|')
+        .filter((value) => !metrics.get(name)?.get(label)?.has(value));
       unknown.push(...missing.map((value) => `${name}{${label}="${value}"}`));
     }
   }
   return unknown;
 }
 
-/** What `promtool` says with such arguments, or null if it is not installed. */
+/** Runs `promtool` and returns its output, or null if it is not installed. */
 function promtool(args: readonly string[], input = ''): string | null {
   try {
     return execFileSync('promtool', args, { input, encoding: 'utf8', stdio: 'pipe' });

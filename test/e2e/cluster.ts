@@ -11,31 +11,31 @@ import { type Client, type ClientOptions, connect, RaftmqError } from '../../lib
 import { EventWaiter } from './events.ts';
 
 const MAIN = fileURLToPath(new URL('../../lib/cli/main.js', import.meta.url));
-/** Bounds that only a hang exceeds. */
+/** Timeouts that only a hang exceeds. */
 const START_MS = 60_000;
 const EXIT_MS = 60_000;
 const CATCH_UP_MS = 60_000;
 
 type Address = { id: number; peer: string; client: string; events: string; http: string };
 
-/** Stories must be the same whatever the runtime, so one node is of one kind, and the next of the other. */
+/** Nodes alternate between the runtimes, because behavior must not depend on the runtime. */
 const RUNTIMES: readonly Config['runtime'][] = ['threaded', 'async'];
 
 export type ClusterOptions = {
   readonly nodes: number;
-  /** Nodes that the cluster does not begin with, but that have addresses, to be added later. */
+  /** The number of extra nodes that get addresses but are not initial members. */
   readonly reserve?: number;
-  /** Settings besides the nodes, as in a config file. */
+  /** Config file settings other than `nodes`. */
   readonly settings?: Readonly<Record<string, unknown>>;
-  /** Nothing is started yet: the data is to come from somewhere else. */
+  /** Starts no nodes, so that the test can prepare their data first. */
   readonly deferStart?: boolean;
-  /** The program that nodes run from the start: this one if left out. Path of its main.js. */
+  /** The path of the main.js that nodes run initially. Defaults to this build. */
   readonly binary?: string;
 };
 
 /**
- * A cluster of real processes on free loopback ports, with its data in a directory of its own.
- * Whatever happens in a test, `close` ends them all.
+ * A cluster of real processes on free loopback ports, with a temporary data directory. `close`
+ * stops all of them, whatever state a test left them in.
  */
 export class TestCluster {
   readonly directory: string;
@@ -44,7 +44,7 @@ export class TestCluster {
   readonly #children = new Map<number, ChildProcess>();
   readonly #clients: Client[] = [];
   readonly #logs = new Map<number, string[]>();
-  /** The program of a node, and of all that have none of their own. */
+  /** Per-node overrides of `#binary`. */
   readonly #binaries = new Map<number, string>();
   #binary = MAIN;
 
@@ -54,7 +54,7 @@ export class TestCluster {
     this.events = new EventWaiter(addresses.map(({ events }) => events));
   }
 
-  /** Starts all nodes; does not wait for a leader. */
+  /** Starts all nodes without waiting for a leader. */
   static async start({
     nodes,
     reserve = 0,
@@ -94,19 +94,19 @@ export class TestCluster {
     return join(this.directory, 'config.json');
   }
 
-  /** From its next start on, node `id` runs another program: this one if none is named. */
+  /** Sets the binary that node `id` runs from its next start. Defaults to this build. */
   setBinary(id: number, binary = MAIN): void {
     this.#binaries.set(id, binary);
   }
 
-  /** Starts node `id`, which is not running. */
+  /** Starts node `id`, which must not be running. */
   boot(id: number, ...options: readonly string[]): void {
     const log = this.#logs.get(id) ?? [];
     this.#logs.set(id, log);
     this.#children.set(id, this.#spawn(id, log, options));
   }
 
-  /** Has these nodes run, whatever the test before has left. */
+  /** Starts or resumes these nodes, whatever state the previous test left them in. */
   ensureRunning(ids: readonly number[] = this.ids): this {
     for (const id of ids) {
       const child = this.#children.get(id);
@@ -116,12 +116,12 @@ export class TestCluster {
     return this;
   }
 
-  /** Starts node `id` as one that is to be added, by way of the node `through`. */
+  /** Starts node `id` with `--join`, pointing at node `through`. */
   join(id: number, through: number, ...options: readonly string[]): void {
     this.boot(id, '--join', this.address(through).client, ...this.endpointFlags(id), ...options);
   }
 
-  /** Where node `id` listens, as options. */
+  /** Returns the command-line flags for the endpoints of node `id`. */
   endpointFlags(id: number): readonly string[] {
     const { peer, client, events } = this.address(id);
     return ['--peer', peer, '--client', client, '--events', events];
@@ -141,14 +141,14 @@ export class TestCluster {
     return join(this.data, `${id}`);
   }
 
-  /** Waits until the process of node `id` has ended by itself. @returns its exit code. */
+  /** Waits for node `id` to exit by itself, and returns its exit code. */
   async waitForExit(id: number): Promise<number | null> {
     const child = this.#children.get(id);
     if (!child) throw new Error(`node ${id} was never started`);
     return await exit(child);
   }
 
-  /** Starts node `id` once more beside itself, and waits until that process has ended. */
+  /** Starts an additional process for node `id` and waits for it to exit. */
   async runSecondProcess(
     id: number,
     ...options: readonly string[]
@@ -163,7 +163,7 @@ export class TestCluster {
     const binary = this.#binaries.get(id) ?? this.#binary;
     const runtime = ['--runtime', String(RUNTIMES[id % 2])];
     const args = [binary, 'node', '--id', String(id), ...runtime, ...config, ...options];
-    // Over the channel a node notices when this process ends, however it ends, and stops as well.
+    // The IPC channel makes the node stop when this process exits for any reason.
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] });
     for (const stream of [child.stdout, child.stderr]) {
       stream?.setEncoding('utf8').on('data', (text: string) => log.push(text));
@@ -171,24 +171,24 @@ export class TestCluster {
     return child;
   }
 
-  /** What node `id` has written to its log, over all its lives. */
+  /** Returns the output of node `id` across all of its restarts. */
   log(id: number): string {
     return (this.#logs.get(id) ?? []).join('');
   }
 
-  /** Waits until node `id` has written a line to its log that is like that. */
+  /** Waits until the output of node `id` matches `line`. */
   async waitForLog(id: number, line: RegExp, timeoutMs = START_MS): Promise<void> {
     const output = this.#children.get(id)?.stdout;
     const signal = AbortSignal.timeout(timeoutMs);
     while (!line.test(this.log(id))) {
       if (!output) throw new Error(`node ${id} was never started`);
       await once(output, 'data', { signal }).catch(() => {
-        throw new Error(`node ${id} has not said ${line} in ${timeoutMs} ms:\n${this.log(id)}`);
+        throw new Error(`node ${id} did not log ${line} within ${timeoutMs} ms:\n${this.log(id)}`);
       });
     }
   }
 
-  /** Sends a signal, and for those that end a process waits until it has ended. */
+  /** Sends a signal and, unless it is SIGSTOP or SIGCONT, waits for the process to exit. */
   async signal(id: number, signal: NodeJS.Signals): Promise<number | null> {
     const child = this.#children.get(id);
     if (!child) throw new Error(`node ${id} was never started`);
@@ -197,22 +197,22 @@ export class TestCluster {
     return signal === 'SIGSTOP' || signal === 'SIGCONT' ? null : exit(child);
   }
 
-  /** Like a power cut for the process: kill -9. */
+  /** Crashes the node with SIGKILL. */
   async kill(id: number): Promise<void> {
     await this.signal(id, 'SIGKILL');
   }
 
-  /** A client of all nodes, or of the given ones; closed with the cluster. */
+  /** Returns a client for the given nodes. It is closed with the cluster. */
   client(ids: readonly number[] = this.ids): Client {
     return this.connect({ endpoints: ids.map((id) => this.address(id).client) });
   }
 
-  /** A client of one node, which asks no other. */
+  /** Returns a client that connects to one node and does not discover others. */
   singleNodeClient(id: number): Client {
     return this.connect({ endpoints: [this.address(id).client], follow: false });
   }
 
-  /** Writers that keep so many writes outstanding, through a client of all nodes or the given one. */
+  /** Starts a write load that keeps `outstanding` writes in flight. */
   load(outstanding: number, client = this.client(), pauseMs?: number): WriteTracker {
     return new WriteTracker(client, () => this.allLogs()).startClosedLoop(outstanding, pauseMs);
   }
@@ -223,7 +223,7 @@ export class TestCluster {
     return client;
   }
 
-  /** Waits until some node leads in a term after `term`. */
+  /** Waits for a leader with a term greater than `term`. */
   async leader(term = 0): Promise<{ readonly leader: number; readonly term: number }> {
     const isHeartbeat = (topic: string, event: Record<string, unknown>): boolean =>
       topic === 'raft.heartbeat' && (event['term'] as number) > term;
@@ -233,14 +233,14 @@ export class TestCluster {
     return { leader: event['leader'] as number, term: event['term'] as number };
   }
 
-  /** Waits until node `id` has `rev`. @returns a client of that node alone. */
+  /** Waits until node `id` has applied `rev`, and returns a client for that node. */
   async caughtUp(id: number, rev: number): Promise<Client> {
     const client = this.client([id]);
     await client.get('any', { read: 'stale', atLeast: rev, timeoutMs: CATCH_UP_MS });
     return client;
   }
 
-  /** What is wrong with what these nodes hold of a load that has ended. */
+  /** Checks these nodes' data against a finished load, and returns the discrepancies. */
   async verifyWrites(
     load: WriteTracker,
     ids: readonly number[] = this.ids,
@@ -249,7 +249,7 @@ export class TestCluster {
     return load.verifyNodes(new Map(ids.map((id) => [id, this.client([id])])), rev);
   }
 
-  /** The ends of all logs, for whoever has to find out what went wrong. */
+  /** Returns the end of every node's output, for diagnosing failures. */
   allLogs(): string {
     return this.ids.map((id) => `--- node ${id}\n${this.log(id).slice(-4000)}`).join('\n');
   }
@@ -257,7 +257,7 @@ export class TestCluster {
   async close(): Promise<void> {
     for (const client of this.#clients) await client.close();
     for (const [id, child] of this.#children) {
-      // A paused process only ends once it may run again.
+      // Resume a paused process so that it can exit.
       if (child.exitCode === null && child.signalCode === null) child.kill('SIGCONT');
       await this.signal(id, 'SIGKILL');
     }
@@ -266,7 +266,7 @@ export class TestCluster {
   }
 }
 
-/** A cluster that ends with the test, or with its file. */
+/** Starts a cluster that is closed when the test or test file finishes. */
 export async function testCluster(
   t: { teardown(undo: () => unknown): void },
   options: ClusterOptions,
@@ -277,8 +277,8 @@ export async function testCluster(
 }
 
 /**
- * Does `write`, which may be done more than once, until it is acknowledged. For writes around a
- * change of leaders, whose outcome may be unknown.
+ * Retries an idempotent `write` until it is acknowledged. Use it around leader changes, when the
+ * outcome of a write may be unknown.
  */
 export async function retryUntilDone<T>(write: () => Promise<T>): Promise<T> {
   const timeoutMs = performance.now() + START_MS;
@@ -291,7 +291,7 @@ export async function retryUntilDone<T>(write: () => Promise<T>): Promise<T> {
   }
 }
 
-/** The exit code, or null if a signal ended it. */
+/** Waits for the process to exit. Returns its exit code, or null if a signal killed it. */
 export async function exit(child: ChildProcess): Promise<number | null> {
   if (child.exitCode !== null || child.signalCode !== null) return child.exitCode;
   const timer = setTimeout(() => child.kill('SIGKILL'), EXIT_MS);

@@ -7,7 +7,7 @@ type Waiter = {
   readonly found: (event: Event) => void;
 };
 
-/** Everything that the nodes of a cluster publish, and somebody to wait for it. */
+/** Subscribes to all events of a cluster, so that tests can wait for specific ones. */
 export class EventWaiter {
   readonly #socket = new Subscriber({ linger: 0, receiveHighWaterMark: 0 });
   readonly #waiters = new Set<Waiter>();
@@ -22,7 +22,7 @@ export class EventWaiter {
 
   async #loop(): Promise<void> {
     for await (const [topic, body] of this.#socket) {
-      if (!topic || !body) throw new Error('an event has two frames');
+      if (!topic || !body) throw new Error('an event must have two frames');
       const decoded = decodeEvent(topic, body);
       if (typeof decoded === 'string') throw new Error(decoded);
       for (const waiter of this.#waiters) {
@@ -33,14 +33,14 @@ export class EventWaiter {
     }
   }
 
-  /** The next event for which `test` holds; rejects after `boundMs`, which only a hang exceeds. */
+  /** Resolves with the next event that passes `test`, or rejects after `timeoutMs`. */
   next(test: Waiter['test'], timeoutMs: number): Promise<Event> {
     return new Promise((resolve, reject) => {
       const waiter = { test, found: resolve };
       this.#waiters.add(waiter);
       const timer = setTimeout(() => {
         this.#waiters.delete(waiter);
-        reject(new Error(`no such event within ${timeoutMs} ms`));
+        reject(new Error(`no matching event within ${timeoutMs} ms`));
       }, timeoutMs);
       timer.unref();
     });

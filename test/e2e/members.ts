@@ -2,14 +2,14 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { type Client, type MembersResult, RaftmqError } from '../../lib/client/client.ts';
 import { retryUntilDone } from './cluster.ts';
 
-/** Only a hang exceeds it. */
+/** A timeout that only a hang exceeds. */
 const TIMEOUT_MS = 40_000;
 const POLL_INTERVAL_MS = 20;
 
 /**
- * Asks again and again until the answer is as it is to be; none counts as one that is not.
+ * Repeats a request until its reply satisfies `predicate`. Failed requests are retried.
  *
- * @param what completes the sentence "it never …".
+ * @param description Completes the error message "timed out waiting for …".
  */
 export async function until<T>(
   description: string,
@@ -21,12 +21,12 @@ export async function until<T>(
     const reply = await orNull(request());
     if (reply !== null && predicate(reply)) return reply;
     if (performance.now() > deadlineMs)
-      throw new Error(`it never ${description}: ${JSON.stringify(reply)}`);
+      throw new Error(`timed out waiting for ${description}; last reply: ${JSON.stringify(reply)}`);
     await pause(POLL_INTERVAL_MS);
   }
 }
 
-/** Null in place of an error that a cluster answers with, or does not answer. */
+/** Resolves to null instead of rejecting with a `RaftmqError`. */
 export async function orNull<T>(request: Promise<T>): Promise<T | null> {
   try {
     return await request;
@@ -44,24 +44,27 @@ function untilMembers(
   return until(description, () => client.members({ timeoutMs: 2000 }), predicate);
 }
 
-/** Resolves once exactly these vote, nobody learns, and no change is under way. */
+/**
+ * Waits until the committed configuration has exactly these voters and no learners, and is not
+ * joint.
+ */
 export function untilVoters(client: Client, ids: readonly number[]): Promise<MembersResult> {
   const wanted = [...ids].sort().join();
-  return untilMembers(client, `had the voters ${wanted}`, ({ members, joint, committed }) => {
+  return untilMembers(client, `voters ${wanted}`, ({ members, joint, committed }) => {
     const voters = members.filter(({ role }) => role === 'voter').map(({ id }) => id);
     const isSame = voters.sort().join() === wanted && voters.length === members.length;
     return isSame && !joint && committed;
   });
 }
 
-/** Resolves once the leader has written down which process the member is. */
+/** Waits until the leader has recorded the member's incarnation. */
 export async function untilPinned(client: Client, id: number): Promise<void> {
-  await untilMembers(client, `knew the process of node ${id}`, ({ members }) =>
+  await untilMembers(client, `the incarnation of node ${id}`, ({ members }) =>
     members.some((member) => member.id === id && member.incarnation !== null),
   );
 }
 
-/** Makes a change until it is made. Asking twice for the same members does no harm. */
+/** Retries a membership change until it succeeds. Membership changes are idempotent. */
 export async function untilChanged(change: () => Promise<unknown>): Promise<void> {
   await retryUntilDone(() =>
     change().catch((reason) => {

@@ -7,8 +7,8 @@ import { retryUntilDone, testCluster } from './cluster.ts';
 import { untilChanged, untilPinned, untilVoters } from './members.ts';
 
 /**
- * A cluster that begins as one node; each test leaves the members 1, 2 and 3. Of many small messages, one
- * after the other, each place of the log is the newest for a while.
+ * A cluster that starts with one node. Each test leaves it with members 1, 2 and 3. Replication
+ * uses small messages, one at a time, so a joining node passes through every old configuration.
  */
 const started = testCluster(fileContext(), {
   nodes: 1,
@@ -17,7 +17,7 @@ const started = testCluster(fileContext(), {
 });
 
 test.serial(
-  'a cluster grows and shrinks under load, and the client that knew the first node only goes on',
+  'a cluster grows and shrinks under load, and a client seeded with only the first node keeps working',
   async (t) => {
     const cluster = await started;
     const client = cluster.client([1]);
@@ -27,7 +27,7 @@ test.serial(
       cluster.join(id, 1);
       await untilVoters(client, [1, 2, 3, 4].slice(0, id));
     }
-    await cluster.waitForLog(4, /asks the cluster to add it.*has caught up, and votes/s);
+    await cluster.waitForLog(4, /flags the cluster to add it.*has caught up, and votes/s);
     await cluster.caughtUp(4, load.rev);
     const left = [1, 2, 3, 4];
     for (const id of [1, 4]) {
@@ -43,7 +43,7 @@ test.serial(
     t.deepEqual(await cluster.verifyWrites(load, left), []);
 
     cluster.boot(1);
-    t.is(await cluster.waitForExit(1), 1, 'it does not come back by itself');
+    t.is(await cluster.waitForExit(1), 1, 'a removed node must not rejoin by itself');
     t.regex(cluster.log(1), /was removed from its cluster .*start it with --join/);
     cluster.join(1, 2);
     await untilVoters(client, [1, 2, 3]);
@@ -51,22 +51,22 @@ test.serial(
 );
 
 test.serial(
-  'a joined node that was killed starts again by itself, and knows who it is',
+  'a joined node keeps its identity and data when it restarts after a kill',
   async (t) => {
     const cluster = await started;
     await Promise.all([1, 2, 3].map((id) => cluster.kill(id)));
     cluster.join(3, 2);
     cluster.boot(1);
-    // whom it asked to be added is still down, and it needs nobody to start
+    // Node 3 must start although the node in its --join flag is still down.
     const { rev } = await retryUntilDone(() => cluster.client([1, 3]).put('after', 1));
     const reader = await cluster.caughtUp(3, rev);
-    t.true((await dump(reader, 'load/')).size > 0, 'it has what it had');
+    t.true((await dump(reader, 'load/')).size > 0, 'the node must keep its data');
     cluster.boot(2);
   },
 );
 
 test.serial(
-  'a node that lost its disk is refused by name; removed and added anew it votes, and brings up the next one',
+  'a node that lost its disk is rejected; once removed and re-added, it can lead and catch up another node',
   async (t) => {
     const cluster = await started;
     const client = cluster.client();
@@ -81,11 +81,7 @@ test.serial(
         t.regex(cluster.log(3), /incarnation mismatch: node \d knows member 3 with a different/);
         t.regex(cluster.log(3), /remove 3/);
         cluster.join(3, 1);
-        t.is(
-          await cluster.waitForExit(3),
-          1,
-          'not even with --join, while the member of old is there',
-        );
+        t.is(await cluster.waitForExit(3), 1, '--join must fail while the old member exists');
         t.regex(cluster.log(3), /node 3 is a member of the cluster already/);
       }
       await untilChanged(() => client.removeMember(id));
@@ -99,29 +95,32 @@ test.serial(
   },
 );
 
-test.serial('a node of another cluster is refused by name, and the others go on', async (t) => {
-  const cluster = await started;
-  const config = JSON.parse(await readFile(cluster.configFile, 'utf8'));
-  const foreign = join(cluster.directory, 'foreign.json');
-  const nodes = cluster.addresses;
-  await writeFile(foreign, JSON.stringify({ ...config, nodes, cluster: 'other' }));
-  const asks = ['--config', foreign, '--join', nodes[0]?.client ?? ''];
-  const joining = await cluster.runSecondProcess(
-    4,
-    ...asks,
-    '--data',
-    join(cluster.directory, 'other'),
-  );
-  t.not(joining.code, 0);
-  t.regex(joining.output, /is called \\?"e2e\\?", and this node is configured for \\?"other/);
-  await cluster.client().put('a', 1);
-});
+test.serial(
+  'a node with a different cluster name is rejected, and the cluster keeps running',
+  async (t) => {
+    const cluster = await started;
+    const config = JSON.parse(await readFile(cluster.configFile, 'utf8'));
+    const foreign = join(cluster.directory, 'foreign.json');
+    const nodes = cluster.addresses;
+    await writeFile(foreign, JSON.stringify({ ...config, nodes, cluster: 'other' }));
+    const flags = ['--config', foreign, '--join', nodes[0]?.client ?? ''];
+    const joining = await cluster.runSecondProcess(
+      4,
+      ...flags,
+      '--data',
+      join(cluster.directory, 'other'),
+    );
+    t.not(joining.code, 0);
+    t.regex(joining.output, /is called \\?"e2e\\?", and this node is configured for \\?"other/);
+    await cluster.client().put('a', 1);
+  },
+);
 
-test.serial('a node that moves is found, and written down where it is', async (t) => {
+test.serial('the membership is updated when a node restarts with new endpoints', async (t) => {
   const cluster = await started;
   const client = cluster.client([1, 2]);
   await cluster.signal(3, 'SIGTERM');
-  const { peer, client: asked } = cluster.address(4);
+  const { peer, client: clientEndpoint } = cluster.address(4);
   const moved = cluster.events.next(
     (topic, event) => topic === 'raft.members' && JSON.stringify(event).includes(peer),
     20_000,
@@ -129,6 +128,8 @@ test.serial('a node that moves is found, and written down where it is', async (t
   cluster.boot(3, ...cluster.endpointFlags(4));
   await moved;
   const { rev } = await client.put('a', 1);
-  const there = cluster.connect({ endpoints: [asked] });
-  t.like(await there.get('a', { read: 'stale', atLeast: rev, timeoutMs: 20_000 }), { value: 1 });
+  const movedClient = cluster.connect({ endpoints: [clientEndpoint] });
+  t.like(await movedClient.get('a', { read: 'stale', atLeast: rev, timeoutMs: 20_000 }), {
+    value: 1,
+  });
 });

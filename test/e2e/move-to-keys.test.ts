@@ -17,10 +17,10 @@ import type { Logger } from '../../lib/util/logger.ts';
 import { startInProcessCluster } from '../support/in-process-cluster.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 
-/** Only a cluster that does not serve is silent for so long. */
+/** A longer gap between acknowledged writes means that the cluster was unavailable. */
 const GAP_MS_MAX = 10_000;
 
-test('a cluster under load moves to keys, and to another cluster key, node by node', async (t) => {
+test('a cluster under load enables authentication and rotates its key with rolling restarts', async (t) => {
   const cluster = await startInProcessCluster(t, 3);
   const outputDirectory = temporaryDirectory(t);
   const keys = join(outputDirectory, 'keys');
@@ -32,14 +32,14 @@ test('a cluster under load moves to keys, and to another cluster key, node by no
     const endpoints = own.map(({ client }) => client);
     return cluster.client({ endpoints, follow: own === nodes, keys: alice, plain: true });
   };
-  const load = new WriteTracker(connect(), () => said.join('\n')).startClosedLoop(2, 10);
-  const said: string[] = [];
-  const say = (event: string, fields = {}) => said.push(`${event} ${JSON.stringify(fields)}`);
-  const logger: Logger = { debug: () => {}, info: say, warn: say, error: say };
-  /** Waits until that node has `rev`. */
-  const served = async (node: NodeAddress, rev: number): Promise<void> => {
-    await using one = connect([node]);
-    while (!(await one.get('any', { read: 'stale', atLeast: rev }).catch(() => null)));
+  const load = new WriteTracker(connect(), () => logLines.join('\n')).startClosedLoop(2, 10);
+  const logLines: string[] = [];
+  const log = (event: string, fields = {}) => logLines.push(`${event} ${JSON.stringify(fields)}`);
+  const logger: Logger = { debug: () => {}, info: log, warn: log, error: log };
+  /** Waits until the node has applied `rev`. */
+  const waitForRev = async (node: NodeAddress, rev: number): Promise<void> => {
+    await using client = connect([node]);
+    while (!(await client.get('any', { read: 'stale', atLeast: rev }).catch(() => null)));
   };
   const restart = async (plain: Config['access']['plain']): Promise<void> => {
     for (const node of nodes) {
@@ -52,7 +52,7 @@ test('a cluster under load moves to keys, and to another cluster key, node by no
         { access: { keys, plain }, record: { bytes: 1 << 20 }, runtime },
         logger,
       );
-      await served(node, load.rev);
+      await waitForRev(node, load.rev);
       t.true(load.sampleGapMs() < GAP_MS_MAX, `${plain} node ${node.id}`);
     }
   };
@@ -60,19 +60,19 @@ test('a cluster under load moves to keys, and to another cluster key, node by no
   await restart('dial');
 
   const first = readSecretFile(join(keys, 'cluster.key_secret'));
-  const heard = async (event: RegExp): Promise<void> => {
-    while (said.filter((line) => event.test(line)).length < nodes.length) await pause(20);
-    said.length = 0;
+  const waitForAllToLog = async (event: RegExp): Promise<void> => {
+    while (logLines.filter((line) => event.test(line)).length < nodes.length) await pause(20);
+    logLines.length = 0;
   };
-  said.length = 0;
+  logLines.length = 0;
   createClusterKeys(keys, 'next');
   copyFileSync(join(keys, 'next.key'), join(outputDirectory, 'next.key'));
-  await heard(/^access\.keys .*"added"/);
+  await waitForAllToLog(/^access\.keys .*"added"/);
   switchClusterKeys(keys);
-  // the last step to keys, and to the other one, at once
+  // One restart both disables plaintext and switches to the new cluster key.
   await restart('never');
   removeKeys(keys, 'previous');
-  await heard(/^access\.keys .*"removed"/);
+  await waitForAllToLog(/^access\.keys .*"removed"/);
   await load.waitForAcks(5);
   await load.close();
 
@@ -85,8 +85,8 @@ test('a cluster under load moves to keys, and to another cluster key, node by no
   const secrets = [first, readSecretFile(join(keys, 'cluster.key_secret')), readSecretFile(alice)];
   for (const { secretKey } of secrets) {
     t.false(
-      [...said, ...written].some((text) => text.includes(secretKey)),
-      'no secret is written',
+      [...logLines, ...written].some((text) => text.includes(secretKey)),
+      'secret keys must not appear in logs or data files',
     );
   }
 });

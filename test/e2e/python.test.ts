@@ -8,9 +8,9 @@ import { temporaryDirectory } from '../support/temporary.ts';
 import { startProcess } from '../unit/cli/process.ts';
 import { type FakeNode, fakeCluster, fakeErrorReply } from '../unit/client/fake-node.ts';
 
-/** The interpreter that Debian's packages are for; others may not have them. */
+/** The system interpreter, which is the one that Debian's Python packages are installed for. */
 const PYTHON = '/usr/bin/python3';
-const isThere = spawnSync(PYTHON, ['-c', 'import zmq, msgpack']).status === 0;
+const hasPython = spawnSync(PYTHON, ['-c', 'import zmq, msgpack']).status === 0;
 
 async function start(t: ExecutionContext, count: number) {
   const nodes = await fakeCluster(count);
@@ -27,14 +27,14 @@ async function start(t: ExecutionContext, count: number) {
 
 const python = test.macro({
   async exec(t, body: (t: ExecutionContext) => Promise<void>) {
-    if (isThere) return await body(t);
-    t.log('not run: python3-zmq and python3-msgpack are not installed');
+    if (hasPython) return await body(t);
+    t.log('skipped: python3-zmq and python3-msgpack are not installed');
     t.pass();
   },
-  title: (rule) => `the client in Python ${rule}`,
+  title: (rule) => `the Python client ${rule}`,
 });
 
-test('follows a refusal that names the leader', python, async (t) => {
+test('follows a redirect to the leader', python, async (t) => {
   const { nodes, run } = await start(t, 2);
   const [one, two] = nodes as [FakeNode, FakeNode];
   one.behaviour = () => fakeErrorReply('NOT_LEADER', 'no', { id: 2, client: two.endpoint });
@@ -42,21 +42,21 @@ test('follows a refusal that names the leader', python, async (t) => {
   t.is(two.requests.length, 1);
 });
 
-test('asks again what was refused, and names what nobody knows', python, async (t) => {
+test('retries rejected writes and reports an unknown outcome', python, async (t) => {
   const { nodes, run } = await start(t, 1);
   const [one] = nodes as [FakeNode];
-  let asked = 0;
+  let attempts = 0;
   one.behaviour = ({ op }) => {
     if (op === 'status') return undefined;
-    return asked++ < 2 ? fakeErrorReply('NO_LEADER') : fakeErrorReply('LEADERSHIP_LOST', 'gone');
+    return attempts++ < 2 ? fakeErrorReply('NO_LEADER') : fakeErrorReply('LEADERSHIP_LOST', 'gone');
   };
   const { code, stderr } = await run(1, 'put', 'a', '1');
-  t.regex(stderr, /nobody knows whether it happened.*\nLEADERSHIP_LOST \(unknown\): gone/);
+  t.regex(stderr, /the request may have taken effect.*\nLEADERSHIP_LOST \(unknown\): gone/);
   t.is(code, 1);
-  t.is(asked, 3);
+  t.is(attempts, 3);
 });
 
-test('does not send a write twice that got no reply', python, async (t) => {
+test('does not resend a write that received no reply', python, async (t) => {
   const { nodes, run } = await start(t, 2);
   for (const node of nodes) node.behaviour = ({ op }) => (op === 'put' ? 'silent' : undefined);
   const { code, stderr } = await run(2, '--timeout', '0.3', 'put', 'a', '1');
@@ -65,7 +65,7 @@ test('does not send a write twice that got no reply', python, async (t) => {
   t.is(nodes.flatMap(({ requests }) => requests).length, 1);
 });
 
-test('asks nothing of a node that has another history since', python, async (t) => {
+test('sends the cluster ID and fails over when a node reports a mismatch', python, async (t) => {
   const { nodes, run } = await start(t, 2);
   const [one, two] = nodes as [FakeNode, FakeNode];
   one.store.history = 5;
@@ -74,16 +74,16 @@ test('asks nothing of a node that has another history since', python, async (t) 
   t.is(two.requests.at(-1)?.['history'], 5);
 });
 
-test('watches: every change once and in order, of one node or of several', python, async (t) => {
+test('receives each watched change once and in order', python, async (t) => {
   const cluster = await startInProcessCluster(t, 3);
   const client = cluster.client();
   const ports = (port: 'client' | 'events'): string =>
     cluster.config.nodes.map((node) => node[port]).join(',');
-  const reach = ['--endpoints', ports('client'), '--events', ports('events')];
+  const flags = ['--endpoints', ports('client'), '--events', ports('events')];
   await client.put('a', 0);
-  const watch = ['examples/python/client.py', ...reach, 'watch', 'ä'];
+  const watch = ['examples/python/client.py', ...flags, 'watch', 'ä'];
   const { child, waitForStdout, finish } = startProcess(t, PYTHON, watch);
-  await waitForStdout('watching from rev 1 on');
+  await waitForStdout('watching from rev 1');
   for (let i = 1; i <= 50; i += 1) await client.put(i % 2 === 0 ? 'other' : `ä${i}`, i);
   await client.delete('ä1');
   await waitForStdout('ä1 deleted');
@@ -96,8 +96,8 @@ test('watches: every change once and in order, of one node or of several', pytho
   );
 });
 
-/** What docs/security.md says that any program does. */
-const KEYED = `
+/** The connection code that docs/security.md describes for third-party clients. */
+const CURVE_CLIENT = `
 import sys, msgpack, zmq, zmq.auth
 endpoint, own, cluster = sys.argv[1:]
 for kind in zmq.REQ, zmq.DEALER:
@@ -109,7 +109,7 @@ for kind in zmq.REQ, zmq.DEALER:
     socket.send(msgpack.packb({"id": 1, "op": "get", "key": "a"}))
     print(msgpack.unpackb(socket.recv_multipart()[-1])["value"])`;
 
-test('comes in with a key, as any other program does', python, async (t) => {
+test('authenticates with a key file, as does a plain pyzmq client', python, async (t) => {
   const outputDirectory = temporaryDirectory(t);
   const keys = join(outputDirectory, 'keys');
   createClusterKeys(keys, 'cluster');
@@ -122,12 +122,12 @@ test('comes in with a key, as any other program does', python, async (t) => {
   const run = promisify(execFile);
   const client = ['examples/python/client.py', '--endpoints', endpoint, '--keys', own];
   await run(PYTHON, [...client, 'put', 'a', '"b"']);
-  const others = await run(PYTHON, ['-c', KEYED, endpoint, own, join(keys, 'cluster.key')]);
+  const others = await run(PYTHON, ['-c', CURVE_CLIENT, endpoint, own, join(keys, 'cluster.key')]);
   t.is(others.stdout, 'b\nb\n');
 });
 
 test(
-  'has short programs beside it, and a lock that programs in other languages wait for',
+  'runs its examples, and its lock interoperates with the TypeScript lock',
   python,
   async (t) => {
     const cluster = await startInProcessCluster(t, 1);
@@ -140,12 +140,13 @@ test(
 
     const lock = await client.lock('reports');
     const waiting = run('lock');
-    const places = async (): Promise<number> => (await client.prefix('locks/')).entries.length;
-    while ((await places()) < 2);
+    const countWaiters = async (): Promise<number> =>
+      (await client.prefix('locks/')).entries.length;
+    while ((await countWaiters()) < 2);
     await client.put('settings/last', 'written while it waits');
     await lock.release();
-    const [, fence = ''] = /^writes page 3 with fence (\d+)$/m.exec(await waiting) ?? [];
+    const [, fence = ''] = /^writing page 3 with fence (\d+)$/m.exec(await waiting) ?? [];
     t.true(Number(fence) > lock.fence);
-    t.is(await places(), 0);
+    t.is(await countWaiters(), 0);
   },
 );

@@ -9,18 +9,18 @@ import { command } from '../unit/cli/command.ts';
 import { testCluster } from './cluster.ts';
 import { untilVoters } from './members.ts';
 
-/** Nodes that come back find each other, and say who they are, long before. */
-const MEET_MS = 20_000;
-/** The only one of three that is left. */
+/** A generous timeout for restarted nodes to connect and complete the handshake. */
+const HANDSHAKE_TIMEOUT_MS = 20_000;
+/** The only node that survives the loss of quorum. */
 const SURVIVOR = 3;
 
 const started = testCluster(fileContext(), { nodes: 3, reserve: 1 });
 
-/** Only a cluster that hangs leaves a request unanswered for so long. */
-const ANSWER_MS = 60_000;
+/** A request timeout that only a hang exceeds. */
+const REQUEST_TIMEOUT_MS = 60_000;
 
 test.serial(
-  'a leader is killed with thousands of requests under way: all are answered, and each write is done once',
+  'all in-flight requests succeed and each write is applied once when the leader is killed',
   async (t) => {
     const cluster = await started;
     const { leader } = await cluster.leader();
@@ -29,22 +29,22 @@ test.serial(
       i % 50 === 0 ? 'large'.repeat(20_000) : i,
     );
     const endpoints = cluster.ids.map((id) => cluster.address(id).client);
-    const asked = Array.from({ length: 4 }, (_, place) => {
-      const client = cluster.connect({ endpoints, timeoutMs: ANSWER_MS });
-      const key = (i: number): string => `many/${place}/${i}`;
+    const writers = Array.from({ length: 4 }, (_, writer) => {
+      const client = cluster.connect({ endpoints, timeoutMs: REQUEST_TIMEOUT_MS });
+      const key = (i: number): string => `many/${writer}/${i}`;
       const puts = values.map((value, i) => client.put(key(i), value));
       const gets = values.slice(0, 250).map((_, i) => client.get(key(i)));
       return { client, key, puts, gets };
     });
-    await Promise.any(asked.flatMap(({ puts }) => puts.slice(100)));
+    await Promise.any(writers.flatMap(({ puts }) => puts.slice(100)));
     await cluster.kill(leader);
-    const revs = await Promise.all(asked.flatMap(({ puts }) => puts));
+    const revs = await Promise.all(writers.flatMap(({ puts }) => puts));
     t.deepEqual(
       revs.map(({ rev }) => rev).sort((a, b) => a - b),
       revs.map((_, i) => since + 1 + i),
-      'a write that is done twice takes two revs',
+      'each write must use exactly one revision',
     );
-    for (const { client, key, gets } of asked) {
+    for (const { client, key, gets } of writers) {
       const early = await Promise.all(gets);
       for (const [i, { found, value }] of early.entries()) t.true(!found || value === values[i]);
       const late = await Promise.all(values.map((_, i) => client.get(key(i))));
@@ -58,8 +58,8 @@ test.serial(
   },
 );
 
-/** What a backup must keep besides keys: a lease, and a write in a session. */
-async function promises(client: Client) {
+/** Creates state other than keys for the backup test: a lease, and a write in a session. */
+async function createLeaseAndSession(client: Client) {
   const { lease } = await client.grantLease(600_000);
   await client.put('held', 'by a lease', { lease });
   const { session } = await client.request('session.open', { ttl: 600_000 });
@@ -68,12 +68,12 @@ async function promises(client: Client) {
 }
 
 test.serial(
-  'O03: a backup taken under load begins a new cluster with all that was acknowledged before it, and the old one goes on',
+  'a backup taken under load restores all earlier acknowledged writes into an independent cluster',
   async (t) => {
     const old = await started;
     const { leader } = await old.leader();
     const client = old.client([1, 2, 3]);
-    const { lease, once, written } = await promises(client);
+    const { lease, once, written } = await createLeaseAndSession(client);
     const load = old.load(16, client);
     await load.waitForAcks(300);
     const follower = (leader % 3) + 1;
@@ -86,7 +86,7 @@ test.serial(
     t.deepEqual([backup.code, backup.stderr], [0, '']);
     const { rev, cluster } = JSON.parse(backup.stdout) as { rev: number; cluster: string };
     t.is(cluster, 'e2e');
-    t.true(rev >= acknowledged, 'the node was asked for a snapshot of now');
+    t.true(rev >= acknowledged, 'the backup must use a fresh snapshot');
     await load.waitForAcks(100);
     await load.close();
 
@@ -103,29 +103,31 @@ test.serial(
     const isHeld = ([, text]: [string, unknown]): boolean => Number(`${text}`.split(' ')[0]) <= rev;
     const held = [...all].filter(isHeld);
     t.true(held.length >= 300 && held.length < all.size);
-    const again = fresh.client();
-    t.deepEqual([...(await dump(again, 'load/'))], held);
-    t.true((await again.put('new', 1)).rev > rev, 'revs go on');
+    const restoredClient = fresh.client();
+    t.deepEqual([...(await dump(restoredClient, 'load/'))], held);
+    t.true((await restoredClient.put('new', 1)).rev > rev, 'revisions must keep increasing');
     const since = Number(written['rev']) - 1;
     t.deepEqual(
-      (await again.changes(since, { limit: 50 })).changes,
+      (await restoredClient.changes(since, { limit: 50 })).changes,
       (await client.changes(since, { limit: 50 })).changes,
-      'the history is there',
+      'the change log must be restored',
     );
 
-    const expired = await t.throwsAsync(again.request('put', once), { instanceOf: RaftmqError });
-    t.is(expired?.code, 'SESSION_EXPIRED', 'sessions are of one history');
-    t.not((await again.status()).history, (await client.status()).history);
-    t.like(await again.renewLease(lease), { lease });
-    await again.revokeLease(lease);
-    t.like(await again.get('held'), { found: false });
-    t.like(await client.get('held'), { found: true }, 'the old cluster has its own');
+    const expired = await t.throwsAsync(restoredClient.request('put', once), {
+      instanceOf: RaftmqError,
+    });
+    t.is(expired?.code, 'SESSION_EXPIRED', 'sessions must not survive a restore');
+    t.not((await restoredClient.status()).history, (await client.status()).history);
+    t.like(await restoredClient.renewLease(lease), { lease });
+    await restoredClient.revokeLease(lease);
+    t.like(await restoredClient.get('held'), { found: false });
+    t.like(await client.get('held'), { found: true }, 'the old cluster must be unaffected');
     t.like(await client.get('new'), { found: false });
   },
 );
 
 test.serial(
-  'O05: of three nodes two are lost for good: the third begins a new cluster, others join it, and an old one that comes back is refused by name',
+  'after losing two of three nodes, the survivor recovers as a new cluster that accepts joins and rejects old nodes',
   async (t) => {
     const cluster = await started;
     const { rev } = await cluster.client([1, 2, 3]).put('last', 1);
@@ -142,11 +144,11 @@ test.serial(
     const before = fingerprint(root);
     const done = await command('recover', root, '--yes', '--config', config).finish();
     t.deepEqual([done.code, done.stderr], [0, '']);
-    t.is(fingerprint(root), before, 'its old directory stays as it is');
+    t.is(fingerprint(root), before, 'recovery must not modify the old directory');
 
     cluster.boot(SURVIVOR, '--config', config);
     const client = cluster.client([SURVIVOR]);
-    const next = await client.put('new', 'cluster', { timeoutMs: MEET_MS });
+    const next = await client.put('new', 'cluster', { timeoutMs: HANDSHAKE_TIMEOUT_MS });
     t.true(next.rev > rev);
     t.like(await client.status(), { cluster: 'e2e-3', members: [SURVIVOR] });
     cluster.join(4, SURVIVOR, '--config', config);
@@ -157,7 +159,11 @@ test.serial(
 
     const { term } = await client.status();
     cluster.boot(1);
-    await cluster.waitForLog(1, /"event":"peer.foreign".*"id":3.*"cluster":"e2e-3"/, MEET_MS);
+    await cluster.waitForLog(
+      1,
+      /"event":"peer.foreign".*"id":3.*"cluster":"e2e-3"/,
+      HANDSHAKE_TIMEOUT_MS,
+    );
     t.regex(
       cluster.log(SURVIVOR),
       /"event":"node.refused".*"id":1,"reason":"foreign","cluster":"e2e"/,

@@ -3,16 +3,16 @@ import type { Status } from '../../lib/client/client.ts';
 import type { TestCluster } from './cluster.ts';
 import { until } from './members.ts';
 
-/** Writes that must be acknowledged before and after a node is restarted. */
+/** The number of writes that must be acknowledged before and after each restart. */
 const WRITES = 50;
-/** And while it is away. */
+/** The number of writes that must be acknowledged while the node is down. */
 const WRITES_WHILE_DOWN = 100;
 
-/** Steps of a rolling upgrade, for stories with real processes. */
+/** The steps of a rolling upgrade, for tests with real processes. */
 export class RollingUpgrade {
   readonly cluster: TestCluster;
   readonly load: WriteTracker;
-  /** How nodes are stopped: in order, unless that is said to be otherwise. */
+  /** The signal that stops a node. The default causes a graceful shutdown. */
   signal: NodeJS.Signals = 'SIGTERM';
 
   constructor(cluster: TestCluster, load: WriteTracker) {
@@ -21,10 +21,9 @@ export class RollingUpgrade {
   }
 
   /**
-   * Stops a node, lets `change` say how it is to come back, starts it, and waits until it
-   * has caught up.
+   * Stops a node, calls `change` to reconfigure it, restarts it, and waits until it has caught up.
    *
-   * @returns the longest time without an acknowledged write, in ms.
+   * @returns The longest gap between acknowledged writes, in milliseconds.
    */
   async restart(id: number, change: () => void, ...options: readonly string[]): Promise<number> {
     await this.load.waitForAcks(WRITES);
@@ -39,15 +38,15 @@ export class RollingUpgrade {
     return Math.max(stopGapMs, this.load.sampleGapMs());
   }
 
-  /** Waits until a node serves what is acknowledged by now. */
+  /** Waits until a node has applied all writes acknowledged so far. */
   async waitForCatchUp(id: number): Promise<void> {
     const { rev } = this.load;
-    await this.#until(id, `had rev ${rev}`, (status) => status.rev >= rev);
+    await this.#until(id, `rev ${rev}`, (status) => status.rev >= rev);
   }
 
-  /** Waits until a node knows that the cluster has switched on a version. */
+  /** Waits until a node knows that the cluster has enabled `version`. */
   async waitForVersion(id: number, version: number): Promise<void> {
-    await this.#until(id, `knew version ${version}`, ({ clusterVersion = 1 }) => {
+    await this.#until(id, `cluster version ${version}`, ({ clusterVersion = 1 }) => {
       return clusterVersion >= version;
     });
   }
@@ -62,7 +61,7 @@ export class RollingUpgrade {
     await client.close();
   }
 
-  /** Who is restarted when: the others in their order, and the leader before or after them. */
+  /** Returns the node IDs in restart order, with the leader first or last. */
   async restartOrder(leaderFirst: boolean): Promise<readonly number[]> {
     const { leader } = await this.cluster.leader();
     const others = this.cluster.ids.filter((id) => id !== leader);

@@ -7,14 +7,14 @@ import { orNull } from './members.ts';
 import { RollingUpgrade } from './rolling.ts';
 
 /**
- * A rolling upgrade from another build of raftmq, with real processes under load: three nodes run the
- * program at PATH, and one after the other is stopped and comes back with this one. On the way one
- * goes back to the older program, which works as long as the cluster has not switched over; after it
- * that is refused by name. In the end every acknowledged write must be on every node.
+ * Tests a rolling upgrade from another build of raftmq, with real processes under load. Three nodes
+ * start with the build at PATH and are restarted one at a time with this build. One node is rolled
+ * back along the way, which must work until the cluster enables the new version and must fail
+ * afterwards. Finally, every acknowledged write must be on every node.
  *
  *     npm run upgrade -- --from PATH [--leader first|last] [--outstanding 16]
  *
- * @returns 0 if nothing was lost and what must be refused was refused.
+ * @returns 0 if no write was lost and the late rollback was rejected.
  */
 async function main(): Promise<number> {
   const { values } = parseArgs({
@@ -26,14 +26,14 @@ async function main(): Promise<number> {
   });
   const older = resolve(values.from ?? '.', 'dist/lib/cli/main.js');
   if (values.from === undefined || !existsSync(older)) {
-    process.stderr.write('--from PATH: the directory of another build, with its dist/ in it\n');
+    process.stderr.write('--from must be the directory of another build, containing dist/\n');
     return 2;
   }
   if (values.leader !== 'first' && values.leader !== 'last') {
-    process.stderr.write('--leader: allowed is first or last\n');
+    process.stderr.write('--leader must be first or last\n');
     return 2;
   }
-  // small enough for a node that was away to need a snapshot, which one program makes for the other
+  // Frequent snapshots make a restarted node install one that the other build created.
   const snapshot = { everyEntries: 200, keepEntries: 0 };
   const cluster = await TestCluster.start({ nodes: 3, binary: older, settings: { snapshot } });
   try {
@@ -44,18 +44,19 @@ async function main(): Promise<number> {
       cluster.load(Number(values.outstanding), client, 5),
     );
     await upgrade(rolling, older, values.leader === 'first');
-    const isRefused = await goBack(rolling, older);
+    const isRejected = await checkRollbackRejected(rolling, older);
     await rolling.load.close();
-    const faults = await cluster.verifyWrites(rolling.load);
-    for (const fault of faults.slice(0, 20)) process.stdout.write(`LOST ${fault}\n`);
+    const discrepancies = await cluster.verifyWrites(rolling.load);
+    for (const discrepancy of discrepancies.slice(0, 20))
+      process.stdout.write(`LOST ${discrepancy}\n`);
     const { acknowledged, unknown, rejected } = rolling.load;
-    say('writes', {
+    report('writes', {
       acknowledged: acknowledged.size,
       unknown: unknown.size,
       rejected: rejected.size,
-      lost: faults.length,
+      lost: discrepancies.length,
     });
-    return faults.length === 0 && isRefused ? 0 : 1;
+    return discrepancies.length === 0 && isRejected ? 0 : 1;
   } catch (reason) {
     process.stdout.write(`${cluster.allLogs()}\n`);
     throw reason;
@@ -64,7 +65,7 @@ async function main(): Promise<number> {
   }
 }
 
-/** One node after the other, with one that goes back and forth once on the way. */
+/** Upgrades each node in turn. The first is rolled back and upgraded again. */
 async function upgrade(
   rolling: RollingUpgrade,
   older: string,
@@ -74,52 +75,57 @@ async function upgrade(
   const order = await rolling.restartOrder(leaderFirst);
   const [first = 1] = order;
   let lastAt = 0;
-  const restart = async (what: string, id: number, program?: string): Promise<void> => {
+  const restart = async (label: string, id: number, program?: string): Promise<void> => {
     const gap = await rolling.restart(id, () => {
       cluster.setBinary(id, program);
       lastAt = performance.now();
     });
-    say(what, { node: id, gap_ms: Math.round(gap), versions: await versionsOf(cluster) });
+    report(label, { node: id, gap_ms: Math.round(gap), versions: await fetchVersions(cluster) });
   };
   for (const id of order) {
-    await restart('newer', id);
+    await restart('upgraded', id);
     if (id !== first) continue;
-    await restart('back to the older', id, older);
-    await restart('newer again', id);
+    await restart('rolled back', id, older);
+    await restart('upgraded again', id);
     await retryUntilDone(() => cluster.client().transfer(id));
     const last = order.at(-1) ?? id;
-    await restart('older, with a newer leader', last, older);
-    say('snapshots', { installed: cluster.ids.map((one) => installedBy(cluster, one)) });
+    await restart('old build restarted under an upgraded leader', last, older);
+    report('snapshots', {
+      installed: cluster.ids.map((node) => countSnapshotInstalls(cluster, node)),
+    });
   }
   for (const id of cluster.ids) await rolling.waitForVersion(id, NEWEST_VERSION);
-  say('switched over', {
+  report('new version enabled', {
     after_start_of_the_last_ms: Math.round(performance.now() - lastAt),
-    versions: await versionsOf(cluster),
+    versions: await fetchVersions(cluster),
   });
 }
 
-/** The older program, and this one held back, do not start any more; nothing of the data changes. */
-async function goBack(rolling: RollingUpgrade, older: string): Promise<boolean> {
+/**
+ * Checks that neither the old build nor a version-pinned new build starts or changes the node's
+ * identity file.
+ */
+async function checkRollbackRejected(rolling: RollingUpgrade, older: string): Promise<boolean> {
   const { cluster, load } = rolling;
   const [id = 1] = cluster.ids;
   await cluster.signal(id, 'SIGTERM');
   const identity = (): string => readFileSync(join(cluster.dataOf(id), 'identity.json'), 'utf8');
   const before = identity();
   cluster.setBinary(id, older);
-  const refused = await cluster.runSecondProcess(id);
-  say('the older program', { code: refused.code, says: lastLine(refused.output) });
+  const old = await cluster.runSecondProcess(id);
+  report('old build', { code: old.code, output: lastLine(old.output) });
   cluster.setBinary(id);
-  const held = await cluster.runSecondProcess(id, '--clusterVersion', `${OLDEST_VERSION}`);
-  say('this one held back', { code: held.code, says: lastLine(held.output) });
+  const pinned = await cluster.runSecondProcess(id, '--clusterVersion', `${OLDEST_VERSION}`);
+  report('new build with a pinned version', { code: pinned.code, output: lastLine(pinned.output) });
   const isSame = identity() === before;
   cluster.boot(id);
   await rolling.waitForCatchUp(id);
   await load.waitForAcks(100);
-  return isSame && refused.code !== 0 && held.code !== 0;
+  return isSame && old.code !== 0 && pinned.code !== 0;
 }
 
-/** How often a node has replaced its database by a snapshot. */
-function installedBy(cluster: TestCluster, id: number): number {
+/** Returns the number of snapshots that a node has installed. */
+function countSnapshotInstalls(cluster: TestCluster, id: number): number {
   return cluster.log(id).split('"event":"snapshot.install"').length - 1;
 }
 
@@ -127,15 +133,15 @@ function lastLine(output: string): string {
   return output.trim().split('\n').at(-1) ?? '';
 }
 
-async function versionsOf(cluster: TestCluster): Promise<readonly (number | null)[]> {
+async function fetchVersions(cluster: TestCluster): Promise<readonly (number | null)[]> {
   const all = await Promise.all(
     cluster.ids.map((id) => orNull(cluster.singleNodeClient(id).status({ timeoutMs: 2000 }))),
   );
   return all.map((status) => (status ? (status.clusterVersion ?? OLDEST_VERSION) : null));
 }
 
-function say(what: string, fields: object): void {
-  process.stdout.write(`${what}: ${JSON.stringify(fields)}\n`);
+function report(label: string, fields: object): void {
+  process.stdout.write(`${label}: ${JSON.stringify(fields)}\n`);
 }
 
 process.exit(await main());

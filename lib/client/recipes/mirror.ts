@@ -80,7 +80,7 @@ export class MirrorMap<Value> extends Map<string, Value> {
     }
   }
 
-  /** Ends it. More than once is fine. */
+  /** Stops updating the mirror. It is safe to call more than once. */
   close(): void {
     this.#watch.close();
     this.#abort(closedError());

@@ -21,7 +21,7 @@ const read = (file: string) => JSON.parse(readFileSync(file, 'utf8'));
 const manifest: Package = read('package.json');
 const locked: Readonly<Record<string, Locked>> = read('package-lock.json').packages;
 
-test('every file that the package names is built', (t) => {
+test('every file that package.json refers to is built', (t) => {
   const named = [manifest.bin, ...Object.values(manifest.exports)].flatMap((target) =>
     typeof target === 'string' ? [target] : Object.values(target),
   );
@@ -30,18 +30,18 @@ test('every file that the package names is built', (t) => {
 });
 
 test('package.json pins the exact lmdb version whose page layout is parsed', (t) => {
-  // Before changing this version, check lib/store/database against the mdb.c of the new one.
+  // Before changing this version, check lib/kv/lmdb against the new version's mdb.c.
   const parsedVersion = '3.5.9';
   t.is(manifest.dependencies['lmdb'], parsedVersion);
   t.is(locked['node_modules/lmdb']?.version, parsedVersion);
   t.is(read('node_modules/lmdb/package.json').version, parsedVersion);
 });
 
-test('the binary says what runs it', (t) => {
+test('the binary starts with a shebang line', (t) => {
   t.true(readFileSync('dist/lib/cli/main.js', 'utf8').startsWith('#!/usr/bin/env node\n'));
 });
 
-test('every script that runs the binary names a command of it', async (t) => {
+test('every npm script that runs the binary uses an existing command', async (t) => {
   const { COMMANDS } = await import('../../../lib/cli/commands.ts');
   const names = Object.values(manifest.scripts).flatMap((script) =>
     [...script.matchAll(/main\.js (\S+)/g)].map(([, name]) => name),
@@ -54,7 +54,7 @@ test('every script that runs the binary names a command of it', async (t) => {
     );
 });
 
-test('a signal that npm gets reaches the program: no shell stays between them', (t) => {
+test('npm scripts use exec, so that signals reach the process', (t) => {
   const running = Object.entries(manifest.scripts).filter(
     ([name, script]) => / dist\//.test(script) && name !== 'prepare',
   );
@@ -62,33 +62,33 @@ test('a signal that npm gets reaches the program: no shell stays between them', 
   for (const [name, script] of running) t.regex(script, /^exec node [^&;|]+$/, name);
 });
 
-test('the lock file holds the native packages of every platform, or npm ci fails on some', (t) => {
+test('the lock file lists the native packages of every platform, so that npm ci works on all', (t) => {
   for (const [path, { optionalDependencies = {} }] of Object.entries(locked)) {
     for (const name of Object.keys(optionalDependencies)) {
-      const places = [`${path}/node_modules/${name}`, `node_modules/${name}`];
+      const paths = [`${path}/node_modules/${name}`, `node_modules/${name}`];
       t.true(
-        places.some((place) => locked[place]),
+        paths.some((candidate) => locked[candidate]),
         `${name} of ${path}`,
       );
     }
   }
 });
 
-test('the lock file records no download addresses: each registry has its own', (t) => {
+test('the lock file contains no registry URLs', (t) => {
   const recorded = Object.entries(locked).filter(([, { resolved }]) => resolved !== undefined);
   t.deepEqual(recorded, []);
   t.is(locked['']?.version, manifest.version);
 });
 
-test('an addon whose newest release ends Node 20 comes in the version that was tried', (t) => {
+test('fs-native-extensions is pinned, because its latest release crashes Node.js 20', (t) => {
   t.regex(manifest.dependencies['fs-native-extensions'] ?? '', /^\d/);
 });
 
-test('a node finds RxJS in one file, and starts sooner by a tenth of a second', (t) => {
+test('the single-file RxJS bundle, which speeds up node startup, exists', (t) => {
   t.true(existsSync('node_modules/rxjs/dist/bundles/rxjs.umd.js'));
 });
 
-test('who runs a node, or simulates a state machine, finds in one place what that takes', async (t) => {
+test('raftmq/node exports what is needed to embed a node or write a state machine', async (t) => {
   const node = await import('../../../streams/index.ts');
   const needed = [
     'runNode',
@@ -110,7 +110,7 @@ test('who runs a node, or simulates a state machine, finds in one place what tha
   });
 });
 
-test('links of the manual lead to pages and headings that are there', (t) => {
+test('links in the documentation point to existing pages and headings', (t) => {
   const slugs = (page: string): readonly string[] =>
     [...readFileSync(page, 'utf8').matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) =>
       heading
@@ -123,8 +123,8 @@ test('links of the manual lead to pages and headings that are there', (t) => {
     for (const [, link = ''] of readFileSync(page, 'utf8').matchAll(/\]\((?!\w+:)([^)\s]+)\)/g)) {
       const [file = '', heading] = link.split('#');
       const target = file === '' ? page : join(dirname(page), file);
-      const isThere = heading === undefined || slugs(target).includes(heading);
-      t.true(existsSync(target) && isThere, `${page} leads to ${link}`);
+      const hasHeading = heading === undefined || slugs(target).includes(heading);
+      t.true(existsSync(target) && hasHeading, `${page} links to ${link}`);
     }
   }
 });

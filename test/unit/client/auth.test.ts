@@ -13,10 +13,10 @@ import { ConfigError } from '../../../lib/util/errors.ts';
 import { expectError } from './client-fixture.ts';
 import { FakeNode, FakeStore, fakeErrorReply } from './fake-node.ts';
 
-/** Two clusters, their clients, and who knows whom: `eve` has a key that no node knows. */
+/** Holds the keys of two clusters and their clients. No node knows the key of `eve`. */
 const root = mkdtempSync(join(tmpdir(), 'raftmq-access-'));
 test.after.always(() => {
-  door.close();
+  zapHandler.close();
   rmSync(root, { recursive: true });
 });
 const file = (name: string): string => join(root, `${name}.key_secret`);
@@ -29,14 +29,14 @@ addClient(theirs, 'bob', 'write', { publicFile: null, outputDirectory: root });
 const known = new Set(readKeyring(ours).clients.keys());
 addClient(ours, 'eve', 'write', { publicFile: null, outputDirectory: root });
 
-/** Whom the nodes of this process let in (ZeroMQ RFC 27). */
-const door = new Router({ linger: 0 });
+/** The ZAP handler (ZeroMQ RFC 27) that authenticates clients for the fake nodes. */
+const zapHandler = new Router({ linger: 0 });
 test.before(async () => {
-  await door.bind('inproc://zeromq.zap.01');
+  await zapHandler.bind('inproc://zeromq.zap.01');
   void (async () => {
-    for await (const [route, , version, id, , , , , key] of door) {
+    for await (const [route, , version, id, , , , , key] of zapHandler) {
       const status = known.has(encodeZ85(key ?? Buffer.alloc(0))) ? '200' : '400';
-      await door.send([route ?? '', '', version ?? '', id ?? '', status, '', '', '']);
+      await zapHandler.send([route ?? '', '', version ?? '', id ?? '', status, '', '', '']);
     }
   })();
 });
@@ -45,7 +45,7 @@ type Kind = 'keyed' | 'plain';
 
 async function open(t: ExecutionContext, kinds: readonly Kind[], keys = ours): Promise<FakeNode[]> {
   const store = new FakeStore();
-  const nodes = kinds.map((kind, place) => ({ kind, node: new FakeNode(place + 1, store) }));
+  const nodes = kinds.map((kind, index) => ({ kind, node: new FakeNode(index + 1, store) }));
   for (const { kind, node } of nodes) await node.open(kind === 'keyed' ? keyed(keys) : {});
   t.teardown(() => {
     for (const { node } of nodes) node.close();
@@ -58,7 +58,11 @@ function keyed(directory: string): Partial<Router> {
   return { curveServer: true, curveSecretKey, zapDomain: 'clients', zapEnforceDomain: true };
 }
 
-function ask(t: ExecutionContext, nodes: readonly FakeNode[], options: Partial<ClientOptions>) {
+function connectTo(
+  t: ExecutionContext,
+  nodes: readonly FakeNode[],
+  options: Partial<ClientOptions>,
+) {
   const endpoints = nodes.map(({ endpoint }) => endpoint);
   const client = connect({ endpoints, session: false, ...options });
   t.teardown(() => client.close());
@@ -67,54 +71,77 @@ function ask(t: ExecutionContext, nodes: readonly FakeNode[], options: Partial<C
 
 const packr = new Packr({ useRecords: false, int64AsType: 'number' });
 
-/** The cause is known long before the deadline of a request: that is what is asserted. */
+/** A long timeout, to show that an authentication error is reported well before the deadline. */
 const DEADLINE_MS = 30_000;
 
-const refuses = test.macro({
+const failsEarly = test.macro({
   exec: async (t, kinds: readonly Kind[], options: Partial<ClientOptions>, cause: RegExp) => {
     const nodes = await open(t, kinds);
-    const client = ask(t, nodes, { timeoutMs: DEADLINE_MS, session: true, ...options });
-    const beganMs = performance.now();
+    const client = connectTo(t, nodes, { timeoutMs: DEADLINE_MS, session: true, ...options });
+    const startMs = performance.now();
     const error = await expectError(t, client.get('a'));
     const written = await expectError(t, client.put('a', 1));
     t.is(written?.message.slice('put'.length), error?.message.slice('get'.length));
     t.is(error?.code, 'UNAUTHORIZED');
     t.is(error?.outcome, 'rejected');
     t.regex(error?.message ?? '', cause);
-    t.true(performance.now() - beganMs < DEADLINE_MS / 2);
+    t.true(performance.now() - startMs < DEADLINE_MS / 2);
   },
-  title: (name = '') => `the cause is told: ${name}`,
+  title: (name = '') => `a request fails early with the cause when ${name}`,
 });
 
-test('no key', refuses, ['keyed', 'keyed'], {}, /demands a key: .*--keys FILE/);
-test('an unknown key', refuses, ['keyed'], { keys: file('eve') }, /do not know the key of eve in/);
-test('a key of another cluster', refuses, ['keyed'], { keys: file('bob') }, /not the cluster that/);
-test('no keys there', refuses, ['plain'], { keys: file('alice') }, /takes no keys: .*--plain/);
-test('a refusal counts, although another node is down', async (t) => {
+test('the client has no key', failsEarly, ['keyed', 'keyed'], {}, /requires a key: .*--keys FILE/);
+test(
+  'the client key is unknown',
+  failsEarly,
+  ['keyed'],
+  { keys: file('eve') },
+  /does not recognize the key of eve in/,
+);
+test(
+  'the key belongs to another cluster',
+  failsEarly,
+  ['keyed'],
+  { keys: file('bob') },
+  /cluster key mismatch: /,
+);
+test(
+  'the cluster does not use keys',
+  failsEarly,
+  ['plain'],
+  { keys: file('alice') },
+  /does not use keys: .*--plain/,
+);
+test('an authentication error is reported even if another node is down', async (t) => {
   const [node, gone] = (await open(t, ['keyed', 'keyed'])) as [FakeNode, FakeNode];
   gone.close();
-  const client = ask(t, [node, gone], { timeoutMs: DEADLINE_MS });
+  const client = connectTo(t, [node, gone], { timeoutMs: DEADLINE_MS });
   t.is((await expectError(t, client.get('a')))?.code, 'UNAUTHORIZED');
 });
 
-const serves = test.macro({
+const connects = test.macro({
   exec: async (t, kinds: readonly Kind[], options: Partial<ClientOptions>) => {
-    const client = ask(t, await open(t, kinds), { timeoutMs: DEADLINE_MS, ...options });
+    const client = connectTo(t, await open(t, kinds), { timeoutMs: DEADLINE_MS, ...options });
     await client.put('a', 1);
     t.is((await client.get('a')).value, 1);
   },
-  title: (name = '') => `a client is served: ${name}`,
+  title: (name = '') => `a client connects ${name}`,
 });
 
-test('with its key', serves, ['keyed', 'keyed'], { keys: file('alice') });
-test('without one, by the only node that takes none yet', serves, ['keyed', 'plain'], {});
-const moving = { keys: file('alice'), plain: true };
-test('by nodes that take no keys yet, if it may ask in the clear', serves, ['plain'], moving);
-test('with its key, though it may ask in the clear', serves, ['keyed'], moving);
+test('with a valid key', connects, ['keyed', 'keyed'], { keys: file('alice') });
+test(
+  'without a key to the one node that does not require one yet',
+  connects,
+  ['keyed', 'plain'],
+  {},
+);
+const migrating = { keys: file('alice'), plain: true };
+test('to plaintext nodes when plain is set', connects, ['plain'], migrating);
+test('with its key when plain is set', connects, ['keyed'], migrating);
 
-test('a node that moves to keys is found again, and a new key of the cluster as well', async (t) => {
+test('a client reconnects after a node enables keys, and after the cluster key is rotated', async (t) => {
   const [node] = (await open(t, ['plain'])) as [FakeNode];
-  const client = ask(t, [node], { ...moving, timeoutMs: DEADLINE_MS });
+  const client = connectTo(t, [node], { ...migrating, timeoutMs: DEADLINE_MS });
   await client.put('a', 1);
   node.close();
   await node.open(keyed(ours));
@@ -131,7 +158,7 @@ test('a node that moves to keys is found again, and a new key of the cluster as 
   t.pass();
 });
 
-test('a connection for which the node knows no key is left for another one', async (t) => {
+test('a client redials when the node rejects every request on a connection', async (t) => {
   const store = new FakeStore();
   const router = new Router({ linger: 0 });
   await router.bind('tcp://127.0.0.1:*');
@@ -157,7 +184,7 @@ test('a connection for which the node knows no key is left for another one', asy
   t.is(routes.length, 2);
 });
 
-test('behind a proxy whose nodes are down a client waits, as for any node', async (t) => {
+test('a proxy with no backends causes UNREACHABLE instead of an authentication error', async (t) => {
   const server = createServer((socket) => socket.destroy());
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   t.teardown(() => server.close());
@@ -170,7 +197,7 @@ test('behind a proxy whose nodes are down a client waits, as for any node', asyn
   }
 });
 
-test('a key that cannot be used is refused before anything is sent', (t) => {
+test('connect rejects an unusable key file', (t) => {
   const endpoints = ['tcp://127.0.0.1:7201'];
   const problem = (options: Partial<ClientOptions>): string =>
     t.throws(() => connect({ endpoints, ...options }), { instanceOf: ConfigError })?.message ?? '';
@@ -179,5 +206,5 @@ test('a key that cannot be used is refused before anything is sent', (t) => {
     problem({ keys: join(ours, 'clients/alice.key') }),
     /public half of a key only: .*key_secret/,
   );
-  t.regex(problem({ plain: true }), /plain: only beside keys/);
+  t.regex(problem({ plain: true }), /plain: requires keys/);
 });

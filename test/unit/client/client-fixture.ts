@@ -9,7 +9,10 @@ import { type FakeNode, fakeCluster } from './fake-node.ts';
 
 export type ClientFixture = { nodes: FakeNode[]; client: Client };
 
-/** A client, without a session unless it is asked for, that is only given the first `known` nodes. */
+/**
+ * Starts fake nodes and a client seeded with the first `known` of them. Sessions are off by
+ * default.
+ */
 export async function start(
   t: ExecutionContext,
   count: number,
@@ -26,7 +29,7 @@ export async function start(
   return { nodes, client };
 }
 
-/** Until the client knows from the statuses it asks for that `leader` leads. */
+/** Sends reads until the client has discovered `leader`, and then clears the recorded requests. */
 export async function waitForLeaderDiscovery(
   { nodes, client }: ClientFixture,
   leader = nodes[0],

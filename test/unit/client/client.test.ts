@@ -9,7 +9,7 @@ import { ConfigError } from '../../../lib/util/errors.ts';
 import { start } from './client-fixture.ts';
 import type { FakeNode } from './fake-node.ts';
 
-test('every operation gives the result that docs/protocol.md names', async (t) => {
+test('each method returns the result documented in docs/protocol.md', async (t) => {
   const { client } = await start(t, 3);
 
   t.like(await client.put('a', { deep: [1, 'two', null] }), { rev: 1, index: 1 });
@@ -26,7 +26,7 @@ test('every operation gives the result that docs/protocol.md names', async (t) =
   t.like(await client.request('put', { key: 'c', value: 1 }), { ok: true, rev: 4 });
 });
 
-test('what the protocol takes, the types take', async (t) => {
+test('the method types accept the optional arguments of the protocol', async (t) => {
   const { nodes, client } = await start(t, 1);
   const order = { item: 'tea', count: 2 };
   await client.put('a/1', order);
@@ -47,7 +47,7 @@ test('what the protocol takes, the types take', async (t) => {
   t.deepEqual(txn?.['else'], steps);
 });
 
-test('options of an operation travel as its arguments, and those left out do not', async (t) => {
+test('operation options are sent as arguments, and omitted ones are not sent', async (t) => {
   const { nodes, client } = await start(t, 1);
 
   await client.get('a', { read: 'stale', timeoutMs: 1234 });
@@ -80,7 +80,7 @@ test('a message holds at most 1 MiB unless a single request is larger', async (t
   t.deepEqual(nodes[0]?.messages, [2, 1, 1, 1]);
 });
 
-test('one request more than pendingMax is rejected at once, and room is made by replies', async (t) => {
+test('a request beyond pendingMax is rejected until replies free capacity', async (t) => {
   const { nodes, client } = await start(t, 1, { pendingMax: 2 });
 
   const two = [client.put('a', 1), client.put('b', 1)];
@@ -112,7 +112,7 @@ test('a request over requestBytesMax is rejected before anything is sent', async
   t.is(nodes[0]?.requests.length, 0);
 });
 
-test('closing rejects what is unanswered: unknown if it was sent, else rejected', async (t) => {
+test('close rejects pending requests as unknown if they were sent, and as rejected otherwise', async (t) => {
   const { nodes, client } = await start(t, 1);
   const [node] = nodes as [FakeNode];
   node.behaviour = ({ op }) => (op === 'put' ? 'silent' : undefined);
@@ -130,7 +130,7 @@ test('closing rejects what is unanswered: unknown if it was sent, else rejected'
   t.is(node.requests.length, 1);
 });
 
-test('a client closes itself at the end of an await using', async (t) => {
+test('await using closes the client', async (t) => {
   const { nodes } = await start(t, 1);
   let kept: Client;
   {
@@ -148,14 +148,14 @@ const badValue = test.macro({
     t.like(error, { code: 'BAD_REQUEST', outcome: 'rejected', op: 'put' });
     t.is(nodes[0]?.requests.length, 0);
   },
-  title: (name) => `${name} is refused as a value before anything is sent`,
+  title: (name) => `put rejects ${name} before sending anything`,
 });
 
 const loop: unknown[] = [];
 loop.push(loop);
 test('undefined', badValue, undefined);
 test('a function', badValue, () => 1);
-test('a value that holds itself', badValue, loop);
+test('a circular value', badValue, loop);
 
 const badOption = test.macro({
   exec(t, options: Partial<ClientOptions>, problem: RegExp) {
@@ -165,11 +165,11 @@ const badOption = test.macro({
       message: problem,
     });
   },
-  title: (_, options) => `${JSON.stringify(options)} is refused by name`,
+  title: (_, options) => `connect rejects ${JSON.stringify(options)} and names the option`,
 });
 
-test(badOption, { endpoints: [] }, /endpoints: none given/);
-test(badOption, { endpoints: 'tcp://127.0.0.1:7201' as never }, /endpoints: a list is needed/);
+test(badOption, { endpoints: [] }, /endpoints: the list is empty/);
+test(badOption, { endpoints: 'tcp://127.0.0.1:7201' as never }, /endpoints: must be an array/);
 test(badOption, { endpoints: ['127.0.0.1:7201'] }, /endpoints: found "127.0.0.1:7201"/);
 test(badOption, { endpoints: ['tcp://127.0.0.1'] }, /tcp:\/\/HOST:PORT/);
 test(badOption, { endpoints: ['tcp://127.0.0.1:70000'] }, /1 to 65535/);
@@ -180,29 +180,31 @@ test(badOption, { pendingMax: 0 }, /pendingMax must be/);
 test(
   badOption,
   { endpoint: 'tcp://h:1' } as object,
-  /endpoint is no option; did you mean endpoints\?/,
+  /unknown option endpoint; did you mean endpoints\?/,
 );
-test(badOption, { timeout: 5 } as object, /timeout is no option; did you mean timeoutMs\?/);
+test(badOption, { timeout: 5 } as object, /unknown option timeout; did you mean timeoutMs\?/);
 
-test('an option that a call does not have is refused by name, where no compiler would have told', async (t) => {
+test('a method rejects an unknown option and suggests the closest one', async (t) => {
   const { client } = await start(t, 1);
-  const refusals = [
-    [() => client.put('a', 1, { ttl: 5 } as object), /^put: ttl is no option; did you mean ttlMs/],
+  const cases = [
+    [
+      () => client.put('a', 1, { ttl: 5 } as object),
+      /^put: unknown option ttl; did you mean ttlMs/,
+    ],
     [
       () => client.get('a', { raed: 'stale' } as object),
-      /^get: raed is no option; did you mean read/,
+      /^get: unknown option raed; did you mean read/,
     ],
     [
       async () => client.watch({ prefixes: 'a' } as object),
-      /^prefixes is no option; did you mean prefix/,
+      /^unknown option prefixes; did you mean prefix/,
     ],
   ] as const;
-  for (const [call, message] of refusals)
-    await t.throwsAsync(async () => await call(), { message });
+  for (const [call, message] of cases) await t.throwsAsync(async () => await call(), { message });
   t.like(await client.get('a', { read: 'stale', timeoutMs: 1000 }), { found: false });
 });
 
-test('a key with a time to live is written with a lease of its own', async (t) => {
+test('put with ttlMs attaches the key to a new lease', async (t) => {
   const { nodes, client } = await start(t, 1);
   const [node] = nodes as [FakeNode];
   node.behaviour = ({ op }) => (op === 'lease.grant' ? { ok: true, lease: 7 } : undefined);
@@ -215,33 +217,33 @@ test('a key with a time to live is written with a lease of its own', async (t) =
   await t.throwsAsync(client.put('a', 1, { ttlMs: 500, lease: 7 }), { message: /not both/ });
 });
 
-test('an error names who waited for the answer', async (t) => {
+test('the stack trace of an error includes the awaiting caller', async (t) => {
   const { client } = await start(t, 1);
-  async function askForNothing() {
+  async function sendEmptyTxn() {
     await client.txn({ if: [] });
   }
-  const error = await t.throwsAsync(askForNothing);
-  t.regex(error?.stack ?? '', /^RaftmqError: txn: .*\n(?: +at .*\n)*? +at async askForNothing/);
+  const error = await t.throwsAsync(sendEmptyTxn);
+  t.regex(error?.stack ?? '', /^RaftmqError: txn: .*\n(?: +at .*\n)*? +at async sendEmptyTxn/);
 });
 
-test('a request whose signal is aborted is given up, and says whether it was sent', async (t) => {
+test('an aborted request fails with an outcome that reflects whether it was sent', async (t) => {
   const { nodes, client } = await start(t, 1);
   const [node] = nodes as [FakeNode];
-  const gone = new AbortController();
-  const { signal } = gone;
+  const controller = new AbortController();
+  const { signal } = controller;
   node.behaviour = ({ op }) => (op === 'put' ? 'silent' : undefined);
-  const asked = node.nextRequest('put');
+  const received = node.nextRequest('put');
   const sent = t.throwsAsync(client.put('a', 1, { signal }), { instanceOf: RaftmqError });
-  await asked;
+  await received;
   const waiting = t.throwsAsync(client.put('a', 2, { signal }), { instanceOf: RaftmqError });
-  gone.abort();
+  controller.abort();
   t.like(await sent, { code: 'ABORTED', outcome: 'unknown' });
   t.like(await waiting, { code: 'ABORTED', outcome: 'rejected' });
   t.like(await t.throwsAsync(client.get('a', { signal })), { code: 'ABORTED' });
   t.like(await client.get('a'), { found: false });
 });
 
-test('requests made together share a frame where the node has said that it reads them', async (t) => {
+test('concurrent requests share a frame if the node supports multi-request frames', async (t) => {
   const messages = [false, true].map(async (packs) => {
     const { nodes, client } = await start(t, 1);
     const [node] = nodes as [FakeNode];
@@ -253,22 +255,22 @@ test('requests made together share a frame where the node has said that it reads
   t.deepEqual(await Promise.all(messages), [[3], [1]]);
 });
 
-test('requests leave in the order in which they were made, however many there are', async (t) => {
+test('requests are sent in submission order across several batches', async (t) => {
   const { nodes, client } = await start(t, 1);
   const [node] = nodes as [FakeNode];
-  const came: unknown[] = [];
+  const received: unknown[] = [];
   node.behaviour = ({ op, value }) => {
-    if (op === 'put') came.push(value);
+    if (op === 'put') received.push(value);
     return undefined;
   };
   for (const first of [0, 1300]) {
     const values = Array.from({ length: 1300 }, (_, i) => first + i);
     await Promise.all(values.map((value) => client.put('a', value)));
   }
-  t.deepEqual(came, [...came.keys()]);
+  t.deepEqual(received, [...received.keys()]);
 });
 
-test('a value is changed as often as somebody else has written it meanwhile', async (t) => {
+test('update retries when another write intervenes', async (t) => {
   const { client } = await start(t, 1);
   const add = (): Promise<number | undefined> => client.update<number>('a', (sum = 0) => sum + 1);
   const sums = await Promise.all(Array.from({ length: 5 }, add));
@@ -278,7 +280,7 @@ test('a value is changed as often as somebody else has written it meanwhile', as
   t.like(await client.get('a'), { value: 5, version: 5 });
 });
 
-test('a client can wait for the answers that are missing before it closes', async (t) => {
+test('close with waitMs waits up to that long for pending replies', async (t) => {
   const { nodes, client } = await start(t, 1);
   const [node] = nodes as [FakeNode];
   const written = [1, 2, 3].map((value) => client.put('a', value));

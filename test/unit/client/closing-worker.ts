@@ -1,4 +1,4 @@
-/** A thread that uses a client, closes it and ends. */
+/** A worker thread that uses a client, closes it and exits. */
 import { workerData } from 'node:worker_threads';
 import { connect } from '../../../lib/client/client.ts';
 

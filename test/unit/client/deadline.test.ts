@@ -6,7 +6,7 @@ import { type ClientOptions, connect } from '../../../lib/client/client.ts';
 import { expectError, start } from './client-fixture.ts';
 import { FakeNode, FakeStore, fakeErrorReply, unusedEndpoint } from './fake-node.ts';
 
-/** Held here: a socket that is collected does not listen. */
+/** Module scope keeps the socket from being garbage collected, which would close it. */
 const events = new Publisher({ linger: 0 });
 
 async function port(server: Server): Promise<string> {
@@ -14,10 +14,10 @@ async function port(server: Server): Promise<string> {
   return `tcp://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-test('without a majority, who has named no deadline is told soon how many answer, and which to start', async (t) => {
+test('without a quorum, a request with no explicit timeout fails early and names the nodes to start', async (t) => {
   const missing = [await unusedEndpoint(), await unusedEndpoint()];
-  /** Somebody who asks the only node that is left. */
-  const ask = async (uptime: number, options: Partial<ClientOptions>): Promise<string> => {
+  /** Sends a write to the only running node, and returns the error message. */
+  const tryWrite = async (uptime: number, options: Partial<ClientOptions>): Promise<string> => {
     const node = await new FakeNode(1, new FakeStore()).open();
     const members = [node.endpoint, ...missing].map((client, i) => {
       return { id: i + 1, role: 'voter', client };
@@ -34,72 +34,74 @@ test('without a majority, who has named no deadline is told soon how many answer
     });
     return await client.put('a', 1).then(String, (reason: Error) => reason.message);
   };
-  const told: string[] = [];
-  const patient = ask(60_000, { timeoutMs: 2500 }).then((message) => told.push('late', message));
-  // the others may be about to start
-  void ask(0, {}).then((message) => told.push('young', message));
-  told.push(await ask(60_000, {}));
-  await patient;
+  const messages: string[] = [];
+  const withTimeout = tryWrite(60_000, { timeoutMs: 2500 }).then((message) =>
+    messages.push('late', message),
+  );
+  // This node has just started, so the others may be starting too.
+  void tryWrite(0, {}).then((message) => messages.push('young', message));
+  messages.push(await tryWrite(60_000, {}));
+  await withTimeout;
 
-  const [first = '', late, second] = told;
-  t.true(first.includes('1 of 3 nodes answers, and it takes 2: start node 2 or 3'));
-  t.true(first.includes(`nothing listens at ${missing.join(', ')}`));
+  const [first = '', late, second] = messages;
+  t.true(first.includes('1 of 3 nodes is available, but a quorum requires 2: start node 2 or 3'));
+  t.true(first.includes(`nothing is listening at ${missing.join(', ')}`));
   t.deepEqual([late, second], ['late', first]);
-  t.is(told.length, 3);
+  t.is(messages.length, 3);
 });
 
 const absent = test.macro({
-  async exec(t, listen: () => Promise<string>, why: RegExp) {
+  async exec(t, listen: () => Promise<string>, expected: RegExp) {
     const endpoint = await listen();
     const client = connect({ endpoints: [endpoint], awaitStart: false });
     t.teardown(() => client.close());
     const error = await expectError(t, client.get('a'));
     t.like(error, { code: 'UNREACHABLE', outcome: 'rejected' });
-    t.regex(error?.message.replace(endpoint, 'HERE') ?? '', why);
+    t.regex(error?.message.replace(endpoint, 'HERE') ?? '', expected);
   },
-  title: (name) => `a wrong port is told apart: ${name}`,
+  title: (name) => `the error identifies an endpoint that ${name}`,
 });
 
-test('closed', absent, unusedEndpoint, /nothing listens at HERE/);
+test('is closed', absent, unusedEndpoint, /nothing is listening at HERE/);
 test(
-  'of something else',
+  'belongs to another service',
   absent,
-  // whoever asked may hang up first
+  // The client may disconnect first.
   () => port(createServer((socket) => socket.on('error', () => {}).end('HTTP/1.1 400\r\n\r\n'))),
-  /something else than a node listens at HERE/,
+  /the service at HERE is not a raftmq node/,
 );
 test(
-  'for events',
+  'is an events port',
   absent,
   async () => {
     await events.bind('tcp://127.0.0.1:*');
     return events.lastEndpoint ?? '';
   },
-  /HERE is for events/,
+  /HERE is an events port/,
 );
 
-test('a write that nobody answers is unknown after its own deadline, not after the default', async (t) => {
+test('an unanswered write times out as unknown after its own timeout instead of the default', async (t) => {
   const { nodes, client } = await start(t, 1);
   const [node] = nodes as [FakeNode];
-  await client.get('a'); // connected before the clock runs
+  await client.get('a'); // Connect before the timeout starts.
   node.behaviour = ({ op }) => (op === 'put' ? 'silent' : undefined);
-  const began = performance.now();
+  const startMs = performance.now();
 
   const error = await expectError(t, client.put('a', 1, { timeoutMs: 300 }));
 
   t.like(error, { code: 'TIMEOUT', outcome: 'unknown' });
-  t.true(performance.now() - began < 5000);
+  t.true(performance.now() - startMs < 5000);
   t.like(node.requests.at(-1), { timeout: 300 });
 });
 
-test("the node's own verdict counts if it comes just after the deadline", async (t) => {
+test("a node's error reply takes precedence over the client's timeout", async (t) => {
   const { nodes, client } = await start(t, 1);
   const [node] = nodes as [FakeNode];
-  await client.get('a'); // connected before the clock runs
-  let asked: { id: number } | null = null;
+  await client.get('a'); // Connect before the timeout starts.
+  let received: { id: number } | null = null;
   node.behaviour = (request) => {
     if (request.op !== 'put') return undefined;
-    asked = request;
+    received = request;
     setTimeout(
       () => node.send({ id: request.id, ...fakeErrorReply('NO_LEADER', 'too late') }),
       110,
@@ -109,7 +111,7 @@ test("the node's own verdict counts if it comes just after the deadline", async 
 
   const error = await expectError(t, client.put('a', 1, { timeoutMs: 300 }));
 
-  t.truthy(asked);
+  t.truthy(received);
   t.like(error, { code: 'NO_LEADER', outcome: 'rejected' });
 });
 
@@ -131,18 +133,18 @@ const malformed = test.macro({
     node.behaviour = () => undefined;
     t.like(await client.put('a', 1), { rev: 1 });
   },
-  title: (name) => `${name} ends no request, and shows in the message of the one that times out`,
+  title: (name) => `${name} is ignored and mentioned in the timeout error`,
 });
 
-test('a reply that is not msgpack', malformed, Buffer.from([0xc1]), /could not be read/);
-test('an empty reply', malformed, Buffer.alloc(0), /could not be read/);
+test('a reply that is not msgpack', malformed, Buffer.from([0xc1]), /could not be decoded/);
+test('an empty reply', malformed, Buffer.alloc(0), /could not be decoded/);
 test('a reply that is not a map', malformed, Buffer.from([0x93, 1, 2, 3]), /not a map/);
-test('a reply that is cut short', malformed, Buffer.from([0x82, 0xa2, 0x69]), /could not be read/);
+test('a truncated reply', malformed, Buffer.from([0x82, 0xa2, 0x69]), /could not be decoded/);
 
-test('a reply to nobody is ignored', async (t) => {
+test('a reply with an unknown request ID is ignored', async (t) => {
   const { nodes, client } = await start(t, 1);
   const [node] = nodes as [FakeNode];
-  await client.get('a'); // connected before the clock runs
+  await client.get('a'); // Connect before the timeout starts.
   node.behaviour = ({ op }) => {
     if (op === 'put') node.send({ id: 4_000_000_000, ok: true, rev: 1 });
     return undefined;

@@ -7,7 +7,7 @@ import { FakeNode, FakeStore } from './fake-node.ts';
 
 type Example = { readonly of: string; readonly code: string };
 
-/** What the doc comments of the client library show, and of what. */
+/** The examples in the client's doc comments, each with the name that it documents. */
 const EXAMPLES: readonly Example[] = readdirSync('lib/client', {
   recursive: true,
   encoding: 'utf8',
@@ -21,8 +21,9 @@ const EXAMPLES: readonly Example[] = readdirSync('lib/client', {
     return examples.map((text) => ({ of, code: text.replace(/^@[\s\S]*/m, '') }));
   });
 
-test('every call of the client has an example', (t) => {
-  const shown = ['constructor', ...EXAMPLES.map(({ of }) => of)];
+test('every client method has an example', (t) => {
+  // `keepLease` is a deprecated alias of `renewLease`.
+  const shown = ['constructor', 'keepLease', ...EXAMPLES.map(({ of }) => of)];
   const calls = Object.getOwnPropertyNames(Client.prototype);
   t.deepEqual(
     calls.filter((name) => !shown.includes(name)),
@@ -30,23 +31,23 @@ test('every call of the client has an example', (t) => {
   );
 });
 
-test('the examples in doc comments run as they stand there', async (t) => {
+test('the examples in doc comments run unmodified', async (t) => {
   const real = await startInProcessCluster(t, 1);
   const fake = await new FakeNode(1, new FakeStore()).open();
   fake.behaviour = ({ op }) =>
     /^member\.|^transfer/.test(op) ? { ok: true, members: [], leader: 2 } : undefined;
-  const obliging = connect({ endpoints: [fake.endpoint], session: false });
+  const fakeClient = connect({ endpoints: [fake.endpoint], session: false });
   t.teardown(async () => {
-    await obliging.close();
+    await fakeClient.close();
     fake.close();
   });
   const AsyncFunction = (async () => {}).constructor as FunctionConstructor;
   for (const { of, code } of EXAMPLES) {
-    // there are no other nodes here that could be added or lead
-    const isOfMembers = /Members?\(|transfer\(/.test(code);
+    // Membership examples run against a fake node, because the real cluster has only one.
+    const changesMembership = /Members?\(|transfer\(/.test(code);
     const text = code.replace('tcp://127.0.0.1:7201', real.config.nodes[0]?.client ?? '');
     const run = new AsyncFunction('client', 'connect', 'console', `{ ${text} }`);
-    const client = isOfMembers ? obliging : real.client();
+    const client = changesMembership ? fakeClient : real.client();
     await t.notThrowsAsync(
       run(client, connect, { log: () => {}, error: () => {} }),
       `${of}:\n${code}`,

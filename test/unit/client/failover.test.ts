@@ -18,7 +18,7 @@ test('requests go to the leader once its status is known', async (t) => {
   );
 });
 
-test('of two nodes that disagree on the leader, the one of the later term is believed', async (t) => {
+test('the client trusts the later term when nodes disagree about the leader', async (t) => {
   const cluster = await start(t, 2);
   const [one, two] = cluster.nodes as [FakeNode, FakeNode];
   const status = (term: number, leader: number) => (request: { op: string }) =>
@@ -29,14 +29,14 @@ test('of two nodes that disagree on the leader, the one of the later term is bel
 
   one.close();
   await one.open();
-  await one.nextRequest('status'); // because its connection is another one
+  await one.nextRequest('status'); // The reconnect triggers a status request.
   await cluster.client.put('a', 1);
   await cluster.client.put('b', 1);
 
   t.is(two.requests.length, 2);
 });
 
-test('a NOT_LEADER that names the leader is followed at once, even to a node never heard of', async (t) => {
+test('the client follows a NOT_LEADER redirect to a node that it did not know', async (t) => {
   const { nodes, client } = await start(t, 2, { known: 1 });
   const [one, two] = nodes as [FakeNode, FakeNode];
   const leader = { id: 2, client: two.endpoint };
@@ -49,9 +49,9 @@ test('a NOT_LEADER that names the leader is followed at once, even to a node nev
   t.is(two.requests.length, 2);
 });
 
-test('a client told not to follow stays with the nodes it was given', async (t) => {
+test('a client with follow: false ignores redirects to other endpoints', async (t) => {
   const { nodes, client } = await start(t, 2, { known: 1, follow: false });
-  await client.get('a'); // connected before the clock runs
+  await client.get('a'); // Connect before the timeout starts.
   const [one, two] = nodes as [FakeNode, FakeNode];
   const leader = { id: 2, client: two.endpoint };
   one.behaviour = ({ op }) =>
@@ -63,16 +63,16 @@ test('a client told not to follow stays with the nodes it was given', async (t) 
   t.is(two.requests.length, 0);
 });
 
-test('two nodes that each name the other are not asked in a frenzy', async (t) => {
+test('the client backs off when two nodes redirect to each other', async (t) => {
   const { nodes, client } = await start(t, 2);
-  await client.get('a'); // connected before the clock runs
+  await client.get('a'); // Connect before the timeout starts.
   const [one, two] = nodes as [FakeNode, FakeNode];
-  const naming = (id: number, client: string) => (request: { op: string }) =>
+  const redirectTo = (id: number, client: string) => (request: { op: string }) =>
     request.op === 'put'
       ? fakeErrorReply('NOT_LEADER', 'ask the other', { id, client })
       : undefined;
-  one.behaviour = naming(2, two.endpoint);
-  two.behaviour = naming(1, one.endpoint);
+  one.behaviour = redirectTo(2, two.endpoint);
+  two.behaviour = redirectTo(1, one.endpoint);
 
   const error = await expectError(t, client.put('a', 1, { timeoutMs: 500 }));
 
@@ -80,18 +80,18 @@ test('two nodes that each name the other are not asked in a frenzy', async (t) =
   t.true(one.requests.length + two.requests.length < 12);
 });
 
-test('a leader named at an address that is none is not followed', async (t) => {
+test('the client ignores a redirect to an invalid endpoint', async (t) => {
   const { nodes, client } = await start(t, 1);
   const [node] = nodes as [FakeNode];
   const leader = { id: 2, client: 'nonsense' };
-  let refused = 0;
+  let rejections = 0;
   node.behaviour = ({ op }) =>
-    op === 'put' && refused++ < 1 ? fakeErrorReply('NOT_LEADER', 'no', leader) : undefined;
+    op === 'put' && rejections++ < 1 ? fakeErrorReply('NOT_LEADER', 'no', leader) : undefined;
 
   t.like(await client.put('a', 1), { rev: 1 });
 });
 
-test('a write whose connection is lost is unknown, and is not sent again', async (t) => {
+test('a write without a session fails as unknown and is not resent when its connection is lost', async (t) => {
   const cluster = await start(t, 3);
   const [one] = cluster.nodes as [FakeNode];
   await waitForLeaderDiscovery(cluster);
@@ -103,7 +103,7 @@ test('a write whose connection is lost is unknown, and is not sent again', async
   t.is(cluster.nodes.flatMap(({ requests }) => requests).length, 1);
 });
 
-test('a read whose connection is lost is asked of another node', async (t) => {
+test('a read is retried on another node when its connection is lost', async (t) => {
   const cluster = await start(t, 3);
   const [one] = cluster.nodes as [FakeNode];
   await waitForLeaderDiscovery(cluster);
@@ -112,19 +112,19 @@ test('a read whose connection is lost is asked of another node', async (t) => {
   t.like(await cluster.client.get('a'), { found: false });
 });
 
-test('a node that comes back is used again', async (t) => {
+test('the client reconnects to a restarted node', async (t) => {
   const { nodes, client } = await start(t, 1);
   const [node] = nodes as [FakeNode];
   await client.put('a', 1);
 
   node.close();
-  const put = client.put('b', 1).catch(() => client.put('b', 1)); // it may be lost with the node
+  const put = client.put('b', 1).catch(() => client.put('b', 1)); // The first attempt may be lost.
   await node.open();
 
   t.like(await put, { rev: 2 });
 });
 
-test('a node that falls silent is left for one that answers; what only reads moves over', async (t) => {
+test('the client fails over from an unresponsive node and resends reads but not writes', async (t) => {
   const cluster = await start(t, 2, { silenceMs: 100, timeoutMs: 3000 });
   const [one, two] = cluster.nodes as [FakeNode, FakeNode];
   await waitForLeaderDiscovery(cluster);
@@ -140,7 +140,7 @@ test('a node that falls silent is left for one that answers; what only reads mov
   t.is(two.requests.length, 2);
 });
 
-test('a node that speaks again after a silence is asked again', async (t) => {
+test('the client uses an unresponsive node again once it replies', async (t) => {
   const { nodes, client } = await start(t, 1, { silenceMs: 50 });
   const [node] = nodes as [FakeNode];
   await client.put('a', 1);
@@ -153,13 +153,13 @@ test('a node that speaks again after a silence is asked again', async (t) => {
   t.like(await put, { rev: 2 });
 });
 
-test('a port where something else listens is dialled again until a node is there', async (t) => {
-  const stranger = new Publisher();
-  await stranger.bind('tcp://127.0.0.1:*');
-  const endpoint = stranger.lastEndpoint ?? '';
-  const turnedAway = new Promise((resolve) => {
-    stranger.events.on('handshake:error:protocol', resolve);
-    stranger.events.on('disconnect', resolve);
+test('the client redials a port with the wrong socket type until a node listens there', async (t) => {
+  const publisher = new Publisher();
+  await publisher.bind('tcp://127.0.0.1:*');
+  const endpoint = publisher.lastEndpoint ?? '';
+  const handshakeFailed = new Promise((resolve) => {
+    publisher.events.on('handshake:error:protocol', resolve);
+    publisher.events.on('disconnect', resolve);
   });
   const client = connect({ endpoints: [endpoint] });
   const node = new FakeNode(1, new FakeStore());
@@ -169,15 +169,15 @@ test('a port where something else listens is dialled again until a node is there
   });
 
   const put = client.put('a', 1);
-  await turnedAway;
-  stranger.close();
+  await handshakeFailed;
+  publisher.close();
   node.endpoint = endpoint;
   await node.open();
 
   t.like(await put, { rev: 1 });
 });
 
-test('a node that falls silent is noticed also by a client that may ask no more', async (t) => {
+test('a client at its pending limit still detects an unresponsive node', async (t) => {
   const key = 'a'.repeat(900);
   const limits = { pendingMax: 1, pendingBytesMax: 930 };
   const cluster = await start(t, 2, { silenceMs: 50, timeoutMs: 2000, ...limits });
@@ -187,15 +187,15 @@ test('a node that falls silent is noticed also by a client that may ask no more'
   t.like(await cluster.client.get(key), { found: false });
 });
 
-test('a node that is busy with large requests is not sent them again, nor all at once', async (t) => {
+test('large requests to a busy node are throttled and not resent', async (t) => {
   const cluster = await start(t, 2, { silenceMs: 100, session: true });
   await waitForLeaderDiscovery(cluster);
   const [one, two] = cluster.nodes as [FakeNode, FakeNode];
   const held: number[] = [];
-  const lookedAfter = new Promise<void>((resolve) => {
+  const polled = new Promise<void>((resolve) => {
     one.behaviour = ({ op, id }) => {
       if (op === 'put') held.push(id);
-      // it gets to no question before it is through with what came first
+      // The node does not answer status requests until it has handled the writes.
       else if (held.length === 4) resolve();
       else return undefined;
       return 'silent';
@@ -204,8 +204,8 @@ test('a node that is busy with large requests is not sent them again, nor all at
   const value = Buffer.alloc(1024 * 1024 - 100);
 
   const puts = Array.from({ length: 8 }, (_, i) => cluster.client.put(`k${i}`, value));
-  await lookedAfter;
-  await new Promise((resolve) => setTimeout(resolve, 300)); // longer than a silence may be
+  await polled;
+  await new Promise((resolve) => setTimeout(resolve, 300)); // Longer than silenceMs.
   t.is(held.length, 4);
   t.is(two.requests.length, 0);
   one.behaviour = () => undefined;

@@ -4,7 +4,7 @@ import { setTimeout } from 'node:timers/promises';
 import { Packr } from 'msgpackr';
 import { Router } from 'zeromq';
 
-/** A codec of its own, so that the client's is tested against another. */
+/** An independent codec, so that the client's codec is not tested against itself. */
 const packr = new Packr({ useRecords: false, int64AsType: 'number' });
 
 export type FakeRequest = { readonly id: number; readonly op: string } & {
@@ -13,14 +13,14 @@ export type FakeRequest = { readonly id: number; readonly op: string } & {
 export type FakeReply = { readonly [field: string]: unknown };
 
 /**
- * What a node does with a request: a reply, `undefined` to leave it to the store, `'silent'` to
- * say nothing, or `'die'` to go without a word.
+ * Decides how a fake node handles a request. It returns a reply, `undefined` to let the store
+ * execute the request, `'silent'` to send nothing, or `'die'` to close the socket.
  */
 export type Behaviour = (request: FakeRequest) => FakeReply | 'silent' | 'die' | undefined;
 
 type Cell = { value: unknown; rev: number; created: number; version: number };
 
-/** What all nodes of a fake cluster share: as if consensus were a matter of course. */
+/** The state that all nodes of a fake cluster share, in place of consensus. */
 export class FakeStore {
   readonly cells = new Map<string, Cell>();
   cluster = 'fake';
@@ -28,21 +28,21 @@ export class FakeStore {
   leader: number | null = 1;
   term = 1;
   rev = 0;
-  /** Whether its nodes say that they take several requests in a frame. */
+  /** Whether the nodes advertise multi-request frames. */
   supportsMultiRequest = false;
-  /** Of sessions, in ms. */
+  /** The session TTL in milliseconds. */
   ttl = 60_000;
 
-  /** First replies by session and seq. */
+  /** The first reply for each session and sequence number, for deduplication. */
   readonly #replies = new Map<string, FakeReply>();
   readonly sessions = new Set<number>();
-  /** Numbers of sessions are never given twice. */
+  /** Session IDs are never reused. */
   readonly #usedSessionIds = new Set<number>();
 
   execute(request: FakeRequest, node: number): FakeReply {
     const { session, seq, history } = request;
     if (history !== undefined && history !== this.history) {
-      return fakeErrorReply('OTHER_HISTORY', `not history ${history}`);
+      return fakeErrorReply('OTHER_HISTORY', `cluster ID mismatch: ${history}`);
     }
     if (typeof session !== 'number') return this.#execute(request, node);
     if (!this.sessions.has(session))
@@ -137,13 +137,13 @@ export class FakeStore {
   }
 }
 
-/** A node that speaks the client protocol and does what a test tells it. */
+/** A scriptable node that implements the client protocol. */
 export class FakeNode {
   readonly id: number;
   readonly store: FakeStore;
-  /** Everything asked of it but what clients ask on their own: `status`, and about sessions. */
+  /** The requests received, except the client's internal status and session requests. */
   readonly requests: FakeRequest[] = [];
-  /** How many frames each message had that held none of these. */
+  /** The number of frames in each message that contained no internal request. */
   readonly messages: number[] = [];
   behaviour: Behaviour = () => undefined;
   endpoint = '';
@@ -157,9 +157,9 @@ export class FakeNode {
   }
 
   /**
-   * Listens on the port it had before, or on a free one.
+   * Listens on the previous endpoint, or on a free port the first time.
    *
-   * @param options of its socket, such as those for keys.
+   * @param options Socket options, such as CURVE keys.
    */
   async open(options: Partial<Router> = {}): Promise<this> {
     const socket = Object.assign(new Router(), options);
@@ -177,7 +177,7 @@ export class FakeNode {
     this.#socket = null;
   }
 
-  /** Sends a reply, asked or not, to whoever asked last. */
+  /** Sends a reply, solicited or not, to the client that sent the last message. */
   send(reply: FakeReply): void {
     this.sendRaw(packr.pack(reply));
   }
@@ -186,7 +186,7 @@ export class FakeNode {
     if (this.#route !== null) void this.#socket?.send([this.#route, frame]);
   }
 
-  /** The next request for `op` that comes. */
+  /** Resolves with the next request for `op`. */
   async nextRequest(op: string): Promise<FakeRequest> {
     const [request] = await once(this.#events, op);
     return request;
@@ -197,7 +197,7 @@ export class FakeNode {
       if (route === undefined) continue;
       this.#route = route;
       const requests = decodeRequests(frames);
-      // a node of another test looks for a peer that once had this port
+      // A node from another test may dial a peer that once used this port.
       if (requests === null) continue;
       if (!requests.some(isInternal)) this.messages.push(frames.length);
       const replies: Buffer[] = [];
@@ -214,12 +214,12 @@ export class FakeNode {
   }
 }
 
-/** What clients ask on their own. */
+/** Whether the client sent the request on its own behalf. */
 function isInternal({ op }: FakeRequest): boolean {
   return op === 'status' || op.startsWith('session.');
 }
 
-/** An endpoint where nobody listens, at least not yet. */
+/** Returns a loopback endpoint where nothing is listening. */
 export async function unusedEndpoint(): Promise<string> {
   const server = createServer();
   await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -229,7 +229,7 @@ export async function unusedEndpoint(): Promise<string> {
   return `tcp://127.0.0.1:${typeof address === 'object' ? address?.port : ''}`;
 }
 
-/** A port is not free in the very moment its socket is closed. */
+/** Binds with retries, because a port is not free immediately after its socket closes. */
 async function bind(socket: Router, endpoint: string): Promise<void> {
   for (let attempts = 1; ; attempts++) {
     try {
@@ -241,26 +241,26 @@ async function bind(socket: Router, endpoint: string): Promise<void> {
   }
 }
 
-/** The requests, or null if this is not what clients send. */
+/** Decodes the requests in a message. Returns null if they are not client requests. */
 function decodeRequests(frames: readonly Buffer[]): FakeRequest[] | null {
   try {
     const requests = frames.flatMap((frame) => packr.unpackMultiple(frame) as FakeRequest[]);
     return requests.every(({ op }) => typeof op === 'string') ? requests : null;
   } catch {
-    return null; // it is not even one msgpack value
+    return null; // The frame is not msgpack.
   }
 }
 
 export function fakeErrorReply(
   code: string,
-  message = `told to say ${code}`,
+  message = `fake ${code} error`,
   leader?: object,
 ): FakeReply {
   const outcome = code === 'TIMEOUT' || code === 'LEADERSHIP_LOST' ? 'unknown' : 'rejected';
   return { ok: false, code, message, outcome, ...(leader === undefined ? {} : { leader }) };
 }
 
-/** `count` nodes over one store, numbered from 1. */
+/** Starts `count` nodes that share one store, with IDs from 1. */
 export async function fakeCluster(count: number): Promise<FakeNode[]> {
   const store = new FakeStore();
   const nodes: FakeNode[] = [];

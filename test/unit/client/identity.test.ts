@@ -3,7 +3,7 @@ import { connect } from '../../../lib/client/client.ts';
 import { expectError, start, waitForLeaderDiscovery } from './client-fixture.ts';
 import { FakeNode, type FakeRequest, FakeStore } from './fake-node.ts';
 
-/** Nodes of another cluster, or history, that listen where these did. */
+/** Replaces the nodes with nodes of another cluster at the same endpoints. */
 async function replace(
   nodes: readonly FakeNode[],
   cluster: { readonly name?: string; readonly history?: number },
@@ -11,7 +11,7 @@ async function replace(
   const store = new FakeStore();
   store.cluster = cluster.name ?? 'fake';
   store.history = cluster.history;
-  store.term = 99; // it has had more leaders than ours
+  store.term = 99; // The higher term must not make the client prefer these nodes.
   return Promise.all(
     nodes.map((node) => {
       const other = new FakeNode(node.id, store);
@@ -30,24 +30,25 @@ const address = test.macro({
     one.store.leader = 2;
     await waitForLeaderDiscovery({ nodes, client }, two);
 
-    const [stranger] = (await replace([one], cluster)) as [FakeNode];
-    t.teardown(() => stranger.close());
-    await stranger.nextRequest('status');
+    const [foreign] = (await replace([one], cluster)) as [FakeNode];
+    t.teardown(() => foreign.close());
+    await foreign.nextRequest('status');
     await Promise.all(Array.from({ length: 20 }, (_, i) => client.put(`k${i}`, i)));
     two.close();
     const { found } = await client.get('k1');
 
     t.true(found);
-    t.deepEqual(stranger.requests, []);
+    t.deepEqual(foreign.requests, []);
   },
-  title: (whose) => `an address that was given to ${whose} is asked nothing, also when others go`,
+  title: (whose) =>
+    `the client sends no requests to an address taken over by ${whose}, even during failover`,
 });
 
-test('another cluster', address, { name: 'another' });
-test('another history of the cluster', address, { history: 6 });
-test('a cluster without a history', address, {});
+test('a cluster with another name', address, { name: 'another' });
+test('a cluster with another ID', address, { history: 6 });
+test('a cluster without an ID', address, {});
 
-test('when all nodes are of another history, requests and watches fail at once and say so', async (t) => {
+test('requests and watches fail early with OTHER_HISTORY when all nodes have another cluster ID', async (t) => {
   const { nodes, client } = await start(t, 3, { timeoutMs: 60_000, session: true });
   for (const { store } of nodes) store.history = 5;
   await client.put('a', 1);
@@ -61,17 +62,17 @@ test('when all nodes are of another history, requests and watches fail at once a
   t.like(await expectError(t, watch.next()), expected);
   const error = await expectError(t, client.put('b', 1));
   t.like(error, expected);
-  t.regex(error?.message ?? '', /belongs to .*history 5, and at .*history 6.*connect anew/);
+  t.regex(error?.message ?? '', /expects .*with ID 5, but found .*with ID 6 at .*connect again/);
   t.deepEqual(
     others.flatMap(({ requests }) => requests),
     [],
   );
-  const anew = connect({ endpoints: others.map(({ endpoint }) => endpoint) });
-  t.teardown(() => anew.close());
-  t.like(await anew.put('b', 1), { rev: 1 });
+  const newClient = connect({ endpoints: others.map(({ endpoint }) => endpoint) });
+  t.teardown(() => newClient.close());
+  t.like(await newClient.put('b', 1), { rev: 1 });
 });
 
-test('a client may be told of which history it has something', async (t) => {
+test('the history option rejects a cluster with a different ID', async (t) => {
   const { nodes } = await start(t, 1);
   const [node] = nodes as [FakeNode];
   node.store.history = 6;
@@ -80,7 +81,7 @@ test('a client may be told of which history it has something', async (t) => {
   t.is((await expectError(t, client.get('a')))?.code, 'OTHER_HISTORY');
 });
 
-test('a node that has yet to learn its history is asked once it has', async (t) => {
+test('a node receives no requests until it has learned the cluster ID', async (t) => {
   const { nodes, client } = await start(t, 1);
   const [node] = nodes as [FakeNode];
   node.store.history = 5;
@@ -97,7 +98,7 @@ test('a node that has yet to learn its history is asked once it has', async (t) 
   t.like(await put, { rev: 1 });
 });
 
-test('a cluster that gets its history while a client is there is known by it from then on', async (t) => {
+test('a client adopts a cluster ID that is committed after it connected', async (t) => {
   const { nodes, client } = await start(t, 1, { silenceMs: 20 });
   const [node] = nodes as [FakeNode];
   await client.get('a');
@@ -110,13 +111,13 @@ test('a cluster that gets its history while a client is there is known by it fro
   t.is((await expectError(t, client.get('a')))?.code, 'OTHER_HISTORY');
 });
 
-test('requests name the history if they would mean something else in another one', async (t) => {
+test('requests carry the cluster ID only if they would mean something else in another cluster', async (t) => {
   const { nodes } = await start(t, 1);
   const [node] = nodes as [FakeNode];
   node.store.history = 5;
-  const asked: FakeRequest[] = [];
+  const received: FakeRequest[] = [];
   node.behaviour = (request) => {
-    asked.push(request);
+    received.push(request);
     return undefined;
   };
   const endpoints = [node.endpoint];
@@ -129,7 +130,9 @@ test('requests name the history if they would mean something else in another one
     await client.changes(0);
   }
 
-  const named = asked.filter(({ op }) => op !== 'status').map(({ op, history }) => [op, history]);
+  const named = received
+    .filter(({ op }) => op !== 'status')
+    .map(({ op, history }) => [op, history]);
   t.deepEqual(named, [
     ['get', undefined],
     ['get', 5],
@@ -143,26 +146,27 @@ test('requests name the history if they would mean something else in another one
   ]);
 });
 
-test('a client that nobody uses asks nothing', async (t) => {
+test('an idle client stops polling', async (t) => {
   const { nodes, client } = await start(t, 3, { silenceMs: 10 });
   for (const { store } of nodes) store.history = 5;
   await client.get('a');
-  let asked = 0;
+  let received = 0;
   for (const node of nodes) {
     node.behaviour = () => {
-      asked += 1;
+      received += 1;
       return undefined;
     };
   }
-  await new Promise((resolve) => setTimeout(resolve, 300)); // that nothing comes cannot be awaited
-  t.true(asked <= 6, `asked ${asked} times`);
+  // The absence of requests can only be checked by waiting.
+  await new Promise((resolve) => setTimeout(resolve, 300));
+  t.true(received <= 6, `the client sent ${received} requests`);
 });
 
-test('a write that names a history itself is refused in another one, also if it waits for a session', async (t) => {
+test('a write with an explicit cluster ID keeps it while waiting for a session', async (t) => {
   const { nodes, client } = await start(t, 1, { session: true });
   const [node] = nodes as [FakeNode];
   node.store.history = 5;
-  await client.get('a'); // the connection may take longer than the write is given
+  await client.get('a'); // Connect before the timeout starts.
   const write = { key: 'a', value: 1, history: 4 };
   const error = await expectError(t, client.request('put', write, { timeoutMs: 500 }));
   t.like(error, { code: 'OTHER_HISTORY', outcome: 'rejected' });

@@ -1,6 +1,6 @@
 /**
- * A process with a fake node, whose address passes to one of another history 60 ms after it was told so: while
- * whoever told it may stand still.
+ * A child process with a fake node. 60 ms after the parent's message, a node with another cluster
+ * ID takes over the endpoint, while the parent's event loop is blocked.
  */
 import { setTimeout } from 'node:timers/promises';
 import { FakeNode, FakeStore } from './fake-node.ts';
@@ -18,7 +18,7 @@ async function pass(node: FakeNode): Promise<void> {
   await setTimeout(60);
   node.close();
   const other = await open(6, node.endpoint);
-  await other.nextRequest('status'); // so it is connected to
+  await other.nextRequest('status'); // The client has connected.
   process.once('message', () => process.send?.(other.requests.map(({ op }) => op)));
   process.send?.('passed');
 }

@@ -6,7 +6,7 @@ import test from 'ava';
 import { connect } from '../../../lib/client/client.ts';
 import { start } from './client-fixture.ts';
 
-test('a program that stood still asks nothing of who has its node’s address since', async (t) => {
+test('a client that was blocked sends no requests to a cluster that took over the endpoint meanwhile', async (t) => {
   const child = fork(new URL('./moving-node.js', import.meta.url));
   const [endpoint] = await once(child, 'message');
   const client = connect({ endpoints: [endpoint], session: false });
@@ -18,10 +18,10 @@ test('a program that stood still asks nothing of who has its node’s address si
 
   const passed = new Promise<void>((resolve) => {
     child.once('message', () => {
-      // whoever is told something by a socket, and then works for long
+      // Block the event loop inside an I/O callback.
       const end = performance.now() + 400;
       while (performance.now() < end);
-      client.get('a').catch(() => {}); // it may find nobody
+      client.get('a').catch(() => {}); // This request is expected to fail.
       child.once('message', () => resolve());
     });
   });
@@ -29,11 +29,11 @@ test('a program that stood still asks nothing of who has its node’s address si
   await passed;
   await t.throwsAsync(client.put('b', 1), { message: /OTHER_HISTORY/ });
 
-  child.send('tell');
+  child.send('report');
   t.deepEqual(await once(child, 'message'), [[], undefined]);
 });
 
-test('a thread that has closed its client may end', async (t) => {
+test('a worker thread can exit after closing its client', async (t) => {
   const { nodes } = await start(t, 1);
   const worker = new Worker(new URL('./closing-worker.js', import.meta.url), {
     workerData: nodes[0]?.endpoint,
@@ -41,7 +41,7 @@ test('a thread that has closed its client may end', async (t) => {
   t.deepEqual(await once(worker, 'exit'), [0]);
 });
 
-test('a program that is busy all the time is answered', async (t) => {
+test('a request completes while the event loop is constantly busy', async (t) => {
   const { client } = await start(t, 1, { timeoutMs: 60_000 });
   let isBusy = true;
   const work = (): void => {
@@ -54,6 +54,6 @@ test('a program that is busy all the time is answered', async (t) => {
   isBusy = false;
 });
 
-test('a program in CommonJS is given the same by require', (t) => {
+test('require returns the same module as import', (t) => {
   t.is(createRequire(import.meta.url)('raftmq').connect, connect);
 });

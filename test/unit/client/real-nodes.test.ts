@@ -5,13 +5,13 @@ import { fileContext } from '../../support/file-context.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { expectError } from './client-fixture.ts';
 
-/** For all tests; each has keys of its own. */
+/** One cluster for all tests. Each test uses its own keys. */
 const three = startInProcessCluster(fileContext(), 3);
-/** Far longer than a busy machine takes for the requests in between. */
+/** Much longer than the intervening requests take, even on a busy host. */
 const TTL_MS = 1500;
 const DONE = { done: true, value: undefined };
 
-/** The next `count` items. */
+/** Reads the next `count` items from a watch. */
 async function next<T extends WatchItem>(watch: Watch<T>, count: number): Promise<T[]> {
   const items: T[] = [];
   while (items.length < count) {
@@ -22,7 +22,7 @@ async function next<T extends WatchItem>(watch: Watch<T>, count: number): Promis
   return items;
 }
 
-/** Writes `count` values under `prefix`, all at once. @returns the changes in the order of their revs. */
+/** Writes `count` keys under `prefix` concurrently, and returns the changes in revision order. */
 async function write(client: Client, prefix: string, count: number): Promise<Change[]> {
   const keys = Array.from({ length: count }, (_, i) => `${prefix}${i}`);
   const written = await Promise.all(
@@ -31,7 +31,7 @@ async function write(client: Client, prefix: string, count: number): Promise<Cha
   return written.sort((a, b) => a.rev - b.rev);
 }
 
-test.serial('changes come as they happen, with their revs, and a deletion is one', async (t) => {
+test.serial('a watch delivers puts and deletes with their revisions', async (t) => {
   const client = (await three).client();
   const [all, one] = [client.watch({ prefix: 'orders/' }), client.watch({ key: 'orders/1' })];
   await Promise.all([all.ready, one.ready]);
@@ -47,7 +47,7 @@ test.serial('changes come as they happen, with their revs, and a deletion is one
 });
 
 test.serial(
-  'several watches, of the same and of other keys, each have all of theirs',
+  'watches with equal and overlapping prefixes each receive all of their changes',
   async (t) => {
     const client = (await three).client();
     const { rev: since } = await client.put('begin', 0);
@@ -62,7 +62,7 @@ test.serial(
   },
 );
 
-test.serial('RxJS takes a watch as an Observable, which goes on where it was', async (t) => {
+test.serial('a watch works as an RxJS Observable and can resume from its rev', async (t) => {
   const client = (await three).client();
   const written = await write(client, 'rx', 6);
   let since = (written[0]?.rev ?? 0) - 1;
@@ -85,7 +85,7 @@ test.serial('RxJS takes a watch as an Observable, which goes on where it was', a
   );
 });
 
-test.serial('whatever ends a watch, nothing more comes of it', async (t) => {
+test.serial('a watch ends on abort, loop exit, unsubscribe and client close', async (t) => {
   const client = (await three).client();
   const controller = new AbortController();
   const aborted = client.watch({ signal: controller.signal });
@@ -118,7 +118,7 @@ test.serial('whatever ends a watch, nothing more comes of it', async (t) => {
 });
 
 test.serial(
-  'the keys of a lease go when nobody keeps it, not before its ttl, as ordinary changes',
+  'the keys of a lease expire no earlier than its TTL, and watches see the deletions',
   async (t) => {
     const client = (await three).client();
     const revoked = await client.grantLease(60_000);
@@ -132,30 +132,27 @@ test.serial(
     t.is(ttl, TTL_MS);
     await client.put('here/a', 1, { lease });
     await client.put('here/b', 2);
-    const keptFromMs = performance.now();
+    const renewedAtMs = performance.now();
     await client.renewLease(lease);
     const [a, b, gone] = await next(watch, 3);
-    t.true(performance.now() - keptFromMs >= TTL_MS);
+    t.true(performance.now() - renewedAtMs >= TTL_MS);
     t.like(a, { key: 'here/a', value: 1 });
     t.like(b, { key: 'here/b', value: 2 });
     t.like(gone, { key: 'here/a', deleted: true });
-    for (const ask of [() => client.renewLease(lease), () => client.put('here/a', 1, { lease })]) {
-      t.like(await expectError(t, ask()), { code: 'LEASE_EXPIRED', outcome: 'rejected' });
+    for (const send of [() => client.renewLease(lease), () => client.put('here/a', 1, { lease })]) {
+      t.like(await expectError(t, send()), { code: 'LEASE_EXPIRED', outcome: 'rejected' });
     }
   },
 );
 
-test.serial(
-  'a session outlives the leader, and a write that is sent to the next one is done once',
-  async (t) => {
-    const cluster = await three;
-    const client = cluster.client({ session: false });
-    const { session } = await client.request('session.open');
-    const asked = { key: 'n', expect: { absent: true }, value: 1, session, seq: 1 };
-    const first = await client.request('cas', asked);
-    const { leader } = await client.status();
-    await cluster.stop(leader ?? 0);
-    t.deepEqual(await client.request('cas', asked), first);
-    t.like(await client.get('n'), { value: 1, version: 1 });
-  },
-);
+test.serial('a session survives a leader change and deduplicates a resent write', async (t) => {
+  const cluster = await three;
+  const client = cluster.client({ session: false });
+  const { session } = await client.request('session.open');
+  const args = { key: 'n', expect: { absent: true }, value: 1, session, seq: 1 };
+  const first = await client.request('cas', args);
+  const { leader } = await client.status();
+  await cluster.stop(leader ?? 0);
+  t.deepEqual(await client.request('cas', args), first);
+  t.like(await client.get('n'), { value: 1, version: 1 });
+});

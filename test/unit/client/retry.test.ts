@@ -2,28 +2,28 @@ import test from 'ava';
 import { expectError, start } from './client-fixture.ts';
 import { type FakeNode, type FakeReply, fakeErrorReply } from './fake-node.ts';
 
-const repeats = test.macro({
+const retries = test.macro({
   async exec(t, code: string) {
     const { nodes, client } = await start(t, 3);
-    let refused = 0;
+    let rejections = 0;
     for (const node of nodes) {
       node.behaviour = ({ op }) =>
-        op === 'put' && refused++ < 4 ? fakeErrorReply(code) : undefined;
+        op === 'put' && rejections++ < 4 ? fakeErrorReply(code) : undefined;
     }
 
     t.like(await client.put('a', 1), { rev: 1 });
 
     t.is(nodes.flatMap(({ requests }) => requests).length, 5);
   },
-  title: (_, code) => `a write refused with ${code} is asked again until it is taken`,
+  title: (_, code) => `a write rejected with ${code} is retried until it succeeds`,
 });
 
-test(repeats, 'NOT_LEADER');
-test(repeats, 'NO_LEADER');
-test(repeats, 'BUSY');
-test(repeats, 'NOT_READY');
-test(repeats, 'SHUTTING_DOWN');
-test(repeats, 'TRANSFERRING');
+test(retries, 'NOT_LEADER');
+test(retries, 'NO_LEADER');
+test(retries, 'BUSY');
+test(retries, 'NOT_READY');
+test(retries, 'SHUTTING_DOWN');
+test(retries, 'TRANSFERRING');
 
 const fails = test.macro({
   async exec(t, reply: FakeReply) {
@@ -36,7 +36,7 @@ const fails = test.macro({
     t.is(nodes.flatMap(({ requests }) => requests).length, 1);
   },
   title: (_, { code, outcome }: FakeReply) =>
-    `a write refused with ${code} (${outcome}) is asked once only`,
+    `a write that fails with ${code} (${outcome}) is not retried`,
 });
 
 test(fails, { ...fakeErrorReply('BUSY'), limit: 'client.leases' });
@@ -48,7 +48,7 @@ test(fails, fakeErrorReply('LEADERSHIP_LOST'));
 test(fails, { ...fakeErrorReply('NO_LEADER'), outcome: 'unknown' });
 test(fails, { ...fakeErrorReply('A_CODE_OF_TOMORROW'), outcome: 'unknown' });
 
-test('a read whose outcome is unknown is asked again: it has no effect', async (t) => {
+test('a read with an unknown outcome is retried', async (t) => {
   const { nodes, client } = await start(t, 2);
   let lost = 0;
   for (const node of nodes) {
@@ -59,7 +59,7 @@ test('a read whose outcome is unknown is asked again: it has no effect', async (
   t.like(await client.get('a'), { found: false });
 });
 
-test('all members of a refusal are at hand', async (t) => {
+test('RaftmqError exposes all fields of the error reply', async (t) => {
   const { nodes, client } = await start(t, 1);
   const [node] = nodes as [FakeNode];
   const gone = { ...fakeErrorReply('COMPACTED', 'history is gone'), oldest: 17 };
@@ -71,7 +71,7 @@ test('all members of a refusal are at hand', async (t) => {
   t.like(error?.reply, { ok: false, oldest: 17, message: 'history is gone' });
 });
 
-test('a message names the operation once, also where the node has named it', async (t) => {
+test('an error message does not repeat the operation name', async (t) => {
   const { nodes, client } = await start(t, 1);
   const [node] = nodes as [FakeNode];
   const wrong = fakeErrorReply('BAD_REQUEST', 'cas: expect is missing');
@@ -80,9 +80,9 @@ test('a message names the operation once, also where the node has named it', asy
   t.is(error?.message, 'cas: expect is missing (BAD_REQUEST, rejected)');
 });
 
-test('a request that is refused until its deadline fails with the last refusal', async (t) => {
+test('a request that is rejected until its deadline fails with the last error', async (t) => {
   const { nodes, client } = await start(t, 3);
-  await client.get('a'); // connected before the clock runs
+  await client.get('a'); // Connect before the timeout starts.
   for (const node of nodes) {
     node.behaviour = ({ op }) =>
       op === 'put' ? fakeErrorReply('NO_LEADER', 'electing') : undefined;
@@ -91,11 +91,11 @@ test('a request that is refused until its deadline fails with the last refusal',
   const error = await expectError(t, client.put('a', 1, { timeoutMs: 1500 }));
 
   t.like(error, { code: 'NO_LEADER', outcome: 'rejected' });
-  t.regex(error?.message ?? '', /electing \(asked \d+ times in 1500 ms\)/);
+  t.regex(error?.message ?? '', /electing \(attempts: \d+ in 1500 ms\)/);
 });
 
 for (const code of ['NOT_READY', 'TRANSFERRING']) {
-  test(`a transfer refused with ${code} is not asked again: its caller decides`, async (t) => {
+  test(`a transfer rejected with ${code} is not retried`, async (t) => {
     const { nodes, client } = await start(t, 3);
     for (const node of nodes) {
       node.behaviour = ({ op }) => (op === 'transfer' ? fakeErrorReply(code) : undefined);

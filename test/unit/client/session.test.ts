@@ -7,8 +7,8 @@ import {
 } from './client-fixture.ts';
 import { type FakeNode, type FakeReply, fakeErrorReply } from './fake-node.ts';
 
-/** A client with sessions, which knows that the first of three nodes leads. */
-async function begin(
+/** Starts a client with sessions enabled, and waits until it knows that node 1 is the leader. */
+async function startWithSession(
   t: Parameters<typeof start>[0],
   count = 3,
   silenceMs = 5000,
@@ -18,29 +18,30 @@ async function begin(
   return cluster;
 }
 
-/** Places of the writes that all nodes were asked for. */
-function places(nodes: readonly FakeNode[]): readonly string[] {
+/** Returns `session/seq` for every put that the nodes received. */
+function sessionSeqs(nodes: readonly FakeNode[]): readonly string[] {
   return nodes
     .flatMap(({ requests }) => requests)
     .filter(({ op }) => op === 'put')
     .map(({ session, seq }) => `${session}/${seq}`);
 }
 
-test('writes are numbered in a session that is opened with the first; reads are not', async (t) => {
-  const { nodes, client } = await begin(t);
+test('the first write opens a session, and only writes get sequence numbers', async (t) => {
+  const { nodes, client } = await startWithSession(t);
 
   await Promise.all([client.put('a', 1), client.put('b', 1), client.get('a')]);
   await Promise.all([client.put('c', 1), client.put('d', 1)]);
 
-  t.deepEqual(places(nodes), ['1000/1', '1000/2', '1000/3', '1000/4']);
-  const asked = nodes.flatMap(({ requests }) => requests);
-  t.is(asked.find(({ op }) => op === 'get')?.['session'], undefined);
-  t.is(asked.find(({ seq }) => seq === 3)?.['acked'], 2);
-  t.is(asked.find(({ seq }) => seq === 4)?.['acked'], undefined); // nothing new to say
+  t.deepEqual(sessionSeqs(nodes), ['1000/1', '1000/2', '1000/3', '1000/4']);
+  const received = nodes.flatMap(({ requests }) => requests);
+  t.is(received.find(({ op }) => op === 'get')?.['session'], undefined);
+  t.is(received.find(({ seq }) => seq === 3)?.['acked'], 2);
+  // `acked` is sent only when it changes.
+  t.is(received.find(({ seq }) => seq === 4)?.['acked'], undefined);
 });
 
-test('a write that was carried out before its connection broke is asked again, and done once', async (t) => {
-  const { nodes, client } = await begin(t);
+test('a write that was applied before its connection broke is resent and applied once', async (t) => {
+  const { nodes, client } = await startWithSession(t);
   const [one] = nodes as [FakeNode];
   one.behaviour = (request) => {
     if (request.op !== 'put') return undefined;
@@ -51,16 +52,16 @@ test('a write that was carried out before its connection broke is asked again, a
   t.like(await client.put('a', 1), { rev: 1 });
 
   t.is(one.store.rev, 1);
-  t.deepEqual(places(nodes), ['1000/1', '1000/1']);
+  t.deepEqual(sessionSeqs(nodes), ['1000/1', '1000/1']);
 });
 
 for (const code of ['LEADERSHIP_LOST', 'TIMEOUT']) {
-  test(`a write that is told ${code} is asked again, and done once`, async (t) => {
-    const { nodes, client } = await begin(t);
-    let refused = 0;
+  test(`a write that fails with ${code} is resent and applied once`, async (t) => {
+    const { nodes, client } = await startWithSession(t);
+    let rejections = 0;
     for (const node of nodes) {
       node.behaviour = (request) => {
-        if (request.op !== 'put' || refused++ > 2) return undefined;
+        if (request.op !== 'put' || rejections++ > 2) return undefined;
         node.store.execute(request, node.id);
         return fakeErrorReply(code);
       };
@@ -68,13 +69,13 @@ for (const code of ['LEADERSHIP_LOST', 'TIMEOUT']) {
 
     t.like(await client.put('a', 1), { rev: 1 });
 
-    t.deepEqual(new Set(places(nodes)), new Set(['1000/1']));
+    t.deepEqual(new Set(sessionSeqs(nodes)), new Set(['1000/1']));
     t.is(nodes[0]?.store.rev, 1);
   });
 }
 
-test('a write that a silent node was sent is asked of another one', async (t) => {
-  const { nodes, client } = await begin(t, 3, 100);
+test('a write to an unresponsive node is resent to another node', async (t) => {
+  const { nodes, client } = await startWithSession(t, 3, 100);
   const [one] = nodes as [FakeNode];
   await client.put('a', 1);
   one.behaviour = () => 'silent';
@@ -82,38 +83,38 @@ test('a write that a silent node was sent is asked of another one', async (t) =>
   t.like(await client.put('b', 1), { rev: 2 });
 });
 
-test('a write of unknown outcome is unknown at its deadline, whatever its last copy was told', async (t) => {
-  const { nodes, client } = await begin(t);
-  await client.put('first', 1); // in a session before the clock runs
-  let asked = 0;
+test('a write in doubt times out as unknown even if its last attempt was rejected', async (t) => {
+  const { nodes, client } = await startWithSession(t);
+  await client.put('first', 1); // Open the session before the timeout starts.
+  let attempts = 0;
   for (const node of nodes) {
     node.behaviour = ({ op }) => {
       if (op !== 'put') return undefined;
-      return fakeErrorReply(asked++ === 0 ? 'LEADERSHIP_LOST' : 'NO_LEADER', 'electing');
+      return fakeErrorReply(attempts++ === 0 ? 'LEADERSHIP_LOST' : 'NO_LEADER', 'electing');
     };
   }
 
   const error = await expectError(t, client.put('a', 1, { timeoutMs: 1500 }));
 
   t.like(error, { code: 'TIMEOUT', outcome: 'unknown' });
-  t.regex(error?.message ?? '', /at last: electing/);
+  t.regex(error?.message ?? '', /last error: electing/);
 });
 
-test('a write of unknown outcome that is refused for good is still unknown', async (t) => {
-  const { nodes, client } = await begin(t);
-  let asked = 0;
+test('a write in doubt stays unknown after a permanent error', async (t) => {
+  const { nodes, client } = await startWithSession(t);
+  let attempts = 0;
   for (const node of nodes) {
     node.behaviour = ({ op }) => {
       if (op !== 'put') return undefined;
-      return fakeErrorReply(asked++ === 0 ? 'LEADERSHIP_LOST' : 'TOO_LARGE');
+      return fakeErrorReply(attempts++ === 0 ? 'LEADERSHIP_LOST' : 'TOO_LARGE');
     };
   }
 
   t.like(await expectError(t, client.put('a', 1)), { code: 'TOO_LARGE', outcome: 'unknown' });
 });
 
-test('in a session that was forgotten, what certainly had no effect goes into another', async (t) => {
-  const { nodes, client } = await begin(t, 1);
+test('a write that had no effect moves to a new session when its session has expired', async (t) => {
+  const { nodes, client } = await startWithSession(t, 1);
   const [one] = nodes as [FakeNode];
   await client.put('a', 1);
   one.store.sessions.clear();
@@ -121,16 +122,16 @@ test('in a session that was forgotten, what certainly had no effect goes into an
 
   t.like(await client.put('b', 1), { rev: 2 });
 
-  t.deepEqual(places(nodes), ['1000/1', '1000/2', '2000/1']);
+  t.deepEqual(sessionSeqs(nodes), ['1000/1', '1000/2', '2000/1']);
 });
 
-test('in a session that was forgotten, what may have had its effect is unknown', async (t) => {
-  const { nodes, client } = await begin(t, 1);
+test('a write in doubt fails as unknown when its session has expired', async (t) => {
+  const { nodes, client } = await startWithSession(t, 1);
   const [one] = nodes as [FakeNode];
   await client.put('a', 1);
-  let asked = 0;
+  let attempts = 0;
   one.behaviour = (request) => {
-    if (request.op !== 'put' || asked++ > 0) return undefined;
+    if (request.op !== 'put' || attempts++ > 0) return undefined;
     one.store.execute(request, 1);
     one.store.sessions.clear();
     return fakeErrorReply('LEADERSHIP_LOST');
@@ -142,7 +143,7 @@ test('in a session that was forgotten, what may have had its effect is unknown',
   t.is(one.store.rev, 2);
 });
 
-test('a session is kept while a write waits, given up when there is none, and opened anew', async (t) => {
+test('a session is renewed while a write is pending, closed when idle, and reopened on demand', async (t) => {
   const { nodes, client } = await start(t, 1, { session: true });
   const [one] = nodes as [FakeNode];
   one.store.ttl = 30;
@@ -161,7 +162,7 @@ test('a session is kept while a write waits, given up when there is none, and op
   t.is(one.store.rev, 1);
 });
 
-test('a session is closed with its client', async (t) => {
+test('closing the client closes its session', async (t) => {
   const { nodes, client } = await start(t, 1, { session: true });
   await client.put('a', 1);
   t.is(nodes[0]?.store.sessions.size, 1);
@@ -169,18 +170,18 @@ test('a session is closed with its client', async (t) => {
   t.is(nodes[0]?.store.sessions.size, 0);
 });
 
-test('with a cluster that knows no sessions, writes go without', async (t) => {
-  const { nodes, client } = await begin(t, 1);
+test('writes are sent without a session if the cluster does not support sessions', async (t) => {
+  const { nodes, client } = await startWithSession(t, 1);
   const [one] = nodes as [FakeNode];
   one.behaviour = ({ op }) => (op === 'session.open' ? fakeErrorReply('UNKNOWN_OP') : undefined);
 
   await client.put('a', 1);
 
-  t.deepEqual(places(nodes), ['undefined/undefined']);
+  t.deepEqual(sessionSeqs(nodes), ['undefined/undefined']);
 });
 
-test('a write that gets no session in time is rejected, and says why', async (t) => {
-  const { nodes, client } = await begin(t, 1);
+test('a write is rejected if no session can be opened before its deadline', async (t) => {
+  const { nodes, client } = await startWithSession(t, 1);
   const [one] = nodes as [FakeNode];
   const full: FakeReply = fakeErrorReply('BUSY', 'enough sessions are open');
   one.behaviour = ({ op }) => (op === 'session.open' ? full : undefined);
@@ -191,8 +192,8 @@ test('a write that gets no session in time is rejected, and says why', async (t)
   t.is(one.requests.length, 0);
 });
 
-test('no write is sent that is 1024 ahead of an unanswered one', async (t) => {
-  const { nodes, client } = await begin(t, 1);
+test('a write is held back while it is 1024 ahead of an unanswered one', async (t) => {
+  const { nodes, client } = await startWithSession(t, 1);
   const [one] = nodes as [FakeNode];
   await client.put('first', 0);
   const held: number[] = [];
@@ -213,17 +214,17 @@ test('no write is sent that is 1024 ahead of an unanswered one', async (t) => {
   t.is(one.store.rev, 1101);
 });
 
-test('a raw request that brings its own place keeps it', async (t) => {
-  const { nodes, client } = await begin(t, 1);
+test('a raw request keeps its own session and sequence number', async (t) => {
+  const { nodes, client } = await startWithSession(t, 1);
   nodes[0]?.store.sessions.add(77);
 
   await client.request('put', { key: 'a', value: 1, session: 77, seq: 5 });
 
-  t.deepEqual(places(nodes), ['77/5']);
+  t.deepEqual(sessionSeqs(nodes), ['77/5']);
 });
 
-test('a write that waits for a session writes what its value was when it was asked for', async (t) => {
-  const { nodes, client } = await begin(t);
+test('a write that waits for a session sends the value as it was at submission', async (t) => {
+  const { nodes, client } = await startWithSession(t);
   const value = { count: 1 };
   const written = client.put('a', value);
   value.count = 2;

@@ -4,8 +4,8 @@ import type { Change, WatchItem } from '../../../../lib/client/client.ts';
 import { watchScenario } from './scenario.ts';
 import { ScenarioRunner, type ScenarioStep } from './scenario-runner.ts';
 
-/** What a reader has who began with nothing and did what the items say. */
-function mirrorOf(items: readonly WatchItem[]): Map<string, number> {
+/** Applies the items to an empty map, and returns the revision of each key. */
+function applyItems(items: readonly WatchItem[]): Map<string, number> {
   const mirror = new Map<string, number>();
   for (const item of items) {
     if ('reread' in item) {
@@ -16,64 +16,64 @@ function mirrorOf(items: readonly WatchItem[]): Map<string, number> {
   return mirror;
 }
 
-function inOrder(t: ExecutionContext, items: readonly WatchItem[]): void {
+function assertOrdered(t: ExecutionContext, items: readonly WatchItem[]): void {
   let last = 0;
   let rereads: number | null = null;
   for (const item of items) {
     if ('reread' in item) {
       rereads = item.reread === 'begin' ? item.rev : null;
-      t.true(item.rev >= last, 'never back');
+      t.true(item.rev >= last, 'revisions must not decrease');
       last = item.rev;
     } else if (rereads !== null) t.true(item.rev <= rereads);
     else {
-      t.true(item.rev > last, 'each change once, in order');
+      t.true(item.rev > last, 'each change must arrive once and in order');
       last = item.rev;
     }
   }
 }
 
-test('whatever is dropped, doubled, late or out of order: every change once, in order', (t) => {
+test('a watch delivers each change once and in order despite lost, duplicated and reordered events', (t) => {
   let gaps = 0;
   fc.assert(
     fc.property(watchScenario, fc.nat(3), ({ steps, prefix, bufferBytes }, since) => {
-      const player = new ScenarioRunner(prefix, since, bufferBytes, false);
-      for (const it of steps) if (it.do !== 'compact') player.run(it as ScenarioStep);
+      const runner = new ScenarioRunner(prefix, since, bufferBytes, false);
+      for (const it of steps) if (it.do !== 'compact') runner.run(it as ScenarioStep);
       gaps += steps.some((it) => it.do === 'drop') ? 1 : 0;
-      player.settle();
-      t.deepEqual(player.consumed, [...player.cluster.changes(prefix, since)]);
+      runner.settle();
+      t.deepEqual(runner.consumed, [...runner.cluster.changes(prefix, since)]);
     }),
     { numRuns: 2000 },
   );
   t.true(gaps > 100);
 });
 
-test('from now on means from a rev between the call and its answer', (t) => {
+test('a watch without since starts at the revision of its first reply', (t) => {
   fc.assert(
     fc.property(watchScenario, ({ steps, prefix, bufferBytes }) => {
-      const player = new ScenarioRunner(prefix, null, bufferBytes, false);
-      player.cluster.write('a');
-      player.run({ do: 'answer', node: 0, limit: 1 });
-      for (const it of steps) if (it.do !== 'compact') player.run(it as ScenarioStep);
-      player.settle();
-      t.deepEqual(player.consumed, [...player.cluster.changes(prefix, 1)]);
+      const runner = new ScenarioRunner(prefix, null, bufferBytes, false);
+      runner.cluster.write('a');
+      runner.run({ do: 'reply', node: 0, limit: 1 });
+      for (const it of steps) if (it.do !== 'compact') runner.run(it as ScenarioStep);
+      runner.settle();
+      t.deepEqual(runner.consumed, [...runner.cluster.changes(prefix, 1)]);
     }),
     { numRuns: 500 },
   );
 });
 
-test('what was compacted ends a watch, after what came before it; nothing is skipped', (t) => {
+test('compaction ends a watch after the earlier changes, without skipping any', (t) => {
   let lost = 0;
   fc.assert(
     fc.property(watchScenario, ({ steps, prefix, bufferBytes }) => {
-      const player = new ScenarioRunner(prefix, 0, bufferBytes, false);
-      for (const it of steps) player.run(it as ScenarioStep);
-      player.settle();
-      const all = player.cluster.changes(prefix, 0);
-      t.deepEqual(player.consumed, all.slice(0, player.consumed.length));
-      if (player.lostAt === null) t.is(player.consumed.length, all.length);
+      const runner = new ScenarioRunner(prefix, 0, bufferBytes, false);
+      for (const it of steps) runner.run(it as ScenarioStep);
+      runner.settle();
+      const all = runner.cluster.changes(prefix, 0);
+      t.deepEqual(runner.consumed, all.slice(0, runner.consumed.length));
+      if (runner.lostAt === null) t.is(runner.consumed.length, all.length);
       else {
         lost += 1;
-        t.true((player.state.deliveredRev ?? 0) < player.lostAt);
+        t.true((runner.state.deliveredRev ?? 0) < runner.lostAt);
       }
     }),
     { numRuns: 1000 },
@@ -81,18 +81,18 @@ test('what was compacted ends a watch, after what came before it; nothing is ski
   t.true(lost > 50);
 });
 
-test('or the keys are read anew, and whoever does what is told has what the cluster has', (t) => {
+test('a watch with onCompacted: reread converges to the contents of the cluster', (t) => {
   let rereads = 0;
   fc.assert(
     fc.property(watchScenario, ({ steps, prefix, bufferBytes }) => {
-      const player = new ScenarioRunner(prefix, 0, bufferBytes, true);
-      for (const it of steps) player.run(it as ScenarioStep);
-      player.settle();
-      inOrder(t, player.consumed);
-      rereads += player.consumed.some((item) => 'reread' in item) ? 1 : 0;
+      const runner = new ScenarioRunner(prefix, 0, bufferBytes, true);
+      for (const it of steps) runner.run(it as ScenarioStep);
+      runner.settle();
+      assertOrdered(t, runner.consumed);
+      rereads += runner.consumed.some((item) => 'reread' in item) ? 1 : 0;
       t.deepEqual(
-        [...mirrorOf(player.consumed)].sort(),
-        [...mirrorOf(player.cluster.changes(prefix, 0) as Change[])].sort(),
+        [...applyItems(runner.consumed)].sort(),
+        [...applyItems(runner.cluster.changes(prefix, 0) as Change[])].sort(),
       );
     }),
     { numRuns: 1000 },
@@ -100,28 +100,28 @@ test('or the keys are read anew, and whoever does what is told has what the clus
   t.true(rereads > 50);
 });
 
-test('while nobody takes anything, no more waits than the buffer and what one reply holds', (t) => {
+test('a watch with a stalled consumer buffers at most bufferBytes plus one reply', (t) => {
   const bufferBytes = 1000;
   const pageBytes = 10 * 80;
-  const player = new ScenarioRunner('', 0, bufferBytes, false);
+  const runner = new ScenarioRunner('', 0, bufferBytes, false);
   for (let i = 0; i < 2000; i += 1) {
-    player.run({ do: 'write', key: 'a' });
-    player.run({ do: 'apply', node: 0, count: 1 });
-    if (i % 7 === 0) player.run({ do: 'drop', count: 1 });
-    player.run({ do: 'hear', count: 1 });
-    player.run({ do: 'answer', node: 0, limit: 10 });
+    runner.run({ do: 'write', key: 'a' });
+    runner.run({ do: 'apply', node: 0, count: 1 });
+    if (i % 7 === 0) runner.run({ do: 'drop', count: 1 });
+    runner.run({ do: 'receive', count: 1 });
+    runner.run({ do: 'reply', node: 0, limit: 10 });
   }
-  t.true(player.peakBytes <= bufferBytes + pageBytes, `${player.peakBytes}`);
-  player.settle();
-  t.deepEqual(player.consumed, [...player.cluster.changes('', 0)]);
+  t.true(runner.peakBytes <= bufferBytes + pageBytes, `${runner.peakBytes}`);
+  runner.settle();
+  t.deepEqual(runner.consumed, [...runner.cluster.changes('', 0)]);
 });
 
-test('marks move a watch on though none of its keys changes, so that it is not compacted', (t) => {
-  const player = new ScenarioRunner('c', 0, 1000, false);
-  player.run({ do: 'answer', node: 0, limit: 1 });
-  for (let i = 0; i < 10; i += 1) player.run({ do: 'write', key: 'a' });
-  player.run({ do: 'apply', node: 0, count: 10 });
-  player.run({ do: 'mark', node: 0 });
-  player.run({ do: 'hear', count: 99 });
-  t.is(player.state.deliveredRev, 10);
+test('progress notifications advance a watch whose keys do not change', (t) => {
+  const runner = new ScenarioRunner('c', 0, 1000, false);
+  runner.run({ do: 'reply', node: 0, limit: 1 });
+  for (let i = 0; i < 10; i += 1) runner.run({ do: 'write', key: 'a' });
+  runner.run({ do: 'apply', node: 0, count: 10 });
+  runner.run({ do: 'mark', node: 0 });
+  runner.run({ do: 'receive', count: 99 });
+  t.is(runner.state.deliveredRev, 10);
 });

@@ -4,7 +4,7 @@ import type { WatchQuery, WatchQueryReply } from '../../../../lib/client/watch/w
 import { batchTopic, progressTopic } from '../../../../lib/protocol/events.ts';
 import { WatchProgress } from '../../../../lib/server/events/watch-progress.ts';
 
-/** An event as it is published. */
+/** A published event. */
 export type Event = {
   readonly topic: string;
   readonly event: { readonly node: number; readonly at: number; readonly seq: number } & {
@@ -12,7 +12,7 @@ export type Event = {
   };
 };
 
-/** A node: how far it is, and what it publishes. */
+/** A model of a node's applied revision and the events that it publishes. */
 class ModelNode {
   rev = 0;
   readonly #changeLog: readonly Change[];
@@ -21,7 +21,7 @@ class ModelNode {
   #marked: readonly string[] = [];
   #batched: readonly string[] = [];
 
-  /** @param isBatching false for one of an older version. */
+  /** @param isBatching False models an older node that publishes each change separately. */
   constructor(changeLog: readonly Change[], isBatching: boolean) {
     this.#changeLog = changeLog;
     this.#isBatching = isBatching;
@@ -32,7 +32,7 @@ class ModelNode {
     this.#batched = prefixes.map(batchTopic);
   }
 
-  /** Applies up to `count` changes. @returns what it publishes of them. */
+  /** Applies up to `count` changes and returns the events for them. */
   apply(count: number): readonly Event[] {
     this.#marks.setSubscriptions(this.#marked, this.#batched);
     const each = this.#changeLog.slice(this.rev, this.rev + count).map((change) => {
@@ -46,12 +46,12 @@ class ModelNode {
     return this.#isBatching ? batches : each;
   }
 
-  /** Installs a snapshot of the newest state: its changes are published by nobody. */
+  /** Installs a snapshot of the latest state, which publishes no events for the skipped changes. */
   install(): void {
     this.rev = this.#changeLog.length;
   }
 
-  /** A new process, which has what the old one had. */
+  /** Restarts the node, which keeps its data but loses its progress tracking. */
   restart(): void {
     this.#marks = new WatchProgress(this.rev);
   }
@@ -69,11 +69,13 @@ function createEvent(topic: string, fields: object): Event {
   return { topic, event: { node: 1, at: 0, seq: 1, ...fields } };
 }
 
-/** A history that grows and is forgotten from behind, and nodes that have some of it. */
+/**
+ * A model of a cluster: a compactable change log, and nodes that have each applied a prefix of it.
+ */
 export class ModelCluster {
   readonly changeLog: Change[] = [];
   readonly nodes: readonly ModelNode[];
-  /** The smallest `since` that is answered. */
+  /** The smallest `since` that has not been compacted. */
   oldest = 0;
 
   constructor(count: number) {
@@ -93,10 +95,10 @@ export class ModelCluster {
     return this.changeLog.slice(since).filter(({ key }) => key.startsWith(prefix));
   }
 
-  /** What node `id` says to `ask`, in pages of `limit`; it fails where it would have to wait. */
+  /** Returns the reply of node `id` to `query`, or null if the node has not reached `atLeast`. */
   reply(id: number, query: WatchQuery, prefix: string, limit: number): WatchQueryReply {
     const { kind, args, atLeast } = query;
-    // a linearizable read is one of the newest state
+    // A linearizable read sees the latest state.
     const at = atLeast === null ? this.changeLog.length : this.node(id).rev;
     if (at < (atLeast ?? 0)) return null;
     if (kind === 'Keys') return this.#keys(args.from ?? '', prefix, at, limit);
@@ -122,7 +124,7 @@ export class ModelCluster {
   }
 }
 
-/** What an event claims about `prefix`, if anything. */
+/** Returns the revision ranges that an event establishes for `prefix`. */
 export function extractRanges({ topic, event }: Event, prefix: string) {
   return extractPrefixRanges({ topic, event }, 10)
     .filter((prefixRange) => prefixRange.prefix === prefix)

@@ -6,7 +6,7 @@ import {
 } from '../../../../lib/client/watch/watch-state.ts';
 import { type Event, extractRanges, ModelCluster } from './model-cluster.ts';
 
-/** One thing that happens; what is not given is 0, or the first. */
+/** One step of a scenario. Omitted fields take their smallest value. */
 export type ScenarioStep = { readonly do: string } & Partial<{
   key: string;
   node: number;
@@ -18,7 +18,10 @@ export type ScenarioStep = { readonly do: string } & Partial<{
 
 type Item = { readonly item: WatchItem; readonly bytes: number };
 
-/** A watch without sockets, and a network that loses, doubles and delays what is published. */
+/**
+ * Runs a `WatchState` against a model cluster, over a network that drops, duplicates and delays
+ * events.
+ */
 export class ScenarioRunner {
   readonly cluster = new ModelCluster(3);
   readonly consumed: WatchItem[] = [];
@@ -36,7 +39,7 @@ export class ScenarioRunner {
   constructor(prefix: string, since: number | null, bufferBytes: number, rereads: boolean) {
     this.#prefix = prefix;
     for (const node of this.cluster.nodes) node.subscribe(['a', prefix]);
-    // whoever begins after a rev has it from this cluster
+    // The starting revision must exist in this cluster.
     for (let rev = 1; rev <= (since ?? 0); rev += 1) this.cluster.write('a');
     this.state = new WatchState({
       prefix,
@@ -77,7 +80,7 @@ export class ScenarioRunner {
       case 'drop':
         this.#wire.splice(0, count);
         return;
-      case 'double':
+      case 'duplicate':
         this.#wire.push(...this.#wire.slice(0, 2));
         return;
       case 'swap':
@@ -95,11 +98,11 @@ export class ScenarioRunner {
       case 'wait':
         this.#now += step.ms ?? 0;
         return this.#pollQuery();
-      case 'hear':
+      case 'receive':
         return this.#receive(count);
       case 'fail':
         return this.#reply(null, 0);
-      case 'answer':
+      case 'reply':
         return this.#reply(id, step.limit ?? 1);
       default:
         return this.#consume(count);
@@ -139,7 +142,7 @@ export class ScenarioRunner {
     this.#query ??= this.state.nextQuery(this.#now);
   }
 
-  /** Everything works for a while, except that the feed stays silent. */
+  /** Lets the watch catch up through successful queries alone, without events. */
   settle(): void {
     for (const node of this.cluster.nodes) node.install();
     for (let i = 0; i < 400; i += 1) {

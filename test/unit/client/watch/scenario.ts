@@ -12,25 +12,25 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ do: fc.constant('restart'), node }) },
   { weight: 2, arbitrary: fc.record({ do: fc.constant('listen'), node }) },
   { weight: 3, arbitrary: fc.record({ do: fc.constant('drop'), count: fc.nat(3) }) },
-  { weight: 2, arbitrary: fc.record({ do: fc.constant('double') }) },
+  { weight: 2, arbitrary: fc.record({ do: fc.constant('duplicate') }) },
   { weight: 2, arbitrary: fc.record({ do: fc.constant('swap') }) },
-  { weight: 5, arbitrary: fc.record({ do: fc.constant('hear'), count: fc.nat(5) }) },
+  { weight: 5, arbitrary: fc.record({ do: fc.constant('receive'), count: fc.nat(5) }) },
   {
     weight: 5,
     arbitrary: fc.record({
-      do: fc.constant('answer'),
+      do: fc.constant('reply'),
       node,
       limit: fc.integer({ min: 1, max: 3 }),
     }),
   },
   { weight: 2, arbitrary: fc.record({ do: fc.constant('fail') }) },
-  { weight: 3, arbitrary: fc.record({ do: fc.constant('take'), count: fc.nat(3) }) },
+  { weight: 3, arbitrary: fc.record({ do: fc.constant('consume'), count: fc.nat(3) }) },
   { weight: 2, arbitrary: fc.record({ do: fc.constant('wait'), ms: fc.nat(800) }) },
   { weight: 1, arbitrary: fc.record({ do: fc.constant('compact'), keep: fc.nat(4) }) },
   { weight: 1, arbitrary: fc.record({ do: fc.constant('status'), node }) },
 );
 
-/** What happens to a watch of keys that begin with `prefix`. */
+/** Generates a random scenario for one watch. */
 export const watchScenario = fc.record({
   steps: fc.array(step, { maxLength: 120, size: 'max' }),
   prefix: fc.constantFrom(...PREFIXES),

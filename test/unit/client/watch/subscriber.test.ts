@@ -8,7 +8,7 @@ import { EventSubscriber } from '../../../../lib/client/watch/subscriber.ts';
 import { encodeEvent } from '../../../../lib/protocol/events.ts';
 import { unusedEndpoint } from '../fake-node.ts';
 
-/** A node that only publishes: a mark of each topic every few ms, at the rev that it is told. */
+/** A node that only publishes progress notifications at `rev`, every few milliseconds. */
 class FakePublisher {
   readonly id: number;
   readonly endpoint: string;
@@ -38,7 +38,7 @@ class FakePublisher {
   }
 }
 
-/** Publishers with the ids 1 to `count`, and a feed that looks after itself every few ms. */
+/** Starts publishers with IDs 1 to `count`, and a subscriber that checks its node periodically. */
 async function start(t: ExecutionContext, count: number, others: readonly object[] = []) {
   const nodes: FakePublisher[] = [];
   for (let id = 1; id <= count; id += 1) {
@@ -46,94 +46,94 @@ async function start(t: ExecutionContext, count: number, others: readonly object
     await socket.bind('tcp://127.0.0.1:*');
     nodes.push(new FakePublisher(id, socket));
   }
-  const heard: PrefixRange[] = [];
-  let woken: () => void = () => {};
-  const feed = new EventSubscriber({
+  const ranges: PrefixRange[] = [];
+  let wake: () => void = () => {};
+  const subscriber = new EventSubscriber({
     auth: new ClientAuth(),
     clusterId: () => null,
     publishers: async () => [
       ...(others as { id: number; events: string }[]),
       ...nodes.map(({ id, endpoint }) => ({ id, events: endpoint })),
     ],
-    onRange: (hearing) => {
-      heard.push(hearing);
-      woken();
+    onRange: (range) => {
+      ranges.push(range);
+      wake();
     },
   });
-  const timer = setInterval(() => feed.checkPublisher(performance.now()), 20);
+  const timer = setInterval(() => subscriber.checkPublisher(performance.now()), 20);
   t.teardown(async () => {
     clearInterval(timer);
-    await feed.close();
+    await subscriber.close();
     for (const node of nodes) node.close();
   });
-  /** The next thing that is heard. */
+  /** Resolves with the next range received. */
   const next = async (): Promise<PrefixRange> => {
     await new Promise<void>((resolve) => {
-      woken = resolve;
+      wake = resolve;
     });
-    return heard.at(-1) as PrefixRange;
+    return ranges.at(-1) as PrefixRange;
   };
-  /** Until it listens to somebody else. @returns whom. */
-  const left = async (before: number | undefined): Promise<number | undefined> => {
+  /** Waits until the subscriber switches nodes, and returns the new node's ID. */
+  const waitForSwitch = async (before: number | undefined): Promise<number | undefined> => {
     do await next();
-    while (feed.publisher?.id === before);
-    return feed.publisher?.id;
+    while (subscriber.publisher?.id === before);
+    return subscriber.publisher?.id;
   };
-  return { nodes, feed, heard, next, left };
+  return { nodes, subscriber, ranges, next, waitForSwitch };
 }
 
-test('only what is said about the prefix that is wanted is heard', async (t) => {
-  const { feed, heard, next } = await start(t, 1);
-  feed.subscribe('a');
+test('the subscriber reports ranges only for subscribed prefixes', async (t) => {
+  const { subscriber, ranges, next } = await start(t, 1);
+  subscriber.subscribe('a');
   for (let i = 0; i < 10; i += 1) await next();
-  t.deepEqual([...new Set(heard.map(({ prefix }) => prefix))], ['a']);
-  feed.subscribe('ab');
-  while (!heard.some(({ prefix }) => prefix === 'ab')) await next();
+  t.deepEqual([...new Set(ranges.map(({ prefix }) => prefix))], ['a']);
+  subscriber.subscribe('ab');
+  while (!ranges.some(({ prefix }) => prefix === 'ab')) await next();
   t.pass();
 });
 
-test('a node whose connection stands, but that says nothing, is left for another', async (t) => {
-  const { nodes, feed, next, left } = await start(t, 2);
-  feed.subscribe('a');
+test('the subscriber switches away from a connected node that stops publishing', async (t) => {
+  const { nodes, subscriber, next, waitForSwitch } = await start(t, 2);
+  subscriber.subscribe('a');
   await next();
-  const first = feed.publisher?.id;
+  const first = subscriber.publisher?.id;
   const silent = nodes.find(({ id }) => id === first);
   if (silent) silent.isSilent = true;
-  t.not(await left(first), first);
+  t.not(await waitForSwitch(first), first);
 });
 
-test('a node that does not get to where others are is left; one that is only late is not', async (t) => {
-  const { nodes, feed, next, left } = await start(t, 2);
-  feed.subscribe('a');
+test('the subscriber switches away from a lagging node, but not from one that has caught up', async (t) => {
+  const { nodes, subscriber, next, waitForSwitch } = await start(t, 2);
+  subscriber.subscribe('a');
   await next();
-  const first = feed.publisher?.id;
+  const first = subscriber.publisher?.id;
   for (const node of nodes) if (node.id !== first) node.rev = 10;
-  feed.observeClusterRev(10, performance.now());
-  t.not(await left(first), first);
-  const second = feed.publisher?.id;
-  feed.observeClusterRev(10, performance.now() - 10_000);
+  subscriber.observeClusterRev(10, performance.now());
+  t.not(await waitForSwitch(first), first);
+  const second = subscriber.publisher?.id;
+  subscriber.observeClusterRev(10, performance.now() - 10_000);
   for (let i = 0; i < 20; i += 1) await next();
-  t.is(feed.publisher?.id, second);
+  t.is(subscriber.publisher?.id, second);
 });
 
-test('addresses where nobody can be reached are passed over', async (t) => {
+test('the subscriber skips invalid and unreachable endpoints', async (t) => {
   const others = [
     { id: 8, events: 'nonsense' },
     { id: 9, events: await unusedEndpoint() },
   ];
-  const { feed, next } = await start(t, 1, others);
-  feed.subscribe('a');
+  const { subscriber, next } = await start(t, 1, others);
+  subscriber.subscribe('a');
   await next();
-  t.is(feed.publisher?.id, 1);
+  t.is(subscriber.publisher?.id, 1);
 });
 
-test('when nothing is wanted any more nobody is listened to', async (t) => {
-  const { feed, heard, next } = await start(t, 1);
-  feed.subscribe('a');
+test('the subscriber disconnects after the last prefix is unsubscribed', async (t) => {
+  const { subscriber, ranges, next } = await start(t, 1);
+  subscriber.subscribe('a');
   await next();
-  feed.unsubscribe('a');
-  t.is(feed.publisher, null);
-  heard.length = 0;
-  await setTimeout(50); // that nothing comes cannot be awaited
-  t.deepEqual(heard, []);
+  subscriber.unsubscribe('a');
+  t.is(subscriber.publisher, null);
+  ranges.length = 0;
+  await setTimeout(50); // The absence of events can only be checked by waiting.
+  t.deepEqual(ranges, []);
 });

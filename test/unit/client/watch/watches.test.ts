@@ -6,8 +6,8 @@ import { extractPrefixRanges } from '../../../../lib/client/watch/revision-range
 import { WatchManager } from '../../../../lib/client/watch/watches.ts';
 import { ConfigError } from '../../../../lib/util/errors.ts';
 
-/** A watch of a cluster in which three changes have happened, and nothing more will. */
-function watched(options: WatchOptions = { since: 0 }): Watch<WatchItem> {
+/** Opens a watch on a stub cluster that has exactly three changes. */
+function openWatch(options: WatchOptions = { since: 0 }): Watch<WatchItem> {
   const changes = [1, 2, 3].map((rev) => ({ rev, key: 'a', value: rev }));
   const watches = new WatchManager(
     async (op, args) => {
@@ -21,23 +21,23 @@ function watched(options: WatchOptions = { since: 0 }): Watch<WatchItem> {
   return watches.open(options);
 }
 
-test('a watch that is closed goes on later after what was taken, not after what waited', async (t) => {
-  const watch = watched();
+test('the rev of a closed watch covers consumed changes but not buffered ones', async (t) => {
+  const watch = openWatch();
   await watch.next();
   t.is(watch.rev, 1);
   watch.close();
   t.is(watch.rev, 1);
 });
 
-test('one that is closed when all was taken goes on after all that is known', async (t) => {
-  const watch = watched();
+test('the rev of a closed watch is the latest revision if all changes were consumed', async (t) => {
+  const watch = openWatch();
   for (const rev of [1, 2, 3]) t.is((await watch.next()).value?.rev, rev);
   watch.close();
   t.is(watch.rev, 3);
 });
 
-test('what comes to a subscriber that has left comes again', async (t) => {
-  const watch = watched();
+test('the rev of a watch does not advance after its observer unsubscribes', async (t) => {
+  const watch = openWatch();
   await new Promise<void>((resolve) => {
     const subscription = watch.subscribe(() => {
       subscription.unsubscribe();
@@ -47,14 +47,14 @@ test('what comes to a subscriber that has left comes again', async (t) => {
   t.is(watch.rev, 1);
 });
 
-test('a rev that the cluster has not got to is of another history: the watch ends and says so', async (t) => {
-  const error = await t.throwsAsync(watched({ since: 10 }).next());
+test('a watch fails with OTHER_HISTORY if since is ahead of the cluster', async (t) => {
+  const error = await t.throwsAsync(openWatch({ since: 10 }).next());
   t.like(error, { code: 'OTHER_HISTORY', outcome: 'rejected' });
-  t.regex(error?.message ?? '', /after rev 10, and the cluster has only got to 3/);
+  t.regex(error?.message ?? '', /after revision 10: the cluster is only at revision 3/);
 });
 
-test('or it begins with the keys as they are, and says so', async (t) => {
-  const watch = watched({ since: 10, onCompacted: 'reread' });
+test('a watch with onCompacted: reread delivers all keys if since is ahead of the cluster', async (t) => {
+  const watch = openWatch({ since: 10, onCompacted: 'reread' });
   t.like((await watch.next()).value, { reread: 'begin', rev: 3 });
   t.like((await watch.next()).value, { key: 'a', value: 3, rev: 3 });
   t.like((await watch.next()).value, { reread: 'end', rev: 3 });
@@ -62,31 +62,32 @@ test('or it begins with the keys as they are, and says so', async (t) => {
   watch.close();
 });
 
-const refuses = test.macro({
+const rejects = test.macro({
   exec(t, options: object, problem: RegExp) {
     t.throws(() => resolveWatchOptions(options as WatchOptions), {
       instanceOf: ConfigError,
       message: problem,
     });
   },
-  title: (_, options) => `${JSON.stringify(options).slice(0, 60)} is refused by name`,
+  title: (_, options) =>
+    `watch rejects ${JSON.stringify(options).slice(0, 60)} and names the option`,
 });
 
-test(refuses, { prefix: 'a', key: 'a' }, /key: not together with prefix/);
-test(refuses, { key: '' }, /key must be .* not empty/);
-test(refuses, { prefix: 5 }, /prefix must be a string/);
-test(refuses, { prefix: 'x'.repeat(1025) }, /at most 1024 bytes/);
-test(refuses, { key: '\ud800' }, /key must be a string/);
-test(refuses, { since: -1 }, /since must be a rev/);
-test(refuses, { since: 1.5 }, /since must be a rev/);
-test(refuses, { onCompacted: 'ignore' }, /fail or reread/);
-test(refuses, { bufferBytes: 0 }, /bufferBytes must be/);
+test(rejects, { prefix: 'a', key: 'a' }, /key: cannot be combined with prefix/);
+test(rejects, { key: '' }, /key must be .* not empty/);
+test(rejects, { prefix: 5 }, /prefix must be a string/);
+test(rejects, { prefix: 'x'.repeat(1025) }, /at most 1024 bytes/);
+test(rejects, { key: '\ud800' }, /key must be a string/);
+test(rejects, { since: -1 }, /since must be a revision/);
+test(rejects, { since: 1.5 }, /since must be a revision/);
+test(rejects, { onCompacted: 'ignore' }, /'fail' or 'reread'/);
+test(rejects, { bufferBytes: 0 }, /bufferBytes must be/);
 
-test('left out means: all keys, from now on', (t) => {
+test('the default watch options select all keys, starting now', (t) => {
   t.like(resolveWatchOptions({}), { prefix: null, key: null, since: null, onCompacted: 'fail' });
 });
 
-test('what a node cannot truly say of its changes is not believed', (t) => {
+test('malformed events produce no revision ranges', (t) => {
   const events: readonly [topic: string, fields: object][] = [
     ['mark.a', { rev: 4, last: 9 }],
     ['mark.a', { rev: 'x', last: 0 }],

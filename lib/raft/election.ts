@@ -6,7 +6,11 @@ import { rejectReads } from './read-index.ts';
 import { isElectable, leaderOf, type RaftState, restartElectionTimer } from './state/state.ts';
 import type { NodeId, Term } from './types.ts';
 
-/** Asks whether an election could be won; nothing changes for anybody (thesis §9.6). */
+/**
+ * Starts the pre-vote phase, which asks the voters whether this node could win an election. No node
+ * changes its term or vote in this phase, so a node that returns from a partition cannot disrupt
+ * the cluster (thesis §9.6).
+ */
 export function preCampaign(state: RaftState, out: OutputBuilder): void {
   state.role = { name: 'precandidate', votes: new Map() };
   restartElectionTimer(state);
@@ -16,8 +20,9 @@ export function preCampaign(state: RaftState, out: OutputBuilder): void {
 }
 
 /**
- * The leader wants this server to lead after it (thesis §3.10). There is nothing to ask before: the
- * leader has seen to it that the log is complete. Learners cannot lead.
+ * Starts an election immediately because the leader is transferring leadership to this node (thesis
+ * §3.10). The pre-vote phase is skipped, since the leader has already brought this node's log up to
+ * date. A learner ignores the message.
  */
 export function onTimeoutNow(state: RaftState, out: OutputBuilder): void {
   const { role, configuration, id } = state;
@@ -25,7 +30,10 @@ export function onTimeoutNow(state: RaftState, out: OutputBuilder): void {
   if (isVoter(configuration, id)) campaign(state, out, true);
 }
 
-/** Stands for election in a new term (thesis §3.4). The own vote counts once it is durable. */
+/**
+ * Starts an election in a new term (thesis §3.4). The candidate votes for itself, but that vote
+ * counts only once it is durable (see `countOwnVote`).
+ */
 function campaign(state: RaftState, out: OutputBuilder, isTransfer = false): void {
   state.hard = { term: state.hard.term + 1, vote: state.id };
   state.role = { name: 'candidate', votes: new Map() };
@@ -44,9 +52,11 @@ function sendToVoters(
 }
 
 /**
- * Answers without changing anything: not the term, not the vote, not the timer. Granted if the
- * asker could lead and no leader has been heard for the shortest election timeout. Of two who ask at the same
- * time one steps back: both would be told that they could win, and then split the votes.
+ * Replies to a pre-vote without changing the term, the vote or the election timer. The pre-vote is
+ * granted if the sender's log is up to date and this node has no recent leader (thesis §9.6).
+ *
+ * If two nodes are in the pre-vote phase at the same time, both could succeed and then split the
+ * real vote. To break the tie, the node with the higher ID returns to the follower role.
  */
 export const onPreVote: MessageHandler<'PreVote'> = (state, from, m, out) => {
   const { term } = state.hard;
@@ -62,9 +72,12 @@ export const onPreVoteReply: MessageHandler<'PreVoteReply'> = (state, from, m, o
 };
 
 /**
- * One vote per term, for a candidate whose log is at least as up to date (thesis §3.4, §3.6.1).
- * Whoever hears from a leader does not even take notice of the term (§4.2.3), unless that leader
- * itself wants the election.
+ * Grants at most one vote per term, and only to a candidate whose log is at least as up to date as
+ * this node's (thesis §3.4, §3.6.1).
+ *
+ * A node with a recent leader ignores the request and does not adopt its term, so a removed or
+ * partitioned node cannot depose a working leader (thesis §4.2.3). An election that the leader
+ * itself requested, as part of a transfer, is exempt.
  */
 export const onRequestVote: MessageHandler<'RequestVote'> = (state, from, m, out) => {
   const wouldDisrupt = m.term > state.hard.term || leaderOf(state) === null;
@@ -85,8 +98,8 @@ export const onRequestVoteReply: MessageHandler<'RequestVoteReply'> = (state, fr
 };
 
 /**
- * A write is durable: if it held this candidate's vote for itself, that vote counts now, and others are asked
- * for theirs only now.
+ * Counts a candidate's vote for itself once the write that contains it is durable. Its RequestVote
+ * messages were held back until this write finished, so the election timer restarts here.
  */
 export function countOwnVote(state: RaftState, persistedTerm: Term, out: OutputBuilder): void {
   if (state.role.name !== 'candidate' || persistedTerm !== state.hard.term) return;
@@ -94,7 +107,10 @@ export function countOwnVote(state: RaftState, persistedTerm: Term, out: OutputB
   countVote(state, state.id, true, out);
 }
 
-/** A pre-vote or a vote. With a quorum of the one a server campaigns, and with one of the other it leads. */
+/**
+ * Records a vote or pre-vote. Winning the pre-vote starts an election, winning the election makes
+ * this node the leader, and losing either makes it a follower.
+ */
 function countVote(state: RaftState, voter: NodeId, granted: boolean, out: OutputBuilder): void {
   const { role } = state;
   if (role.name !== 'precandidate' && role.name !== 'candidate') return;
@@ -106,7 +122,11 @@ function countVote(state: RaftState, voter: NodeId, granted: boolean, out: Outpu
   else becomeLeader(state);
 }
 
-/** Follows `leader`, or nobody yet, in `term`. The vote of the term is kept if the term stays. */
+/**
+ * Makes this node a follower in `term`. The vote is cleared only if the term changes.
+ *
+ * @param leader The leader of `term`, or null if it is not known yet.
+ */
 export function becomeFollower(
   state: RaftState,
   term: Term,
@@ -115,7 +135,8 @@ export function becomeFollower(
 ): void {
   const previous = state.role;
   if (term !== state.hard.term) state.hard = { term, vote: null };
-  // Whoever was heard may read by a lease that counts on this server, so loyalty outlives the term.
+  // Keep the last contact time across terms: the previous leader may still hold a lease that relies
+  // on this node not voting for another candidate.
   const previousContactAt =
     previous.name === 'follower' ? previous.lastContactAt : Number.NEGATIVE_INFINITY;
   const lastContactAt = leader === null ? previousContactAt : state.now;
@@ -125,8 +146,11 @@ export function becomeFollower(
 }
 
 /**
- * True while this server hears from a leader, so that a server which cannot cannot disturb it. The
- * leader that is heard may itself ask: it has restarted, and would know best.
+ * Returns true if this node is the leader or has heard from one within the minimum election
+ * timeout. Such a node supports no other candidate (leader stickiness, thesis §4.2.3).
+ *
+ * A request from the known leader itself is exempt: if it is campaigning, it has restarted or
+ * stepped down.
  */
 function hasRecentLeader(state: RaftState, candidate: NodeId): boolean {
   const { role, now, settings } = state;

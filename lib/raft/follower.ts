@@ -10,20 +10,21 @@ import { leaderOf, type RaftState, restartElectionTimer } from './state/state.ts
 import type { NodeId } from './types.ts';
 
 /**
- * A follower hears from its leader: attach the entries, or say where the logs part.
+ * Appends the leader's entries, or replies with a hint about where the two logs diverge (thesis
+ * §3.5). The reply is sent only after the entries are durable (thesis §3.8).
  *
- * The caller has settled the term, so `m.term` equals ours. Only what this very message verified
- * may be committed or acknowledged: our log may go on with entries that the leader never had.
- *
- * @see Raft thesis §3.5 (log matching), §3.8 (why the reply is sworn)
+ * `checkTerm` has already run, so `m.term` is the current term. The follower commits and
+ * acknowledges only up to the last entry of this message, because its log may continue with stale
+ * entries that the leader does not have.
  */
 export const onAppendEntries: MessageHandler<'AppendEntries'> = (state, from, m, out) => {
   if (!acceptLeader(state, from, out)) return;
   const { term } = state.hard;
   const rejected = m.prev.index;
 
-  // Whatever is committed here the leader holds as well. Of what the log has let go no more can be
-  // said, and to refuse it would send the leader back for ever.
+  // The message starts in the compacted part of the log, so `prev` cannot be checked, and a
+  // rejection would make the leader back up forever. Acknowledge the commit index instead: the
+  // leader is guaranteed to have every committed entry.
   if (rejected < state.log.base.index) {
     out.send(from, { kind: 'AppendEntriesReply', term, result: 'matched', index: state.commit });
     return;
@@ -55,8 +56,9 @@ export const onAppendEntries: MessageHandler<'AppendEntries'> = (state, from, m,
 };
 
 /**
- * The beat of the leader. Its commit names an entry: by Log Matching, who holds that entry holds
- * everything before it as the leader does.
+ * Handles a heartbeat. The leader broadcasts the same heartbeat to all followers, so it identifies
+ * the committed entry by both index and term. By the Log Matching Property, a follower that has
+ * that entry also has the same entries before it and can commit them (thesis §3.5).
  */
 export const onHeartbeat: MessageHandler<'Heartbeat'> = (state, from, m, out) => {
   if (!acceptLeader(state, from, out)) return;
@@ -66,7 +68,11 @@ export const onHeartbeat: MessageHandler<'Heartbeat'> = (state, from, m, out) =>
   out.send(from, { kind: 'HeartbeatReply', term, round: m.round, last: state.log.last });
 };
 
-/** @returns false if `from` cannot be the leader of our term. */
+/**
+ * Accepts `from` as the leader of the current term and restarts the election timer.
+ *
+ * @returns false if the term already has a different leader, which violates Election Safety.
+ */
 export function acceptLeader(state: RaftState, from: NodeId, out: OutputBuilder): boolean {
   const { role } = state;
   if (role.name === 'follower' && role.leader === from) {

@@ -5,21 +5,30 @@ import { trustedMatch } from './state/progress.ts';
 import { durableCommitIndex, type Leader, type RaftState } from './state/state.ts';
 import type { Millis } from './types.ts';
 
-/** A follower that missed so many beats gets them by mail: PUB may drop. */
+/**
+ * After this many unanswered heartbeats, a follower also gets them directly, because the PUB socket
+ * that broadcasts them may drop messages.
+ */
 const MISSED_HEARTBEATS_MAX = 3;
 /**
- * A new commit index is told after this part of an interval, unless entries leave that tell it as well: with
- * few entries they have this part of that time, so that a lone write is told at once.
+ * A new commit index is announced after `heartbeatMs` divided by this value, unless an
+ * AppendEntries carries it first. Under light load the wait after the last AppendEntries is divided
+ * by this value again, so that followers learn of an isolated write promptly.
  */
 const COMMIT_NOTIFY_DIVISOR = 5;
-/** More entries than this are load, and more will come. */
+/**
+ * More unannounced commits than this indicate load, so another AppendEntries is likely to follow.
+ */
 const LIGHT_LOAD_ENTRIES_MAX = 16;
-/** An answer that is due after so much of an interval comes in time. */
+/** The fraction of the heartbeat interval that is allowed for a reply to arrive. */
 const REPLY_TIME_FRACTION = 0.5;
 
 /**
- * Publishes one beat for all when its time has come: every interval, sooner to tell a new commit
- * index, at once for reads. Beats carry no entries and vouch for no disk, so they never wait.
+ * Broadcasts a heartbeat if one is due (thesis §3.4). Heartbeats carry no entries and do not depend
+ * on any write, so they never wait for the disk.
+ *
+ * Each heartbeat normally starts a new round. An idle leader with a fresh lease repeats the
+ * previous round instead, which followers do not need to answer.
  */
 export function sendHeartbeatIfDue(state: RaftState, leader: Leader, out: OutputBuilder): void {
   const { now, settings } = state;
@@ -31,7 +40,7 @@ export function sendHeartbeatIfDue(state: RaftState, leader: Leader, out: Output
   const heartbeat = createHeartbeat(state, leader);
   leader.announcedCommit = heartbeat.commit.index;
   leader.reads.broadcastAt = Number.POSITIVE_INFINITY;
-  // an answer to the first does not tell that anybody has heard the second
+  // A repeated round cannot extend the lease: a reply may be to the earlier heartbeat.
   if (!isRepeated) recordHeartbeatSent(state, leader);
   out.heartbeat = heartbeat;
   for (const [id, progress] of leader.progress) {
@@ -40,7 +49,7 @@ export function sendHeartbeatIfDue(state: RaftState, leader: Leader, out: Output
   }
 }
 
-/** The beat of the round that has begun. */
+/** Creates the heartbeat message for the current round. */
 export function createHeartbeat(state: RaftState, { round }: Leader): Message<'Heartbeat'> {
   const { hard, log } = state;
   const index = durableCommitIndex(state);
@@ -48,7 +57,10 @@ export function createHeartbeat(state: RaftState, { round }: Leader): Message<'H
   return { kind: 'Heartbeat', term: hard.term, commit, round };
 }
 
-/** True if there is nothing to tell and nothing to ask, and everybody has answered the last beat. */
+/**
+ * Returns true if the leader has no commit to announce, no read or transfer in progress, and every
+ * follower has the whole log and has replied to the latest round.
+ */
 function isIdle(state: RaftState, { announcedCommit, reads, progress, round }: Leader): boolean {
   if (
     durableCommitIndex(state) !== announcedCommit ||
@@ -56,7 +68,7 @@ function isIdle(state: RaftState, { announcedCommit, reads, progress, round }: L
     state.transfer !== null
   )
     return false;
-  // whose word is in doubt is to answer every beat
+  // A follower suspected of log regression has no trusted match, so it must answer every heartbeat.
   const last = state.log.last.index;
   return [...progress.values()].every(
     (follower) => follower.round === round && trustedMatch(follower) === last,
@@ -64,8 +76,9 @@ function isIdle(state: RaftState, { announcedCommit, reads, progress, round }: L
 }
 
 /**
- * True if this beat may have the number of the one before it: it only says that the leader lives, and needs no
- * answer (urgency.ts). The answer to the next one comes before the lease ends.
+ * Returns true if the lease does not need renewing yet, because the reply to the next heartbeat
+ * will still arrive before it expires. The current heartbeat then only has to prevent elections
+ * (see `isRepeatedHeartbeat`).
  */
 function hasFreshLease({ now, settings }: RaftState, { lease }: Leader): boolean {
   const { heartbeatMs, leaseMs } = settings;
@@ -85,7 +98,7 @@ export function heartbeatDueAt(state: RaftState, leader: Leader): Millis {
   return Math.min(dueAt, Math.max(lastHeartbeatAt + notifyMs, lastSentAt(leader) + quietMs));
 }
 
-/** When entries were last sent to anybody. */
+/** Returns the time at which the leader last sent an AppendEntries to any follower. */
 function lastSentAt({ progress }: Leader): Millis {
   let at = Number.NEGATIVE_INFINITY;
   for (const { sentAt } of progress.values()) at = Math.max(at, sentAt);

@@ -4,9 +4,11 @@ import { hasAckedEntries, trustedMatch } from './state/progress.ts';
 import type { Leader, RaftState } from './state/state.ts';
 
 /**
- * Whether an input is worth a turn of its own. News that decide nothing by themselves wait for the next
- * input that does: under load that spares every other turn. The next beat or deadline comes in any case, and
- * a turn takes what has waited before it looks at anything else.
+ * Returns true if `input` needs a turn of its own. An input that cannot produce any output by
+ * itself waits for the next urgent one, which saves about every second turn under load.
+ *
+ * Deferring is safe: the next heartbeat or timeout always causes a turn, and a turn handles the
+ * deferred inputs before it checks any deadline.
  */
 export function isUrgent(state: RaftState, input: Input): boolean {
   if (input.kind === 'LogPersisted') return isWaitingForDisk(state);
@@ -17,8 +19,10 @@ export function isUrgent(state: RaftState, input: Input): boolean {
 }
 
 /**
- * Whether a beat says only that the leader lives. `past` is the last that this server took: if it is
- * repeated, it has been answered.
+ * Returns true if a heartbeat only shows that the leader is alive: it repeats the round of
+ * `previous`, which this node has already answered, and it commits nothing new.
+ *
+ * @param previous The last heartbeat that this node handled.
  */
 export function isRepeatedHeartbeat(
   { role, hard, commit }: RaftState,
@@ -31,7 +35,7 @@ export function isRepeatedHeartbeat(
   return role.name === 'follower' && role.leader === from && commit >= message.commit.index;
 }
 
-/** Whether anything waits for this server's own disk: an election, entries to apply, or a quorum for them. */
+/** Returns true if an election, an apply or a commit is waiting for this node's disk. */
 function isWaitingForDisk({ role, commit, log, configuration, id }: RaftState): boolean {
   if (commit > log.persisted) return true;
   if (role.name !== 'leader') return role.name !== 'follower';
@@ -41,14 +45,14 @@ function isWaitingForDisk({ role, commit, log, configuration, id }: RaftState): 
   return quorumIndex > commit;
 }
 
-/** Whether the word of a follower lets the leader commit, serve or send anything. */
+/** Returns true if a follower's reply may let the leader commit, serve a read or send entries. */
 function isActionableReply(
   { commit, log }: RaftState,
   leader: Leader,
   { from, message }: Input<'Received'>,
 ): boolean {
   const progress = leader.progress.get(from);
-  // the log waits for whoever has just got a snapshot
+  // Log compaction waits for a follower that has just received a snapshot, so its replies matter.
   if (progress?.mode !== 'replicate' || progress.pendingSnapshot > 0) return true;
   if (message.kind === 'AppendEntriesReply') {
     const isAlreadyCommitted = message.result === 'matched' && message.index <= commit;

@@ -4,61 +4,70 @@ import type { MembershipChange } from './membership/change.ts';
 import type { Message } from './message.ts';
 import type { Index, Millis, NodeId, Term } from './types.ts';
 
-/** Everything that can happen to a server. Names are past participles: it has happened. */
+/** The events that drive the Raft state machine, with their fields, by kind. */
 type Inputs = {
-  /** Time passed; deadlines are looked at in every turn, this one just makes a turn. */
+  /** Time has passed. Every turn checks the timeouts, so this input only causes a turn. */
   Tick: unknown;
-  /** A peer said something. The shell has checked that the envelope is from a peer and for us. */
+  /** A message arrived from a peer. The runtime has already verified its sender and recipient. */
   Received: { from: NodeId; message: Message };
-  /** Commands to be appended. They are accepted together or refused together. */
+  /** Clients proposed commands. They are accepted or rejected as a group. */
   Proposed: { proposals: readonly Proposal[] };
   /**
-   * Linearizable reads need an index (thesis §6.4). `byLease`: they trust clocks, so no round is needed if the
-   * leader has a lease (§6.4.1).
+   * Linearizable reads need a read index (thesis §6.4). With `byLease`, a leader that holds a lease
+   * skips the heartbeat round, which relies on bounded clock drift (thesis §6.4.1).
    */
   ReadIndexRequested: { requestIds: readonly number[]; byLease?: true };
-  /** Something ends by log time about now (log-clock.ts). */
+  /** A TTL is about to expire, so the leader should advance log time (see log-clock.ts). */
   ExpiryDue: unknown;
-  /** Another server should lead (thesis §3.10). `to`: null for the first that is ready. */
+  /**
+   * A client requested a leadership transfer (thesis §3.10). If `to` is null, the target is the
+   * first voter that is ready.
+   */
   TransferRequested: { requestId: number; to: NodeId | null };
   /**
-   * A write is durable. Made together with the write, so it cannot speak of a later state: `term` is the one that
-   * the write carried, or that was durable before it, `last` the last index that it covered, and `epoch` that of the
-   * log when it was decided; a log that was rewritten ignores older ones.
+   * A write has become durable. This input is created together with the write
+   * (`LogWrite.onPersisted`), so it never describes a later state.
+   *
+   * - `term` is the current term at the time of the write.
+   * - `last` is the last index that the write covers.
+   * - `epoch` is the log's epoch at that time. If entries have been replaced since, `last` is
+   *   ignored.
    */
   LogPersisted: { term: Term; last: Index; epoch: number };
-  /** Entries that were no longer in memory, read back from the log on disk for a follower. */
+  /** Entries that were no longer cached have been read from disk for the follower `to`. */
   EntriesLoaded: { to: NodeId; entries: readonly Entry[] };
-  /** Mail to a peer was not taken: its link is down or full. */
+  /** A message to `peer` could not be sent because its connection is down or its queue is full. */
   Unreachable: { peer: NodeId };
   /**
-   * This server has taken a snapshot of its own state machine; the file is durable. Of the entries before it those
-   * up to `outgrown` are more than the disk is to keep; none if left out.
+   * This node has durably stored a snapshot of its own state machine. Entries up to
+   * `retentionIndex`, if given, exceed the size limit for the retained log and should be compacted.
    */
   SnapshotCreated: { snapshot: Snapshot; retentionIndex?: Index };
-  /** The snapshot of a leader is here: every byte of it is checked and durable, none is in use yet. */
+  /** A complete snapshot has been received, verified and stored durably, but not yet installed. */
   SnapshotReceived: { snapshot: Snapshot };
-  /** The transfer of a snapshot, decided in `term`, has ended: `to` has all of it, or the file could not be sent. */
+  /**
+   * A snapshot send that started in `term` has finished. `ok` is true if `to` received all of it.
+   */
   SnapshotSendFinished: { to: NodeId; term: Term; index: Index; ok: boolean };
   /**
-   * Who takes part shall change, by all of `changes` as one step. The answer is a `reconfigured` or a
-   * `refused` of the outcome. None comes if this server stops leading first: then whoever asked
-   * cannot know, and looks at the configuration that there is then.
+   * A client requested that all `changes` be applied to the membership atomically. The result
+   * appears in `Output.reconfigured` or `Output.rejected`. If this node loses leadership first,
+   * there is no result, and the client must read the configuration to find out what happened.
    */
   ReconfigureRequested: { requestId: number; changes: readonly MembershipChange[] };
 };
 
-/** Any of these, or one: `Input<'Received'>`. */
+/** Any input, or an input of one kind, such as `Input<'Received'>`. */
 export type Input<Kind extends keyof Inputs = keyof Inputs> = {
   [K in Kind]: { readonly kind: K } & Readonly<Inputs[K]>;
 }[Kind];
 
 /**
- * One command, or several side by side. `token` is the shell's name for the request, and those behind it go by the
- * numbers that follow; the core only hands them back. What is `timed` begins or prolongs the life of something that
- * ends by log time (log-clock.ts).
+ * One command, or several packed into one buffer. `requestId` identifies the first command, and the
+ * others have consecutive IDs; the core only passes them back to the runtime. `timed` marks
+ * commands that start or renew a TTL and therefore need an accurate log time (see log-clock.ts).
  */
 export type Proposal = Payloads & { readonly requestId: number; readonly timed?: boolean };
 
-/** What arrived during one trip round the event loop, with one reading of the clock. */
+/** The inputs that arrived during one event loop iteration, with one reading of the clock. */
 export type Turn = { readonly now: Millis; readonly inputs: readonly Input[] };

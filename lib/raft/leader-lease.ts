@@ -2,10 +2,15 @@ import { quorumValue } from './membership/quorum.ts';
 import type { Leader, RaftState } from './state/state.ts';
 import type { Millis } from './types.ts';
 
-/** Beats are noted at most so often in an interval: reads make many. */
+/**
+ * The maximum number of send times recorded per heartbeat interval. Reads can start many more
+ * rounds than that.
+ */
 const SAMPLES_PER_INTERVAL = 2;
 
-/** The beat of `round` is published in this turn. */
+/**
+ * Records when the heartbeat of the current round was sent, so that replies can renew the lease.
+ */
 export function recordHeartbeatSent(state: RaftState, { lease, round }: Leader): void {
   const { heartbeatMs, electionMsMax } = state.settings;
   const { unconfirmed } = lease;
@@ -15,7 +20,10 @@ export function recordHeartbeatSent(state: RaftState, { lease, round }: Leader):
   unconfirmed.push({ round, sentAt: state.now });
 }
 
-/** Answers have come: perhaps those of a quorum. */
+/**
+ * Moves the start of the lease to the send time of the newest recorded heartbeat that a quorum has
+ * acknowledged.
+ */
 export function renewLease(state: RaftState, leader: Leader): void {
   const confirmed = confirmedRound(state, leader);
   const { lease } = leader;
@@ -25,19 +33,22 @@ export function renewLease(state: RaftState, leader: Leader): void {
   }
 }
 
-/** The newest beat that a quorum has answered; our own answer is that we published it. */
+/**
+ * Returns the newest heartbeat round that a quorum has acknowledged. The leader counts itself for
+ * every round that it has sent.
+ */
 export function confirmedRound(state: RaftState, leader: Leader): number {
   return quorumValue(state.configuration, (id) =>
     id === state.id ? leader.round : (leader.progress.get(id)?.round ?? 0),
   );
 }
 
-/** Since when nobody has answered this leader: its last contact, or its election. */
+/** Returns the time of the last contact with a quorum, or of the election if that is later. */
 export function lastQuorumContactAt(state: RaftState, leader: Leader): Millis {
   return Math.max(leader.lease.electedAt, leaseStartAt(state, leader));
 }
 
-/** Now, for a leader that is a quorum by itself. */
+/** Returns the start of the lease. For a leader that is a quorum by itself, that is always now. */
 function leaseStartAt(state: RaftState, { lease }: Leader): Millis {
   return quorumValue(state.configuration, (id) =>
     id === state.id ? state.now : lease.confirmedAt,
@@ -45,10 +56,13 @@ function leaseStartAt(state: RaftState, { lease }: Leader): Millis {
 }
 
 /**
- * True if nobody else can lead yet: a quorum has followed this leader so recently that by their
- * clocks, too, they must be loyal to it (thesis §6.4.1). Voters are not loyal when the leader itself
- * asked somebody to stand for election, so from the first thought of it there is no lease, and once
- * TimeoutNow has left never again in the term: it may be under way still.
+ * Returns true if no other node can have become leader: a quorum acknowledged this leader so
+ * recently that, allowing for clock drift, those voters still reject other candidates (thesis
+ * §6.4.1).
+ *
+ * A leadership transfer bypasses that protection, so there is no lease while one is in progress.
+ * Once TimeoutNow has been sent, there is no lease for the rest of the term, because the message
+ * may still be in flight.
  */
 export function holdsLease(state: RaftState, leader: Leader): boolean {
   const { now, settings, transfer } = state;

@@ -15,8 +15,8 @@ import type { Leader, RaftState } from './state/state.ts';
 import type { EntryId, NodeId } from './types.ts';
 
 /**
- * Takes office: guesses that everybody has its log, and appends an entry of its own term, without
- * which nothing of earlier terms could be committed (thesis §3.6.2, §6.4).
+ * Makes this node the leader and appends a no-op entry. A leader cannot commit entries of earlier
+ * terms, or serve reads, until it has committed an entry of its own term (thesis §3.6.2, §6.4).
  */
 export function becomeLeader(state: RaftState): void {
   const { log, hard, commit } = state;
@@ -26,7 +26,7 @@ export function becomeLeader(state: RaftState): void {
   state.role = leader;
 }
 
-/** One in which nothing has been done yet. */
+/** Creates the state of a newly elected leader, whose first heartbeat is due immediately. */
 export function createLeaderState(state: RaftState): Leader {
   return {
     name: 'leader',
@@ -43,7 +43,10 @@ export function createLeaderState(state: RaftState): Leader {
   };
 }
 
-/** What a leader does at the end of every turn, once for all that the turn brought. */
+/**
+ * Does the leader's work at the end of a turn. It runs once for all inputs of the turn, so
+ * proposals and reads that arrive together share messages (thesis §10.2.2).
+ */
 export function advanceLeader(state: RaftState, leader: Leader, out: OutputBuilder): void {
   advanceCommit(state, leader);
   advanceMembership(state, leader, out);
@@ -51,7 +54,7 @@ export function advanceLeader(state: RaftState, leader: Leader, out: OutputBuild
   replicate(state, leader, out);
   startReadRound(state, leader, out);
   sendHeartbeatIfDue(state, leader, out);
-  // A leader that is alone has confirmed its own beat by publishing it.
+  // In a single-voter cluster, starting a round also confirms it.
   confirmReads(state, leader, out);
 }
 
@@ -70,10 +73,15 @@ export const onAppendEntriesReply: MessageHandler<'AppendEntriesReply'> = (state
 };
 
 /**
- * A follower answered a beat. If that was published after the last message, and a whole interval has
- * passed since, it must hold what was sent: if its log is shorter, mail was lost. If it has not
- * acknowledged all, its disk may be slow or its word was lost: ask. And a probe that was lost is
- * followed by another.
+ * Handles a heartbeat reply, which confirms a round and also reveals lost messages.
+ *
+ * If the heartbeat was sent after the last AppendEntries, and a full interval has passed since that
+ * message, the follower should have received it. The leader then retries:
+ *
+ * - In probe mode, it sends another probe.
+ * - If the follower's log is too short, entries were lost, so it returns to probe mode.
+ * - If only the acknowledgement is missing, the follower's disk is slow or the reply was lost, so
+ *   it asks again with an empty AppendEntries.
  */
 export const onHeartbeatReply: MessageHandler<'HeartbeatReply'> = (state, from, m, out) => {
   const { role } = state;
@@ -87,7 +95,7 @@ export const onHeartbeatReply: MessageHandler<'HeartbeatReply'> = (state, from, 
   progress.round = Math.max(progress.round, m.round);
   progress.missedHeartbeats = 0;
   if (m.round > progress.ackedAtRound) checkLogRegression(state, role, from, m.last, out);
-  // over a long way the answers to earlier beats are still coming
+  // On a high-latency link, replies to earlier heartbeats may still be arriving.
   if (m.round <= progress.sentAtRound) return;
   if (state.now - progress.sentAt < state.settings.heartbeatMs) return;
   const sent = progress.next - 1;
@@ -98,9 +106,13 @@ export const onHeartbeatReply: MessageHandler<'HeartbeatReply'> = (state, from, 
 };
 
 /**
- * A follower is to hold what it has acknowledged. If it does not, its disk has lost what was durable,
- * or another process answers that has an older copy of its data. Where both answer that is found out
- * otherwise (lib/server/peers/duplicate-detector.ts), so nobody is blamed who shows within a while that it has all.
+ * Checks that a follower still has the entries it acknowledged, which Raft assumes (thesis §3.8).
+ * If it does not, its disk has lost durable data, or the reply came from another process with an
+ * older copy of the data.
+ *
+ * The regression is reported only if it persists. When the original process and a copy both reply,
+ * the original soon shows the entries again, and lib/server/peers/duplicate-detector.ts handles the
+ * copy.
  */
 function checkLogRegression(
   state: RaftState,
@@ -118,7 +130,7 @@ function checkLogRegression(
     return;
   }
   progress.regressedSince = Math.min(progress.regressedSince, state.now);
-  // sooner than it votes after a restart
+  // Report the regression before the restarted follower may vote, which takes `electionMsMin`.
   const isCertain = state.now - progress.regressedSince >= state.settings.electionMsMin / 2;
   if (!isCertain) return;
   out.logRegressions.push({ id: from, ackedIndex });
@@ -131,7 +143,12 @@ function checkLogRegression(
   );
 }
 
-/** @returns null if this server does not lead, or `from` is not of its cluster. */
+/**
+ * Records that a follower has replied.
+ *
+ * @returns The follower's progress, or null if this node is not the leader or does not replicate to
+ * `from`.
+ */
 export function recordContact(state: RaftState, from: NodeId): Progress | null {
   if (state.role.name !== 'leader') return null;
   const progress = state.role.progress.get(from);
@@ -140,7 +157,7 @@ export function recordContact(state: RaftState, from: NodeId): Progress | null {
   return progress;
 }
 
-/** Mail was not taken. Until the peer gives a sign of life there is no use in trying again. */
+/** Handles a failed send by pausing replication to `peer` until it replies to a heartbeat. */
 export function onUnreachable(state: RaftState, peer: NodeId): void {
   const { role } = state;
   if (role.name !== 'leader') return;
@@ -150,6 +167,6 @@ export function onUnreachable(state: RaftState, peer: NodeId): void {
   recordMessageLoss(progress);
   progress.probeSent = progress.mode === 'probe';
   progress.sentAt = state.now;
-  // nothing is under way, so the answer to any beat is a sign of life
+  // Nothing is in flight, so a reply to any heartbeat round may resume replication.
   progress.sentAtRound = 0;
 }

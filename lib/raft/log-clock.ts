@@ -4,42 +4,43 @@ import type { Leader, RaftState } from './state/state.ts';
 import type { Millis } from './types.ts';
 
 /**
- * Log time: what the clock entries of a log add up to. It is a function of the log, so every server
- * has the same when it has applied the same, and no server needs a clock that agrees with another's.
+ * Log time is the replicated clock that drives TTLs. It is the sum of the clock entries in the log,
+ * so all nodes agree on it at each index without synchronized clocks. Thesis §6.3 uses a similar
+ * approach to expire client sessions.
  *
- * A clock entry says how many whole ms have passed, by its leader's monotonic clock, since the last
- * entry that marks a moment: the clock entry before it, or the one that opened a term. The leader
- * has written that itself, or has received it later than it was written:
+ * A clock entry holds the milliseconds that have passed, on the leader's monotonic clock, since the
+ * previous clock entry or no-op entry. The leader either wrote that entry itself or received it
+ * some time after it was written:
  *
- *     leader A    clock ·········· dies
+ *     leader A    clock entry ·········· crashes
  *                   └► received
- *     leader B           │◄─── these ms are in its first clock entry ───►│
+ *     leader B           │◄─── counted by B's first clock entry ───►│
  *
- * So no moment counts twice, and log time is never faster than real time (as servers measure it). It
- * is slower only by how long a mark was on its way, and by what passed after the newest one before
- * the process began that leads next. Leaders of older programs count from when they took office.
+ * No interval is counted twice, so log time never runs faster than the nodes' clocks. It loses only
+ * the time that such an entry spent in transit, and the time between the last entry and the start
+ * of the next leader's process. Leaders that run older releases count from their election.
  *
- * The log time of an entry is behind by less than CLOCK_STEP_MS if its proposal was `timed`.
+ * For a `timed` proposal, log time lags by less than `CLOCK_STEP_MS`.
  */
 export const CLOCK_STEP_MS: Millis = 100;
 
 const PAYLOAD_BYTES = 6;
 
-/** The payload of a clock entry: u48 ms, little-endian. */
+/** Encodes the payload of a clock entry: milliseconds as a little-endian u48. */
 export function encodeClock(ms: number): Uint8Array {
   const payload = Buffer.alloc(PAYLOAD_BYTES);
   payload.writeUIntLE(ms, 0, PAYLOAD_BYTES);
   return payload;
 }
 
-/** How many ms a clock entry adds; 0 if the payload is none. */
+/** Returns the milliseconds in a clock entry, or 0 if the payload is malformed. */
 export function decodeClock(payload: Uint8Array): number {
   if (payload.length !== PAYLOAD_BYTES) return 0;
   const { buffer, byteOffset } = payload;
   return Buffer.from(buffer, byteOffset, PAYLOAD_BYTES).readUIntLE(0, PAYLOAD_BYTES);
 }
 
-/** Brings log time up to date in front of proposals that need it. */
+/** Appends a clock entry if log time is stale and one of the proposals starts or renews a TTL. */
 export function appendClockBeforeProposals(
   state: RaftState,
   leader: Leader,
@@ -50,9 +51,9 @@ export function appendClockBeforeProposals(
 }
 
 /**
- * By the shell's reckoning something ends about now: the log is told how late it is. Not once another
- * server was told to stand, which could not win without that entry: if nothing comes of it, the log is
- * told then (transfer.ts).
+ * Appends a clock entry so that TTLs can expire. It does nothing after TimeoutNow has been sent,
+ * because the transfer target could not win without the new entry. If the transfer fails,
+ * `abortTransfer` appends the entry instead.
  */
 export function onExpiryDue(state: RaftState): void {
   if (state.role.name === 'leader' && !state.transfer?.sentTimeoutNow)
@@ -60,14 +61,19 @@ export function onExpiryDue(state: RaftState): void {
 }
 
 /**
- * The leader is about to hand over: whoever leads next may be of an older program, or have begun only
- * now. Where this leadership has written no time nothing ends, and none is needed.
+ * Records the elapsed time before a leadership transfer, because the next leader may have just
+ * started, or may run an older release, and would not count it. If this leader has appended no
+ * clock entry, no TTLs are in use and none is needed.
  */
 export function appendClockBeforeTransfer(state: RaftState, leader: Leader): void {
   if (state.clockAt > leader.lease.electedAt) appendClock(state, leader);
 }
 
-/** A follower holds the last `count` of these entries from now on: they were written before. */
+/**
+ * Restarts a follower's measurement of elapsed time if it has just appended a clock or no-op entry.
+ *
+ * @param count The number of entries at the end of `entries` that are new to this node.
+ */
 export function trackLeaderClock(state: RaftState, entries: readonly Entry[], count: number): void {
   for (let i = entries.length - count; i < entries.length; i += 1) {
     const { kind } = entries[i] as Entry;
@@ -77,7 +83,7 @@ export function trackLeaderClock(state: RaftState, entries: readonly Entry[], co
   }
 }
 
-/** Less than a ms is left for the next one, so that nothing is lost by rounding. */
+/** Appends a clock entry. The fraction of a millisecond carries over, so rounding loses no time. */
 function appendClock(state: RaftState, leader: Leader): void {
   const ms = Math.floor(state.now - state.clockAt);
   state.clockAt += ms;

@@ -2,46 +2,63 @@ import type { Entry } from './log/entry.ts';
 import type { Snapshot } from './log/snapshot.ts';
 import type { EntryId, Index, NodeId, Term } from './types.ts';
 
-/** Everything one server can say to another, and what each tells besides its term. Names follow the Raft thesis. */
+/**
+ * The Raft messages and their fields, by kind. Every message also carries a term. The names follow
+ * the thesis (figure 3.1).
+ */
 type Messages = {
-  /** "Would you vote for me in `term`?" Asked before the term is touched (thesis §9.6). */
+  /**
+   * Asks whether the receiver would vote for the sender in `term`, the sender's next term (§9.6).
+   */
   PreVote: { last: EntryId };
-  /** A grant carries the term that was asked for, a refusal the voter's own. */
+  /** A grant carries the requested term, and a rejection carries the voter's own term. */
   PreVoteReply: { granted: boolean };
 
-  /** `isTransfer`: the leader itself wants this election, so nobody need be loyal to it (§3.10). */
+  /**
+   * `isTransfer` marks an election that the leader requested, which overrides leader stickiness
+   * (§3.10, §4.2.3).
+   */
   RequestVote: { last: EntryId; isTransfer?: true };
   RequestVoteReply: { granted: boolean };
 
-  /** `entries` follow `prev` without a gap; empty ones probe, or carry `commit`. */
+  /** `entries` directly follow `prev`. A message without entries is a probe or carries `commit`. */
   AppendEntries: { prev: EntryId; entries: readonly Entry[]; commit: Index };
   /**
-   * `matched`: the follower's disk holds the leader's log up to `index`. `conflict`: the follower does
-   * not hold the entry before `rejected + 1`; `hint` is the last one that may still be common.
+   * - `matched`: the follower has durably stored the leader's log up to `index`.
+   * - `conflict`: the follower does not have the request's `prev` entry, whose index is `rejected`.
+   *   `hint` is the last entry that the two logs may have in common.
    */
   AppendEntriesReply:
     | { result: 'matched'; index: Index }
     | { result: 'conflict'; rejected: Index; hint: EntryId };
 
   /**
-   * One beat for all, fanned out over PUB, so `commit` names an entry: whoever holds that entry
-   * holds the same prefix and may commit up to it. `round` counts beats of a leadership and is
-   * chosen by the leader alone; an answer to round n proves that its sender followed this leader
-   * after round n began (thesis §6.4).
+   * Maintains leadership. One heartbeat is broadcast to all followers over a PUB socket, so
+   * `commit` is an entry ID instead of an index: a follower may commit up to it only if it has that
+   * entry.
+   *
+   * `round` numbers the heartbeats of a term. A reply to round n proves that the follower still
+   * accepted this leader after round n started (§6.4).
    */
   Heartbeat: { commit: EntryId; round: number };
-  /** Vouches for nothing on disk, so it is free. `last` lets the leader see that mail was lost. */
+  /** Acknowledges a round but no entries. `last` lets the leader detect lost messages. */
   HeartbeatReply: { round: number; last: EntryId };
 
   /**
-   * A part of the file of `snapshot`, from `offset` on; an empty one asks how much is there already.
-   * The bytes go around the core: it only settles who leads, and hands the chunk on.
+   * Carries the chunk of the snapshot file that starts at `offset` (figure 5.3). An empty chunk
+   * asks how much the follower already has. The core only checks the term and passes the chunk to
+   * the runtime.
    */
   InstallSnapshot: { snapshot: Snapshot; offset: number; chunk: Uint8Array };
   /**
-   * `offset`: so many bytes of the file with this index and checksum are there, and those up to
-   * `granted` may be sent. `resume`: what came did not follow, go on at `offset`. `complete`: all is
-   * there, checked and durable. Vouches for no entry: only an AppendEntriesReply does.
+   * Reports that the follower has `offset` bytes of the snapshot with this `index` and `checksum`,
+   * and that the leader may send up to offset `granted`.
+   *
+   * - `continue`: the leader should keep sending.
+   * - `resume`: a chunk was out of order, so the leader must go back to `offset`.
+   * - `complete`: the whole file is verified and durable.
+   *
+   * This reply never advances the match index; only an AppendEntriesReply does.
    */
   InstallSnapshotReply: {
     index: Index;
@@ -51,33 +68,35 @@ type Messages = {
     result: 'continue' | 'resume' | 'complete';
   };
 
-  /** "Stand for election at once": a leader to the one that shall lead after it (thesis §3.10). */
+  /** Makes the target of a leadership transfer start an election immediately (§3.10). */
   TimeoutNow: unknown;
 };
 
-/** Any of these, or one: `Message<'Heartbeat'>`. */
+/** Any Raft message, or a message of one kind, such as `Message<'Heartbeat'>`. */
 export type Message<Kind extends keyof Messages = keyof Messages> = {
   [K in Kind]: { readonly kind: K; readonly term: Term } & Readonly<Messages[K]>;
 }[Kind];
 
-/** A message on its way. Complete when it is decided; nothing is looked up when it is sent. */
+/** A message with its sender and recipient. Sending it requires no access to the Raft state. */
 export type Envelope = { readonly from: NodeId; readonly to: NodeId; readonly message: Message };
 
 /**
- * Sworn messages rest on something the sender must not forget, so they leave only after the write
- * of their turn is durable (thesis §3.8). Free ones leave at once: a leader may even send entries
- * that its own disk has not stored yet, as long as it does not count itself (§10.2.1).
+ * Specifies which messages must wait until the write of their turn is durable. Votes and
+ * acknowledgements must, because the sender has to remember them after a crash (thesis §3.8).
+ *
+ * All other messages are sent immediately. A leader may even send entries before it has stored
+ * them, as long as it does not count itself toward their quorum (thesis §10.2.1).
  */
 export const REQUIRES_SYNC = {
-  PreVote: false, // nothing has changed yet
+  PreVote: false, // A pre-vote changes no persistent state.
   PreVoteReply: false,
-  RequestVote: true, // a candidate has already voted, for itself
+  RequestVote: true, // The candidate has voted for itself.
   RequestVoteReply: true,
   AppendEntries: false,
   AppendEntriesReply: true,
   Heartbeat: false,
-  HeartbeatReply: false, // says "I follow you now", nothing about the disk
-  InstallSnapshot: false, // what is in a snapshot is committed
-  InstallSnapshotReply: false, // the word about the log is an AppendEntriesReply
+  HeartbeatReply: false, // It acknowledges the leader, not any entries.
+  InstallSnapshot: false, // A snapshot contains only committed entries.
+  InstallSnapshotReply: false, // A separate AppendEntriesReply acknowledges the log.
   TimeoutNow: false,
 } as const satisfies Record<Message['kind'], boolean>;

@@ -8,50 +8,53 @@ import type { RaftStatus } from './state/status.ts';
 import type { EntryId, HardState, Index, Millis, NodeId, Term } from './types.ts';
 
 /**
- * What one turn decides: the handlers add to it, and `settle` derives the rest from what they changed.
- * Every part is a closed value: whatever it needs from the state was copied when it was decided, so it
- * stays true however late it is carried out.
+ * Collects the output of one turn. Handlers add messages and results, and `build` derives the disk
+ * write and the entries to apply from the state changes.
+ *
+ * Apart from `state`, every field is self-contained, so it stays valid no matter how late the
+ * runtime acts on it.
  */
 export class OutputBuilder {
-  /** The live state, valid only until the next turn. Use `view` for a value that stays valid. */
+  /** The live state, valid only until the next turn. Use `status` for a value that stays valid. */
   readonly state: RaftState;
   status: RaftStatus;
-  /** Null when nothing that must survive a crash has changed. */
+  /** The data to persist, or null if no persistent state changed. */
   write: LogWrite | null = null;
-  /** The beat to publish to everybody at once, if one is due. */
+  /** The heartbeat to broadcast to all followers, if one is due. */
   heartbeat: Message<'Heartbeat'> | null = null;
-  /** Mail that may leave at once. */
+  /** Messages that can be sent immediately. */
   readonly messages: Envelope[] = [];
-  /** Mail that rests on `write`, and on every write before it. */
+  /** Messages that must not be sent until `write` and all earlier writes are durable. */
   readonly messagesAfterSync: Envelope[] = [];
-  /** Proposals that became entries in this turn: `tokens[i]` the entry `first + i` of `term`. */
+  /** Proposals appended in this turn. `requestIds[i]` became the entry at index `first + i`. */
   readonly accepted: AcceptedProposals[] = [];
-  /** What this server did not take. But for `TransferUnknown` it had no effect and never will. */
+  /** Rejected requests. Except with the reason `TransferUnknown`, they will never take effect. */
   readonly rejected: RejectedRequests[] = [];
   /**
-   * Changes of who takes part that are complete: the configuration of the entry `index` is committed, and no
-   * joint one is left. Who was added as a voter is a learner by then, and votes once it has caught up.
+   * Completed membership changes: the configuration at `index` is committed and is not joint. A
+   * node that was added as a voter is still a learner at this point, and is promoted once it has
+   * caught up.
    */
   readonly reconfigured: { readonly requestId: number; readonly index: Index }[] = [];
-  /** Transfers that are done: `leader` leads `term`. */
+  /** Completed leadership transfers, with the new leader and its term. */
   readonly transferred: (RequestIds & { readonly leader: NodeId; readonly term: Term })[] = [];
-  /** Reads that may be served as soon as `index` is applied. */
+  /** Reads that can be served once the state machine has applied `index`. */
   readonly readable: (RequestIds & { readonly index: Index })[] = [];
-  /** Entries that have become safe to apply, or null. */
+  /** Entries that have become ready to apply, or null if there are none. */
   applyBatch: ApplyBatch | null = null;
-  /** Entries to read back from the log on disk; the answer is a `Loaded`. */
+  /** Entries to read from disk for a follower. The runtime responds with `EntriesLoaded`. */
   readonly loads: { readonly to: NodeId; readonly from: Index; readonly bytesMax: number }[] = [];
-  /** What is to be done about snapshots on their way between servers, in order. */
+  /** Snapshot transfer work for the runtime, in order. */
   readonly snapshotActions: SnapshotAction[] = [];
-  /** Entries up to this one may go from the disk: a snapshot stands for them. Or null. */
+  /** The last entry that can be deleted from disk, if the log was compacted in this turn. */
   compact: EntryId | null = null;
-  /** What should never happen but did, from outside: for the operator. Nothing was changed by it. */
+  /** Protocol violations by peers, for the operator. The offending messages were not applied. */
   readonly protocolErrors: string[] = [];
-  /** Followers that do not hold the entry at `owed`, which they had acknowledged: they must end. */
+  /** Followers that have lost entries they acknowledged. The runtime makes them exit. */
   readonly logRegressions: LogRegression[] = [];
-  /** What this server did by itself that an operator should know of. */
+  /** Conditions and automatic decisions that the operator should know about. */
   readonly warnings: string[] = [];
-  /** When the next deadline falls. A turn at or after it will see to it. */
+  /** The time of the next deadline. The runtime must run a turn then, even without other input. */
   wakeAt: Millis = 0;
   readonly #previousHardState: HardState;
   #installed: Snapshot | null = null;
@@ -77,7 +80,7 @@ export class OutputBuilder {
     this.protocolErrors.push(message);
   }
 
-  /** The log and the state machine begin anew with `snapshot`. */
+  /** Records that `snapshot` replaces the log and the state machine. */
   install(snapshot: Snapshot): void {
     this.#installed = snapshot;
   }
@@ -92,7 +95,7 @@ export class OutputBuilder {
     return this;
   }
 
-  /** Persistence is derived by comparison, so no handler can forget it. */
+  /** Derives the write from the state changes, so that no handler can forget to persist one. */
   #buildWrite(): LogWrite | null {
     const { state } = this;
     const { hard, log } = state;
@@ -119,14 +122,14 @@ export class OutputBuilder {
   }
 }
 
-/** What an input does to a server (step.ts). */
+/** Handles one kind of input (see step.ts). */
 export type InputHandler<Kind extends Input['kind']> = (
   state: RaftState,
   input: Input<Kind>,
   out: OutputBuilder,
 ) => void;
 
-/** What a message means to who receives it, once its term is settled. */
+/** Handles one kind of message, after `checkTerm` has accepted it. */
 export type MessageHandler<Kind extends Message['kind']> = (
   state: RaftState,
   from: NodeId,
@@ -136,7 +139,10 @@ export type MessageHandler<Kind extends Message['kind']> = (
 
 type Method = (...args: never) => unknown;
 
-/** A draft that is settled: nothing changes any more. */
+/**
+ * The read-only result of one turn, comparable to `Ready` in etcd: what the runtime must persist,
+ * send, apply and report. See `OutputBuilder` for the fields.
+ */
 export type Output = {
   readonly [Key in keyof OutputBuilder as OutputBuilder[Key] extends Method
     ? never
@@ -144,19 +150,22 @@ export type Output = {
 };
 
 /**
- * Bytes the disk owes us. Entries replace whatever was stored at or past the first of them. With a
- * `base` the log begins anew after it, and what was stored before is gone: a durable snapshot
- * stands for it.
+ * Data that the runtime must persist. `entries` replace any stored entries at or after their first
+ * index. If `base` is set, a durable snapshot replaces the whole stored log, which then continues
+ * after `base`.
  */
 export type LogWrite = {
   readonly base?: EntryId;
   readonly hard: HardState | null;
   readonly entries: readonly Entry[];
-  /** The input to hand back once this is durable. Fixed now, because the state moves on. */
+  /**
+   * The input to submit once this write is durable. It is created now, because the state will have
+   * changed by then.
+   */
   readonly onPersisted: Input<'LogPersisted'>;
 };
 
-/** To those who asked, by the names that the shell gave them. */
+/** The requests that a result applies to, identified by the IDs that the runtime assigned. */
 type RequestIds = { readonly requestIds: readonly number[] };
 
 export type AcceptedProposals = RequestIds & { readonly first: Index; readonly term: Term };
@@ -166,11 +175,11 @@ export type LogRegression = { readonly id: NodeId; readonly ackedIndex: Index };
 export type RejectedRequests = RequestIds & {
   readonly reason: RaftRejectionReason;
   readonly leader: NodeId | null;
-  /** More about it, in a sentence for the operator. */
+  /** A more specific explanation than the default message for `reason`. */
   readonly detail?: string;
 };
 
-/** Why something is refused, and what there is to say of it unless `Refused.why` says more. */
+/** The reasons for rejecting a request, with the default message for each. */
 export const REJECTION_MESSAGES = {
   NotLeader: 'this node is not the leader',
   Busy: 'the leader has reached its limit of uncommitted bytes; retry with backoff',
@@ -182,16 +191,17 @@ export const REJECTION_MESSAGES = {
     'the transfer target was unreachable or did not catch up in time; the leader is unchanged',
   TransferReplaced: 'the leadership transfer was replaced by a later one',
   TransferUnknown:
-    'the transfer target was told to start an election but is not known to have won; ' +
+    'the transfer target was asked to start an election but is not known to have won; ' +
     'it may still become leader',
 } as const;
 export type RaftRejectionReason = keyof typeof REJECTION_MESSAGES;
 
 /**
- * Everything up to `upTo` is committed and stored here. If `install` is there, the state machine
- * becomes what that snapshot holds, whatever it was to apply before; the rest comes after it.
- * `entries` is the end of that range as far as memory still holds it; what comes before is to be
- * read from the log on disk.
+ * Entries that are ready to apply: everything up to `upTo` is committed and durable on this node.
+ *
+ * If `install` is set, the runtime first restores the state machine from that snapshot, skipping
+ * any earlier entries that it has not applied yet. `entries` is the cached suffix of the range; the
+ * runtime reads the rest from disk.
  */
 export type ApplyBatch = {
   readonly install: Snapshot | null;
@@ -199,9 +209,15 @@ export type ApplyBatch = {
   readonly entries: readonly Entry[];
 };
 
-/** About a snapshot on its way. The bytes are not the core's business, whose they are is. */
+/**
+ * A step in a snapshot transfer. The core decides which peers take part, and the runtime moves the
+ * bytes.
+ */
 export type SnapshotAction =
-  /** Send it to a follower, in place of any other. `attempt` counts those since it last kept up. */
+  /**
+   * Send `snapshot` to a follower, replacing any transfer in progress. `attempt` counts the
+   * snapshots sent since the follower was last up to date.
+   */
   | {
       readonly kind: 'send';
       readonly to: NodeId;
@@ -209,9 +225,9 @@ export type SnapshotAction =
       readonly snapshot: Snapshot;
       readonly attempt: number;
     }
-  /** A chunk from the leader that this server follows. */
+  /** Store a chunk from the current leader. */
   | { readonly kind: 'chunk'; readonly from: NodeId; readonly message: Message<'InstallSnapshot'> }
-  /** What a follower says of the snapshot that is sent to it. */
+  /** Handle a follower's reply to a chunk. */
   | {
       readonly kind: 'reply';
       readonly from: NodeId;

@@ -4,11 +4,12 @@ import { appendClockBeforeProposals } from './log-clock.ts';
 import type { InputHandler } from './output.ts';
 
 /**
- * Clients want commands in the log. A leader appends them (they are stored and sent when the turn
- * settles); anybody else refuses, and so does a leader that is handing over its office, or that holds
- * too much uncommitted already.
- * At least one proposal is taken whenever no client's command is uncommitted, however large it is and
- * whatever the leader's own entries weigh: none of them may keep a client out for good.
+ * Appends client commands to the leader's log. They are persisted and replicated at the end of the
+ * turn. They are rejected if this node is not the leader, is transferring leadership (thesis
+ * §3.10), or has too many uncommitted bytes.
+ *
+ * The size limit applies only while another client command is uncommitted. Otherwise, a large
+ * proposal, or the leader's own entries, could block a client forever.
  */
 export const onProposed: InputHandler<'Proposed'> = (state, { proposals }, out) => {
   const requestIds = proposedRequestIds(proposals);
@@ -29,7 +30,7 @@ export const onProposed: InputHandler<'Proposed'> = (state, { proposals }, out) 
   out.accepted.push({ requestIds, first, term });
 };
 
-/** Of all their commands. */
+/** Returns the request ID of every command in `proposals`. */
 export function proposedRequestIds(proposals: readonly Proposal[]): number[] {
   const requestIds: number[] = [];
   for (const { requestId, ends } of proposals) {

@@ -11,22 +11,22 @@ import {
 } from './state/state.ts';
 import type { NodeId } from './types.ts';
 
-/** Whoever is quick has answered within this part of an interval. */
+/** The fast quorum has `heartbeatMs` divided by this value to reply before a round is broadcast. */
 const FAST_REPLY_DIVISOR = 25;
 
 /**
- * Linearizable reads without the log (thesis §6.4): note up to where anybody can have seen what is
- * committed, let a quorum confirm by a round of beats that began afterwards that we still lead, serve
- * once that index is applied.
+ * Starts linearizable reads, which bypass the log using the ReadIndex protocol (thesis §6.4):
  *
- *     asked ─► waiting ─► attached to a new round ─► confirmed ─► readable at index
+ * 1. The leader records its commit index as the read index.
+ * 2. It starts a new heartbeat round. Replies from a quorum prove that it was still the leader
+ *    after the reads arrived. Replies to earlier rounds do not count.
+ * 3. The runtime serves the reads once the state machine has applied the read index.
  *
- * One round serves all reads that waited for it. Rounds are numbered by the leader, so an answer
- * from before a read can never confirm it. A read that trusts clocks needs no round while the leader
- * has a lease (contact.ts); without one it takes the same way.
+ * One round confirms all reads that were waiting when it started. A lease read skips the round
+ * while the leader holds a lease (see leader-lease.ts), and otherwise takes the same path.
  *
- * Those who made up the last quorum are asked by themselves, by mail: others would only be kept from their
- * work. If they do not answer soon, or have entries to read first, a beat asks everybody.
+ * To spare the other followers, a round first goes only to those that formed the previous quorum.
+ * It is broadcast if they do not reply soon or have entries in flight.
  */
 export const onReadIndexRequested: InputHandler<'ReadIndexRequested'> = (
   state,
@@ -42,7 +42,7 @@ export const onReadIndexRequested: InputHandler<'ReadIndexRequested'> = (
   for (const requestId of requestIds) role.reads.waiting.push(requestId);
 };
 
-/** Lets go the reads whose round a quorum has answered. */
+/** Reports the in-flight reads as readable if a quorum has acknowledged their round. */
 export function confirmReads(state: RaftState, leader: Leader, out: OutputBuilder): void {
   const { inflight } = leader.reads;
   if (!inflight || confirmedRound(state, leader) < inflight.round) return;
@@ -51,7 +51,7 @@ export function confirmReads(state: RaftState, leader: Leader, out: OutputBuilde
   out.readable.push({ requestIds: inflight.requestIds, index: inflight.index });
 }
 
-/** As many of those that have answered `round` as it takes. */
+/** Returns just enough voters that have acknowledged `round` to form a quorum with the leader. */
 function findQuorum(state: RaftState, { progress }: Leader, round: number): readonly NodeId[] {
   const quorum: NodeId[] = [];
   for (const [id, { round: repliedRound }] of progress) {
@@ -61,15 +61,16 @@ function findQuorum(state: RaftState, { progress }: Leader, round: number): read
   return quorum;
 }
 
-/** Whether these and this server are a quorum. */
+/** Returns true if this node and `others` together form a quorum. */
 function formsQuorumWith({ configuration, id }: RaftState, others: readonly NodeId[]): boolean {
   return isQuorum(configuration, (node) => node === id || others.includes(node));
 }
 
 /**
- * Attaches waiting reads to a new round and begins it, unless reads are under way already. Until an
- * entry of this term is committed the commit index may lag behind what an earlier leader acknowledged,
- * so reads wait for it.
+ * Starts a heartbeat round for the waiting reads, unless another round of reads is in flight.
+ *
+ * Reads also wait until the leader has committed an entry of its term. Until then, its commit index
+ * may be behind writes that an earlier leader acknowledged (thesis §6.4).
  */
 export function startReadRound(state: RaftState, leader: Leader, out: OutputBuilder): void {
   const { reads } = leader;
@@ -96,14 +97,17 @@ export function startReadRound(state: RaftState, leader: Leader, out: OutputBuil
   for (const id of reads.fastQuorum) out.send(id, heartbeat);
 }
 
-/** Mail to `peer` is lost. */
+/**
+ * Makes the leader broadcast its read round immediately if the unreachable `peer` was in the fast
+ * quorum.
+ */
 export function dropFromFastQuorum({ now }: RaftState, { reads }: Leader, peer: NodeId): void {
   if (!reads.fastQuorum.includes(peer)) return;
   reads.fastQuorum = [];
   reads.broadcastAt = now;
 }
 
-/** This server no longer leads: its reads had no effect, and may be asked elsewhere. */
+/** Rejects all pending reads after a step-down. Clients can safely retry them on the new leader. */
 export function rejectReads(reads: ReadIndexState, out: OutputBuilder): void {
   out.reject([...(reads.inflight?.requestIds ?? []), ...reads.waiting], 'NotLeader');
 }

@@ -12,8 +12,9 @@ import { durableCommitIndex, type Leader, type RaftState } from './state/state.t
 import type { NodeId } from './types.ts';
 
 /**
- * Sends every follower what it lacks and has room for: one AppendEntries a turn with all the new
- * entries, several only when a backlog exceeds the size of a message.
+ * Sends each follower the entries it is missing, as far as flow control allows (thesis §3.5,
+ * §10.2.2). All new entries of a turn go in one AppendEntries unless they exceed the message size
+ * limit.
  */
 export function replicate(state: RaftState, leader: Leader, out: OutputBuilder): void {
   for (const [id, progress] of leader.progress) {
@@ -24,7 +25,7 @@ export function replicate(state: RaftState, leader: Leader, out: OutputBuilder):
   }
 }
 
-/** The log has let go of what this follower needs next: the newest snapshot stands for it. */
+/** Sends the newest snapshot to a follower whose next entry has been compacted (thesis §5.1). */
 function sendSnapshot(state: RaftState, to: NodeId, progress: Progress, out: OutputBuilder): void {
   const { snapshot, hard, now } = state;
   assert(snapshot !== null, 'a compacted log must have a snapshot');
@@ -38,10 +39,14 @@ function sendSnapshot(state: RaftState, to: NodeId, progress: Progress, out: Out
   });
 }
 
-/** @returns false if there was nothing to send. */
+/**
+ * Sends one AppendEntries, or requests the snapshot or disk read that the follower needs first.
+ *
+ * @returns true if an AppendEntries was attempted, so that another one may follow.
+ */
 function sendNext(state: RaftState, to: NodeId, progress: Progress, out: OutputBuilder): boolean {
   const { log, settings } = state;
-  // A probe asks where the logs part, even if there is nothing new to bring along.
+  // A probe is sent even without new entries, because it has to find where the logs diverge.
   if (progress.next > log.last.index && progress.mode === 'replicate') return false;
   if (progress.next < log.first) {
     sendSnapshot(state, to, progress, out);
@@ -58,22 +63,23 @@ function sendNext(state: RaftState, to: NodeId, progress: Progress, out: OutputB
 }
 
 /**
- * Entries for a follower that is far behind came back from disk. Meanwhile it may have moved on, or the
- * log may have been replaced under another leader: then they are dropped, and asked for again.
+ * Sends entries that were read from disk for a lagging follower. During the read, the follower may
+ * have advanced, or another leader may have replaced the entries. In that case they are dropped,
+ * and `replicate` requests the right ones.
  */
 export const onEntriesLoaded: InputHandler<'EntriesLoaded'> = (state, { to, entries }, out) => {
   const progress = state.role.name === 'leader' ? state.role.progress.get(to) : undefined;
   if (!progress) return;
   progress.loading = false;
   const isWanted = entries[0]?.index === progress.next && canSend(progress, state.settings);
-  // the log may have let go of them in the meantime as well
+  // The entries may also have been compacted during the read.
   const isStillInLog = entries.every((entry) => state.log.has(entry));
   if (isWanted && isStillInLog) sendAppendEntries(state, to, progress, entries, out);
 };
 
 /**
- * Asks whether everything that was sent is on the follower's disk: a message without entries, after
- * all of them, is answered like any other.
+ * Sends an AppendEntries without entries. It carries the commit index, and the reply shows whether
+ * the follower has stored everything sent before it.
  */
 export function sendEmptyAppend(
   state: RaftState,

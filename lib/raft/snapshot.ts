@@ -8,19 +8,22 @@ import type { RaftState } from './state/state.ts';
 import type { Index } from './types.ts';
 
 /**
- * Snapshots on their way (thesis §5.3). The core decides who needs which, and what a whole one
- * means; the shell moves the bytes.
+ * Snapshot transfer and log compaction (thesis §5.1). The core decides which follower needs a
+ * snapshot and whether to install one. The runtime moves the bytes.
  *
- *     leader     needs one ─► Shipment send ══ chunks ══► Delivered ─► probe after it ─► replicate
- *     follower   chunk of the leader ─► Shipment chunk ══ file whole ══► Fetched ─► install
+ *     leader:    entry compacted ─► action `send` ══ chunks ══► SnapshotSendFinished ─► probe
+ *     follower:  InstallSnapshot ─► action `chunk` ══ file complete ══► SnapshotReceived ─► install
  */
 
-/** A chunk is a word of the leader like any other: it ends a candidacy, and puts off an election. */
+/**
+ * Passes a snapshot chunk to the runtime. Like any message from the leader, it ends a candidacy and
+ * restarts the election timer.
+ */
 export const onInstallSnapshot: MessageHandler<'InstallSnapshot'> = (state, from, m, out) => {
   if (acceptLeader(state, from, out)) out.snapshotActions.push({ kind: 'chunk', from, message: m });
 };
 
-/** A follower says how much it has. The shell knows whether that is of the shipment under way. */
+/** Passes a follower's reply to the runtime, which matches it to the transfer in progress. */
 export const onInstallSnapshotReply: MessageHandler<'InstallSnapshotReply'> = (
   state,
   from,
@@ -30,7 +33,10 @@ export const onInstallSnapshotReply: MessageHandler<'InstallSnapshotReply'> = (
   if (recordContact(state, from)) out.snapshotActions.push({ kind: 'reply', from, message: m });
 };
 
-/** A shipment has ended. One that was decided in another leadership is none of ours. */
+/**
+ * Resumes replication after a snapshot send. Sends from earlier terms, and sends that a newer
+ * snapshot has superseded, are ignored.
+ */
 export const onSnapshotSendFinished: InputHandler<'SnapshotSendFinished'> = (
   state,
   { to, term, index, ok },
@@ -42,22 +48,23 @@ export const onSnapshotSendFinished: InputHandler<'SnapshotSendFinished'> = (
 };
 
 /**
- * A whole snapshot is here. What it holds is committed, whoever sent it and whatever has happened
- * since; only one that ends before what this server has committed is of no use.
+ * Handles a completely received snapshot (thesis §5.1, figure 5.3). A snapshot contains only
+ * committed entries, so it is valid regardless of its sender or the current term. It is not
+ * installed if this node has already committed as much.
  *
- * If the log holds the snapshot's last entry, it holds everything before it as well, and goes on:
- * the snapshot only tells that so much is committed. Else nothing in the log can be trusted to
- * follow, and the snapshot takes its place (thesis §5.3).
+ * If the log contains the snapshot's last entry, the log is kept and only the commit index
+ * advances. Otherwise, the log is too short or conflicts with the snapshot, and the snapshot
+ * replaces it.
  */
 export const onSnapshotReceived: InputHandler<'SnapshotReceived'> = (state, { snapshot }, out) => {
   const { log, role, hard } = state;
   if (snapshot.index <= state.commit) return recordSnapshot(state, snapshot);
-  // A leader commits by counting, and holds whatever a snapshot does.
+  // A leader already has every committed entry, and commits only by counting replicas.
   if (role.name === 'leader') return;
   recordSnapshot(state, snapshot);
   if (!log.has(snapshot)) {
     log.reset({ index: snapshot.index, term: snapshot.term });
-    // whatever time was written until then had passed before now
+    // Measure log time from now, because all the time recorded in the snapshot has already passed.
     state.clockAt = state.now;
     resetConfigurations(state, snapshotConfiguration(snapshot));
     out.install(snapshot);
@@ -68,7 +75,7 @@ export const onSnapshotReceived: InputHandler<'SnapshotReceived'> = (state, { sn
   out.send(role.leader, { kind: 'AppendEntriesReply', term: hard.term, result: 'matched', index });
 };
 
-/** A snapshot is durable here. One that is older than another tells nothing new. */
+/** Records a durable snapshot, unless a newer one is already known. */
 export function recordSnapshot(
   state: RaftState,
   snapshot: Snapshot,
@@ -79,9 +86,9 @@ export function recordSnapshot(
 }
 
 /**
- * Lets go of the entries that a durable snapshot stands for, but for a tail: a follower a little
- * behind is served by the log, which costs far less than a snapshot (thesis §5.1.3). So many entries
- * are kept, unless they are too large.
+ * Discards the entries that a durable snapshot covers (thesis §5.1). The last `keepEntries` of them
+ * are kept, unless they exceed the size limit, because sending a few entries to a lagging follower
+ * is much cheaper than sending a snapshot.
  */
 export function compactLog(state: RaftState, out: OutputBuilder): void {
   const { snapshot, log, applyingIndex, settings, retentionIndex } = state;
@@ -95,10 +102,13 @@ export function compactLog(state: RaftState, out: OutputBuilder): void {
 }
 
 /**
- * Where the log must begin for followers that get a snapshot: whoever has installed one goes on with the
- * entries after it, or would need the next snapshot, and so on for ever. So it has as long to catch up as
- * the snapshot took on its way, counted in entries; who is slower than that would never get there. A
- * follower that is silent holds nothing.
+ * Returns the highest index that can be compacted without stranding a follower that is receiving a
+ * snapshot, or has just received one.
+ *
+ * Such a follower needs the entries after the snapshot. If they were compacted, it would need
+ * another snapshot, possibly forever. The leader therefore keeps them until the log has grown by as
+ * many entries again as it held when the snapshot arrived; a slower follower would never catch up.
+ * An unresponsive follower does not delay compaction.
  */
 function compactionLimit({ role, now, settings, log }: RaftState): Index {
   if (role.name !== 'leader') return Number.POSITIVE_INFINITY;

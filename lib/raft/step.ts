@@ -17,17 +17,26 @@ import * as transfer from './transfer.ts';
 import type { NodeId } from './types.ts';
 
 /**
- * The whole of Raft, one turn at a time. No clock, no disk, no chance: the same state and turn
- * give the same outcome, byte for byte.
+ * Runs one turn of Raft: handles a batch of inputs and returns what the runtime must persist, send
+ * and apply. The core performs no I/O and reads no clock, and its random numbers are seeded, so the
+ * same state and turn always produce the same output.
  *
- *     inputs ─► take each ─► mind deadlines ─► compact ─► lead ─► hand over ─► settle
- *                                                          (commit, reads, replicate, beat)
+ *     handle inputs ─► check timeouts ─► compact ─► leader's work ─► transfer ─► build output
  *
- * The files beside this one are the chapters, each named after its part of Raft; docs/architecture.md
- * lists them. Handlers change the state and say messages; what must reach the disk follows from the
- * difference (turn/outcome.ts).
+ * Start reading here, then continue by topic. Section numbers throughout this directory refer to
+ * Diego Ongaro's thesis, "Consensus: Bridging Theory and Practice" (2014).
  *
- * Consumes `state`: whoever passes it goes on with `outcome.state`.
+ *     election.ts, timeouts.ts            leader election, pre-vote     §3.4, §9.6
+ *     leader.ts, replication.ts,
+ *     follower.ts, heartbeat.ts           log replication               §3.5
+ *     commit.ts                           commit rule                   §3.6.2
+ *     output.ts, message.ts               persistence                   §3.8
+ *     transfer.ts                         leadership transfer           §3.10
+ *     membership/                         membership changes            chapter 4
+ *     snapshot.ts                         snapshots, log compaction     chapter 5
+ *     read-index.ts, leader-lease.ts      linearizable reads            §6.4
+ *
+ * `state` is mutated. The caller must continue with the `state` of the returned output.
  */
 export function step(state: RaftState, turn: Turn): Output {
   const out = new OutputBuilder(state);
@@ -91,9 +100,13 @@ function onReceived(
 }
 
 /**
- * Settles the term (thesis §3.3): a newer one makes this server a follower, an older message is
- * answered so that its sender learns of ours, or ignored. Votes are asked and granted about a term
- * that may be ahead, so they settle it themselves.
+ * Applies the term rules (thesis §3.3). A message with a higher term makes this node a follower,
+ * and a message with a lower term is dropped.
+ *
+ * Pre-votes and vote requests are exempt, because their higher term must not always be adopted.
+ * Their handlers check the term themselves.
+ *
+ * @returns true if the message should be passed to its handler.
  */
 function checkTerm(state: RaftState, from: NodeId, m: Message, out: OutputBuilder): boolean {
   if (m.kind === 'PreVote' || m.kind === 'RequestVote') return true;
@@ -105,16 +118,17 @@ function checkTerm(state: RaftState, from: NodeId, m: Message, out: OutputBuilde
   }
   if (m.term === term) return true;
   if (LEADER_MESSAGES.has(m.kind) && m.kind !== 'TimeoutNow') {
-    // Without this word a server whose term has run ahead could never come back: voters that are
-    // loyal to the old leader ignore its candidacy, and it must ignore the old leader.
+    // Send the stale leader the current term so that it steps down. Otherwise, a node whose term
+    // has run ahead could never rejoin: it ignores the leader, and the other voters ignore its vote
+    // requests because they have a leader.
     const { last } = state.log;
     out.send(from, { kind: 'HeartbeatReply', term, round: 0, last });
   }
-  // A pre-vote refusal speaks of the voter's own term, which may well be behind ours.
+  // A pre-vote rejection carries the voter's own term, so it counts even if that term is lower.
   return m.kind === 'PreVoteReply';
 }
 
-/** Only the leader of its term says such a thing. */
+/** The messages that only the leader of a term sends. */
 const LEADER_MESSAGES: ReadonlySet<Message['kind']> = new Set<Message['kind']>([
   'AppendEntries',
   'Heartbeat',

@@ -6,7 +6,10 @@ import { mayCampaign } from './state/configurations.ts';
 import { isElectable, type Leader, type RaftState, restartElectionTimer } from './state/state.ts';
 import type { Millis } from './types.ts';
 
-/** Looks at every deadline that does not depend on what a leader has to say. */
+/**
+ * Handles expired timeouts: a leader steps down if it has lost its quorum or its disk has stalled,
+ * and any other node starts a pre-vote when its election timeout expires (thesis §3.4).
+ */
 export function checkTimeouts(state: RaftState, out: OutputBuilder): void {
   const { role, now } = state;
   if (role.name === 'leader') {
@@ -17,16 +20,19 @@ export function checkTimeouts(state: RaftState, out: OutputBuilder): void {
   if (now < state.electionDeadline) return;
   const canCampaign = mayCampaign(state) && now < diskStallDeadline(state);
   if (canCampaign && isElectable(state, state.log.last)) return preCampaign(state, out);
-  // whoever does not stand has lost its leader all the same
+  // This node cannot campaign, but it must still forget the leader that has gone silent.
   if (role.name === 'follower') becomeFollower(state, state.hard.term, null, out);
   restartElectionTimer(state);
   if (canCampaign) warnIfStuck(state, out);
 }
 
-/** Nobody leads for so many of the longest election timeouts: it does not come right by itself. */
+/** After this many maximum election timeouts without a leader, the cluster needs an operator. */
 const STUCK_AFTER_TIMEOUTS = 10;
 
-/** This server lacks a committed entry, and those that hold it do not stand either. */
+/**
+ * Warns if this node cannot campaign because it lacks a committed entry, and no node that has the
+ * entry has become leader for a long time.
+ */
 function warnIfStuck(
   { role, now, settings, leaderCommit, log }: RaftState,
   out: OutputBuilder,
@@ -40,7 +46,7 @@ function warnIfStuck(
   );
 }
 
-/** When the next turn must come even if nothing happens. */
+/** Returns the time at which the next turn must run, even if no input arrives. */
 export function nextDeadline(state: RaftState): Millis {
   const { role, transfer } = state;
   const transferDeadline = transfer?.deadline ?? Number.POSITIVE_INFINITY;
@@ -49,9 +55,9 @@ export function nextDeadline(state: RaftState): Millis {
 }
 
 /**
- * A leader that a quorum has not answered for the longest election timeout stops leading
- * (check-quorum, thesis §6.2), and so does one whose disk has stalled: both could only keep others
- * waiting.
+ * Returns the time at which the leader must step down: when no quorum has replied for the maximum
+ * election timeout (check-quorum, thesis §6.2), or when its disk has stalled. In both cases it
+ * would only keep clients waiting.
  */
 function stepDownDeadline(state: RaftState, leader: Leader): Millis {
   return Math.min(

@@ -9,8 +9,9 @@ import { type Leader, type LeadershipTransfer, leaderOf, type RaftState } from '
 import type { NodeId } from './types.ts';
 
 /**
- * Somebody wants another server to lead, or the one that leads. A later wish replaces an earlier one; the
- * same wish joins it, and does not get more time.
+ * Starts a leadership transfer (thesis §3.10). A request for the target of the current transfer
+ * joins that transfer without extending its deadline. A request for a different target replaces it.
+ * A transfer to the leader itself succeeds immediately.
  */
 export const onTransferRequested: InputHandler<'TransferRequested'> = (
   state,
@@ -24,7 +25,7 @@ export const onTransferRequested: InputHandler<'TransferRequested'> = (
     transfer.requestIds.push(requestId);
     return;
   }
-  // who leaves must not be kept by wishes
+  // A leader that has lost its vote must step down, so new requests may not replace its transfer.
   if (hasLostVote(state)) return out.reject([requestId], 'Transferring');
   if (transfer) abortTransfer(state, transfer, 'TransferReplaced', out);
   if (to === id) {
@@ -35,7 +36,9 @@ export const onTransferRequested: InputHandler<'TransferRequested'> = (
   startTransfer(state, role, to, [requestId]);
 };
 
-/** @param tokens none if the leader itself wants it, because it is out. */
+/**
+ * @param requestIds Empty if the leader starts the transfer itself because it has lost its vote.
+ */
 function startTransfer(
   state: RaftState,
   leader: Leader,
@@ -49,7 +52,10 @@ function startTransfer(
   leader.nextHeartbeatAt = now;
 }
 
-/** Goes on with a transfer as far as this turn allows; the last thing of the turn. */
+/**
+ * Advances the current transfer at the end of a turn: sends TimeoutNow once the target is ready, or
+ * reports the result.
+ */
 export function advanceTransfer(state: RaftState, out: OutputBuilder): void {
   const { transfer, role, hard, now } = state;
   if (!transfer) return;
@@ -67,7 +73,10 @@ export function advanceTransfer(state: RaftState, out: OutputBuilder): void {
   out.send(to, { kind: 'TimeoutNow', term: hard.term });
 }
 
-/** The target, if it could win an election now; of all voters the first that could, if it is open. */
+/**
+ * Returns the target if it is ready to win an election, or null. If the transfer has no target,
+ * returns the first voter that is ready.
+ */
 function findReadyTarget(
   { log, commit, configuration }: RaftState,
   leader: Leader,
@@ -82,7 +91,7 @@ function findReadyTarget(
   return candidates.find(isReady) ?? null;
 }
 
-/** This server leads no more: mostly because the target does. */
+/** Reports the result of a transfer after this node has stepped down, as soon as it is known. */
 function resolveAfterStepDown(
   state: RaftState,
   transfer: LeadershipTransfer,
@@ -99,14 +108,19 @@ function resolveAfterStepDown(
   }
 }
 
-/** There is no use in waiting for a target that mail does not reach. */
+/** Aborts the transfer if `peer` is its target, instead of waiting for the deadline. */
 export function onTargetUnreachable(state: RaftState, peer: NodeId, out: OutputBuilder): void {
   const { transfer, role } = state;
   if (role.name === 'leader' && transfer?.to === peer)
     abortTransfer(state, transfer, 'NotReady', out);
 }
 
-/** @param reason what it is if TimeoutNow has not left, so that it never happens. */
+/**
+ * Ends a transfer that did not succeed.
+ *
+ * @param reason The rejection reason if TimeoutNow has not been sent. If it has, the target may
+ * still win, so the reason is `TransferUnknown`.
+ */
 function abortTransfer(
   state: RaftState,
   transfer: LeadershipTransfer,
@@ -117,21 +131,26 @@ function abortTransfer(
   state.transfer = null;
   out.reject(transfer.requestIds, transfer.sentTimeoutNow ? 'TransferUnknown' : reason);
   if (!transfer.sentTimeoutNow || role.name !== 'leader') return;
-  // what has ended since TimeoutNow left was not written, or the target could not have won
+  // Clock entries were suspended after TimeoutNow was sent, so append one for any TTLs now due.
   onExpiryDue(state);
   replicate(state, role, out);
 }
 
-/** Whether `to`, or anybody else if that is null, can: no learner, and no voter that is about to leave. */
+/**
+ * Returns true if `to` is a voter in the new configuration or, if `to` is null, if any other node
+ * is. Learners and outgoing voters are not valid targets.
+ */
 function isValidTarget({ configuration, id }: RaftState, to: NodeId | null): boolean {
   return configuration.voters.some((voter) => (to === null ? voter !== id : voter === to));
 }
 
 /**
- * A leader that is no voter any more leads until that is committed, without counting itself (thesis
- * §4.2.2). Then it hands over like any other: it takes nothing new, and whichever voter first holds
- * all stands at once (§3.10). To leave earlier would be to leave voters behind of whom the one that
- * stands may lack an entry, and lose.
+ * Starts a transfer once this leader's removal or demotion is committed. Until then, it keeps
+ * leading without counting itself toward quorums (thesis §4.2.2).
+ *
+ * Transferring leadership, instead of simply stepping down, ensures that the next candidate has the
+ * whole log. It can win immediately, so the cluster does not wait for an election timeout (thesis
+ * §3.10).
  */
 export function transferIfNotVoter(state: RaftState, leader: Leader, out: OutputBuilder): void {
   if (!hasLostVote(state) || state.transfer !== null) return;
@@ -141,7 +160,10 @@ export function transferIfNotVoter(state: RaftState, leader: Leader, out: Output
   sendHeartbeatIfDue(state, leader, out);
 }
 
-/** It leaves as soon as somebody was told to stand, or nobody could be in time. */
+/**
+ * Makes a leader that has lost its vote step down once it has sent TimeoutNow or its transfer has
+ * failed.
+ */
 export function stepDownIfNotVoter(state: RaftState, out: OutputBuilder): void {
   if (state.role.name !== 'leader' || !hasLostVote(state)) return;
   if (state.transfer?.sentTimeoutNow ?? true) becomeFollower(state, state.hard.term, null, out);

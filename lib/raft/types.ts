@@ -1,65 +1,81 @@
-/** The vocabulary of Raft, as in Ongaro's thesis. Numbers are safe integers (below 2^53). */
+/**
+ * The basic types of Raft, as defined in Ongaro's thesis. Terms, indexes and IDs are safe integers.
+ */
 
-/** Counts leaderships; at most one leader in each. Starts at 0, before any election. */
+/** A term number (thesis §3.3). It starts at 0, and each term has at most one leader. */
 export type Term = number;
-/** A place in the log. The first entry has index 1; 0 is the place before it. */
+/** A log index. The first entry has index 1. */
 export type Index = number;
-/** A server's number, 1 or more, unique in its cluster for ever. */
+/** A node ID: a positive integer that is unique within the cluster. */
 export type NodeId = number;
-/** Milliseconds of a monotonic clock, in fractions. */
+/** A time or duration in fractional milliseconds. Times come from a monotonic clock. */
 export type Millis = number;
 
-/** Names an entry for good: two logs that hold the same id hold the same prefix (Log Matching). */
+/**
+ * Uniquely identifies a log entry. Two logs that contain the same ID are identical up to that entry
+ * (the Log Matching Property, thesis §3.5).
+ */
 export type EntryId = { readonly index: Index; readonly term: Term };
 
-/** The place before the first entry: every log holds it. */
+/** The ID of the position before the first entry, which all logs have in common. */
 export const ORIGIN: EntryId = { index: 0, term: 0 };
 
-/** What a server must never forget besides its log (thesis figure 3.1: persistent state). */
+/** The state that a node must persist in addition to its log (thesis §3.8). */
 export type HardState = {
   readonly term: Term;
-  /** Whom this server voted for in `term`, or null. */
+  /** The node that this node voted for in `term`, or null. */
   readonly vote: NodeId | null;
 };
 
-/** A server of a cluster, and where it is reached: `tcp://HOST:PORT` each. */
+/** A cluster member and its endpoints, each in the form `tcp://HOST:PORT`. */
 export type Member = {
   readonly id: NodeId;
   readonly peer: string;
   readonly client: string;
   readonly events: string;
   /**
-   * Of its data directory. A server that comes back under its id with another one has lost what it
-   * promised. Null until a leader has heard from it.
+   * Identifies the member's data directory. A node that returns with the same ID but a different
+   * incarnation has lost its votes and acknowledged entries. Null until a leader has heard from the
+   * node.
    */
   readonly incarnation: number | null;
-  /** Up to which version of the cluster its program speaks; none while it has not told. */
+  /** The highest cluster version that the member supports. Absent until it has reported one. */
   readonly version?: number;
 };
 
 /**
- * Who decides. A decision needs a majority of `voters`, and while a joint change is under way a
- * majority of `outgoing` as well (thesis §4.3); an empty `outgoing` agrees to everything.
+ * The cluster membership. Elections and commits need a majority of `voters`. In a joint
+ * configuration, `outgoing` holds the previous voters, and a majority of them is needed as well
+ * (thesis §4.3). Otherwise, `outgoing` is empty.
  */
 export type Configuration = {
   readonly voters: readonly NodeId[];
   readonly outgoing: readonly NodeId[];
-  /** Receive the log, never counted. One that is in `outgoing` as well votes until that is empty. */
+  /**
+   * Non-voting members, which only receive the log. A learner that is also in `outgoing` keeps
+   * voting until the joint configuration ends.
+   */
   readonly learners: readonly NodeId[];
-  /** Learners that the leader makes voters as soon as they have caught up (thesis §4.2.1). */
+  /** The learners that the leader promotes to voters once they have caught up (thesis §4.2.1). */
   readonly promoting: readonly NodeId[];
-  /** Each of those above, once: the arithmetic of majorities does without. */
+  /** The details of each node listed above. Quorum calculations do not use them. */
   readonly members: readonly Member[];
-  /** Of the cluster: the features of up to it are switched on (features.ts). None stands for 1. */
+  /** The enabled cluster version (see membership/cluster-version.ts). Absent means version 1. */
   readonly version?: number;
-  /** Which history of the cluster this is (history.ts); none before version 3, and right after it. */
+  /**
+   * The cluster ID (see membership/cluster-id.ts). Absent until the leader assigns one, shortly
+   * after cluster version 3 is enabled.
+   */
   readonly history?: number;
 };
 
-/** The configuration that is effective from the entry at `index` on; 0 stands for before them all. */
+/** A configuration and the log index at which it takes effect. The initial one has index 0. */
 export type ConfigurationAt = { readonly index: Index; readonly configuration: Configuration };
 
-/** True if `a` is at least as up to date as `b`: term first, then index (thesis §3.6.1). */
+/**
+ * Returns true if a log that ends with `a` is at least as up to date as one that ends with `b`. The
+ * higher term wins, and with equal terms the longer log wins (thesis §3.6.1).
+ */
 export function isUpToDate(a: EntryId, b: EntryId): boolean {
   return a.term > b.term || (a.term === b.term && a.index >= b.index);
 }

@@ -6,14 +6,14 @@ import { describeLeadershipChange, describeTurn, formatEnvelope } from './format
 import type { ModelNode } from './model-node.ts';
 import { isOnLink, type ScriptLink } from './script.ts';
 
-/** Servers with their disks and clocks, and the post between them: each thing that one can do. */
+/** The nodes of a scenario, with their disks and clocks, and the message queue between them. */
 export class ScenarioCluster {
   readonly queue = new MessageQueue();
-  /** All that was told of since the stage was set. */
+  /** The descriptions of all events so far. */
   readonly events: string[] = [];
-  /** Of that, who began or ceased to lead. */
+  /** The events in which a node became leader or stepped down. */
   readonly leadershipChanges: string[] = [];
-  /** Told before anything happens while servers live together. */
+  /** Called before each step of `settle` and `run`, so that a test can inject a crash. */
   beforeStep: () => void = () => {};
   readonly nodes = new Map<NodeId, ModelNode>();
 
@@ -27,22 +27,22 @@ export class ScenarioCluster {
 
   node(id: NodeId): ModelNode {
     const node = this.nodes.get(id);
-    if (!node?.isUp) throw new Error(node ? `n${id} is down` : `there is no server n${id}`);
+    if (!node?.isUp) throw new Error(node ? `n${id} is down` : `unknown node n${id}`);
     return node;
   }
 
-  /** Clocks go on, also of servers that are down. */
+  /** Advances the clocks of the given nodes, even if they are down. */
   wait(ms: number, ids: readonly NodeId[]): void {
     for (const [id, node] of this.nodes) if (ids.includes(id)) node.now += ms;
   }
 
-  /** How long until the server has to have a turn. */
+  /** Returns the time until the node's next deadline. */
   msUntilDeadline(id: NodeId): number {
     const { now, wakeAt } = this.node(id);
     return Math.max(0, wakeAt - now);
   }
 
-  /** Its clock goes on to the deadline that it waits for. */
+  /** Advances the node's clock to its next deadline and runs a turn. */
   timeout(id: NodeId): void {
     this.wait(this.msUntilDeadline(id), [id]);
     this.turn(id, []);
@@ -71,11 +71,14 @@ export class ScenarioCluster {
     this.events.push(...envelopes.map(formatEnvelope));
     this.turn(
       to,
-      envelopes.map((one) => from(one.from, one.message)),
+      envelopes.map((envelope) => from(envelope.from, envelope.message)),
     );
   }
 
-  /** The disk does its first `jobs`. @returns the mail that waited for them, and leaves now. */
+  /**
+   * Completes the node's first `jobs` disk jobs, then sends and returns the messages that waited
+   * for them.
+   */
   sync(id: NodeId, jobs?: number): readonly Envelope[] {
     const { acks, deferred } = this.node(id).sync(jobs);
     const envelopes = deferred.map(({ envelope }) => envelope);
@@ -85,29 +88,32 @@ export class ScenarioCluster {
   }
 }
 
-/** The mail between servers: it waits to be delivered, is held up, or is lost where a link is cut. */
+/**
+ * The messages in transit. Each is waiting for delivery, is held back, or is lost on a cut link.
+ */
 export class MessageQueue {
   #waiting: Envelope[] = [];
   #held: Envelope[] = [];
   #cut: ScriptLink[] = [];
-  /** All that was ever sent, arrived or not. */
+  /** Every message ever sent, whether or not it arrived. */
   readonly sent: Envelope[] = [];
 
-  /** Mail over a link that is cut is sent, but never arrives. */
+  /** Queues messages for delivery, except those on a cut link. */
   send(envelopes: readonly Envelope[]): void {
     this.sent.push(...envelopes);
-    const isLost = (one: Envelope): boolean => this.#cut.some((link) => isOnLink(one, link));
-    this.#waiting.push(...envelopes.filter((one) => !isLost(one)));
+    const isLost = (envelope: Envelope): boolean =>
+      this.#cut.some((link) => isOnLink(envelope, link));
+    this.#waiting.push(...envelopes.filter((envelope) => !isLost(envelope)));
   }
 
-  /** Takes out what `isMeant`, in the order in which it was sent. */
+  /** Removes and returns the matching messages, in the order in which they were sent. */
   take(matches: (envelope: Envelope) => boolean): readonly Envelope[] {
-    const taken = this.#waiting.filter(matches);
+    const matching = this.#waiting.filter(matches);
     this.#waiting = this.#waiting.filter((envelope) => !matches(envelope));
-    return taken;
+    return matching;
   }
 
-  /** Puts back what was taken; it waits behind all the rest. */
+  /** Puts messages back at the end of the queue. */
   requeue(envelopes: readonly Envelope[]): void {
     this.#waiting.push(...envelopes);
   }
@@ -120,12 +126,12 @@ export class MessageQueue {
     this.#waiting.push(...this.#held.splice(0));
   }
 
-  /** What is sent over `links` from now on is lost; what waits already still arrives. */
+  /** Drops all future messages on `links`. Messages that are already queued still arrive. */
   cut(links: readonly ScriptLink[]): void {
     this.#cut.push(...links);
   }
 
-  /** Mends `links`, or whatever is cut if none is named. */
+  /** Restores `links`, or all links if the list is empty. */
   heal(links: readonly ScriptLink[]): void {
     const isHealed = ({ from, to }: ScriptLink): boolean =>
       links.length === 0 || links.some((link) => link.from === from && link.to === to);
@@ -135,14 +141,15 @@ export class MessageQueue {
 
 const SETTLE_MAX = 200;
 
-/** Mail among these is delivered and their disks sync until all is quiet; no clock goes on. */
+/** Delivers messages and syncs disks among the given nodes until they are idle. No time passes. */
 export function settle(cluster: ScenarioCluster, ids: readonly NodeId[]): void {
   for (let round = 0; ids.filter((id) => stepNode(cluster, id, ids)).length > 0; round += 1) {
-    if (round === SETTLE_MAX) throw new Error('they never settle');
+    if (round === SETTLE_MAX)
+      throw new Error(`the nodes did not settle within ${SETTLE_MAX} rounds`);
   }
 }
 
-/** @returns false if nothing waited for this server. */
+/** Delivers a node's messages and syncs its disk. Returns false if there was nothing to do. */
 function stepNode(cluster: ScenarioCluster, id: NodeId, ids: readonly NodeId[]): boolean {
   const isStillUp = (): boolean => {
     cluster.beforeStep();
@@ -156,10 +163,7 @@ function stepNode(cluster: ScenarioCluster, id: NodeId, ids: readonly NodeId[]):
   return envelopes.length > 0 || hasWrites;
 }
 
-/**
- * These live together for `ms`: whoever's time has come has a turn, and what comes of it settles at
- * once, as if mail and disks took no time.
- */
+/** Runs the given nodes for `ms`, with instantaneous messages and disks. */
 export function run(cluster: ScenarioCluster, ms: number, ids: readonly NodeId[]): void {
   settle(cluster, ids);
   for (let left = ms; ; ) {
@@ -173,7 +177,7 @@ export function run(cluster: ScenarioCluster, ms: number, ids: readonly NodeId[]
   }
 }
 
-/** Whoever has to have a turn first. */
+/** Returns the running node with the earliest deadline. */
 function findNextToWake(cluster: ScenarioCluster, ids: readonly NodeId[]): NodeId | null {
   const up = ids.filter((id) => cluster.isUp(id));
   const delays = up.map((id) => cluster.msUntilDeadline(id));
@@ -181,10 +185,11 @@ function findNextToWake(cluster: ScenarioCluster, ids: readonly NodeId[]): NodeI
 }
 
 /**
- * `id` times out and stands, and hears only `voters`. Mail of elections that goes elsewhere is lost;
- * a term that was news takes another try.
+ * Has node `id` time out and campaign, exchanging election messages only with `voters`. Its
+ * requests to other nodes are dropped. It retries, because the first attempt may only teach it a
+ * higher term.
  *
- * @returns true if it leads now.
+ * @returns true if the node became leader.
  */
 export function elect(cluster: ScenarioCluster, id: NodeId, voters: readonly NodeId[]): boolean {
   const leads = (): boolean => cluster.node(id).status.role === 'leader';
@@ -203,7 +208,7 @@ export function elect(cluster: ScenarioCluster, id: NodeId, voters: readonly Nod
   return leads();
 }
 
-/** Delivers what there is of a kind on one link, if anything. */
+/** Delivers any queued messages of one kind on one link. */
 function deliverKind(cluster: ScenarioCluster, from: NodeId, to: NodeId, kind: string): void {
   const matches = (envelope: Envelope): boolean =>
     envelope.from === from && envelope.to === to && envelope.message.kind === kind;

@@ -5,20 +5,23 @@ import type { RaftStatus } from '../../lib/raft/state/status.ts';
 import type { Configuration, EntryId, Index } from '../../lib/raft/types.ts';
 
 /**
- * What a reader of a story is told: who leads, what is committed, which messages carry the story. Not
- * what else messages and states have, so that these may change without any story.
+ * Formats the output of scenarios. It shows only roles, logs, commits and the essential fields of
+ * messages, so that other details can change without affecting the scenario files.
  *
- * An entry is `index/term`, a run of them `2..5/1`.
+ * An entry is written `index/term`, and a range of entries `2..5/1`.
  */
 
-/** `n1  term 2  leader        1..2/1 3/2 | 4/2`: what stands before the bar is committed. */
+/**
+ * Formats a node as `n1  term 2  leader        1..2/1 3/2 | 4/2`. Entries before the bar are
+ * committed.
+ */
 export function formatNode(status: RaftStatus, termAt: (index: Index) => number): string {
   const { id, term, last, commit, configurationIndex, configuration, isRemoved } = status;
   const log = [formatRange(1, commit, termAt), '|', formatRange(commit + 1, last, termAt)]
     .filter(Boolean)
     .join(' ');
   const members = configurationIndex > 0 ? `   ${formatMembers(configuration)}` : '';
-  return `n${id}  ${`term ${term}`.padEnd(7)} ${formatRole(status).padEnd(12)}  ${log}${members}${isRemoved ? ', it is out' : ''}`;
+  return `n${id}  ${`term ${term}`.padEnd(7)} ${formatRole(status).padEnd(12)}  ${log}${members}${isRemoved ? ', removed' : ''}`;
 }
 
 function formatRole({ role, leader }: RaftStatus): string {
@@ -26,16 +29,18 @@ function formatRole({ role, leader }: RaftStatus): string {
 }
 
 function formatRange(from: Index, to: Index, termAt: (index: Index) => number): string {
-  const all: EntryId[] = [];
-  for (let index = from; index <= to; index += 1) all.push({ index, term: termAt(index) });
-  return all.length > 0 ? formatEntries(all) : '';
+  const ids: EntryId[] = [];
+  for (let index = from; index <= to; index += 1) ids.push({ index, term: termAt(index) });
+  return ids.length > 0 ? formatEntries(ids) : '';
 }
 
-/** `voters n2 n3 n4 and n1 n2 n3, learners n5`: of two sets of voters both have to agree. */
+/**
+ * Formats a configuration as `voters n2 n3 n4 and n1 n2 n3, learners n5`. "and" marks a joint one.
+ */
 function formatMembers({ voters, outgoing, learners }: Configuration): string {
-  const both = outgoing.length > 0 ? ` and ${formatNodeList(outgoing)}` : '';
+  const joint = outgoing.length > 0 ? ` and ${formatNodeList(outgoing)}` : '';
   const learning = learners.length > 0 ? `, learners ${formatNodeList(learners)}` : '';
-  return `voters ${formatNodeList(voters)}${both}${learning}`;
+  return `voters ${formatNodeList(voters)}${joint}${learning}`;
 }
 
 export function formatEnvelope({ from, to, message }: Envelope): string {
@@ -49,18 +54,22 @@ function formatContent(m: Message): string {
       return ` for term ${m.term}`;
     case 'PreVoteReply':
     case 'RequestVoteReply':
-      return m.granted ? ': yes' : ': no';
+      return m.granted ? ': granted' : ': rejected';
     case 'AppendEntries':
       return ` after ${formatEntryId(m.prev)}: ${formatEntries(m.entries)}`;
     case 'AppendEntriesReply':
-      if (m.result === 'matched') return `: has all up to ${m.index}`;
-      return `: does not fit, perhaps after ${formatEntryId(m.hint)}`;
+      if (m.result === 'matched') return `: matched ${m.index}`;
+      return `: conflict, hint ${formatEntryId(m.hint)}`;
     default:
       return '';
   }
 }
 
-/** What is new with a server after a turn. @param done commands that clients were told of. */
+/**
+ * Describes line a node did in a turn.
+ *
+ * @param done The request IDs of the commands that were acknowledged to clients.
+ */
 export function describeTurn(
   before: RaftStatus,
   output: Output,
@@ -70,37 +79,38 @@ export function describeTurn(
   const name = `n${status.id}`;
   const events = [...describeVotes(output), ...describeRoleChange(before, status)];
   if (status.role === 'leader' && status.configurationIndex > before.configurationIndex) {
-    events.push(`${name} goes by ${formatMembers(status.configuration)}`);
+    events.push(`${name} uses configuration: ${formatMembers(status.configuration)}`);
   }
-  if (status.commit > before.commit) events.push(`${name} has committed ${status.commit}`);
+  if (status.commit > before.commit) events.push(`${name} commits ${status.commit}`);
   return [
     ...events,
     ...describeResults(output),
-    ...done.map((requestId) => `${requestId} is acknowledged`),
+    ...done.map((requestId) => `request ${requestId} is acknowledged`),
   ];
 }
 
 function describeVotes({ status, messages, messagesAfterSync }: Output): readonly string[] {
   const sendsPreVote = messages.some(({ message }) => message.kind === 'PreVote');
   const replies = [...messages, ...messagesAfterSync].flatMap(({ to, message: m }) => {
-    if (m.kind === 'PreVoteReply') return `would ${m.granted ? '' : 'not '}vote for n${to}`;
+    if (m.kind === 'PreVoteReply')
+      return `${m.granted ? 'grants' : 'rejects'} the pre-vote of n${to}`;
     if (m.kind !== 'RequestVoteReply') return [];
     return m.granted ? `votes for n${to}` : `does not vote for n${to}`;
   });
   const lines = sendsPreVote
-    ? [`asks whether it could win term ${status.term + 1}`, ...replies]
+    ? [`starts a pre-vote for term ${status.term + 1}`, ...replies]
     : replies;
-  return lines.map((what) => `n${status.id} ${what}`);
+  return lines.map((line) => `n${status.id} ${line}`);
 }
 
-/** Whether a server began or ceased to lead in a turn, or null. */
+/** Describes a node becoming leader or stepping down, or returns null if it did neither. */
 export function describeLeadershipChange(
   before: RaftStatus,
   { id, role, term }: RaftStatus,
 ): string | null {
   if (role === before.role) return null;
-  if (role === 'leader') return `n${id} leads term ${term}`;
-  return before.role === 'leader' ? `n${id} leads no more` : null;
+  if (role === 'leader') return `n${id} becomes leader of term ${term}`;
+  return before.role === 'leader' ? `n${id} steps down` : null;
 }
 
 function describeRoleChange(before: RaftStatus, status: RaftStatus): readonly string[] {
@@ -108,7 +118,7 @@ function describeRoleChange(before: RaftStatus, status: RaftStatus): readonly st
   const change = describeLeadershipChange(before, status);
   const events = change === null ? [] : [change];
   const isNew = role !== before.role || term !== before.term;
-  if (role === 'candidate' && isNew) events.push(`n${id} stands in term ${term}`);
+  if (role === 'candidate' && isNew) events.push(`n${id} starts an election in term ${term}`);
   const follows = role === 'follower' && leader !== null;
   if (follows && (isNew || leader !== before.leader)) {
     events.push(`n${id} follows n${leader} in term ${term}`);
@@ -116,24 +126,27 @@ function describeRoleChange(before: RaftStatus, status: RaftStatus): readonly st
   return events;
 }
 
-/** What becomes of what was asked of a server. */
+/** Describes the results of client requests, and any protocol errors. */
 function describeResults(output: Output): readonly string[] {
   const { accepted, rejected, readable, reconfigured, transferred, protocolErrors } = output;
   return [
     ...accepted.flatMap(({ requestIds, first, term }) =>
       requestIds.map(
         (requestId, i) =>
-          `${requestId} becomes the entry ${formatEntryId({ index: first + i, term })}`,
+          `request ${requestId} is appended as ${formatEntryId({ index: first + i, term })}`,
       ),
     ),
-    ...rejected.map(({ requestIds, reason }) => `${requestIds.join(' ')} is refused: ${reason}`),
+    ...rejected.map(
+      ({ requestIds, reason }) => `request ${requestIds.join(' ')} is rejected: ${reason}`,
+    ),
     ...readable.map(
-      ({ requestIds, index }) => `${requestIds.join(' ')} reads what is committed up to ${index}`,
+      ({ requestIds, index }) => `request ${requestIds.join(' ')} has read index ${index}`,
     ),
-    ...reconfigured.map(({ requestId }) => `${requestId} is complete`),
+    ...reconfigured.map(({ requestId }) => `request ${requestId} is complete`),
     ...transferred.map(
-      ({ requestIds, leader }) => `${requestIds.join(' ')} is answered: n${leader} leads`,
+      ({ requestIds, leader }) =>
+        `request ${requestIds.join(' ')} is complete: n${leader} is the leader`,
     ),
-    ...protocolErrors.map((sentence) => `alarm: ${sentence}`),
+    ...protocolErrors.map((message) => `protocol error: ${message}`),
   ];
 }

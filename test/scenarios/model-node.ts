@@ -26,30 +26,33 @@ export type ModelNodeSetup = {
   readonly disk: DurableState;
 };
 
-/** What is written to the disk together, and the mail that may leave then. */
+/** A disk write and the messages that can be sent once it is durable. */
 type Job = { readonly write: LogWrite | null; readonly deferred: readonly OutgoingMessage[] };
 
-/** The core of one server with a disk and a client's desk, under the eyes of an oracle. */
+/**
+ * The Raft core with a model of its runtime: a disk and pending client requests. An oracle checks
+ * every turn.
+ */
 export class ModelNode implements ObservedNode {
   readonly id: NodeId;
   disk: DurableState;
-  /** What its own clock shows. */
+  /** The node's own clock. */
   now: Millis = 0;
   isUp = true;
   readonly #setup: ModelNodeSetup;
   readonly #oracle: Oracle;
   log: HashedLog;
   state: RaftState;
-  /** When it has to have a turn, by its own clock. */
+  /** The node's next deadline, on its own clock. */
   wakeAt: Millis;
   applied: Index = 0;
-  /** What the disk has still to do, strictly in this order. */
+  /** The pending disk jobs, which complete strictly in order. */
   #jobs: Job[] = [];
-  /** Proposals that became entries, by index, until that index is applied. */
+  /** The accepted proposals that have not been applied yet, by log index. */
   readonly #pending = new Map<Index, { readonly requestId: number; readonly term: Term }>();
-  /** Tokens that the core has been given and has not answered yet, with what a read must see. */
+  /** The requests that have no result yet, each with the lowest index that a read may return. */
   readonly #open = new Map<number, { readonly floor: Index }>();
-  /** Tokens whose commands have taken effect, as far as clients of this server were told. */
+  /** The IDs of the commands that this node has acknowledged to clients. */
   readonly done: number[] = [];
 
   constructor(setup: ModelNodeSetup, oracle: Oracle) {
@@ -66,7 +69,7 @@ export class ModelNode implements ObservedNode {
     return this.state.status;
   }
 
-  /** How much its disk has still to do. */
+  /** The number of pending disk jobs. */
   get jobs(): number {
     return this.#jobs.length;
   }
@@ -92,7 +95,10 @@ export class ModelNode implements ObservedNode {
     });
   }
 
-  /** One turn. Everything is carried out but the mail: `outcome.free` may go, oaths wait. */
+  /**
+   * Runs one turn and handles its output. The caller sends `messages`; `messagesAfterSync` wait for
+   * `sync`.
+   */
   runTurn(turn: Turn): Output {
     for (const input of turn.inputs) {
       if (input.kind === 'TransferRequested' || input.kind === 'ReconfigureRequested')
@@ -118,7 +124,10 @@ export class ModelNode implements ObservedNode {
     return output;
   }
 
-  /** One sync covers the first `count` jobs. @returns news for the core, and mail that may leave. */
+  /**
+   * Completes the first `count` disk jobs. Returns their acknowledgements for the core and the
+   * messages that can now be sent.
+   */
   sync(count = this.jobs): {
     readonly acks: readonly Input<'LogPersisted'>[];
     readonly deferred: readonly OutgoingMessage[];
@@ -135,7 +144,9 @@ export class ModelNode implements ObservedNode {
     this.disk.log.put(write?.entries ?? []);
   }
 
-  /** Everything is lost but the first `survivors` jobs of its disk, which nobody ever hears of. */
+  /**
+   * Crashes the node. The first `survivors` pending jobs reach the disk without being acknowledged.
+   */
   crash(survivors: number): void {
     for (const { write } of this.#jobs.splice(0).slice(0, survivors)) this.#write(write);
     this.isUp = false;
@@ -148,7 +159,10 @@ export class ModelNode implements ObservedNode {
     this.wakeAt = this.state.electionDeadline;
   }
 
-  /** An acknowledgement is of the log as it is now; one of a term that is over proves nothing. */
+  /**
+   * Attaches the hash of the acknowledged log prefix, so that the oracle can compare it with the
+   * disk when the message is sent. Acknowledgements from an earlier term have no proof.
+   */
   #withProof(envelope: Envelope): OutgoingMessage {
     const { message: m } = envelope;
     const isAcknowledgement = m.kind === 'AppendEntriesReply' && m.result === 'matched';
@@ -174,7 +188,7 @@ export class ModelNode implements ObservedNode {
         const floor = this.#closeRequest(requestId);
         assert(
           index >= floor,
-          `n${this.id} serves a read at ${index}; ${floor} was committed before`,
+          `n${this.id} serves a read at index ${index}, but ${floor} was already committed`,
         );
       }
     }
@@ -186,7 +200,10 @@ export class ModelNode implements ObservedNode {
 
   #closeRequest(requestId: number): Index {
     const opened = this.#open.get(requestId);
-    assert(opened !== undefined, `n${this.id} answers token ${requestId} twice, or unasked`);
+    assert(
+      opened !== undefined,
+      `n${this.id} returned a duplicate or unexpected result for request ${requestId}`,
+    );
     this.#open.delete(requestId);
     return opened.floor;
   }

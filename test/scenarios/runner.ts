@@ -25,49 +25,48 @@ import {
 } from './script.ts';
 
 /**
- * Servers, their disks and the post between them, all waiting to be told what happens next. Nothing
- * happens that is not commanded: mail stays in the post until it is delivered, disks sync when told, and
- * the clock of each server stands still but for `wait` and `wake`. All invariants of servers and cluster
- * are checked in every turn.
+ * Runs scenario scripts, in the style of etcd's data-driven interaction tests. Nothing happens
+ * without a command: messages stay queued until they are delivered, disks sync only on request, and
+ * clocks do not advance. Every turn checks all node and cluster invariants.
  *
  *     cluster 3 n1=1,1,2 n1.term=3 n1.vote=n2 inflightMessagesMax=1
- *                            servers n1 to n3, with logs (as terms), terms, votes and settings
- *     cluster 3 spares=2     n4 and n5 are there as well, and do not take part
+ *                            create n1 to n3 with these logs (as terms), terms, votes and settings
+ *     cluster 3 spares=2     also create n4 and n5, which are not members
  *
- *     wake n1                the clock of n1 goes on to the deadline it waits for, and it has a turn
- *     propose n1 7 8..10     clients propose the commands 7 to 10 to n1
- *     read n1 9              a client asks n1 for the linearizable read 9
- *     transfer n1 n2 8       client 8 wants n1 to hand over to n2
+ *     timeout n1             advance the clock of n1 to its next deadline and run a turn
+ *     propose n1 7 8..10     propose commands with request IDs 7 to 10
+ *     read n1 9              request a linearizable read with request ID 9
+ *     transfer n1 n2 8       request a leadership transfer to n2 with request ID 8
  *     change n1 7 voter:n4 remove:n2
- *                            an operator asks n1 for this change of who takes part, as 7; also
- *                            learner:n4, promote:n4, demote:n2
- *     sync n1 [jobs]         the disk of n1 has done all its jobs, or so many
- *     crash n1 [jobs]        n1 ends, and what was not synced is lost, but for so many jobs
- *     restart n1             n1 begins with what its disk holds
+ *                            request a membership change with request ID 7; the other changes
+ *                            are learner:n4, promote:n4 and demote:n2
+ *     sync n1 [jobs]         complete all pending disk jobs, or this many
+ *     crash n1 [jobs]        crash n1, losing all pending disk jobs except this many
+ *     restart n1             restart n1 from its disk
  *
- *     deliver n1->n2 [Kind]  one turn of n2 with all such mail; `deliver n2`: from everybody
- *     repeat n1->n2 [Kind]   such mail is delivered, and will be once more
- *     drop n1->n2 [Kind]     such mail is lost; `drop n2`: from everybody
- *     lose n1                all mail to and from n1 is lost
- *     hold n1->n2 [Kind]     such mail is held up until `release`
- *     cut n1->n2 n3-n4 n5    what is sent from n1 to n2, between n3 and n4, or to and from n5 is lost
- *     heal [n1->n2 n3-n4]    until this; without links all are mended
+ *     deliver n1->n2 [Kind]  deliver the matching messages in one turn; `n2` matches any sender
+ *     repeat n1->n2 [Kind]   deliver the matching messages and keep a copy queued
+ *     drop n1->n2 [Kind]     drop the matching messages
+ *     dropAll n1             drop all queued messages to and from n1
+ *     hold n1->n2 [Kind]     hold the matching messages back until `release`
+ *     cut n1->n2 n3-n4 n5    cut one direction, both directions, or all links of a node
+ *     heal [n1->n2 n3-n4]    restore these links, or all links
  *
- *     wait 300 [n2 n3]       clocks go on by 300 ms, and nobody has a turn
- *     run 300 [n2 n3]        these live for 300 ms, as if mail and disks took no time; prints who leads
- *     elect n1 n2 n3         n1 times out and wins with the votes of n2 and n3 alone; its first
- *                            messages as a leader are in the post, its own entry is not stored yet
- *     settle [n1 n2]         mail among these is delivered and their disks sync until all is quiet
- *     exchange [n1 n2]       the same, but prints the mail and not how things stand afterwards
- *     show [n1 n2]           how things stand
+ *     wait 300 [n2 n3]       advance clocks by 300 ms without running turns
+ *     run 300 [n2 n3]        run for 300 ms with instant messages and disks; print leader changes
+ *     elect n1 n2 n3         elect n1 with the votes of n2 and n3; its first messages are queued,
+ *                            and its no-op entry is not durable yet
+ *     settle [n1 n2]         deliver messages and sync disks until idle, then print the nodes
+ *     exchange [n1 n2]       like `settle`, but print the messages instead
+ *     show [n1 n2]           print the nodes
  *
- * A line may have several commands, with a `;` between them. After `quietly` they print nothing.
+ * Separate commands on one line with `;`. A line that starts with `quietly` prints nothing.
  */
 export class ScenarioRunner {
   readonly cluster = new ScenarioCluster();
   #oracle: Oracle | null = null;
 
-  /** Plays a script, and gives it back with what really happened after each `----`. */
+  /** Runs a script and returns it with the actual output of each block after a `----` line. */
   transcribe(script: string): string {
     const printed = parse(script).map(({ written, lines }) => {
       const results = lines.flatMap((line) => this.#runLine(line));
@@ -76,17 +75,17 @@ export class ScenarioRunner {
     return `${printed.join('\n\n')}\n`;
   }
 
-  /** Does all that a script says. */
+  /** Runs a script and discards its output. */
   run(script: string): void {
     for (const { lines } of parse(script)) for (const line of lines) this.#runLine(line);
   }
 
-  /** @throws {InvariantViolation} if one of these lacks anything that was ever committed. */
+  /** @throws {InvariantViolation} If one of these nodes lacks a committed entry. */
   checkCommittedEntries(ids: readonly NodeId[]): void {
     for (const id of ids) this.#oracle?.checkHasCommitted(this.cluster.node(id));
   }
 
-  /** Who leads, as far as it believes itself. */
+  /** The running nodes that consider themselves the leader. */
   get leaders(): readonly NodeId[] {
     const { cluster } = this;
     const isLeader = (id: NodeId): boolean => cluster.node(id).status.role === 'leader';
@@ -98,14 +97,14 @@ export class ScenarioRunner {
       const { events } = this.cluster;
       const start = events.length;
       const handler = COMMANDS[command.verb];
-      if (!handler) throw new Error(`no such command: ${command.verb}`);
-      const shown = handler(this, command);
-      return Array.isArray(shown) ? shown : events.slice(start);
+      if (!handler) throw new Error(`unknown command: ${command.verb}`);
+      const output = handler(this, command);
+      return Array.isArray(output) ? output : events.slice(start);
     });
     return isQuiet ? [] : printed;
   }
 
-  /** Sets up the servers. */
+  /** Creates the nodes of the cluster. */
   bootstrap(size: number, options: ReadonlyMap<string, string>): void {
     const voters = Array.from({ length: size }, (_, i) => i + 1);
     const spares = Number(options.get('spares') ?? 0);
@@ -125,7 +124,7 @@ export class ScenarioRunner {
     }
   }
 
-  /** How the servers stand that are named, or all, and are up. */
+  /** Formats the state of the named nodes, or of all nodes, skipping those that are down. */
   show(args: readonly string[]): readonly string[] {
     const { cluster } = this;
     const ids = this.parseNodes(args).filter((id) => cluster.isUp(id));
@@ -135,25 +134,27 @@ export class ScenarioRunner {
     });
   }
 
-  /** The servers that are named; all if none is. */
+  /** Parses node names. An empty list means all nodes. */
   parseNodes(args: readonly string[]): readonly NodeId[] {
     return args.length > 0 ? args.map(parseNodeId) : this.cluster.ids;
   }
 
-  /** `n1->n2` is one link, `n1-n2` are both between them, `n1` are all to and from it. */
+  /**
+   * Parses links: `n1->n2` is one direction, `n1-n2` is both, and `n1` is all links of that node.
+   */
   links(args: readonly string[]): readonly ScriptLink[] {
-    return args.flatMap((word) => {
-      if (word.includes('->')) return [parseLink(word)];
-      const [one, other] = word.split('-').map(parseNodeId) as [NodeId, NodeId?];
+    return args.flatMap((arg) => {
+      if (arg.includes('->')) return [parseLink(arg)];
+      const [one, other] = arg.split('-').map(parseNodeId) as [NodeId, NodeId?];
       const others = other === undefined ? this.cluster.ids.filter((id) => id !== one) : [other];
       return linksBetween(one, others);
     });
   }
 
   take(args: readonly string[]): readonly Envelope[] {
-    const taken = this.cluster.queue.take(createFilter(args));
-    if (taken.length === 0) throw new Error(`no mail ${args.join(' ')}`);
-    return taken;
+    const matching = this.cluster.queue.take(createFilter(args));
+    if (matching.length === 0) throw new Error(`no queued message matches ${args.join(' ')}`);
+    return matching;
   }
 
   deliver([link = '']: readonly string[], envelopes: readonly Envelope[]): void {
@@ -165,13 +166,13 @@ export class ScenarioRunner {
   }
 }
 
-/** What a command does; it prints what it returns, or what is new with the servers. */
+/** Runs a command. If it returns lines, they are printed instead of the events that it caused. */
 type CommandHandler = (runner: ScenarioRunner, command: ScriptCommand) => unknown;
 
 const COMMANDS: Readonly<Record<string, CommandHandler>> = {
   cluster: (runner, { args, options }) => runner.bootstrap(Number(args[0]), options),
 
-  wake: ({ cluster }, { args }) => cluster.timeout(parseNodeId(args[0])),
+  timeout: ({ cluster }, { args }) => cluster.timeout(parseNodeId(args[0])),
   propose: (runner, { args }) => runner.submit(args, proposed(parseRequestIds(args.slice(1)))),
   read: (runner, { args }) =>
     runner.submit(args, { kind: 'ReadIndexRequested', requestIds: parseRequestIds(args.slice(1)) }),
@@ -189,7 +190,7 @@ const COMMANDS: Readonly<Record<string, CommandHandler>> = {
     const start = cluster.events.length;
     const envelopes = cluster.sync(parseNodeId(id), jobs === undefined ? undefined : Number(jobs));
     return [
-      ...envelopes.map((one) => `  now leaves ${formatEnvelope(one)}`),
+      ...envelopes.map((envelope) => `  sends ${formatEnvelope(envelope)}`),
       ...cluster.events.slice(start),
     ];
   },
@@ -207,7 +208,7 @@ const COMMANDS: Readonly<Record<string, CommandHandler>> = {
     runner.deliver(args, envelopes);
   },
   drop: (runner, { args }) => void runner.take(args),
-  lose: ({ cluster }, { args }) => {
+  dropAll: ({ cluster }, { args }) => {
     const ids = args.map(parseNodeId);
     cluster.queue.take(({ from, to }) => ids.includes(from) || ids.includes(to));
   },
@@ -238,13 +239,15 @@ const COMMANDS: Readonly<Record<string, CommandHandler>> = {
 
 function parseSettings(options: ReadonlyMap<string, string>): Partial<RaftSettings> {
   const named = [...options].filter(([name]) => !/^(n\d|spares$)/.test(name));
-  for (const [name] of named) if (!(name in SETTINGS)) throw new Error(`no such setting: ${name}`);
+  for (const [name] of named) if (!(name in SETTINGS)) throw new Error(`unknown setting: ${name}`);
   return Object.fromEntries(named.map(([name, value]) => [name, Number(value)]));
 }
 
-/** `voter:n4` and `learner:n4` add a server, `promote:n4`, `demote:n4` and `remove:n4` are as named. */
-function parseChange(word: string): MembershipChange {
-  const [kind, node] = word.split(':');
+/**
+ * Parses a membership change: `voter:n4`, `learner:n4`, `promote:n4`, `demote:n4` or `remove:n4`.
+ */
+function parseChange(arg: string): MembershipChange {
+  const [kind, node] = arg.split(':');
   const id = parseNodeId(node);
   switch (kind) {
     case 'voter':
@@ -255,6 +258,6 @@ function parseChange(word: string): MembershipChange {
     case 'remove':
       return { kind, id };
     default:
-      throw new Error(`no such change: ${word}`);
+      throw new Error(`unknown membership change: ${arg}`);
   }
 }

@@ -4,15 +4,15 @@ import test from 'ava';
 import type { NodeId } from '../../lib/raft/types.ts';
 import { ScenarioRunner } from './runner.ts';
 
-/** The scripts stand beside the source of this file; compiled, it lies under dist/. */
+/** The scripts are next to the source of this file, which runs from dist/. */
 const FOLDER = join(import.meta.dirname, '../../../test/scenarios');
-/** A story begins with the rules that it is about. */
-const TITLE = /^# ((?:[A-Z]\d\d ?)+: .*(?:\n# .*)*)/;
+/** Each scenario starts with a `# Scenario:` comment, which becomes the title of its test. */
+const TITLE = /^# Scenario: (.*(?:\n# .*)*)/;
 
-/** `ACCEPT=1` writes down what happened; the difference is what there is to review. */
+// Run with `ACCEPT=1` to rewrite the expected output, and then review the diff.
 for (const name of readdirSync(FOLDER).filter((file) => file.endsWith('.txt'))) {
   const path = join(FOLDER, name);
-  const scenarios = readFileSync(path, 'utf8').split(/\n(?=# (?:[A-Z]\d\d ?)+: )/);
+  const scenarios = readFileSync(path, 'utf8').split(/\n(?=# Scenario: )/);
   const transcribe = (scenario: string): string => new ScenarioRunner().transcribe(scenario);
   if (process.env['ACCEPT']) writeFileSync(path, scenarios.map(transcribe).join('\n'));
   for (const scenario of scenarios) {
@@ -21,21 +21,21 @@ for (const name of readdirSync(FOLDER).filter((file) => file.endsWith('.txt'))) 
   }
 }
 
-/** A server crashes before a step of a story, when so many jobs of its disk are done. */
+/** A crash of node `id` before a step, in which `survivors` pending disk jobs reach the disk. */
 type Crash = {
   readonly id: NodeId;
   readonly step: number;
   readonly survivors: number;
-  /** It comes back at once, in time for what goes on; or when the others have gone on without it. */
+  /** Whether the node restarts immediately or only after the others have continued without it. */
   readonly restartsImmediately: boolean;
 };
 
 /**
- * Plays `story` with one crash in it. A step is a turn, or a sync and the turn of its receipts; so a
- * crash comes between what a turn decides and what is done of it, before a sync, when some of what
- * waits for it is on disk and nobody has heard of it, and after what was sworn has left.
+ * Runs a scenario with one injected crash. A step is either a turn, or a sync together with the
+ * turn that handles its acknowledgements. A crash can therefore occur before a write, after a write
+ * that was never acknowledged, or after the dependent messages were sent.
  *
- * @returns how many steps there were, and how many jobs the disk had when the server crashed.
+ * @returns The number of steps, and the number of disk jobs that were pending at the crash.
  */
 function runWithCrash(
   runner: ScenarioRunner,
@@ -53,7 +53,7 @@ function runWithCrash(
     if (crash.restartsImmediately) cluster.nodes.get(crash.id)?.restart();
   };
   for (const line of scenario.split('\n')) {
-    // nobody asks a server that is down
+    // Skip commands for a node that is down.
     const target = / n(\d)/.exec(line)?.[1];
     if (target === undefined || cluster.isUp(Number(target))) runner.run(line);
   }
@@ -62,11 +62,11 @@ function runWithCrash(
 }
 
 /**
- * The others go on, the server comes back, and clients write again: then there is one leader, all members
- * have its log, and all of that is committed.
+ * Checks that the cluster recovers. After the crashed node has restarted and a client has written
+ * again, there must be one leader, and all members must have applied its whole log.
  *
- * @param sizes how many members there may be.
- * @returns what is wrong, or null.
+ * @param sizes The acceptable numbers of members.
+ * @returns A description of the failure, or null.
  */
 function checkRecovery(
   runner: ScenarioRunner,
@@ -84,17 +84,17 @@ function checkRecovery(
   const ids = [...voters, ...learners];
   if (!sizes.includes(ids.length)) return `members: ${ids}`;
   runner.checkCommittedEntries(ids);
-  const nodes = ids.map((one) => cluster.node(one));
+  const nodes = ids.map((member) => cluster.node(member));
   if (new Set(nodes.map(({ log }) => log.hashAt(log.last))).size !== 1) return 'logs differ';
-  if (nodes.some(({ log, applied }) => applied !== log.last)) return 'not all is committed';
-  const done = cluster.ids.flatMap((one) => cluster.node(one).done);
+  if (nodes.some(({ log, applied }) => applied !== log.last)) return 'some entries are not applied';
+  const done = cluster.ids.flatMap((member) => cluster.node(member).done);
   if (!done.includes(9)) return 'the last command has not taken effect';
   return new Set(done).size === done.length ? null : `a command took effect twice: ${done}`;
 }
 
-/** An election, commands and a read, a few ms apart; n3 is the first whose timeout comes. */
+/** An election followed by commands and a read, a few milliseconds apart. n3 times out first. */
 const WORKLOAD = 'run 440\npropose n3 1\nrun 5\npropose n3 2 3\nread n3 4\nrun 60';
-/** Three voters, and five learners that have the log. */
+/** Three voters and five learners that have caught up. */
 const WITH_LEARNERS = `
 cluster 3 spares=5
 elect n1 n2 n3
@@ -102,20 +102,20 @@ settle
 change n1 1 learner:n4 learner:n5 learner:n6 learner:n7 learner:n8
 settle
 `;
-/** All voters are replaced in one step (thesis figure 4.8). */
+/** Replaces all voters in one change (thesis figure 4.8). */
 const REPLACE_VOTERS =
   'change n1 7 promote:n4 promote:n5 promote:n6 promote:n7 promote:n8 remove:n1 remove:n2 remove:n3\nrun 300';
 
 for (const [title, ids, before, scenario, sizes] of [
   [
-    'E32 P09: wherever a server crashes, nothing that was promised is forgotten, and all comes right',
+    'a cluster recovers without losing acknowledged data after a crash at any step',
     [1, 3],
     'cluster 3',
     WORKLOAD,
     [3],
   ],
   [
-    'M23 M33: wherever a server crashes while all voters are replaced, neither half decides alone',
+    'a cluster stays consistent after a crash at any step of replacing all voters',
     [1, 2, 4],
     WITH_LEARNERS,
     REPLACE_VOTERS,
@@ -140,10 +140,10 @@ for (const [title, ids, before, scenario, sizes] of [
   });
 }
 
-test('R02 R10: an election, ten commands and a second of quiet take few messages', (t) => {
+test('an election, ten commands and an idle second stay within their message budgets', (t) => {
   const runner = new ScenarioRunner();
   const { sent } = runner.cluster.queue;
-  /** How many messages, and entries in them, `script` takes. */
+  /** Runs `script` and counts the messages sent and the entries in them. */
   const cost = (script: string): { messages: number; entries: number } => {
     const start = sent.length;
     runner.run(script);
@@ -151,12 +151,12 @@ test('R02 R10: an election, ten commands and a second of quiet take few messages
     const entries = envelopes.flatMap((m) => (m.kind === 'AppendEntries' ? m.entries : []));
     return { messages: envelopes.length, entries: entries.length };
   };
-  t.true(cost('cluster 3\nrun 480').messages <= 30, 'one asks, two answer, twice; then it beats');
+  t.true(cost('cluster 3\nrun 480').messages <= 30, 'a pre-vote, a vote and the first heartbeats');
   runner.run('run 500');
   const commands = cost(Array.from({ length: 10 }, (_, i) => `propose n3 ${i + 1}`).join('\n'));
-  const rest = cost('settle');
-  t.is(commands.entries + rest.entries, 20, 'each command crosses each link once');
-  t.true(commands.messages + rest.messages <= 42);
+  const settling = cost('settle');
+  t.is(commands.entries + settling.entries, 20, 'each command crosses each link once');
+  t.true(commands.messages + settling.messages <= 42);
   runner.run('run 200');
-  t.true(cost('run 1000').messages <= 80, 'twenty beats for two followers, and their answers');
+  t.true(cost('run 1000').messages <= 80, 'twenty heartbeats to two followers, and their replies');
 });

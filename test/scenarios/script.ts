@@ -1,23 +1,26 @@
 import type { Envelope } from '../../lib/raft/message.ts';
 import type { NodeId } from '../../lib/raft/types.ts';
 
-/** A line of a script: commands, which may be told to print nothing. */
+/** One line of a script. `isQuiet` suppresses its output. */
 export type ScriptLine = { readonly isQuiet: boolean; readonly commands: readonly ScriptCommand[] };
 
 export type ScriptCommand = {
   readonly verb: string;
   readonly args: readonly string[];
-  /** What was given as `name=value`. */
+  /** The arguments of the form `name=value`. */
   readonly options: ReadonlyMap<string, string>;
 };
 
-/** Lines that are printed together, as they were written, or only comments. */
+/**
+ * Consecutive lines whose output is printed together. `written` is their source text, with
+ * comments.
+ */
 export type ScriptBlock = {
   readonly written: readonly string[];
   readonly lines: readonly ScriptLine[];
 };
 
-/** Reads a script; what earlier plays printed after `----` is skipped. */
+/** Parses a script, skipping the expected output after each `----` line. */
 export function parse(script: string): readonly ScriptBlock[] {
   return script
     .trim()
@@ -44,42 +47,40 @@ function toLine(text: string): ScriptLine {
   return { isQuiet, commands };
 }
 
-/** A direction between two servers; null stands for everybody. */
+/** One direction between two nodes. Null matches any node. */
 export type ScriptLink = { readonly from: NodeId | null; readonly to: NodeId | null };
 
-/** `n1->n2` is that link, `n2` all links to it. */
-export function parseLink(word: string): ScriptLink {
-  const [first, second] = word.split('->');
+/** Parses `n1->n2` as that link, and `n2` as all links to n2. */
+export function parseLink(arg: string): ScriptLink {
+  const [first, second] = arg.split('->');
   return second === undefined
     ? { from: null, to: parseNodeId(first) }
     : { from: parseNodeId(first), to: parseNodeId(second) };
 }
 
-/** `n3` is server 3. */
-export function parseNodeId(word = ''): NodeId {
-  const id = /^n(\d+)$/.exec(word)?.[1];
-  if (id === undefined) throw new Error(`not a server: '${word}'`);
+/** Parses a node name such as `n3`. */
+export function parseNodeId(arg = ''): NodeId {
+  const id = /^n(\d+)$/.exec(arg)?.[1];
+  if (id === undefined) throw new Error(`invalid node name '${arg}'`);
   return Number(id);
 }
 
-/** `7` is that token, `7..9` are 7, 8 and 9. */
+/** Parses request IDs. `7..9` means 7, 8 and 9. */
 export function parseRequestIds(args: readonly string[]): readonly number[] {
-  return args.flatMap((word) => {
-    const [first = 0, last = first] = word.split('..').map(Number);
+  return args.flatMap((arg) => {
+    const [first = 0, last = first] = arg.split('..').map(Number);
     return Array.from({ length: last - first + 1 }, (_, i) => first + i);
   });
 }
 
-/** Mail that a command means: `n1->n2` or `n2`, and perhaps a kind. */
-export function createFilter([word = '', kind]: readonly string[]): (
-  envelope: Envelope,
-) => boolean {
-  const link = parseLink(word);
+/** Creates a message filter from a link (`n1->n2` or `n2`) and an optional message kind. */
+export function createFilter([arg = '', kind]: readonly string[]): (envelope: Envelope) => boolean {
+  const link = parseLink(arg);
   return (envelope) =>
     isOnLink(envelope, link) && (kind === undefined || envelope.message.kind === kind);
 }
 
-/** All links between `one` and each of `others`, in both directions. */
+/** Returns the links between `one` and each of `others`, in both directions. */
 export function linksBetween(one: NodeId, others: readonly NodeId[]): readonly ScriptLink[] {
   return others.flatMap((other) => [
     { from: one, to: other },
@@ -87,7 +88,7 @@ export function linksBetween(one: NodeId, others: readonly NodeId[]): readonly S
   ]);
 }
 
-/** True of mail over that link. */
+/** Returns true if a message travels over the link. */
 export function isOnLink(envelope: Envelope, { from, to }: ScriptLink): boolean {
   return (from === null || envelope.from === from) && (to === null || envelope.to === to);
 }

@@ -8,42 +8,48 @@ import {
   recordBytes,
 } from './entry.ts';
 
-/** Consecutive entries, mostly those that came together. */
+/** A sequence of consecutive entries, usually ones that were appended together. */
 type Chunk = {
   readonly first: Index;
   count: number;
   bytes: number;
-  /** The records, one behind the other; null if they do not lie so, or are blank (in a replay). */
+  /**
+   * The records, stored contiguously from `start`. Null if they are not contiguous, or are
+   * placeholders in a replay.
+   */
   readonly buffer: Buffer | null;
   readonly start: number;
-  /** So many bytes of `run` after them are free; -1 if it is the memory of others. */
+  /** The unused bytes of `buffer` after the records, or -1 if the cache does not own the buffer. */
   freeBytes: number;
-  /** Null once nobody is likely to ask for them: then they are made from `run` for whoever does. */
+  /** The entry objects. Null once the chunk is packed; they are then decoded on demand. */
   entries: readonly Entry[] | null;
 };
 
-/** What is settled is put together in blocks up to this size; the first ones are smaller. */
+/** The maximum size of a block of packed records. Blocks start small and double up to this size. */
 const BLOCK_BYTES = 1 << 20;
 const BLOCK_BYTES_MIN = 1 << 13;
 
 /**
- * The newest entries of a log, in the pieces in which they came: whoever asks for such a piece gets
- * it without a copy. Of what is settled only the records stay, for followers that are behind: hundreds of
- * thousands of objects would be work for each garbage collection. They are copied into blocks that are used
- * again and again, for V8 collects all garbage whenever a few dozen MB of buffers have come and gone.
+ * An in-memory cache of the newest log entries.
+ *
+ * Entries stay in the chunks in which they were appended, so reading a whole chunk needs no copy.
+ * Once entries have been passed on for applying, only lagging followers need them, and the cache
+ * packs them: it drops the entry objects and copies the records into large blocks. This avoids
+ * keeping hundreds of thousands of objects that slow down each garbage collection. The blocks are
+ * reused, because V8 runs a full collection after every few dozen megabytes of buffer allocations.
  */
 export class EntryCache {
-  /** The oldest entry; the place after the last one if there is none. */
+  /** The index of the oldest cached entry, or of the next entry if the cache is empty. */
   first: Index;
-  /** Of all records together. */
+  /** The total size of the cached records. */
   bytes = 0;
-  /** The index after the last one. */
+  /** The index after the newest cached entry. */
   #next: Index;
-  /** Rising by index, without gaps. */
+  /** The chunks in index order, without gaps. */
   #chunks: Chunk[] = [];
-  /** So many of them, from the oldest on, are settled. */
+  /** The number of chunks at the start of `#chunks` that are packed. */
   #packedCount = 0;
-  /** Blocks whose entries are gone. Nobody else has ever seen their memory. */
+  /** Evicted blocks. Reuse is safe because `sliceChunk` returns only copies of their contents. */
   readonly #freeBlocks: Buffer[] = [];
 
   constructor(first: Index, entries: readonly Entry[]) {
@@ -64,7 +70,10 @@ export class EntryCache {
     this.bytes += chunk.bytes;
   }
 
-  /** Of what is settled each entry is made as it is asked for, where it lies: it is valid until the window changes. */
+  /**
+   * Yields all cached entries. Packed entries are decoded in place, so they are valid only until
+   * the cache changes.
+   */
   *[Symbol.iterator](): Generator<Entry> {
     for (const { entries, buffer, start, count } of this.#chunks) {
       if (entries !== null) yield* entries;
@@ -76,7 +85,7 @@ export class EntryCache {
     }
   }
 
-  /** Those from `from` to `to` that are here. */
+  /** Returns the cached entries from `from` to `to`, inclusive. */
   between(from: Index, to: Index): readonly Entry[] {
     const start = Math.max(from, this.first);
     const end = Math.min(to + 1, this.#next);
@@ -93,7 +102,7 @@ export class EntryCache {
     return entries;
   }
 
-  /** Bytes of the records from `from` to `to`, which are here. */
+  /** Returns the size of the cached records from `from` to `to`, inclusive. */
   bytesBetween(from: Index, to: Index): number {
     let bytes = 0;
     for (let next = Math.max(from, this.first); next <= to && next < this.#next; ) {
@@ -104,7 +113,10 @@ export class EntryCache {
     return bytes;
   }
 
-  /** The last index up to which the records from `from` on take at most `bytesMax`; at least `from`. */
+  /**
+   * Returns the last index such that the records from `from` to that index fit in `bytesMax`. The
+   * first record is always included, even if it is larger.
+   */
   lastIndexWithin(from: Index, bytesMax: number): Index {
     let bytes = 0;
     for (let at = this.#findChunk(from); at < this.#chunks.length; at += 1) {
@@ -121,7 +133,7 @@ export class EntryCache {
     return this.#next - 1;
   }
 
-  /** Lets go of the entry `from` and of all after it. */
+  /** Removes the entry at `from` and all later entries. */
   truncate(from: Index): void {
     while (this.#next > from && this.#chunks.length > 0) {
       const chunk = this.#chunks.pop() as Chunk;
@@ -134,7 +146,7 @@ export class EntryCache {
     this.first = Math.min(this.first, from);
   }
 
-  /** Lets go of all before `first`. */
+  /** Removes all entries before `first`. */
   dropBefore(first: Index): void {
     if (first <= this.first) return;
     let dropped = 0;
@@ -156,8 +168,9 @@ export class EntryCache {
   }
 
   /**
-   * Once there is a quarter more than `bytesMax`, lets go of the oldest entries until there is no more than that,
-   * but of none after `upTo`. The slack keeps the cost per entry constant.
+   * Evicts the oldest entries, but none after `upTo`, until the cache fits in `bytesMax`. Eviction
+   * starts only when the cache is 25% over the limit, which keeps the amortized cost per entry
+   * constant.
    */
   evict(upTo: Index, bytesMax: number): void {
     if (this.bytes * 4 <= bytesMax * 5) return;
@@ -179,7 +192,7 @@ export class EntryCache {
     this.dropBefore(first);
   }
 
-  /** All up to `index` is committed and handed on: nobody needs objects for what lies before it. */
+  /** Packs the chunks that end at or before `index` into blocks and drops their entry objects. */
   pack(index: Index): void {
     const chunks = this.#chunks;
     let at = this.#packedCount;
@@ -194,7 +207,10 @@ export class EntryCache {
     if (at > this.#packedCount) chunks.splice(this.#packedCount, at - this.#packedCount);
   }
 
-  /** The same in a block of its own, if it can be in one. @param before size of the block before. */
+  /**
+   * Packs `chunk` into a new block. A chunk that is not contiguous, or is larger than a block,
+   * keeps its own memory.
+   */
   #packIntoNewBlock(chunk: Chunk, previousBlockBytes: number): Chunk {
     if (chunk.buffer === null) return chunk;
     if (chunk.bytes > BLOCK_BYTES) return { ...chunk, entries: null };
@@ -208,7 +224,7 @@ export class EntryCache {
     return block;
   }
 
-  /** Which piece holds the entry at `index`. The newest are asked for most. */
+  /** Returns the position of the chunk that contains `index`. Most lookups hit the newest chunk. */
   #findChunk(index: Index): number {
     let low = 0;
     let high = Math.max(0, this.#chunks.length - 1);
@@ -231,7 +247,7 @@ function createChunk(entries: readonly Entry[]): Chunk {
   return { first, count, bytes, buffer: isContiguous ? run : null, start, freeBytes: -1, entries };
 }
 
-/** Copies the records of `piece` behind those of `block`, which they follow. */
+/** Copies the records of a chunk to the end of `block`. The chunk must directly follow it. */
 function appendToBlock(block: Chunk, { buffer, start, bytes, count }: Chunk): void {
   block.buffer?.set((buffer as Buffer).subarray(start, start + bytes), block.start + block.bytes);
   block.count += count;
@@ -239,7 +255,7 @@ function appendToBlock(block: Chunk, { buffer, start, bytes, count }: Chunk): vo
   block.freeBytes -= bytes;
 }
 
-/** Bytes of the records of a piece that lie before `index`. */
+/** Returns the size of the records in a chunk that come before `index`. */
 function bytesBefore({ first, count, bytes, buffer, start, entries }: Chunk, index: Index): number {
   if (index >= first + count) return bytes;
   if (entries !== null) return recordBytes(entries.slice(0, index - first));
@@ -248,7 +264,7 @@ function bytesBefore({ first, count, bytes, buffer, start, entries }: Chunk, ind
   return at - start;
 }
 
-/** What is left of a piece without the entries before `first`. */
+/** Returns `chunk` without the entries before `first`. */
 function trimBefore(chunk: Chunk, first: Index): Chunk {
   const dropped = bytesBefore(chunk, first);
   const skipped = first - chunk.first;
@@ -262,7 +278,10 @@ function trimBefore(chunk: Chunk, first: Index): Chunk {
   };
 }
 
-/** Those of a piece from `from` on that lie before `to`. What is settled is copied: its memory is used again. */
+/**
+ * Returns the entries of `chunk` from `from` up to, but not including, `to`. Packed records are
+ * copied, because their block will be reused.
+ */
 function sliceChunk(chunk: Chunk, from: Index, to: Index): readonly Entry[] {
   const start = Math.max(from, chunk.first);
   const end = Math.max(start, Math.min(to, chunk.first + chunk.count));

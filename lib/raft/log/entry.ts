@@ -3,8 +3,8 @@ import { readU32, readU48, writeU32, writeU48 } from '../../util/little-endian.t
 import type { Index, Term } from '../types.ts';
 
 /**
- * One entry of the log, together with the bytes that it is everywhere: `record` is what the leader
- * made once, what is written to every WAL, sent to every follower and checked by each of them.
+ * A log entry together with its encoded form, the record. The leader encodes each record once. The
+ * same bytes are then sent to every follower, verified there, and written to every WAL.
  *
  *     offset  0  u32  length of the whole record in bytes
  *             4  u32  CRC-32 of everything after this field
@@ -12,13 +12,16 @@ import type { Index, Term } from '../types.ts';
  *            12  u48  term         18  u48  index
  *            24  payload
  *
- * All numbers are little-endian. A record is never changed after it was made.
+ * All numbers are little-endian. Records are immutable.
  */
 export class Entry {
   readonly index: Index;
   readonly term: Term;
   readonly kind: EntryKind;
-  /** Records that came together, one behind the other; from `start` to `end` it is this one's. */
+  /**
+   * The buffer that holds this entry's record, from `start` to `end`. Entries that were created or
+   * received together share one buffer.
+   */
   readonly run: Buffer;
   readonly start: number;
   readonly end: number;
@@ -32,29 +35,36 @@ export class Entry {
     this.end = end;
   }
 
-  /** A view that is made anew each time: whoever only needs its length asks for `bytes`. */
+  /**
+   * The encoded record. Each access allocates a new view, so use `bytes` if you need only its
+   * length.
+   */
   get record(): Buffer {
     return this.run.subarray(this.start, this.end);
   }
 
-  /** The length of the record. */
+  /** The length of the record in bytes. */
   get bytes(): number {
     return this.end - this.start;
   }
 }
 
 /**
- * `noop` opens a leader's term; `command` carries a client's request frame as it was sent; `config`
- * a configuration (configuration-code.ts); `clock` the time that has passed since the one before.
+ * The type of a log entry.
+ *
+ * - `noop` is the first entry of a leader's term.
+ * - `command` holds a client's request frame, exactly as it was sent.
+ * - `config` holds a cluster configuration (see membership/codec.ts).
+ * - `clock` holds elapsed time, which drives TTLs (see log-clock.ts).
  */
 export type EntryKind = 'noop' | 'command' | 'config' | 'clock';
 
 export const RECORD_HEADER_BYTES = 24;
 const RECORD_FORMAT = 1;
-/** By the number that stands for each in a record. */
+/** The entry kinds, indexed by their code in a record. The order is part of the format. */
 export const ENTRY_KINDS: readonly EntryKind[] = ['noop', 'command', 'config', 'clock'];
 
-/** Makes an entry and its record. `payload` is copied. */
+/** Creates an entry and encodes its record. The payload is copied. */
 export function makeEntry(
   index: Index,
   term: Term,
@@ -64,15 +74,18 @@ export function makeEntry(
   return makeEntries(index, term, kind, [{ payload }])[0] as Entry;
 }
 
-/** What one entry carries; or, with `ends`, what several carry, side by side, and where each of these ends. */
+/**
+ * The payload of one entry or, with `ends`, the concatenated payloads of several entries and the
+ * end offset of each.
+ */
 export type Payloads = { readonly payload: Uint8Array; readonly ends?: readonly number[] };
 
-/** The bytes of their records. */
+/** Returns the total size of the records for these payloads, including headers. */
 export function encodedBytes({ payload, ends }: Payloads): number {
   return payload.length + RECORD_HEADER_BYTES * (ends?.length ?? 1);
 }
 
-/** Makes entries of one kind, from `first` on, whose records are one piece of memory. */
+/** Creates consecutive entries, starting at index `first`, whose records share one buffer. */
 export function makeEntries(
   first: Index,
   term: Term,
@@ -85,7 +98,8 @@ export function makeEntries(
   const entries: Entry[] = [];
   let start = 0;
   for (const { payload, ends = [payload.length] } of payloadGroups) {
-    // they are copied at once, behind where the last header will be, and each moves to its place from there
+    // Copy all payloads with one call, leaving space for all their headers in front. Each payload
+    // then moves forward to its final offset.
     const stagedAt = start + ends.length * RECORD_HEADER_BYTES;
     run.set(payload, stagedAt);
     let from = stagedAt;
@@ -110,7 +124,7 @@ export function makeEntries(
   return entries;
 }
 
-/** Completes a record whose payload is there. */
+/** Writes the header of a record. The payload must already be in place for the checksum. */
 function writeHeader({ index, term, kind, run, start, end }: Entry): void {
   writeU32(run, start, end - start);
   run[start + 8] = ENTRY_KINDS.indexOf(kind);
@@ -124,18 +138,22 @@ function writeHeader({ index, term, kind, run, start, end }: Entry): void {
 
 const EMPTY_PAYLOAD = new Uint8Array(0);
 
-/** What the entry carries; for a command the client's request frame. A view, not a copy. */
+/**
+ * Returns the payload of an entry as a view, without copying. For a command, this is the client's
+ * request frame.
+ */
 export function payloadOf(entry: Entry): Uint8Array {
   return entry.run.subarray(entry.start + RECORD_HEADER_BYTES, entry.end);
 }
 
-/** Why bytes are not a record: `short` means the bytes end before the record does. */
+/** The reason a record is invalid. `short` means that the input ends before the record does. */
 export type RecordError = 'short' | 'length' | 'checksum' | 'kind' | 'format';
 
 /**
- * Reads the record that starts at `offset`. Nothing is copied: the entry's record is a view.
+ * Validates and decodes the record at `offset`. The returned entry refers to `bytes` without
+ * copying.
  *
- * @param recordBytesMax longest record to believe; a longer claim is the fault `length`.
+ * @param recordBytesMax The largest valid record size. A larger one gives the error `length`.
  */
 export function readRecord(
   bytes: Buffer,
@@ -158,27 +176,27 @@ export function readRecord(
 }
 
 /**
- * What the header of the record at `offset` says, unchecked: for bytes that a checksum of their own
- * already vouches for. At least RECORD_HEADER_BYTES must be there.
+ * Reads the header of the record at `offset` without validating it. Use it only on bytes that have
+ * already been verified and that include a whole header.
  */
 export function peekRecord(bytes: Buffer, offset: number) {
   return {
     bytes: readU32(bytes, offset),
-    /** Undefined for one that this version does not know. */
+    /** Undefined if this release does not know the kind. */
     kind: ENTRY_KINDS[bytes[offset + 8] as number],
     term: readU48(bytes, offset + 12),
     index: readU48(bytes, offset + 18),
   };
 }
 
-/** The entry whose record lies in `run` from `start` on, and was checked when it came. */
+/** Decodes the already validated record at offset `start` of `run`. */
 export function decodeEntry(run: Buffer, start: number): Entry {
   const kind = ENTRY_KINDS[run[start + 8] as number] as EntryKind;
   const end = start + readU32(run, start);
   return new Entry(readU48(run, start + 18), readU48(run, start + 12), kind, run, start, end);
 }
 
-/** The `count` entries whose records lie there one behind the other. */
+/** Decodes `count` contiguous, already validated records. */
 export function decodeEntries(run: Buffer, start: number, count: number): readonly Entry[] {
   const entries: Entry[] = [];
   for (let i = 0; i < count; i += 1) {
@@ -189,14 +207,16 @@ export function decodeEntries(run: Buffer, start: number, count: number): readon
   return entries;
 }
 
-/** Total bytes of the records of `entries`. */
+/** Returns the total size of the records of `entries`. */
 export function recordBytes(entries: readonly Entry[]): number {
   let bytes = 0;
   for (const { start, end } of entries) bytes += end - start;
   return bytes;
 }
 
-/** The records of `entries`, one behind the other: a view if they lie so already. */
+/**
+ * Returns the records of `entries` as one buffer. It avoids a copy if they are already contiguous.
+ */
 export function concatRecords(entries: readonly Entry[]): Buffer {
   const [first] = entries;
   if (first && endOfContiguous(entries, 0) === entries.length) {
@@ -207,7 +227,7 @@ export function concatRecords(entries: readonly Entry[]): Buffer {
   return records;
 }
 
-/** Copies the records of `entries` to `at` of `into`, one behind the other. @returns where they end. */
+/** Copies the records of `entries` into `target` at offset `at`, and returns the end offset. */
 export function copyRecords(entries: readonly Entry[], target: Uint8Array, at: number): number {
   for (let from = 0; from < entries.length; ) {
     const { run, start } = entries[from] as Entry;
@@ -220,7 +240,7 @@ export function copyRecords(entries: readonly Entry[], target: Uint8Array, at: n
   return at;
 }
 
-/** The place after the last of `entries` whose records lie behind that of `from` without a gap. */
+/** Returns the array index after the last entry whose record is contiguous with `entries[from]`. */
 export function endOfContiguous(entries: readonly Entry[], from: number): number {
   let last = entries[from] as Entry;
   let to = from + 1;
@@ -233,9 +253,10 @@ export function endOfContiguous(entries: readonly Entry[], from: number): number
 }
 
 /**
- * Reads a run of records: consecutive indexes, terms that never fall. Used for what a peer sent.
+ * Validates and decodes the records that a peer sent. Indexes must be consecutive, and terms must
+ * not decrease.
  *
- * @returns the entries, or a sentence saying what is wrong with the run.
+ * @returns The entries, or an error message.
  */
 export function readRecords(bytes: Buffer, recordBytesMax: number): readonly Entry[] | string {
   const entries: Entry[] = [];

@@ -3,44 +3,52 @@ import { type EntryId, type Index, ORIGIN, type Term } from '../types.ts';
 import { type Entry, type EntryKind, makeEntries, type Payloads } from './entry.ts';
 import { EntryCache } from './entry-cache.ts';
 
-/** Where a term begins in the log. Terms rise along the log, so a few of these know every term. */
+/**
+ * The first index of a term in the log. Terms never decrease, so a short list of these gives the
+ * term of every entry.
+ */
 export type TermStart = { readonly term: Term; readonly first: Index };
 
-/** What a log starts from: what recovery found on disk, or a log of which the disk has been handed everything. */
+/**
+ * The initial contents of a `Log`: the result of recovery, or a saved log whose entries have all
+ * been submitted to the disk.
+ */
 export type LogState = {
   readonly base: EntryId;
   readonly last: EntryId;
   readonly terms: readonly TermStart[];
-  /** The newest entries, ending with `last`; may be fewer than there are. */
+  /** The newest entries, ending with `last`. Older entries may be omitted. */
   readonly tail: Iterable<Entry>;
-  /** How far it is on disk; all of it if left out. */
+  /** The last durable index. Defaults to the last index. */
   readonly persisted?: Index;
-  /** How often entries were replaced; 0 if left out. */
+  /** The initial `Log.epoch`. Defaults to 0. */
   readonly epoch?: number;
 };
 
 /**
- * The log as the core sees it: the term of every entry, and the newest entries themselves (the
- * window). Older entries are on disk only; the shell reads them back when somebody needs them.
+ * The in-memory view of the Raft log. It knows the term of every entry and caches the newest
+ * entries. Older entries exist only on disk, and the runtime loads them when they are needed.
  *
- *     base │ ······ on disk ······ │ window ······· stored │ not yet stored │
- *          └ first                 └ windowFirst           └ stored         └ last
+ *     base │ ···· on disk only ···· │ cached and durable │ cached, not yet durable │
+ *           └ first                  └ firstCached      └ persisted               └ last
  *
- * Owned and edited in place by the core.
+ * The core owns the log and mutates it in place. It performs no I/O.
  */
 export class Log {
-  /** The last entry that a snapshot stands for, or the place before the first one. */
+  /** The last compacted entry, which a snapshot covers, or `ORIGIN` if nothing is compacted. */
   base: EntryId;
   last: EntryId;
-  /** Everything up to here is on this server's disk. */
+  /** The last index that is durable on this node's disk. */
   persisted: Index;
-  /** Where the terms begin. */
+  /** The start of each term that has entries in the log, in ascending order. */
   terms: TermStart[];
-  /** Changes whenever entries are replaced, so that news of an older write is recognised. */
+  /**
+   * Incremented whenever entries are replaced, so that stale write acknowledgements are ignored.
+   */
   epoch: number;
   #cache: EntryCache;
   #firstUnwritten: Index;
-  /** What was asked for last. */
+  /** The last result of `slice`, kept for reuse. */
   #lastSlice: { entries: readonly Entry[]; last: EntryId; bytesMax: number } | null = null;
 
   constructor(initial: LogState = { base: ORIGIN, last: ORIGIN, terms: [], tail: [] }) {
@@ -58,17 +66,21 @@ export class Log {
     return this.base.index + 1;
   }
 
-  /** The entries in memory. Whoever looks at each of them once spares hundreds of thousands of objects. */
+  /**
+   * The cached entries. This is an iterable so that packed entries can be decoded one at a time.
+   */
   get tail(): Iterable<Entry> {
     return this.#cache;
   }
 
-  /** First index that is still in memory; `last.index + 1` if none is. */
+  /** The index of the oldest cached entry, or `last.index + 1` if the cache is empty. */
   get firstCached(): Index {
     return this.#cache.first;
   }
 
-  /** The term of the entry at `index`, or null if the log does not know it. */
+  /**
+   * Returns the term of the entry at `index`, or null if `index` is before `base` or after `last`.
+   */
   termAt(index: Index): Term | null {
     if (index === this.base.index) return this.base.term;
     if (index < this.base.index || index > this.last.index) return null;
@@ -91,9 +103,11 @@ export class Log {
   }
 
   /**
-   * The last entry at or before `index` whose term is at most `term`: the last one that a log with
-   * `term` at `index` could share. Both sides of a conflict search with it, so a whole term is
-   * skipped per round trip (thesis §3.5).
+   * Returns the last entry at or before `index` whose term is at most `term`. That is the last
+   * entry this log could share with a log that has `term` at `index`.
+   *
+   * After a conflict, both the follower and the leader search this way, so each round trip skips a
+   * whole term instead of a single entry (thesis §3.5).
    */
   lastNotAfter(index: Index, term: Term): EntryId {
     if (index <= this.base.index || this.terms.length === 0) return this.base;
@@ -106,7 +120,7 @@ export class Log {
     return this.base;
   }
 
-  /** Adds entries of a leader. @returns the bytes of their records. */
+  /** Appends new entries on the leader and returns the size of their records. */
   append(term: Term, kind: EntryKind, payloads: readonly Payloads[]): number {
     const before = this.#cache.bytes;
     this.#push(makeEntries(this.last.index + 1, term, kind, payloads));
@@ -114,11 +128,13 @@ export class Log {
   }
 
   /**
-   * Attaches a leader's entries, which follow one that this log holds. Entries that are already
-   * here stay; the first that differs takes the place of everything after it.
+   * Merges entries from the leader into the log (thesis §3.5). The log must already contain the
+   * entry that precedes them.
    *
-   * @returns false, with nothing changed, if that would replace an entry at or below `commit`.
-   * @see Raft thesis §3.5
+   * Entries that are already present are skipped, so a delayed or duplicate message never truncates
+   * the log. At the first conflict, the existing entry and all later ones are replaced.
+   *
+   * @returns false, leaving the log unchanged, if an entry at or below `commit` would be replaced.
    */
   splice(entries: readonly Entry[], commit: Index): boolean {
     const firstNew = entries.findIndex((entry) => this.termAt(entry.index) !== entry.term);
@@ -156,11 +172,13 @@ export class Log {
   }
 
   /**
-   * Entries from `from` up to `bytesMax`, but at least one; none if `from` is past the end.
-   * Followers mostly need the same entries, so asking again gives the same array: what is made of
-   * it (the bytes of a message) need be made only once.
+   * Returns the entries starting at `from` that fit in `bytesMax`, but at least one unless `from`
+   * is past the end.
    *
-   * @returns null if `from` is no longer in memory.
+   * Followers usually need the same entries, so a repeated call returns the same array. The runtime
+   * can then encode the message once for all of them.
+   *
+   * @returns null if the entry at `from` is no longer cached.
    */
   slice(from: Index, bytesMax: number): readonly Entry[] | null {
     if (from < this.#cache.first) return null;
@@ -172,22 +190,25 @@ export class Log {
     return entries;
   }
 
-  /** The entries from `from` to `to` that are in memory: the end of that range. */
+  /**
+   * Returns the cached entries from `from` to `to`, inclusive. They may be only a suffix of the
+   * range.
+   */
   cached(from: Index, to: Index): readonly Entry[] {
     return this.#cache.between(from, to);
   }
 
-  /** What the records of those weigh, in bytes. */
+  /** Returns the size of the cached records from `from` to `to`, inclusive. */
   cachedBytes(from: Index, to: Index): number {
     return this.#cache.bytesBetween(from, to);
   }
 
-  /** True if of the entries after `index` that are in memory one is a client's. */
+  /** Returns true if any cached entry after `index` is a client command. */
   hasCommandAfter(index: Index): boolean {
     return this.cached(index + 1, this.last.index).some(({ kind }) => kind === 'command');
   }
 
-  /** Lets go of all entries up to `index`, which this log knows and has on disk. */
+  /** Discards all entries up to and including `index`, which must be durable. */
   compact(index: Index): void {
     const term = this.termAt(index);
     assert(term !== null && index <= this.persisted, 'only persisted entries can be compacted');
@@ -200,7 +221,7 @@ export class Log {
     this.#lastSlice = null;
   }
 
-  /** Begins anew after `base`, the last entry of a snapshot that is durable: nothing else is left. */
+  /** Discards the whole log and continues after `base`, the last entry of a durable snapshot. */
   reset(base: EntryId): void {
     this.base = base;
     this.terms = [];
@@ -212,7 +233,9 @@ export class Log {
     this.#lastSlice = null;
   }
 
-  /** Entries that nobody has handed to the disk yet. Each is returned once. */
+  /**
+   * Returns the entries that have not been submitted to the disk yet, and marks them as submitted.
+   */
   takeUnwritten(): readonly Entry[] {
     if (this.#firstUnwritten > this.last.index) return [];
     const entries = this.cached(this.#firstUnwritten, this.last.index);
@@ -220,14 +243,17 @@ export class Log {
     return entries;
   }
 
-  /** A write is durable. One that was decided before entries were replaced proves nothing now. */
+  /**
+   * Advances `persisted` after a write. A write from an earlier epoch is ignored, because the
+   * entries that it stored may have been replaced.
+   */
   markPersisted(last: Index, epoch: number): void {
     if (epoch === this.epoch) this.persisted = Math.max(this.persisted, last);
   }
 
   /**
-   * All up to `upTo` was handed over for applying: it stays in memory only for followers that are behind, and
-   * only as far as `bytesMax` allows.
+   * Packs the entries up to `upTo`, which have been passed on for applying, and evicts the oldest
+   * of them if the cache exceeds `bytesMax`. The rest stay cached for lagging followers.
    */
   trimCache(upTo: Index, bytesMax: number): void {
     this.#cache.pack(upTo);

@@ -2,29 +2,30 @@ import { forSnapshot, isFeatureEnabled } from '../membership/cluster-version.ts'
 import type { Configuration, ConfigurationAt, Index, Term } from '../types.ts';
 
 /**
- * What a snapshot says about itself: it stands for the log up to `index`, whose entry has `term`.
- * Two with the same values hold the same bytes.
- *
- * @see Raft thesis §5.1
+ * The metadata of a snapshot, which replaces the log up to the entry with `index` and `term`
+ * (thesis §5.1). Two snapshots with equal metadata have identical contents.
  */
 export type Snapshot = {
   readonly index: Index;
   readonly term: Term;
-  /** The one in force at `index`: the last that the log up to there holds. */
+  /** The configuration in effect at `index`. */
   readonly configuration: Configuration;
-  /** Of the entry that brought it. One that was taken before that was switched on has none. */
+  /** The log index of `configuration`. Absent in snapshots taken before cluster version 2. */
   readonly configurationIndex?: Index;
-  /** Writes that the state at `index` counts. */
+  /** The revision of the state machine at `index`. */
   readonly rev: number;
-  /** Of the content: the state machine's own bytes, from 0 on. */
+  /** The size of the state machine's data in bytes. */
   readonly bytes: number;
-  /** CRC-32 over all of the above, the name of the cluster, and the checksums of the content. */
+  /** A CRC-32 of the fields above, the cluster name and the checksums of the data. */
   readonly checksum: number;
 };
 
 type SnapshotMembership = Pick<Snapshot, 'configuration' | 'configurationIndex'>;
 
-/** What a snapshot says of who takes part, as far as all members can read it (features.ts). */
+/**
+ * Returns the membership fields for a new snapshot, in a form that every member can read (see
+ * membership/cluster-version.ts).
+ */
 export function toSnapshotMembership({
   index,
   configuration,
@@ -34,7 +35,10 @@ export function toSnapshotMembership({
     : { configuration: forSnapshot(configuration) };
 }
 
-/** The configuration of a snapshot. One without its index counts from the end of the snapshot on. */
+/**
+ * Returns the configuration of a snapshot with its log index. If the snapshot does not record that
+ * index, the snapshot's last index is used.
+ */
 export function snapshotConfiguration(
   snapshot: SnapshotMembership & Pick<Snapshot, 'index'>,
 ): ConfigurationAt {
@@ -42,7 +46,10 @@ export function snapshotConfiguration(
   return { index: configurationIndex, configuration };
 }
 
-/** True if both are one file: its bytes may come partly from one server and partly from another. */
+/**
+ * Returns true if two snapshots are the same file, so that a transfer that one leader started can
+ * be resumed from another.
+ */
 export function isSameSnapshot(a: Snapshot, b: Snapshot): boolean {
   return (
     a.index === b.index && a.term === b.term && a.bytes === b.bytes && a.checksum === b.checksum

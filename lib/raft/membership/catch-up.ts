@@ -2,7 +2,7 @@ import type { CatchUp } from '../state/progress.ts';
 import type { Leader, RaftState } from '../state/state.ts';
 import type { Index, NodeId } from '../types.ts';
 
-/** After so many rounds a learner is too slow ever to vote. */
+/** A learner that has not caught up after this many rounds is not promoted (thesis §4.2.1). */
 export const CATCH_UP_ROUNDS_MAX = 10;
 
 export function startCatchUp(state: RaftState, id: NodeId, match: Index, round = 1): CatchUp {
@@ -10,8 +10,9 @@ export function startCatchUp(state: RaftState, id: NodeId, match: Index, round =
 }
 
 /**
- * Ends the rounds that are over. A learner whose round was shorter than the shortest election
- * timeout has caught up: what it still lacks keeps nobody waiting for longer.
+ * Finishes the catch-up rounds whose target has been reached. If a round took less than the minimum
+ * election timeout, the learner has caught up: what it still lacks is too little to cause an
+ * availability gap. Otherwise another round starts (thesis §4.2.1).
  */
 export function advanceCatchUps(state: RaftState, leader: Leader): void {
   const isRoundComplete = ({ id, target }: CatchUp): boolean =>
@@ -26,8 +27,8 @@ export function advanceCatchUps(state: RaftState, leader: Leader): void {
 }
 
 /**
- * True if a learner could vote without keeping anybody waiting: it has caught up once, all that is
- * committed was sent to it since, and it answers.
+ * Returns true if a learner can become a voter without delaying commits: it has finished its
+ * catch-up rounds, has been sent every committed entry, and has replied recently.
  */
 export function isCaughtUp(state: RaftState, leader: Leader, id: NodeId): boolean {
   const progress = leader.progress.get(id);

@@ -8,8 +8,8 @@ import {
 import { isMember } from './quorum.ts';
 
 /**
- * What may be changed about who takes part. An address or the incarnation of a member is changed by
- * `update`; its id never.
+ * A change to the cluster membership. `update` changes a member's addresses, version or
+ * incarnation, but never its ID.
  */
 export type MembershipChange =
   | { readonly kind: 'add'; readonly member: Member; readonly as: 'voter' | 'learner' }
@@ -18,24 +18,25 @@ export type MembershipChange =
   | { readonly kind: 'remove'; readonly id: NodeId }
   | { readonly kind: 'update'; readonly member: Member };
 
-/** Why a change cannot be made to the configuration as it is. */
+/** The reason a change cannot be applied to the current configuration. */
 export type ChangeError = {
   readonly reason: 'NotAMember' | 'BadChange';
-  /** A sentence for the operator. */
+  /** An explanation for the operator. */
   readonly detail: string;
 };
 
-/** Whom a change is about. */
+/** Returns the ID of the node that a change affects. */
 export function changedNodeId(change: MembershipChange): NodeId {
   return change.kind === 'add' || change.kind === 'update' ? change.member.id : change.id;
 }
 
 /**
- * The configuration that results from all `changes` as one step: a joint one if other servers vote
- * afterwards (thesis §4.3). A new voter begins as a learner that is to be promoted.
+ * Returns the configuration that results from applying all `changes` atomically. If the set of
+ * voters changes, the result is a joint configuration (thesis §4.3). A new voter is added as a
+ * learner and marked for promotion (thesis §4.2.1).
  *
- * @param now not joint.
- * @returns `now` itself if it is so already.
+ * @param current The current configuration, which must not be joint.
+ * @returns `current` itself if the changes have no effect, or an error if they are invalid.
  */
 export function applyChanges(
   current: Configuration,
@@ -55,7 +56,7 @@ export function applyChanges(
   if (next === current) return current;
   if (next.voters.length === 0)
     return invalidChange('the change would leave the cluster without voters');
-  // of all changes together: two members may have changed places
+  // Check addresses only after applying all changes, so that two members can swap theirs.
   const remaining = next.members.filter(({ id }) => isMember(next, id));
   for (const member of remaining) {
     const other = current.members.includes(member)
@@ -67,7 +68,11 @@ export function applyChanges(
   return pruneMembers({ ...next, outgoing: next.voters === current.voters ? [] : current.voters });
 }
 
-/** Why one change cannot be made, or null. @param known the member as it is. */
+/**
+ * Returns the reason `change` is invalid, or null if it is valid.
+ *
+ * @param existing The affected node's current member record, if it has one.
+ */
 function validateChange(
   current: Configuration,
   change: MembershipChange,
@@ -89,7 +94,8 @@ function validateChange(
   }
   const { member } = change;
   if (isNew) {
-    // who names its data could have named its version: only a program of the first one does not
+    // A node that reports its incarnation also reports its version, unless it runs a version 1
+    // release.
     const isUnversioned = member.version === undefined && member.incarnation !== null;
     return validateVersion(
       current,
@@ -108,7 +114,10 @@ function validateChange(
     : null;
 }
 
-/** What is switched on must be read by every member; whoever has told no version may yet do so. */
+/**
+ * Rejects a member that does not support the enabled cluster version. A member whose version is not
+ * known yet is accepted, because it can report the version later.
+ */
 function validateVersion(
   current: Configuration,
   { id, version: supported }: Member,
@@ -121,7 +130,10 @@ function validateVersion(
   );
 }
 
-/** A null incarnation says nothing, so it contradicts nothing. */
+/**
+ * Returns true if both records have the same addresses and incarnation. A null incarnation in
+ * `wanted` matches any.
+ */
 function matchesMember(existing: Member, wanted: Member): boolean {
   return (
     existing.peer === wanted.peer &&
@@ -138,7 +150,7 @@ function sharesEndpointWith({ id, peer, client, events }: Member) {
     [other.peer, other.client, other.events].some((endpoint) => endpoints.includes(endpoint));
 }
 
-/** A change that can be made. The same configuration if it is so already. */
+/** Applies one validated change. Returns the same object if the change has no effect. */
 function applyChange(
   current: Configuration,
   change: MembershipChange,
@@ -186,13 +198,13 @@ function without(ids: readonly NodeId[], id: NodeId): readonly NodeId[] {
 }
 
 /**
- * What a configuration may switch on: the version that all its members speak, if that is more than it
- * has. Never less: what was switched on has been used.
+ * Returns the configuration with its cluster version raised to the highest one that all members
+ * support. The version is never lowered, because its features may already have been used.
  *
- * @returns null if there is nothing to switch on.
+ * @returns null if the version cannot be raised.
  */
 export function raiseClusterVersion(current: Configuration): Configuration | null {
-  // asked every turn: mostly there is nothing more that this program could switch on
+  // This runs on every turn, so return early in the common case that the newest version is enabled.
   if (current.outgoing.length > 0 || enabledVersion(current) >= NEWEST_VERSION) return null;
   const version = maxCommonVersion(current);
   return version > enabledVersion(current) ? { ...current, version } : null;
@@ -202,7 +214,9 @@ function invalidChange(detail: string): ChangeError {
   return { reason: 'BadChange', detail };
 }
 
-/** What follows a joint configuration: the outgoing voters have no more to say (thesis §4.3). */
+/**
+ * Returns the final configuration that follows a joint one: C_new after C_old,new (thesis §4.3).
+ */
 export function leaveJoint(joint: Configuration): Configuration {
   return pruneMembers({ ...joint, outgoing: [] });
 }

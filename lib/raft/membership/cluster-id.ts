@@ -3,10 +3,12 @@ import type { Configuration, Millis } from '../types.ts';
 import { isFeatureEnabled } from './cluster-version.ts';
 
 /**
- * A cluster is known by its history: a number that its first leader draws, and that stands in every
- * configuration from then on. Names and addresses are used again, and so are the numbers of entries,
- * sessions and leases when a cluster is founded anew, restored or recovered; each of these begins
- * with a configuration that has no history, and so with another one.
+ * The largest cluster ID. A cluster ID is a random number that the first leader generates and that
+ * every later configuration carries, in the field `history`.
+ *
+ * Names, addresses, log indexes, session IDs and lease IDs are all reused when a cluster is
+ * re-created, restored or recovered. Each of those operations starts from a configuration without a
+ * cluster ID, so the resulting cluster gets a new one and can be distinguished from the old one.
  */
 export const CLUSTER_ID_MAX = 2 ** 48 - 1;
 
@@ -16,14 +18,15 @@ export function isClusterId(value: unknown): value is number {
   );
 }
 
-/** True if the cluster is to have one, and has none yet. */
+/** Returns true if the cluster version supports cluster IDs and none has been assigned yet. */
 export function needsClusterId(configuration: Configuration): boolean {
   return configuration.history === undefined && isFeatureEnabled(configuration, 'clusterId');
 }
 
 /**
- * Draws one: 32 bits are of the generator, which begins with a number that the system drew, and 16 of
- * the moment in microseconds. Both are of the state, so a replay draws the same.
+ * Generates a cluster ID from 32 bits of the PRNG, which is randomly seeded at startup, and 16 bits
+ * of the current time in microseconds. Both come from the Raft state, so a replay generates the
+ * same ID.
  */
 export function generateClusterId(state: { random: number; readonly now: Millis }): number {
   state.random = nextRandom(state.random);

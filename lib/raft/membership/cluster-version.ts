@@ -1,28 +1,33 @@
 import type { Configuration, Member, NodeId } from '../types.ts';
 
 /**
- * Which version of the cluster has which feature. Programs of several versions run side by side while
- * a cluster is upgraded node by node, so what an older program could not read is not sent and not
- * written before the cluster has switched it on: a version in its configuration, which the leader
- * raises once every member speaks it (membership.ts).
+ * Cluster versions and the features that they enable.
  *
- * Reading is not gated: a program reads all that it knows, whatever is switched on.
+ * During a rolling upgrade, different releases run side by side. A node therefore does not send or
+ * store anything that an older release cannot read until the cluster has enabled the corresponding
+ * version. The version is part of the configuration, and the leader raises it once every member
+ * supports it (see reconfigure.ts).
+ *
+ * Reading is not gated: a node reads every format that it knows, regardless of the enabled version.
  */
 
-/** What a program speaks that names no version, and a configuration that has none. */
+/** The version assumed for a member or configuration that does not specify one. */
 export const OLDEST_VERSION = 1;
-/** What this program speaks at most. */
+/** The highest cluster version that this release supports. */
 export const NEWEST_VERSION = 4;
 
-/** The features, each with the version that it came with. A feature stays once it is here. */
+/** The cluster version that introduced each feature. Entries are never removed. */
 const FEATURES = {
-  /** Snapshots say up to which version each member speaks. */
+  /** Snapshots record the highest version that each member supports. */
   memberVersions: 2,
-  /** A snapshot names the entry of its configuration. */
+  /** Snapshots record the log index of their configuration. */
   configurationIndex: 2,
-  /** The cluster is known by its history, which its configuration names (history.ts). */
+  /** The configuration carries a cluster ID (see cluster-id.ts). */
   clusterId: 3,
-  /** A member is told that its disk has lost what it had acknowledged, once its own program speaks this. */
+  /**
+   * A member that has lost acknowledged entries is notified. This feature depends on the version
+   * that the member supports, not on the enabled version.
+   */
   logRegression: 3,
   /** `cas` and `txn` ignore the order of map entries for keys of any type (same-value.ts). */
   canonicalEquality: 4,
@@ -30,17 +35,17 @@ const FEATURES = {
 
 export type Feature = keyof typeof FEATURES;
 
-/** The version that a configuration has switched on. */
+/** Returns the cluster version that a configuration enables. */
 export function enabledVersion({ version }: Pick<Configuration, 'version'>): number {
   return version ?? OLDEST_VERSION;
 }
 
 /**
- * True if a feature may be used.
+ * Returns true if `feature` may be used.
  *
- * @param configuration a committed one. One that is only in the log may be replaced, and with it the
- *   promise that every member can read what the feature writes; one that is committed is in the log
- *   of every leader to come, so a feature that was used once is never switched off again.
+ * @param configuration A committed configuration. An uncommitted one may be replaced, together with
+ * its guarantee that every member supports the feature. A committed one is in the log of every
+ * future leader, so the feature is never disabled again.
  */
 export function isFeatureEnabled(
   configuration: Pick<Configuration, 'version'>,
@@ -49,12 +54,12 @@ export function isFeatureEnabled(
   return enabledVersion(configuration) >= FEATURES[feature];
 }
 
-/** Up to which version a member's program speaks, as far as it has told: the oldest, if it has not. */
+/** Returns the highest version that a member supports, or the oldest if it has not reported one. */
 export function maxSupportedVersion({ version }: Pick<Member, 'version'>): number {
   return version ?? OLDEST_VERSION;
 }
 
-/** The version that all members speak, voters and learners. */
+/** Returns the highest version that all voters and learners support. */
 export function maxCommonVersion(configuration: Configuration): number {
   const { members, voters, learners } = configuration;
   const isKnown = (id: NodeId): boolean => members.some((member) => member.id === id);
@@ -64,9 +69,9 @@ export function maxCommonVersion(configuration: Configuration): number {
 }
 
 /**
- * A configuration as a snapshot holds it. Before version 2 that has none of what members tell of their
- * programs: a receiver makes the label of the file anew from what it has read, and programs that know
- * no versions read none, so that the checksum would not be the same.
+ * Returns the configuration as it is stored in a snapshot. Member versions are omitted until
+ * cluster version 2 is enabled. The receiver of a snapshot re-encodes its metadata, and a version 1
+ * release would drop these unknown fields and compute a different checksum.
  */
 export function forSnapshot(configuration: Configuration): Configuration {
   if (isFeatureEnabled(configuration, 'memberVersions')) return configuration;
@@ -75,7 +80,7 @@ export function forSnapshot(configuration: Configuration): Configuration {
   return { ...configuration, members };
 }
 
-/** What an operator does about a program that does not speak a version. */
+/** Returns advice for the operator of a node that does not support `version`. */
 export function upgradeAdvice(version: number): string {
   return version > NEWEST_VERSION
     ? `upgrade raftmq to a release that supports cluster version ${version}`

@@ -2,8 +2,9 @@ import type { Configuration, Member, NodeId } from '../types.ts';
 import { isClusterId } from './cluster-id.ts';
 
 /**
- * A member as JSON. The field names here and in `StoredConfiguration` are stored in logs, snapshots and recordings
- * and are sent to peers, so they must not be renamed together with those of `Member` and `Configuration`.
+ * A member as JSON. The field names here and in `StoredConfiguration` are stored in logs,
+ * snapshots and recordings and are sent to peers, so they must not be renamed together with those
+ * of `Member` and `Configuration`.
  */
 export type StoredMember = {
   readonly id: number;
@@ -22,8 +23,8 @@ type StoredConfiguration = Readonly<
 >;
 
 /**
- * A configuration as the payload of an entry, and in a snapshot: the JSON of its value. There are
- * few of them, and whoever looks into a log can read them.
+ * Encodes a configuration for a log entry or a snapshot. Configurations are rare, so they use JSON,
+ * which is easy to read when inspecting a log.
  */
 export function encodeConfiguration(configuration: Configuration): Uint8Array {
   const { voters, outgoing, learners, promoting, members, version, history } = configuration;
@@ -39,7 +40,7 @@ export function encodeConfiguration(configuration: Configuration): Uint8Array {
   return Buffer.from(JSON.stringify(value));
 }
 
-/** Total: any bytes are a configuration, or a sentence saying what is wrong with them. */
+/** Decodes a configuration, or returns a description of what is wrong with it. It never throws. */
 export function decodeConfiguration(payload: Uint8Array): Configuration | string {
   return toConfiguration(parseJson(payload));
 }
@@ -56,7 +57,10 @@ export function toConfiguration(value: unknown): Configuration | string {
     !isNodeIdList(learners) ||
     !isNodeIdList(promoting)
   ) {
-    return 'a configuration whose voters, outgoing, learners or promoting field is not a list of distinct node IDs';
+    return (
+      'a configuration whose voters, outgoing, learners or promoting field is not ' +
+      'a list of distinct node IDs'
+    );
   }
   if (!Array.isArray(members) || !members.every(isStoredMember)) {
     return 'a configuration with an invalid member';
@@ -99,7 +103,7 @@ function isNodeIdList(value: unknown): value is readonly NodeId[] {
   );
 }
 
-/** True for what has all that a member has. */
+/** Returns true if `value` has all the fields of a member, with valid types. */
 export function isStoredMember(value: unknown): value is StoredMember {
   if (typeof value !== 'object' || value === null) return false;
   const { id, peer, client, events, incarnation, version } = value as Record<string, unknown>;
@@ -111,7 +115,7 @@ export function isStoredMember(value: unknown): value is StoredMember {
   );
 }
 
-/** Nobody has told one, or it is a number from 1 on. */
+/** Returns true if `value` is a valid optional version: undefined or a positive integer. */
 function isVersion(value: unknown): value is number | undefined {
   return value === undefined || (Number.isSafeInteger(value) && (value as number) >= 1);
 }

@@ -2,14 +2,14 @@ import type { Configuration, Member, NodeId } from '../types.ts';
 import { OLDEST_VERSION } from './cluster-version.ts';
 
 /**
- * Majorities, as arithmetic on sets. A configuration decides with a majority of `voters` and, in
- * joint mode, a majority of `outgoing`; an empty set agrees to everything, so the same functions
- * serve both modes (thesis §4.3).
+ * The state of a vote. Like every quorum decision in this file, it needs a majority of `voters` and
+ * a majority of `outgoing`. An empty set always agrees, so the same code handles simple and joint
+ * configurations (thesis §4.3).
  */
 
 export type VoteResult = 'won' | 'lost' | 'pending';
 
-/** What an election has come to. */
+/** Counts votes. An election is lost once the remaining voters can no longer form a quorum. */
 export function tally(
   configuration: Configuration,
   votes: ReadonlyMap<NodeId, boolean>,
@@ -18,7 +18,7 @@ export function tally(
   return isQuorum(configuration, (id) => votes.get(id) !== false) ? 'pending' : 'lost';
 }
 
-/** True if those that `agree` are enough to decide. */
+/** Returns true if the nodes for which `agrees` is true form a quorum. */
 export function isQuorum(configuration: Configuration, agrees: (id: NodeId) => boolean): boolean {
   return isMajority(configuration.voters, agrees) && isMajority(configuration.outgoing, agrees);
 }
@@ -30,10 +30,11 @@ function isMajority(members: readonly NodeId[], agrees: (id: NodeId) => boolean)
 }
 
 /**
- * The highest value that a quorum has reached: of log indexes the one that may be committed, of
- * rounds the one that is confirmed, of times the last contact with a quorum.
+ * Returns the highest value that a quorum has reached. For match indexes, this is the index that
+ * may be committed. For heartbeat rounds, it is the confirmed round. For contact times, it is the
+ * last contact with a quorum.
  *
- * @returns Infinity for a configuration without voters.
+ * @returns Infinity if the configuration has no voters.
  */
 export function quorumValue(
   configuration: Configuration,
@@ -47,8 +48,8 @@ export function quorumValue(
 
 function majorityValue(members: readonly NodeId[], valueFor: (id: NodeId) => number): number {
   if (members.length === 0) return Number.POSITIVE_INFINITY;
-  // Falling. There are few of them, and this is asked several times a turn: putting each where it
-  // belongs costs a fraction of what sorting does.
+  // Sort in descending order. This runs several times per turn on a few values, where an insertion
+  // sort is much cheaper than `Array.prototype.sort`.
   const values: number[] = [];
   for (const id of members) {
     const value = valueFor(id);
@@ -61,31 +62,31 @@ function majorityValue(members: readonly NodeId[], valueFor: (id: NodeId) => num
   return values[Math.floor(members.length / 2)] as number;
 }
 
-/** Learners are not voters: never counted, never candidates. */
+/** Returns true if `id` votes in either half of the configuration. */
 export function isVoter(configuration: Configuration, id: NodeId): boolean {
   return configuration.voters.includes(id) || configuration.outgoing.includes(id);
 }
 
-/** True if `id` is in any of the sets. */
+/** Returns true if `id` is a voter or a learner. */
 export function isMember(configuration: Configuration, id: NodeId): boolean {
   return isVoter(configuration, id) || configuration.learners.includes(id);
 }
 
-/** Everyone in the configuration who votes, each once. */
+/** Returns the voters of both halves of the configuration, without duplicates. */
 export function votersOf(configuration: Configuration): readonly NodeId[] {
   const { voters, outgoing } = configuration;
   return outgoing.length === 0 ? voters : [...new Set([...voters, ...outgoing])];
 }
 
-/** A configuration of voters whose addresses nobody needs. */
+/** Creates a configuration that has only voter IDs and no member addresses. */
 export function votersOnly(voters: readonly NodeId[]): Configuration {
   return { voters, outgoing: [], learners: [], promoting: [], members: [] };
 }
 
 /**
- * The configuration that a new cluster starts from: all its members vote.
+ * Creates the initial configuration of a new cluster, in which all members are voters.
  *
- * @param version that is switched on, if the cluster begins with the state of another.
+ * @param version The cluster version to enable, if the cluster starts from another cluster's data.
  */
 export function bootstrapConfiguration(
   members: readonly Member[],
@@ -95,7 +96,7 @@ export function bootstrapConfiguration(
   return version === OLDEST_VERSION ? configuration : { ...configuration, version };
 }
 
-/** Everyone a leader replicates to: all members but itself. */
+/** Returns all voters and learners except `self`. */
 export function peersOf(configuration: Configuration, self: NodeId): readonly NodeId[] {
   const ids = new Set([...votersOf(configuration), ...configuration.learners]);
   return [...ids].filter((id) => id !== self);

@@ -16,14 +16,13 @@ import { encodeConfiguration } from './codec.ts';
 import { isQuorum, isVoter, peersOf, votersOf } from './quorum.ts';
 
 /**
- * Changes who takes part (thesis chapter 4). One change at a time:
+ * Starts a membership change (thesis chapter 4). Only one change runs at a time:
  *
- *     change ─► joint entry ─► committed by both sets ─► final entry ─► committed: done
- *            └─► entry of learners or addresses only ────────────────► committed: done
+ *     voters change  ─► C_old,new ─► committed by both majorities ─► C_new ─► committed: done
+ *     other changes  ─► C_new (learners or addresses only) ───────────────► committed: done
  *
- * Each configuration is effective from the moment its entry is appended. The leader leaves a joint
- * one by itself, makes voters of the learners that are marked so once they have caught up, switches
- * on the version that all members speak (features.ts), and then gives the cluster its history.
+ * A configuration takes effect as soon as its entry is appended, not when it is committed (thesis
+ * §4.1). `advanceMembership` performs the remaining steps.
  */
 export const onReconfigureRequested: InputHandler<'ReconfigureRequested'> = (
   state,
@@ -55,9 +54,11 @@ export const onReconfigureRequested: InputHandler<'ReconfigureRequested'> = (
 };
 
 /**
- * Why no change may begin now, or null. None may before an entry of the leader's own term is committed:
- * two leaders that each change a configuration the other has not seen could end up with majorities
- * that do not meet.
+ * Returns the reason a change cannot start yet, or null if it can.
+ *
+ * A new leader must first commit an entry of its own term. Otherwise, it could be unaware of a
+ * change that an earlier leader started, and the two configurations could have majorities that do
+ * not overlap.
  */
 function checkNoChangeInProgress(
   state: RaftState,
@@ -77,8 +78,9 @@ function checkNoChangeInProgress(
 }
 
 /**
- * Why those who vote afterwards could decide nothing, or null. A configuration is effective once it is
- * appended, so one that has no majority would stop the cluster, and could not be taken back.
+ * Returns an error message if the responsive nodes would not form a quorum of `next`, or null if
+ * they would. A configuration takes effect when it is appended, so one without a quorum would halt
+ * the cluster and could not be undone.
  */
 function checkQuorumReachable(
   state: RaftState,
@@ -90,7 +92,8 @@ function checkQuorumReachable(
   const isResponsive = (id: NodeId): boolean => {
     const progress = leader.progress.get(id);
     if (!progress) return id === state.id;
-    // heardAt of who never answered this leader is when it began to ask
+    // `lastContactAt` is initialized when replication starts, so it does not prove a reply by
+    // itself.
     const hasReplied = progress.match > 0 || progress.round > 0;
     return hasReplied && progress.lastContactAt > since;
   };
@@ -109,7 +112,11 @@ function appendConfiguration(state: RaftState, leader: Leader, configuration: Co
   syncProgress(state, leader);
 }
 
-/** What a leader sees to once it knows what has become committed. */
+/**
+ * Continues membership changes after the commit index has been updated. Once the latest
+ * configuration is committed, the leader reports the completed change and appends the next
+ * automatic one, if any.
+ */
 export function advanceMembership(state: RaftState, leader: Leader, out: OutputBuilder): void {
   advanceCatchUps(state, leader);
   const { index } = latestConfiguration(state);
@@ -123,7 +130,11 @@ export function advanceMembership(state: RaftState, leader: Leader, out: OutputB
   if (next !== null) appendConfiguration(state, leader, next);
 }
 
-/** The configuration that a leader has the cluster take by itself after the one that is committed, or null. */
+/**
+ * Returns the next configuration that the leader appends without a request, or null. In order of
+ * priority, the leader leaves a joint configuration, raises the cluster version, assigns the
+ * cluster ID, and promotes learners.
+ */
 function nextAutomaticChange(
   state: RaftState,
   leader: Leader,
@@ -134,12 +145,15 @@ function nextAutomaticChange(
   const upgraded = raiseClusterVersion(current);
   if (upgraded !== null) return upgraded;
   if (needsClusterId(current)) return { ...current, history: generateClusterId(state) };
-  // whoever takes the office over goes on with them
+  // A leader that is about to step down leaves promotions to its successor.
   const isStaying = isVoter(current, id) && transfer === null;
   return current.promoting.length > 0 && isStaying ? promoteLearners(state, leader, out) : null;
 }
 
-/** Makes voters of those that have caught up, and learners for good of those that never will. */
+/**
+ * Returns a configuration that cancels the promotion of learners that are too slow or, if there are
+ * none, promotes those that have caught up. Returns null if there is nothing to do.
+ */
 function promoteLearners(
   state: RaftState,
   leader: Leader,
@@ -168,8 +182,8 @@ function promoteLearners(
 type Followers = Pick<Leader, 'progress' | 'catchUps' | 'departing'>;
 
 /**
- * Everybody that a leader replicates to after its configuration changed. Who was removed is kept for
- * a while, so that it learns of it.
+ * Updates the leader's followers to match the current configuration. A removed node stays in
+ * `departing` for a while, so that it can learn of its removal.
  */
 function syncProgress(state: RaftState, followers: Followers): void {
   const { configuration, id: self, log, now } = state;
@@ -189,8 +203,8 @@ function syncProgress(state: RaftState, followers: Followers): void {
 }
 
 /**
- * The removal of some is committed: they are told so, and forgotten when the longest election timeout
- * has passed, whether they answer or not.
+ * Notifies removed nodes that their removal is committed. The leader stops replicating to them
+ * after the maximum election timeout, whether or not they reply.
  */
 function dropRemovedNodes(state: RaftState, leader: Leader, out: OutputBuilder): void {
   for (const [id, until] of leader.departing) {
@@ -205,7 +219,10 @@ function dropRemovedNodes(state: RaftState, leader: Leader, out: OutputBuilder):
   }
 }
 
-/** Whom a new leader replicates to: all members, and who is removed by a change that others began. */
+/**
+ * Creates the follower state of a new leader. It covers all members, as well as nodes that are
+ * being removed by an uncommitted change from an earlier leader.
+ */
 export function initFollowers(state: RaftState): Followers {
   const { id: self, log, now, configurations } = state;
   const followers: Followers = { progress: new Map(), catchUps: [], departing: new Map() };

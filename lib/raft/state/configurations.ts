@@ -6,20 +6,19 @@ import type { Configuration, ConfigurationAt, Index } from '../types.ts';
 import type { RaftState } from './state.ts';
 
 /**
- * Which configuration is effective from which entry on. A server uses the latest one in its log,
- * whether committed or not, from the moment it appends it, and falls back to the one before when
- * that entry is replaced (thesis §4.1).
+ * Tracks the configurations in the log. A node always uses the latest one, whether or not it is
+ * committed, and reverts to the previous one if that entry is overwritten (thesis §4.1).
  *
  *     index   0            7          8              12
  *             base ······· joint ···· final ········ learner added
- *                                                    └ effective: the last of them
+ *                                                    └ in effect
  *
- * The first is the one the log starts from: it can be followed, never replaced.
+ * The first configuration belongs to the base of the log, so it can never be overwritten.
  */
 type WithConfigurations = Pick<RaftState, 'configurations'>;
 type WithCommit = Pick<RaftState, 'configurations' | 'commit'>;
 
-/** The configuration in which the entry `at` stands, with its own index. */
+/** Returns the configuration in effect at index `at`, with its own log index. */
 export function configurationAt(
   { configurations }: WithConfigurations,
   at: Index,
@@ -27,38 +26,41 @@ export function configurationAt(
   return configurations.findLast(({ index }, i) => i === 0 || index <= at) as ConfigurationAt;
 }
 
-/** The effective configuration, with the index of its entry. */
+/** Returns the configuration that is currently in effect, with its log index. */
 export function latestConfiguration({ configurations }: WithConfigurations): ConfigurationAt {
   return configurations.at(-1) as ConfigurationAt;
 }
 
-/** The latest configuration that is known to be committed. */
+/** Returns the latest configuration that is known to be committed. */
 export function committedConfiguration(state: WithCommit): ConfigurationAt {
   return configurationAt(state, state.commit);
 }
 
-/** True if what is committed of configurations is the same in both: mostly, however much else has changed. */
+/** Returns true if both states have the same committed configuration, compared by identity. */
 export function hasSameCommittedConfiguration(a: WithCommit | null, b: WithCommit): boolean {
   return a !== null && committedConfiguration(a) === committedConfiguration(b);
 }
 
-/** The version that is switched on for good. */
+/** Returns the cluster version of the committed configuration. It never decreases. */
 export function committedVersion(state: WithCommit): number {
   return enabledVersion(committedConfiguration(state).configuration);
 }
 
-/** The history of the cluster, once it has one for good. Only that counts for anybody else. */
+/**
+ * Returns the committed cluster ID, or null if there is none yet. An uncommitted ID may still be
+ * replaced, so it must not be shown to peers or clients.
+ */
 export function committedClusterId(state: WithCommit): number | null {
   return committedConfiguration(state).configuration.history ?? null;
 }
 
-/** The configuration takes effect with its entry, which ends the log. */
+/** Puts `configuration` into effect. Its entry must be the last one in the log. */
 export function adoptConfiguration(state: RaftState, configuration: Configuration): void {
   const { index } = state.log.last;
   setConfigurations(state, [...state.configurations, { index, configuration }]);
 }
 
-/** The log now starts from `base`: what was effective there is what it starts from. */
+/** Drops the configurations that were superseded at or before `base`, after log compaction. */
 export function compactConfigurations(state: RaftState, base: Index): void {
   const first = configurationAt(state, base);
   if (first === state.configurations[0]) return;
@@ -66,13 +68,16 @@ export function compactConfigurations(state: RaftState, base: Index): void {
   setConfigurations(state, state.configurations.slice(state.configurations.indexOf(first)));
 }
 
-/** A snapshot of more than is committed takes the place of the log, and its configuration of all. */
+/** Replaces all configurations with the one from an installed snapshot. */
 export function resetConfigurations(state: RaftState, first: ConfigurationAt): void {
   recordOwnMembership(state);
   setConfigurations(state, [first]);
 }
 
-/** Before configurations are let go of. One that is not committed may never have been. */
+/**
+ * Updates `wasMember` before configurations are dropped. Uncommitted configurations do not count,
+ * because they may never be committed.
+ */
 function recordOwnMembership(state: RaftState): void {
   state.wasMember ||= state.configurations.some(
     ({ index, configuration }) => index <= state.commit && isMember(configuration, state.id),
@@ -85,9 +90,9 @@ function setConfigurations(state: RaftState, configurations: readonly Configurat
 }
 
 /**
- * The configurations that a leader's entries carry; mostly none.
+ * Decodes the configurations in a leader's entries.
  *
- * @returns a sentence if one of them cannot be one that takes effect.
+ * @returns The configurations, usually none, or an error message if one is invalid.
  */
 export function extractConfigurations(
   entries: readonly Entry[],
@@ -106,11 +111,11 @@ export function extractConfigurations(
 }
 
 /**
- * Why a leader's configurations cannot follow those in this log: nothing is ever switched off. Only a
- * program that knows no versions would forget the one that is there.
+ * Checks that a leader's configurations do not lower the cluster version. Only a leader that runs a
+ * version 1 release, which drops the version field, would do that.
  *
- * @param after the entry that they follow.
- * @returns null if they can.
+ * @param after The index of the entry that precedes the leader's entries.
+ * @returns An error message, or null if the version does not decrease.
  */
 export function checkVersionDowngrade(
   state: WithCommit,
@@ -118,7 +123,8 @@ export function checkVersionDowngrade(
   found: readonly ConfigurationAt[],
 ): string | null {
   if (found.length === 0) return null;
-  // what is committed is here already, and what the log starts from may be of later than its place
+  // Skip committed entries: this node already has them, and the base configuration may be newer
+  // than its index suggests.
   let previous = enabledVersion(
     configurationAt(state, Math.max(after, state.commit)).configuration,
   );
@@ -137,9 +143,10 @@ export function checkVersionDowngrade(
 }
 
 /**
- * A leader's entries, which carry `found`, were attached. What they replaced is effective no more.
+ * Updates the configurations after a leader's entries were merged into the log: drops the
+ * overwritten ones and adds those in `found` that are new.
  *
- * @param from what was in the log from there on was replaced by them; Infinity if nothing was.
+ * @param from The first overwritten index, or Infinity if nothing was overwritten.
  */
 export function spliceConfigurations(
   state: RaftState,
@@ -153,9 +160,10 @@ export function spliceConfigurations(
 }
 
 /**
- * True if this server may stand for election: it votes, or it still did in the configuration that
- * is known to be committed. Without the second, a server that removes itself could leave behind
- * others that cannot win without its longer log (thesis §4.2.2).
+ * Returns true if this node is a voter in the latest or the committed configuration.
+ *
+ * A node whose removal is not committed yet must still be able to campaign. The remaining voters
+ * may need its vote, and it would reject them if its log is longer (thesis §4.2.2).
  */
 export function mayCampaign(state: RaftState): boolean {
   return (
@@ -164,13 +172,18 @@ export function mayCampaign(state: RaftState): boolean {
   );
 }
 
-/** True if this server has no vote any more, and that is committed: if it leads, it is to leave. */
+/**
+ * Returns true if the latest configuration is committed and this node is not a voter in it. A
+ * leader must then step down (thesis §4.2.2).
+ */
 export function hasLostVote(state: WithCommit & Pick<RaftState, 'id' | 'configuration'>): boolean {
   if (isVoter(state.configuration, state.id)) return false;
   return latestConfiguration(state).index <= state.commit;
 }
 
-/** True if a committed configuration leaves this server out, and one before it did not. */
+/**
+ * Returns true if the committed configuration excludes this node and an earlier one included it.
+ */
 export function isRemoved(state: WithCommit & Pick<RaftState, 'id' | 'wasMember'>): boolean {
   const { index, configuration } = committedConfiguration(state);
   if (isMember(configuration, state.id)) return false;

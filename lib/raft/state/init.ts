@@ -6,23 +6,26 @@ import { buildStatus } from './build-status.ts';
 import { latestConfiguration } from './configurations.ts';
 import { type RaftState, restartElectionTimer } from './state.ts';
 
-/** What a server starts from: `configurations` are that of the base of its log, and those in its entries. */
+/**
+ * The recovered state that a node starts from. `configurations` holds the configuration at the base
+ * of the log, followed by those in its entries.
+ */
 export type InitialState = Readonly<
   Pick<RaftState, 'id' | 'configurations' | 'settings'> &
     Partial<Pick<RaftState, 'wasMember' | 'hard' | 'snapshot' | 'retentionIndex' | 'now'>>
 > & {
   readonly seed: number;
   readonly log?: LogState;
-  /** Known to be committed, because it is already applied. */
+  /** The last index that the state machine has applied, which is therefore committed. */
   readonly applied?: Index;
   /**
-   * When this server may last have heard a leader (never, if left out). Whoever restarts and was a
-   * server before cannot know, so it says that it was just now: a lease may count on it.
+   * The latest time at which this node may have heard from a leader; by default, never. A
+   * restarting node must pass the current time, because a leader's lease may still depend on it.
    */
   readonly lastContactAt?: Millis;
 };
 
-/** A server that has just started: a follower without a leader. */
+/** Creates the state of a node that has just started: a follower without a known leader. */
 export function createState(initial: InitialState): RaftState {
   const { id, configurations, settings, wasMember = false, snapshot = null } = initial;
   const { hard = { term: 0, vote: null }, applied = 0, retentionIndex = 0, now = 0 } = initial;
@@ -52,29 +55,29 @@ export function createState(initial: InitialState): RaftState {
   return state;
 }
 
-/** Adds what follows from the rest. */
+/** Completes a state by computing `configuration` and `status` from the other fields. */
 function withDerivedFields(fields: Omit<RaftState, 'status' | 'configuration'>): RaftState {
   const partial = { ...fields, configuration: latestConfiguration(fields).configuration };
   return { ...partial, status: buildStatus(partial) };
 }
 
 /**
- * All that makes up a state between two turns. Every state is one; `step` edits states in place, so whoever
- * wants to keep one restores it from its image first.
+ * The state between two turns, without derived fields. Every `RaftState` is a valid `SavedState`.
+ * Because `step` mutates its argument, use `restoreState` to get a copy that is safe to step.
  */
 export type SavedState = Readonly<Omit<RaftState, 'log' | 'status' | 'configuration'>> & {
   readonly log: Required<LogState>;
 };
 
-/** A state that decides as that of the image would, which stays as it is. */
+/** Creates a state that behaves exactly like `saved`. Stepping it does not modify `saved`. */
 export function restoreState(saved: SavedState): RaftState {
   const { role, transfer } = structuredClone({ role: saved.role, transfer: saved.transfer });
   return withDerivedFields({ ...saved, role, transfer, log: new Log(saved.log) });
 }
 
 /**
- * The only voter has nobody to wait for, if it has voted for itself since it last heard a leader: by then no
- * lease counted on it.
+ * Returns true if this node is the only voter and has voted for itself in the current term. No
+ * other leader's lease can then depend on it, so it can campaign without waiting for a timeout.
  */
 function isSoleVoter({ id, configuration, hard }: RaftState): boolean {
   return hard.vote === id && votersOf(configuration).every((voter) => voter === id);

@@ -5,77 +5,90 @@ import type { RaftSettings } from '../settings.ts';
 import type { EntryId, Index, Millis, NodeId } from '../types.ts';
 
 /**
- * One follower as its leader sees it.
+ * The leader's replication state for one follower. `match < next` always holds.
  *
- *        matched                     lost · conflict · unreachable
- *     ┌───────────► replicate ───────────────────────────┐
- *     │             many messages in flight               │
- *     │             bound: messages and bytes             ▼
- *   probe ◄──────────────────────────────────────────── probe
- *   │ ▲   one message in flight; finds where the logs part
- *   │ └───────────── delivered or given up ─────────────┐
- *   └───────────► snapshot ─────────────────────────────┘
- *    log too short  nothing is sent but the snapshot; matched leads to replicate
+ *                  match                         match
+ *     ┌───────┐ ──────────────► ┌───────────┐ ◄──────── ┌──────────┐
+ *     │ probe │                 │ replicate │           │ snapshot │
+ *     └───────┘ ◄────────────── └───────────┘           └──────────┘
+ *         ▲      conflict or loss                            │
+ *         └───────────── send finished or failed ────────────┘
  *
- * Always: `match < next`.
- *
- * @see Raft thesis §10.2.2 (pipelining), §5.3 (snapshots)
+ * - `probe`: the leader sends one message at a time to find where the logs diverge (thesis §3.5).
+ * - `replicate`: the leader pipelines messages, up to the in-flight limits (thesis §10.2.2).
+ * - `snapshot`: the leader sends only a snapshot. A follower enters this mode from either of the
+ *   others when its next entry has been compacted (thesis §5.1).
  */
 export type Progress = ReturnType<typeof createProgress>;
 
-/** A leader begins by guessing that everybody has its log. */
+/**
+ * Creates the progress of a follower whose log is unknown. The leader starts by probing at `next`.
+ */
 export function createProgress(next: Index, now: Millis) {
   return {
     mode: 'probe' as 'probe' | 'replicate' | 'snapshot',
-    /** The follower's disk holds our log up to here. */
+    /** The highest index known to be durable on the follower (`matchIndex` in the thesis). */
     match: 0,
-    /** The first entry to send next. */
+    /** The index of the next entry to send (`nextIndex` in the thesis). */
     next,
-    /** Probing: a message is out, so wait for its answer or for a sign of life. */
+    /**
+     * In probe mode, true while sending is paused until a probe reply or a heartbeat reply arrives.
+     */
     probeSent: false,
-    /** Entries are being read back from disk for this follower. */
+    /** True while entries are being read from disk for this follower. */
     loading: false,
     /**
-     * Index of the snapshot that is on its way to it. Once that has arrived, where the log ended then: what
-     * it lacks up to there is kept for it. 0 if it waits for neither.
+     * In snapshot mode, the index of the snapshot being sent. After the snapshot has arrived, the
+     * leader's last index at that moment; compaction waits for the follower to reach it. It is 0
+     * at all other times.
      */
     pendingSnapshot: 0,
-    /** Snapshots sent since it last held all that is committed. */
+    /** The number of snapshots sent since the follower last had all committed entries. */
     snapshotAttempts: 0,
-    /** Messages in flight, oldest first. */
+    /** The unacknowledged AppendEntries messages, oldest first. */
     inflight: [] as { readonly last: Index; readonly bytes: number }[],
     inflightBytes: 0,
-    /** When an AppendEntries was last sent, and the beat that was published last by then. */
+    /** The time at which the last AppendEntries was sent. */
     sentAt: now,
+    /** The heartbeat round at `sentAt`. */
     sentAtRound: 0,
-    /** Last word of any kind from the follower in our term. */
+    /** The time of the follower's last reply of any kind in this term. */
     lastContactAt: now,
-    /** The newest beat it has answered, and how many there were for everybody since then. */
+    /** The newest heartbeat round that the follower has acknowledged. */
     round: 0,
+    /** The number of rounds broadcast since the follower's last heartbeat reply. */
     missedHeartbeats: 0,
-    /** It had acknowledged so much when the beat `owedAfter` was the last: later answers must show it. */
+    /**
+     * The follower had acknowledged `ackedIndex` by round `ackedAtRound`, so its replies to later
+     * rounds must show a log that contains that entry.
+     */
     ackedIndex: 0,
     ackedAtRound: 0,
-    /** Since when its answers do not: then `match` is not to be counted. Infinity if they do. */
+    /**
+     * The time since which the follower's replies have lacked `ackedIndex`, or Infinity if they do
+     * not. During a regression, `match` does not count toward a quorum.
+     */
     regressedSince: Number.POSITIVE_INFINITY,
   };
 }
 
-/** What of our log the follower's disk holds for certain. */
+/** Returns the follower's match index, or 0 if it appears to have lost acknowledged entries. */
 export function trustedMatch(progress: Progress | undefined): Index {
   return progress?.regressedSince === Number.POSITIVE_INFINITY ? progress.match : 0;
 }
 
 /**
- * Whether a log that ends with `last` holds what the follower owes. The answer to a beat that was
- * published after entries were acknowledged shows one that does, whatever way mail took: within a term
- * nobody replaces what its leader has sent.
+ * Returns true if a follower's log that ends with `last` can contain `ackedIndex`.
+ *
+ * This must hold for a reply to any heartbeat sent after the acknowledgement, even if messages are
+ * reordered, because a leader never overwrites its own entries (Leader Append-Only, thesis figure
+ * 3.2).
  */
 export function hasAckedEntries({ ackedIndex }: Progress, last: EntryId, log: Log): boolean {
   return last.index >= ackedIndex && last.term >= (log.termAt(ackedIndex) ?? 0);
 }
 
-/** True if another message may be sent now. */
+/** Returns true if flow control allows another AppendEntries to this follower. */
 export function canSend(progress: Progress, settings: RaftSettings): boolean {
   if (progress.loading || progress.mode === 'snapshot') return false;
   if (progress.mode === 'probe') return !progress.probeSent;
@@ -85,7 +98,7 @@ export function canSend(progress: Progress, settings: RaftSettings): boolean {
   );
 }
 
-/** `entries` have been sent. @param round the beat that was published last. */
+/** Records that an AppendEntries with `entries` was sent during heartbeat round `round`. */
 export function recordSent(
   progress: Progress,
   entries: readonly Entry[],
@@ -106,10 +119,11 @@ export function recordSent(
 }
 
 /**
- * The follower's disk holds our log up to `index`. Late news changes nothing.
+ * Records that the follower has durably stored the log up to `index`. A delayed reply never lowers
+ * `match`.
  *
- * @param log entries are of use to whoever has the place where it begins or a later one, be it by the
- *   snapshot that is on its way, by an older one, or by itself.
+ * Snapshot mode ends as soon as the follower reaches the base of `log`, whether through the current
+ * snapshot, an older one or its own entries, because the log can serve it from there.
  */
 export function recordMatch(progress: Progress, index: Index, log: Log): void {
   progress.match = Math.max(progress.match, index);
@@ -129,29 +143,30 @@ export function recordMatch(progress: Progress, index: Index, log: Log): void {
 }
 
 /**
- * The follower did not hold the entry at `rejected`. Ignored if it answers a message that no longer
- * matters: a match is never taken back, and a probe is answered by its own place only.
+ * Moves `next` back after the follower rejected the entry at index `rejected`. Stale rejections are
+ * ignored: those at or below `match`, and in probe mode those that do not answer the current probe.
  */
 export function recordConflict(progress: Progress, log: Log, rejected: Index, hint: EntryId): void {
   if (rejected <= progress.match) return;
   if (progress.mode === 'snapshot') return;
   if (progress.mode === 'probe' && rejected !== progress.next - 1) return;
-  // What may be common lies before our log: a probe at its beginning would only be rejected again.
+  // If the hint is in the compacted part of the log, a probe at the base would only be rejected
+  // again. Move `next` below the base, which triggers a snapshot.
   const isCompacted = hint.index < log.base.index;
   const common = isCompacted ? hint : log.lastNotAfter(Math.min(hint.index, rejected), hint.term);
   startProbing(progress, Math.min(rejected, common.index + 1));
 }
 
 /**
- * Messages may have been lost: go back to what is certain. A probe has found out nothing yet that
- * could be certain, so it asks again at the same place.
+ * Handles possible message loss. In replicate mode, the leader resumes probing after `match`. In
+ * probe mode, it repeats the current probe.
  */
 export function recordMessageLoss(progress: Progress): void {
   if (progress.mode === 'replicate') startProbing(progress, progress.match + 1);
   else if (progress.mode === 'probe') progress.probeSent = false;
 }
 
-/** Our log begins after what the follower needs next: nothing but `snapshot` is sent to it. */
+/** Switches to snapshot mode, because the follower's next entry has been compacted. */
 export function startSnapshot(progress: Progress, snapshot: Snapshot, now: Millis): void {
   startProbing(progress, progress.match + 1);
   progress.mode = 'snapshot';
@@ -161,8 +176,8 @@ export function startSnapshot(progress: Progress, snapshot: Snapshot, now: Milli
 }
 
 /**
- * The snapshot has arrived as a whole, or was given up. What that has come to the follower's disk
- * tells; ask it, after the snapshot or, once it has given a sign of life, where it was before.
+ * Returns to probe mode after a snapshot send. On success, the leader probes just after the
+ * snapshot. On failure, it waits for a heartbeat reply and then probes after `match`.
  */
 export function finishSnapshot(progress: Progress, ok: boolean, log: Log): void {
   startProbing(progress, ok ? progress.pendingSnapshot + 1 : progress.match + 1);
@@ -179,16 +194,17 @@ function startProbing(progress: Progress, next: Index): void {
 }
 
 /**
- * A learner on its way to hold the log, in rounds: each brings all that was there when it began, and
- * the shorter the last one was, the less is missing (thesis §4.2.1).
+ * One round of a learner's catch-up. Each round replicates all entries that the leader had when the
+ * round started, so a short round means that the learner is nearly up to date (thesis §4.2.1,
+ * figure 4.5).
  */
 export type CatchUp = {
   readonly id: NodeId;
-  /** Counted from 1 in each leadership. */
+  /** The round number, starting at 1 in each term. */
   readonly round: number;
-  /** What its disk held when the round began. */
+  /** The learner's match index when the round started. */
   readonly match: Index;
-  /** The round is over when its disk holds this. */
+  /** The match index that completes the round. */
   readonly target: Index;
   readonly startedAt: Millis;
 };

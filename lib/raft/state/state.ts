@@ -17,43 +17,50 @@ import type { CatchUp, Progress } from './progress.ts';
 import type { RaftStatus } from './status.ts';
 
 /**
- * The complete Raft state of a node. The fold over turns owns it: `step` mutates it and returns it
- * as `Outcome.state`, which other code may read, but not change, until the next turn.
- * Small values (`hard`, `configuration`) are replaced whole and compared by identity; the log and
- * the leader's progress table are edited in place.
+ * The complete Raft state of a node (thesis figure 3.1). `step` mutates it and returns it as
+ * `Output.state`, which other code may read, but not change, until the next turn.
+ *
+ * Small values such as `hard` and `configuration` are immutable and compared by identity. The log
+ * and the leader's progress table are mutated in place.
  */
 export type RaftState = {
   readonly id: NodeId;
   readonly settings: RaftSettings;
-  /** Those of the log, rising by index; the first is the one that the log starts from. */
+  /** The configurations in the log, in index order, starting with the one at the log's base. */
   configurations: readonly ConfigurationAt[];
-  /** The last of them, which is effective. */
+  /** The configuration in effect, which is the last of `configurations`. */
   configuration: Configuration;
-  /** A committed configuration had this server in it, which may be none of those any more. */
+  /** True if this node was in a committed configuration, which may since have been compacted. */
   wasMember: boolean;
   now: Millis;
-  /** State of the seeded generator: chance replays too. */
+  /** The state of the seeded PRNG. It is kept here so that random timeouts can be replayed. */
   random: number;
 
   hard: HardState;
   readonly log: Log;
   commit: Index;
-  /** The newest entry that a leader has called committed, be it here or not; forgotten by a restart. */
+  /**
+   * The newest entry that a heartbeat has announced as committed, even if it is not in this node's
+   * log. It is not persisted.
+   */
   leaderCommit: EntryId;
-  /** Committed, stored, and handed over for applying. */
+  /** The last index that has been passed to the runtime for applying. */
   applyingIndex: Index;
-  /** The newest one that is durable here; it stands for whatever the log has let go. */
+  /** The newest durable snapshot. It covers all compacted entries. */
   snapshot: Snapshot | null;
-  /** The entries up to here are more than the disk is to keep; the snapshot stands for them. */
+  /**
+   * Entries up to this index exceed the size limit for the retained log, so they are compacted
+   * regardless of `keepEntries`.
+   */
   retentionIndex: Index;
   role: RaftRole;
-  /** When to stop waiting for a leader. */
+  /** The time at which the election timeout expires. */
   electionDeadline: Millis;
-  /** Since when the disk has owed us something, or null. */
+  /** The time since which the disk has had pending writes without completing one, or null. */
   unpersistedSince: Millis | null;
-  /** The moment up to which the clock entries of the log have counted, or a later one (log-clock.ts). */
+  /** The local time from which the next clock entry measures (see log-clock.ts). */
   clockAt: Millis;
-  /** An office that this server hands over, until it knows how that ended. */
+  /** The leadership transfer that this node started, kept until its result is known. */
   transfer: LeadershipTransfer | null;
   status: RaftStatus;
 };
@@ -63,13 +70,16 @@ export type RaftRole = Follower | Campaigning<'precandidate'> | Campaigning<'can
 export type Follower = {
   readonly name: 'follower';
   readonly leader: NodeId | null;
-  /** When a leader was last heard, known or not; voters are loyal for `electionMsMin` after it. */
+  /**
+   * The time of the last message from any leader, including a leader of an earlier term. The node
+   * rejects candidates for `electionMsMin` after it.
+   */
   lastContactAt: Millis;
 };
 
 /**
- * Asks whether an election could be won, before touching the term (thesis §9.6); or for votes. The own one
- * of a candidate counts once it is durable, like everybody else's.
+ * A node that is collecting pre-votes (thesis §9.6) or votes (thesis §3.4). A candidate's own vote
+ * is added only once it is durable, like any other vote.
  */
 type Campaigning<Name extends string> = {
   readonly name: Name;
@@ -79,98 +89,112 @@ type Campaigning<Name extends string> = {
 export type Leader = {
   readonly name: 'leader';
   readonly progress: Map<NodeId, Progress>;
-  /** The last beat; they are numbered from 1 in each leadership. */
+  /** The current heartbeat round. Rounds start at 1 in each term. */
   round: number;
-  /** When the next one is due if there is nothing to tell or to ask. */
+  /** The time of the next regular heartbeat. Commits and reads can trigger an earlier one. */
   nextHeartbeatAt: Millis;
   lastHeartbeatAt: Millis;
-  /** Highest index that a beat has told to be committed. */
+  /** The highest commit index that a heartbeat has announced. */
   announcedCommit: Index;
-  /** Bytes of entries after `commit` that are in memory. */
+  /** The total size of the cached entries after the commit index. */
   uncommittedBytes: number;
   readonly reads: ReadIndexState;
-  /** The change that a client waits for; it is under way. */
+  /** The membership change in progress, if a client is waiting for it. */
   change: { readonly requestId: number; readonly index: Index } | null;
-  /** Learners on their way to hold the log. */
+  /** The learners that are still catching up. */
   catchUps: readonly CatchUp[];
-  /** Who was removed and is still told, until when; null until the removal is committed. */
+  /**
+   * Removed nodes that the leader still replicates to, with the time at which it will stop. The
+   * time is null until the removal is committed.
+   */
   readonly departing: Map<NodeId, Millis | null>;
   readonly lease: LeaderLease;
-  /** It has sent a TimeoutNow in this term: somebody may be elected at any time. */
+  /** True if TimeoutNow was sent in this term, so another node may be elected at any moment. */
   sentTimeoutNow: boolean;
 };
 
 /**
- * When a quorum was last known to follow a leader. What counts is when the beat was sent that they
- * answered, not when the answers were read: those may have waited while this server was paused.
+ * Tracks the leader's last contact with a quorum, for check-quorum (thesis §6.2) and lease reads
+ * (thesis §6.4.1).
  *
- * @see Raft thesis §6.2 (check-quorum), §6.4.1 (leases)
+ * Contact is dated from when a heartbeat was sent, not from when its replies were handled, because
+ * replies may have been queued while this process was paused.
  */
 export type LeaderLease = {
-  /** When this server was elected. Its voters are not loyal to it before they have heard it. */
+  /**
+   * The time of the election. It starts no lease, because voters reject other candidates only after
+   * they have heard from the leader.
+   */
   readonly electedAt: Millis;
-  /** A quorum has followed this leader at this moment or after it; -Infinity if none has yet. */
+  /** The send time of the newest heartbeat that a quorum acknowledged, or -Infinity if none. */
   confirmedAt: Millis;
-  /** Beats that a quorum has not answered yet, oldest first: some of each election timeout. */
+  /** A sample of the heartbeats that a quorum has not acknowledged yet, oldest first. */
   readonly unconfirmed: { readonly round: number; readonly sentAt: Millis }[];
 };
 
-/** Linearizable reads on their way to an index (lib/raft/read-index.ts). */
+/** The linearizable reads that are waiting for a read index (see read-index.ts). */
 export type ReadIndexState = {
-  /** Not attached to a round yet. */
+  /** The IDs of the reads that are waiting for the next round. */
   waiting: number[];
-  /** Served once a quorum has answered `round` or a later one. */
+  /** The reads that will be confirmed when a quorum acknowledges `round` or a later round. */
   inflight: { readonly round: number; readonly index: Index; readonly requestIds: number[] } | null;
-  /** When everybody is asked, if `quick` have not answered. */
+  /** The time at which the leader broadcasts a heartbeat if `fastQuorum` has not replied. */
   broadcastAt: Millis;
-  /** Whose answers were enough the last time: they are asked first, and mostly alone. */
+  /** The followers that confirmed the previous round. The next round goes to them first. */
   fastQuorum: readonly NodeId[];
 };
 
 /**
- * An office that is being handed over (thesis §3.10). While there is one, its leader takes no
- * proposals and reads nothing by its lease.
+ * A leadership transfer in progress (thesis §3.10). During a transfer, the leader accepts no
+ * proposals and serves no lease reads.
  *
- *     asked ─► the target answers a beat of now, holds all, and all is committed ─► TimeoutNow
- *       │                                                                              │     │
- *       └──── after one election timeout: given up ────► nothing has happened          │   it leads
- *                                              └───────► it may happen yet ◄───────────┘
+ *     requested ─► target is ready ─► TimeoutNow sent ─► target is leader: success
+ *         │                                  │
+ *         └► deadline: no effect             └► deadline: result unknown
  *
- * The beat shows that the target lives: to say that nothing has happened is worth a round trip. That
- * all is committed first saves the clients of what is under way from not knowing what became of it.
- * The transfer outlives the office: only another leader's beat tells how the story ends.
+ * The target is ready when it has replied to a new heartbeat, it has the whole log, and the whole
+ * log is committed. The heartbeat costs a round trip, but lets a transfer to a dead node fail with
+ * a definite result. Waiting for the commit means that no client write is left in doubt.
+ *
+ * This record outlives the leadership, because only a message from the next leader shows whether
+ * the transfer succeeded.
  */
 export type LeadershipTransfer = {
-  /** Null until the first voter that could lead has shown itself. */
+  /** The target. If the request named none, this is null until a voter is ready. */
   to: NodeId | null;
-  /** Who asked for it. */
+  /** The requests that are waiting for the result. */
   readonly requestIds: number[];
-  /** The term that this server leads, or has led. */
+  /** The term in which the transfer started. */
   readonly term: Term;
-  /** When to give up. */
+  /** The time at which the transfer is aborted. */
   readonly deadline: Millis;
-  /** The first beat that was published after somebody asked. */
+  /** The first heartbeat round after the request. The target must acknowledge it. */
   readonly round: number;
-  /** TimeoutNow has left, and cannot be called back. */
+  /** True once TimeoutNow has been sent. The transfer can no longer be cancelled. */
   sentTimeoutNow: boolean;
 };
 
 /**
- * Up to where this server may show what is committed: as far as its own disk has it. It applies no
- * more, and a leader names no later index, neither to followers nor to a read. So nobody has seen
- * anything that a read at the leader would have to wait for its disk for.
+ * Returns the highest index that is both committed and durable on this node.
+ *
+ * A node applies entries only up to this index, and a leader announces no higher commit index to
+ * followers. No client can therefore have seen a later entry, so a read at this index is
+ * linearizable and never waits for the leader's disk.
  */
 export function durableCommitIndex({ commit, log }: Pick<RaftState, 'commit' | 'log'>): Index {
   return Math.min(commit, log.persisted);
 }
 
-/** So many times as long an election may take, once shorter ones have come to nothing. */
+/** The maximum factor by which repeated failed elections extend the election timeout. */
 const ELECTION_BACKOFF_MAX = 4;
 
 /**
- * When to stop waiting for a leader: a random moment, so that two servers rarely wake together. Each term
- * without an entry was an election that nobody won, or not in time: busy machines and slow disks need more
- * of it, or one candidate would end the election of the other for ever.
+ * Sets a new election deadline. The timeout is randomized so that split votes are rare (thesis
+ * §3.4).
+ *
+ * Each term since the last log entry represents a failed election, and the timeout grows with their
+ * number. Without this backoff, candidates on overloaded hosts or slow disks could interrupt each
+ * other's elections forever.
  */
 export function restartElectionTimer(state: RaftState): void {
   const { hard, log, settings } = state;
@@ -188,16 +212,22 @@ export function leaderOf(state: Pick<RaftState, 'id' | 'role'>): NodeId | null {
 }
 
 /**
- * True if a log that ends so may be that of a leader, as far as this server knows: it is as up to date
- * as its own, and as the newest entry that it has heard to be committed. Without the second, voters
- * that lag behind could elect each other when those that have acknowledged that entry are gone, or
- * have lost it. Where no disk forgets anything such a candidate never wins (thesis §3.6.3).
+ * Returns true if a log that ends with `last` is up to date enough for a leader: at least as up to
+ * date as this node's log (the election restriction, thesis §3.6.1), and as the newest entry that
+ * this node knows to be committed.
+ *
+ * The second condition goes beyond the thesis. With reliable disks, such a candidate could never
+ * win anyway (thesis §3.6.3). But if a node loses an entry that it acknowledged, the lagging voters
+ * could otherwise elect a leader that lacks a committed entry.
  */
 export function isElectable({ log, leaderCommit }: RaftState, last: EntryId): boolean {
   return isUpToDate(last, log.last) && isUpToDate(last, leaderCommit);
 }
 
-/** An entry of this term is committed, and with it all that was acknowledged before (thesis §6.4). */
+/**
+ * Returns true if an entry of the current term is committed. Only then does a new leader's commit
+ * index cover everything that earlier leaders committed (thesis §6.4).
+ */
 export function hasCommitted({
   log,
   commit,

@@ -21,7 +21,10 @@ import {
   type Term,
 } from '../../../lib/raft/types.ts';
 
-/** Small words to write tests of the core with. A log is its terms as in the paper's figure 7. */
+/**
+ * Builders for tests of the Raft core. A log is written as the terms of its entries, as in figure
+ * 3.6 of the thesis.
+ */
 
 export const SETTINGS: RaftSettings = {
   heartbeatMs: 50,
@@ -37,25 +40,25 @@ export const SETTINGS: RaftSettings = {
   keepEntries: 0,
 };
 
-/** The entries `from`, `from + 1`, … of the terms in `log`: `entries('1 1 3')`. */
+/** Creates entries with the terms in `log`, starting at index `from`: `entries('1 1 3')`. */
 export function entries(log: string, from = 1): readonly Entry[] {
   return parseTerms(log).map((term, i) => makeEntry(from + i, term, 'command', PAYLOAD));
 }
 
-/** What a command carries where it does not matter. */
+/** A command payload for tests in which the content does not matter. */
 export const PAYLOAD = new Uint8Array([0x80]);
 
-/** The terms in `1 1 3` or `1,1,3`. */
+/** Parses a list of terms such as `1 1 3` or `1,1,3`. */
 export function parseTerms(log: string): readonly Term[] {
   return log.split(/[ ,]+/).filter(Boolean).map(Number);
 }
 
-/** Entries as `2/1 3/1`. */
+/** Formats entry IDs as `index/term`, such as `2/1 3/1`. */
 export function formatEntryIds(items: readonly EntryId[] = []): string {
   return items.map(({ index, term }) => `${index}/${term}`).join(' ');
 }
 
-/** What recovery would find of `all`, with the last `tail` of them in memory. */
+/** Creates the recovered state of a log with these entries, of which the last `tail` are cached. */
 export function createLogState(
   items: readonly Entry[],
   tail = items.length,
@@ -74,14 +77,14 @@ export function createLogState(
   };
 }
 
-/** The configurations that recovery would find among `all`. */
+/** Returns the configurations in these entries, and throws if one is invalid. */
 export function findConfigurations(items: readonly Entry[]): readonly ConfigurationAt[] {
   const found = extractConfigurations(items);
   if (typeof found === 'string') throw new Error(found);
   return found;
 }
 
-/** `'3/2'` is the entry 3 of term 2. */
+/** Parses an entry ID: `'3/2'` is index 3, term 2. */
 export function entryId(text: string): EntryId {
   const [index = 0, term = 0] = text.split('/').map(Number);
   return { index, term };
@@ -91,7 +94,7 @@ export type Recovered = {
   readonly term?: Term;
   readonly vote?: NodeId | null;
   readonly log?: string;
-  /** How many entries are in memory; all if not said. */
+  /** The number of cached entries. Defaults to all of them. */
   readonly tail?: number;
   readonly applied?: number;
   readonly voters?: readonly NodeId[];
@@ -101,11 +104,11 @@ export type Recovered = {
   readonly members?: readonly Member[];
   readonly settings?: Partial<RaftSettings>;
   readonly seed?: number;
-  /** When it may last have heard a leader; never if not said. */
+  /** When the node may last have heard from a leader. Defaults to never. */
   readonly lastContactAt?: number;
 };
 
-/** A server that has just started, at time 0, with what is given on its disk. */
+/** Creates the state of a node that starts at time 0 with `recovered` on its disk. */
 export function createNode(id: NodeId, recovered: Recovered = {}): RaftState {
   const { log = '', vote = null, voters = [1, 2, 3], outgoing = [], learners = [] } = recovered;
   const { members = [], promoting = [] } = recovered;
@@ -125,8 +128,8 @@ export function createNode(id: NodeId, recovered: Recovered = {}): RaftState {
 }
 
 /**
- * One turn, with every invariant of one server checked. What it decided never changes afterwards. An input that
- * may wait for another decides nothing.
+ * Runs one turn and checks all single-node invariants. It also checks that a non-urgent input has
+ * no effects, and freezes the output so that later mutation throws.
  */
 export function step(state: RaftState, turn: Turn): Output {
   const before = summarizeState(state);
@@ -136,7 +139,7 @@ export function step(state: RaftState, turn: Turn): Output {
   const output = plainStep(state, turn);
   checkStep(before, output);
   if (turn.inputs.length === 1 && mayWait && hasEffects(output, status)) {
-    throw new Error(`what may wait decides something: ${JSON.stringify(turn)}`);
+    throw new Error(`a non-urgent input had effects: ${JSON.stringify(turn)}`);
   }
   freeze({ ...output, state: null });
   return output;
@@ -147,7 +150,7 @@ function hasEffects({ state, wakeAt, status, ...decisions }: Output, before: Raf
   return status !== before || Object.values(decisions).some(isPresent);
 }
 
-/** Freezes everything but bytes: whoever edits any of it later throws. */
+/** Deeply freezes a value, except for byte arrays. */
 function freeze(value: unknown): void {
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return;
   if (Object.isFrozen(value)) return;
@@ -155,7 +158,7 @@ function freeze(value: unknown): void {
   for (const part of Object.values(value)) freeze(part);
 }
 
-/** A turn at a time that has come already. */
+/** Creates a turn that does not advance the clock. */
 export function turn(...inputs: readonly Input[]): Turn {
   return { now: 0, inputs };
 }
@@ -164,7 +167,7 @@ export function from(id: NodeId, message: Message): Input<'Received'> {
   return { kind: 'Received', from: id, message };
 }
 
-/** `append(3, '3/1', '3 3')`: the leader of term 3 sends the entries 4/3 and 5/3. */
+/** Creates an AppendEntries: `append(3, '3/1', '3 3')` sends entries 4/3 and 5/3 in term 3. */
 export function append(term: Term, prev: string, log = '', commit = 0): Message<'AppendEntries'> {
   const before = entryId(prev);
   return {

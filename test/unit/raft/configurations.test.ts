@@ -25,7 +25,7 @@ import {
 import type { Configuration, Member, NodeId } from '../../../lib/raft/types.ts';
 import { add, createMember } from './membership-fixture.ts';
 
-/** Who decides, and what comes of a change of it: configurations as values (thesis §4.3). */
+/** Tests of quorums, membership changes and the encoding of configurations (thesis §4.3). */
 
 const ids = fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { minLength: 1, maxLength: 7 });
 const configuration = fc
@@ -35,13 +35,13 @@ const set = fc.integer({ min: 0, max: 511 }).map((bits) => (id: NodeId): boolean
   return (bits & (1 << (id - 1))) !== 0;
 });
 
-/** More than half, counted on fingers. */
+/** A simple reference implementation of a majority. */
 function majority(members: readonly NodeId[], agrees: (id: NodeId) => boolean): boolean {
   const yes = members.filter(agrees).length;
   return members.length === 0 || yes > members.length - yes;
 }
 
-test('a quorum is a majority of the voters, and of the outgoing ones while there are any', (t) => {
+test('a quorum is a majority of the voters and, in a joint configuration, of the outgoing voters', (t) => {
   fc.assert(
     fc.property(configuration, set, set, (config, agrees, others) => {
       const { voters, outgoing } = config;
@@ -49,14 +49,14 @@ test('a quorum is a majority of the voters, and of the outgoing ones while there
       if (!isQuorum(config, agrees) || !isQuorum(config, others)) return;
       t.true(
         votersOf(config).some((id) => agrees(id) && others(id)),
-        'two share a voter',
+        'any two quorums share a voter',
       );
     }),
     { numRuns: 500 },
   );
 });
 
-test('what a quorum has reached is the highest value that a quorum has at least', (t) => {
+test('quorumValue returns the highest value that a quorum has reached', (t) => {
   const values = fc.array(fc.integer({ min: 0, max: 6 }), { minLength: 10, maxLength: 10 });
   fc.assert(
     fc.property(configuration, values, (config, reached) => {
@@ -68,7 +68,7 @@ test('what a quorum has reached is the highest value that a quorum has at least'
   );
 });
 
-test('E09: an election is won or lost as soon as no other vote could change that; strangers have none', (t) => {
+test('an election is decided as soon as the remaining votes cannot change it, ignoring non-voters', (t) => {
   fc.assert(
     fc.property(configuration, set, set, (config, voted, granted) => {
       const votes = new Map(
@@ -82,86 +82,102 @@ test('E09: an election is won or lost as soon as no other vote could change that
   );
 });
 
-/** n1, n2 and n3 vote, n4 learns, n5 learns and is to be promoted. */
-const NOW: Configuration = {
+/** n1, n2 and n3 are voters, n4 is a learner, and n5 is a learner marked for promotion. */
+const CURRENT: Configuration = {
   ...bootstrapConfiguration([1, 2, 3, 4, 5].map(createMember)),
   voters: [1, 2, 3],
   learners: [4, 5],
   promoting: [5],
 };
-const SAME = formatConfiguration(NOW);
+const SAME = formatConfiguration(CURRENT);
 
 const promote = (id: NodeId): MembershipChange => ({ kind: 'promote', id });
 const demote = (id: NodeId): MembershipChange => ({ kind: 'demote', id });
 const remove = (id: NodeId): MembershipChange => ({ kind: 'remove', id });
 const update = (member: Member): MembershipChange => ({ kind: 'update', member });
 
-/** What comes of a change: the configuration in words, or why there is none. */
-function resultOf(now: Configuration, changes: readonly MembershipChange[]): string {
-  const next = applyChanges(now, changes);
+/** Returns the formatted configuration after `changes`, or the reason they are invalid. */
+function resultOf(current: Configuration, changes: readonly MembershipChange[]): string {
+  const next = applyChanges(current, changes);
   return 'reason' in next ? next.reason : formatConfiguration(next);
 }
 
 const moved = { ...createMember(1), peer: 'tcp://elsewhere:1' };
 const RESULTS: readonly [what: string, changes: readonly MembershipChange[], result: string][] = [
   [
-    'a new voter begins as a learner that is to be promoted',
+    'a new voter starts as a learner marked for promotion',
     [add(6, 'voter')],
     'n1,n2,n3+n4,n5^,n6^',
   ],
-  ['a learner needs no vote of others than voters', [add(6, 'learner')], 'n1,n2,n3+n4,n5^,n6'],
-  ['a learner that is added as a voter is to be promoted', [add(4, 'voter')], 'n1,n2,n3+n4^,n5^'],
-  ['who becomes a voter needs both sets', [promote(4)], 'n1,n2,n3,n4<n1,n2,n3+n5^'],
-  ['M11: who is demoted still votes while it is joint', [demote(3)], 'n1,n2<n1,n2,n3+n4,n5^,n3'],
-  ['a demotion takes back a promotion that was to come', [demote(5)], 'n1,n2,n3+n4,n5'],
-  ['a voter is removed by both sets', [remove(3)], 'n1,n2<n1,n2,n3+n4,n5^'],
-  ['a learner is removed by the voters', [remove(5)], 'n1,n2,n3+n4'],
-  ['several changes are one step', [promote(4), remove(1)], 'n2,n3,n4<n1,n2,n3+n5^'],
-  ['M10: a voter that is there may be added as one', [add(1, 'voter')], SAME],
-  ['M10: a learner that is there may be added as one', [add(4, 'learner')], SAME],
-  ['M10: a voter may be promoted, a learner demoted', [promote(1), demote(4)], SAME],
-  ['M10: a member may be updated to what it is', [update(createMember(1))], SAME],
-  ['M09: the last voter stays', [remove(1), remove(2), remove(3)], 'BadChange'],
-  ['M09: not all voters become learners', [demote(1), demote(2), demote(3)], 'BadChange'],
-  ['M10: who is not there cannot be removed', [remove(9)], 'NotAMember'],
-  ['who is not there cannot be promoted', [promote(9)], 'NotAMember'],
-  ['who is not there cannot be demoted', [demote(9)], 'NotAMember'],
-  ['who is not there cannot move', [update(createMember(9))], 'NotAMember'],
-  ['M10: nobody is named twice', [promote(4), demote(4)], 'BadChange'],
-  ['a voter is no new learner', [add(1, 'learner')], 'BadChange'],
+  ['adding a learner needs no joint configuration', [add(6, 'learner')], 'n1,n2,n3+n4,n5^,n6'],
   [
-    'no member is added at another address',
+    'adding an existing learner as a voter marks it for promotion',
+    [add(4, 'voter')],
+    'n1,n2,n3+n4^,n5^',
+  ],
+  ['promoting a learner creates a joint configuration', [promote(4)], 'n1,n2,n3,n4<n1,n2,n3+n5^'],
+  [
+    'a demoted voter keeps voting in the joint configuration',
+    [demote(3)],
+    'n1,n2<n1,n2,n3+n4,n5^,n3',
+  ],
+  ['demoting a learner cancels its pending promotion', [demote(5)], 'n1,n2,n3+n4,n5'],
+  ['removing a voter creates a joint configuration', [remove(3)], 'n1,n2<n1,n2,n3+n4,n5^'],
+  ['removing a learner needs no joint configuration', [remove(5)], 'n1,n2,n3+n4'],
+  [
+    'several changes are applied in one joint configuration',
+    [promote(4), remove(1)],
+    'n2,n3,n4<n1,n2,n3+n5^',
+  ],
+  ['adding an existing voter as a voter has no effect', [add(1, 'voter')], SAME],
+  ['adding an existing learner as a learner has no effect', [add(4, 'learner')], SAME],
+  ['promoting a voter or demoting a learner has no effect', [promote(1), demote(4)], SAME],
+  ['updating a member to its current values has no effect', [update(createMember(1))], SAME],
+  ['removing all voters is rejected', [remove(1), remove(2), remove(3)], 'BadChange'],
+  ['demoting all voters is rejected', [demote(1), demote(2), demote(3)], 'BadChange'],
+  ['removing a non-member is rejected', [remove(9)], 'NotAMember'],
+  ['promoting a non-member is rejected', [promote(9)], 'NotAMember'],
+  ['demoting a non-member is rejected', [demote(9)], 'NotAMember'],
+  ['updating a non-member is rejected', [update(createMember(9))], 'NotAMember'],
+  ['a change that lists a node twice is rejected', [promote(4), demote(4)], 'BadChange'],
+  ['adding an existing voter as a learner is rejected', [add(1, 'learner')], 'BadChange'],
+  [
+    'adding an existing member with a different address is rejected',
     [{ kind: 'add', member: moved, as: 'voter' }],
     'BadChange',
   ],
   [
-    'no two have one address',
+    'giving two members the same address is rejected',
     [update({ ...createMember(1), events: createMember(2).events })],
     'BadChange',
   ],
 ];
 for (const [what, changes, result] of RESULTS) {
-  test(what, (t) => t.is(resultOf(NOW, changes), result));
+  test(what, (t) => t.is(resultOf(CURRENT, changes), result));
 }
 
-test('addresses are changed without a vote of anybody new; two members may change places', (t) => {
+test('two members can swap addresses without a joint configuration', (t) => {
   const [one, two] = [createMember(1), createMember(2)];
-  const next = applyChanges(NOW, [update({ ...two, id: 1 }), update({ ...one, id: 2 })]);
+  const next = applyChanges(CURRENT, [update({ ...two, id: 1 }), update({ ...one, id: 2 })]);
   if ('reason' in next) return t.fail(next.detail);
   t.is(formatConfiguration(next), SAME);
   t.deepEqual([next.members[0]?.peer, next.members[1]?.peer], [two.peer, one.peer]);
 });
 
-test('a member is known by the data that it named first: with others it has lost what it promised', (t) => {
-  const next = applyChanges(NOW, [update({ ...moved, incarnation: 7 })]);
+test('an update cannot change or clear a recorded incarnation', (t) => {
+  const next = applyChanges(CURRENT, [update({ ...moved, incarnation: 7 })]);
   if ('reason' in next) return t.fail(next.detail);
   const again = applyChanges(next, [update(createMember(1))]);
-  t.is('reason' in again ? null : again.members[0]?.incarnation, 7, 'silence takes nothing back');
+  t.is(
+    'reason' in again ? null : again.members[0]?.incarnation,
+    7,
+    'a null incarnation keeps the recorded one',
+  );
   t.is(resultOf(next, [update({ ...moved, incarnation: 8 })]), 'BadChange');
 });
 
-test('who leaves is known by address until the joint configuration is left', (t) => {
-  const joint = applyChanges(NOW, [remove(3), demote(2)]);
+test('a removed voter keeps its addresses until the joint configuration ends', (t) => {
+  const joint = applyChanges(CURRENT, [remove(3), demote(2)]);
   if ('reason' in joint) return t.fail(joint.detail);
   t.is(joint.members.length, 5);
   const after = leaveJoint(joint);
@@ -172,104 +188,121 @@ test('who leaves is known by address until the joint configuration is left', (t)
   );
 });
 
-test('M17: whoever decides while it is joint meets whoever decided before, and will decide after', (t) => {
+test('a joint quorum overlaps every quorum of the old and of the new configuration', (t) => {
   fc.assert(
     fc.property(ids, ids, set, (old, next, agrees) => {
       const all = [...new Set([...old, ...next])];
       const learners = next.filter((id) => !old.includes(id));
-      const now = { ...votersOnly(old), learners, members: all.map(createMember) };
+      const current = { ...votersOnly(old), learners, members: all.map(createMember) };
       const changes = [
         ...learners.map(promote),
         ...old.filter((id) => !next.includes(id)).map(remove),
       ];
-      const joint = applyChanges(now, changes);
+      const joint = applyChanges(current, changes);
       if ('reason' in joint) return t.fail(joint.detail);
-      if (joint === now || !isQuorum(joint, agrees)) return;
-      // the others alone can decide neither before nor after
+      if (joint === current || !isQuorum(joint, agrees)) return;
+      // The remaining nodes form a quorum of neither the old nor the new configuration.
       const others = (id: NodeId): boolean => !agrees(id);
-      t.false(isQuorum(now, others) || isQuorum(leaveJoint(joint), others));
+      t.false(isQuorum(current, others) || isQuorum(leaveJoint(joint), others));
     }),
   );
 });
 
-/** Three voters that speak so much each; 0 stands for one that has not told. */
-function speaking(version: number, ...spoken: readonly number[]): Configuration {
-  const members = spoken.map((one, i) => ({
+/** Creates voters that support the given versions. 0 means that a voter has not reported one. */
+function withVersions(version: number, ...supported: readonly number[]): Configuration {
+  const members = supported.map((one, i) => ({
     ...createMember(i + 1),
     ...(one > 0 && { version: one }),
   }));
   return { ...bootstrapConfiguration(members), ...(version > 1 && { version }) };
 }
 
-const MORE: readonly [what: string, now: Configuration, more: number | null][] = [
-  ['all speak it', speaking(1, 2, 2, 2), 2],
-  ['one speaks less', speaking(1, 2, 2, 1), null],
-  ['one has not told', speaking(1, 2, 2, 0), null],
-  ['it is switched on already', speaking(2, 2, 3, 3), null],
-  ['all speak one more', speaking(2, 3, 3, 4), 3],
-  ['a learner speaks less', { ...speaking(1, 2, 2, 1), voters: [1, 2], learners: [3] }, null],
-  ['the configuration is joint', { ...speaking(1, 2, 2, 2), outgoing: [1] }, null],
-  ['a voter is not known', { ...speaking(1, 2, 2), voters: [1, 2, 3] }, null],
+const UPGRADES: readonly [what: string, current: Configuration, more: number | null][] = [
+  ['all members support it', withVersions(1, 2, 2, 2), 2],
+  ['one member supports only an older version', withVersions(1, 2, 2, 1), null],
+  ['one member has not reported its version', withVersions(1, 2, 2, 0), null],
+  ['the highest common version is already enabled', withVersions(2, 2, 3, 3), null],
+  ['all members support at least that version', withVersions(2, 3, 3, 4), 3],
+  [
+    'a learner supports only an older version',
+    { ...withVersions(1, 2, 2, 1), voters: [1, 2], learners: [3] },
+    null,
+  ],
+  ['the configuration is joint', { ...withVersions(1, 2, 2, 2), outgoing: [1] }, null],
+  ['a voter has no member record', { ...withVersions(1, 2, 2), voters: [1, 2, 3] }, null],
 ];
-for (const [what, now, more] of MORE) {
-  test(`O01: a cluster may switch on ${more ?? 'nothing'} if ${what}`, (t) => {
-    t.is(raiseClusterVersion(now)?.version ?? null, more);
+for (const [what, current, more] of UPGRADES) {
+  test(`the cluster version ${more === null ? 'is not raised' : `is raised to ${more}`} if ${what}`, (t) => {
+    t.is(raiseClusterVersion(current)?.version ?? null, more);
   });
 }
 
-const ON = speaking(2, 2, 2, 2);
-const fourth = (more: Partial<Member>): MembershipChange => {
+const VERSION_2 = withVersions(2, 2, 2, 2);
+const addFourth = (more: Partial<Member>): MembershipChange => {
   return { kind: 'add', as: 'voter', member: { ...createMember(4), ...more } };
 };
-const SPOKEN: readonly [
+const VERSION_CHECKS: readonly [
   what: string,
-  now: Configuration,
+  current: Configuration,
   change: MembershipChange,
-  isTaken: boolean,
+  isAccepted: boolean,
 ][] = [
   [
-    'a member comes back as an older program',
-    ON,
+    'a member returns with an older release',
+    VERSION_2,
     update({ ...createMember(2), version: 1 }),
     false,
   ],
-  ['a newcomer speaks less', ON, fourth({ version: 1 }), false],
-  ['a newcomer names its data, and no version', ON, fourth({ incarnation: 7 }), false],
-  ['an operator adds a newcomer that has told nothing yet', ON, fourth({}), true],
-  ['a newcomer speaks it', ON, fourth({ version: 2 }), true],
-  ['nothing is switched on yet', speaking(1, 2, 2, 2), fourth({ incarnation: 7 }), true],
+  ['a new member supports only an older version', VERSION_2, addFourth({ version: 1 }), false],
+  [
+    'a new member reports an incarnation but no version',
+    VERSION_2,
+    addFourth({ incarnation: 7 }),
+    false,
+  ],
+  ['an operator adds a member that has not reported anything yet', VERSION_2, addFourth({}), true],
+  ['a new member supports the enabled version', VERSION_2, addFourth({ version: 2 }), true],
+  [
+    'the cluster is still at version 1',
+    withVersions(1, 2, 2, 2),
+    addFourth({ incarnation: 7 }),
+    true,
+  ],
 ];
-for (const [what, now, change, isTaken] of SPOKEN) {
-  test(`N04: what is switched on must be spoken: ${isTaken ? 'taken' : 'refused'} if ${what}`, (t) => {
-    const next = applyChanges(now, [change]);
-    t.is('reason' in next ? null : enabledVersion(next), isTaken ? enabledVersion(now) : null);
+for (const [what, current, change, isAccepted] of VERSION_CHECKS) {
+  test(`the version check ${isAccepted ? 'accepts' : 'rejects'} a change if ${what}`, (t) => {
+    const next = applyChanges(current, [change]);
+    t.is(
+      'reason' in next ? null : enabledVersion(next),
+      isAccepted ? enabledVersion(current) : null,
+    );
   });
 }
 
-test('a feature is on from its version on; before it a snapshot has nothing of what members speak', (t) => {
+test('features are enabled by version, and snapshots omit member versions before version 2', (t) => {
   t.deepEqual(
     [{}, { version: 1 }, { version: 2 }, { version: 3 }].map((one) =>
       isFeatureEnabled(one, 'configurationIndex'),
     ),
     [false, false, true, true],
   );
-  t.deepEqual(forSnapshot(speaking(1, 2, 1, 2)), speaking(1, 0, 0, 0));
-  t.is(forSnapshot(ON), ON);
+  t.deepEqual(forSnapshot(withVersions(1, 2, 1, 2)), withVersions(1, 0, 0, 0));
+  t.is(forSnapshot(VERSION_2), VERSION_2);
 });
 
-test('two clusters draw two histories, and the same state the same', (t) => {
+test('generated cluster IDs differ between states and are the same for the same state', (t) => {
   const seeds = [
     { random: 7, now: 1234.5678 },
     { random: 8, now: 1234.5678 },
     { random: 7, now: 99.5 },
     { random: 0xffff_ffff, now: 2 ** 40 },
   ];
-  const drawn = seeds.map((seed) => generateClusterId({ ...seed }));
-  t.is(new Set(drawn).size, seeds.length);
-  t.true(drawn.every((one) => isClusterId(one)));
+  const generated = seeds.map((seed) => generateClusterId({ ...seed }));
+  t.is(new Set(generated).size, seeds.length);
+  t.true(generated.every((one) => isClusterId(one)));
   t.deepEqual(
     seeds.map((seed) => generateClusterId({ ...seed })),
-    drawn,
+    generated,
   );
 });
 
@@ -283,7 +316,7 @@ const WRITTEN: Configuration = {
   members: [ONE, TWO],
 };
 
-test('a configuration is read as it was written, without what is not of it', (t) => {
+test('a configuration survives encoding and decoding, and unknown fields are dropped', (t) => {
   const known = {
     ...WRITTEN,
     members: [{ ...ONE, version: 3 }, TWO],
@@ -296,21 +329,21 @@ test('a configuration is read as it was written, without what is not of it', (t)
   t.deepEqual(decodeConfiguration(Buffer.from(JSON.stringify(more))), WRITTEN);
 });
 
-const SPOILED: readonly [what: string, part: object][] = [
-  ['an id twice', { voters: [1, 1] }],
-  ['an id that is none', { outgoing: [0] }],
-  ['no learners', { learners: undefined }],
-  ['a promotion of who is no learner', { promoting: [1] }],
-  ['a voter that learns', { learners: [1] }],
+const INVALID: readonly [what: string, part: object][] = [
+  ['a duplicate ID', { voters: [1, 1] }],
+  ['an invalid ID', { outgoing: [0] }],
+  ['no learners field', { learners: undefined }],
+  ['a promotion of a non-learner', { promoting: [1] }],
+  ['a voter that is also a learner', { learners: [1] }],
   ['a member without an address', { members: [{ ...ONE, peer: 1 }] }],
-  ['members that are no list', { members: {} }],
-  ['a member twice', { members: [ONE, ONE] }],
-  ['a member whose version is none', { members: [{ ...ONE, version: 'x' }] }],
-  ['a version that is none', { version: 0 }],
-  ['a history that is none', { version: 3, history: 2 ** 48 }],
+  ['a members field that is not a list', { members: {} }],
+  ['a duplicate member', { members: [ONE, ONE] }],
+  ['an invalid member version', { members: [{ ...ONE, version: 'x' }] }],
+  ['an invalid cluster version', { version: 0 }],
+  ['an invalid cluster ID', { version: 3, history: 2 ** 48 }],
 ];
-for (const [what, part] of SPOILED) {
-  test(`${what} makes no configuration`, (t) => {
+for (const [what, part] of INVALID) {
+  test(`decoding rejects a configuration with ${what}`, (t) => {
     t.is(
       typeof decodeConfiguration(Buffer.from(JSON.stringify({ ...WRITTEN, ...part }))),
       'string',
@@ -318,7 +351,7 @@ for (const [what, part] of SPOILED) {
   });
 }
 
-test('bytes that are no JSON object make no configuration', (t) => {
+test('decoding rejects bytes that are not a JSON object', (t) => {
   for (const bytes of ['[1', 'null'])
     t.is(typeof decodeConfiguration(Buffer.from(bytes)), 'string');
 });

@@ -7,12 +7,16 @@ import { append, entryId, formatEntryIds, from, heartbeat } from './builders.ts'
 import { snapshotReceived } from './snapshot-fixture.ts';
 import { leader, TestNode } from './test-node.ts';
 
-/** How a follower takes entries, and finds with its leader the place where their logs part (§3.5). */
+/** Tests of how a follower appends entries and resolves log conflicts (thesis §3.5). */
 
 const TERM = 9;
 
-/** The last entry of a plain log that may be in a log which has `term` at `index`. */
-function hintOf(log: readonly Term[], index: number, term: Term): { index: number; term: Term } {
+/** A reference implementation of the conflict hint, on an array of terms. */
+function expectedHint(
+  log: readonly Term[],
+  index: number,
+  term: Term,
+): { index: number; term: Term } {
   const at = log.slice(0, index).findLastIndex((one) => one <= term);
   return { index: at + 1, term: log[at] ?? 0 };
 }
@@ -23,43 +27,43 @@ const message = fc.record({
   rises: fc.array(fc.integer({ min: 0, max: 2 }), { maxLength: 5 }),
 });
 
-test('R15 N08: a log is what a plain row of terms would be, whatever it is sent', (t) => {
+test('a follower log matches a reference model under random AppendEntries messages', (t) => {
   fc.assert(
     fc.property(fc.array(message, { maxLength: 30 }), (messages) => {
       const n2 = new TestNode(2, { term: TERM });
-      const plain: Term[] = [];
+      const model: Term[] = [];
       for (const { back, isSame, rises } of messages) {
-        const index = Math.max(0, plain.length - back);
-        const here = plain[index - 1] ?? 0;
+        const index = Math.max(0, model.length - back);
+        const here = model[index - 1] ?? 0;
         let term = index === 0 ? 0 : Math.max(1, isSame ? here : here - 1);
         const prev = `${index}/${term}`;
         const terms = rises.map((by) => {
           term = Math.min(TERM, Math.max(1, term + by));
           return term;
         });
-        const holds = index <= plain.length && entryId(prev).term === here;
+        const holds = index <= model.length && entryId(prev).term === here;
         const [reply] = n2.repliesTo(1, append(TERM, prev, terms.join(' ')));
         if (holds) {
-          const parting = terms.findIndex((one, i) => plain[index + i] !== one);
-          if (parting >= 0) plain.splice(index + parting, Infinity, ...terms.slice(parting));
+          const conflictAt = terms.findIndex((one, i) => model[index + i] !== one);
+          if (conflictAt >= 0)
+            model.splice(index + conflictAt, Infinity, ...terms.slice(conflictAt));
           t.like(reply, { result: 'matched', index: index + terms.length });
-          t.deepEqual(
-            n2.output.messages,
-            [],
-            'an acknowledgement is a promise: it waits for the disk',
-          );
+          t.deepEqual(n2.output.messages, [], 'an acknowledgement waits for the disk');
         } else {
-          t.like(reply, { result: 'conflict', hint: hintOf(plain, index, entryId(prev).term) });
+          t.like(reply, {
+            result: 'conflict',
+            hint: expectedHint(model, index, entryId(prev).term),
+          });
           t.is(n2.output.write, null);
         }
-        t.is(n2.log, plain.join(' '));
+        t.is(n2.log, model.join(' '));
       }
     }),
     { numRuns: 200 },
   );
 });
 
-test('R30: the same entries again are acknowledged again, and not written again', (t) => {
+test('a follower acknowledges duplicate entries without writing them again', (t) => {
   const n2 = new TestNode(2, { term: 1 });
   const first = n2.receive(1, append(1, '0/0', '1 1 1 1 1', 4));
   const again = n2.receive(1, append(1, '0/0', '1 1 1 1 1', 4));
@@ -67,24 +71,24 @@ test('R30: the same entries again are acknowledged again, and not written again'
   t.deepEqual(
     again.messagesAfterSync,
     first.messagesAfterSync,
-    'it waits for the write that is under way',
+    'the reply waits for the write in progress',
   );
   t.like(n2.repliesTo(1, append(1, '0/0', '1 1 1', 2)), [{ index: 3 }]);
-  t.like(n2.status, { last: 5, commit: 4 }, 'what an older message does not name stays');
+  t.like(n2.status, { last: 5, commit: 4 }, 'an older message does not truncate the log');
 });
 
-test('N12: mail of a former life that comes again after a restart changes nothing', (t) => {
-  const mail = [
+test('messages that are delivered again after a restart change nothing', (t) => {
+  const messages = [
     { kind: 'RequestVote', term: 2, last: entryId('0/0') },
     append(2, '0/0', '1 2', 1),
     append(2, '2/2', '2', 2),
     heartbeat(2, 3, '3/2'),
   ] as const;
   const before = new TestNode(2);
-  for (const message of mail) before.receive(1, message);
+  for (const message of messages) before.receive(1, message);
   const { log, vote } = before;
   const after = new TestNode(2, { log, vote });
-  for (const message of mail) {
+  for (const message of messages) {
     t.like(after.receive(1, message), {
       write: null,
       protocolErrors: [],
@@ -93,57 +97,74 @@ test('N12: mail of a former life that comes again after a restart changes nothin
   }
 });
 
-const COMMITS: readonly [log: string, prev: string, news: string, told: number, commit: number][] =
-  [
-    ['', '0/0', '1 1', 1, 1],
-    ['', '0/0', '1 1', 7, 2],
-    ['1 1', '0/0', '1', 7, 1],
-    ['1 1 1', '3/1', '', 2, 2],
-    ['1 1 1 2 2', '3/1', '', 5, 3],
-    ['1', '3/3', '3', 3, 0],
-  ];
-for (const [log, prev, news, told, commit] of COMMITS) {
-  test(`R14 N08: [${log}] that gets [${news}] after ${prev} with commit ${told} commits ${commit}`, (t) => {
+const COMMITS: readonly [
+  log: string,
+  prev: string,
+  sent: string,
+  leaderCommit: number,
+  commit: number,
+][] = [
+  ['', '0/0', '1 1', 1, 1],
+  ['', '0/0', '1 1', 7, 2],
+  ['1 1', '0/0', '1', 7, 1],
+  ['1 1 1', '3/1', '', 2, 2],
+  ['1 1 1 2 2', '3/1', '', 5, 3],
+  ['1', '3/3', '3', 3, 0],
+];
+for (const [log, prev, sent, leaderCommit, commit] of COMMITS) {
+  test(`a follower with [${log}] commits ${commit} on receiving [${sent}] after ${prev} with commit ${leaderCommit}`, (t) => {
     const n2 = new TestNode(2, { log, term: TERM });
-    t.is(n2.receive(1, append(TERM, prev, news, told)).status.commit, commit);
+    t.is(n2.receive(1, append(TERM, prev, sent, leaderCommit)).status.commit, commit);
   });
 }
 
-const BEATS: readonly [log: string, told: string, commit: number][] = [
+const HEARTBEATS: readonly [log: string, leaderCommit: string, commit: number][] = [
   ['1 1 2', '3/2', 3],
   ['1 1 2', '2/1', 2],
   ['1 1 2', '2/2', 0],
   ['1 1 2', '3/3', 0],
   ['1 1', '3/1', 0],
 ];
-for (const [log, told, commit] of BEATS) {
-  test(`R27: [${log}] that hears that ${told} is committed commits ${commit}`, (t) => {
+for (const [log, leaderCommit, commit] of HEARTBEATS) {
+  test(`a follower with [${log}] commits ${commit} when a heartbeat announces ${leaderCommit}`, (t) => {
     const n2 = new TestNode(2, { log, term: TERM });
-    const { status, write, messagesAfterSync } = n2.receive(1, heartbeat(TERM, 5, told));
+    const { status, write, messagesAfterSync } = n2.receive(1, heartbeat(TERM, 5, leaderCommit));
     t.is(status.commit, commit);
-    t.deepEqual([write, messagesAfterSync], [null, []], 'a beat costs the disk nothing');
+    t.deepEqual([write, messagesAfterSync], [null, []], 'a heartbeat causes no write');
     t.like(n2.sentTo(1), [{ kind: 'HeartbeatReply', round: 5, last: n2.end }]);
   });
 }
 
-test('whoever would replace what is committed gets no answer, and the operator an alarm', (t) => {
+test('a follower reports a protocol error instead of overwriting committed entries', (t) => {
   const n2 = new TestNode(2, { log: '1 1 1', applied: 2, term: 2 });
-  t.is(n2.receive(1, append(2, '3/1', '', 1)).status.commit, 2, 'nor is it ever un-committed');
+  t.is(
+    n2.receive(1, append(2, '3/1', '', 1)).status.commit,
+    2,
+    'the commit index does not decrease',
+  );
   const { protocolErrors, messagesAfterSync, write } = n2.receive(1, append(2, '1/1', '2'));
-  t.regex(protocolErrors.join(), /server 1 would replace committed entries after index 1/);
+  t.regex(protocolErrors.join(), /node 1 tried to overwrite committed entries after index 1/);
   t.deepEqual([messagesAfterSync, write], [[], null]);
 });
 
-test('R14 R34: entries are released for applying when they are committed and stored', (t) => {
+test('entries are applied only when they are both committed and durable', (t) => {
   const n2 = new TestNode(2, { term: 1 });
-  t.is(n2.receive(1, append(1, '0/0', '1', 1)).applyBatch, null, 'committed, and not stored');
+  t.is(
+    n2.receive(1, append(1, '0/0', '1', 1)).applyBatch,
+    null,
+    'the entry is committed but not durable',
+  );
   n2.receive(1, append(1, '1/1', '1 1', 2));
-  t.is(formatEntryIds(n2.sync(1).applyBatch?.entries), '1/1', 'each write counts when it is done');
-  t.is(formatEntryIds(n2.sync().applyBatch?.entries), '2/1', 'the last is not committed');
+  t.is(
+    formatEntryIds(n2.sync(1).applyBatch?.entries),
+    '1/1',
+    'each write counts when it completes',
+  );
+  t.is(formatEntryIds(n2.sync().applyBatch?.entries), '2/1', 'the last entry is not committed');
   t.is(formatEntryIds(n2.receive(1, heartbeat(1, 1, '3/1')).applyBatch?.entries), '3/1');
 });
 
-test('R35: of writes to one place in the log only that of the last leader makes the entry stored', (t) => {
+test('an overwritten entry is durable only when the last write to its index completes', (t) => {
   const n1 = new TestNode(1);
   for (const [id, term] of [
     [2, 1],
@@ -159,14 +180,14 @@ test('R35: of writes to one place in the log only that of the last leader makes 
   t.is(formatEntryIds(n1.sync(1).applyBatch?.entries), '1/3');
 });
 
-test('what memory no longer holds is released without its entries', (t) => {
+test('an apply batch omits entries that are no longer cached', (t) => {
   const n2 = new TestNode(2, { log: '1 1 1 1', tail: 1 });
   const { applyBatch } = n2.receive(1, heartbeat(1, 1, '4/1'));
   t.is(applyBatch?.upTo, 4);
   t.is(formatEntryIds(applyBatch?.entries), '4/1');
 });
 
-test('hearing the leader puts off the election, each time; one of an older term does not', (t) => {
+test('each message from the leader restarts the election timer, but one from a stale leader does not', (t) => {
   for (const message of [heartbeat(5, 1), append(5, '0/0', '1'), append(5, '5/1', '1')]) {
     const n2 = new TestNode(2, { term: 5 });
     for (let i = 0; i < 3; i += 1) t.true(n2.after(290, from(1, message)).wakeAt >= n2.now + 300);
@@ -177,20 +198,22 @@ test('hearing the leader puts off the election, each time; one of an older term 
 });
 
 for (const message of [append(1, '0/0', '1'), heartbeat(1, 5, '0/0')]) {
-  test(`N06: there is one leader in a term: a ${message.kind} of another is an alarm, and does nothing`, (t) => {
+  test(`a node reports a protocol error and ignores ${message.kind} from a second leader in a term`, (t) => {
     const n2 = new TestNode(2, { term: 1 });
     n2.receive(1, heartbeat(1, 1));
     for (const one of [n2, leader()]) {
       const { status } = one;
       const { protocolErrors, messages, messagesAfterSync, write } = one.receive(3, message);
-      t.deepEqual(protocolErrors, ['server 3 claims to lead term 1, which server 1 leads']);
+      t.deepEqual(protocolErrors, [
+        'node 3 claims to be the leader of term 1, but node 1 is the leader of that term',
+      ]);
       t.deepEqual([messages, messagesAfterSync, write], [[], [], null]);
       t.is(one.status, status);
     }
   });
 }
 
-test('acknowledgements in one turn of two terms are each of their own', (t) => {
+test('acknowledgements to two leaders in one turn each carry the right term', (t) => {
   const n2 = new TestNode(2, { term: 1 });
   const { messagesAfterSync } = n2.turn(
     from(1, append(1, '0/0', '1 1')),
@@ -206,7 +229,7 @@ test('acknowledgements in one turn of two terms are each of their own', (t) => {
   t.is(n2.log, '1 2');
 });
 
-test('a log that begins after the place that is asked about says how far it is committed', (t) => {
+test('a follower acknowledges its commit index when a message starts in its compacted log', (t) => {
   const n2 = new TestNode(2, { term: 3 });
   n2.receive(1, heartbeat(3, 1));
   n2.turn(snapshotReceived('4/3'));
@@ -222,40 +245,44 @@ test('a log that begins after the place that is asked about says how far it is c
   t.like(n2.repliesTo(1, append(3, '4/2')), [{ result: 'conflict', rejected: 4 }]);
 });
 
-/** Lets server 2 follow server 1, which leads `term`, until it has its log. */
-function agree(log: string, other: string, term: Term): { refusals: number; isEqual: boolean } {
+/** Elects node 1 in `term` and replicates its log to node 2, counting the rejections. */
+function converge(
+  log: string,
+  other: string,
+  term: Term,
+): { rejections: number; isEqual: boolean } {
   const n1 = new TestNode(1, { log, term: term - 1 });
   const n2 = new TestNode(2, { log: other, term: term - 1 });
   n1.winElection();
-  let refusals = 0;
+  let rejections = 0;
   for (let round = 0; round < 20 && n1.sentTo(2).length > 0; round += 1) {
     n2.receive(1, ...n1.sentTo(2));
-    refusals += n2.sentTo(1).filter(isRefusal).length;
+    rejections += n2.sentTo(1).filter(isRejection).length;
     n1.receive(2, ...n2.sentTo(1));
   }
-  return { refusals, isEqual: n1.log === n2.log };
+  return { rejections, isEqual: n1.log === n2.log };
 }
 
-function isRefusal(message: Message): boolean {
+function isRejection(message: Message): boolean {
   return message.kind === 'AppendEntriesReply' && message.result === 'conflict';
 }
 
-const PAIRS: readonly [log: string, other: string, refusals: number][] = [
+const PAIRS: readonly [log: string, other: string, rejections: number][] = [
   ['1 3 3 3 5 5 5 5', '1 1 1 1 2 2', 1],
   ['1 2 2 4 4 4 4', '1 2 2 3 3 3 3 3', 1],
   ['1 1 1 4 5', '1 1 1 4 4 4 4', 1],
   ['1 2 3 4 5 6 7 8', '', 1],
   ['', '1 2 3 4 5 6 7 8', 0],
-  // each has terms that the other lacks, in turn
+  // The logs have alternating terms that the other one lacks.
   ['1 1 2 2 5 5 7 7 7 7 7 7', '1 1 2 3 4 4 6 6', 3],
 ];
-for (const [log, other, refusals] of PAIRS) {
-  test(`R22: [${other}] gets [${log}] after ${refusals} refusals: one skips a whole term`, (t) => {
-    t.deepEqual(agree(log, other, 9), { refusals, isEqual: true });
+for (const [log, other, rejections] of PAIRS) {
+  test(`a follower with [${other}] converges to [${log}] after ${rejections} rejections`, (t) => {
+    t.deepEqual(converge(log, other, 9), { rejections, isEqual: true });
   });
 }
 
-/** All logs of at most `length` entries of the terms up to `term`. */
+/** Returns all logs with at most `length` entries and terms up to `term`. */
 function logsUpTo(length: number, term: Term): readonly (readonly Term[])[] {
   if (length === 0) return [[]];
   const shorter = logsUpTo(length - 1, term);
@@ -267,13 +294,13 @@ function logsUpTo(length: number, term: Term): readonly (readonly Term[])[] {
   return [...shorter, ...longer];
 }
 
-/** Log Matching: logs that share an entry share all before it. */
+/** Returns true if two logs satisfy the Log Matching Property. */
 function canBeInOneCluster(a: readonly Term[], b: readonly Term[]): boolean {
   const shared = a.findLastIndex((term, i) => b[i] === term);
   return a.slice(0, shared + 1).every((term, i) => b[i] === term);
 }
 
-test('R09 R17 R22: no two logs take more refusals than the follower has terms that differ, and one', (t) => {
+test('resolving a conflict takes at most one rejection per divergent term, plus one', (t) => {
   const end = (log: readonly Term[]) => ({ index: log.length, term: log.at(-1) ?? 0 });
   const logs = logsUpTo(4, 4);
   let pairs = 0;
@@ -281,102 +308,113 @@ test('R09 R17 R22: no two logs take more refusals than the follower has terms th
     for (const other of logs) {
       if (!canBeInOneCluster(log, other) || !isUpToDate(end(log), end(other))) continue;
       pairs += 1;
-      const { refusals, isEqual } = agree(log.join(' '), other.join(' '), 5);
+      const { rejections, isEqual } = converge(log.join(' '), other.join(' '), 5);
       const differing = new Set(other.filter((term, i) => log[i] !== term)).size;
-      if (!isEqual || refusals > differing + 1) {
-        return t.fail(`[${log}] over [${other}]: ${refusals} refusals`);
+      if (!isEqual || rejections > differing + 1) {
+        return t.fail(`replicating [${log}] over [${other}] took ${rejections} rejections`);
       }
     }
   }
   t.true(pairs > 500, `${pairs} pairs`);
 });
 
-/** A disk that loses what was durable: an old copy was put in place, or a power cut took writes. */
+// Log regression: a follower loses durable entries through a restored copy or a power failure.
 
-/** The next beats go out, and `by` answers them with a log that ends with `last`. */
-function shows(n1: TestNode, by: NodeId, last: string, beats = 5): Output {
-  for (let i = 0; i < beats; i += 1) {
+/** Runs heartbeat rounds to which node `by` replies with a log that ends with `last`. */
+function replyWithLog(n1: TestNode, by: NodeId, last: string, rounds = 5): Output {
+  for (let i = 0; i < rounds; i += 1) {
     n1.after(50);
     n1.receiveHeartbeatReply(by, entryId(last));
   }
   return n1.output;
 }
 
-/** Leads term 2 with the log `1 1 2 2 2`, which server 2 has acknowledged. */
-function leading(voters: readonly NodeId[] = [1, 2, 3]): TestNode {
+/** Creates a leader of term 2 with the log `1 1 2 2 2`, all of which node 2 has acknowledged. */
+function ackedLeader(voters: readonly NodeId[] = [1, 2, 3]): TestNode {
   const n1 = leader({ log: '1 1', voters });
   n1.propose(1, 2);
   n1.sync();
   n1.receiveAck(2, 5);
-  shows(n1, 2, '5/2');
+  replyWithLog(n1, 2, '5/2');
   return n1;
 }
 
-const ANSWERS: readonly [what: string, last: string, hasLost: boolean][] = [
-  ['all that it had acknowledged', '5/2', false],
-  ['more', '6/2', false],
-  ['less', '3/2', true],
-  ['nothing', '0/0', true],
-  ['other entries, of an earlier term', '9/1', true],
+const REPLIES: readonly [what: string, last: string, hasLost: boolean][] = [
+  ['all acknowledged entries', '5/2', false],
+  ['additional entries', '6/2', false],
+  ['fewer entries', '3/2', true],
+  ['an empty log', '0/0', true],
+  ['other entries from an earlier term', '9/1', true],
 ];
-for (const [what, last, hasLost] of ANSWERS) {
-  test(`a follower that answers later beats with ${what} ${hasLost ? 'has lost some' : 'is sound'}`, (t) => {
-    const { logRegressions, protocolErrors } = shows(leading(), 2, last);
+for (const [what, last, hasLost] of REPLIES) {
+  test(`a leader ${hasLost ? 'reports a' : 'reports no'} log regression if heartbeat replies show ${what}`, (t) => {
+    const { logRegressions, protocolErrors } = replyWithLog(ackedLeader(), 2, last);
     t.deepEqual(logRegressions, hasLost ? [{ id: 2, ackedIndex: 5 }] : []);
     t.is(protocolErrors.length, hasLost ? 1 : 0);
   });
 }
 
-test('an answer to a beat from before the acknowledgement says nothing', (t) => {
+test('a reply to a heartbeat from before the acknowledgement is not a log regression', (t) => {
   const n1 = leader({ log: '1 1' });
-  shows(n1, 2, '2/1');
+  replyWithLog(n1, 2, '2/1');
   const { round } = n1;
   n1.receiveAck(2);
-  shows(n1, 2, '3/2');
+  replyWithLog(n1, 2, '3/2');
   for (let i = 0; i < 10; i += 1) {
     n1.after(50);
     t.deepEqual(n1.receiveHeartbeatReply(2, entryId('2/1'), round).logRegressions, []);
   }
 });
 
-test('what a follower has lost is not on its disk, so nothing is committed by it until it is back', (t) => {
-  const n1 = leading([1, 2, 3, 4, 5]);
-  shows(n1, 2, '3/2');
+test('a follower with a log regression does not count toward commits until it recovers', (t) => {
+  const n1 = ackedLeader([1, 2, 3, 4, 5]);
+  replyWithLog(n1, 2, '3/2');
   t.is(n1.receiveAck(3, 5).status.commit, 0);
-  t.deepEqual(shows(n1, 2, '5/2').logRegressions, []);
+  t.deepEqual(replyWithLog(n1, 2, '5/2').logRegressions, []);
   t.is(n1.status.commit, 5);
 });
 
-test('while the follower itself answers too, nobody takes its copy for it', (t) => {
-  const n1 = leading();
+test('replies from a stale copy are not reported while the original follower also replies', (t) => {
+  const n1 = ackedLeader();
   for (let i = 0; i < 10; i += 1) {
-    t.deepEqual(shows(n1, 2, '3/2', 1).logRegressions, []);
-    if (i < 5) shows(n1, 2, '5/2', 1);
+    t.deepEqual(replyWithLog(n1, 2, '3/2', 1).logRegressions, []);
+    if (i < 5) replyWithLog(n1, 2, '5/2', 1);
     else n1.receiveAck(2, 5);
   }
 });
 
-test('D29: nobody who lacks what is committed helps another who does, whoever has lost it', (t) => {
+test('a lagging follower rejects a candidate that is missing a committed entry', (t) => {
   const n2 = new TestNode(2, { log: '1 1 1' });
-  t.is(n2.receive(1, heartbeat(1, 1, '5/1')).status.commit, 0, 'it does not have that entry');
+  t.is(
+    n2.receive(1, heartbeat(1, 1, '5/1')).status.commit,
+    0,
+    'the follower does not have that entry',
+  );
   n2.after(300);
   for (const [term, last, granted] of [
     [2, '4/1', false],
     [3, '5/1', true],
   ] as const) {
-    const asked = { term, last: entryId(last) };
-    t.like(n2.repliesTo(3, { kind: 'PreVote', ...asked }), [{ granted }]);
-    t.like(n2.repliesTo(3, { kind: 'RequestVote', ...asked }), [{ granted }]);
+    const request = { term, last: entryId(last) };
+    t.like(n2.repliesTo(3, { kind: 'PreVote', ...request }), [{ granted }]);
+    t.like(n2.repliesTo(3, { kind: 'RequestVote', ...request }), [{ granted }]);
   }
 });
 
-test('D29: nor does it stand, and says so when nobody else does', (t) => {
+test('a follower that is missing a committed entry does not campaign, and warns if no leader appears', (t) => {
   const n2 = new TestNode(2, { log: '1 1 1' });
   n2.receive(1, heartbeat(1, 1, '5/1'));
   const { status, warnings } = n2.timeout();
-  t.like(status, { role: 'follower', leader: null }, 'clients are not sent to who is gone');
+  t.like(
+    status,
+    { role: 'follower', leader: null },
+    'clients are not redirected to the lost leader',
+  );
   t.deepEqual([n2.sentTo(3), warnings], [[], []]);
   for (let i = 0; i < 20; i += 1) n2.timeout();
   t.is(n2.status.role, 'follower');
-  t.regex(n2.output.warnings.join(), /^entry 5 is committed, and .* its log ends at 3/);
+  t.regex(
+    n2.output.warnings.join(),
+    /^cannot start an election: entry 5 is committed, .* log ends at index 3/,
+  );
 });

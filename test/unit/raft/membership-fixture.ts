@@ -1,7 +1,7 @@
 import type { MembershipChange } from '../../../lib/raft/membership/change.ts';
 import type { Member, NodeId } from '../../../lib/raft/types.ts';
 
-/** Where a server of a simulated cluster would be reached. */
+/** Creates a member with placeholder endpoints. */
 export function createMember(id: NodeId): Member {
   const at = (name: string): string => `tcp://${name}${id}:1`;
   return { id, peer: at('p'), client: at('c'), events: at('e'), incarnation: null };

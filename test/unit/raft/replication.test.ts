@@ -5,9 +5,9 @@ import type { Message } from '../../../lib/raft/message.ts';
 import { entries, entryId, from } from './builders.ts';
 import { leader, stableLeader, type TestNode } from './test-node.ts';
 
-/** What a leader sends to whom, and when again (thesis §3.5, §10.2). */
+/** Tests of replication, flow control and retransmission (thesis §3.5, §10.2). */
 
-/** What AppendEntries to server 2 the last turn said: `after 1: 2 3`. */
+/** Formats the last turn's AppendEntries messages to node 2, such as `after 1: 2 3`. */
 function sent(n1: TestNode): readonly string[] {
   return n1.sentTo(2).flatMap((m) => {
     if (m.kind !== 'AppendEntries') return [];
@@ -15,15 +15,15 @@ function sent(n1: TestNode): readonly string[] {
   });
 }
 
-test('a new leader guesses that all have its log, learners too, and asks one thing at a time', (t) => {
+test('a new leader probes each follower, including learners, with one message at a time', (t) => {
   const n1 = leader({ log: '1 1 2', voters: [1, 3], learners: [2] });
   n1.propose(7);
-  t.deepEqual(sent(n1), [], 'it has sent its first entry, and waits for the answer');
+  t.deepEqual(sent(n1), [], 'the first probe has not been answered yet');
   n1.receiveAck(2, 4);
   t.deepEqual(sent(n1), ['after 4: 5']);
 });
 
-test('R11: commands are stored and sent in the turn in which they were proposed', (t) => {
+test('a leader writes and sends commands in the turn in which they are proposed', (t) => {
   const n1 = stableLeader();
   const { accepted, write, messages } = n1.propose(70, 71);
   t.deepEqual(accepted, [{ requestIds: [70, 71], first: 2, term: 1 }]);
@@ -35,17 +35,17 @@ test('R11: commands are stored and sent in the turn in which they were proposed'
   t.deepEqual(sent(n1), ['after 1: 2 3']);
   t.is(n1.status.commit, 1);
   n1.receiveAck(2, 3);
-  t.deepEqual(sent(n1), [], 'and once');
+  t.deepEqual(sent(n1), [], 'the entries are sent only once');
 });
 
-test('followers that need the same entries get the very same ones: they are encoded once', (t) => {
+test('followers that need the same entries share one array, so it is encoded once', (t) => {
   const [a, b] = stableLeader()
     .propose(70)
     .messages.map(({ message }) => message);
   t.true(a?.kind === 'AppendEntries' && b?.kind === 'AppendEntries' && a.entries === b.entries);
 });
 
-/** A leader with five messages of one command each for server 2, of which some are on their way. */
+/** Proposes five commands in separate turns and reports which were sent to node 2 immediately. */
 function streaming(settings: Record<string, number>): {
   n1: TestNode;
   isSent: readonly boolean[];
@@ -61,12 +61,12 @@ function streaming(settings: Record<string, number>): {
 const [RECORD] = entries('1');
 const BYTES = RECORD?.record.length ?? 0;
 
-const ROOM: readonly [what: string, settings: Record<string, number>, inFlight: number][] = [
-  ['as many messages', { inflightMessagesMax: 2 }, 2],
-  ['as many bytes', { inflightBytesMax: 3 * BYTES }, 3],
+const LIMITS: readonly [what: string, settings: Record<string, number>, inFlight: number][] = [
+  ['message limit', { inflightMessagesMax: 2 }, 2],
+  ['byte limit', { inflightBytesMax: 3 * BYTES }, 3],
 ];
-for (const [what, settings, inFlight] of ROOM) {
-  test(`R26 R29: a leader sends without waiting until ${what} are in flight as may be`, (t) => {
+for (const [what, settings, inFlight] of LIMITS) {
+  test(`a leader pipelines entries until it reaches the in-flight ${what}`, (t) => {
     t.deepEqual(
       streaming(settings).isSent,
       [0, 1, 2, 3, 4].map((i) => i < inFlight),
@@ -81,7 +81,7 @@ const FREED: readonly [acked: number, messages: number][] = [
   [4, 3],
 ];
 for (const [acked, messages] of FREED) {
-  test(`R29: with 2 to 4 in flight, and no more allowed, acknowledging ${acked} makes room for ${messages}`, (t) => {
+  test(`with entries 2 to 4 in flight at the limit, acknowledging ${acked} lets the leader send ${messages} more`, (t) => {
     const { n1 } = streaming({ inflightMessagesMax: 3, messageBytesMax: 1 });
     n1.propose(6, 7);
     n1.receiveAck(2, acked);
@@ -89,7 +89,7 @@ for (const [acked, messages] of FREED) {
   });
 }
 
-test('a backlog goes in as few messages as it takes', (t) => {
+test('a leader sends a backlog in as few messages as the size limit allows', (t) => {
   const n1 = stableLeader({ settings: { messageBytesMax: 2 * BYTES } });
   n1.propose(1, 2, 3, 4, 5);
   t.deepEqual(sent(n1), ['after 1: 2 3', 'after 3: 4 5', 'after 5: 6']);
@@ -105,35 +105,35 @@ const HINTS: readonly [hint: string, after: number][] = [
   ['99/99', 9],
 ];
 for (const [hint, after] of HINTS) {
-  test(`R22: a leader with [1 1 1 4 4 5 5 6 6 6] that hears of ${hint} asks next after ${after}`, (t) => {
+  test(`a leader with [1 1 1 4 4 5 5 6 6 6] probes after index ${after} given the hint ${hint}`, (t) => {
     const n1 = leader({ log: '1 1 1 4 4 5 5 6 6 6' });
     n1.receiveConflict(2, 10, hint);
     t.regex(sent(n1).join(), new RegExp(`^after ${after}: `));
   });
 }
 
-test('R21: refusals that come late take back nothing that was acknowledged', (t) => {
+test('a leader ignores stale rejections', (t) => {
   const n1 = stableLeader({ log: '1 1 1 1' });
   n1.propose(1);
   n1.propose(2);
   n1.receiveConflict(2, 4, '1/1');
-  t.deepEqual(sent(n1), [], 'it has acknowledged that since');
+  t.deepEqual(sent(n1), [], 'that index has been acknowledged since');
   n1.receiveConflict(2, 6, '1/1');
-  t.deepEqual(sent(n1), ['after 5: 6 7'], 'something was lost on the way');
+  t.deepEqual(sent(n1), ['after 5: 6 7'], 'a message was lost');
   n1.receiveConflict(2, 6, '1/1');
-  t.deepEqual(sent(n1), [], 'a probe is refused at its own place only');
+  t.deepEqual(sent(n1), [], 'the rejection does not answer the current probe');
 });
 
-test('acknowledging what was never sent is an alarm, and counts for nothing', (t) => {
+test('an acknowledgement of an unsent index is a protocol error and commits nothing', (t) => {
   const n1 = leader();
   t.regex(
     n1.receiveAck(2, 99).protocolErrors.join(),
-    /server 2 acknowledges index 99, which was never sent/,
+    /node 2 acknowledged index 99, which was never sent/,
   );
   t.is(n1.status.commit, 0);
 });
 
-test('R23: answers to a former term are not heard, of a later one depose', (t) => {
+test('a leader ignores replies from an earlier term and steps down on replies from a later one', (t) => {
   for (const reply of [
     { kind: 'AppendEntriesReply', result: 'matched', index: 2 },
     { kind: 'AppendEntriesReply', result: 'conflict', rejected: 2, hint: entryId('0/0') },
@@ -149,7 +149,7 @@ test('R23: answers to a former term are not heard, of a later one depose', (t) =
   }
 });
 
-test('R27: a lost acknowledgement is asked for again by an empty message after all that was sent', (t) => {
+test('a leader recovers a lost acknowledgement with an empty AppendEntries', (t) => {
   const n1 = stableLeader();
   n1.propose(7);
   n1.sync();
@@ -159,22 +159,22 @@ test('R27: a lost acknowledgement is asked for again by an empty message after a
   t.is(n1.receiveAck(2, 2).status.commit, 2);
 });
 
-test('R27: entries that were lost are sent again when a later beat is answered without them', (t) => {
+test('a leader resends entries that are missing from the reply to a later heartbeat', (t) => {
   const n1 = stableLeader();
   n1.propose(7);
   const { round } = n1;
   n1.after(49);
   n1.read(8);
   n1.receiveHeartbeatReply(2, entryId('1/1'));
-  t.deepEqual(sent(n1), [], 'they may be on their way, for less than an interval');
+  t.deepEqual(sent(n1), [], 'the entries may still be in flight within one interval');
   n1.after(31);
   n1.receiveHeartbeatReply(2, entryId('1/1'), round);
-  t.deepEqual(sent(n1), [], 'an answer to an earlier beat says nothing about them');
+  t.deepEqual(sent(n1), [], 'a reply to an earlier heartbeat proves nothing');
   n1.receiveHeartbeatReply(2, entryId('1/1'));
   t.deepEqual(sent(n1), ['after 1: 2']);
 });
 
-test('mail to a server out of reach is not tried again until it gives a sign of life', (t) => {
+test('a leader pauses replication to an unreachable follower until it replies to a heartbeat', (t) => {
   const n1 = stableLeader();
   n1.propose(7);
   n1.turn({ kind: 'Unreachable', peer: 2 });
@@ -185,7 +185,7 @@ test('mail to a server out of reach is not tried again until it gives a sign of 
   t.deepEqual(sent(n1), ['after 1: 2 3']);
 });
 
-test('a probe that was lost is sent again where it was: nothing is certain yet', (t) => {
+test('a leader repeats a lost probe at the same index', (t) => {
   const n1 = leader({ log: '1 1 1 1 1' });
   n1.turn({ kind: 'Unreachable', peer: 2 });
   n1.after(50);
@@ -197,42 +197,42 @@ function loaded(all: readonly Entry[]): Input {
   return { kind: 'EntriesLoaded', to: 2, entries: all };
 }
 
-/** A leader of eight entries with only the last few in memory, whose follower 2 lacks them all. */
-function forgetfulLeader(): TestNode {
+/** Creates a leader with eight entries, only the last few cached, and an empty follower 2. */
+function leaderWithUncachedLog(): TestNode {
   const n1 = leader({ log: '1 1 1 1 1 1 1', tail: 2 });
   n1.receiveConflict(2, 7, '0/0');
   return n1;
 }
 
-test('what memory no longer holds is read from the disk, once, and sent when it is there', (t) => {
-  const n1 = forgetfulLeader();
+test('a leader loads uncached entries from disk once and then sends them', (t) => {
+  const n1 = leaderWithUncachedLog();
   t.like(n1.output.loads, [{ to: 2, from: 1 }]);
   t.deepEqual(sent(n1), []);
-  t.deepEqual(n1.propose(7).loads, [], 'while it is read nothing else is asked for');
+  t.deepEqual(n1.propose(7).loads, [], 'no second load starts while one is in progress');
   n1.turn(loaded(entries('1 1 1')));
   t.deepEqual(sent(n1), ['after 0: 1 2 3']);
 });
 
-const OF_NO_USE: readonly [what: string, all: readonly Entry[]][] = [
-  ['entries of another place', entries('1 1', 3)],
-  ['entries that were replaced meanwhile', entries('9 9')],
-  ['no entries', []],
+const STALE_LOADS: readonly [what: string, all: readonly Entry[]][] = [
+  ['starts at the wrong index', entries('1 1', 3)],
+  ['has overwritten entries', entries('9 9')],
+  ['is empty', []],
 ];
-for (const [what, all] of OF_NO_USE) {
-  test(`${what} that were read back are not sent, and what is needed is read again`, (t) => {
-    const n1 = forgetfulLeader();
+for (const [what, all] of STALE_LOADS) {
+  test(`a leader discards and repeats a load that ${what}`, (t) => {
+    const n1 = leaderWithUncachedLog();
     t.is(n1.turn(loaded(all)).loads.length, 1);
     t.deepEqual(sent(n1), []);
   });
 }
 
-test('what was read for a follower that is out of reach by now is not sent', (t) => {
-  const n1 = forgetfulLeader();
+test('a leader does not send loaded entries to a follower that has become unreachable', (t) => {
+  const n1 = leaderWithUncachedLog();
   t.deepEqual(n1.turn({ kind: 'Unreachable', peer: 2 }, loaded(entries('1 1 1'))).loads, []);
   t.deepEqual(sent(n1), []);
 });
 
-test('a whole leadership in one turn leaves a true record, and says nothing', (t) => {
+test('a node that is elected and deposed in one turn persists both and sends nothing', (t) => {
   const n1 = leader();
   n1.after(600);
   n1.campaign();

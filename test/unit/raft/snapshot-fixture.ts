@@ -4,7 +4,7 @@ import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
 import type { Configuration, Index } from '../../../lib/raft/types.ts';
 import { entryId } from './builders.ts';
 
-/** `snapshot('7/2')` ends with the entry 7 of term 2. */
+/** Creates snapshot metadata: `snapshot('7/2')` ends at index 7, term 2. */
 export function snapshot(
   end: string,
   configuration: Configuration = votersOnly([1, 2, 3]),
@@ -12,7 +12,7 @@ export function snapshot(
   return { ...entryId(end), configuration, rev: 0, bytes: 100, checksum: 7 };
 }
 
-/** One that names the entry of its configuration, as of a cluster that has switched that on. */
+/** Creates the input for a received snapshot that records the index of its configuration. */
 export function receivedWithConfigurationIndex(
   end: string,
   configurationIndex: Index,

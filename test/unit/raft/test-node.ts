@@ -14,14 +14,14 @@ import {
 } from './builders.ts';
 
 /**
- * One server under test. It is brought into a situation by turns alone, and shows what the core
- * promises: what each turn sends, writes, commits and tells clients. So tests do not depend on how its
- * state is made. Every invariant is checked in every turn.
+ * A single Raft node under test. Tests drive it only through inputs and observe only its outputs,
+ * so they do not depend on the layout of the state. Every turn checks all invariants.
  *
- *     const n1 = leader({ log: '1 1' });      // leads term 2, with an entry of its own at 3
- *     n1.proposes(7);                         // a turn in which a client proposes the command 7
- *     n1.acked(2, 4);                         // server 2 acknowledges all entries up to 4
- *     n1.view.commit                          // 4, once its own disk has it too: n1.syncs()
+ *     const n1 = leader({ log: '1 1' });  // Leader of term 2, with its no-op at index 3.
+ *     n1.propose(7);                      // A client proposes a command with request ID 7.
+ *     n1.sync();                          // The leader's disk stores it at index 4.
+ *     n1.receiveAck(2, 4);                // Node 2 acknowledges index 4.
+ *     n1.status.commit;                   // 4
  */
 export class TestNode {
   #state: ReturnType<typeof createNode>;
@@ -29,9 +29,9 @@ export class TestNode {
   #pendingWrites: Input<'LogPersisted'>[] = [];
   #terms: Term[];
   #round = 0;
-  /** Of the last turn. */
+  /** The output of the last turn. */
   output: Output;
-  /** Whom it has voted for in its term, as written down. */
+  /** The vote in the node's last write. */
   vote: NodeId | null;
 
   constructor(id: NodeId, recovered: Recovered = {}) {
@@ -49,18 +49,18 @@ export class TestNode {
     return this.#now;
   }
 
-  /** What it has written down, as terms: `1 1 2`. Without what a snapshot stands for. */
+  /** The terms of the written entries that have not been compacted, such as `1 1 2`. */
   get log(): string {
     return this.#terms.slice(this.status.first - 1).join(' ');
   }
 
-  /** The entry at its end. */
+  /** The ID of the last entry. */
   get end(): EntryId {
     const { last } = this.status;
     return { index: last, term: this.#terms[last - 1] ?? 0 };
   }
 
-  /** The beat that it has published or sent last. */
+  /** The round of the last heartbeat that the node sent. */
   get round(): number {
     return this.#round;
   }
@@ -85,18 +85,18 @@ export class TestNode {
     this.#terms.push(...entries.map(({ term }) => term));
   }
 
-  /** A turn after so many ms. */
+  /** Advances the clock by `ms` and runs a turn. */
   after(ms: Millis, ...inputs: readonly Input[]): Output {
     this.#now += ms;
     return this.turn(...inputs);
   }
 
-  /** Its next deadline comes: a follower has waited long enough, a leader has to beat. */
+  /** Advances the clock to the next deadline: an election timeout, or a leader's next heartbeat. */
   timeout(): Output {
     return this.after(this.output.wakeAt - this.#now);
   }
 
-  /** The disk has done its first `count` writes, or all that it owes. */
+  /** Completes the first `count` pending writes, or all of them. */
   sync(count = this.#pendingWrites.length): Output {
     return this.turn(...this.#pendingWrites.splice(0, count));
   }
@@ -105,13 +105,13 @@ export class TestNode {
     return this.turn(...messages.map((message) => from(by, message)));
   }
 
-  /** What it says to one server in answer to a message. */
+  /** Delivers a message and returns the node's replies to its sender. */
   repliesTo(by: NodeId, message: Message): readonly Message[] {
     this.receive(by, message);
     return this.sentTo(by);
   }
 
-  /** What the last turn said to one server, be it at once or after a write. */
+  /** Returns the last turn's messages to `to`, including those that wait for a write. */
   sentTo(to: NodeId): readonly Message[] {
     const { messages, messagesAfterSync } = this.output;
     return [...messages, ...messagesAfterSync]
@@ -119,7 +119,7 @@ export class TestNode {
       .map(({ message }) => message);
   }
 
-  /** Stands for election in its next term, with every voter agreed beforehand. */
+  /** Times out and wins the pre-vote, which makes the node a candidate in the next term. */
   campaign(): Output {
     this.timeout();
     const term = this.status.term + 1;
@@ -130,7 +130,7 @@ export class TestNode {
     return this.output;
   }
 
-  /** Wins the election of its next term; nobody knows yet, and its first entry is not stored. */
+  /** Wins an election in the next term. The new leader's no-op entry is not durable yet. */
   winElection(): Output {
     this.campaign();
     this.sync();
@@ -147,20 +147,20 @@ export class TestNode {
     return configuration.voters.filter((voter) => voter !== id);
   }
 
-  /** To this leader a follower acknowledges everything up to `index`. */
+  /** Delivers a follower's acknowledgement of all entries up to `index`. */
   receiveAck(by: NodeId, index = this.status.last): Output {
     const { term } = this.status;
     return this.receive(by, { kind: 'AppendEntriesReply', term, result: 'matched', index });
   }
 
-  /** A follower refuses entries after `rejected`, and may share those up to `hint`. */
+  /** Delivers a follower's rejection of the entries after `rejected`, with a conflict hint. */
   receiveConflict(by: NodeId, rejected: number, hint: string): Output {
     const { term } = this.status;
     const conflict = { result: 'conflict', rejected, hint: entryId(hint) } as const;
     return this.receive(by, { kind: 'AppendEntriesReply', term, ...conflict });
   }
 
-  /** A follower whose log ends with `last` answers the newest beat, or that of `round`. */
+  /** Delivers a heartbeat reply from a follower whose log ends with `last`. */
   receiveHeartbeatReply(by: NodeId, last: EntryId = this.end, round = this.#round): Output {
     return this.receive(by, { kind: 'HeartbeatReply', term: this.status.term, round, last });
   }
@@ -173,7 +173,7 @@ export class TestNode {
     return this.turn({ kind: 'ReadIndexRequested', requestIds });
   }
 
-  /** A read for which a lease is enough. */
+  /** Requests a lease read. */
   readByLease(requestId: number): Output {
     return this.turn({ kind: 'ReadIndexRequested', requestIds: [requestId], byLease: true });
   }
@@ -194,7 +194,7 @@ export function proposed(requestIds: readonly number[]): Input<'Proposed'> {
   };
 }
 
-/** Server 1, leading the term after that of its log, with its first entry stored. */
+/** Creates node 1 as the leader of the term after its log's last, with its no-op entry durable. */
 export function leader(recovered: Recovered = {}): TestNode {
   const n1 = new TestNode(1, recovered);
   n1.winElection();
@@ -202,7 +202,7 @@ export function leader(recovered: Recovered = {}): TestNode {
   return n1;
 }
 
-/** The same, when every voter holds all and all is committed. */
+/** Creates a leader whose whole log is committed and acknowledged by every voter. */
 export function stableLeader(recovered: Recovered = {}): TestNode {
   const n1 = leader(recovered);
   for (const id of n1.status.configuration.voters) if (id !== 1) n1.receiveAck(id);

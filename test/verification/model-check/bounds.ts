@@ -1,26 +1,26 @@
 import type { RaftSettings } from '../../../lib/raft/settings.ts';
 
-/** How much may happen in a world, all in all. What is not bounded here may happen at any time. */
+/** Limits on how often each event can occur in one execution. Other events are unbounded. */
 export type Bounds = {
-  /** Servers, all of them voters. */
+  /** The number of nodes, all of which are voters. */
   readonly nodes: number;
-  /** Nobody stands for election in a later term. */
+  /** The highest term in which a node may campaign. */
   readonly terms: number;
-  /** Commands that clients propose, each with a payload of its own. */
+  /** The number of proposed commands, each with a distinct payload. */
   readonly values: number;
-  /** Crashes of each server. */
+  /** The number of crashes per node. */
   readonly crashes: number;
-  /** AppendEntries that are lost, and their sender is told so. */
+  /** The number of AppendEntries messages that are lost with an error reported to the sender. */
   readonly drops: number;
-  /** Messages that arrive once more than they were sent. */
+  /** The number of duplicated messages. */
   readonly duplicates: number;
-  /** Beats that are heard. */
+  /** The number of delivered heartbeats. */
   readonly beats: number;
-  /** Leaders that step down because they have heard of no quorum for too long. */
+  /** The number of times that a leader steps down because of check-quorum. */
   readonly resignations: number;
   /**
-   * The logs that an earlier time has left on the disks, as the terms of their entries, `'1 1 2'`: none if
-   * not said. All servers are in the latest of these terms then.
+   * The initial log of each node as a list of terms, such as `'1 1 2'`. Logs are empty by default.
+   * All nodes start in the highest of these terms.
    */
   readonly disks?: readonly string[];
 };
@@ -36,7 +36,7 @@ export const BOUNDS: Bounds = {
   resignations: 0,
 };
 
-/** One entry a message, so that entries of one leader overtake each other; two in flight. */
+/** Messages carry one entry, and two can be in flight, so that entries can be reordered. */
 export const SETTINGS: RaftSettings = {
   heartbeatMs: 10,
   electionMsMin: 100,

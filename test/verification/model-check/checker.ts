@@ -3,12 +3,12 @@ import type { NodeId, Term } from '../../../lib/raft/types.ts';
 import { invariant } from '../../../lib/sim/violation.ts';
 import { type NodeState, termAt } from './node-state.ts';
 
-/** A committed entry, and the term whose leader committed it. */
+/** A committed entry. `by` is the term of the leader that committed it. */
 export type CommittedEntry = { readonly term: Term; readonly value: number; readonly by: Term };
 
-/** What must be remembered of the past of a world to judge its next step. */
+/** The facts about earlier steps that are needed to check the next one. */
 export type SafetyHistory = {
-  /** Who has led each term, from term 1; 0 if nobody has. */
+  /** The leader of each term, starting with term 1, or 0 for a term without a leader. */
   readonly leaders: readonly NodeId[];
   readonly committed: readonly CommittedEntry[];
 };
@@ -16,10 +16,11 @@ export type SafetyHistory = {
 export const EMPTY_HISTORY: SafetyHistory = { leaders: [], committed: [] };
 
 /**
- * Judges what one server did by what takes several of them, or the past, to be seen as wrong
- * (thesis figure 3.2). `all` are the servers after the step.
+ * Checks one node's step against the safety properties that involve several nodes or earlier steps
+ * (thesis figure 3.2).
  *
- * @returns the past of the next step.
+ * @param nodes All nodes after the step.
+ * @returns The history including this step.
  * @throws {InvariantViolation}
  */
 export function checkSafety(
@@ -53,7 +54,7 @@ export function checkSafety(
   for (let index = before.applyingIndex + 1; index <= after.applyingIndex; index += 1) {
     invariant(
       index <= committed.length,
-      `n${after.id} applies ${index}, which nobody has committed`,
+      `n${after.id} applies index ${index}, which is not committed`,
     );
     checkHasCommitted(after, after.disk.log, index, committed, 'state machine safety: its disk');
   }
@@ -62,7 +63,7 @@ export function checkSafety(
     : { leaders, committed };
 }
 
-/** Two logs that hold an entry of the same index and term are equal up to it. */
+/** Checks that two logs with an entry of the same index and term are identical up to that entry. */
 function checkLogMatching(a: NodeState, b: NodeState): void {
   let index = Math.min(a.log.length, b.log.length);
   while (index > 0 && termAt(a.log, index) !== termAt(b.log, index)) index -= 1;
@@ -81,7 +82,7 @@ function isSame(a: NodeState, b: NodeState, index: number): boolean {
   return !!mine && !!other && mine.term === other.term && commandOf(mine) === commandOf(other);
 }
 
-/** Of what leaders of later terms have committed an old term's leader need know nothing. */
+/** Checks that a new leader has every entry that was committed in an earlier term. */
 function checkLeaderCompleteness(leader: NodeState, committed: readonly CommittedEntry[]): void {
   const { term } = leader.hard;
   const source = `leader completeness: its log, leader of term ${term},`;
@@ -95,7 +96,7 @@ function checkCommitQuorum(leader: NodeState, nodes: readonly NodeState[]): void
   const { id, commit, log, role } = leader;
   invariant(
     role.name === 'leader',
-    `n${id}, a ${role.name}, is the first to call ${commit} committed`,
+    `n${id} commits ${commit} before any leader did, although it is a ${role.name}`,
   );
   const holders = nodes.filter(({ disk }) =>
     log.slice(0, commit).every(({ term }, i) => termAt(disk.log, i + 1) === term),
@@ -128,7 +129,7 @@ function checkHasCommitted(
   invariant(holds, `n${id}: ${source} does not hold the committed entry ${index}/${known?.term}`);
 }
 
-/** What a client proposed; 0 for an entry of the leader's own. */
+/** Returns the value that a client proposed, or 0 for a no-op entry. */
 export function commandOf(entry: Entry): number {
   return entry.kind === 'noop' ? 0 : (payloadOf(entry)[0] ?? 0);
 }

@@ -11,31 +11,31 @@ const NONE: Bounds = { ...BOUNDS, terms: 1, values: 0, crashes: 0 };
 const LIMITS = { states: 1_000_000, seconds: 60 };
 const timeless = (): number => 0;
 
-/** Worlds that are explored to the end, and how far the log is committed in some of them. */
+/** Bounds that are explored exhaustively, with the highest commit index that each can reach. */
 const EXHAUSTED: readonly (readonly [string, Partial<Bounds>, committed: number])[] = [
-  ['one server alone', { nodes: 1, terms: 2, values: 2, crashes: 2 }, 4],
-  ['two servers, two terms and a crash of each', { nodes: 2, terms: 2, crashes: 1 }, 2],
-  ['an election, an entry and a crash of each', { crashes: 1 }, 1],
-  ['a value on its way to all', { values: 1 }, 2],
-  ['two values, in flight together', { nodes: 2, values: 2, duplicates: 1, drops: 1 }, 3],
-  ['a beat that is heard, mail that is lost', { beats: 1, drops: 1, resignations: 1 }, 1],
-  ['mail that comes twice', { duplicates: 1 }, 1],
+  ['a single node', { nodes: 1, terms: 2, values: 2, crashes: 2 }, 4],
+  ['two nodes, two terms and one crash per node', { nodes: 2, terms: 2, crashes: 1 }, 2],
+  ['one election and one crash per node', { crashes: 1 }, 1],
+  ['one proposed value', { values: 1 }, 2],
+  ['two values in flight together', { nodes: 2, values: 2, duplicates: 1, drops: 1 }, 3],
+  ['a heartbeat, a lost message and a step-down', { beats: 1, drops: 1, resignations: 1 }, 1],
+  ['a duplicated message', { duplicates: 1 }, 1],
 ];
 
 for (const [name, some, committed] of EXHAUSTED) {
-  test(`R20: no rule of Raft is broken: ${name}`, (t) => {
+  test(`the model checker finds no safety violation with ${name}`, (t) => {
     const space = new StateSpace({ ...NONE, ...some });
     const { found, isExhausted, states } = explore(space, LIMITS, timeless);
     t.is(found, null);
     t.true(isExhausted, `${states} states`);
     const most = (what: 'committed' | 'leaders'): number =>
       Math.max(...space.histories.all.map((past) => past[what].length));
-    t.is(most('committed'), committed, 'as much is committed as can be');
-    t.is(most('leaders'), some.terms ?? 1, 'and every term is led');
+    t.is(most('committed'), committed, 'the highest possible commit index is reached');
+    t.is(most('leaders'), some.terms ?? 1, 'the last term has a leader');
   });
 }
 
-test('a still that wakes and rests again is the same', (t) => {
+test('thawing and freezing a node state gives the same state', (t) => {
   const space = new StateSpace({ ...NONE, nodes: 2, terms: 2, values: 1, crashes: 1 });
   explore(space, { ...LIMITS, states: 20_000 }, timeless);
   const { all } = space.nodeStates;
@@ -44,7 +44,7 @@ test('a still that wakes and rests again is the same', (t) => {
   t.deepEqual(again.map(keyOf), all.map(keyOf));
 });
 
-test('it ends when the time is over, and says that there is more', (t) => {
+test('the search stops at its time limit and reports that it is incomplete', (t) => {
   let seconds = 0;
   const clock = (): number => {
     seconds += 1;
@@ -55,11 +55,11 @@ test('it ends when the time is over, and says that there is more', (t) => {
   t.true(explored.states > 1000 && explored.states < LIMITS.states);
 });
 
-test('the program tells in words what it explored, and refuses what it does not understand', async (t) => {
+test('the model checker command prints a report and rejects invalid options', async (t) => {
   const main = fileURLToPath(new URL('./main.js', import.meta.url));
   const run = (...options: readonly string[]) =>
     promisify(execFile)(process.execPath, [main, ...options]);
   const { stdout } = await run('--nodes', '2', '--terms', '1', '--values', '0');
-  t.regex(stdout, /distinct worlds, all there is within these bounds/);
+  t.regex(stdout, /distinct states, exhaustive within these bounds/);
   await t.throwsAsync(run('--nodes', '0'), { message: /from 1 to 5/ });
 });

@@ -4,36 +4,36 @@ import type { GlobalState, StateSpace } from './global-state.ts';
 import { thaw } from './node-state.ts';
 import type { NodeAction } from './node-transitions.ts';
 
-/** Exploration ends after so many worlds, or so many seconds, whichever comes first. */
+/** The search stops after this many states or seconds, whichever comes first. */
 export type SearchLimits = { readonly states: number; readonly seconds: number };
 
-/** What was explored. */
 export type SearchResult = {
-  /** Distinct worlds. */
+  /** The number of distinct global states visited. */
   readonly states: number;
-  /** Steps that led from one world to another, known or not. */
+  /** The number of steps between states, including steps to states that were already visited. */
   readonly transitions: number;
-  /** Steps of the longest of all shortest ways to a world. */
+  /** The depth that the breadth-first search reached. */
   readonly depth: number;
-  /** True if there is nothing more within the bounds. */
+  /** True if every state within the bounds was visited. */
   readonly isExhausted: boolean;
   readonly found: Counterexample | null;
 };
 
-/** A rule that does not hold, and the shortest way there, two lines a step. */
+/** A violated rule and a shortest path to it, formatted as two lines per step. */
 export type Counterexample = {
   readonly kind: 'invariant' | 'error';
   readonly rule: string;
   readonly lines: readonly string[];
 };
 
-/** Worlds between two looks at the clock. */
+/** The number of states between checks of the time limit. */
 const CLOCK_CHECK_INTERVAL = 1024;
 
 /**
- * Looks at every world within the bounds, breadth first, so that what is found is found by a shortest way.
+ * Visits every global state within the bounds. The search is breadth-first, so a counterexample is
+ * as short as possible.
  *
- * @param clock seconds; only ever compared.
+ * @param clock Returns the time in seconds, from any origin.
  */
 export function explore(
   space: StateSpace,
@@ -42,7 +42,7 @@ export function explore(
 ): SearchResult {
   const end = clock() + seconds;
   const seen = new Set([hashState(space.initial)]);
-  /** By world, in the order in which they were met: the one before it, and which of its steps led there. */
+  // For each state, in order of discovery: its parent, and which of the parent's steps led to it.
   const parents = [-1];
   const choices = [-1];
   let [transitions, depth, number] = [0, 0, 0];
@@ -79,7 +79,7 @@ export function explore(
   return report(true, null);
 }
 
-/** Which step was taken in each world on the way to one of them. */
+/** Returns the step choices that lead from the initial state to the given one. */
 function pathTo(
   state: number,
   parents: readonly number[],
@@ -90,7 +90,7 @@ function pathTo(
   return path;
 }
 
-/** Goes the way once more, and tells what happens to whom, and what that server is then. */
+/** Replays a path and describes each action and the resulting state of its node. */
 function buildCounterexample(
   space: StateSpace,
   path: readonly number[],
@@ -102,7 +102,7 @@ function buildCounterexample(
   for (const choice of [...path, last]) {
     const step = space.steps(state)[choice] as ReturnType<StateSpace['steps']>[number];
     const { node, action, budget } = step;
-    const copied = budget === 'duplicates' ? ', and a copy stays on its way' : '';
+    const copied = budget === 'duplicates' ? ', and a duplicate stays in flight' : '';
     const description = formatAction(space.actions.get(action));
     lines.push(`${lines.length / 2 + 1}. n${node + 1} ${description}${copied}`);
     if (lines.length > 2 * path.length) break;
@@ -118,28 +118,28 @@ function buildCounterexample(
 function formatAction(action: NodeAction): string {
   switch (action.kind) {
     case 'receive':
-      return `hears from n${action.envelope.from} ${formatFields(action.envelope.message)}`;
+      return `receives ${formatFields(action.envelope.message)} from n${action.envelope.from}`;
     case 'campaign':
-      return 'waits for a leader in vain, and stands for election';
+      return 'times out and starts an election';
     case 'sync':
-      return 'has its oldest write on its disk';
+      return 'completes its oldest write';
     case 'stepDown':
-      return 'hears of no quorum, and resigns';
+      return 'loses its quorum and steps down';
     case 'heartbeat':
-      return 'beats';
+      return 'sends a heartbeat';
     case 'propose':
-      return `takes the value ${action.value} from a client`;
+      return `receives a proposal of value ${action.value}`;
     case 'lose':
-      return `learns that its mail to n${action.peer} is lost`;
+      return `learns that its message to n${action.peer} was lost`;
     case 'crash': {
-      const applied = action.isApplied ? ', its database up to date' : '';
+      const applied = action.isApplied ? ' with its state machine up to date' : '';
       return `crashes with ${action.survivors} more writes on its disk, and restarts${applied}`;
     }
   }
 }
 
 /**
- * 53 bits that stand for a world. Two of a million different worlds are taken as one with a chance of
+ * Returns a 53-bit hash of a state. Among a million states, the probability of any collision is
  * about 1 in 20,000.
  */
 function hashState(state: GlobalState): number {
@@ -152,7 +152,7 @@ function hashState(state: GlobalState): number {
   return (mix(a ^ (b << 7), 0x27d4eb2f) >>> 11) * 2 ** 32 + (mix(b ^ (a >>> 9), 0x165667b1) >>> 0);
 }
 
-/** Spreads every bit of `number` over all bits (a step of MurmurHash3's end). */
+/** Mixes the bits of `number`, in the style of the MurmurHash3 finalizer. */
 function mix(number: number, by: number): number {
   let h = number ^ (number >>> 16);
   h = Math.imul(h, by);

@@ -8,58 +8,57 @@ import { bootNode, type NodeState } from './node-state.ts';
 import { applyAction, type NodeAction } from './node-transitions.ts';
 
 /**
- * A world is a row of numbers, most of which stand for something that was seen before:
+ * The state of the whole cluster, as an array of numbers. Most of them are IDs of interned values:
  *
- *     still of server 1 … n │ past │ how often each of SPENT has happened │ mail on its way, rising
+ *     state of nodes 1 … n │ history │ usage of each budget │ messages in flight, sorted
  *
- * Mail may arrive in any order, or never: mail that is lost is mail that is late for ever.
+ * Messages can be delivered in any order or never, so a silent loss is modeled as an endless delay.
  */
 export type GlobalState = readonly number[];
 
-/** What is bounded for all servers together. */
+/** The events that are bounded for the cluster as a whole. */
 const BUDGETS = ['values', 'drops', 'duplicates', 'beats', 'resignations'] as const;
 type Budget = (typeof BUDGETS)[number];
 
-/** What causes use up by themselves. */
+/** The budget that each kind of action consumes, if any. */
 const BUDGET_BY_ACTION: { readonly [Kind in NodeAction['kind']]?: Budget } = {
   propose: 'values',
   lose: 'drops',
   stepDown: 'resignations',
 };
 
-/** Something happens to one server. */
+/** One action on one node. */
 export type ModelStep = {
-  /** Its place in the row. */
+  /** The node's position in the global state. */
   readonly node: number;
   readonly action: number;
-  /** Mail that is on its way no more. */
+  /** The message that this step removes from the network. */
   readonly consumed?: number;
   readonly budget?: Budget | undefined;
 };
 
-/** What came of a cause in a still. */
+/** The result of an action on a node state: the next node state and the messages sent. */
 type Transition = { readonly next: number; readonly envelopes: readonly number[] };
 
 /**
- * Takes steps from world to world. The core is a function, so no turn need be taken twice: what came of
- * each cause in each still is remembered.
+ * Generates and applies the steps between global states. The core is deterministic, so the result
+ * of each action on each node state is computed once and memoized.
  */
 export class StateSpace {
   readonly bounds: Bounds;
   readonly configuration: Configuration;
   readonly nodeStates = new Interner<NodeState>(keyOf);
   readonly histories = new Interner<SafetyHistory>(keyOf);
-  /** Mail is among them: what it causes is that it arrives. */
+  /** The interned actions. A message in flight is represented by the action that receives it. */
   readonly actions = new Interner<NodeAction>((action) =>
     action.kind === 'receive' ? keyOf(action) : Object.values(action).join(),
   );
-  /** The world in which it begins. */
   readonly initial: GlobalState;
-  /** By still, and then by cause. */
+  /** The memoized transitions, by node state and then by action. */
   readonly #transitions: Map<number, Transition>[] = [];
   readonly #historyOffset: number;
   readonly #messagesOffset: number;
-  /** How often the core was asked. */
+  /** The number of transitions that were computed by running the core. */
   turns = 0;
 
   constructor(bounds: Bounds) {
@@ -88,7 +87,7 @@ export class StateSpace {
     return this.#spent(state, what) < this.bounds[what];
   }
 
-  /** All that may happen next, always in the same order. */
+  /** Returns all steps that are possible in a state, in a deterministic order. */
   steps(state: GlobalState): readonly ModelStep[] {
     const steps: ModelStep[] = [];
     for (let node = 0; node < this.bounds.nodes; node += 1) {
@@ -107,7 +106,10 @@ export class StateSpace {
     return steps;
   }
 
-  /** Mail arrives, or a copy of it does, or it is lost and its sender told so. */
+  /**
+   * Adds the steps for one message: it is delivered, duplicated, or lost with an error to its
+   * sender.
+   */
   #addMessageSteps(steps: ModelStep[], state: GlobalState, action: number): void {
     const { from, to, message } = this.#envelope(action);
     const isHeartbeat = this.#isHeartbeat(action);
@@ -131,8 +133,8 @@ export class StateSpace {
   }
 
   /**
-   * Servers that begin alike differ by their number only, so those with lower ones act first: other worlds
-   * are the same with the numbers changed.
+   * Applies symmetry reduction. Nodes with the same initial state differ only by ID, so a node may
+   * take its first step only after the identical nodes with lower IDs have.
    */
   #mayAct(state: GlobalState, node: number): boolean {
     if (state[node] !== this.initial[node]) return true;
@@ -143,7 +145,7 @@ export class StateSpace {
     return true;
   }
 
-  /** What may happen to one server by itself. */
+  /** Returns the possible actions of a node that do not involve receiving a message. */
   #localActions(state: GlobalState, node: number): readonly NodeAction[] {
     const { terms, crashes: crashesMax } = this.bounds;
     const { role, hard, jobs, crashes, applyingIndex } = this.nodeState(state, node);
@@ -164,8 +166,9 @@ export class StateSpace {
   }
 
   /**
-   * The world that comes of a step. What would change nothing does not happen: mail may just as well be late. A
-   * beat that says the same again is the same beat, and one that nobody may hear any more is none.
+   * Returns the state after a step, or the same state if the step has no effect, which is
+   * equivalent to delaying its message. Identical heartbeats are merged, and all heartbeats are
+   * dropped once their budget is used up.
    *
    * @throws {InvariantViolation}
    */
@@ -180,24 +183,24 @@ export class StateSpace {
       next[this.#historyOffset + 1 + BUDGETS.indexOf(budget)] = this.#spent(state, budget) + 1;
     if (transition.next !== before)
       next[this.#historyOffset] = this.#checkSafety(next, before, transition.next);
-    for (const envelopes of transition.envelopes) this.#send(next, envelopes);
+    for (const message of transition.envelopes) this.#send(next, message);
     const isOver = budget === 'beats' && !this.#hasBudget(next, 'beats');
     return isOver
-      ? next.filter((one, at) => at < this.#messagesOffset || !this.#isHeartbeat(one))
+      ? next.filter((id, at) => at < this.#messagesOffset || !this.#isHeartbeat(id))
       : next;
   }
 
-  #isHeartbeat(envelopes: number): boolean {
-    return this.#envelope(envelopes).message.kind === 'Heartbeat';
+  #isHeartbeat(message: number): boolean {
+    return this.#envelope(message).message.kind === 'Heartbeat';
   }
 
-  #send(state: number[], envelopes: number): void {
+  #send(state: number[], message: number): void {
     const isNew = (): boolean =>
-      this.#hasBudget(state, 'beats') && !state.includes(envelopes, this.#messagesOffset);
-    if (this.#isHeartbeat(envelopes) && !isNew()) return;
+      this.#hasBudget(state, 'beats') && !state.includes(message, this.#messagesOffset);
+    if (this.#isHeartbeat(message) && !isNew()) return;
     let at = state.length;
-    while (at > this.#messagesOffset && (state[at - 1] as number) > envelopes) at -= 1;
-    state.splice(at, 0, envelopes);
+    while (at > this.#messagesOffset && (state[at - 1] as number) > message) at -= 1;
+    state.splice(at, 0, message);
   }
 
   #turn(nodeState: number, action: number): Transition {
@@ -227,7 +230,7 @@ export class StateSpace {
   }
 }
 
-/** Things of one kind, each numbered when it was seen first. */
+/** Assigns consecutive IDs to distinct values. */
 class Interner<T> {
   readonly all: T[] = [];
   readonly #numbers = new Map<string, number>();
@@ -237,7 +240,7 @@ class Interner<T> {
     this.#nameOf = nameOf;
   }
 
-  /** The same number for the same thing. */
+  /** Returns the ID of `item`. Items with the same key get the same ID. */
   intern(item: T): number {
     const name = this.#nameOf(item);
     const number = this.#numbers.get(name) ?? this.all.push(item) - 1;
@@ -250,11 +253,11 @@ class Interner<T> {
   }
 }
 
-/** Two things have the same key if and only if they are the same in everything that can make a difference. */
+/** Returns a canonical key, which is equal for two values exactly if they behave the same. */
 export function keyOf(item: unknown): string {
   return JSON.stringify(item, (name, value) => {
     if (value instanceof Entry) return [value.index, value.term, commandOf(value)];
-    // the mail of one write leaves together, so its order is none
+    // The messages that wait for one write are sent together, so their order does not matter.
     if (name === 'deferred') return value.map(keyOf).sort();
     const isPlain = typeof value === 'object' && value !== null && !Array.isArray(value);
     if (!isPlain) return value;

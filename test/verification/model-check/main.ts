@@ -6,12 +6,12 @@ import { explore, type SearchResult } from './explore.ts';
 import { StateSpace } from './global-state.ts';
 
 /**
- * `npm run explore`: every world of the shipped core within bounds, breadth first. Ends with 1 if a
- * rule of Raft is broken in one of them, and tells the shortest way there. `--disks '1 1,2,'` begins
- * with logs on the disks, as the terms of their entries.
+ * `npm run explore` model-checks the Raft core by visiting every state within the given bounds. If
+ * a safety property is violated, it prints a shortest counterexample and exits with code 1.
+ * `--disks '1 1,2,'` sets the initial logs, as the terms of their entries.
  */
 
-/** What may be counted on the command line, unless it is said, and at most. */
+/** The numeric options, each with its default and maximum value. */
 const NUMBERS: Readonly<Record<string, readonly [fallback: number, max: number]>> = {
   nodes: [BOUNDS.nodes, 5],
   terms: [BOUNDS.terms, 15],
@@ -37,9 +37,7 @@ const { states, seconds, ...counts } = Object.fromEntries(
 );
 const { disks } = values;
 if (disks !== undefined && !/^[\d ,]*$/.test(`${disks}`))
-  throw new Error(
-    `--disks takes terms with spaces between and a comma after a log, not '${disks}'`,
-  );
+  throw new Error(`--disks must be comma-separated logs of space-separated terms, got '${disks}'`);
 const limits = { states: states ?? 0, seconds: seconds ?? 0 };
 const recovered = disks === undefined ? {} : { disks: `${disks}`.split(',') };
 const bounds = { ...BOUNDS, ...counts, ...recovered };
@@ -52,25 +50,25 @@ if (values.json) console.log(JSON.stringify({ bounds, limits, ...explored, cpuSe
 else console.log([...formatReport(bounds, explored), ...(found?.lines ?? [])].join('\n'));
 if (found) process.exitCode = 1;
 
-/** @throws {Error} that says what is wrong with an option. */
+/** @throws {Error} If the value of the option is invalid. */
 function parseNumberOption(name: string): readonly [string, number] {
   const [fallback, max] = NUMBERS[name] as readonly [number, number];
   const text = `${(values as Readonly<Record<string, unknown>>)[name] ?? fallback}`;
   const min = name === 'nodes' ? 1 : 0;
   if (!/^\d+$/.test(text) || Number(text) > max || Number(text) < min)
-    throw new Error(`--${name} takes a whole number from ${min} to ${max}, not '${text}'`);
+    throw new Error(`--${name} must be an integer from ${min} to ${max}, got '${text}'`);
   return [name, Number(text)];
 }
 
 function formatReport(bounds: Bounds, explored: SearchResult): readonly string[] {
   const { transitions, depth, isExhausted } = explored;
-  const part = isExhausted ? 'all there is within' : 'a part of all within';
+  const part = isExhausted ? 'exhaustive within' : 'incomplete within';
   const count = (number: number): string => Math.round(number).toLocaleString('en');
   return [
     `bounds       ${JSON.stringify(bounds).replaceAll(/[{}"]/g, '').replaceAll(',', ' ')}`,
-    `states       ${count(explored.states)} distinct worlds, ${explored.found ? 'when a rule broke' : part} these bounds`,
+    `states       ${count(explored.states)} distinct states, ${explored.found ? 'violation found within' : part} these bounds`,
     `transitions  ${count(transitions)}, to a depth of ${depth} steps`,
-    `core         ${count(space.turns)} distinct turns of ${count(space.nodeStates.all.length)} states of one server`,
-    `speed        ${count(explored.states / cpuSeconds)} states a second of CPU time, ${cpuSeconds.toFixed(1)} s in all`,
+    `core         ${count(space.turns)} distinct turns from ${count(space.nodeStates.all.length)} node states`,
+    `speed        ${count(explored.states / cpuSeconds)} states per CPU second, ${cpuSeconds.toFixed(1)} s in total`,
   ];
 }

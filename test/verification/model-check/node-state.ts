@@ -10,13 +10,13 @@ import { createLogState } from '../../unit/raft/builders.ts';
 import { SETTINGS } from './bounds.ts';
 
 /**
- * A still of a server between two turns: all that its core and its disk know, as values that never
- * change, so that one still can be gone on from in many ways.
+ * The immutable state of one node between turns, covering both the core and the disk. The search
+ * can continue from it in many different ways.
  *
- * Time is left out. In a still everything has happened just now and every wait has just begun, but
- * that voters have heard of no leader for long, and that a leader sent its last entries a beat ago.
- * What is left out by that: a loyal voter that ignores a candidate, and an answer to a beat that
- * comes too early to mean anything. Both change nothing, like mail that is late.
+ * Time is abstracted away. Every timer has just started, except that followers have no recent
+ * leader and a leader sent its last entries one heartbeat interval ago. This omits two behaviors: a
+ * follower ignoring a candidate because of leader stickiness, and a leader ignoring an early
+ * heartbeat reply. Neither has any effect, so both are equivalent to a delayed message.
  */
 export type NodeState = {
   readonly id: NodeId;
@@ -27,7 +27,7 @@ export type NodeState = {
   readonly applyingIndex: Index;
   readonly role: NodeRole;
   readonly disk: ModelDisk;
-  /** What the disk still has to write, oldest first. */
+  /** The pending disk jobs, oldest first. */
   readonly jobs: readonly DiskJob[];
   readonly crashes: number;
 };
@@ -48,23 +48,26 @@ export type NodeProgress = Pick<
   'mode' | 'match' | 'next' | 'probeSent' | 'loading' | 'inflight' | 'inflightBytes'
 >;
 
-/** What a crash leaves. */
+/** The state that survives a crash. */
 export type ModelDisk = { readonly hard: HardState; readonly log: readonly Entry[] };
 
-/** A write and the mail that rests on it. Its receipt's epoch counts from that of the log: 0 or older. */
+/**
+ * A write and the messages that wait for it. The epoch of its acknowledgement is relative to the
+ * log's current epoch, so it is 0 or negative.
+ */
 export type DiskJob = { readonly write: LogWrite; readonly deferred: readonly OutgoingMessage[] };
 
-/** Mail that vouches, and the term of the entry that it acknowledges; null if it does not. */
+/** A message to send. For an acknowledgement, `proof` is the term of the acknowledged entry. */
 export type OutgoingMessage = { readonly envelope: Envelope; readonly proof: Term | null };
 
-/** The moment of every still. */
+/** The clock reading of every thawed state. */
 const NOW = 1000;
-/** Rounds are of use to reads only, and there are none: every beat is the first. */
+/** Rounds matter only for reads, which are not modeled, so every heartbeat has the same round. */
 export const ROUND = 1;
-/** The epoch of a write that was overtaken, however long ago. */
+/** The epoch of every write whose entries may have been replaced since. */
 const STALE_EPOCH = -1;
 
-/** The state that `still` shows, for one turn. */
+/** Creates a mutable `RaftState` from a node state, for one action. */
 export function thaw(nodeState: NodeState, configuration: Configuration): RaftState {
   const { id, hard, log, persisted, applyingIndex, jobs } = nodeState;
   const image = createLogState(log.slice(0, persisted));
@@ -107,10 +110,10 @@ function thawProgress(progress: NodeProgress): Progress {
   };
 }
 
-/** What a still knows besides the state of the core. */
+/** The parts of a node state that are outside the core. */
 export type NodeEnvironment = Pick<NodeState, 'disk' | 'jobs' | 'crashes'>;
 
-/** Takes the still of a state that a turn has left. */
+/** Captures the immutable node state after a turn. */
 export function freeze(state: RaftState, environment: NodeEnvironment): NodeState {
   const { id, hard, log, commit, applyingIndex } = state;
   return {
@@ -145,24 +148,26 @@ function freezeProgress(progress: Progress): NodeProgress {
   return { mode, match, next, probeSent, loading, inflight, inflightBytes };
 }
 
-/** A log that woke up counts its epochs from 0 again. */
+/**
+ * Makes a job's epoch relative to the current one, because a thawed log starts again at epoch 0.
+ */
 export function rebaseEpoch({ write, deferred }: DiskJob, epochs: number): DiskJob {
   const epoch = Math.max(STALE_EPOCH, write.onPersisted.epoch - epochs);
   return { write: { ...write, onPersisted: { ...write.onPersisted, epoch } }, deferred };
 }
 
-/** The disk after a write: entries take the place of whatever was at or after the first of them. */
+/** Returns the disk after a write. The entries replace everything from their first index onward. */
 export function applyWrite(disk: ModelDisk, { hard, entries }: LogWrite): ModelDisk {
   const from = entries[0]?.index ?? disk.log.length + 1;
   return { hard: hard ?? disk.hard, log: [...disk.log.slice(0, from - 1), ...entries] };
 }
 
-/** The term of the entry at `index`, 0 if there is none. */
+/** Returns the term of the entry at `index`, or 0 if there is none. */
 export function termAt(log: readonly Entry[], index: Index): Term {
   return log[index - 1]?.term ?? 0;
 }
 
-/** A server that has just started from `disk`, its database as far as `applied`. */
+/** Returns the state of a node that starts from `disk`, with entries up to `applied` applied. */
 export function bootNode(id: NodeId, disk: ModelDisk, applied: Index, crashes: number): NodeState {
   return {
     id,

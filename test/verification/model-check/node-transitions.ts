@@ -22,30 +22,29 @@ import {
   thaw,
 } from './node-state.ts';
 
-/** What can happen to one server. */
+/** An event on a single node. */
 export type NodeAction =
   | { readonly kind: 'receive'; readonly envelope: Envelope }
-  /** The election timeout falls, and everybody who was asked before would vote (see `campaign`). */
+  /** The election timeout expires, and all pre-votes are granted (see `#campaign`). */
   | { readonly kind: 'campaign' }
-  /** The oldest write of the disk is durable. */
+  /** The oldest pending write becomes durable. */
   | { readonly kind: 'sync' }
-  /** A leader has heard of no quorum for too long. */
+  /** A leader steps down because no quorum has replied. */
   | { readonly kind: 'stepDown' }
   | { readonly kind: 'heartbeat' }
   | { readonly kind: 'propose'; readonly value: number }
   | { readonly kind: 'lose'; readonly peer: NodeId }
-  /** Ends the process and starts it again; the first `survivors` writes had reached the disk. */
+  /** The node crashes and restarts. The first `survivors` pending writes reached the disk. */
   | { readonly kind: 'crash'; readonly survivors: number; readonly isApplied: boolean };
 
-/** What came of it. */
 export type ActionResult = {
   readonly nodeState: NodeState;
   readonly envelopes: readonly Envelope[];
 };
 
 /**
- * Lets `cause` happen to the server of `still`: one turn of the shipped core, and what its disk and
- * the shell make of it. Every invariant of one server is checked.
+ * Applies an action to a node: runs the real core, then models how the runtime and the disk handle
+ * its output. All single-node invariants are checked.
  *
  * @throws {InvariantViolation}
  */
@@ -60,7 +59,10 @@ export function applyAction(
   return node.result();
 }
 
-/** The core may have told the database to apply what it released; whether it had is chance. */
+/**
+ * Crashes and restarts a node. `isApplied` selects whether its state machine kept the applied
+ * entries.
+ */
 function crash(nodeState: NodeState, survivors: number, isApplied: boolean): ActionResult {
   let { disk } = nodeState;
   for (const { write } of nodeState.jobs.slice(0, survivors)) disk = applyWrite(disk, write);
@@ -68,10 +70,10 @@ function crash(nodeState: NodeState, survivors: number, isApplied: boolean): Act
   return { nodeState: bootNode(nodeState.id, disk, applied, nodeState.crashes + 1), envelopes: [] };
 }
 
-/** The time of a turn that comes at once. */
+/** A turn time that does not advance the clock. */
 const IMMEDIATELY = 0;
 
-/** One server for the time of one cause. */
+/** Runs one node for the duration of one action. */
 class NodeRunner {
   readonly #before: NodeState;
   readonly #configuration: Configuration;
@@ -79,7 +81,7 @@ class NodeRunner {
   readonly #sent: Envelope[] = [];
   #jobs: DiskJob[];
   #disk: ModelDisk;
-  /** Epochs of the log since the still. */
+  /** The log epoch that the jobs have been rebased to. */
   #epoch = 0;
 
   constructor(nodeState: NodeState, configuration: Configuration) {
@@ -116,8 +118,8 @@ class NodeRunner {
   }
 
   /**
-   * Pre-votes change nothing for anybody and keep nobody from what time and luck could bring, so
-   * they are taken as granted: more elections happen than could, none that could is left out.
+   * Starts an election with all pre-votes granted. Pre-votes change no state and can only prevent
+   * elections, so this covers every real execution, plus some that could not occur.
    */
   #campaign(): void {
     const state = this.#state;
@@ -149,7 +151,7 @@ class NodeRunner {
       hard.term > before.hard.term ||
         (hard.term === before.hard.term &&
           (before.hard.vote === null || before.hard.vote === hard.vote)),
-      `n${this.#before.id} takes back a term or a vote on its disk`,
+      `n${this.#before.id} reverts a term or a vote on its disk`,
     );
     this.#disk = after;
   }
@@ -160,8 +162,11 @@ class NodeRunner {
     const before = summarizeState(state);
     const output = step(state, turn);
     checkStep(before, output);
-    invariant(output.protocolErrors.length === 0, `alarm: ${output.protocolErrors.join()}`);
-    invariant(output.loads.length === 0, 'everything is in memory');
+    invariant(
+      output.protocolErrors.length === 0,
+      `protocol error: ${output.protocolErrors.join()}`,
+    );
+    invariant(output.loads.length === 0, 'all entries must be cached');
     this.#rebaseEpochs();
     this.#handleOutput(output);
   }
@@ -191,7 +196,10 @@ class NodeRunner {
     else for (const outgoing of deferred) this.#send(outgoing);
   }
 
-  /** An acknowledgement is of the log as it is now; one of a term that is over proves nothing. */
+  /**
+   * Attaches the term of the acknowledged entry, to be compared with the disk when the message is
+   * sent. Acknowledgements from an earlier term have no proof.
+   */
   #withProof(envelope: Envelope): OutgoingMessage {
     const { message: m } = envelope;
     const { log, hard } = this.#state;
@@ -200,7 +208,7 @@ class NodeRunner {
     return { envelope, proof: isProof ? log.termAt(m.index) : null };
   }
 
-  /** Votes, acknowledgements and the word of a leader rest on the disk of their sender. */
+  /** Sends a message after checking that the term, vote or entries it relies on are durable. */
   #send({ envelope, proof }: OutgoingMessage): void {
     const { from, to, message: m } = envelope;
     const { hard, log } = this.#disk;
@@ -212,7 +220,7 @@ class NodeRunner {
     const isOver = hard.term > m.term;
     invariant(
       hard.term >= m.term,
-      `n${from} speaks in term ${m.term}, its disk is in ${hard.term}`,
+      `n${from} sends a message in term ${m.term}, but its disk has term ${hard.term}`,
     );
     if (m.kind === 'RequestVote' || (m.kind === 'RequestVoteReply' && m.granted)) {
       const candidate = m.kind === 'RequestVote' ? from : to;

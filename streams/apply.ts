@@ -5,12 +5,11 @@ import type { Applied } from '../lib/storage/state-machine.ts';
 import { effect, stage } from './operators/effect.ts';
 
 /**
- * Applies what has become safe to apply, in order, each entry once, a batch at a time.
+ * Applies committed entries in order, exactly once, and emits the results in batches.
+ * An installed snapshot replaces all earlier entries. The queued entries are then discarded, and an
+ * empty batch signals that the state has changed.
  *
- * A snapshot that is installed stands for all entries before it: whatever was to be applied is
- * forgotten, and an empty batch says that the database has jumped.
- *
- * @param install left out if no snapshot ever comes.
+ * @param install installs a snapshot. Omit it if the node does not support snapshots.
  */
 export function applyCommitted(
   context: ApplyContext,

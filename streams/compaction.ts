@@ -14,8 +14,9 @@ import type { SnapshotContext } from '../lib/server/snapshots/context.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
 
 /**
- * Gives back the space of what the core has let go of, once the database is past it: what is yet to
- * be applied is read from the log. One call at a time, the newest is enough.
+ * Deletes the log prefix that the core has discarded, and the snapshots that are no longer needed.
+ * It waits until the state machine has passed that prefix, since unapplied entries are read from
+ * the log. One compaction runs at a time, always to the latest target.
  */
 export function compactLog(
   { log, stateMachine, store }: Pick<SnapshotContext, 'log' | 'stateMachine' | 'store'>,
@@ -27,7 +28,7 @@ export function compactLog(
   const isDue = (): boolean => targetIndex > compactedIndex && stateMachine.applied >= targetIndex;
   const compact = async (): Promise<void> => {
     const index = targetIndex;
-    // it may begin earlier: what is given back are whole files
+    // The new base may be below `index`, because only whole segments are deleted.
     const base = await log.compact(index);
     await store.setLogBase(base.index);
     compactedIndex = index;

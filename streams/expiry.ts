@@ -6,7 +6,7 @@ import type { OutputSummary } from '../lib/server/output-summary.ts';
 import type { Applied } from '../lib/storage/state-machine.ts';
 import { effect, stage } from './operators/effect.ts';
 
-/** Emits `Elapsed` whenever the leader should append a clock entry, so that TTLs can expire. */
+/** Emits `ExpiryDue` whenever the leader should append a clock entry, so that TTLs can expire. */
 export function scheduleExpiry(
   context: Pick<ServiceContext, 'clock' | 'stateMachine'>,
   output$: Observable<OutputSummary>,

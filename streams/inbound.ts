@@ -1,16 +1,44 @@
-import { filter, map, type Observable } from 'rxjs';
-import { decodeHeartbeat } from '../lib/protocol/events.ts';
+import { filter, map, type Observable, share } from 'rxjs';
+import { decodeHeartbeat, PROGRESS_TOPIC_PREFIX } from '../lib/protocol/events.ts';
 import { decodePeerMessage, type PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
 import type { RaftContext } from '../lib/server/context.ts';
 import { type AddressBook, isAuxiliaryLink } from '../lib/server/peers/address-book.ts';
+import type { TurnFilter } from '../lib/server/turn-filter.ts';
 import type { LinkEvent } from '../lib/transport/network.ts';
 import { rateLimited } from '../lib/util/logger.ts';
 import { fromSocket, totalBytes } from './operators/from-socket.ts';
 
+/** Everything that a node receives from its peers. */
+type Inbound = {
+  readonly peerMessage$: Observable<PeerMessage>;
+  /** The heartbeats that need a turn. Unlike the other streams, this one is not shared. */
+  readonly heartbeat$: Observable<Input>;
+  /** State changes of the links that carry Raft messages. */
+  readonly link$: Observable<LinkEvent>;
+  /** State changes of all links, including the auxiliary ones that only the handshake uses. */
+  readonly anyLink$: Observable<LinkEvent>;
+};
+
+export function receiveFromPeers(
+  context: RaftContext,
+  addressBook: AddressBook,
+  turnFilter: Pick<TurnFilter, 'acceptHeartbeat'>,
+): Inbound {
+  const { clock, network } = context;
+  const peerMessage$ = receivePeerMessages(context, addressBook).pipe(share());
+  const anyLink$ = fromSocket(network.links, clock).pipe(share());
+  // Progress notifications are published during turns, so no heartbeat is skipped while watched.
+  const isWatched = (): boolean => network.listSubscriptions(PROGRESS_TOPIC_PREFIX).length > 0;
+  const heartbeat$ = receiveHeartbeats(context, addressBook).pipe(
+    filter((heartbeat) => turnFilter.acceptHeartbeat(heartbeat) || isWatched()),
+  );
+  return { peerMessage$, heartbeat$, link$: primaryLinks(anyLink$), anyLink$ };
+}
+
 /**
- * Mail from peers, decoded and checked. What does not belong here (another cluster, another
- * receiver, bytes that are no mail) is told to the operator and has no other effect.
+ * Emits the decoded messages from peers. A message that is malformed, addressed to another cluster
+ * or node, or sent by an untrusted peer is logged and dropped.
  */
 export function receivePeerMessages(
   context: RaftContext,
@@ -21,7 +49,7 @@ export function receivePeerMessages(
   const decode = (frames: readonly Buffer[]): PeerMessage | null => {
     const message = decodePeerMessage(frames, identity, limits);
     if (typeof message === 'string') return drop(message);
-    // Whoever introduces itself, or refuses us, need not be one that we know.
+    // Handshake messages may come from nodes that are not known yet.
     if (HANDSHAKE_KINDS.has(message.kind)) return message;
     const reason = addressBook.checkSender(message.from, message.incarnation);
     if (reason !== null) return drop(reason);
@@ -39,15 +67,15 @@ const HANDSHAKE_KINDS: ReadonlySet<string> = new Set([
   'Refused',
 ]);
 
-/** Beats that peers publish for everybody. */
-export function receiveHeartbeats(
+/** Emits the heartbeats that trusted peers publish. */
+function receiveHeartbeats(
   context: RaftContext,
   addressBook: AddressBook,
 ): Observable<Input<'Received'>> {
   const { network, clock, identity, reporter } = context;
   const drop = createDropLogger(context, 'beat.refused');
   return fromSocket(network.heartbeats, clock, ([topic, body]): Input<'Received'> | null => {
-    if (!topic || !body) return drop('a beat has two frames');
+    if (!topic || !body) return drop('a heartbeat must have two frames');
     const decoded = decodeHeartbeat(topic, body, identity);
     if (typeof decoded === 'string') return drop(decoded);
     const reason = addressBook.checkSender(decoded.from, decoded.incarnation);
@@ -62,7 +90,7 @@ export function primaryLinks(link$: Observable<LinkEvent>): Observable<LinkEvent
   return link$.pipe(filter(({ peer }) => !isAuxiliaryLink(peer)));
 }
 
-/** A link that is down may have taken mail with it. */
+/** Emits `Unreachable` when a link goes down, because messages on it may have been lost. */
 export function reportUnreachable(link$: Observable<LinkEvent>): Observable<Input> {
   return link$.pipe(
     filter(({ up }) => !up),
@@ -70,7 +98,7 @@ export function reportUnreachable(link$: Observable<LinkEvent>): Observable<Inpu
   );
 }
 
-/** The part of the mail that is for the core. */
+/** Selects the peer messages that are addressed to the Raft core. */
 export function raftMessages(peerMessage$: Observable<PeerMessage>): Observable<Input> {
   return peerMessage$.pipe(filter((message) => message.kind === 'Received'));
 }

@@ -16,34 +16,34 @@ import {
 import { readIdentity } from '../lib/storage/data-dir/data-directory.ts';
 import { ConfigError, IdentityError } from '../lib/util/errors.ts';
 import { type Logger, rateLimited } from '../lib/util/logger.ts';
-import { type RunningNode, runNode } from './run-node.ts';
+import { type RunningNode, runNode, withDeprecatedMembers } from './run-node.ts';
 
-/** How long to wait before a cluster is asked again that could not be reached, or did not agree. */
+/** The delay before the next attempt, after the cluster was unreachable or rejected a request. */
 const RETRY_DELAY_MS = 500;
-/** How often it is told that nothing has come of it yet, or how far behind the node is. */
+/** The minimum interval between log messages about the progress of a join. */
 const LOG_INTERVAL_MS = 5_000;
 const REQUEST_OPTIONS = { timeoutMs: 3_000 };
-/** A node that its cluster began with starts without it after so long. */
+/** An initial member starts anyway if it cannot reach the cluster within this time. */
 const INITIAL_MEMBER_WAIT_MS = 5_000;
 
-/** A node that is to be added to a cluster that is there. */
+/** The parameters for joining a node to an existing cluster. */
 export type JoinContext = {
   readonly config: Config;
   readonly id: NodeId;
   readonly client: Client;
-  /** Where the client connects, for messages. */
+  /** The endpoints to which `client` connects, for use in messages. */
   readonly endpoints: readonly string[];
-  /** Where the node listens, if that was said; else the configuration or the cluster says so. */
+  /** The node's own endpoints, or null to take them from the configuration or the cluster. */
   readonly listens: Endpoints | null;
   readonly logger: Logger;
 };
 
 /**
- * Runs a node that asks to be added to a cluster, unless it is a member. It ends with the reason if the cluster never
- * will add it. The client is closed once there is nothing more to ask.
+ * Runs a node and asks the cluster to add it, unless it is already a member. If the cluster rejects
+ * the node permanently, `closed` rejects with the reason. The client is closed when the join ends.
  *
- * @param stopped settles when somebody wants it to stop, even while it looks for the cluster.
- * @returns null if it was told to stop before there was a node.
+ * @param stopped settles when the caller wants to stop, which also ends the search for the cluster.
+ * @returns the node, or null if `stopped` settled before it was started.
  */
 export async function runJoiningNode(
   context: JoinContext,
@@ -59,21 +59,21 @@ export async function runJoiningNode(
     isJoinInProgress = true;
     const failed = becomeMember(context, node)
       .finally(() => client.close())
-      .then(() => node.ended);
-    // whichever comes first: the end of the node, or that it cannot become a member
-    return { ...node, ended: Promise.race([node.ended, failed]) };
+      .then(() => node.closed);
+    // Settle as soon as the node stops or the join fails.
+    return withDeprecatedMembers({ ...node, closed: Promise.race([node.closed, failed]) });
   } finally {
     if (!isJoinInProgress) await client.close();
   }
 }
 
 /**
- * Looks for the place of the node in the cluster, for as long as it takes to reach one of its
- * members. Changes nothing, here or there. A node that has been added before needs nobody to start:
- * if all nodes of a cluster start at once, none of them may wait for the others.
+ * Determines how the node enters the cluster, retrying until a member is reachable. It changes
+ * nothing, locally or in the cluster. A node that was added earlier starts without contacting a
+ * member, because nodes that all restart together must not wait for each other.
  *
- * @throws {ConfigError} if it is another cluster, or nothing says where the node listens.
- * @throws {IdentityError} if the cluster has a member of that id whose data is not what is here.
+ * @throws {ConfigError} if the cluster has a different name, or the node's endpoints are unknown.
+ * @throws {IdentityError} if the cluster has a member with this ID but with different data.
  */
 async function resolveJoinOptions(context: JoinContext): Promise<JoinOptions> {
   const { config, id, endpoints } = context;
@@ -89,25 +89,30 @@ async function resolveJoinOptions(context: JoinContext): Promise<JoinOptions> {
     hasLocalData ? INITIAL_MEMBER_WAIT_MS : Number.POSITIVE_INFINITY,
   );
   if (found === null) return { ...INITIAL_MEMBER, listens };
-  const { cluster, clusterVersion = OLDEST_VERSION, history = null, members } = found;
+  const { cluster, clusterVersion = OLDEST_VERSION, history: clusterId = null, members } = found;
   if (cluster !== config.cluster) {
     throw new ConfigError([
-      `--join: the cluster at ${endpoints.join(', ')} is called ${JSON.stringify(cluster)}, and this node is configured for ${JSON.stringify(config.cluster)}: give it --cluster ${cluster}, or join another`,
+      `--join: the cluster at ${endpoints.join(', ')} is named ${JSON.stringify(cluster)}, but ` +
+        `this node is configured for ${JSON.stringify(config.cluster)}; ` +
+        `pass --cluster ${cluster}, or join a different cluster`,
     ]);
   }
   if (clusterVersion > config.clusterVersion) {
     throw new IdentityError(describeUnsupportedVersion(clusterVersion, config.clusterVersion));
   }
-  if (stored && stored.history !== null && history !== null && stored.history !== history) {
+  if (stored && stored.history !== null && clusterId !== null && stored.history !== clusterId) {
     throw new IdentityError(
-      `${path} holds data of another history of the cluster ${JSON.stringify(cluster)}, from before it was founded anew, restored or recovered: move the directory away, and start this again`,
+      `cluster ID mismatch: the data in ${path} predates a re-creation, restore or recovery of ` +
+        `the cluster ${JSON.stringify(cluster)}; move the directory aside and restart this node`,
     );
   }
   const member = members.find((node) => node.id === id);
   const pinned = member?.incarnation ?? null;
   if (pinned !== null && pinned !== stored?.incarnation) {
     throw new IdentityError(
-      `node ${id} is a member of the cluster already, and its data is not in ${path}: if it runs elsewhere, give this one another id or stop it there; if that data is lost, remove ${id} first (raftmq remove ${id}), and start this again`,
+      `node ${id} is already a member of the cluster, but its data is not in ${path}. If it runs ` +
+        'elsewhere, stop it there or give this node a different ID. If its data is lost, remove ' +
+        `the member (raftmq remove ${id}) and restart this node`,
     );
   }
   const ownEndpoints = listens ?? member ?? stored?.listens;
@@ -118,12 +123,12 @@ async function resolveJoinOptions(context: JoinContext): Promise<JoinOptions> {
   return { listens: { peer, client, events }, isJoining: true, isKnown, wasRemoved };
 }
 
-/** What the cluster says of itself; null if nobody could be reached in that time. */
+/** Returns the cluster's status and members, or null if no member is reachable in time. */
 async function queryCluster({ client, endpoints, logger }: JoinContext, timeoutMs: number) {
   const deadline = performance.now() + timeoutMs;
   const retryLogger = rateLimited(logger, { intervalMs: LOG_INTERVAL_MS, by: [] });
   for (;;) {
-    let reason = 'it has no members';
+    let reason = 'the contacted node reports no members';
     try {
       const status = await client.status(REQUEST_OPTIONS);
       const { members } = await client.members(REQUEST_OPTIONS);
@@ -137,31 +142,30 @@ async function queryCluster({ client, endpoints, logger }: JoinContext, timeoutM
   }
 }
 
-/** Why the cluster did not do what it was asked. @throws anything else. */
+/** Returns `error` if it is a failed request, and rethrows anything else. */
 function expectRequestError(error: unknown): RaftmqError {
   if (error instanceof RaftmqError && error.code !== 'CLOSED') return error;
   throw error;
 }
 
 /**
- * Asks the cluster to add the node that runs, until it has or the node ends, and tells how the node
- * gets on until it votes.
+ * Asks the cluster to add a running node, and logs the progress until it is a voter or has stopped.
  *
- * @throws {IdentityError} if the cluster will never add it as it is.
+ * @throws {IdentityError} if the cluster rejects the node permanently.
  */
 export async function becomeMember(context: JoinContext, node: RunningNode): Promise<void> {
   const { id, client, logger } = context;
   const rejectionLogger = rateLimited(logger, { intervalMs: LOG_INTERVAL_MS, by: ['reason'] });
   const progressLogger = rateLimited(logger, { intervalMs: LOG_INTERVAL_MS, by: [] });
   const isLocalVoter = (): boolean => {
-    const view = node.view();
-    return view !== null && isVoter(view.configuration, id);
+    const status = node.status();
+    return status !== null && isVoter(status.configuration, id);
   };
   let hasStopped = false;
   const onStopped = (): void => {
     hasStopped = true;
   };
-  node.ended.then(onStopped, onStopped);
+  node.closed.then(onStopped, onStopped);
   const wasVoter = isLocalVoter();
   let isKnown = !node.isJoining;
   let wasAdded = false;
@@ -170,16 +174,17 @@ export async function becomeMember(context: JoinContext, node: RunningNode): Pro
     try {
       if (!isKnown) await addToCluster(context, node);
       isKnown = true;
-      const view = node.view();
-      const isLearner = view?.configuration.learners.includes(id) ?? false;
+      const status = node.status();
+      const isLearner = status?.configuration.learners.includes(id) ?? false;
       if (isLearner && !wasAdded) logger.info('join.added');
       wasAdded ||= isLearner;
       const { commit } = await client.status(REQUEST_OPTIONS);
-      if (view && view.last < commit)
-        progressLogger.info('join.behind', { last: view.last, commit });
+      if (status && status.last < commit)
+        progressLogger.info('join.behind', { last: status.last, commit });
     } catch (error) {
       const { code, reply } = expectRequestError(error);
-      if (code === 'BAD_REQUEST') throw new IdentityError(`cannot be added: ${reply.message}`);
+      if (code === 'BAD_REQUEST')
+        throw new IdentityError(`cannot join the cluster: ${reply.message}`);
       if (!isKnown) rejectionLogger.warn('join.refused', { reason: reply.message });
     }
     await pause(RETRY_DELAY_MS);
@@ -188,24 +193,26 @@ export async function becomeMember(context: JoinContext, node: RunningNode): Pro
 }
 
 /**
- * Has the cluster add the node. If it has it already, but not where it is, that is corrected: nobody reaches it
- * there, and it knows nobody whom it could tell.
+ * Adds the node to the cluster. If it is already a member under a wrong address, this corrects the
+ * address. The handshake cannot do that, since no peer can reach the node and it knows no peers.
  */
 async function addToCluster(
   { client, config, id, logger }: JoinContext,
-  { listens, incarnation }: RunningNode,
+  { endpoints, incarnation }: RunningNode,
 ) {
   const { members } = await client.members(REQUEST_OPTIONS);
   const member = members.find((node) => node.id === id);
-  const self = { id, ...listens, incarnation };
+  const self = { id, ...endpoints, incarnation };
   if (member === undefined) {
     const { clusterVersion = OLDEST_VERSION } = await client.status(REQUEST_OPTIONS);
-    // programs of the first version take no field more
+    // Nodes of the first version reject unknown fields.
     const acceptsVersion = clusterVersion > OLDEST_VERSION;
     await client.addMember(acceptsVersion ? { ...self, version: config.clusterVersion } : self);
-  } else if (!isSameEndpoints(member, listens)) {
+  } else if (!isSameEndpoints(member, endpoints)) {
     await client.updateMember(self);
-    const [was, is] = [member, listens].map((node) => `${node.peer} ${node.client} ${node.events}`);
+    const [was, is] = [member, endpoints].map(
+      (node) => `${node.peer} ${node.client} ${node.events}`,
+    );
     logger.warn('join.moved', { was, is });
   }
 }

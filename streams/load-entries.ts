@@ -5,11 +5,12 @@ import type { Term } from '../lib/raft/types.ts';
 import type { LogStore } from '../lib/storage/log-store.ts';
 
 /**
- * Reads old entries back from disk for followers that are far behind, one read at a time. Nobody waits
- * for what a leader wanted that leads no more, and its entries may have been replaced by fewer.
+ * Reads entries from disk for followers that are too far behind for the entry cache, one read at a
+ * time. Reads requested in an earlier term of leadership are skipped: they are no longer needed,
+ * and the log may have been truncated since.
  */
 export function loadEntries(log: Pick<LogStore, 'read'>, output$: Observable<Output>) {
-  /** The term in which this node leads, or null. */
+  /** The term in which this node is the leader, or null. */
   let leaderTerm: Term | null = null;
   return output$.pipe(
     tap(({ status }) => {

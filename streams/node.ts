@@ -11,7 +11,6 @@ import {
   share,
   tap,
 } from 'rxjs';
-import { PROGRESS_TOPIC_PREFIX } from '../lib/protocol/events.ts';
 import type { Input, Turn } from '../lib/raft/input.ts';
 import type { Output } from '../lib/raft/output.ts';
 import type { RaftState } from '../lib/raft/state/state.ts';
@@ -25,82 +24,65 @@ import { TurnFilter } from '../lib/server/turn-filter.ts';
 import { countMetrics } from './count-metrics.ts';
 import { publishEvents } from './events.ts';
 import { runHandshake } from './handshake.ts';
-import {
-  primaryLinks,
-  raftMessages,
-  receiveHeartbeats,
-  receivePeerMessages,
-  reportUnreachable,
-} from './inbound.ts';
+import { raftMessages, receiveFromPeers, reportUnreachable } from './inbound.ts';
 import { loadEntries } from './load-entries.ts';
 import { logStateChanges } from './logging.ts';
 import { batchInputs } from './operators/batch-inputs.ts';
 import { effect, untilComplete } from './operators/effect.ts';
-import { fromShutdown } from './operators/from-shutdown.ts';
-import { fromSocket } from './operators/from-socket.ts';
 import { type FoldState, withRecorder } from './operators/record.ts';
 import { sendMessages } from './outbound.ts';
-import { acknowledgeWrites, groupCommit } from './persist.ts';
+import { acknowledgeWrites, groupCommit, needsSync } from './persist.ts';
 import { type ClientService, createLocalService } from './service.ts';
 import { warnAboutSlowLinks } from './slow-links.ts';
 import { createSnapshotStage } from './snapshots.ts';
 import { wakeUps } from './timers.ts';
 
-/** Inputs in one turn at most; the sockets pause before there are more. */
+/** The maximum number of inputs in one turn. The sockets yield before they produce this many. */
 const TURN_INPUTS_MAX = 4096;
+const FIRST_TICK: Input = { kind: 'Tick' };
 
 /**
- * One Raft node. Subscribing runs it, unsubscribing stops it, an error is its death; it completes
- * when it was asked to leave and has said all it owes.
+ * A Raft node as a stream. Subscribing starts the node and unsubscribing stops it. The stream
+ * completes after a graceful shutdown, and any error is fatal.
  *
- *     mail$ ─┐                                ┌──────────────────────► free mail, beats ─► peers
- *     beat$ ─┼─► takeTurns ─► step ─► decided$┼─► groupCommit ─► durable$ ─► sworn mail ─► peers
- *     echo$ ─┘                                │                     └────► Stored ─────► echo$
- *       ▲                                     ├─► applyReleased ─► applied$ ─► answers ─► clients
- *       │                                     │                        └────► events ──► watchers
- *       └─ Stored · Loaded · Tick · Proposed · Asked · TransferAsked · Reconfigured · Elapsed
- *          Unreachable · Snapshotted · Fetched · Delivered      (lib/raft/input.ts tells each)
+ *     peerMessage$ ─┐
+ *     heartbeat$ ───┼─► batchInputs ─► step ─► output$                               1. decided
+ *     feedback$ ────┘                            │
+ *         ▲       ┌──────────────────────────────┘
+ *         │       ├─► messages, heartbeats ──────────────────────────► peers
+ *         │       ├─► groupCommit ────► durable$ ─► votes, acks ─────► peers         2. durable
+ *         │       └─► applyCommitted ─► applied$ ─► replies, events ─► clients       3. applied
+ *         │
+ *         └── client requests, timeouts, disk and snapshot results (see lib/raft/input.ts)
  *
- * Three ranks of the same story: what the node has decided, what it can no longer forget, what its
- * database has. Promises are cut from the second only, and the compiler minds it: sworn mail needs
- * a Durable, which only `groupCommit` makes.
+ * `step` is the Raft core, and it performs no I/O. It handles one batch of inputs (a turn) and
+ * returns an output that describes what to send, persist and apply. Votes and acknowledgements must
+ * wait until that output is durable. The types enforce this: sending them requires a
+ * `Durable<Output>`, which only `groupCommit` can create.
  *
- * The loop is closed in one line, and always through the mailbox of `takeTurns`. The order of the
- * merged effects is deliberate: mail leaves first, then the disk starts, then the database.
+ * @param service applies entries and serves clients, in this thread or in a worker.
  */
-export function raftNode(initialState: RaftState, context: NodeContext): Observable<Output> {
-  const quorumId = context.stateMachine.keys && context.identity.incarnation;
-  return raftLoop(initialState, context, createLocalService({ ...context, quorumId }));
-}
-
-/** The same with another `service`: whatever applies what is released, and serves clients. */
 export function raftLoop(
   initialState: RaftState,
   context: RaftContext,
   service: ClientService,
 ): Observable<Output> {
-  const { clock, log, network } = context;
-  const feedback$ = new Subject<Input>();
-  // The fold takes ownership of `boot`. All other stages get the state from its output.
+  const { clock, log, recorder } = context;
+  // The fold takes ownership of `initialState`. All other stages get the state from its output.
   const { status: initialStatus } = initialState;
   const addressBook = new AddressBook(context, initialStatus);
-  const peerMessage$ = receivePeerMessages(context, addressBook).pipe(share());
-  const anyLink$ = fromSocket(network.links, clock).pipe(share());
-  const link$ = primaryLinks(anyLink$);
-
   const turnFilter = new TurnFilter(clock);
-  const heartbeat$ = receiveHeartbeats(context, addressBook).pipe(
-    // Progress notifications are published during turns, so no heartbeat is skipped while watched.
-    filter(
-      (heartbeat) =>
-        turnFilter.acceptHeartbeat(heartbeat) ||
-        network.listSubscriptions(PROGRESS_TOPIC_PREFIX).length > 0,
-    ),
-  );
+  const publisher = new EventPublisher(context);
+  const pauses = new PauseDetector();
+  const snapshots = createSnapshotStage(context, initialStatus);
+
+  const feedback$ = new Subject<Input>();
+  const inbound = receiveFromPeers(context, addressBook, turnFilter);
+  const { peerMessage$, heartbeat$, link$, anyLink$ } = inbound;
 
   const output$ = merge(of(FIRST_TICK), raftMessages(peerMessage$), heartbeat$, feedback$).pipe(
     batchInputs(clock, TURN_INPUTS_MAX, turnFilter.isUrgent),
-    scan<Turn, Output, FoldState>(withRecorder(step, context.recorder), { state: initialState }),
+    scan<Turn, Output, FoldState>(withRecorder(step, recorder), { state: initialState }),
     // These two run before the effects, which feed inputs back and may send to a new member.
     tap((output) => {
       turnFilter.onOutput(output);
@@ -109,16 +91,12 @@ export function raftLoop(
     share(),
   );
   const durable$ = output$.pipe(filter(needsSync), groupCommit(log, context), share());
-  // most turns of a node that nobody asks anything are for the mail and the clock alone
+  // An idle node's turns hold only heartbeats and timeouts, which most stages can skip.
   const activeOutput$ = output$.pipe(filter(createActivityFilter()), share());
-  const snapshots = context.snapshots
-    ? createSnapshotStage(context, context.snapshots, initialStatus)
-    : null;
   const { applied$, serviceInput$ } = service(peerMessage$, link$, activeOutput$, snapshots);
-  const snapshotEvent$ = snapshots ? snapshots.run(activeOutput$, applied$).pipe(share()) : NEVER;
-  const publisher = new EventPublisher(context);
-  const pauses = new PauseDetector();
+  const snapshotEvent$ = snapshots?.run(activeOutput$, applied$).pipe(share()) ?? NEVER;
 
+  // The order matters: messages leave first, then the disk write starts, then entries are applied.
   const effects$ = merge(
     sendMessages(context, publisher, output$, durable$),
     acknowledgeWrites(durable$),
@@ -129,25 +107,18 @@ export function raftLoop(
     snapshotEvent$.pipe(mergeMap(({ inputs }) => inputs)),
     reportUnreachable(link$),
     runHandshake(context, addressBook, peerMessage$, anyLink$, activeOutput$),
-    publishEvents(
-      publisher,
-      output$,
-      applied$,
-      link$,
-      snapshotEvent$,
-      fromShutdown(context.shutdown),
-    ),
+    publishEvents(publisher, output$, applied$, link$, snapshotEvent$, context.shutdown),
     countMetrics(context, activeOutput$, link$, snapshotEvent$),
     logStateChanges(context, activeOutput$, link$, snapshotEvent$, pauses),
     warnAboutSlowLinks(context, output$, peerMessage$),
   );
+  // This closes the loop. `batchInputs` defers each input to a later turn, so nothing is reentrant.
   const loop$ = effects$.pipe(effect((input) => feedback$.next(input)));
   return merge(loop$, output$).pipe(untilComplete(serviceInput$));
 }
 
-const FIRST_TICK: Input = { kind: 'Tick' };
-
-/** What must be durable, or rests on something that must be. The rest need not wait for the disk. */
-function needsSync({ write, messagesAfterSync }: Output): boolean {
-  return write !== null || messagesAfterSync.length > 0;
+/** A Raft node that applies entries and serves clients in the same thread. */
+export function raftNode(initialState: RaftState, context: NodeContext): Observable<Output> {
+  const quorumId = context.stateMachine.keys && context.identity.incarnation;
+  return raftLoop(initialState, context, createLocalService({ ...context, quorumId }));
 }

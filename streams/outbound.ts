@@ -12,9 +12,9 @@ import { effect, stage } from './operators/effect.ts';
 import type { Durable } from './persist.ts';
 
 /**
- * Sends the core's mail and beats: free mail as soon as it is decided, sworn mail once the disk has
- * what it rests on. The compiler keeps the second from leaving early: only `groupCommit` makes a
- * Durable. Mail that is not taken comes back as `Unreachable`, so that the core does not count on it.
+ * Sends the core's messages. `messages` and heartbeats leave immediately, and `messagesAfterSync`
+ * leave once their output is durable. If a message cannot be queued, this stage emits `Unreachable`
+ * so that the core does not assume that it was delivered.
  */
 export function sendMessages(
   context: RaftContext,
@@ -24,9 +24,9 @@ export function sendMessages(
 ): Observable<Input> {
   const { identity, network } = context;
   return stage((out) => {
-    const send = (envelopes: readonly Envelope[], view: RaftStatus): void => {
+    const send = (envelopes: readonly Envelope[], status: RaftStatus): void => {
       if (envelopes.length === 0) return;
-      const version = committedVersion(view);
+      const version = committedVersion(status);
       const unreachable = new Set<NodeId>();
       for (const envelope of envelopes) {
         const isQueued = network.toPeer(

@@ -8,22 +8,24 @@ import { batchMap } from './operators/batch-map.ts';
 
 declare const durable: unique symbol;
 
-/** Proof that `T`, and everything decided before it, would survive a crash. Minted only here. */
+/** Marks that `T`, and every output before it, survives a crash. Only `groupCommit` creates it. */
 export type Durable<T> = T & { readonly [durable]: true };
 
-/** Bounded by what peers and clients may have in flight; far below this in any real trouble. */
+/**
+ * A safety limit on waiting outputs. The in-flight limits of peers and clients keep far below it.
+ */
 const PENDING_MAX = 65_536;
 /**
- * Written and synced at a time: more gains nothing, holds up the loop, and would need larger segments of
- * the log than those that are made in advance.
+ * The maximum size of one write and fsync. A larger one would be no more efficient, would block the
+ * event loop, and would not fit in a preallocated log segment.
  */
 const BATCH_BYTES_MAX = 4 << 20;
 
 /**
- * Turns decisions into durable decisions, in order: one sync covers all that waited for the last.
+ * Persists outputs in order. One fsync covers all the outputs that arrived during the previous one.
  *
- * @throws {StorageError} through the stream, once and for all: a node that could not sync must
- *   not guess what the disk holds. It stops, and recovers by reading its log back.
+ * @throws {StorageError} as a stream error, without retrying. After a failed fsync the contents of
+ * the disk are unknown, so the node stops and recovers from its log when it restarts.
  */
 export function groupCommit(
   log: LogStore,
@@ -50,11 +52,16 @@ function writeBytes({ write }: Output): number {
   return write === null ? 0 : recordBytes(write.entries);
 }
 
-/** The receipts of what has become durable: the core counts its own disk by them. */
+/** Emits `LogPersisted` for each durable write, from which the core tracks its own disk. */
 export function acknowledgeWrites(
   durable$: Observable<readonly Durable<Output>[]>,
 ): Observable<Input> {
   return durable$.pipe(
     mergeMap((outputs) => outputs.flatMap(({ write }) => (write ? [write.onPersisted] : []))),
   );
+}
+
+/** Returns true if an output has a write, or has messages that must wait for earlier writes. */
+export function needsSync({ write, messagesAfterSync }: Output): boolean {
+  return write !== null || messagesAfterSync.length > 0;
 }

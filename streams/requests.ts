@@ -12,16 +12,16 @@ import { effect, stage } from './operators/effect.ts';
 import { fromShutdown } from './operators/from-shutdown.ts';
 import { fromSocket, totalBytes } from './operators/from-socket.ts';
 
-/** How exactly deadlines of requests are kept, in ms. */
+/** The interval at which request deadlines are checked. */
 const CLOCK_TICK_MS = 50;
-/** How long a node that leaves waits for what is under way, in ms. */
+/** During a shutdown, the node waits this long for pending requests to finish. */
 const DRAIN_TIMEOUT_MS = 2000;
-/** How long it goes on refusing what clients had sent before they knew, in ms. */
+/** After that, it keeps rejecting late requests for up to this long, so that they get a reply. */
 const LINGER_MS = 250;
 
 /**
- * Serves clients: requests in, inputs for the core out, replies sent as a side effect. Completes
- * when the node was asked to leave and nobody waits for an answer any more.
+ * Serves client requests. Emits inputs for the Raft core, and sends replies as a side effect.
+ * Completes when a shutdown has been requested and no request is pending.
  */
 export function serveRequests(
   context: ServiceContext,
@@ -44,7 +44,7 @@ export function serveRequests(
     let drainedAt = Number.POSITIVE_INFINITY;
     let isQuiet = true;
 
-    /** The clock ticks while somebody waits: a node that nobody asks sleeps as long as Raft lets it. */
+    /** Ticks only while there is work to time, so that an idle node wakes up for Raft alone. */
     const scheduleTick = (): void => {
       const isShuttingDown = shutdownAt < Number.POSITIVE_INFINITY;
       if (timer.isPending || (handler.isIdle && !handler.hasBacklog && !isShuttingDown)) return;

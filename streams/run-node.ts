@@ -6,7 +6,7 @@ import type { FlightRecorder } from '../lib/diagnostics/recorder/recorder.ts';
 import { enabledVersion } from '../lib/raft/membership/cluster-version.ts';
 import type { Output } from '../lib/raft/output.ts';
 import type { RaftStatus } from '../lib/raft/state/status.ts';
-import type { NodeId } from '../lib/raft/types.ts';
+import type { Member, NodeId } from '../lib/raft/types.ts';
 import {
   createInitialState,
   createSnapshotOptions,
@@ -42,130 +42,102 @@ import { CleanupStack } from '../lib/util/cleanup-stack.ts';
 import { ConfigError } from '../lib/util/errors.ts';
 import type { Logger } from '../lib/util/logger.ts';
 import { version } from '../lib/util/version.ts';
-import { createRuntime } from './runtimes.ts';
+import { createRuntime, type Runtime } from './runtimes.ts';
 
 export type { OpenStateMachine } from '../lib/server/open-state-machine.ts';
 
-/** A node that runs in this process. */
+/** A node that is running in this process. */
 export type RunningNode = {
   /**
-   * Resolves after `stop`, or when the cluster has removed the node; rejects with what ended it if
-   * it died.
+   * Resolves once the node has shut down, after `stop` or after its removal from the cluster.
+   * Rejects with the cause if the node fails.
    */
-  readonly ended: Promise<void>;
-  /** It waits for a cluster to add it. */
+  readonly closed: Promise<void>;
+  /** True if the node was started in order to join a cluster that had not yet added it. */
   readonly isJoining: boolean;
-  /** Where it listens. */
-  readonly listens: Endpoints;
-  /** Of its data directory. */
+  /** The endpoints on which the node listens. */
+  readonly endpoints: Endpoints;
+  /** The number that identifies the node's data directory. */
   readonly incarnation: number;
-  /** What it last decided, as far as that may be seen; null until its first turn. */
-  view(): RaftStatus | null;
-  /** Takes nothing new, answers or refuses what is pending, flushes and closes. */
+  /** Returns the node's latest Raft status, or null before its first turn. */
+  status(): RaftStatus | null;
+  /** Shuts down gracefully: rejects new requests, drains pending ones, and closes all resources. */
   stop(): Promise<void>;
+
+  /** @deprecated Use `closed`. */
+  readonly ended: Promise<void>;
+  /** @deprecated Use `endpoints`. */
+  readonly listens: Endpoints;
+  /** @deprecated Use `status`. */
+  view(): RaftStatus | null;
 };
 
 /**
- * Runs one node of a cluster: takes its data directory, recovers log and database, opens the
- * sockets, and runs the loop until it is stopped or dies.
+ * Starts one node of a cluster. Locks its data directory, recovers the log and the state machine,
+ * opens the sockets, and runs until the node is stopped or fails.
  *
- * @param openMachine the key-value database if left out. A function, or the module (its URL) that
- *   exports it as `openMachine`: with the runtime `threaded` it must be a module.
- * @param place where it listens, and whether it is added to a cluster that is there; if left out
- *   the configuration says the first, and the node is one of those that its cluster begins with.
- * @throws {ConfigError} if nothing says where the node listens, or the runtime cannot take the state
- *   machine.
- * @throws {StorageError} if the directory is not ours, or what it holds must not be guessed about.
+ * @param openStateMachine a custom state machine, as a function or as the URL of a module that
+ * exports it as `openStateMachine`. The `threaded` runtime requires a URL. If omitted, the node
+ * runs the built-in key-value database.
+ * @param joinOptions the node's endpoints, and whether it joins an existing cluster. If omitted,
+ * the node is an initial member and takes its endpoints from `config`.
+ * @throws {ConfigError} if the node's endpoints are unknown, or the runtime cannot use the state
+ * machine.
+ * @throws {StorageError} if the data directory belongs to another node or cannot be recovered
+ * safely.
  * @throws {TransportError} if a socket cannot be bound.
  */
 export async function runNode(
   config: Config,
   id: NodeId,
   logger: Logger,
-  openMachine: OpenStateMachine | URL | null = null,
+  openStateMachine: OpenStateMachine | URL | null = null,
   joinOptions: Partial<JoinOptions> = {},
 ): Promise<RunningNode> {
-  if (config.runtime === 'threaded' && typeof openMachine === 'function') {
+  if (config.runtime === 'threaded' && typeof openStateMachine === 'function') {
     throw new ConfigError([
-      'runtime: threaded cannot take a state machine that is a function of this thread: give the URL of a module that exports it as openMachine, or choose async',
+      'runtime: the threaded runtime cannot pass a function to its worker thread; pass the URL ' +
+        'of a module that exports openStateMachine, or use the async runtime',
     ]);
   }
   const cleanup = new CleanupStack();
+  const options = {
+    config,
+    id,
+    logger,
+    customStateMachine: openStateMachine,
+    joinOptions: { ...INITIAL_MEMBER, ...joinOptions },
+  };
   try {
-    return await start(
-      config,
-      id,
-      logger,
-      openMachine,
-      { ...INITIAL_MEMBER, ...joinOptions },
-      cleanup,
-    );
+    return await start(options, cleanup);
   } catch (reason) {
-    // What was opened before the failure must not outlive it: a supervisor will try again.
+    // Release everything that was opened, so that a supervisor can try again.
     return await cleanup.closeAfter(reason);
   }
 }
 
-async function start(
-  config: Config,
-  id: NodeId,
-  baseLogger: Logger,
-  openMachine: OpenStateMachine | URL | null,
-  joinOptions: JoinOptions,
-  cleanup: CleanupStack,
-): Promise<RunningNode> {
+type NodeOptions = Pick<NodeSetup, 'config' | 'logger' | 'customStateMachine'> & {
+  readonly id: NodeId;
+  readonly joinOptions: JoinOptions;
+};
+
+async function start(options: NodeOptions, cleanup: CleanupStack): Promise<RunningNode> {
+  const { config, id, joinOptions } = options;
   const recentEvents = new RecentEvents();
-  const { cluster, nodes, clusterVersion: maxVersion } = config;
-  const configuredNode = nodes.find((node) => node.id === id);
-  const adminServer =
-    configuredNode?.http === undefined ? null : new AdminServer(configuredNode.http, recentEvents);
-  const logger = recentEvents.wrapLogger(baseLogger);
-  const keyringWatcher = KeyringWatcher.read(config, logger);
-  const path = join(config.data, `${id}`);
-  if (!configuredNode && !joinOptions.listens && !hasIdentity(path))
-    throw unknownNodeError(config, id);
-  const joinEndpoints = joinOptions.isJoining ? joinOptions.listens : null;
-  const expectedIdentity = {
-    cluster,
-    node: id,
-    members: toInitialMembers(nodes),
-    joinEndpoints,
-    version: maxVersion,
-  };
-  const directory = cleanup.add(await openDataDirectory(path, expectedIdentity));
+  const http = config.nodes.find((node) => node.id === id)?.http;
+  const adminServer = http === undefined ? null : new AdminServer(http, recentEvents);
+  const logger = recentEvents.wrapLogger(options.logger);
+  const setup = await openSetup({ ...options, logger }, cleanup);
+  const { directory, identity, keyringWatcher } = setup;
+  // The admin server opens before recovery, so that health checks get a reply in the meantime.
   await adminServer?.open(directory, logger, cleanup);
-  const { incarnation, history: clusterId, origin } = directory;
-  const self = { cluster, node: id, incarnation, clusterId, origin };
-  const identity = { ...self, version: maxVersion, processId: createProcessId() };
-  const setup = {
-    config,
-    identity,
-    logger,
-    directory,
-    customStateMachine: openMachine,
-    keyringWatcher,
-  };
+
   const runtime = createRuntime(setup);
-  const recovered = await recoverFiles(setup, runtime.openMachine);
-  cleanup.add(recovered.log.store);
-  cleanup.add(recovered.stateMachine);
-  const initialMembers = await resolveInitialMembers(
-    joinOptions,
-    directory,
-    recovered.log.last.index,
-  );
-  const initialState = createInitialState(
-    { id, initialMembers, isNew: directory.isNew, ...createStartOptions(config) },
-    recovered,
-  );
-  checkVersionSupported(directory.path, enabledVersion(initialState.configuration), maxVersion);
+  const { recovered, initialState } = await recover(setup, runtime, joinOptions, cleanup);
   const { members } = initialState.configuration;
-  const listens =
-    joinOptions.listens ?? configuredNode ?? findMember(members, id) ?? directory.listens;
-  if (!listens) throw unknownNodeError(config, id);
-  logMemberDifference(nodes, members, logger);
-  const { peer, client, events } = listens;
-  const endpoints = { peer, client, events };
+  const endpoints = resolveEndpoints(options, members, directory);
+  logMemberDifference(config.nodes, members, logger);
+
   const recorder = await startRecorder(setup, cleanup);
   const shutdown = new ShutdownSignal();
   const common = {
@@ -175,10 +147,10 @@ async function start(
     logger,
     recorder,
     reporter: new Reporter(recentEvents),
-    page: createDashboardAuth(configuredNode?.http, endpoints, keyringWatcher),
+    page: createDashboardAuth(http, endpoints, keyringWatcher),
     identity,
     endpoints,
-    configuredNodes: nodes,
+    configuredNodes: config.nodes,
     limits: computeLimits(config),
     accessMetrics: keyringWatcher?.access.counts,
     ...adminServer?.metrics,
@@ -190,26 +162,92 @@ async function start(
   };
   if (keyringWatcher) cleanup.add(keyringWatcher);
   const { context, run } = await runtime.open(common, cleanup);
-  const { last, term } = initialState.status;
-  const { path: data, isNew } = directory;
-  logger.info('node.start', { version: context.version, ...endpoints, term, last, data, isNew });
-  const misplacedPath = isNew ? findMisplacedData(data, { cluster, node: id }) : null;
-  if (misplacedPath !== null) logger.warn('data.beside', { path: misplacedPath });
-  adminServer?.attach(
-    context,
-    cleanup.add(createLazyDashboard(context, config, keyringWatcher)).routes,
-  );
+  logStart(setup, context, initialState.status);
+  if (adminServer) {
+    const dashboard = cleanup.add(createLazyDashboard(context, config, keyringWatcher));
+    adminServer.attach(context, dashboard.routes);
+  }
   return supervise(run(initialState), context, shutdown, cleanup);
 }
 
-/** The moment of the start, and a little chance: two starts may fall into one millisecond. */
+/** Loads the keyring, and opens the data directory, which determines the node's identity. */
+async function openSetup(options: NodeOptions, cleanup: CleanupStack): Promise<NodeSetup> {
+  const { config, id, logger, customStateMachine, joinOptions } = options;
+  const { cluster, nodes, clusterVersion: maxVersion } = config;
+  const keyringWatcher = KeyringWatcher.read(config, logger);
+  const path = join(config.data, `${id}`);
+  const isConfigured = nodes.some((node) => node.id === id);
+  if (!isConfigured && !joinOptions.listens && !hasIdentity(path)) {
+    throw unknownNodeError(config, id);
+  }
+  const expectedIdentity = {
+    cluster,
+    node: id,
+    members: toInitialMembers(nodes),
+    joinEndpoints: joinOptions.isJoining ? joinOptions.listens : null,
+    version: maxVersion,
+  };
+  const directory = cleanup.add(await openDataDirectory(path, expectedIdentity));
+  const { incarnation, history: clusterId, origin } = directory;
+  const self = { cluster, node: id, incarnation, clusterId, origin };
+  const identity = { ...self, version: maxVersion, processId: createProcessId() };
+  return { config, identity, logger, directory, customStateMachine, keyringWatcher };
+}
+
+/** Recovers the log, snapshots and state machine, and creates the Raft state from them. */
+async function recover(
+  setup: NodeSetup,
+  runtime: Runtime,
+  joinOptions: JoinOptions,
+  cleanup: CleanupStack,
+) {
+  const { config, directory, identity } = setup;
+  const recovered = await recoverFiles(setup, runtime.openStateMachine);
+  cleanup.add(recovered.log.store);
+  cleanup.add(recovered.stateMachine);
+  const lastIndex = recovered.log.last.index;
+  const initialMembers = await resolveInitialMembers(joinOptions, directory, lastIndex);
+  const initialState = createInitialState(
+    { id: identity.node, initialMembers, isNew: directory.isNew, ...createStartOptions(config) },
+    recovered,
+  );
+  const clusterVersion = enabledVersion(initialState.configuration);
+  checkVersionSupported(directory.path, clusterVersion, config.clusterVersion);
+  return { recovered, initialState };
+}
+
+/** Takes the endpoints from the join options, the configuration, the log or the data directory. */
+function resolveEndpoints(
+  { config, id, joinOptions }: NodeOptions,
+  members: readonly Member[],
+  directory: NodeSetup['directory'],
+): Endpoints {
+  const configured = config.nodes.find((node) => node.id === id);
+  const source = joinOptions.listens ?? configured ?? findMember(members, id) ?? directory.listens;
+  if (!source) throw unknownNodeError(config, id);
+  const { peer, client, events } = source;
+  return { peer, client, events };
+}
+
+/** Logs the start, and warns if a new data directory seems to be the result of a wrong path. */
+function logStart(
+  { directory: { path: data, isNew }, identity: { cluster, node }, logger }: NodeSetup,
+  { version, endpoints }: RaftContext,
+  { term, last }: RaftStatus,
+): void {
+  logger.info('node.start', { version, ...endpoints, term, last, data, isNew });
+  const misplacedPath = isNew ? findMisplacedData(data, { cluster, node }) : null;
+  if (misplacedPath !== null) logger.warn('data.beside', { path: misplacedPath });
+}
+
+/** Combines the start time with a random number, as two starts can fall in the same millisecond. */
 function createProcessId(): number {
   return realClock.wall() * PROCESS_IDS_PER_MS + randomInt(PROCESS_IDS_PER_MS);
 }
 
 const PROCESS_IDS_PER_MS = 1024;
 
-/** The flight recorder, if the configuration wants one and its files can be made. */
+/** Opens the flight recorder. Returns null if it is disabled or its files cannot be created. */
 async function startRecorder(
   { config: { record }, directory: { flightPath: path }, identity: owner, logger }: NodeSetup,
   cleanup: CleanupStack,
@@ -223,30 +261,37 @@ async function startRecorder(
   return cleanup.add(recorder);
 }
 
-/** Runs the loop; whatever ends it, everything is closed before `ended` settles. */
+/** Runs the pipeline. However it ends, all resources are closed before `closed` settles. */
 function supervise(
   node$: Observable<Output>,
   context: RaftContext,
   shutdown: ShutdownSignal,
   cleanup: CleanupStack,
 ): RunningNode {
-  let view: RaftStatus | null = null;
+  let status: RaftStatus | null = null;
   const finished = node$.forEach((output) => {
-    view = output.status;
+    status = output.status;
   });
-  const ended = finished.then(
+  const closed = finished.then(
     () => cleanup.close(),
     (reason: unknown) => cleanup.closeAfter(reason),
   );
-  return {
-    ended,
+  return withDeprecatedMembers({
+    closed,
     isJoining: context.isJoining,
-    listens: context.endpoints,
+    endpoints: context.endpoints,
     incarnation: context.identity.incarnation,
-    view: () => view,
+    status: () => status,
     stop: () => {
       shutdown.request();
-      return ended;
+      return closed;
     },
-  };
+  });
+}
+
+/** Sets the deprecated members of a node from the members that replace them. */
+export function withDeprecatedMembers(
+  node: Omit<RunningNode, 'ended' | 'listens' | 'view'>,
+): RunningNode {
+  return { ...node, ended: node.closed, listens: node.endpoints, view: node.status };
 }

@@ -16,17 +16,26 @@ import { raftLoop, raftNode } from './node.ts';
 import type { ServiceProxy } from './worker/service-proxy.ts';
 import { openServiceThread } from './worker/service-thread.ts';
 
-/** Where state machine and clients are: all in this thread, or in another. */
+/**
+ * Determines where the client service runs: in the Raft thread (`async`) or in a worker
+ * (`threaded`).
+ */
 export type Runtime = {
-  /** @throws {StorageError}; {ConfigError} if a module has no state machine. */
-  readonly openMachine: (logLast: Index) => Promise<RecoverableStateMachine>;
-  /** Opens the sockets. @throws {TransportError} */
+  /**
+   * @throws {StorageError} if the state machine cannot be opened.
+   * @throws {ConfigError} if its module does not export one.
+   */
+  readonly openStateMachine: (logLast: Index) => Promise<RecoverableStateMachine>;
+  /**
+   * Opens the sockets.
+   * @throws {TransportError} if a socket cannot be bound.
+   */
   readonly open: (context: BaseContext, cleanup: CleanupStack) => Promise<PreparedNode>;
 };
 
 type BaseContext = Omit<RaftContext, 'network' | 'stateMachine'>;
 
-/** A world around a loop, and the loop in it. */
+/** A complete context, and a function that creates the pipeline for it. */
 type PreparedNode = {
   readonly context: RaftContext;
   run(initialState: RaftState): Observable<Output>;
@@ -42,7 +51,7 @@ function createAsyncRuntime(setup: NodeSetup): Runtime {
   const { config, logger, directory, customStateMachine: custom } = setup;
   let stateMachine: StateMachine;
   return {
-    openMachine: async (logLast) => {
+    openStateMachine: async (logLast) => {
       const imported = custom instanceof URL ? await importStateMachine(custom.href) : custom;
       const open = imported ?? createDatabaseOpener(config);
       stateMachine = await open(directory.dbPath, logLast, logger);
@@ -60,10 +69,10 @@ function createAsyncRuntime(setup: NodeSetup): Runtime {
 
 function createThreadedRuntime(setup: NodeSetup): Runtime {
   const { config, identity, logger, directory, customStateMachine: custom, keyringWatcher } = setup;
-  assert(typeof custom !== 'function', 'a function does not go to another thread');
+  assert(typeof custom !== 'function', 'a function cannot be passed to a worker thread');
   let proxy: ServiceProxy;
   return {
-    openMachine: async (logLast) => {
+    openStateMachine: async (logLast) => {
       const stateMachineUrl = custom?.href ?? null;
       const options = { config, identity, dbPath: directory.dbPath, logLast, stateMachineUrl };
       proxy = await openServiceThread(options, logger);
@@ -81,12 +90,13 @@ function createThreadedRuntime(setup: NodeSetup): Runtime {
         page: common.page,
       });
       const network = cleanup.add(await openRaftNetwork(createNetworkOptions(setup, common)));
-      // clients come to that thread, nodes and watchers to this one
+      // Both threads authenticate: clients connect to the worker, and peers and watchers connect
+      // here.
       const setKeyring: KeyringTarget['setKeyring'] = (keyring) => {
-        proxy.channel.send({ name: 'setKeys', payload: keyring });
+        proxy.channel.send({ name: 'setKeyring', payload: keyring });
         network.setKeyring(keyring);
       };
-      // each has links of its own to the same peers
+      // Each thread has its own connections to the peers.
       const setPeers: RaftNetwork['setPeers'] = (peers) => {
         proxy.channel.send({ name: 'setPeers', payload: peers });
         return network.setPeers(peers);

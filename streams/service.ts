@@ -12,8 +12,8 @@ import { serveRequests } from './requests.ts';
 import type { SnapshotStage } from './snapshots.ts';
 
 /**
- * Applies what the loop releases, and serves clients: in the thread of the loop (`serviceHere`), or
- * in one of its own (threads/). Both streams may have several subscribers.
+ * The half of a node that applies committed entries and serves clients. It runs either in the Raft
+ * thread (`createLocalService`) or in a worker thread (worker/). Both returned streams are shared.
  */
 export type ClientService = (
   peerMessage$: Observable<PeerMessage>,
@@ -22,14 +22,14 @@ export type ClientService = (
   snapshots: ServiceSnapshots | null,
 ) => {
   readonly applied$: Observable<readonly Applied[]>;
-  /** Inputs for the core. Completes when all has been said after the node was asked to leave. */
+  /** Inputs for the Raft core. Completes when a graceful shutdown has drained all requests. */
   readonly serviceInput$: Observable<Input>;
 };
 
-/** What a service needs of the node's snapshots. */
+/** The snapshot operations that the client service needs. */
 export type ServiceSnapshots = Pick<SnapshotStage, 'install' | 'take'>;
 
-/** The service of a node that is one thread. */
+/** Creates a client service that runs in the calling thread. */
 export function createLocalService(context: ServiceContext): ClientService {
   return (peerMessage$, link$, output$, snapshots) => {
     const applied$ = applyCommitted(context, output$, snapshots?.install).pipe(share());

@@ -12,7 +12,7 @@ import {
 import type { Snapshot } from '../lib/raft/log/snapshot.ts';
 import type { Output, SnapshotAction } from '../lib/raft/output.ts';
 import type { RaftStatus } from '../lib/raft/state/status.ts';
-import type { RaftContext, SnapshotOptions } from '../lib/server/context.ts';
+import type { RaftContext } from '../lib/server/context.ts';
 import type { SnapshotListener } from '../lib/server/snapshots/context.ts';
 import type { SnapshotEvent } from '../lib/server/snapshots/events.ts';
 import { SnapshotManager } from '../lib/server/snapshots/manager.ts';
@@ -35,17 +35,18 @@ export type SnapshotStage = {
   ) => Observable<SnapshotEvent>;
 };
 
+/** Returns null if the state machine does not support snapshots. */
 export function createSnapshotStage(
   context: RaftContext,
-  options: SnapshotOptions,
   initialStatus: RaftStatus,
-): SnapshotStage {
+): SnapshotStage | null {
+  if (!context.snapshots) return null;
   const event$ = new Subject<SnapshotEvent>();
   const listener: SnapshotListener = {
     onEvent: (event) => event$.next(event),
     onError: (error) => event$.error(error),
   };
-  const snapshotContext = { ...context, ...options, ...listener };
+  const snapshotContext = { ...context, ...context.snapshots, ...listener };
   const manager = new SnapshotManager(snapshotContext, initialStatus);
   const { snapshotter, receiver } = manager;
 

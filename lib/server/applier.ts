@@ -9,15 +9,16 @@ import type { ServiceContext } from './context.ts';
 import type { OutputSummary } from './output-summary.ts';
 
 /**
- * Entries applied at a time: a few milliseconds, so that the loop stays responsive. What came together is answered
- * together, and asked and synced together the next time, so a smaller number would cut batches for good.
+ * The maximum number of entries in one batch. A full batch takes a few milliseconds, so the event
+ * loop stays responsive. A lower limit would reduce throughput: clients that get their replies
+ * together send their next requests together, so a batch that is split once stays split.
  */
 const BATCH_ENTRIES_MAX = 1024;
-/** Bytes in one: until it is over, all that it changes is in memory several times. */
+/** The maximum size of one batch. Its changes are held in memory several times until it ends. */
 const BATCH_BYTES_MAX = 1 << 20;
-/** Read back from disk at once when a node that has restarted catches up. */
+/** The size of one read from the log while a restarted node catches up. */
 const READ_BYTES = 1 << 20;
-/** Entries that wait in memory: a database may be slower than the log for as long as it likes. */
+/** The memory limit for queued entries, since the state machine may lag the log indefinitely. */
 const QUEUE_BYTES_MAX = 16 << 20;
 
 export type ApplyContext = Pick<
@@ -35,9 +36,10 @@ type ApplyListener = {
 };
 
 /**
- * A small batch is applied at once. A larger one goes on after the loop has made a trip, and what
- * memory no longer holds (after a restart, or far behind) is read back from the log first: committed
- * entries never change, so they may be read at any time.
+ * Applies committed entries to the state machine in bounded batches.
+ * The first batch is applied immediately, and each further batch in a later event loop iteration.
+ * Entries that are no longer in memory (after a restart, or when the state machine is far behind)
+ * are read from the log. Committed entries never change, so they can be read at any time.
  */
 export class Applier {
   readonly #context: ApplyContext;
@@ -47,7 +49,7 @@ export class Applier {
   #queuedBytes = 0;
   #targetIndex: Index;
   #isBusy = false;
-  /** The newest one that is not installed yet. */
+  /** The newest snapshot that still has to be installed. */
   #pendingSnapshot: Snapshot | null = null;
 
   constructor(context: ApplyContext, listener: ApplyListener, install?: SnapshotInstaller) {
@@ -73,22 +75,25 @@ export class Applier {
     if (!this.#isBusy) this.#start(status);
   }
 
-  /** An operator hands its errors down the stream, where they end the node. */
+  /** Passes an error downstream, where it stops the node. */
   readonly fail = (reason: unknown): void => this.#listener.error(reason);
 
-  /** The leader waits for what a follower writes, and nobody for what it applies: so that comes afterwards. */
+  /**
+   * Starts applying. A follower first lets its current log write finish, because the leader waits
+   * for that write but not for the follower's state machine.
+   */
   #start({ role }: RaftStatus): void {
     const { log, clock } = this.#context;
     const pendingWrite = role === 'leader' ? null : log.pendingCommit;
     if (!pendingWrite) return this.#advance();
     this.#isBusy = true;
-    // how it fails is told to who committed
+    // If the write fails, the persist stage reports the error.
     const resume = (): void => clock.defer(this.#advance);
     pendingWrite.then(resume, resume);
   }
 
   readonly #advance = (): void => {
-    // A node that has ended has closed its database.
+    // A stopped node has already closed its state machine.
     if (this.#listener.closed) return;
     this.#isBusy =
       this.#pendingSnapshot !== null || this.#context.stateMachine.applied < this.#targetIndex;
@@ -101,7 +106,10 @@ export class Applier {
   };
 
   #installSnapshot(target: Snapshot): void {
-    assert(this.#install !== undefined, 'whoever receives snapshots can install them');
+    assert(
+      this.#install !== undefined,
+      'a node that receives snapshots must have a snapshot installer',
+    );
     const onInstalled = (): void => {
       if (this.#pendingSnapshot === target) this.#pendingSnapshot = null;
       if (!this.#listener.closed) this.#listener.next([]);
@@ -110,7 +118,7 @@ export class Applier {
     this.#install(target).then(onInstalled).catch(this.fail);
   }
 
-  /** Applies what makes one transaction. */
+  /** Applies one batch of entries in a single transaction. */
   #applyBatch(): void {
     const { stateMachine, clock, serviceMetrics } = this.#context;
     const next = stateMachine.applied + 1;
@@ -125,7 +133,7 @@ export class Applier {
     const batch = queued.splice(0, count);
     if (queued.length === 0) this.#queue.shift();
     this.#queuedBytes -= recordBytes(batch);
-    assert((batch[0] as Entry).index === next, 'entries are applied in order, each once');
+    assert((batch[0] as Entry).index === next, 'entries must be applied in order and exactly once');
     const startedAt = clock.now();
     const applied = stateMachine.apply(batch);
     serviceMetrics?.recordApply(stateMachine, clock.now() - startedAt);
@@ -134,7 +142,7 @@ export class Applier {
     else this.#isBusy = false;
   }
 
-  /** Reads the entries from `next` on, as far as they lie before `held`, which is in memory. */
+  /** Loads entries from the log, starting at `next` and stopping before `firstQueued`. */
   #loadFromLog(next: Index, firstQueued: Index): void {
     const resume = (entries: readonly Entry[]): void => {
       const missing = entries.filter(({ index }) => index < firstQueued);
@@ -144,7 +152,7 @@ export class Applier {
       }
       this.#advance();
     };
-    // a snapshot takes the place of the log, and of what is being read from it
+    // A pending snapshot replaces the log, so a failed read no longer matters.
     const onReadError = (reason: unknown): void =>
       this.#pendingSnapshot ? this.#advance() : this.fail(reason);
     this.#context.log.read(next, READ_BYTES).then(resume, onReadError).catch(this.fail);

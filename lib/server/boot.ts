@@ -22,8 +22,8 @@ import { computeRetentionIndex } from './snapshots/retention.ts';
 import { SnapshotTransfers } from './snapshots/transfers.ts';
 
 /**
- * Newest entries that are in memory after a start: enough for peers that lack a little. Whoever lacks
- * more gets it from disk, and a node that starts does not read a whole window twice.
+ * The amount of the log tail that is loaded into memory at startup. It is enough for peers that are
+ * slightly behind; others are served from disk. Filling the whole entry cache would slow startup.
  */
 const TAIL_BYTES_MAX = 4 << 20;
 
@@ -33,13 +33,13 @@ export type NodeSetup = {
   readonly identity: NodeIdentity;
   readonly logger: Logger;
   readonly directory: DataDirectory;
-  /** A custom state machine, as a function or the module that exports it; null for the built-in one. */
+  /** A custom state machine, as a function or a module URL, or null for the built-in database. */
   readonly customStateMachine: OpenStateMachine | URL | null;
   /** Null if authentication is disabled. */
   readonly keyringWatcher: KeyringWatcher | null;
 };
 
-/** Brings together what lies in the directory; whatever had to be repaired is told. */
+/** Recovers the log, snapshots and state machine from the data directory, and logs any repairs. */
 export async function recoverFiles(
   { config, directory: { walPath, snapshotsPath }, identity: owner, logger }: NodeSetup,
   openStateMachine: (logLast: Index) => Promise<RecoverableStateMachine>,
@@ -55,7 +55,7 @@ export async function recoverFiles(
   return recovered;
 }
 
-/** Nothing if the state machine cannot be copied. */
+/** Returns the `snapshots` field of the context, or no field if snapshots are unsupported. */
 export function createSnapshotOptions(
   { snapshot }: Config,
   { snapshots, stateMachine }: RecoveredNode<RecoverableStateMachine>,
@@ -64,7 +64,7 @@ export function createSnapshotOptions(
   return { snapshots: { ...snapshot, store: snapshots, traffic: new SnapshotTransfers() } };
 }
 
-/** What the world brings to a start: another one for simulated nodes. */
+/** Returns the start options that come from the environment. The simulator supplies its own. */
 export function createStartOptions(config: Config) {
   return {
     settings: createRaftSettings(config),
@@ -76,13 +76,13 @@ export function createStartOptions(config: Config) {
 
 type StartOptions = Readonly<ReturnType<typeof createStartOptions>> & {
   readonly id: NodeId;
-  /** Of the cluster, as the directory has them. */
+  /** The cluster's initial members, as recorded in the data directory. */
   readonly initialMembers: readonly Member[];
-  /** No server has run from the directory before. */
+  /** True if no node has run from this data directory before. */
   readonly isNew: boolean;
 };
 
-/** The state from which a node goes on. */
+/** Creates the Raft state from which a node resumes. */
 export function createInitialState(
   { id, initialMembers, isNew, settings, keepBytes, seed, now }: StartOptions,
   { log, snapshot, stateMachine: { applied } }: RecoveredNode<RecoverableStateMachine>,
@@ -100,15 +100,17 @@ export function createInitialState(
     retentionIndex: snapshot ? computeRetentionIndex(snapshot.index, store, keepBytes) : 0,
     applied,
     now,
-    // it may have answered a beat before it had stored as much as the term of that
+    // A restarted node may have acknowledged a heartbeat without persisting its term, so it must
+    // assume that it has just heard from a leader.
     lastContactAt: isNew ? Number.NEGATIVE_INFINITY : now,
   });
 }
 
 /**
- * A log that has let go of entries goes on from the configuration of its snapshot, unless it holds
- * that itself, between its base and the end of the snapshot. What was in force at the base is not
- * known then: the first one that it holds stands for it, and matters to nobody.
+ * Returns the configurations of a recovered log, starting with the one in effect at its base.
+ * A compacted log starts from its snapshot's configuration, unless the log itself holds a
+ * configuration entry between its base and the snapshot index. In that case the configuration at
+ * the base is unknown. Nothing depends on it, so the first one in the log stands in for it.
  */
 export function restoreConfigurations(
   initial: Configuration,
@@ -135,7 +137,7 @@ function createRaftSettings({ raft, snapshot }: Config): RaftSettings {
     inflightMessagesMax: raft.inflightMessages,
     inflightBytesMax: raft.inflightBytes,
     messageBytesMax: raft.messageBytes,
-    // followers that keep up are never fed from the disk
+    // The cache holds at least one message, so up-to-date followers are never served from disk.
     windowBytesMax: Math.max(raft.windowBytes, raft.messageBytes),
     uncommittedBytesMax: raft.uncommittedBytes,
     keepEntries: snapshot.keepEntries,

@@ -1,9 +1,9 @@
 import type { Clock } from './context.ts';
 
-/** Its `then` costs a part of what `queueMicrotask` does. */
+/** Calling `then` on a resolved promise is cheaper than `queueMicrotask`. */
 const RESOLVED = Promise.resolve();
 
-/** The clock and the event loop of this process. */
+/** The clock and event loop of this process. */
 export const realClock: Clock = {
   now: () => performance.now(),
   wall: () => Date.now(),
@@ -16,13 +16,17 @@ export const realClock: Clock = {
   after,
 };
 
-/** The longest that `setTimeout` can wait, without what is added below: beyond it, it would ring at once. */
+/**
+ * The longest delay for one `setTimeout`, less the padding below. A longer one fires immediately.
+ */
 const MAX_TIMEOUT_MS = 2 ** 31 - 3;
 
 /**
- * Runs `task` once after `ms`, however long that is; the returned function calls it off. Never early, as `setTimeout`
- * is: that leaves out parts of a millisecond, and counts from the beginning of this trip round the loop. Whoever is
- * woken before his time has to sleep, and be woken, once more.
+ * Runs `task` once after `ms`, which may be arbitrarily long, and returns a function that cancels
+ * it.
+ * The delay is padded so that the task never runs early. `setTimeout` can fire early because it
+ * truncates fractions of a millisecond and counts from the start of the current event loop
+ * iteration, and a caller that wakes early has to sleep and wake again.
  */
 function after(ms: number, task: () => void): () => void {
   let timer: NodeJS.Timeout;

@@ -16,36 +16,42 @@ import type { SnapshotTransfers } from './snapshots/transfers.ts';
 import type { TurnRecorder } from './turn-recorder.ts';
 
 /**
- * Everything outside a node. The real one is put together in run-node.ts; a simulated one differs
- * in `clock`, `network` and what lies under `log` and `machine`.
+ * All the dependencies of a node. streams/run-node.ts assembles the real ones. The simulator
+ * replaces `clock`, `network` and the storage under `log` and `stateMachine`.
  */
 export type NodeContext = RaftContext & ServiceContext;
 
-/** What lies outside Raft's own loop: peers, the log, watchers. */
+/** The dependencies of the Raft pipeline. */
 export type RaftContext = CommonContext & {
   readonly network: RaftNetwork;
   readonly log: LogStore;
-  /** How far the state machine is, what snapshots need of it, and from whose it differs. */
+  /** The state machine's progress, its snapshot methods, and the nodes whose state differs. */
   readonly stateMachine: Pick<StateMachine, 'applied' | 'rev' | 'copy' | 'install'> &
     DigestMismatches;
-  /** Left out if the state machine cannot be copied: then the log is never compacted. */
+  /** Omitted if the state machine does not support snapshots; the log is then never compacted. */
   readonly snapshots?: SnapshotOptions;
-  /** What the loop has done, for the metrics. Left out where nobody asks. */
+  /** Omitted if the node does not serve metrics. */
   readonly raftMetrics?: RaftMetrics | undefined;
-  /** Writes down every turn, if it is there. */
+  /** Records every turn, if present. */
   readonly recorder?: TurnRecorder | null;
-  /** Tells live pages how the node is, if it is there. */
+  /** Publishes this node's state to dashboards, if present. */
   readonly reporter?: Reporter;
-  /** Where this node listens, which its peers are told. */
+  /** The endpoints on which this node listens, which it advertises to its peers. */
   readonly endpoints: Endpoints;
-  /** Where nodes are as the configuration file has it: tried as well, for those that have moved. */
+  /**
+   * The nodes in the configuration file. These addresses are also dialed, in case a node has moved.
+   */
   readonly configuredNodes: readonly (Endpoints & { readonly id: NodeId })[];
-  /** It asks a cluster to add it: until that has, it is no news that it is no member. */
+  /** True if the node has asked to join a cluster, so it expects not to be a member yet. */
   readonly isJoining: boolean;
   /**
-   * Writes down what comes of the node and its cluster. Who is `removed`, by the configuration at that index, is to be
-   * told to leave, and must not come back as it is. No program that does not speak the `version` that is switched on
-   * for good may take over what this node stores. That and the `history` of the cluster are told anew after a start.
+   * Persists facts about the node and its cluster in the data directory:
+   * - `removed`: the index of the configuration that removed this node. The node shuts down, and
+   *   must not rejoin unless it is explicitly asked to.
+   * - `version`: the committed cluster version. A binary that does not support it must not open
+   *   this node's data.
+   * - `history`: the cluster ID.
+   * The version and the cluster ID are reported again after each start.
    */
   readonly persistIdentity: (changes: {
     removed?: Index;
@@ -54,23 +60,24 @@ export type RaftContext = CommonContext & {
   }) => void;
 };
 
-/** What lies outside the part that applies entries and serves clients (service.ts). */
+/** The dependencies of the client service, which applies entries and serves clients. */
 export type ServiceContext = CommonContext & {
   readonly network: ServiceNetwork;
   readonly log: Pick<LogStore, 'read' | 'pendingCommit'>;
   readonly stateMachine: StateMachine;
-  /** What is on its way, if there are snapshots. */
+  /** The snapshot transfers in progress. Omitted if snapshots are unsupported. */
   readonly snapshots?: Pick<SnapshotOptions, 'traffic'>;
   /**
-   * How the `quorum` of a read names this node (desk/reads.ts). Left out where its term is heard late, and by a state
-   * machine of a user.
+   * The ID that stands for this node in the `quorum` argument of a read (see requests/reads.ts).
+   * Omitted in the threaded runtime, where the service learns of a new term late, and for custom
+   * state machines.
    */
   readonly quorumId?: number | undefined;
-  /** Names of requests between nodes count up from here: chosen anew in each run. Below 2^47. */
+  /** The first internal request ID. It is chosen at random for each process, and is below 2^47. */
   readonly firstInternalId: number;
 };
 
-/** What is known of the databases of other nodes (desk/compare-databases.ts). */
+/** The nodes whose database differs from this node's (see requests/consistency-check.ts). */
 type DigestMismatches = { readonly digests?: Pick<DigestTracker, 'differing'> | undefined };
 
 type CommonContext = {
@@ -78,42 +85,42 @@ type CommonContext = {
   readonly logger: Logger;
   readonly identity: NodeIdentity;
   readonly limits: NodeLimits;
-  /** What was done for clients, for the metrics. Left out where nobody asks. */
+  /** Omitted if the node does not serve metrics. */
   readonly serviceMetrics?: ServiceMetrics | undefined;
-  /** Who was refused, for the metrics. Left out without keys. */
+  /** Counts authentication and authorization failures. Omitted if authentication is disabled. */
   readonly accessMetrics?: AuthMetrics | undefined;
   readonly version: string;
-  /** Of the monotonic clock. */
+  /** The start time on the monotonic clock. */
   readonly startedAt: Millis;
-  /** Where its live page is, and who is let in; left out if it has none. */
+  /** The dashboard's address and access settings. Omitted if the node has no dashboard. */
   readonly page?: DashboardAuth | undefined;
   /** Signals a graceful shutdown: the node rejects new requests and exits after the pending ones. */
   readonly shutdown: ShutdownSource;
 };
 
-/** Snapshots on disk, and when they are taken. */
+/** The snapshot store, and the settings that determine when snapshots are taken. */
 export type SnapshotOptions = Omit<Config['snapshot'], 'keepEntries'> & {
   readonly store: SnapshotStore;
   readonly traffic: SnapshotTransfers;
 };
 
-/** Where a node is reached: `tcp://HOST:PORT` each. */
+/** The addresses of a node, each in the form `tcp://HOST:PORT`. */
 export type Endpoints = Pick<Member, 'peer' | 'client' | 'events'>;
 
-/** What one node holds for others at most. */
+/** Limits on the data that a node holds on behalf of clients and peers. */
 export type NodeLimits = Omit<Config['client'], 'sessions' | 'leases'> & {
-  /** Largest record of a peer to believe, in bytes. */
+  /** The size of the largest log record accepted from a peer. */
   readonly recordBytes: number;
 };
 
 export type Clock = {
   readonly now: () => Millis;
-  /** Milliseconds since the epoch: for people, never for decisions. */
+  /** Returns milliseconds since the epoch. Use it for display only, never for decisions. */
   readonly wall: () => number;
-  /** Runs `task` soon, but never before the current call stack has unwound. */
+  /** Runs `task` in a later event loop iteration, like `setImmediate`. */
   readonly defer: (task: () => void) => void;
-  /** The same, before the event loop looks for anything else to do. */
+  /** Runs `task` once the call stack has unwound but before any I/O, like a microtask. */
   readonly next: (task: () => void) => void;
-  /** Runs `task` once after `ms`; the returned function calls it off. */
+  /** Runs `task` once after `ms`, and returns a function that cancels it. */
   readonly after: (ms: Millis, task: () => void) => () => void;
 };

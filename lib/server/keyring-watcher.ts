@@ -11,22 +11,21 @@ import type { KeyringTarget } from '../transport/network.ts';
 import { ConfigError } from '../util/errors.ts';
 import type { LogFields, Logger } from '../util/logger.ts';
 
-/** How often the directory of keys is looked at, in ms. */
 const POLL_INTERVAL_MS = 2000;
 
-/** The keys that a node runs with, as its directory has them from time to time. */
+/** Holds the node's keyring, and reloads it when the key directory changes. */
 export class KeyringWatcher {
   readonly access: AuthOptions;
   readonly #poll: ReturnType<typeof createKeyringPoller>;
   readonly #logger: Logger;
-  /** As the directory had them last. */
+  /** The most recently loaded keyring. */
   keyring: Keyring;
   #timer: NodeJS.Timeout | undefined;
   #isClosed = false;
 
   /**
-   * @returns null if the configuration names no keys.
-   * @throws {ConfigError} if they cannot be used.
+   * Loads the keyring. Returns null if the configuration does not enable authentication.
+   * @throws {ConfigError} if the keys are missing or invalid.
    */
   static read({ access: { keys, plain } }: Config, logger: Logger): KeyringWatcher | null {
     return keys === '' ? null : new KeyringWatcher(keys, plain, logger);
@@ -41,7 +40,7 @@ export class KeyringWatcher {
     if (plain !== 'never') logger.warn('access.moving', { plain });
   }
 
-  /** Tells `network` of keys that come and go, until `close`. */
+  /** Polls the key directory and passes each new keyring to `network`, until `close` is called. */
   watch(network: KeyringTarget): void {
     const poll = async (): Promise<void> => {
       const result = await this.#poll();
@@ -83,7 +82,7 @@ export class KeyringWatcher {
   }
 }
 
-/** What each client may, and how many keys the cluster has. */
+/** Maps each client name and each cluster key to its role. */
 function listRoles({ clients, cluster, rotationPairs }: Keyring): ReadonlyMap<string, string> {
   const clientRoles = [...clients.values()].map(({ name, role }) => [name, role] as const);
   const nodeRoles = [cluster, ...rotationPairs].map(

@@ -4,17 +4,18 @@ import { REQUEST_OVERHEAD_BYTES } from '../protocol/client/request.ts';
 import type { NetworkLimits } from '../transport/sockets.ts';
 import type { NodeLimits } from './context.ts';
 
-/** Messages on their way to one peer: more than the leader's window of entries ever holds. */
+/** The send queue limit per peer, in messages. It exceeds the leader's in-flight limit. */
 const PEER_MESSAGES = 1024;
-/** Frames of clients up to here are refused with a reply; larger ones end the connection. */
+/** An oversized client frame up to this size gets an error reply. A larger one is disconnected. */
 const CLIENT_FRAME_BYTES = 16 << 20;
-/** A reply may hold so much besides one value. */
+/** The space that a reply may need in addition to one value. */
 const REPLY_OVERHEAD_BYTES = 1 << 20;
 
 /**
- * Sizes that follow from the configuration, in bytes. Those for mail of peers do not: what they send
- * goes by their settings, which are changed node by node, and by what was let into the log before. A
- * follower that refused an entry would hold up all that come after it.
+ * Derives a node's size limits from its configuration.
+ * The limits on peer messages are constants. What a peer sends depends on its own settings, which
+ * change one node at a time, and on the entries that are already in the log. A follower that
+ * rejected one entry could never accept any later entry.
  */
 export function computeLimits({ client }: Config): NodeLimits & NetworkLimits {
   return {
@@ -26,12 +27,12 @@ export function computeLimits({ client }: Config): NodeLimits & NetworkLimits {
   };
 }
 
-/** Of an entry, or a reply, with a value of that size. */
+/** Returns the maximum size of an entry or reply that holds a value of `valueBytes`. */
 function maxRecordBytes(valueBytes: number): number {
   return valueBytes + REQUEST_OVERHEAD_BYTES + REPLY_OVERHEAD_BYTES;
 }
 
-/** What the key-value database holds at most. */
+/** Derives the limits of the built-in key-value database from the configuration. */
 export function computeDatabaseLimits({ client, db }: Config): KvLimits {
   return {
     valueBytes: client.valueBytes,

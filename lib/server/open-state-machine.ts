@@ -6,11 +6,12 @@ import type { Logger } from '../util/logger.ts';
 import { computeDatabaseLimits } from './limits.ts';
 
 /**
- * Opens the state machine of an embedding program.
+ * Opens an application's custom state machine.
  *
- * @param path a directory of its own. What it holds is an image of the log and may be thrown away.
- * @param logLast the last entry of the log: a machine that has applied more proves that the log
- *   lost some, and must refuse.
+ * @param path a directory reserved for the state machine. Its contents must be derivable from the
+ * log and snapshots, because the directory may be deleted.
+ * @param logLast the index of the last log entry. If the state machine has applied a later entry,
+ * the log has lost data and this function must throw.
  */
 export type OpenStateMachine = (
   path: string,
@@ -18,7 +19,7 @@ export type OpenStateMachine = (
   logger: Logger,
 ) => Promise<StateMachine>;
 
-/** The key-value database, as the configuration wants it. */
+/** Returns a function that opens the built-in key-value database with the configured limits. */
 export function createDatabaseOpener(config: Config): OpenStateMachine {
   const limits = computeDatabaseLimits(config);
   return async (directory, lastLogIndex, logger) => {
@@ -29,13 +30,17 @@ export function createDatabaseOpener(config: Config): OpenStateMachine {
 }
 
 /**
- * The export `openMachine` of a module.
+ * Imports a module and returns its `openStateMachine` export, which may also be named
+ * `openMachine`.
  *
- * @param url as `import.meta.resolve` gives it.
- * @throws {ConfigError} if the module has no such function.
+ * @param url an absolute module URL, such as the result of `import.meta.resolve`.
+ * @throws {ConfigError} if the module exports no such function.
  */
 export async function importStateMachine(url: string): Promise<OpenStateMachine> {
-  const { openMachine } = (await import(url)) as { readonly openMachine?: OpenStateMachine };
-  if (typeof openMachine === 'function') return openMachine;
-  throw new ConfigError([`the state machine ${url} must export a function openMachine`]);
+  const exports = (await import(url)) as Readonly<Record<string, unknown>>;
+  const open = exports['openMachine'] ?? exports['openStateMachine'];
+  if (typeof open === 'function') return open as OpenStateMachine;
+  throw new ConfigError([
+    `the state machine module ${url} must export a function named openStateMachine or openMachine`,
+  ]);
 }

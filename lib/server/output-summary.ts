@@ -1,7 +1,7 @@
 import type { ApplyBatch, Output } from '../raft/output.ts';
 import type { RaftStatus } from '../raft/state/status.ts';
 
-/** What of an outcome concerns those who apply entries and serve clients. */
+/** The part of a turn's output that the client service needs. */
 export type OutputSummary = Pick<
   Output,
   'status' | 'accepted' | 'rejected' | 'reconfigured' | 'transferred' | 'readable' | 'applyBatch'
@@ -13,8 +13,8 @@ export function summarizeOutput(output: OutputSummary): OutputSummary {
 }
 
 /**
- * Passes on the outcomes that say more than what to send and when to wake up. The others are turns in which a beat
- * was published or answered, twenty a second.
+ * Returns a stateful predicate that is false for idle outputs, which hold only messages to send and
+ * the next deadline. An idle node produces about twenty of these a second, for its heartbeats.
  */
 export function createActivityFilter(): (output: Output) => boolean {
   let previous: RaftStatus | null = null;
@@ -27,7 +27,7 @@ export function createActivityFilter(): (output: Output) => boolean {
   };
 }
 
-/** By name, and not by a loop over all parts: it is asked in every turn. */
+/** Checks each field by name instead of looping over them, because it runs in every turn. */
 function hasActivity(output: Output): boolean {
   const { accepted, rejected, reconfigured, transferred, readable, applyBatch, compact } = output;
   const { loads, snapshotActions, protocolErrors, logRegressions, warnings } = output;
@@ -40,7 +40,10 @@ function hasActivity(output: Output): boolean {
   );
 }
 
-/** True if somebody may wait for it: not if entries were only appended, or the commit moved on. */
+/**
+ * Returns true if a client may be waiting for this output. That is not the case if the turn only
+ * appended entries or advanced the commit index.
+ */
 export function isUrgent(summary: OutputSummary, previous: OutputSummary | null): boolean {
   const { status, rejected, reconfigured, transferred, readable, applyBatch } = summary;
   const replyCount = rejected.length + reconfigured.length + transferred.length + readable.length;
@@ -57,9 +60,10 @@ function isSameLeadership(a: RaftStatus, b: RaftStatus): boolean {
 }
 
 /**
- * Two in one, for whoever is far behind: lists one after the other, of everything else the newer. The
- * entries are left to be read from the log. Null if a lead was won or lost between the two, which
- * nobody may miss.
+ * Merges two consecutive outputs for a consumer that has fallen behind. Lists are concatenated; for
+ * other fields the newer value wins. Entries are dropped, so the consumer must read them from the
+ * log. Returns null if the role, term or leader changed, because the consumer must see every such
+ * change.
  */
 export function mergeSummaries(older: OutputSummary, newer: OutputSummary): OutputSummary | null {
   if (!isSameLeadership(older.status, newer.status)) return null;
@@ -74,7 +78,7 @@ export function mergeSummaries(older: OutputSummary, newer: OutputSummary): Outp
   return { ...summary, applyBatch: { ...withoutEntries(applyBatch), install } };
 }
 
-/** The same to whoever reads the entries from the log. */
-export function withoutEntries(release: ApplyBatch): ApplyBatch {
-  return { ...release, entries: [] };
+/** Drops the entries of a batch, so that the consumer reads them from the log instead. */
+export function withoutEntries(batch: ApplyBatch): ApplyBatch {
+  return { ...batch, entries: [] };
 }

@@ -2,23 +2,22 @@ import { Observable, type OperatorFunction } from 'rxjs';
 import type { Input, Turn } from '../../lib/raft/input.ts';
 import type { Clock } from '../../lib/server/context.ts';
 
-/** While fewer inputs than this join the one that a turn is for, on average, there is no load. */
+/** The node is under load if, on average, more than this many further inputs join each turn. */
 const LOAD_THRESHOLD = 0.5;
-/** Weight of the past in that average. */
+/** The number of turns over which that moving average is taken. */
 const TURNS_AVERAGED = 16;
-/** What comes so soon after a turn may have come together with what that was for. */
+/** An input that arrives this soon after a turn is probably part of a burst. */
 const BURST_GAP_MS = 0.05;
 
 /**
- * The node's mailbox: gathers the inputs of one trip round the event loop into a turn. While each
- * comes alone it has its turn at once: then somebody waits for just that.
+ * Groups inputs into turns. Under load, a turn holds all inputs of one event loop iteration. When
+ * inputs arrive one at a time, each gets its turn in a microtask, which minimizes latency.
+ * Turns are always emitted asynchronously, so a stage can feed an input back at any time, even
+ * during a turn. With synchronous delivery, RxJS would process that input depth first, and later
+ * subscribers would see the effect before its cause.
  *
- * Because a turn is only ever handed over by the clock, an effect may feed an input back at any
- * moment, even from inside a turn, and it waits its turn like any other. RxJS alone would run it
- * depth first, so other subscribers would see the consequence before the cause.
- *
- * @param inputsMax most inputs in one turn; the rest keep their place for the next.
- * @param isUrgent false for what may wait for an input that is.
+ * @param inputsMax the maximum number of inputs per turn. The rest stay queued, in order.
+ * @param isUrgent returns false for an input that can wait until another one starts a turn.
  */
 export function batchInputs(
   clock: Clock,

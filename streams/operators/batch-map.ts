@@ -2,20 +2,19 @@ import { Observable, type OperatorFunction } from 'rxjs';
 import { countWithin } from '../../lib/util/count-within.ts';
 import { InvariantViolation } from '../../lib/util/errors.ts';
 
-/** Values that are too heavy for one batch make several. */
+/** Limits the total weight of a batch. A value that exceeds the limit gets its own batch. */
 export type BatchLimit<T> = {
   readonly weightOf: (value: T) => number;
   readonly weightMax: number;
 };
 
 /**
- * `concatMap` for work that gets cheaper in bulk: whatever arrives while one batch is in flight
- * travels together in the next, as far as its weight allows. One batch at a time, in order, nothing dropped.
+ * Like `concatMap`, for work that is cheaper in bulk. The values that arrive while one batch is in
+ * progress form the next batch. Batches run one at a time and in order, and no value is dropped.
  *
- * @param work done on return, or when the promise it returns resolves; a throw or a rejection ends
- *   the stream with that error.
- * @param pendingMax most values allowed to wait. Reaching it is a bug upstream: whoever feeds this
- *   operator must slow down first.
+ * @param work processes a batch, synchronously or asynchronously. An error fails the stream.
+ * @param pendingMax the maximum number of waiting values. Exceeding it fails the stream, because it
+ * means that the source lacks backpressure.
  */
 export function batchMap<T, R>(
   work: (batch: readonly T[]) => Promise<R> | R,
@@ -37,7 +36,7 @@ export function batchMap<T, R>(
       };
 
       const pump = (): void => {
-        // Whoever has left wants no more work done: what it works on may be closed by now.
+        // Start no work after unsubscription, because its resources may already be closed.
         if (isBusy || subscriber.closed) return;
         if (pending.length === 0) {
           if (hasEnded) subscriber.complete();
@@ -50,7 +49,7 @@ export function batchMap<T, R>(
           if (result instanceof Promise) result.then(finish, fail);
           else finish(result);
         } catch (reason) {
-          // An operator hands its errors down the stream, where they end the node.
+          // Pass the error downstream, where it stops the node.
           fail(reason);
         }
       };
@@ -58,7 +57,7 @@ export function batchMap<T, R>(
       return source.subscribe({
         next: (value) => {
           if (pending.length === pendingMax) {
-            fail(new InvariantViolation('batchMap: the source outran its limit'));
+            fail(new InvariantViolation(`batchMap: more than ${pendingMax} values are waiting`));
             return;
           }
           pending.push(value);

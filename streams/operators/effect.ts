@@ -63,16 +63,16 @@ class Effect<T> extends Subscription implements Observer<T> {
 }
 
 /**
- * A station of the loop: a stream of what `begin` hands to `out`, as long as the effects go on that it returns. What
- * ends them ends the stream.
+ * Creates a pipeline stage. On subscription, `setUp` receives the subscriber to emit values to, and
+ * returns the stage's effects. The stage ends when those effects complete or fail.
  */
 export function stage<T>(setUp: (out: Subscriber<T>) => Observable<never>): Observable<T> {
   return new Observable((out) => setUp(out).subscribe(out));
 }
 
 /**
- * Completes when `other` completes. Unlike `takeUntil` it subscribes to its source first, so that
- * the order of effects in the source is kept.
+ * Completes when `other` completes. Unlike `takeUntil`, it subscribes to its source first, which
+ * preserves the order of the source's effects.
  */
 export function untilComplete<T>(other: Observable<unknown>): MonoTypeOperatorFunction<T> {
   return (source) =>

@@ -1,16 +1,15 @@
 import { Observable } from 'rxjs';
 import type { Clock } from '../../lib/server/context.ts';
 
-/** Most messages of one socket in one trip round the event loop, and most bytes if there are more than one. */
+/** A burst from one socket ends once it reaches this many messages or this many bytes. */
 const BURST_MAX = 256;
 const BURST_BYTES_MAX = 2 << 20;
 
 /**
- * A socket as a stream of its messages, or of what `read` makes of them; those it makes nothing of are left
- * out. Ends when the socket is closed.
- *
- * After a burst the next message waits until the loop has made a trip, and with it a turn: what one
- * turn must hold is bounded, and whoever sends faster is slowed down by ZeroMQ and TCP.
+ * Emits a socket's messages, and completes when the socket closes. If `decode` is given, its
+ * results are emitted instead, and nulls are skipped.
+ * After each burst, reading pauses for one event loop iteration so that a turn can run. This bounds
+ * the size of a turn, and lets ZeroMQ and TCP apply backpressure to a fast sender.
  */
 export function fromSocket<T, R = T>(
   socket: AsyncIterable<T>,
@@ -27,7 +26,7 @@ export function fromSocket<T, R = T>(
         const value = decode(message);
         if (value !== null) {
           subscriber.next(value);
-          // asking for the next one takes several system calls: what this one has set off goes first
+          // Receiving takes several system calls, so let the work for this message run first.
           await null;
         }
         burst += 1;
@@ -43,7 +42,7 @@ export function fromSocket<T, R = T>(
   });
 }
 
-/** The length of a message that consists of `frames`. */
+/** Returns the total size of a message's frames. */
 export function totalBytes(frames: readonly Uint8Array[]): number {
   let bytes = 0;
   for (const { length } of frames) bytes += length;

@@ -3,10 +3,10 @@ import type { Output } from '../../lib/raft/output.ts';
 import type { RaftState } from '../../lib/raft/state/state.ts';
 import type { TurnRecorder } from '../../lib/server/turn-recorder.ts';
 
-/** All that one turn hands to the next. */
+/** The accumulator of the fold over turns: all that one turn passes to the next. */
 export type FoldState = { readonly state: RaftState };
 
-/** `step` as a fold over turns, with what goes into it and what comes out of it written down. */
+/** Adapts `step` to `scan`, and reports each turn and its output to the recorder, if any. */
 export function withRecorder(
   step: (state: RaftState, turn: Turn) => Output,
   recorder: TurnRecorder | null | undefined,

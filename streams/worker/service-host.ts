@@ -24,18 +24,18 @@ import { primaryLinks } from '../inbound.ts';
 import { fromSocket } from '../operators/from-socket.ts';
 import { createLocalService, type ServiceSnapshots } from '../service.ts';
 
-/** The world of a service, but for what the other end of the line gives it. */
+/** The part of the service's context that does not come from the Raft thread. */
 export type HostContext = Omit<
   ServiceContext,
   'log' | 'logger' | 'shutdown' | 'stateMachine' | 'snapshots' | 'startedAt'
 >;
 
 /**
- * The service at its own end of the line: the shipped streams (service.ts) in a world of which the
- * log and the loop are far away (service-proxy.ts is the other end).
+ * Runs the client service (../service.ts) in the worker thread. The log, the snapshots and the Raft
+ * core are reached through an RPC channel, whose other end is `ServiceProxy`.
  */
 export class ServiceHost {
-  /** Tells the operator, by way of the loop. */
+  /** A logger that forwards its messages to the Raft thread. */
   readonly logger: Logger;
   readonly #channel: RpcChannel<RaftMethods>;
   readonly #close: () => void;
@@ -43,15 +43,15 @@ export class ServiceHost {
   readonly #output$ = new Subject<OutputSummary>();
   readonly #shutdown = new ShutdownSignal();
   readonly #traffic = new SnapshotTransfers();
-  /** There before anything else is asked. */
+  /** Set by `attach`, before any other method is called. */
   #stateMachine!: StateMachine;
   #isWatched = false;
   #lastProgress: RpcMessage<RaftMethods> | null = null;
   #subscription: Subscription | null = null;
 
   /**
-   * @param close called when all is over, because the loop says so, or after `fail`.
-   * @param own what else the loop may ask for at this end.
+   * @param close called when the service has ended, at the Raft thread's request or after `fail`.
+   * @param extraMethods further methods that the Raft thread may call.
    */
   constructor(
     port: ChannelPort,
@@ -67,27 +67,31 @@ export class ServiceHost {
   }
 
   readonly #methods: Partial<ServiceMethods> = {
-    output: ({ isWatched, traffic, ...decided }) => {
+    output: ({ isWatched, traffic, ...summary }) => {
       this.#isWatched = isWatched;
       Object.assign(this.#traffic, traffic ?? new SnapshotTransfers());
-      this.#output$.next(deserializeOutput(decided));
+      this.#output$.next(deserializeOutput(summary));
     },
-    peerMessage: (mail) => {
-      this.#peerMessage$.next(deserializePeerMessage(mail));
-      // an answer may show that another node has another database, and nothing may be applied then
-      if (mail.value.kind === 'Answer') this.#reportApplied([]);
+    peerMessage: (message) => {
+      this.#peerMessage$.next(deserializePeerMessage(message));
+      // The reply may reveal a digest mismatch. Report it now, since no further entry may be
+      // applied.
+      if (message.value.kind === 'Answer') this.#reportApplied([]);
     },
     copy: (write) => {
       const stateMachine = this.#stateMachine;
       assert(
         stateMachine.copy !== undefined,
-        'nobody copies a state machine that cannot be copied',
+        'a snapshot requires a state machine that implements `copy`',
       );
       return stateMachine.copy((bytes) => write(withCopiedBytes(bytes)));
     },
     install: async (next) => {
       const stateMachine = this.#stateMachine;
-      assert(stateMachine.install !== undefined, 'nobody replaces one that cannot be replaced');
+      assert(
+        stateMachine.install !== undefined,
+        'a restore requires a state machine that implements `install`',
+      );
       await stateMachine.install(readChunks(next));
       this.#reportApplied([]);
     },
@@ -100,7 +104,7 @@ export class ServiceHost {
     return { supportsSnapshots: supportsSnapshots(stateMachine), ...getProgress(stateMachine) };
   }
 
-  /** @param startedAt of the clock of this thread. */
+  /** @param startedAt the node's start time on this thread's clock. */
   run(local: HostContext, startedAt: Millis): void {
     const { network, clock } = local;
     const stateMachine = this.#stateMachine;
@@ -151,7 +155,7 @@ export class ServiceHost {
     this.#close();
   }
 
-  /** Snapshots, by way of the loop, which has their files. */
+  /** Forwards snapshot operations to the Raft thread, which owns the snapshot files. */
   readonly #snapshots: ServiceSnapshots = {
     install: (snapshot) => this.#channel.call('installSnapshot', snapshot),
     take: () => this.#channel.call('takeSnapshot'),
@@ -162,14 +166,14 @@ export class ServiceHost {
     const payload = { ...getProgress(this.#stateMachine), changes: changes.map(withCopiedBytes) };
     const message = { name: 'applied', payload } as const;
     if (changes.length > 0) return this.#channel.send(message);
-    // of two that only say how far it is, the second is enough
+    // A report without changes supersedes an unsent one before it.
     if (this.#lastProgress) this.#channel.retract(this.#lastProgress);
     this.#lastProgress = message;
     this.#channel.sendLazily(message);
   }
 }
 
-/** A machine that has one of the two only has no snapshots. */
+/** Snapshots require both methods. */
 function supportsSnapshots({ copy, install }: StateMachine): boolean {
   return copy !== undefined && install !== undefined;
 }

@@ -1,4 +1,7 @@
-/** The program of the service thread: opens database and sockets, and serves until it is told to end. */
+/**
+ * The entry point of the service thread. It opens the state machine and the client sockets, and
+ * serves until the Raft thread closes it.
+ */
 import { randomInt } from 'node:crypto';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { realClock } from '../../lib/server/clock.ts';
@@ -26,16 +29,16 @@ let isClosing = false;
 const service = new ServiceHost(port, realClock, () => void close(), {
   open: async () => {
     const { config, dbPath, logLast, stateMachineUrl } = workerOptions;
-    const openMachine = stateMachineUrl
+    const openStateMachine = stateMachineUrl
       ? await importStateMachine(stateMachineUrl)
       : createDatabaseOpener(config);
-    return service.attach(cleanup.add(await openMachine(dbPath, logLast, service.logger)));
+    return service.attach(cleanup.add(await openStateMachine(dbPath, logLast, service.logger)));
   },
   serve,
   setPeers: (peers) => network?.setPeers(peers),
-  setKeys: (keyring) => network?.setKeyring(keyring),
+  setKeyring: (keyring) => network?.setKeyring(keyring),
 });
-// our own bugs, and what RxJS reports a tick later
+// This catches bugs, including the unhandled errors that RxJS rethrows asynchronously.
 process.on('uncaughtException', (reason) => {
   if (!isClosing) service.fail(reason);
 });
@@ -63,12 +66,12 @@ async function serve(options: ServeOptions): Promise<void> {
     version: version(),
     firstInternalId: randomInt(1, 2 ** 47),
   };
-  // each thread counts from a beginning of its own
+  // Convert the start time to this thread's time origin.
   service.run(local, options.startedAt - performance.timeOrigin);
 }
 
 async function close(): Promise<void> {
-  // it may be asked for again while it is under way, and has not let go of all sockets yet
+  // A second call must not signal readiness while the first is still closing sockets.
   if (isClosing) return;
   isClosing = true;
   try {
@@ -79,7 +82,10 @@ async function close(): Promise<void> {
   }
 }
 
-/** Without sockets, and before the database is closed: in a process that ends nothing more is begun. */
+/**
+ * Blocks the thread permanently if the process is exiting. It runs after the sockets are closed and
+ * before the database is, so that no LMDB call is in progress when the thread is terminated.
+ */
 function parkIfProcessIsExiting(): void {
   const flags = new Int32Array(workerOptions.exitFlags);
   if (Atomics.load(flags, EXIT_FLAG.processExiting) === 0) return;

@@ -33,10 +33,10 @@ import { effect, untilComplete } from '../operators/effect.ts';
 import { fromShutdown } from '../operators/from-shutdown.ts';
 import type { ClientService, ServiceSnapshots } from '../service.ts';
 
-/** Requests of other nodes that wait for the service, in bytes. */
+/** The maximum size of the forwarded requests that may wait for the service thread. */
 const BACKLOG_BYTES_MAX = 64 << 20;
 
-/** Mail from desk to desk. */
+/** The kinds of peer message that are addressed to the request handler. */
 const REQUEST_KINDS: ReadonlySet<PeerMessage['kind']> = new Set([
   'Forward',
   'Answer',
@@ -47,8 +47,8 @@ const REQUEST_KINDS: ReadonlySet<PeerMessage['kind']> = new Set([
 type ProxyContext = Pick<RaftContext, 'log' | 'network' | 'snapshots' | 'shutdown'>;
 
 /**
- * The service at the other end of a line, as the loop sees it (service-host.ts is the other end). It stands for the
- * state machine as well: how far that is, and what snapshots need of it, piece by piece.
+ * Represents the service thread in the Raft thread; `ServiceHost` is the other end of the channel.
+ * It also stands in for the state machine, by mirroring its progress and relaying snapshot chunks.
  */
 export class ServiceProxy implements RecoverableStateMachine {
   applied = 0;
@@ -61,17 +61,17 @@ export class ServiceProxy implements RecoverableStateMachine {
   readonly #exited: Promise<void>;
   readonly #input$ = new Subject<Input>();
   readonly #applied$ = new Subject<readonly Applied[]>();
-  /** There before anything is served. */
+  /** Set by `service`, before any request is served. */
   #context!: ProxyContext;
   #snapshots: ServiceSnapshots | null = null;
   #previous: OutputSummary | null = null;
-  /** What was decided last while the line was full. */
+  /** The last output that was queued while the channel was full. */
   #coalesced: {
     readonly summary: OutputSummary;
     readonly message: RpcMessage<ServiceMethods>;
   } | null = null;
 
-  /** @param ended resolves when there is no other end any more. */
+  /** @param exited resolves when the service thread has exited. */
   constructor(port: ChannelPort, clock: ChannelClock, logger: Logger, exited: Promise<void>) {
     this.#logger = logger;
     this.#exited = exited;
@@ -90,12 +90,12 @@ export class ServiceProxy implements RecoverableStateMachine {
     load: ({ from, bytesMax }) => this.#context.log.read(from, bytesMax).then(packEntries),
     takeSnapshot: async () => (await this.#snapshots?.take()) ?? null,
     installSnapshot: async (snapshot) => {
-      assert(this.#snapshots !== null, 'a snapshot is installed by whoever received it');
+      assert(this.#snapshots !== null, 'installing a snapshot requires the snapshot stage');
       await this.#snapshots.install(snapshot);
     },
   };
 
-  /** The state machine is open over there. */
+  /** Records the result of opening the state machine in the service thread. */
   onOpened({ supportsSnapshots, ...progress }: Awaited<ReturnType<ServiceMethods['open']>>): void {
     Object.assign(this, progress);
     if (!supportsSnapshots) return;
@@ -132,7 +132,7 @@ export class ServiceProxy implements RecoverableStateMachine {
     return this.#exited;
   }
 
-  /** It has ended, or must be taken for dead. The first reason counts. */
+  /** Fails the pipeline because the service thread has failed or exited. The first reason wins. */
   fail(reason: unknown): void {
     this.#input$.error(reason);
     this.channel.close(reason);
@@ -154,7 +154,7 @@ export class ServiceProxy implements RecoverableStateMachine {
     this.channel.flush();
   }
 
-  /** Says it with what could not leave before, if that can be said in one. */
+  /** Queues an output while the channel is full, merging it with the previous one if possible. */
   #coalesce(summary: OutputSummary): void {
     const coalesced = this.#coalesced;
     const merged = coalesced && mergeSummaries(coalesced.summary, summary);
@@ -183,7 +183,8 @@ export class ServiceProxy implements RecoverableStateMachine {
   #onPeerMessage(message: PeerMessage): void {
     if (!REQUEST_KINDS.has(message.kind)) return;
     if (this.channel.waitingBytes > BACKLOG_BYTES_MAX) {
-      const reason = 'clients and database are too far behind: what other nodes passed on is lost';
+      const reason =
+        'the service thread is overloaded; dropped a request message from another node';
       this.#logger.warn('mail.refused', { reason });
       return;
     }

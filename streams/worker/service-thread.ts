@@ -5,16 +5,20 @@ import { LINGER_MS } from '../../lib/transport/sockets.ts';
 import type { Logger } from '../../lib/util/logger.ts';
 import { ServiceProxy } from './service-proxy.ts';
 
-/** So long a process that ends waits for the thread to close its sockets: clients may be reading the last replies. */
+/**
+ * An exiting process waits this long for the thread to close its sockets, since clients may still
+ * be reading their last replies.
+ */
 const EXIT_TIMEOUT_MS = LINGER_MS + 500;
 
-/** Starts the thread that serves clients and applies entries. Closing its state machine ends it. */
+/** Starts the service thread and opens its state machine. Closing the returned proxy ends it. */
 export async function openServiceThread(options: Omit<WorkerOptions, 'exitFlags'>, logger: Logger) {
   const exitFlags = new SharedArrayBuffer(8);
-  // compiled, it lies beside this file
+  // The compiled entry point is next to this file.
   const entryPoint = new URL('./service-main.js', import.meta.url).href;
-  // As a text, because a file is refused under --input-type. The flags of Node hold for all threads:
-  // those that are passed on by name are refused if they are of the process.
+  // The worker evaluates a string because Node.js rejects a file under --input-type. Overriding
+  // `execArgv` is no alternative: a worker inherits all flags, but rejects process-wide ones that
+  // are passed explicitly.
   const worker = new Worker(`import(${JSON.stringify(entryPoint)})`, {
     eval: true,
     workerData: { ...options, exitFlags } satisfies WorkerOptions,
@@ -31,7 +35,7 @@ export async function openServiceThread(options: Omit<WorkerOptions, 'exitFlags'
   worker.on('error', (reason) => service.fail(reason));
   worker.on('exit', () => {
     process.off('exit', onExit);
-    service.fail(new Error('the thread that serves clients has ended'));
+    service.fail(new Error('the service thread has exited'));
   });
   try {
     service.onOpened(await service.channel.call('open'));

@@ -3,7 +3,7 @@ import type { Entry } from '../../lib/raft/log/entry.ts';
 import type { OpenStateMachine } from '../../lib/server/open-state-machine.ts';
 import type { Applied, StateMachine } from '../../lib/storage/state-machine.ts';
 
-/** Counts commands, as the module of an embedding program would: `add` one, read the `sum`. */
+/** A custom state machine for tests: `add` increments a counter, and `sum` reads it. */
 class CountingStateMachine implements StateMachine {
   applied = 0;
   rev = 0;
@@ -32,7 +32,7 @@ class CountingStateMachine implements StateMachine {
   async close(): Promise<void> {}
 }
 
-export const openMachine: OpenStateMachine = async (_path, _logLast, logger) => {
+export const openStateMachine: OpenStateMachine = async (_path, _logLast, logger) => {
   logger.info('machine.open');
   return new CountingStateMachine();
 };

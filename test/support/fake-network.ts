@@ -11,7 +11,7 @@ import { AsyncQueue } from '../../lib/transport/receive.ts';
 
 export type SentMessage = { readonly to: number; readonly frames: readonly Uint8Array[] };
 
-/** Sockets without a network: what is sent is kept for the test, what arrives is put in by it. */
+/** An in-memory network. It records outgoing messages, and the test pushes incoming ones. */
 export class FakeNetwork implements Network {
   readonly fromPeers = new AsyncQueue<readonly Buffer[]>();
   readonly fromClients = new AsyncQueue<ClientMessage>();
@@ -62,7 +62,7 @@ export class FakeNetwork implements Network {
     for (const pipe of [this.fromPeers, this.fromClients, this.heartbeats, this.links]) pipe.end();
   }
 
-  /** Takes the replies sent so far, decoded, as one list. */
+  /** Returns the decoded replies sent since the last call. */
   takeReplies(): unknown[] {
     const sent = this.replies.splice(0);
     return sent.flatMap(({ frames }) =>

@@ -1,6 +1,6 @@
 import test from 'ava';
 
-/** In place of `t` for what all tests of a file share: what it sets up is taken down after the last one. */
+/** Stands in for `t` in setup that a whole file shares. Teardowns run after the last test. */
 export function fileContext(): { teardown(undo: () => unknown): void } {
   const undos: (() => unknown)[] = [];
   test.after.always(async () => {

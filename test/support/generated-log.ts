@@ -2,7 +2,7 @@ import { encodeRequest } from '../../lib/protocol/client/request.ts';
 import { type Entry, makeEntry } from '../../lib/raft/log/entry.ts';
 import { put, type TestRequest, txn } from '../unit/kv/state-machine-fixture.ts';
 
-/** The entry at `index` of an endless log that two processes can make without talking. */
+/** Returns the entry at `index` of a deterministic log, which separate processes can reproduce. */
 export function generatedEntry(index: number): Entry {
   if (index % 50 === 0) return makeEntry(index, 1, 'noop');
   const { op, ...args } = generated(index);

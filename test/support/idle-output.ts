@@ -19,7 +19,7 @@ const SETTINGS: RaftSettings = {
   keepEntries: 100,
 };
 
-/** What a turn of server 1 comes to in which nothing happened, but for its view. */
+/** Returns the output of a turn without inputs on node 1, with the given status fields. */
 export function idleOutput(view: Partial<RaftStatus> = {}): Output {
   const configurations = [{ index: 0, configuration: votersOnly([1, 2, 3]) }];
   const state = createState({ id: 1, configurations, settings: SETTINGS, seed: 7 });

@@ -9,11 +9,11 @@ import {
 } from '../../streams/index.ts';
 import { temporaryDirectory } from './temporary.ts';
 
-/** Several nodes share one thread here, on a machine that may be busy: no leader is to be lost over that. */
+/** Long timeouts prevent spurious elections, since the nodes share one thread on a busy host. */
 const SLOW_ELECTIONS = { 'raft.heartbeat': 100, 'raft.election': [1000, 2000] };
 const TIMEOUT_MS = 30_000;
 
-/** Nodes in this process, with sockets and disks as always. */
+/** A cluster whose nodes run in this process, with real sockets and files. */
 export class InProcessCluster {
   readonly config: Config;
   readonly #running = new Map<number, RunningNode>();
@@ -23,7 +23,7 @@ export class InProcessCluster {
     this.config = config;
   }
 
-  /** @param settings that this node has of its own. */
+  /** @param settings overrides for this node only. */
   async boot(id: number, settings: Partial<Config> = {}, logger = SILENT): Promise<void> {
     this.#running.set(id, await runNode({ ...this.config, ...settings }, id, logger));
   }
@@ -34,7 +34,7 @@ export class InProcessCluster {
     await node?.stop();
   }
 
-  /** A client of all nodes; closed with them. */
+  /** Returns a client of all nodes, which is closed with the cluster. */
   client(options: Partial<ClientOptions> = {}): Client {
     const endpoints = this.config.nodes.map(({ client }) => client);
     const client = connect({ endpoints, timeoutMs: TIMEOUT_MS, ...options });
@@ -48,7 +48,7 @@ export class InProcessCluster {
   }
 }
 
-/** @param historyRevs that each node keeps at least. */
+/** @param historyRevs the minimum number of revs that each node keeps in its change log. */
 export async function startInProcessCluster(
   t: { teardown(undo: () => unknown): void },
   count: number,

@@ -1,12 +1,12 @@
 import type { Clock } from '../../lib/server/context.ts';
 
-/** A clock that moves when it is told to, and a loop that makes a trip when it is told to. */
+/** A clock and event loop that advance only when the test says so. */
 export type ManualClock = Clock & {
-  /** Moves time on and rings the timers that fall due, in order. */
+  /** Advances the time and fires the timers that are due, in order. */
   readonly advance: (ms: number) => void;
-  /** Makes one trip round the loop. @returns how many tasks ran. */
+  /** Runs one event loop iteration, and returns the number of tasks that ran. */
   readonly runDeferred: () => number;
-  /** How many timers have rung. */
+  /** Returns the number of timers that have fired. */
   readonly firedCount: () => number;
 };
 

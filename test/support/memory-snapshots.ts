@@ -4,7 +4,7 @@ import type { SnapshotDownload } from '../../lib/storage/snapshot/content.ts';
 import type { SnapshotStore } from '../../lib/storage/snapshot/store.ts';
 import { checksum } from '../../lib/util/checksum.ts';
 
-/** A snapshot with so many bytes, all different. */
+/** Creates a snapshot of `length` bytes whose content depends on the offset and on `index`. */
 export function createSnapshotFile(
   index: number,
   length: number,
@@ -14,13 +14,13 @@ export function createSnapshotFile(
   return { snapshot: { ...metadata, bytes: length, checksum: checksum(content) }, content };
 }
 
-/** Snapshots in memory, half received ones too. */
+/** An in-memory snapshot store, which also keeps partially received snapshots. */
 export class MemorySnapshots implements SnapshotStore {
   newest: Snapshot | null = null;
   readonly contents = new Map<number, Buffer>();
   readonly parts = new Map<number, Buffer>();
   readonly taken: Snapshot[] = [];
-  /** What `take` makes. */
+  /** Produces the result of the next call to `take`. */
   next: () => Promise<Snapshot | null> = async () => null;
   held = 0;
 

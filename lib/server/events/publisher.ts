@@ -29,16 +29,16 @@ import { buildMembersReply, createVersionChangeDetector } from '../requests/loca
 import { type SnapshotEvent, transferPeer } from '../snapshots/events.ts';
 import { PROGRESS_INTERVAL_MS, WatchProgress } from './watch-progress.ts';
 
-/** `raft.commit` is told at most this often, in ms. */
+/** The minimum interval between two `raft.commit` events. */
 const COMMIT_INTERVAL_MS = 10;
-/** Whoever first watches a node later than this after its start is not told that it started. */
+/** `node.start` is published only if a subscriber connects within this time after startup. */
 const ANNOUNCE_MS = 5000;
-/** A batch of changes is full with so many bytes of keys and values. */
+/** The maximum size of the keys and values in one batch event. */
 const BATCH_BYTES = 64 << 10;
 
 /**
- * The event feed (docs/events.md): what happens in this node, published for whoever subscribes. The
- * leader's beat is one of these events; peers subscribe to it like anybody else.
+ * Publishes this node's events to its subscribers (see docs/events.md). The leader's heartbeat is
+ * one of these events, and peers subscribe to it in the same way as clients.
  */
 export class EventPublisher {
   readonly #context: RaftContext;
@@ -57,7 +57,7 @@ export class EventPublisher {
     this.#progress = new WatchProgress(context.stateMachine.rev);
   }
 
-  /** Publishes unless nobody has subscribed to a prefix of `topic`. */
+  /** Publishes an event, unless its topic has no subscriber. */
   publish<T extends Topic>(topic: T, fields: EventFields[T]): void {
     const { network, clock, identity } = this.#context;
     if (!network.hasSubscriber(topic)) return;
@@ -66,7 +66,7 @@ export class EventPublisher {
     network.publish(topic, encodeEvent(event));
   }
 
-  /** The leader's beat: one publish, whatever the size of the cluster. */
+  /** Publishes the leader's heartbeat. One publish reaches every follower. */
   publishHeartbeat(heartbeat: Message<'Heartbeat'>): void {
     this.publish(HEARTBEAT_TOPIC, createHeartbeatFields(heartbeat, this.#context.identity));
   }
@@ -100,7 +100,7 @@ export class EventPublisher {
     this.publish('raft.commit', { commit: status.commit, applied, rev });
   }
 
-  /** A node takes a turn at every heartbeat at least, so that marks need no timer of their own. */
+  /** Publishes watch progress. It needs no timer, because every heartbeat interval has a turn. */
   #publishProgress(now: number): void {
     const { network, stateMachine } = this.#context;
     this.#progressPublishedAt = now;
@@ -116,7 +116,7 @@ export class EventPublisher {
     }
   }
 
-  /** Watchers need a moment to connect again to a node that has restarted. */
+  /** Publishes `node.start` once there is a subscriber, since reconnecting takes a moment. */
   #announceStart(now: Millis): void {
     const { startedAt, network, version } = this.#context;
     const isLate = now - startedAt >= ANNOUNCE_MS;
@@ -129,7 +129,7 @@ export class EventPublisher {
     this.publish('node.stop', { version: this.#context.version });
   }
 
-  /** What was taken, sent or received; that it is installed shows when the state is there. */
+  /** Publishes that a snapshot was taken, sent or received. `#onInstalled` reports installs. */
   onSnapshot(event: SnapshotEvent): void {
     if (event.kind === 'failed' || event.kind === 'damaged' || event.kind === 'lost') return;
     const { kind, snapshot } = event;
@@ -154,7 +154,7 @@ export class EventPublisher {
     ];
     this.#progress.setSubscriptions(progressTopics, batchTopics);
     const hasKeySubscribers = network.hasSubscriberUnder(KEY_TOPIC_PREFIX);
-    // mostly nobody watches, and then nothing need be made of what changed
+    // Usually no client is watching, so the changes need no processing.
     if (progressTopics.length === 0 && batchTopics.length === 0 && !hasKeySubscribers) return;
     for (const { changes } of batch) {
       for (const change of changes) {

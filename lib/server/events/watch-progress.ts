@@ -5,50 +5,53 @@ import {
   parseBatchTopic,
 } from '../../protocol/events.ts';
 
-/** How often a node tells of a prefix that is watched, in ms. */
+/** The interval between progress notifications for a watched prefix. */
 export const PROGRESS_INTERVAL_MS = 100;
-/** Marks at a time. With more prefixes than that each has its turn, less often. */
+/**
+ * The maximum number of notifications per interval. With more prefixes, they are sent in rotation.
+ */
 const NOTIFICATIONS_MAX = 100;
 
 type KeyRevision = { readonly rev: number; readonly key: string };
 
-/** Changes of keys with a prefix: all since `after`. */
+/** All changes to keys with `prefix` that follow the rev `after`. */
 type Batch<C> = { readonly prefix: string; readonly after: number; readonly changes: C[] };
 
 type WatchedPrefix<C> = {
   readonly prefix: string;
   readonly bytes: number;
-  /** Above it, and up to the rev of the marks, no change is of a key with this prefix. */
+  /** No key with this prefix has changed after this rev, up to the current rev. */
   last: number;
-  /** Whether somebody wants its changes in batches. */
+  /** True if a subscriber wants the changes in batches. */
   isBatched: boolean;
-  /** Of what was noted since batches were taken last. */
+  /** The changes recorded since the last call to `drainBatches`. */
   batch: Batch<C> | null;
 };
 
 /**
- * What makes the event feed complete for those who watch a part of the keys: they see some revs
- * only, so a rev that is missing does not show. For each prefix that is watched this keeps the rev
- * of its last change. Every change tells what came before it, and every mark what came last: both
- * are statements about the history, true on all nodes, by whichever they are made.
+ * Lets a client that watches a prefix detect missed events.
+ * Such a client sees only some revs, so a gap in the revs proves nothing. This class therefore
+ * tracks the rev of the last change to each watched prefix. Each change event names the preceding
+ * change, and each progress notification (topic `mark.PREFIX`) names the latest one. Both are facts
+ * about the replicated change log, so they hold whichever node publishes them.
  */
 export class WatchProgress<C extends KeyRevision> {
   #rev: number;
-  /** What `watch` was told. */
+  /** The arguments of the last call to `setSubscriptions`. */
   #progressTopics: readonly string[] = [];
   #batchTopics: readonly string[] = [];
-  /** By prefix, and how long these are as strings. */
+  /** The watched prefixes, and the set of their string lengths. */
   #watched = new Map<string, WatchedPrefix<C>>();
   #prefixLengths = new Set<number>();
   #rotation: WatchedPrefix<C>[] = [];
   #batches: Batch<C>[] = [];
 
-  /** @param rev of the state that the node begins with. */
+  /** @param rev the rev of the state machine at startup. */
   constructor(rev: number) {
     this.#rev = rev;
   }
 
-  /** Which topics of marks and of batches somebody subscribes to, now. */
+  /** Updates the watched prefixes from the currently subscribed progress and batch topics. */
   setSubscriptions(progressTopics: readonly string[], batchTopics: readonly string[]): void {
     if (progressTopics === this.#progressTopics && batchTopics === this.#batchTopics) return;
     this.#progressTopics = progressTopics;
@@ -56,7 +59,7 @@ export class WatchProgress<C extends KeyRevision> {
     const batchedPrefixes = new Set(
       batchTopics.map(parseBatchTopic).filter((prefix) => prefix !== null),
     );
-    // two of the same prefix would be one that is kept and one that is not
+    // Deduplicate, because only one of two records for the same prefix would be kept up to date.
     const prefixes = new Set([
       ...progressTopics.map((topic) => topic.slice(PROGRESS_TOPIC_PREFIX.length)),
       ...batchedPrefixes,
@@ -65,24 +68,24 @@ export class WatchProgress<C extends KeyRevision> {
       const isBatched = batchedPrefixes.has(prefix);
       const known = this.#watched.get(prefix);
       if (known) return Object.assign(known, { isBatched });
-      // of what came before it was watched nothing is known
+      // Nothing is known about the changes made before the prefix was watched.
       return { prefix, bytes: Buffer.byteLength(prefix), last: this.#rev, isBatched, batch: null };
     });
     this.#watched = new Map(this.#rotation.map((watched) => [watched.prefix, watched]));
     this.#prefixLengths = new Set([...prefixes].map(({ length }) => length));
   }
 
-  /** The state was replaced by one at `rev`, and nobody saw the changes between. */
+  /** Advances to `rev` without having seen the changes in between, as after a snapshot install. */
   skipTo(rev: number): void {
     if (rev === this.#rev) return;
     this.#rev = rev;
     for (const watched of this.#rotation) {
       watched.last = rev;
-      watched.batch = null; // it cannot speak of what nobody saw
+      watched.batch = null; // A batch must not span changes that were not seen.
     }
   }
 
-  /** The next change. @returns what came before it, for each watched prefix of its key. */
+  /** Records the next change. Returns the preceding rev for each watched prefix of its key. */
   record(change: C): PreviousRevs {
     const { rev, key } = change;
     this.skipTo(rev - 1);
@@ -106,7 +109,7 @@ export class WatchProgress<C extends KeyRevision> {
     watched.batch.changes.push(change);
   }
 
-  /** What was noted since the last time, for those who want it in batches. */
+  /** Returns and clears the batches collected since the last call. */
   drainBatches(): readonly Batch<C>[] {
     const batches = this.#batches;
     if (batches.length === 0) return batches;

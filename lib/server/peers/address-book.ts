@@ -4,13 +4,13 @@ import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Member, Millis, NodeId } from '../../raft/types.ts';
 import type { Endpoints, RaftContext } from '../context.ts';
 
-/** A node that left the configuration is still reached for so long: it is to hear that it is out. */
+/** A removed member stays connected for this long, so that it can learn of its removal. */
 const REMOVED_MEMBER_TTL_MS = 10_000;
-/** A guest that has not introduced itself for so long is forgotten. */
+/** A non-member is forgotten if it has not sent a hello for this long. */
 const NON_MEMBER_TTL_MS = 10_000;
-/** Most guests at a time; a newer one takes the place of the one that was silent for longest. */
+/** The maximum number of non-members. A new one evicts the one that has been silent the longest. */
 const NON_MEMBERS_MAX = 16;
-/** Second links to where a node of an id may be are numbered from here: no id is so large. */
+/** Auxiliary links are numbered from here, above every valid node ID. */
 const AUXILIARY_LINK_BASE = 2 ** 31;
 
 type AddressBookContext = Pick<
@@ -18,48 +18,49 @@ type AddressBookContext = Pick<
   'network' | 'identity' | 'configuredNodes' | 'clock' | 'logger'
 >;
 
-/** A node that has introduced itself, and that is no member as far as this one knows. */
+/** A node that has sent a hello but is not a member, as far as this node knows. */
 export type NonMemberPeer = {
   readonly hello: Hello;
-  /** The number of the link to it: its id, if nobody else here has that. */
+  /** The number of the link to the node: its node ID, or an auxiliary number if that is in use. */
   readonly link: number;
   lastContactAt: Millis;
-  /** Why it is not taken, to be told; null if it may well become a member. */
+  /** The rejection to send to the node, or null if it may still become a member. */
   rejection: PeerRejectionReason | null;
 };
 
 /**
- * True for a link that no mail of the core goes over: to a node that is refused, or to where a
- * member may have moved.
+ * Returns true for a link that carries no Raft messages. Such a link leads to a rejected node, or
+ * to an address to which a member may have moved.
  */
 export function isAuxiliaryLink(link: number): boolean {
   return link >= AUXILIARY_LINK_BASE;
 }
 
 /**
- * The address book: who the others are, whom this node dials, and whose mail it believes. It follows
- * the newest configuration of the log, committed or not, as the core does.
- *
- * Raft answers servers that are not in its configuration, because that may be older than theirs
- * (thesis §4.2.2). So a node that has introduced itself is dialled and believed like a member, but
- * for one that has the id of a member and another incarnation: it has lost what it promised.
+ * Tracks which peers this node dials, and from which it accepts messages. Like the Raft core, it
+ * uses the latest configuration in the log, whether or not that is committed.
+ * Raft must respond to nodes outside its configuration, because theirs may be newer (thesis
+ * §4.2.2). A non-member that has sent a hello is therefore dialed and trusted like a member. The
+ * exception is a node with a member's ID but a different incarnation, since it has lost the votes
+ * and entries that the member acknowledged.
  */
 export class AddressBook {
   readonly #context: AddressBookContext;
-  /** By which it goes. */
+  /** The Raft status on which the address book is based. */
   status: RaftStatus;
   readonly #members = new Map<NodeId, Member>();
   readonly #removed = new Map<NodeId, { readonly member: Member; readonly until: Millis }>();
-  /** Members that are not where the configuration says. */
+  /** Members whose actual endpoints differ from those in the Raft configuration. */
   readonly #moved = new Map<NodeId, Endpoints>();
-  /** Where members may be that nothing was heard of, if the configuration file is right. */
+  /** Alternative endpoints from the configuration file, for members that have not sent a hello. */
   readonly #hints = new Map<NodeId, { readonly link: number; readonly endpoints: Endpoints }>();
   readonly #nonMembers = new Map<string, NonMemberPeer>();
-  /** Processes of another history, by id. */
+  /** The incarnations of nodes that belong to a different cluster, by node ID. */
   readonly #otherCluster = new Map<NodeId, number>();
   /**
-   * Those that began with the same backup, while that is all that tells one cluster from another: two logs
-   * may look alike, and a vote is given in a moment. Null if it is not.
+   * The incarnations of nodes restored from the same backup as this one, by node ID. Until a
+   * restored cluster has a cluster ID, only these nodes are trusted: logs restored from different
+   * backups can look alike, and a vote is granted quickly. Null at all other times.
    */
   #sameOrigin: Map<NodeId, number> | null;
   #auxiliaryLinkCount = 0;
@@ -79,7 +80,7 @@ export class AddressBook {
     this.dial();
   }
 
-  /** True while this node knows of no cluster: it waits to be added to one. */
+  /** True while this node knows no cluster, because it is waiting to be added to one. */
   get hasNoMembers(): boolean {
     return this.#members.size === 0;
   }
@@ -105,7 +106,9 @@ export class AddressBook {
     return AUXILIARY_LINK_BASE + this.#auxiliaryLinkCount;
   }
 
-  /** Whom to introduce oneself to over a link; null for one to a node that is refused. */
+  /**
+   * Returns the node ID to address a handshake to, or null if the link leads to a rejected node.
+   */
   findRecipient(link: number): NodeId | null {
     if (!isAuxiliaryLink(link)) return link;
     for (const [id, hint] of this.#hints) if (hint.link === link) return id;
@@ -122,7 +125,7 @@ export class AddressBook {
       if (!this.#members.has(member.id)) this.#removed.set(member.id, { member, until });
     }
     for (const { id } of members) this.#removed.delete(id);
-    // What was refused may be a member now: it will introduce itself once more.
+    // A rejected node may be a member now. Its next hello is checked against the new configuration.
     for (const [name, { rejection }] of this.#nonMembers) {
       if (rejection !== null) this.#nonMembers.delete(name);
     }
@@ -133,9 +136,11 @@ export class AddressBook {
   }
 
   /**
-   * The log of a node that has just been added begins long before it was. Who is named there may have
-   * lost its disk since, and have been added anew, as this one may; so until an entry names this very
-   * node it goes by the ids alone, or it might refuse the leader that brings it up.
+   * Returns the members, without the other nodes' incarnations until a configuration names this
+   * node's own incarnation.
+   * A newly added node replays configurations from long before it joined. A node named there may
+   * since have lost its disk and been added again, so checking incarnations could reject the very
+   * leader that is bringing this node up to date.
    */
   #effectiveMembers({ configuration, configurations }: RaftStatus): readonly Member[] {
     const { node, incarnation } = this.#context.identity;
@@ -150,7 +155,7 @@ export class AddressBook {
     });
   }
 
-  /** A configuration file is of its day, and so is a log: where they differ both are tried. */
+  /** Either the configuration file or the log may be outdated, so both addresses are dialed. */
   #loadHints(): void {
     for (const endpoints of this.#context.configuredNodes) {
       const member = this.#members.get(endpoints.id);
@@ -164,47 +169,53 @@ export class AddressBook {
     }
   }
 
-  /** Notes whether a process is of the history of this node: nothing is taken from one that is not. */
+  /** Records whether a node belongs to a different cluster. Such a node's messages are dropped. */
   recordClusterCheck(from: NodeId, incarnation: number, isMismatch: boolean): void {
     const [addTo, removeFrom] = isMismatch
       ? [this.#otherCluster, this.#sameOrigin]
       : [this.#sameOrigin, this.#otherCluster];
     addTo?.set(from, incarnation);
-    // another process of that id may be one of those
+    // The other map may hold a different incarnation of this node ID, which must stay.
     if (removeFrom?.get(from) === incarnation) removeFrom.delete(from);
   }
 
-  /** The cluster has its history for good. */
+  /** Stops checking backup origins, because the cluster ID now identifies the cluster. */
   onClusterIdCommitted(): void {
     this.#sameOrigin = null;
   }
 
-  /** Why the mail of a server is not taken; null if it is. */
+  /** Returns the reason to drop a node's messages, or null if they are accepted. */
   checkSender(from: NodeId, incarnation: number): string | null {
     if (this.#otherCluster.size > 0 && this.#otherCluster.get(from) === incarnation) {
-      return `server ${from} is of another history of the cluster: it was founded, restored or recovered apart from this one`;
+      return (
+        `cluster ID mismatch: node ${from} belongs to a cluster that was created, restored or ` +
+        'recovered separately from this one'
+      );
     }
     if (this.#sameOrigin !== null && this.#sameOrigin.get(from) !== incarnation) {
-      return `server ${from} has not told yet from which backup its data come`;
+      return `node ${from} has not yet reported which backup it was restored from`;
     }
     const member = this.#members.get(from) ?? this.#removed.get(from)?.member;
     if (member) {
       if (matchesIncarnation(member, incarnation)) return null;
-      return `server ${from} has other data than the member of that name (incarnation ${incarnation}, and it was ${member.incarnation}): its disk was wiped, or two processes have one id`;
+      return (
+        `incarnation mismatch: node ${from} has incarnation ${incarnation}, but the member with ` +
+        `that ID has ${member.incarnation}; its disk was wiped, or two processes use the same ID`
+      );
     }
     const isNonMember = this.nonMembers.some(({ link, hello }) => {
       return link === from && hello.incarnation === incarnation;
     });
-    return isNonMember ? null : `server ${from} is not a member`;
+    return isNonMember ? null : `node ${from} is not a member`;
   }
 
-  /** True if a member has introduced itself from where it is dialled. */
+  /** Returns true if a member's hello names the endpoints at which it is currently dialed. */
   isKnownAddress(hello: Hello): boolean {
     const endpoints = this.#moved.get(hello.from) ?? this.#members.get(hello.from);
     return endpoints !== undefined && isSameEndpoints(endpoints, hello);
   }
 
-  /** A member has introduced itself: it is dialled where it says that it is. */
+  /** Records a member's hello, and dials the member at the endpoints that it advertises. */
   recordMemberHello(hello: Hello): void {
     const { from } = hello;
     const member = this.#members.get(from);
@@ -214,7 +225,7 @@ export class AddressBook {
     this.dial();
   }
 
-  /** Somebody has who is no member. @returns how it is known from now on. */
+  /** Records a non-member's hello, dials the sender, and returns its record. */
   recordNonMemberHello(hello: Hello, rejection: PeerRejectionReason | null): NonMemberPeer {
     const { cluster, from, incarnation, peer, events } = hello;
     const now = this.#context.clock.now();
@@ -251,7 +262,7 @@ export class AddressBook {
     this.dial();
   }
 
-  /** Dials all of them, and nobody else. */
+  /** Connects to all known peers, and disconnects from any others. */
   dial(): void {
     const endpoints = new Map<number, Endpoints>();
     for (const { link, hello } of this.#nonMembers.values()) endpoints.set(link, hello);
@@ -268,12 +279,11 @@ export class AddressBook {
   }
 }
 
-/** True if a process with that incarnation may be the member. */
+/** Returns true if a node with this incarnation can be the member. */
 export function matchesIncarnation({ incarnation: pinned }: Member, incarnation: number): boolean {
   return pinned === null || pinned === incarnation;
 }
 
-/** True if both are the same. */
 export function isSameEndpoints(a: Endpoints, b: Endpoints): boolean {
   return a.peer === b.peer && a.client === b.client && a.events === b.events;
 }

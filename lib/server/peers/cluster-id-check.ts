@@ -11,7 +11,7 @@ type Sender = Pick<ClusterInfo, 'from' | 'incarnation'>;
 /**
  * Detects peers that belong to a different cluster with the same name. Node IDs and addresses
  * cannot show this, because a re-created, restored or recovered cluster reuses them. Nodes
- * therefore exchange cluster ID reports (`Belongs`, in which the ID is the field `history`).
+ * therefore exchange cluster ID reports (`ClusterInfo` messages).
  */
 export class ClusterIdCheck {
   readonly #context: Pick<RaftContext, 'identity' | 'persistIdentity'>;

@@ -1,32 +1,30 @@
 import type { VersionInfo } from '../../protocol/peer/handshake.ts';
 import type { Millis } from '../../raft/types.ts';
 
-/** A run that is heard again so soon after the other may have been on its way when it ended. */
+/** A quicker switch does not count: the message may have been in flight when its sender exited. */
 const MIN_SWITCH_INTERVAL_MS = 500;
-/** So often one is heard again, after the other, before both are held to be there. */
+/** The number of switches between two processes that proves that both are running. */
 const MIN_SWITCHES = 3;
-/** A twin that has been silent for so long has ended. */
+/** A duplicate process that has been silent for this long is assumed to have exited. */
 const DUPLICATE_TIMEOUT_MS = 10_000;
 
 type ProcessHistory = {
   readonly incarnation: number;
-  /** The one that was started last, and when it spoke last: a run begins with the moment of its start. */
+  /** The ID of the most recently started process. Process IDs increase with the start time. */
   readonly newest: number;
   lastContactAt: Millis;
-  /** Whether that was heard last, or an older one; since when; and how often they took turns. */
+  /** True if the last message came from the newest process, false if it came from an older one. */
   isNewest: boolean;
   switchedAt: Millis;
   switchCount: number;
 };
 
 /**
- * Finds two processes of one id that run at the same time from copies of one data directory. They have one id
- * and one incarnation, and both keep the promises of one node, each without knowing of the other's.
- *
- *     A B A ··· A B A B ─► both are there: the one that was started later is refused
- *
- * A node that was restarted is never heard again as it was before. What was still on its way when it
- * ended comes in one go, so it takes several returns, some time apart, to prove anything.
+ * Detects two processes that run at the same time from copies of one data directory. They share a
+ * node ID and an incarnation, and each votes and acknowledges entries without knowing of the other.
+ *     A B A ··· A B A B ─► both are running: reject the one that started later
+ * After a normal restart, the old process sends nothing more, and the messages it had in flight
+ * arrive together. Proof of a duplicate therefore requires several switches, spaced apart in time.
  */
 export class DuplicateDetector {
   #processes: ProcessHistory | null = null;
@@ -53,7 +51,7 @@ export class DuplicateDetector {
     processes.switchedAt = now;
   }
 
-  /** @returns the run that is not taken, if that was heard last. */
+  /** Returns the ID of the process to reject, if there are two and the newer one sent last. */
   findDuplicate(now: Millis): number | null {
     const processes = this.#processes;
     if (

@@ -28,12 +28,12 @@ import { VersionNegotiation } from './version-negotiation.ts';
 /**
  * The peer handshake. A node sends three messages over each link, in this order:
  *
- * 1. a version advertisement (`Speaks`), for `VersionNegotiation` and `DuplicateCheck`;
- * 2. a cluster ID report (`Belongs`), for `ClusterIdCheck`, if the peer understands it;
- * 3. a hello (`Introduction`) with its addresses.
+ * 1. a version advertisement (`VersionInfo`), for `VersionNegotiation` and `DuplicateCheck`;
+ * 2. a cluster ID report (`ClusterInfo`), for `ClusterIdCheck`, if the peer understands it;
+ * 3. a `Hello` with its addresses.
  *
- * The receiver accepts or rejects the sender when the hello arrives. It answers only to reject
- * (`Refused`), and the rejected node's `ExitPolicy` then decides whether to exit.
+ * The receiver accepts or rejects the sender when the hello arrives. It replies only to reject
+ * (`PeerRejection`), and the rejected node's `ExitPolicy` then decides whether to exit.
  */
 export class Handshake {
   readonly #context: RaftContext;

@@ -8,17 +8,17 @@ import { ConfigError, IdentityError } from '../../util/errors.ts';
 import type { Logger } from '../../util/logger.ts';
 import type { Endpoints, RaftContext } from '../context.ts';
 
-/** A node's place among the others. */
+/** Describes how a node enters its cluster: as an initial member, or by joining. */
 export type JoinOptions = {
-  /** Where it listens; null if the configuration, or its own data, says so. */
+  /** The node's endpoints, or null to take them from the configuration or the data directory. */
   readonly listens: Endpoints | null;
-  /** It is added to a cluster that is there, rather than one of those that begin a new one. */
+  /** True if the node joins an existing cluster instead of bootstrapping a new one. */
   readonly isJoining: boolean;
-  /** What is in its data directory is known to the cluster that it joins. */
+  /** True if the cluster to be joined already knows the node's data directory. */
   readonly isKnown: boolean;
   /**
-   * It knows that the cluster has removed it, and asks to be added nevertheless. One that is a member by its own
-   * log does not ask otherwise: if it was removed meanwhile, that is not to be undone by a restart.
+   * True if the node knows that it was removed, and asks to be added again. Otherwise a node whose
+   * log lists it as a member never asks, so that a restart cannot undo a removal.
    */
   readonly wasRemoved: boolean;
 };
@@ -31,11 +31,11 @@ export const INITIAL_MEMBER: JoinOptions = {
 };
 
 /**
- * The members that the cluster of the node began with. A node that joins a cluster has the history
- * of that one to come, so it must not have another already; what was begun and has nothing in it
- * does not count.
+ * Returns the initial members of the node's cluster. A joining node will receive that cluster's
+ * log, so it must not hold the log of another. If it was initialized for another cluster but its
+ * log is still empty, its initial members are cleared.
  *
- * @throws {IdentityError} if it has.
+ * @throws {IdentityError} if a joining node holds log entries from another cluster.
  */
 export async function resolveInitialMembers(
   { listens, isJoining, isKnown }: JoinOptions,
@@ -45,14 +45,15 @@ export async function resolveInitialMembers(
   if (!isJoining || isKnown || directory.members.length === 0 || !listens) return directory.members;
   if (last > 0) {
     throw new IdentityError(
-      `${directory.path} holds a node that has begun a cluster of its own, with a history that this one does not share: start it with an empty data directory, or under another id`,
+      `cannot join: ${directory.path} holds data from a cluster that this node bootstrapped ` +
+        'itself; start it with an empty data directory or a different node ID',
     );
   }
   await directory.change({ members: [], listens });
   return [];
 }
 
-/** True if a node has begun to be kept at `path`: what it is then stands there. */
+/** Returns true if `path` is an initialized data directory, which records the node's identity. */
 export function hasIdentity(path: string): boolean {
   return existsSync(join(path, IDENTITY_FILE));
 }
@@ -64,11 +65,13 @@ export function findMember(members: readonly Member[], id: NodeId): Member | nul
 export function unknownNodeError({ nodes }: Pick<Config, 'nodes'>, id: NodeId): ConfigError {
   const ids = nodes.map((node) => node.id).join(', ');
   return new ConfigError([
-    `nodes: there is no node ${id}; the configuration names ${ids}. To add one to a running cluster: --join tcp://HOST:PORT (the client endpoint of a member), and where it listens: --peer, --client, --events`,
+    `nodes: there is no node ${id} in the configuration, which lists ${ids}. To add this node to ` +
+      'a running cluster, pass --join tcp://HOST:PORT (the client endpoint of a member) and ' +
+      "this node's own endpoints with --peer, --client and --events",
   ]);
 }
 
-/** The members of the log count, whatever a configuration file names. */
+/** Logs a notice if the configuration file and the log list different members. The log wins. */
 export function logMemberDifference(
   configured: readonly { readonly id: NodeId }[],
   members: readonly { readonly id: NodeId }[],
@@ -81,7 +84,10 @@ export function logMemberDifference(
   logger.info('members.differ', { configured: configuredIds, members: memberIds });
 }
 
-/** If something cannot be written down it is told again after the next start. A node that was removed leaves. */
+/**
+ * Returns the context's `persistIdentity` function, which also shuts down a removed node. A failed
+ * write is only logged, because the same facts are reported again after the next start.
+ */
 export function createIdentityWriter(
   directory: DataDirectory,
   logger: Logger,

@@ -12,22 +12,21 @@ import { type Logger, rateLimited } from '../../util/logger.ts';
 import type { RaftContext } from '../context.ts';
 import { isSameEndpoints, matchesIncarnation } from './address-book.ts';
 
-/** The name of the registrar's own changes: no request of a client has so large a one. */
+/** The request ID of the updater's own changes. It is above the ID of any client request. */
 export const MEMBER_UPDATE_ID = 2 ** 52;
 
 /**
- * The leader's clerk: keeps the entries of the members true. The first process that is heard under
- * the name of a member is that member from then on (its incarnation is pinned), a member that has
- * moved is written down where it is, and one whose program is another with what that speaks.
- *
- * What members say is remembered wherever they say it, so that a new leader need not wait; a change
- * is asked for only if there is something to change.
+ * Keeps the member records in the Raft configuration up to date while this node is the leader. It
+ * pins the incarnation of the first process that sends a hello under a member's ID, and it records
+ * changes of address and of supported version.
+ * Followers also remember each member's hello, so that a new leader does not have to wait for the
+ * next one. A change is proposed only if a record differs.
  */
 export class MemberInfoUpdater {
   readonly #submit: (input: Input) => void;
   readonly #logger: Logger;
   readonly #reported = new Map<NodeId, Member>();
-  /** What was looked at last, and needs no change. */
+  /** The last configuration that was checked, which needs no further check. */
   #upToDate: RaftStatus['configuration'] | null = null;
   #status: RaftStatus | null = null;
 
@@ -43,7 +42,7 @@ export class MemberInfoUpdater {
     });
   }
 
-  /** @param version that its program speaks. */
+  /** @param version the highest cluster version that the sender supports. */
   onHello(hello: Hello, version: number): void {
     const { from: id, incarnation, peer, client, events } = hello;
     this.#reported.set(id, { id, peer, client, events, incarnation, version });
@@ -60,17 +59,17 @@ export class MemberInfoUpdater {
     if (isBlocked) this.#upToDate = null;
     else if (status === this.#status) return;
     const hasCommitAdvanced = status.commit > (this.#status?.commit ?? -1);
-    // Only once it is committed: until then another change would be refused.
+    // The core rejects a change until the previous one is committed.
     const needsCheck = configuration !== this.#upToDate && status.commit >= configurationIndex;
     this.#status = status;
-    // What was held up would be so again, unless this turn has committed something.
+    // A blocked change would be blocked again, unless this turn advanced the commit index.
     if (needsCheck && (hasCommitAdvanced || !isBlocked)) this.#updateIfNeeded();
   }
 
   #updateIfNeeded(): void {
-    const view = this.#status;
-    if (view?.role !== 'leader' || view.commit < view.configurationIndex) return;
-    const { configuration } = view;
+    const status = this.#status;
+    if (status?.role !== 'leader' || status.commit < status.configurationIndex) return;
+    const { configuration } = status;
     if (configuration.outgoing.length > 0) return;
     this.#upToDate = configuration;
     const members = configuration.members.flatMap((member) => {
@@ -86,9 +85,10 @@ export class MemberInfoUpdater {
 }
 
 /**
- * True if the process that was heard is the member, and the member's entry does not say all of it.
+ * Returns true if the hello came from this member and differs from the member's record.
  *
- * @param version that is switched on: what does not speak it is refused, and no news.
+ * @param version the enabled cluster version. A node that does not support it is rejected, so its
+ * hello is not recorded.
  */
 function needsUpdate(member: Member, reported: Member, version: number): boolean {
   if (

@@ -14,28 +14,29 @@ import { buildMembersReply } from './local-queries.ts';
 import type { PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
 
-/** The token of a transfer that nobody waits for, because the node itself wants it: it leaves. */
+/** The request ID of the leadership transfer that a node starts itself when it shuts down. */
 const SHUTDOWN_TRANSFER_ID = 0;
 
 /**
- * What operators ask for: another leader, other members, a snapshot. Members are changed one change at a time: a
- * second one that a client asks for meanwhile is refused. What the cluster changes by itself (it promotes who has
- * caught up, writes down who has moved, opens a term) takes a moment, and is waited for.
+ * Handles administrative requests: leadership transfers, membership changes and snapshots.
+ * Only one membership change runs at a time, and a second one from a client is rejected. A request
+ * that is blocked only by the cluster's own brief work (promoting a learner, updating an address,
+ * or committing the first entry of a term) is deferred and retried.
  */
 export class AdminRequests {
   readonly #context: RequestContext;
-  /** Changes of members that the core has. */
+  /** The IDs of the membership changes that have been submitted to the core. */
   readonly #submittedChanges = new Set<number>();
-  /** Those that it was too early for. */
+  /** Membership changes that are waiting for the cluster's own change to finish. */
   readonly #deferredChanges: PendingRequest[] = [];
-  /** Whether the office is being handed over because this node leaves. */
+  /** True while this node is transferring leadership in order to shut down. */
   isTransferring = false;
 
   constructor(context: RequestContext) {
     this.#context = context;
   }
 
-  /** Has the core do it: this node leads. */
+  /** Submits a transfer or a membership change to the core. This node must be the leader. */
   submit({ internalId: requestId, request, kind }: PendingRequest): void {
     if (kind === 'transfer') {
       const to = (request as Request).args.get('to');
@@ -52,7 +53,7 @@ export class AdminRequests {
     this.#context.submit({ kind: 'ReconfigureRequested', requestId, changes });
   }
 
-  /** A client wants a snapshot of this very node, whether it leads or not. */
+  /** Takes a snapshot of this node, whether or not it is the leader. */
   takeSnapshot(pending: PendingRequest): void {
     const { responder, replies, snapshotter } = this.#context;
     const done = (snapshot: Snapshot | null): void => {
@@ -60,7 +61,7 @@ export class AdminRequests {
       responder.reply(pending, reply ?? NO_SNAPSHOT);
       replies.flush();
     };
-    // an error ends the node, and is told by that
+    // The snapshotter reports errors itself, and they stop the node.
     if (snapshotter) snapshotter.take().then(done, () => undefined);
     else responder.reply(pending, SNAPSHOTS_UNSUPPORTED);
   }
@@ -76,24 +77,24 @@ export class AdminRequests {
         this.#settle(requestId, { ok: true, ...buildMembersReply(status) });
     }
     for (const { requestIds, leader, term } of transferred) {
-      for (const token of requestIds) {
-        if (token === SHUTDOWN_TRANSFER_ID) this.isTransferring = false;
-        else this.#settle(token, { ok: true, leader, term });
+      for (const requestId of requestIds) {
+        if (requestId === SHUTDOWN_TRANSFER_ID) this.isTransferring = false;
+        else this.#settle(requestId, { ok: true, leader, term });
       }
     }
   }
 
-  /** The core has refused what goes by `token`. @returns true if it is asked once more before that is told. */
-  deferIfBlocked(token: number, { reason }: RejectedRequests): boolean {
-    if (token === SHUTDOWN_TRANSFER_ID) this.isTransferring = false;
-    const isBlocked = this.#submittedChanges.delete(token) && reason === 'ConfigInProgress';
-    const pending = this.#context.pending.find(token);
+  /** Handles a rejection from the core. Returns true if the request will be retried instead. */
+  deferIfBlocked(requestId: number, { reason }: RejectedRequests): boolean {
+    if (requestId === SHUTDOWN_TRANSFER_ID) this.isTransferring = false;
+    const isBlocked = this.#submittedChanges.delete(requestId) && reason === 'ConfigInProgress';
+    const pending = this.#context.pending.find(requestId);
     if (!isBlocked || !pending || this.#submittedChanges.size > 0) return false;
     this.#deferredChanges.push(pending);
     return true;
   }
 
-  /** Asks once more for what was held up; refuses those whose time is up. */
+  /** Resubmits deferred changes, and rejects those whose deadline has passed. */
   onTick(now: Millis): void {
     for (const pending of this.#deferredChanges.splice(0)) {
       if (pending.remaining > 0 && pending.deadline > now) this.submit(pending);
@@ -101,24 +102,29 @@ export class AdminRequests {
     }
   }
 
-  /** This node leads no more: whoever does may go on with a change that was under way. */
+  /**
+   * Fails the submitted changes after leadership is lost. The next leader may still finish them.
+   */
   failSubmitted(error: ErrorReply): void {
-    for (const token of this.#submittedChanges) this.#settle(token, error);
+    for (const requestId of this.#submittedChanges) this.#settle(requestId, error);
     this.#submittedChanges.clear();
   }
 
-  #settle(token: number, reply: Reply | ErrorReply): void {
-    const pending = this.#context.pending.find(token);
+  #settle(requestId: number, reply: Reply | ErrorReply): void {
+    const pending = this.#context.pending.find(requestId);
     if (pending) this.#context.responder.reply(pending, reply);
   }
 }
 
-const CHANGE_TIMED_OUT = errorReply('CONFIG_IN_PROGRESS', 'other changes took all the time');
+const CHANGE_TIMED_OUT = errorReply(
+  'CONFIG_IN_PROGRESS',
+  'the membership change timed out waiting for other changes to finish; retry it',
+);
 const SNAPSHOTS_UNSUPPORTED = errorReply(
   'BAD_REQUEST',
-  'the state machine of this node cannot be copied, so there are no snapshots of it',
+  "cannot take a snapshot: this node's state machine does not support snapshots",
 );
 const NO_SNAPSHOT = errorReply(
   'NOT_READY',
-  'no snapshot was taken: nothing is applied yet, or the disk is full (the log of the node says so)',
+  'cannot take a snapshot: no entry has been applied yet, or the disk is full; check the node log',
 );

@@ -19,14 +19,14 @@ import { type FramePart, recoverId, splitForwarded, splitFrame } from './split-r
 import { Authorizer, checkClusterId, classifyRequest } from './validate.ts';
 
 /**
- * Takes messages apart into the requests that they bring, and lets in what may wait here. All else is answered at once:
- * what is refused, and what any node knows about itself.
+ * Splits incoming messages into requests, validates them, and adds them to the pending table.
+ * Invalid requests and node-local queries get an immediate reply instead.
  */
 export class Admission {
   readonly #context: RequestContext;
   readonly #authorizer: Authorizer;
   readonly #admin: Pick<AdminRequests, 'isTransferring'>;
-  /** True once this node takes nothing new. */
+  /** True once this node has stopped accepting requests. */
   isClosing = false;
 
   constructor(context: RequestContext, admin: Pick<AdminRequests, 'isTransferring'>) {
@@ -42,8 +42,8 @@ export class Admission {
   }
 
   /**
-   * Requests that another node forwarded, because we lead as far as it knows. What it calls by numbers one behind the
-   * other came side by side, and stays so.
+   * Admits requests that another node forwarded because it considers this node the leader. Requests
+   * with consecutive IDs arrived together at that node, so they are kept together.
    */
   fromNode({ from: node, items: requests }: Forward): readonly PendingRequest[] {
     const admitted: PendingRequest[] = [];
@@ -55,14 +55,14 @@ export class Admission {
       }
       this.#admitAll(
         splitForwarded(this.#context, frames),
-        { kind: 'node', node, token: internalId },
+        { kind: 'node', node, internalId },
         admitted,
       );
     }
     return admitted;
   }
 
-  /** A run is taken as a whole, if nothing can be said against any of it; else each of its requests by itself. */
+  /** Admits a fast-path batch as a unit if it passes every check, and otherwise one by one. */
   #admitAll(
     parts: readonly FramePart[],
     first: Requester,
@@ -70,7 +70,8 @@ export class Admission {
   ): PendingRequest[] {
     let position = 0;
     for (const part of parts) {
-      const requester = first.kind === 'node' ? { ...first, token: first.token + position } : first;
+      const requester =
+        first.kind === 'node' ? { ...first, internalId: first.internalId + position } : first;
       if (part instanceof Uint8Array) this.#admit(part, requester, admitted);
       else if (!(part instanceof FastPathBatch)) this.#reply(requester, part.id, '', part.refusal);
       else if (this.#canAdmitBatch(part, requester)) {
@@ -88,19 +89,19 @@ export class Admission {
   #canAdmitBatch(batch: FastPathBatch, requester: Requester): boolean {
     const { ids, bytes, op, clusterId, isInSession } = batch;
     const { stateMachine } = this.#context;
-    const view = this.#context.getStatus();
-    const visitor = requester.kind === 'client' && requester.client.principal;
+    const status = this.#context.getStatus();
+    const principal = requester.kind === 'client' && requester.client.principal;
     const request = { op, history: clusterId, session: isInSession ? 1 : null };
     try {
       return (
         stateMachine.keys !== undefined &&
         this.#context.pending.hasCapacity(ids.length, bytes) &&
         !this.#isShuttingDownFor(requester) &&
-        (!visitor || this.#authorizer.isAllowed(visitor, op)) &&
-        (view === null || checkClusterId(request, view) === null)
+        (!principal || this.#authorizer.isAllowed(principal, op)) &&
+        (status === null || checkClusterId(request, status) === null)
       );
     } catch {
-      // `#take` repeats these checks for each request, and reports the exception.
+      // `#admit` repeats these checks for each request, and reports the exception.
       return false;
     }
   }
@@ -131,25 +132,29 @@ export class Admission {
       this.#context.serviceMetrics?.requests.recordReply(op, reply, 0);
   }
 
-  /** What is to be done with a request, or what it is told at once. */
+  /** Returns the kind of a request to be queued, or the reply to send immediately. */
   #check(request: Request, requester: Requester): RequestKind | Reply | ErrorReply {
     const { stateMachine, pending } = this.#context;
-    const view = this.#context.getStatus();
-    // what another node passes on it has checked
-    const visitor = (requester.kind === 'client' && requester.client.principal) || null;
+    const status = this.#context.getStatus();
+    // A forwarded request has already been authorized by the node that received it.
+    const principal = (requester.kind === 'client' && requester.client.principal) || null;
     const reply =
-      (visitor && this.#authorizer.check(visitor, request.op)) ??
-      (view && checkClusterId(request, view)) ??
-      handleLocalQuery(request.op, this.#context, view, visitor);
+      (principal && this.#authorizer.check(principal, request.op)) ??
+      (status && checkClusterId(request, status)) ??
+      handleLocalQuery(request.op, this.#context, status, principal);
     if (reply) return reply;
     if (this.#isShuttingDownFor(requester)) {
-      return errorReply('SHUTTING_DOWN', 'this node is stopping: ask another');
+      return errorReply('SHUTTING_DOWN', 'this node is shutting down; retry on another node');
     }
-    if (pending.hasCapacity(1, 0)) return classifyRequest(request, stateMachine, view);
-    return errorReply('BUSY', 'this node holds as many requests as it may');
+    if (pending.hasCapacity(1, 0)) return classifyRequest(request, stateMachine, status);
+    return errorReply('BUSY', 'too many pending requests on this node; retry with backoff');
   }
 
-  /** What other nodes forward must not be sent away as if they were stopping, too. */
+  /**
+   * Returns true if the request should be rejected with `SHUTTING_DOWN`. Requests forwarded during
+   * a leadership transfer are exempt, since their clients would conclude that the forwarding node
+   * is shutting down.
+   */
   #isShuttingDownFor({ kind }: Requester): boolean {
     return this.isClosing && !(kind === 'node' && this.#admin.isTransferring);
   }
@@ -161,7 +166,7 @@ function countRequests(parts: readonly FramePart[]): number {
   return count;
 }
 
-/** Whoever sent a message of `awaited` requests. */
+/** Creates the requester for a client message that holds `remaining` requests. */
 function createRequester(
   client: ClientRoute,
   remaining: number,

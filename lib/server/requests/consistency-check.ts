@@ -8,44 +8,44 @@ import type { Index, Millis, NodeId } from '../../raft/types.ts';
 import type { StateDigest } from '../../storage/state-machine.ts';
 import type { RequestContext } from './responder.ts';
 
-/** Nodes ask each other at most this often, in ms. */
+/** The minimum interval between two checks. */
 const INTERVAL_MS = 10_000;
 
 /**
- * Finds out whether the databases of two nodes have come to differ, which nothing else would show. After
- * a new digest of its own a node asks others for theirs, as a client would: a follower the leader, the
- * leader all others. So both sides of a difference notice it. Where nothing is written there is nothing
- * to compare, and nothing is sent.
+ * Detects databases that have diverged, which would otherwise go unnoticed.
+ * After computing a new digest, a node requests other nodes' digests with the `digest` operation. A
+ * follower asks the leader and the leader asks all followers, so both sides notice a mismatch. An
+ * idle cluster computes no new digests, so it sends nothing.
  */
 export class ConsistencyCheck {
   readonly #context: RequestContext;
   #requestedAt: Millis = Number.NEGATIVE_INFINITY;
-  /** Of our digests, the newest one when we asked last. */
+  /** The index of this node's newest digest at the time of the last check. */
   #checkedIndex: Index = 0;
-  /** Whom we asked then, by token. */
+  /** The nodes that have not yet replied to the last check, by internal request ID. */
   readonly #outstanding = new Map<number, NodeId>();
 
   constructor(context: RequestContext) {
     this.#context = context;
   }
 
-  /** Asks the others if it is time to. */
+  /** Starts a check if there is a new digest and the interval has passed. */
   onApplied(): void {
-    const view = this.#context.getStatus();
+    const status = this.#context.getStatus();
     const newest = this.#context.stateMachine.digests?.recent.at(-1)?.index ?? 0;
-    if (newest === this.#checkedIndex || !view?.leader) return;
+    if (newest === this.#checkedIndex || !status?.leader) return;
     const now = this.#context.clock.now();
-    const history = committedClusterId(view);
-    if (now - this.#requestedAt < INTERVAL_MS || history === null) return;
+    const clusterId = committedClusterId(status);
+    if (now - this.#requestedAt < INTERVAL_MS || clusterId === null) return;
     this.#checkedIndex = newest;
     this.#requestedAt = now;
     this.#outstanding.clear();
     const { network, identity } = this.#context;
-    const frame = encodeRequest(1, 'digest', { history });
-    for (const node of selectPeers(view, identity.node)) {
+    const frame = encodeRequest(1, 'digest', { history: clusterId });
+    for (const node of selectPeers(status, identity.node)) {
       const internalId = this.#context.pending.allocateIds();
       this.#outstanding.set(internalId, node);
-      // who cannot be reached now is asked another time
+      // An unreachable node is covered by a later check.
       for (const frames of encodeForward([{ internalId, frame }], node, identity)) {
         network.toPeer(node, frames);
       }

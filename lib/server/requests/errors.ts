@@ -9,9 +9,9 @@ import type { NodeId } from '../../raft/types.ts';
 
 export function toErrorReply(
   { reason, leader, detail }: RejectedRequests,
-  view: RaftStatus | null,
+  status: RaftStatus | null,
 ): ErrorReply {
-  if (reason === 'NotLeader') return notLeader(view, leader);
+  if (reason === 'NotLeader') return notLeader(status, leader);
   return errorReply(CODES[reason], detail ?? REJECTION_MESSAGES[reason]);
 }
 
@@ -26,10 +26,13 @@ const CODES: Readonly<Record<Exclude<RaftRejectionReason, 'NotLeader'>, ErrorCod
   TransferUnknown: 'TIMEOUT',
 };
 
-/** Sends a client to whoever leads; `view` says where that is. */
-export function notLeader(view: RaftStatus | null, leader: NodeId | null): ErrorReply {
-  const member = view?.configuration.members.find(({ id }) => id === leader);
-  if (!member) return errorReply('NO_LEADER', 'no leader is known at the moment: try again');
+/** Returns a `NOT_LEADER` error with the leader's address, or `NO_LEADER` if that is unknown. */
+export function notLeader(status: RaftStatus | null, leader: NodeId | null): ErrorReply {
+  const member = status?.configuration.members.find(({ id }) => id === leader);
+  if (!member) return errorReply('NO_LEADER', 'no leader is currently known; retry shortly');
   const { id, client } = member;
-  return errorReply('NOT_LEADER', `server ${id} leads: ask it`, { id, client });
+  return errorReply('NOT_LEADER', `this node is not the leader; send the request to node ${id}`, {
+    id,
+    client,
+  });
 }

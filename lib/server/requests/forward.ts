@@ -6,22 +6,22 @@ import { notLeader } from './errors.ts';
 import type { PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
 
-/** How long what was forwarded to a leader that leads no more waits for its word, in ms. */
+/** After a leader change, forwarded requests wait this long for the old leader's reply. */
 const GRACE_MS = 150;
 
 /**
- * What only the leader may do goes on to it. `Answers` hands over what it says to that. What was forwarded to us
- * already is not forwarded again: whoever sent it hears who leads.
+ * Forwards requests to the leader; the `Responder` relays its replies. A request is forwarded at
+ * most once, so one that came from another node gets `NOT_LEADER` instead.
  */
 export function forward(context: RequestContext, batches: readonly PendingRequest[]): void {
   const { responder, identity, network } = context;
-  const view = context.getStatus();
-  const leader = view?.leader ?? null;
+  const status = context.getStatus();
+  const leader = status?.leader ?? null;
   const sent: PendingRequest[] = [];
   const requests: ForwardedItem[] = [];
   for (const pending of batches) {
     if (leader === null || pending.requester.kind === 'node') {
-      responder.reply(pending, notLeader(view, leader));
+      responder.reply(pending, notLeader(status, leader));
       continue;
     }
     pending.forwardedTo = leader;
@@ -35,21 +35,26 @@ export function forward(context: RequestContext, batches: readonly PendingReques
   const messages = encodeForward(requests, leader, identity);
   const firstFailed = messages.findIndex((frames) => !network.toPeer(leader, frames));
   if (firstFailed === -1) return;
-  // of several messages some may have left this node
+  // If an earlier message was sent, some requests may reach the leader, so the outcome is unknown.
   const error = firstFailed === 0 ? sendFailed(context, leader) : connectionLost(leader);
   for (const pending of sent) responder.reply(pending, error);
 }
 
-/** What is for the leader has not left this node. */
+/** Returns the error for a request that could not be sent to the leader, and so had no effect. */
 export function sendFailed({ connectedPeers }: RequestContext, leader: NodeId): ErrorReply {
   return connectedPeers.has(leader)
-    ? errorReply('BUSY', `more is on its way to server ${leader}, which leads, than may be`)
-    : errorReply('NO_LEADER', `server ${leader}, which leads, cannot be reached`);
+    ? errorReply(
+        'BUSY',
+        `cannot forward the request to the leader (node ${leader}): the send queue is full; ` +
+          'retry with backoff',
+      )
+    : errorReply('NO_LEADER', `cannot reach the leader (node ${leader}); retry shortly`);
 }
 
 /**
- * The leader that these were forwarded to leads no more. If it lives it knows what became of them,
- * and says so at once; of a transfer only when it has heard the next leader.
+ * Shortens the deadlines of requests that were forwarded to a node that is no longer the leader. If
+ * that node is alive, it reports their outcomes promptly. Transfers keep their deadline, because
+ * the old leader replies only after it has heard from the new one.
  */
 export function shortenForwardDeadlines({ clock, pending }: RequestContext, node: NodeId): void {
   const deadline = clock.now() + GRACE_MS;
@@ -58,22 +63,28 @@ export function shortenForwardDeadlines({ clock, pending }: RequestContext, node
   }
 }
 
-/** Mail to or from `node` may be lost. */
+/** Fails the requests that were forwarded to `node`, because messages to or from it may be lost. */
 export function failForwardedTo({ responder, pending }: RequestContext, node: NodeId): void {
   for (const forwarded of pending.filter(({ forwardedTo }) => forwardedTo === node)) {
     responder.reply(forwarded, connectionLost(node));
   }
 }
 
-/** What is known of a request whose time is up. */
+/** Returns the error for a request whose deadline has passed. */
 export function deadlineExceeded(
   { forwardedTo, request }: PendingRequest,
   leader: NodeId | null,
 ): ErrorReply {
   if (forwardedTo !== null && forwardedTo !== leader) return connectionLost(forwardedTo);
-  return errorReply('TIMEOUT', `not done within ${request.timeoutMs} ms; it may yet be`);
+  return errorReply(
+    'TIMEOUT',
+    `request timed out after ${request.timeoutMs} ms; it may still take effect`,
+  );
 }
 
 function connectionLost(node: NodeId): ErrorReply {
-  return errorReply('LEADERSHIP_LOST', `contact with server ${node} was lost: it may be done`);
+  return errorReply(
+    'LEADERSHIP_LOST',
+    `lost contact with the leader (node ${node}); the request may still take effect`,
+  );
 }

@@ -22,25 +22,27 @@ import type { RaftContext, ServiceContext } from '../context.ts';
 import { SnapshotTransfers } from '../snapshots/transfers.ts';
 import { checkVersion } from './validate.ts';
 
-/** Answers what any node knows about itself, or null if `op` is not such a question. */
+/**
+ * Replies to a query that any node can serve from its own state. Returns null for other operations.
+ */
 export function handleLocalQuery(
   op: string,
   context: ServiceContext,
-  view: RaftStatus | null,
+  status: RaftStatus | null,
   requester: Principal | null,
 ): Reply | ErrorReply | null {
   const { stateMachine } = context;
-  // a machine of a user may have an operation of that name
+  // A custom state machine may define its own operation with one of these names.
   const isCustomOperation =
     op === 'digest' ? !stateMachine.digests : op === 'page' && stateMachine.route(op) !== null;
   if (!isLocalQuery(op) || isCustomOperation) return null;
-  if (!view) return errorReply('NOT_READY', 'this node is still starting: try again');
+  if (!status) return errorReply('NOT_READY', 'this node is still starting; retry shortly');
   const { since } = OPERATIONS[op];
-  const error = checkVersion(view, (version) => {
+  const error = checkVersion(status, (version) => {
     if (since <= version) return null;
     return errorReply('UNKNOWN_OP', formatVersionError(`the operation ${op}`, since, version));
   });
-  return error ?? HANDLERS[op](context, view, requester);
+  return error ?? HANDLERS[op](context, status, requester);
 }
 
 type LocalQuery = OperationsWith<{ kind: 'local' }>;
@@ -52,40 +54,43 @@ function isLocalQuery(op: string): op is LocalQuery {
 const HANDLERS: {
   readonly [Name in LocalQuery]: (
     context: ServiceContext,
-    view: RaftStatus,
+    status: RaftStatus,
     requester: Principal | null,
   ) => Reply | ErrorReply;
 } = {
-  status: (context, view) => {
+  status: (context, status) => {
     const { quorumId } = context;
     return {
       ok: true,
-      ...buildStatusReply(context, view),
+      ...buildStatusReply(context, status),
       ...(quorumId !== undefined && { quorumId }),
     };
   },
-  members: (_, view) => ({ ok: true, ...buildMembersReply(view) }),
+  members: (_, status) => ({ ok: true, ...buildMembersReply(status) }),
   digest: ({ stateMachine }) => ({ ok: true, digests: stateMachine.digests?.recent ?? [] }),
-  // whoever may read may see it
+  // Any client with the read role may open the dashboard.
   page: ({ page, identity: { node } }, _, requester) => {
     if (!page)
-      return errorReply('BAD_REQUEST', `node ${node} has no page: give it an address, \`http\``);
+      return errorReply(
+        'BAD_REQUEST',
+        `node ${node} has no dashboard; set an "http" address for it in the configuration`,
+      );
     const ticket = createTicket(page.secret, node, requester?.name ?? null);
     return { ok: true, link: `${page.http}/#${ticket}`, ttl: TICKET_TTL_MS };
   },
 };
 
-/** The members of the `status` reply (docs/protocol.md); also what the HTTP endpoint shows. */
-export function buildStatusReply(context: RaftContext | ServiceContext, view: RaftStatus) {
+/** Builds the fields of the `status` reply (see docs/protocol.md), which HTTP also serves. */
+export function buildStatusReply(context: RaftContext | ServiceContext, status: RaftStatus) {
   const { identity, stateMachine, clock, version, accessMetrics } = context;
-  const { role, term, leader, commit, last, first, snapshot } = view;
-  const { configuration, configurationIndex } = view;
+  const { role, term, leader, commit, last, first, snapshot } = status;
+  const { configuration, configurationIndex } = status;
   const { outgoing, incoming } = context.snapshots?.traffic ?? new SnapshotTransfers();
-  const history = committedClusterId(view) ?? identity.clusterId ?? null;
+  const clusterId = committedClusterId(status) ?? identity.clusterId ?? null;
   return {
     node: identity.node,
     cluster: identity.cluster,
-    ...(history !== null && { history }),
+    ...(clusterId !== null && { history: clusterId }),
     role,
     term,
     leader,
@@ -99,7 +104,7 @@ export function buildStatusReply(context: RaftContext | ServiceContext, view: Ra
     members: configuration.members.map(({ id }) => id),
     membersIndex: configurationIndex,
     voter: isVoter(configuration, identity.node),
-    clusterVersion: committedVersion(view),
+    clusterVersion: committedVersion(status),
     differing: stateMachine.digests?.differing ?? [],
     uptime: Math.round(clock.now() - context.startedAt),
     version,
@@ -108,38 +113,38 @@ export function buildStatusReply(context: RaftContext | ServiceContext, view: Ra
   };
 }
 
-/** Who takes part, as this node sees it: what `members` replies, and `raft.members` tells. */
-export function buildMembersReply(view: RaftStatus) {
-  const { configuration, configurationIndex, catchingUp, commit } = view;
+/** Builds this node's view of the membership, for the `members` reply and `raft.members` event. */
+export function buildMembersReply(status: RaftStatus) {
+  const { configuration, configurationIndex, catchingUp, commit } = status;
   const members = configuration.members.map((member) => {
     const role = isVoter(configuration, member.id) ? 'voter' : 'learner';
     return { role, ...member, version: maxSupportedVersion(member) } as const;
   });
   return {
     members,
-    // a change of voters is under way: both the old and the new ones decide
+    // During a change of voters, decisions need a majority of both the old and the new voters.
     joint: configuration.outgoing.length > 0,
     index: configurationIndex,
     committed: commit >= configurationIndex,
-    // what the leader knows of learners that do not hold the log yet
+    // The leader's record of the learners that are still catching up.
     catchingUp: catchingUp.map(({ id, match, target, round }) => ({ id, match, target, round })),
   };
 }
 
 /**
- * Tells of each view whether the cluster has switched on another version. A node that starts hears anew what was
- * committed before: what its log had then is no news.
+ * Returns a stateful function that detects a change of the committed cluster version. A restarted
+ * node commits old entries again, so changes that were already in its log at startup are ignored.
  */
 export function createVersionChangeDetector(): (
   previous: RaftStatus | null,
-  view: RaftStatus,
+  status: RaftStatus,
 ) => VersionChange | null {
   let lastIndexAtStart: Index | null = null;
-  return (previous, view) => {
-    lastIndexAtStart ??= view.last;
-    if (previous === null || hasSameCommittedConfiguration(previous, view)) return null;
-    const [from, to] = [committedVersion(previous), committedVersion(view)];
-    return from === to || committedConfiguration(view).index <= lastIndexAtStart
+  return (previous, status) => {
+    lastIndexAtStart ??= status.last;
+    if (previous === null || hasSameCommittedConfiguration(previous, status)) return null;
+    const [from, to] = [committedVersion(previous), committedVersion(status)];
+    return from === to || committedConfiguration(status).index <= lastIndexAtStart
       ? null
       : { from, to };
   };

@@ -4,35 +4,37 @@ import type { Index, Millis, NodeId, Term } from '../../raft/types.ts';
 import type { NodeLimits } from '../context.ts';
 import type { Requester } from './reply-buffer.ts';
 
-/** Reads have no effect; what the others may do is unknown once contact is lost. */
+/** Reads have no effect. For every other kind, the outcome is unknown if contact is lost. */
 export type RequestKind = 'write' | 'read' | 'transfer' | 'change' | 'snapshot';
 
-/** In the place of the id of a request that has its answer. */
+/** Replaces the ID of a request once it has been replied to. */
 const REPLIED = -1;
 
 /**
- * What waits for an answer as one: a run of plain requests, or a single request of any kind. The first goes by `token`,
- * and those behind it by the numbers that follow; in the log they lie side by side as well.
+ * A single request or a fast-path batch that is waiting for its replies. The requests of a batch
+ * have consecutive internal IDs, starting at `internalId`, and become consecutive log entries.
  */
 export class PendingRequest {
   readonly internalId: number;
   readonly requester: Requester;
   readonly request: Request | FastPathBatch;
   readonly kind: RequestKind;
-  /** When it arrived at this node. */
   readonly receivedAt: Millis;
-  /** Brought forward once whoever it was forwarded to leads no more. */
+  /** Shortened if the node to which the request was forwarded loses leadership. */
   deadline: Millis;
-  /** The node it was forwarded to, or null while it is ours to answer. */
+  /** The node to which the request was forwarded, or null if this node handles it. */
   forwardedTo: NodeId | null = null;
-  /** Of a read whose client asks a quorum itself: the term in which this node leads, which the reply has to name. */
+  /** For a client-confirmed quorum read, the leader's term, which the reply must include. */
   term: Term | null = null;
-  /** The log index that the first became, or 0; and the one behind the last of them that may still be ours. */
+  /**
+   * The log index of the first request, or 0 if it has none. `end` is the exclusive end of the
+   * entries that may still belong to these requests.
+   */
   index: Index = 0;
   end: Index = 0;
   readonly count: number;
   readonly bytes: number;
-  /** How many have no answer yet. */
+  /** The number of requests that have no reply yet. */
   remaining: number;
   readonly #ids: RequestId[];
 
@@ -61,13 +63,12 @@ export class PendingRequest {
       : this.request.frame;
   }
 
-  /** What the client calls the request at `place`; null if that has its answer. */
+  /** Returns the client's ID for the request at `position`, or null if it has been replied to. */
   idAt(position: number): RequestId | null {
     const id = this.#ids[position] as RequestId;
     return id === REPLIED ? null : id;
   }
 
-  /** Notes that the request at `place` has its answer. */
   markReplied(position: number): void {
     this.#ids[position] = REPLIED;
     this.remaining -= 1;
@@ -75,37 +76,38 @@ export class PendingRequest {
 }
 
 /**
- * Every unanswered request of a node, by token and by log index. Bounded: `hasRoom` says whether more may be taken.
+ * All of a node's pending requests, indexed by internal ID and by log index. Callers keep the table
+ * bounded by checking `hasCapacity` before `add`.
  */
 export class PendingTable {
   readonly #limits: NodeLimits;
-  /** By token, rising. Those that are closed go once they are half of them. */
+  /** Sorted by internal ID. Finished requests are removed once they make up half of the array. */
   #byId: PendingRequest[] = [];
   #finishedCount = 0;
-  /** Those that are in the log, by index, rising. */
+  /** The requests that are in the log, sorted by log index. */
   readonly #byIndex: PendingRequest[] = [];
-  /** Requests without an answer, and the bytes of their frames. */
+  /** The number of requests without a reply, and the total size of their frames. */
   size = 0;
   bytes = 0;
   #nextId: number;
 
   /**
-   * @param firstToken tokens count up from here. They must not repeat those of an earlier run of
-   *   this node: a late answer of the leader to one of these would be taken for another's.
+   * @param firstInternalId the first ID to allocate. IDs must not repeat those of this node's
+   * previous process, or a late reply from the leader could be matched to the wrong request.
    */
   constructor(firstInternalId: number, limits: NodeLimits) {
     this.#nextId = firstInternalId;
     this.#limits = limits;
   }
 
-  /** Whether `count` requests may be taken that have so many bytes together. One alone may be of any size. */
+  /** Returns true if `count` requests totaling `bytes` fit. A single request may have any size. */
   hasCapacity(count: number, bytes: number): boolean {
     const { pendingRequests, pendingBytes } = this.#limits;
     const needed = count === 1 ? 1 : bytes;
     return this.size + count <= pendingRequests && this.bytes + needed <= pendingBytes;
   }
 
-  /** Names that this run of the node has not used before. @returns the first. */
+  /** Reserves `count` consecutive internal IDs and returns the first. */
   allocateIds(count = 1): number {
     const internalId = this.#nextId;
     this.#nextId += count;
@@ -126,7 +128,7 @@ export class PendingTable {
     return pending;
   }
 
-  /** Whose `token` is, unless all of it is answered. */
+  /** Returns the request or batch that owns an internal ID, or null if it is finished. */
   find(internalId: number): PendingRequest | null {
     let [low, high] = [0, this.#byId.length];
     while (low < high) {
@@ -140,9 +142,9 @@ export class PendingTable {
       : null;
   }
 
-  /** The requests became the log entries from `index` on. */
+  /** Records that the requests became the log entries starting at `index`. */
   assignIndex(pending: PendingRequest, index: Index): void {
-    // what was there before is another's now, and has been answered
+    // Requests at these indexes were overwritten in the log, and have already been failed.
     while ((this.#byIndex.at(-1)?.index ?? 0) >= index) this.#byIndex.pop();
     pending.index = index;
     pending.end = index + pending.count;
@@ -150,8 +152,8 @@ export class PendingTable {
   }
 
   /**
-   * Who waits for the entry at `index`, or else for the next one after it. Forgets those before it: indexes are asked
-   * for as they are applied.
+   * Returns the first request whose entries are at or after `index`. Earlier requests are dropped
+   * from the index, so callers must look up indexes in ascending order.
    */
   findFromIndex(index: Index): PendingRequest | null {
     const byIndex = this.#byIndex;

@@ -6,7 +6,7 @@ import { assert } from '../../util/assert.ts';
 import type { PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
 
-/** Replies in one trip of the loop, in bytes: what comes behind a large range must not wait for all of it. */
+/** The reply bytes per event loop iteration, so that large reads do not block other work. */
 const BYTES_MAX = 1 << 20;
 
 type WaitingRead = {
@@ -17,15 +17,15 @@ type WaitingRead = {
 };
 
 /**
- * Reads that wait until the state machine is far enough: at a log index, and at a rev. One whose time
- * was up meanwhile has had its answer, and gets no other.
+ * Holds reads until the state machine has reached the log index and the rev that they require, and
+ * then serves them. A read that timed out while waiting does not get a second reply.
  */
 export class ReadQueue {
   readonly #context: RequestContext;
   #waiting: WaitingRead[] = [];
   readonly #ready: PendingRequest[] = [];
   #pausedUntil: Index = 0;
-  /** Of replies, since they were last made to wait for a trip of the loop. */
+  /** The size of the replies produced since the queue last yielded to the event loop. */
   #bytes = 0;
 
   constructor(context: RequestContext) {
@@ -33,21 +33,21 @@ export class ReadQueue {
   }
 
   /**
-   * @param index what must be applied first; 0 for a stale read.
-   * @param rev how many writes it must have seen: what the client wants, as a rule.
+   * @param index the log index that must be applied first; 0 for a stale read.
+   * @param rev the rev that the state must have reached; by default, the read's `atLeast` argument.
    */
   add(pending: PendingRequest, index: Index, rev = minRevision(pending)): void {
     this.#waiting.push({ pending, index, rev, queuedAt: this.#context.clock.now() });
   }
 
-  /** Serves nothing until `index` is applied: the state is being replaced. */
+  /** Suspends reads until `index` is applied, because a snapshot is replacing the state. */
   pause(index: Index): void {
     this.#pausedUntil = index;
   }
 
   /**
-   * Takes out what has waited for `ms` for an index: the disk of this node is slow, or stuck. Forgets what has had an
-   * answer, as its time was up: what it waits for may never come.
+   * Removes and returns the reads that have waited `ms` for their index, which suggests a slow or
+   * stalled disk. Also drops reads that have timed out, since their condition may never be met.
    */
   removeDelayed(ms: Millis): readonly PendingRequest[] {
     const { stateMachine, clock } = this.#context;
@@ -61,7 +61,7 @@ export class ReadQueue {
     return delayed;
   }
 
-  /** Serves what may be served, in the order in which it came; of very much a part in each trip of the loop. */
+  /** Serves ready reads in arrival order, yielding to the event loop after `BYTES_MAX`. */
   serve(): void {
     if (this.#context.stateMachine.applied < this.#pausedUntil) return;
     this.#promoteReady();
@@ -78,7 +78,10 @@ export class ReadQueue {
     const { responder, stateMachine, clock } = this.#context;
     const { request } = pending;
     if (request instanceof FastPathBatch) {
-      assert(stateMachine.keys !== undefined, 'only a machine that has keys is asked for them');
+      assert(
+        stateMachine.keys !== undefined,
+        'fast-path reads require a state machine that implements `keys`',
+      );
       this.#bytes += responder.replyToGets(
         pending,
         request,
@@ -106,7 +109,7 @@ export class ReadQueue {
     }
   }
 
-  /** Moves those that need not wait any more. */
+  /** Moves the reads whose conditions are met to the ready list. */
   #promoteReady(): void {
     if (this.#waiting.length === 0) return;
     const { applied, rev } = this.#context.stateMachine;

@@ -16,28 +16,29 @@ import type { RequestContext } from './responder.ts';
 
 type OutgoingRequest = { readonly leader: NodeId; readonly reads: readonly PendingRequest[] };
 
-/** Another node that takes us for the leader, and what it calls its question. */
-type IncomingRequest = { readonly node: NodeId; readonly token: number };
+/** A `ReadIndex` request from another node, with the ID that the reply must carry. */
+type IncomingRequest = { readonly node: NodeId; readonly internalId: number };
 
 /**
- * Finds out how far the database must be before a read is served, at any node (thesis §6.4). The queue waits for
- * that, and answers: what is read travels once.
+ * Determines the log index that must be applied before a read is served (ReadIndex, thesis §6.4).
+ * The `ReadQueue` then waits for that index and serves the read locally, so values never travel
+ * between nodes.
  *
- *     stale, or its client asks a quorum ─────────────────────────────────► queue
- *     else, at the leader ──► Asked ──► (core: a round, or its lease) ──► index ──► queue
- *     else ──► gathered ──► AskIndex ──► (leader: the same) ──► Index ────────────► queue
+ *     stale read, or quorum confirmed by the client ─────────────────────────────► queue
+ *     on the leader ──► core (heartbeat round or leader lease) ──► index ────────► queue
+ *     on a follower ──► batch ──► ReadIndex ──► leader ──► ReadIndexReply ───────► queue
  *
- * One question is for all reads of a trip round the loop, whoever is asked. Its token is the asker's, counts up in
- * each run of a node, and is never used twice, so no late answer is taken for another's.
+ * One request for an index covers a whole batch of reads. Its ID is never reused, so a late reply
+ * cannot be matched to a later batch.
  */
 export class ReadCoordinator {
   readonly #context: RequestContext;
   readonly #queue: ReadQueue;
-  /** What leaves together at the end of this trip of the loop, to whoever leads by then. */
+  /** The reads to be sent to the leader at the end of this event loop iteration. */
   #batch: PendingRequest[] = [];
-  /** By the token of the question. */
+  /** This node's outstanding requests for an index, by internal ID. */
   readonly #outgoing = new Map<number, OutgoingRequest>();
-  /** By the token that our core has for theirs. */
+  /** Other nodes' requests, by the internal ID under which they were submitted to the core. */
   readonly #incoming = new Map<number, IncomingRequest>();
 
   constructor(context: RequestContext, queue: ReadQueue) {
@@ -45,10 +46,10 @@ export class ReadCoordinator {
     this.#queue = queue;
   }
 
-  /** Reads of clients that have been checked. */
+  /** Adds validated reads. */
   add(batch: readonly PendingRequest[]): void {
     const { clock, identity, replies } = this.#context;
-    const view = this.#context.getStatus();
+    const status = this.#context.getStatus();
     const needIndex: PendingRequest[] = [];
     for (const pending of batch) {
       if (parseReadMode(pending) === 'stale' || this.#acceptQuorumRead(pending))
@@ -56,7 +57,7 @@ export class ReadCoordinator {
       else needIndex.push(pending);
     }
     if (needIndex.length === 0) return;
-    if (!view?.leader || view.leader === identity.node) return this.#requestIndex(needIndex);
+    if (!status?.leader || status.leader === identity.node) return this.#requestIndex(needIndex);
     if (this.#batch.length === 0) {
       clock.defer(() => {
         this.#requestIndex(this.#batch.splice(0));
@@ -67,32 +68,35 @@ export class ReadCoordinator {
   }
 
   /**
-   * Whether this node may answer at once, as whoever leads in the term that the reply names, because the client finds
-   * out itself whether that is still so: it asks the others of which term they know, after it has begun to read. If a
-   * quorum knows of no other, nobody else was elected before, for that takes one of them (thesis §6.4).
+   * Returns true if this leader can serve a read without confirming its leadership, because the
+   * client does that itself.
+   * The reply names the leader's term, and the client asks the nodes in the read's `quorum`
+   * argument for their terms after it has started the read. If a quorum knows no later term, no
+   * other leader can have been elected before the read, since that requires a vote from one of them
+   * (thesis §6.4).
    */
   #acceptQuorumRead(pending: PendingRequest): boolean {
     const { identity, stateMachine, quorumId } = this.#context;
-    const view = this.#context.getStatus();
+    const status = this.#context.getStatus();
     const quorumIds = parseQuorum(pending);
-    if (quorumIds.length === 0 || quorumId === undefined || !view) return false;
-    if (!view.hasCommitted || stateMachine.applied < view.commit) return false;
-    const { configuration, term } = view;
-    const asked = configuration.members.filter(
+    if (quorumIds.length === 0 || quorumId === undefined || !status) return false;
+    if (!status.hasCommitted || stateMachine.applied < status.commit) return false;
+    const { configuration, term } = status;
+    const contacted = configuration.members.filter(
       ({ incarnation }) => incarnation !== null && quorumIds.includes(incarnation),
     );
     const isContacted = (id: NodeId): boolean =>
-      id === identity.node || asked.some((member) => member.id === id);
+      id === identity.node || contacted.some((member) => member.id === id);
     if (!isQuorum(configuration, isContacted)) return false;
     pending.term = term;
     return true;
   }
 
-  /** Asks whoever leads, be it this node. */
+  /** Requests a read index from the leader, which may be this node. */
   #requestIndex(batch: readonly PendingRequest[]): void {
     const { responder, identity, network, pending } = this.#context;
-    const view = this.#context.getStatus();
-    const leader = view?.leader;
+    const status = this.#context.getStatus();
+    const leader = status?.leader;
     if (!leader) return this.#reject(batch, null);
     for (const byLease of [false, true]) {
       const reads = batch.filter(
@@ -115,62 +119,65 @@ export class ReadCoordinator {
     }
   }
 
-  #submitToCore(token: number, byLease: boolean): void {
+  #submitToCore(internalId: number, byLease: boolean): void {
     this.#context.submit({
       kind: 'ReadIndexRequested',
-      requestIds: [token],
+      requestIds: [internalId],
       ...(byLease && { byLease }),
     });
   }
 
-  /** Another node has reads, and takes us for the leader: our core knows whether we are. */
+  /** Handles another node's `ReadIndex`. The core decides whether this node is still the leader. */
   onReadIndex(node: NodeId, { internalId, byLease }: ReadIndex): void {
     const localId = this.#context.pending.allocateIds();
-    this.#incoming.set(localId, { node, token: internalId });
+    this.#incoming.set(localId, { node, internalId });
     this.#submitToCore(localId, byLease);
   }
 
-  /** Our core has answered questions, of ours or of other nodes. @param index null if this node does not lead. */
-  onCoreResult(tokens: readonly number[], index: Index | null): void {
+  /**
+   * Handles the core's result for local and remote requests.
+   * @param index the read index, or null if this node is not the leader.
+   */
+  onCoreResult(requestIds: readonly number[], index: Index | null): void {
     const { identity, replies } = this.#context;
-    for (const localId of tokens) {
+    for (const localId of requestIds) {
       const incoming = this.#incoming.get(localId);
       if (!incoming) this.onReadIndexReply(identity.node, { internalId: localId, index });
       else {
-        const { node, token: internalId } = incoming;
+        const { node, internalId } = incoming;
         this.#incoming.delete(localId);
         replies.send(node, encodePeerMessage('Index', { internalId, index }, node, identity));
       }
     }
   }
 
-  /** Whom we asked names an index, or does not lead. */
+  /** Queues the reads of a request, or rejects them if `index` is null (not the leader). */
   onReadIndexReply(
     from: NodeId,
     { internalId, index }: Pick<ReadIndexReply, 'internalId' | 'index'>,
   ): void {
-    const asked = this.#outgoing.get(internalId);
-    if (asked?.leader !== from) return;
+    const outgoing = this.#outgoing.get(internalId);
+    if (outgoing?.leader !== from) return;
     this.#outgoing.delete(internalId);
-    if (index === null) this.#reject(asked.reads, from);
-    else for (const read of asked.reads.filter(isUnanswered)) this.#queue.add(read, index);
+    if (index === null) this.#reject(outgoing.reads, from);
+    else for (const read of outgoing.reads.filter(isUnanswered)) this.#queue.add(read, index);
   }
 
-  /** Whoever was asked and `isLost` will not answer, or says what is no longer so. */
+  /** Fails the requests sent to nodes for which `isLost` is true: no valid reply will come. */
   failRequests(isLost: (leader: NodeId) => boolean): void {
     for (const [internalId, { leader, reads }] of this.#outgoing) {
-      // nor is an answer needed that nobody waits for any more
+      // Also drop requests whose reads have all timed out.
       if (isLost(leader) || !reads.some(isUnanswered))
         this.onReadIndexReply(leader, { internalId, index: null });
     }
   }
 
-  /** Whom they asked does not lead: who else does is told, if anybody. They had no effect and may be asked again. */
-  #reject(reads: readonly PendingRequest[], asked: NodeId | null): void {
+  /** Rejects reads with a hint at the current leader, if one is known. They are safe to retry. */
+  #reject(reads: readonly PendingRequest[], queried: NodeId | null): void {
     const { responder } = this.#context;
-    const view = this.#context.getStatus();
-    const leader = view?.leader === asked ? null : (view?.leader ?? null);
-    for (const read of reads) responder.reply(read, notLeader(view, leader));
+    const status = this.#context.getStatus();
+    const leader = status?.leader === queried ? null : (status?.leader ?? null);
+    for (const read of reads) responder.reply(read, notLeader(status, leader));
   }
 }
 

@@ -11,25 +11,25 @@ import type { NodeId } from '../../raft/types.ts';
 import type { ClientRoute } from '../../transport/network.ts';
 import type { ServiceContext } from '../context.ts';
 
-/** Who asked: a client of this node, or a node that forwarded a client's request to us. */
+/** The source of a request: a client of this node, or a node that forwarded it. */
 export type Requester = ClientRequester | NodeRequester;
 
 export type ClientRequester = {
   readonly kind: 'client';
   readonly client: ClientRoute;
-  /** Replies to one client travel together, those that are packed by themselves. */
+  /** Replies with the same key share a message. Multi-request frames have a separate key. */
   readonly key: string;
-  /** A REQ socket takes one message for each it sent: replies wait until all of them are there. */
+  /** A REQ socket expects one message per message sent, so its replies are held until complete. */
   readonly reqSocketReplies: { remaining: number; readonly frames: Uint8Array[] } | null;
-  /** It sent several requests in a frame, and gets its replies so. */
+  /** True if the client sent a multi-request frame, and so gets multi-reply frames. */
   readonly isMultiRequest: boolean;
 };
 
-/** `token` is what it calls the first of its requests that wait together; the next numbers are those behind it. */
+/** A forwarding node, with its internal ID for the first request of a consecutive batch. */
 export type NodeRequester = {
   readonly kind: 'node';
   readonly node: NodeId;
-  readonly token: number;
+  readonly internalId: number;
 };
 
 type ReplyBufferContext = Pick<ServiceContext, 'network' | 'identity'> & {
@@ -37,8 +37,8 @@ type ReplyBufferContext = Pick<ServiceContext, 'network' | 'identity'> & {
 };
 
 /**
- * Messages kept for a node while there is no link to it, or no room in that. Of what is beyond, those who wait at that node
- * hear that the outcome is unknown, when their time is up.
+ * The maximum number of messages kept for a node whose link is down or full. Further replies are
+ * dropped, and their requests time out on that node with the outcome `unknown`.
  */
 const RETRY_QUEUE_MAX = 256;
 
@@ -47,8 +47,8 @@ type ClientReplies = Pick<ClientRequester, 'client' | 'isMultiRequest'> & {
 };
 
 /**
- * Replies on their way out, gathered while one event of the loop is worked on, so that one message
- * carries all that a client or a node gets from it: a message costs far more than a frame.
+ * Buffers the replies produced while one event is handled, so that each client or node gets them in
+ * one message. A message costs far more than an additional frame.
  */
 export class ReplyBuffer {
   readonly #context: ReplyBufferContext;
@@ -60,7 +60,7 @@ export class ReplyBuffer {
     this.#context = context;
   }
 
-  /** @returns the bytes of the reply. */
+  /** Encodes and buffers a reply, and returns its size in bytes. */
   reply(
     requester: Requester,
     id: RequestId | null,
@@ -72,11 +72,14 @@ export class ReplyBuffer {
     return frame.length;
   }
 
-  /** Hands over the reply to the request at `place` as it is, or `count` of them to a client that packs. */
+  /**
+   * Buffers an encoded reply to the request at `position`. For a multi-request client, `frame` may
+   * hold `count` replies.
+   */
   addEncoded(requester: Requester, frame: Uint8Array, count = 1, position = 0): void {
     if (requester.kind === 'node') {
       const items = this.#toNodes.get(requester.node);
-      const item = { internalId: requester.token + position, frame };
+      const item = { internalId: requester.internalId + position, frame };
       if (items) items.push(item);
       else this.#toNodes.set(requester.node, [item]);
       return;
@@ -98,7 +101,7 @@ export class ReplyBuffer {
     this.#context.network.toClient(client, isMultiRequest ? packFrames(frames) : frames);
   }
 
-  /** True while something waits for room in a link: try again soon. */
+  /** True while replies are waiting for space on a connected link, so `flush` should be retried. */
   get hasBacklog(): boolean {
     return (
       this.#retryQueues.size > 0 &&
@@ -106,11 +109,11 @@ export class ReplyBuffer {
     );
   }
 
-  /** Sends all that was gathered, and what found no room before. */
+  /** Retries the messages that could not be sent earlier, and sends all buffered replies. */
   flush(): void {
     if (this.#retryQueues.size > 0)
       for (const node of this.#context.connectedPeers) this.#resend(node);
-    // mostly there is nothing: this is called after every event
+    // This runs after every event, and usually there is nothing to send.
     if (this.#toClients.size === 0 && this.#toNodes.size === 0) return;
     for (const buffered of this.#toClients.values()) this.#sendToClient(buffered);
     this.#toClients.clear();
@@ -129,7 +132,7 @@ export class ReplyBuffer {
     else queue.splice(0, first);
   }
 
-  /** Mail may arrive over one link before the link back is up, so an answer may have to wait. */
+  /** Sends a message or queues it for a retry. A request can arrive before the link back is up. */
   send(node: NodeId, frames: readonly Uint8Array[]): void {
     if (this.#context.network.toPeer(node, frames)) return;
     const queue = this.#retryQueues.get(node) ?? [];

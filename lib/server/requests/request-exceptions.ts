@@ -22,7 +22,8 @@ export class RequestExceptions {
     this.#metrics = context.serviceMetrics;
     this.#reply = errorReply(
       'INTERNAL_ERROR',
-      `the request caused an internal error on node ${context.identity.node} and had no effect: look for request.failed in the log of that node`,
+      `the request caused an internal error on node ${context.identity.node} and had no effect; ` +
+        "look for request.failed in that node's log",
     );
   }
 

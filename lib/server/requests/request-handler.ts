@@ -26,24 +26,25 @@ import {
   replyToWrites,
 } from './writes.ts';
 
-/** A read that has waited so long until its index is applied here goes on to the leader. */
+/** A read that has waited this long for its index to be applied is forwarded to the leader. */
 const DELAYED_READ_MS = 250;
 
 /**
- * Where clients are served: every request that reaches this node gets exactly one answer from here,
- * be it a result, a refusal (it had no effect and never will) or `unknown`.
+ * Handles client requests. Every request gets exactly one reply: a result, an error with the
+ * outcome `rejected` (it had no effect and never will), or an error with the outcome `unknown`.
  *
- *     message ─► Admission ─► pending ─┬ read ───────────────────► Reads ─► ReadQueue ─┐
- *                    │                 ├ write, this node leads ─► writes.ts ──────────┤
- *                    │                 ├ of operators, likewise ─► Administration ─────┼─► Answers ─► Replies
- *                    │                 └ another node leads ─────► forwards.ts ────────┤
- *                    └─ refused, or about this node ───────────────────────────────────┘
+ *     message ─► Admission ─┬─ read ──────────────► ReadCoordinator ─► ReadQueue ─┐
+ *                           ├─ write, on leader ──► writes.ts ────────────────────┤
+ *                           ├─ admin, on leader ──► AdminRequests ────────────────┼─► Responder
+ *                           ├─ on a follower ─────► forward.ts ───────────────────┘       │
+ *                           └─ invalid, or a node-local query ───────────────────► ReplyBuffer
  *
- * Each of these says in its own drawing what a request waits for there. None of them calls back: what the core has
- * decided, what was applied and what other nodes say is handed to them from here.
+ * The components never call back into this class. It passes them the core's output, the applied
+ * entries and the messages from other nodes.
  *
- * Several requests at a time, in both directions: a message to or from a client or a peer costs much more than what is
- * in it. Plain puts and gets stay runs (lib/protocol/client/fast-batch.ts) from the message to the reply.
+ * Requests and replies are batched in both directions, because a message costs much more than its
+ * contents. Simple puts and gets stay in fast-path batches (lib/protocol/client/fast-batch.ts) from
+ * arrival to reply.
  */
 export class RequestHandler {
   readonly #context: RequestContext;
@@ -79,17 +80,17 @@ export class RequestHandler {
     this.#consistencyCheck = new ConsistencyCheck(context);
   }
 
-  /** True once nobody waits for an answer any more, and a leader that leaves has tried to hand over. */
+  /** True if no request is pending and no leadership transfer for a shutdown is in progress. */
   get isIdle(): boolean {
     return this.#context.pending.size === 0 && !this.#admin.isTransferring;
   }
 
-  /** Sends what has been answered. Whoever calls any of the others calls this when it is done. */
+  /** Sends the buffered replies. The caller must call it after any other method. */
   flush(): void {
     this.#context.replies.flush();
   }
 
-  /** True while an answer waits for room in the link to a node: `onTime` tries again. */
+  /** True while a reply is waiting for space on a peer link, so the caller must keep ticking. */
   get hasBacklog(): boolean {
     return this.#context.replies.hasBacklog;
   }
@@ -98,7 +99,7 @@ export class RequestHandler {
     this.#dispatch(this.#admission.fromClient(message));
   }
 
-  /** What another desk sent; mail of the core itself is not for us. */
+  /** Handles messages from other nodes' request handlers, and ignores all other peer messages. */
   onPeerMessage(message: PeerMessage): void {
     if (message.kind === 'Forward') this.#dispatch(this.#admission.fromNode(message));
     if (message.kind === 'Answer') {
@@ -112,7 +113,7 @@ export class RequestHandler {
     }
   }
 
-  /** Passes checked requests on: to the core if we lead, else to the leader. */
+  /** Routes admitted requests to the read path, the core or the leader. */
   #dispatch(admitted: readonly PendingRequest[]): void {
     const isLeader = this.#status?.leader === this.#context.identity.node;
     const writes: PendingRequest[] = [];
@@ -141,7 +142,7 @@ export class RequestHandler {
     }
     this.#admin.onOutput(output);
     for (const batch of accepted) assignLogIndexes(this.#context, batch);
-    for (const refusal of rejected) this.#onRejected(refusal);
+    for (const rejection of rejected) this.#onRejected(rejection);
     for (const { requestIds, index } of readable) this.#reads.onCoreResult(requestIds, index);
     if (
       previous?.role === 'leader' &&
@@ -157,17 +158,17 @@ export class RequestHandler {
     if (readable.length > 0) this.#queue.serve();
   }
 
-  #onRejected(refused: RejectedRequests): void {
-    const refusal = toErrorReply(refused, this.#status);
-    for (const token of refused.requestIds) {
-      if (this.#admin.deferIfBlocked(token, refused)) continue;
-      const pending = this.#context.pending.find(token);
-      if (pending) this.#context.responder.reply(pending, refusal);
+  #onRejected(rejection: RejectedRequests): void {
+    const error = toErrorReply(rejection, this.#status);
+    for (const requestId of rejection.requestIds) {
+      if (this.#admin.deferIfBlocked(requestId, rejection)) continue;
+      const pending = this.#context.pending.find(requestId);
+      if (pending) this.#context.responder.reply(pending, error);
     }
-    this.#reads.onCoreResult(refused.requestIds, null);
+    this.#reads.onCoreResult(rejection.requestIds, null);
   }
 
-  /** Entries were applied: their clients are answered, and reads that waited for them served. */
+  /** Replies to the applied writes, and serves the reads that were waiting for them. */
   onApplied(batch: readonly Applied[]): void {
     replyToWrites(this.#context, batch);
     this.#consistencyCheck.onApplied();
@@ -193,7 +194,7 @@ export class RequestHandler {
       this.#context.responder.reply(pending, deadlineExceeded(pending, leader));
     }
     this.#reads.failRequests(() => false);
-    // reads do not wait for the disk of this node where the leader can serve them
+    // Reads do not have to wait for this node's disk if the leader can serve them.
     const canForward = leader !== null && leader !== this.#context.identity.node;
     forward(
       this.#context,
@@ -201,17 +202,23 @@ export class RequestHandler {
     );
   }
 
-  /** Takes nothing new from here on; a leader makes somebody else lead. */
+  /** Stops accepting requests. A leader also starts a leadership transfer. */
   close(): void {
     this.#admission.isClosing = true;
     if (this.#status?.role === 'leader') this.#admin.transferForShutdown();
   }
 
-  /** Answers whoever still waits: what is in the log may yet happen, the rest will not. */
+  /** Fails all pending requests. Reads are rejected; other requests may still take effect. */
   failAll(): void {
     this.#admin.isTransferring = false;
-    const unknown = errorReply('LEADERSHIP_LOST', 'this node stopped before the outcome was known');
-    const rejected = errorReply('SHUTTING_DOWN', 'this node is stopping: ask another');
+    const unknown = errorReply(
+      'LEADERSHIP_LOST',
+      'this node shut down before the outcome was known; the request may still take effect',
+    );
+    const rejected = errorReply(
+      'SHUTTING_DOWN',
+      'this node is shutting down; retry on another node',
+    );
     for (const pending of this.#context.pending.filter(() => true)) {
       this.#context.responder.reply(pending, pending.kind === 'read' ? rejected : unknown);
     }
@@ -220,5 +227,5 @@ export class RequestHandler {
 
 const LEADERSHIP_LOST = errorReply(
   'LEADERSHIP_LOST',
-  'this node stopped leading before that was committed',
+  'this node lost leadership before the request was committed; it may still take effect',
 );

@@ -13,34 +13,34 @@ import type { PendingRequest, PendingTable } from './pending.ts';
 import type { ReplyBuffer, Requester } from './reply-buffer.ts';
 import type { RequestExceptions } from './request-exceptions.ts';
 
-/** The world of the desk: what all its parts work with. */
+/** The dependencies that the components of the request handler share. */
 export type RequestContext = ServiceContext & {
   readonly pending: PendingTable;
   readonly responder: Responder;
   readonly replies: ReplyBuffer;
   readonly exceptions: RequestExceptions;
   readonly connectedPeers: Set<NodeId>;
-  /** Hands an input to the core. */
+  /** Passes an input to the Raft core. */
   readonly submit: (input: Input) => void;
-  /** Takes snapshots of this node; null if there are none. */
+  /** Null if the state machine does not support snapshots. */
   readonly snapshotter: Pick<Snapshotter, 'take'> | null;
   /** Returns the latest Raft status, or null before the first turn. */
   readonly getStatus: () => RaftStatus | null;
 };
 
 const OK: Reply = { ok: true };
-/** Replies to a run leave in pieces of about this size, so that packed frames keep theirs. */
+/** Fast-path replies are flushed at about this size, to stay within the frame size limit. */
 const CHUNK_BYTES = MULTI_FRAME_BYTES_MAX / 2;
 
-/** Answers what is pending: each request once, whoever comes first with its answer. */
+/** Replies to pending requests, each at most once. The first reply to a request wins. */
 export class Responder {
   readonly #context: Pick<RequestContext, 'clock' | 'serviceMetrics' | 'exceptions'>;
-  // used for each request, where every step to them shows
+  // These two are accessed for every request, where going through the context is measurably slower.
   readonly #pending: PendingTable;
   readonly #replies: ReplyBuffer;
   readonly #fastReplies = new FastReplyWriter();
   readonly #found = new FastGetResult();
-  /** How many replies are in `#plain`. */
+  /** The number of replies in `#fastReplies`. */
   #fastReplyCount = 0;
 
   constructor(
@@ -54,7 +54,10 @@ export class Responder {
     this.#replies = context.replies;
   }
 
-  /** Tells all from `from` to before `to` the same that have no answer yet. @returns the bytes of it. */
+  /**
+   * Sends the same reply to each unanswered request at positions `from` (inclusive) to `to`
+   * (exclusive). Returns the number of bytes encoded.
+   */
   reply(pending: PendingRequest, reply: Reply | ErrorReply, from = 0, to = pending.count): number {
     const { remaining } = pending;
     let bytes = 0;
@@ -69,7 +72,7 @@ export class Responder {
     return bytes;
   }
 
-  /** Of a run of puts `count` became writes of the database, from the one at `place` on. */
+  /** Replies to `count` applied puts of a fast-path batch, starting at `position` and `rev`. */
   replyToPuts(pending: PendingRequest, position: number, count: number, rev: number): void {
     const left = pending.remaining;
     for (let i = 0; i < count; i += 1) {
@@ -82,7 +85,9 @@ export class Responder {
     this.#recordMetrics(pending, OK, left - pending.remaining);
   }
 
-  /** Reads what a run of gets asks for, until that makes `bytesMax`. @returns the bytes. */
+  /**
+   * Serves the gets of a fast-path batch until the replies reach `bytesMax`. Returns their size.
+   */
   replyToGets(
     pending: PendingRequest,
     batch: FastPathBatch,
@@ -118,11 +123,11 @@ export class Responder {
     return bytes;
   }
 
-  /** Hands over what the leader answers to what was forwarded to it. */
+  /** Relays the leader's replies to forwarded requests. */
   onForwardReply(from: NodeId, { items: replies }: ForwardReply): void {
     for (const { internalId, frame } of replies) {
       const pending = this.#pending.find(internalId);
-      // it may be answered already, because its time was up
+      // The request may already have timed out.
       if (pending?.forwardedTo !== from) continue;
       const position = internalId - pending.internalId;
       if (pending.idAt(position) === null) continue;
@@ -132,7 +137,7 @@ export class Responder {
     }
   }
 
-  /** The reply to the request at `place` is written. Another node gets each with its token. */
+  /** Completes a request whose reply is in `#fastReplies`. Nodes need one item per reply. */
   #finishFastReply(pending: PendingRequest, position: number): void {
     const { requester } = pending;
     this.#pending.markReplied(pending, position);
@@ -141,14 +146,14 @@ export class Responder {
       this.#flushFastReplies(requester, position);
   }
 
-  /** Hands over the replies that were written since the last time. */
+  /** Moves the contents of `#fastReplies` to the reply buffer. */
   #flushFastReplies(requester: Requester, position = 0): void {
     if (this.#fastReplyCount === 0) return;
     this.#replies.addEncoded(requester, this.#fastReplies.flush(), this.#fastReplyCount, position);
     this.#fastReplyCount = 0;
   }
 
-  /** For the metrics: once for each request, at the node that it came to. */
+  /** Counts each request once, on the node that received it from the client. */
   #recordMetrics(
     { requester, request, receivedAt }: PendingRequest,
     reply: Reply | ErrorReply,

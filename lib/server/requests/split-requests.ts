@@ -18,7 +18,8 @@ const TOO_MANY: InvalidRequest = {
   id: null,
   refusal: errorReply(
     'TOO_LARGE',
-    `the frame holds more than ${FRAME_REQUESTS_MAX} requests, and none of them had an effect: send smaller frames`,
+    `the frame holds more than ${FRAME_REQUESTS_MAX} requests, so all of them were rejected; ` +
+      'send smaller frames',
   ),
 };
 

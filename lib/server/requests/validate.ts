@@ -13,50 +13,55 @@ import type { RequestKind } from './pending.ts';
 
 type Validator = Pick<StateMachine, 'route' | 'check' | 'logTime'>;
 
-/** What has to be done with a request, or why it cannot be taken. */
+/** Validates a request and returns its kind, or an error reply if it is invalid. */
 export function classifyRequest(
   request: Request,
   stateMachine: Validator,
-  view: RaftStatus | null,
+  status: RaftStatus | null,
 ): RequestKind | ErrorReply {
   const { op } = request;
   const kind = findOperation(op)?.kind;
-  // it takes no arguments, and never minded any
+  // `snapshot` has no arguments. Extra ones are ignored, since clients may depend on that.
   if (kind === 'snapshot') return kind;
   if (kind === 'transfer' || kind === 'change') {
-    const error = checkVersion(view, (version) => {
+    const error = checkVersion(status, (version) => {
       const parsed = parseOperation(request, undefined, version);
       return 'ok' in parsed ? parsed : null;
     });
     return error ?? kind;
   }
-  // all others are the machine's: that of a user has operations of its own, maybe under the same names
+  // The state machine routes all other operations, because a custom one may reuse built-in names.
   const route = stateMachine.route(op);
-  if (route === null) return errorReply('UNKNOWN_OP', `no operation is called ${op}`);
+  if (route === null) return errorReply('UNKNOWN_OP', `unknown operation ${op}`);
   if (route === 'write' && request.session !== null && !stateMachine.logTime) {
-    // a promise that an effect happens once must not be broken in silence
-    return errorReply('SESSION_EXPIRED', 'this state machine keeps no sessions; leave session out');
+    // Ignoring the session would silently break the exactly-once guarantee.
+    return errorReply(
+      'SESSION_EXPIRED',
+      'this state machine does not support sessions; omit the session field',
+    );
   }
-  return checkVersion(view, (version) => stateMachine.check(request, version)) ?? route;
+  return checkVersion(status, (version) => stateMachine.check(request, version)) ?? route;
 }
 
 /**
- * Why a request is not for this cluster, or not yet, as far as histories tell (docs/protocol.md); mostly
- * null. An address may have passed to another cluster, and a cluster to another history: what a client
- * knows of sessions, leases and revs would be taken for something else here.
+ * Returns an error if the request is for a different cluster ID, or needs a cluster ID that is not
+ * known yet (see docs/protocol.md). An address can pass to another cluster, and a cluster can be
+ * re-created or restored. The client's sessions, leases and revs would then mean something else.
  */
 export function checkClusterId(
-  { history, op, session }: Pick<Request, 'history' | 'op' | 'session'>,
-  view: RaftStatus,
+  { history: clusterId, op, session }: Pick<Request, 'history' | 'op' | 'session'>,
+  status: RaftStatus,
 ): ErrorReply | null {
-  const { configuration } = view;
-  // the one that is effective is the committed one, if any client knows it
-  if (history !== null && history !== configuration.history) {
-    const committed = committedClusterId(view);
-    if (committed !== null && committed !== history) {
+  const { configuration } = status;
+  // A client can only know a committed ID, so a match with the latest configuration is enough.
+  if (clusterId !== null && clusterId !== configuration.history) {
+    const committed = committedClusterId(status);
+    if (committed !== null && committed !== clusterId) {
       return errorReply(
         'OTHER_HISTORY',
-        `this cluster has the history ${committed}, and the request is for ${history}: it was founded anew or restored since, or its address passed to this one. Ask status, and begin anew: sessions, leases and revs of the other one mean nothing here`,
+        `cluster ID mismatch: the request is for cluster ID ${clusterId}, but this cluster has ID ` +
+          `${committed}. The cluster was re-created or restored, or another cluster now uses this ` +
+          'address. Call status to get the current ID, and discard the old sessions, leases and revs',
       );
     }
     if (committed === null && findOperation(op)?.kind !== 'local') return CLUSTER_ID_UNKNOWN;
@@ -68,55 +73,59 @@ export function checkClusterId(
 
 const CLUSTER_ID_UNKNOWN = errorReply(
   'NOT_READY',
-  'this node does not know yet which history its cluster has: ask again, or another node',
+  'this node does not know its cluster ID yet; retry shortly or use another node',
 );
 
 /**
- * Numbers of sessions and leases come from the history, so none is given before there is one, and none is
- * believed: in a cluster that was restored it could be that of another client by chance.
+ * Session and lease IDs are derived from the cluster ID, so none is issued or accepted before that
+ * exists. In a restored cluster, an old ID could otherwise match another client's by chance.
  */
 const CLUSTER_ID_PENDING = errorReply(
   'NOT_READY',
-  'the history of this cluster is about to begin, and with it sessions and leases: ask again',
+  'sessions and leases are unavailable until the cluster ID is assigned; retry shortly',
 );
 
 /**
- * Why a request cannot be taken, as far as that depends on what the cluster has switched on. What it has
- * not is refused before it is in the log, where older programs would read it otherwise; only a committed
- * configuration counts, because one that is not may be replaced.
+ * Validates a request against the cluster version. A request that needs a newer version is rejected
+ * before it reaches the log, where older binaries would interpret it differently. Only the
+ * committed version counts, because an uncommitted configuration may be replaced.
+ * A new or just upgraded cluster enables the next version within moments. Unless a member is known
+ * to hold it back, the error is therefore `NOT_READY`, which the client retries.
  *
- * A cluster that has just begun, or was just upgraded, switches in a moment: as long as nobody is known to
- * speak less, the client is told to ask again.
- *
- * @param check looks at the request as if that version were on.
+ * @param check validates the request as if the given version were enabled.
  */
 export function checkVersion(
-  view: RaftStatus | null,
+  status: RaftStatus | null,
   check: (version: number) => ErrorReply | null,
 ): ErrorReply | null {
-  const version = view ? committedVersion(view) : OLDEST_VERSION;
+  const version = status ? committedVersion(status) : OLDEST_VERSION;
   const error = check(version);
-  if (error === null || !view) return error;
+  if (error === null || !status) return error;
   let needed = version + 1;
   while (needed <= NEWEST_VERSION && check(needed) !== null) needed += 1;
   if (needed > NEWEST_VERSION) return error;
-  const { members } = view.configuration;
+  const { members } = status.configuration;
   const older = members.find((member) => (member.version ?? needed) < needed);
   if (older) {
-    const hint = `Node ${older.id} speaks version ${older.version} at most: start it with a newer program, or without the setting clusterVersion`;
+    const hint =
+      `Node ${older.id} supports at most version ${older.version}; upgrade it, or restart it ` +
+      'without the clusterVersion setting';
     return { ...error, message: `${error.message}. ${hint}` };
   }
   const unreported = members.filter((member) => member.version === undefined).map(({ id }) => id);
-  const progress = unreported.length === 0 ? 'All do' : `Not heard yet: ${unreported.join(', ')}`;
-  return errorReply('NOT_READY', `${error.message}. ${progress}, so ask again in a moment`);
+  const progress =
+    unreported.length === 0
+      ? 'All nodes support it'
+      : `These nodes have not reported their version yet: ${unreported.join(', ')}`;
+  return errorReply('NOT_READY', `${error.message}. ${progress}; retry shortly`);
 }
 
 const UNKNOWN_CONNECTION = errorReply(
   'UNAUTHORIZED',
-  'this node does not know whose connection this is: connect again',
+  'this node cannot identify the client of this connection; reconnect',
 );
 
-/** Who may ask what, where clients have keys. */
+/** Checks requests against the client's role, when authentication is enabled. */
 export class Authorizer {
   readonly #context: Pick<ServiceContext, 'stateMachine' | 'accessMetrics'>;
   readonly #logger: Logger;
@@ -128,7 +137,7 @@ export class Authorizer {
     this.#logger = rateLimited(context.logger, { by: ['client'], now: context.clock.now });
   }
 
-  /** Why whoever that is may not ask for `op`; null if it may. */
+  /** Returns an error if the principal may not perform `op`, and logs and counts the denial. */
   check(principal: Principal, op: string): ErrorReply | null {
     if (this.isAllowed(principal, op)) return null;
     const { name, role } = principal;
@@ -137,8 +146,9 @@ export class Authorizer {
     this.#logger.warn('access.denied', { client: name, op, role });
     const hint =
       role === null
-        ? `the key of ${name} has been taken away`
-        : `${op} needs the role ${this.#requiredRole(op)}, and ${name} has ${role}`;
+        ? `permission denied: the key of client ${name} has been revoked`
+        : `permission denied: ${op} requires the ${this.#requiredRole(op)} role, ` +
+          `but client ${name} has the ${role} role`;
     return errorReply('UNAUTHORIZED', hint);
   }
 
@@ -147,7 +157,7 @@ export class Authorizer {
     return ROLES.indexOf(role) >= ROLES.indexOf(this.#requiredRole(op));
   }
 
-  /** A state machine of a user has writes of its own, maybe under the name of a read of ours. */
+  /** Also asks the state machine: a custom one may use a built-in read's name for a write. */
   #requiredRole(op: string): Role {
     const known = findOperation(op)?.role ?? 'read';
     return known !== 'admin' && this.#context.stateMachine.route(op) === 'write' ? 'write' : known;

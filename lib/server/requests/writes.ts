@@ -8,11 +8,11 @@ import type { PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
 
 /**
- * Writes at the node that leads. Whoever asked hears of them when this very node has applied them.
+ * Proposes writes on the leader. The client gets its reply once this node has applied the write.
  *
- *     propose ─► (core) ─► accepted at an index ─► (log, followers, database) ─► applied ─► answered
+ *     propose ─► core ─► assignLogIndexes ─► replicate, commit, apply ─► replyToWrites
  *
- * They become entries side by side, or are refused together.
+ * The writes of one call become consecutive entries, or are all rejected.
  */
 export function propose(context: RequestContext, writes: readonly PendingRequest[]): void {
   const proposals: Proposal[] = [];
@@ -30,7 +30,7 @@ function createProposal({ stateMachine }: RequestContext, pending: PendingReques
   const { internalId: requestId, request, count } = pending;
   const isBatch = request instanceof FastPathBatch;
   const payloads = isBatch && count > 1 ? request.payloads : { payload: pending.frame(0) };
-  // whether it begins or prolongs the life of something, as every write in a session does
+  // A timed write starts or renews a TTL. Every write in a session renews that session.
   const timed = isBatch ? request.isInSession : stateMachine.logTime?.isTimed(request) === true;
   return timed ? { requestId, ...payloads, timed } : { requestId, ...payloads };
 }
@@ -46,7 +46,7 @@ export function assignLogIndexes(
   }
 }
 
-/** Answers whoever waits for one of these entries. */
+/** Replies to the requests that are waiting for these applied entries. */
 export function replyToWrites(context: RequestContext, batch: readonly Applied[]): void {
   for (const applied of batch) {
     const end = applied.index + (applied.count ?? 1);
@@ -59,7 +59,7 @@ export function replyToWrites(context: RequestContext, batch: readonly Applied[]
   }
 }
 
-/** Tells what the entries from `first` to before `end` did. */
+/** Replies to the requests for the entries from `first` (inclusive) to `end` (exclusive). */
 function replyToRange(
   { responder }: RequestContext,
   pending: PendingRequest,
@@ -70,7 +70,7 @@ function replyToRange(
   const reply = replyForIndex(applied, first);
   if (reply === null) return;
   const position = first - pending.index;
-  // a session has the answer to an earlier try
+  // For a retried write in a session, the reply is the cached result of an earlier entry.
   const isNew = reply.ok && reply['index'] === first;
   if (isNew && pending.request instanceof FastPathBatch) {
     responder.replyToPuts(pending, position, end - first, reply['rev'] as number);
@@ -78,8 +78,8 @@ function replyToRange(
 }
 
 /**
- * This node leads no more. What became an entry of ours, after the last that we knew to be committed, may yet be
- * committed, or never. Nobody waits for its place in the log: the entry that is applied there may be another's.
+ * Fails the writes after `commit` when this node loses leadership; they may or may not be committed
+ * later. They also give up their log indexes, since another leader's entries may be applied there.
  */
 export function failUncommittedWrites(
   { responder, pending }: RequestContext,
@@ -92,7 +92,7 @@ export function failUncommittedWrites(
   }
 }
 
-/** The state has jumped to that of a snapshot: nobody hears what the entries up to `to` did. */
+/** Fails the writes up to index `to`, whose results are unknown because a snapshot covers them. */
 export function failWritesInSnapshot({ responder, pending }: RequestContext, to: Index): void {
   for (const write of pending.filter(({ index }) => index > 0 && index <= to)) {
     responder.reply(write, COVERED_BY_SNAPSHOT, 0, Math.min(to + 1, write.end) - write.index);
@@ -101,5 +101,5 @@ export function failWritesInSnapshot({ responder, pending }: RequestContext, to:
 
 const COVERED_BY_SNAPSHOT = errorReply(
   'LEADERSHIP_LOST',
-  'this node lost the leadership and caught up by a snapshot: the write may be done',
+  'this node lost leadership and then installed a snapshot; the write may have taken effect',
 );

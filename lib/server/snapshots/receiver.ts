@@ -5,16 +5,16 @@ import type { SnapshotDownload } from '../../storage/snapshot/content.ts';
 import { type SnapshotContext, sendToPeer } from './context.ts';
 import type { SnapshotEvent } from './events.ts';
 
-/** Chunks that may be on their way to this node at a time. */
+/** The flow control window: the number of chunks that the leader may have in flight. */
 const CREDIT_CHUNKS = 8;
 
-/** A chunk of the leader that this node follows. */
+/** A snapshot chunk from this node's current leader. */
 export type SnapshotChunk = { readonly from: NodeId; readonly message: Message<'InstallSnapshot'> };
 
 /**
- * Writes the chunks of a leader's snapshot, in order and one after the other, and tells it how much
- * is there. What does not follow is not written, whichever it is: lost, doubled, late, or of another
- * snapshot than the one that is under way.
+ * Writes the chunks of a leader's snapshot in order, and acknowledges the offset reached. A chunk
+ * at any other offset (after a loss, or because it is a duplicate, late, or from another snapshot)
+ * is not written, and the reply asks the leader to resume at the expected offset.
  */
 export class SnapshotReceiver {
   readonly #context: SnapshotContext;
@@ -24,14 +24,14 @@ export class SnapshotReceiver {
     this.#context = context;
   }
 
-  /** No more of the one under way need ever come: the next leader may have had the entries. */
+  /** True if this node has committed past the incoming snapshot, so the rest may never arrive. */
   get isObsolete(): boolean {
     return (
       this.#current !== null && this.#current.snapshot.index <= this.#context.getStatus().commit
     );
   }
 
-  /** Takes chunks, and gives up what was overtaken. @returns what was completed. */
+  /** Writes chunks, abandons an obsolete transfer, and returns the completed transfers. */
   async receiveAll(chunks: readonly SnapshotChunk[]): Promise<readonly SnapshotEvent[]> {
     const completed: SnapshotEvent[] = [];
     for (const chunk of chunks) {
@@ -84,7 +84,7 @@ export class SnapshotReceiver {
     return { kind: isIntact ? 'received' : 'damaged', snapshot, from, inputs };
   }
 
-  /** What is there of it stays, in case it comes again. */
+  /** Abandons the transfer. The partial file is kept, so that the transfer can resume. */
   async #abandon(): Promise<void> {
     const previous = this.#current;
     this.#clear();
@@ -106,7 +106,7 @@ export class SnapshotReceiver {
     const granted = offset + CREDIT_CHUNKS * chunkBytes;
     const { term } = getStatus();
     const kind = 'InstallSnapshotReply';
-    // if it is not taken, the leader asks
+    // If this reply is lost, the leader probes again.
     sendToPeer(this.#context, to, { kind, term, index, checksum, offset, granted, result });
   }
 }

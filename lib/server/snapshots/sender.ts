@@ -4,31 +4,31 @@ import { Timer } from '../timer.ts';
 import { type SnapshotContext, sendToPeer } from './context.ts';
 import type { OutgoingSnapshot } from './transfers.ts';
 
-/** A word that nobody answers for so long is said again, in ms. */
+/** The sender probes again if the follower has not replied for this long. */
 const RETRY_MS = 500;
 
 export type SendAction = SnapshotAction & { readonly kind: 'send' };
 
 /**
- * One snapshot on its way to one follower.
+ * Sends one snapshot to one follower.
  *
- *     ask ─► how much is there ─► chunks, as far as granted ─► what was written, what is granted ─┐
- *      ▲                            ▲                                                             │
- *      └ silence: start again       └─────────────────────────────────────────────────────────────┘
+ *     probe ─► reply (offset, credit) ─► chunks, up to the credit ─► reply (offset, credit) ─┐
+ *       ▲                                  ▲                                                 │
+ *       └── timeout                        └─────────────────────────────────────────────────┘
  *
- * The follower grants how far it may be sent, so that neither side ever holds more than that, and no
- * chunk waits before other mail for long. What does not follow it asks for again. Nothing is lost
- * with a link: the next question finds out where to go on.
+ * Flow control is credit-based: each reply grants an offset up to which chunks may be sent. That
+ * bounds memory on both sides, and keeps chunks from delaying other messages for long. After a gap,
+ * the follower asks to resume. After a lost connection, the next probe finds the offset.
  */
 export class SnapshotSender {
   readonly action: SendAction;
   readonly #context: SnapshotContext;
   readonly #release: () => void;
-  /** Where the follower is, as far as it has said, is `done`. */
+  /** `done` is the offset that the follower has acknowledged. */
   readonly #progress: OutgoingSnapshot;
   #sent = 0;
   #granted = 0;
-  /** A gap is told of by every chunk after it; only the first word is news. */
+  /** The last resume offset. Every chunk after a gap reports it, but only the first one counts. */
   #resumedAt: number | null = null;
   #isReading = false;
   #isStopped = false;
@@ -72,7 +72,7 @@ export class SnapshotSender {
     this.#sendNextChunk();
   }
 
-  /** How much is there already? What was sent and not answered is forgotten. */
+  /** Asks for the follower's offset with an empty chunk, and forgets unacknowledged chunks. */
   #probe(): void {
     this.#resumedAt = null;
     this.#granted = 0;
@@ -97,9 +97,9 @@ export class SnapshotSender {
     this.#isReading = false;
     if (this.#isStopped) return;
     if (chunk === null) return this.#finish(false);
-    // the follower may have asked for another place meanwhile
+    // The follower may have asked for a different offset during the read.
     if (offset === this.#sent) {
-      // what is not taken is asked about, some time later
+      // If the chunk cannot be queued, the retry timer probes again.
       if (!this.#send(offset, chunk)) return;
       this.#sent = offset + chunk.length;
     }

@@ -7,22 +7,31 @@ import { Timer } from '../timer.ts';
 import type { SnapshotContext } from './context.ts';
 import { computeRetentionIndex } from './retention.ts';
 
-/** A snapshot up to here is cheap enough to be taken whenever `everyEntries` says so, in bytes. */
+/** A snapshot up to this size is cheap enough to take every `everyEntries` entries. */
 const SMALL_BYTES = 4 << 20;
-/** Bytes that the log must have grown by for each byte of a larger one, so that copying is a small part of the work. */
+/**
+ * The log must grow by this many bytes for each byte of the snapshot above `SMALL_BYTES`, so that
+ * snapshots remain a small share of the total work.
+ */
 const LOG_GROWTH_FACTOR = 4;
-/** So much is enough, or a quarter of the snapshot: after a power cut all of it is applied again. */
+/**
+ * The required log growth is capped at this size or a quarter of the snapshot, whichever is larger,
+ * because all of it must be replayed after a power failure.
+ */
 const LOG_GROWTH_CAP_BYTES = 64 << 20;
-/** After a larger one a node rests so many times as long as that took, so that they take a tenth of its time. */
+/**
+ * The cooldown after a large snapshot, as a multiple of its duration. It caps snapshots at 10% of
+ * the time.
+ */
 const COOLDOWN_FACTOR = 9;
 
-/** Takes snapshots of this node's own state machine: one at a time, when enough has happened. */
+/** Takes snapshots of this node's state machine, one at a time, and installs received ones. */
 export class Snapshotter {
   readonly #context: SnapshotContext;
-  /** Copying the state and replacing it take turns. */
+  /** Serializes taking and installing snapshots. */
   readonly #queue = new SerialQueue();
   #inProgress: Promise<Snapshot | null> | null = null;
-  /** Where the last one was not taken: it is tried again when as much has happened once more. */
+  /** The applied index at the last failed attempt. The thresholds are counted from there. */
   #failedAt: Index = 0;
   #cooldownUntil: Millis = Number.NEGATIVE_INFINITY;
   /** Retries after the cooldown, because no further entry may be applied to trigger a snapshot. */
@@ -36,16 +45,16 @@ export class Snapshotter {
   install(snapshot: Snapshot): Promise<void> {
     return this.#queue.run(async () => {
       await this.#context.store.install(snapshot);
-      // the log has begun anew after it
+      // The log now starts at the snapshot, so older snapshots can be deleted.
       await this.#context.store.setLogBase(snapshot.index);
     });
   }
 
   /**
-   * Takes one if so much was applied since the newest, and no other node is sending us one. All of the
-   * database is copied, however little of it has changed: so the larger the newest one is, the more must
-   * have been written since, or a large database would do nothing else. Where so much is written within
-   * seconds it waits a while, but not beyond `everyBytes`.
+   * Takes a snapshot if enough has been applied since the last one, and none is being received.
+   * A snapshot copies the whole database, however little has changed, so the required log growth
+   * rises with the snapshot size. A cooldown spaces out large snapshots under heavy load. Reaching
+   * `everyBytes` overrides both rules.
    */
   takeIfDue(): void {
     const { clock, stateMachine, log, store, traffic, everyEntries, everyBytes } = this.#context;
@@ -70,7 +79,10 @@ export class Snapshotter {
     this.#cooldownTimer.stop();
   }
 
-  /** Takes one now, or waits for the one that is under way. @returns the newest then; null if there is none. */
+  /**
+   * Takes a snapshot, or joins the one in progress. Resolves to the newest snapshot, or to null if
+   * none could be taken.
+   */
   take(): Promise<Snapshot | null> {
     this.#inProgress ??= this.#queue
       .run(() => this.#createSnapshot())

@@ -1,22 +1,22 @@
 import type { Index, NodeId } from '../../raft/types.ts';
 
-/** A snapshot on its way to a follower: `done` of its `bytes` are there. */
+/** A snapshot being sent to a follower, which has acknowledged `done` of its `bytes`. */
 export type OutgoingSnapshot = {
   readonly to: NodeId;
   readonly index: Index;
   readonly bytes: number;
   done: number;
-  /** Snapshots that were sent to it since it last held all that is committed. */
+  /** The number of snapshots sent to this follower since it was last up to date. */
   readonly attempt: number;
 };
 
-/** A snapshot on its way to this node. */
+/** A snapshot being received by this node. */
 export type IncomingSnapshot = Omit<OutgoingSnapshot, 'to' | 'attempt'> & { readonly from: NodeId };
 
-/** So many snapshots to one follower, none of which has brought it up, are worth a warning. */
+/** A warning is logged from this attempt on, since the follower is failing to catch up. */
 export const WARN_AFTER_ATTEMPTS = 3;
 
-/** What is on its way at the moment, for the status of a node. */
+/** The snapshot transfers in progress, as reported by `status`. */
 export class SnapshotTransfers {
   outgoing = new Map<NodeId, OutgoingSnapshot>();
   incoming: IncomingSnapshot | null = null;

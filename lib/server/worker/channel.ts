@@ -1,23 +1,23 @@
 import type { Clock } from '../context.ts';
 
 /**
- * Bytes on their way to another thread, in memory of their own: it is handed over as a whole, and
- * costs no further copy. (A view that is posted as it is takes a copy of all the memory that it is a
- * part of, such as 8 KiB of a socket's receive batch for a request of 200 bytes.)
+ * Bytes with their own `ArrayBuffer`, which is transferred to the other thread without a copy.
+ * Posting a view would copy its whole backing buffer, such as a socket's 8 KiB receive buffer for a
+ * 200-byte request.
  */
 export type TransferableBytes = Uint8Array<ArrayBuffer>;
 
-/** One end of a channel between two threads, as Node has it. */
+/** The part of `MessagePort` and `Worker` that a channel uses. */
 export type ChannelPort = {
   postMessage(value: unknown, transfer: readonly ArrayBuffer[]): void;
   on(event: 'message', listener: (value: unknown) => void): unknown;
 };
 
-/** Parcels on their way before whoever has more to say must keep it. */
+/** The maximum number of unacknowledged batches. Beyond it, messages wait in the outbox. */
 export const BATCHES_IN_FLIGHT_MAX = 64;
-/** How long a letter may wait for another to travel with, in ms. */
+/** The longest time that a lazily sent message waits to share a batch with another. */
 const LAZY_DELAY_MS = 10;
-/** Parcels that are taken without a word: they are acknowledged with the next one that leaves. */
+/** Acknowledgements normally ride on the next batch. At this count, they are sent on their own. */
 const ACK_THRESHOLD = BATCHES_IN_FLIGHT_MAX / 4;
 
 export type ChannelClock = Pick<Clock, 'defer' | 'after'>;
@@ -25,44 +25,50 @@ export type ChannelClock = Pick<Clock, 'defer' | 'after'>;
 type Batch<Message> = { readonly messages: readonly Message[]; readonly acked: number };
 
 /**
- * A line to another thread: letters are gathered, and those of one trip round the event loop travel
- * as one parcel, since a message costs much more than what is in it. At most PARCELS_MAX are on
- * their way. Whoever sends more must see to it that what it says meanwhile is bounded (`isFull`).
+ * A message channel to another thread, with batching and flow control.
+ * The messages of one event loop iteration are posted as one batch, because `postMessage` costs
+ * much more than its contents. At most `BATCHES_IN_FLIGHT_MAX` batches are in flight. The outbox
+ * itself is unbounded, so the caller must limit what it sends while `isFull` is true.
  */
 export class WorkerChannel<Message> {
   readonly #port: ChannelPort;
   readonly #clock: ChannelClock;
   #outbox: Message[] = [];
-  /** Packed in letters that have not left. */
+  /** The size of the transferable bytes in the outbox. */
   waitingBytes = 0;
-  /** Parcels that the other side has not said to have taken. */
+  /** The number of sent batches that the other side has not acknowledged. */
   #inFlight = 0;
-  /** Parcels that we have taken without saying so. */
+  /** The number of received batches that this side has not acknowledged. */
   #unacknowledged = 0;
   #isFlushScheduled = false;
   #isTimerPending = false;
   #resume: (() => void)[] = [];
 
-  /** @param take called with each letter of the other side, in order. */
+  /** @param onMessage called with each message from the other side, in order. */
   constructor(port: ChannelPort, clock: ChannelClock, onMessage: (message: never) => void) {
     this.#port = port;
     this.#clock = clock;
     port.on('message', (batch) => this.#onBatch(batch as Batch<never>, onMessage));
   }
 
-  /** True while the other side is so far behind that nothing more leaves. */
+  /** True while the in-flight limit is reached, so messages stay in the outbox. */
   get isFull(): boolean {
     return this.#inFlight >= BATCHES_IN_FLIGHT_MAX;
   }
 
-  /** Sends `letter` with this trip of the loop. What is `packed` in it is handed over: nobody here may use it again. */
+  /**
+   * Sends a message at the end of this event loop iteration. Its `packed` bytes are transferred, so
+   * the caller must not use them again.
+   */
   send(message: Message): void {
     this.#outbox.push(message);
     this.waitingBytes += findTransferable(message)?.length ?? 0;
     this.#flushLater();
   }
 
-  /** Sends it with the next, or a little later: who is woken for nothing takes the processor away from others. */
+  /**
+   * Sends a message with the next batch or after a short delay, since waking a thread costs CPU.
+   */
   sendLazily(message: Message): void {
     this.#outbox.push(message);
     if (this.#isTimerPending) return;
@@ -73,22 +79,22 @@ export class WorkerChannel<Message> {
     });
   }
 
-  /** Takes `letter` back. @returns false if it has left, or another was sent after it. */
+  /** Removes a message from the outbox. Returns false if it was posted or is not the last one. */
   retract(message: Message): boolean {
     if (this.#outbox.at(-1) !== message) return false;
     this.#outbox.pop();
     return true;
   }
 
-  /** Sends all, however far behind the other side is: who ends may not be there any more when it has caught up. */
+  /** Posts the outbox and a final message regardless of flow control, as the sender is exiting. */
   sendLast(message: Message): void {
     this.#outbox.push(message);
     this.#postOutbox();
   }
 
   /**
-   * Sends what was gathered now, if the other side is not too far behind. What was taken is
-   * acknowledged in any case: if both sides were behind, each would wait for the other.
+   * Posts the outbox now, unless the channel is full. Acknowledgements are sent even then, or two
+   * full channels would deadlock.
    */
   flush(): void {
     if (this.#outbox.length > 0 && !this.isFull) this.#postOutbox();
@@ -110,12 +116,12 @@ export class WorkerChannel<Message> {
     this.#port.postMessage(batch, memory);
   }
 
-  /** Resolves once the other side, which is too far behind, has caught up so far that more may leave. */
+  /** Resolves when a full channel has capacity again. */
   waitForCapacity(): Promise<void> {
     return new Promise((resolve) => void this.#resume.push(resolve));
   }
 
-  /** `source`, from which nothing is taken while the other side is too far behind. */
+  /** Wraps `source` so that it is not read while the channel is full. */
   withBackpressure<T>(source: AsyncIterable<T>): AsyncIterable<T> {
     return {
       [Symbol.asyncIterator]: () => {

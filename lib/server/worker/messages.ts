@@ -29,84 +29,87 @@ import type { SnapshotTransfers } from '../snapshots/transfers.ts';
 import type { TransferableBytes } from './channel.ts';
 import type { SerializedError } from './rpc.ts';
 
-/** All that the loop says to the thread that serves clients, and asks it. */
+/** The methods of the service thread, which the Raft thread calls. */
 export type ServiceMethods = {
   open(): Promise<ApplyProgress & { readonly supportsSnapshots: boolean }>;
-  /** The log is recovered: opens the sockets, and serves. */
+  /** Opens the sockets and starts serving. Called once the log has been recovered. */
   serve(options: ServeOptions): Promise<void>;
   output(
     output: Serialized<OutputSummary> & {
-      /** Changes of keys are worth sending: somebody watches. */
+      /** True if a client is watching keys, so the service must report key changes. */
       readonly isWatched: boolean;
-      /** Snapshots on their way, for the status; null if there are none. */
+      /** The snapshot transfers in progress, for `status`, or null if there are none. */
       readonly traffic: SnapshotTransfers | null;
     },
   ): void;
   peerMessage(peerMessage: Serialized<PeerMessage>): void;
   setPeers(peers: readonly PeerEndpoints[]): void;
-  setKeys(keyring: Keyring): void;
-  /** Those of the state machine, which gives and takes the pieces one by one. */
+  setKeyring(keyring: Keyring): void;
+  /** These two call the state machine's methods of the same names, one chunk at a time. */
   copy(write: (bytes: Uint8Array) => Promise<void>): Promise<SnapshotPoint>;
   install(next: () => Promise<Uint8Array | null>): Promise<void>;
   shutdown(): void;
-  /** All is over: close what is open, and end. */
+  /** Closes all resources and ends the thread. */
   close(): void;
 };
 
-/** All that this thread says to the loop, and asks it. */
+/** The methods of the Raft thread, which the service thread calls. */
 export type RaftMethods = {
   input(input: Serialized<Input>): void;
   applied(applied: ApplyProgress & { readonly changes: readonly Change[] }): void;
   log(line: { readonly level: LogLevel; readonly event: string; readonly fields: LogFields }): void;
-  /** After `leave`: nobody waits for an answer any more. */
+  /** Reports that no request is pending any more, after `shutdown`. */
   drained(): void;
   failed(error: SerializedError): void;
-  /** Entries of the log, as LogStore.read gives them. */
+  /** Reads log entries, like `LogStore.read`. */
   load(range: { readonly from: Index; readonly bytesMax: number }): Promise<TransferableBytes>;
-  /** As those of `Snapshots`. */
+  /** These two call `take` and `install` of the `SnapshotStage`. */
   takeSnapshot(): Promise<Snapshot | null>;
   installSnapshot(snapshot: Snapshot): Promise<void>;
 };
 
-/** All that the thread is told when it is started: plain data, and memory that is shared. */
+/** The `workerData` of the service thread. It holds only plain data and shared memory. */
 export type WorkerOptions = {
   readonly config: Config;
   readonly identity: NodeIdentity;
   readonly dbPath: string;
   readonly logLast: Index;
-  /** A module that exports `openMachine`, or null for the key-value database. */
+  /** The module of a custom state machine, or null for the built-in database. */
   readonly stateMachineUrl: string | null;
-  /** Two numbers, at the places of END. */
+  /** Two 32-bit flags, at the indexes in `EXIT_FLAG`. */
   readonly exitFlags: SharedArrayBuffer;
 };
 
 /**
- * How a thread and its process end together: the process is aborted if the thread ends with a socket open, or
- * in a call of LMDB. Each is 0, and then 1.
+ * The indexes of the flags that coordinate process exit. Each flag changes from 0 to 1 once. The
+ * process would abort if the thread were terminated with a socket open or during an LMDB call.
  */
 export const EXIT_FLAG = {
-  /** Set by the thread: it may be ended. */
+  /** Set by the service thread when it is safe to terminate. */
   workerReady: 0,
-  /** Set by the process: it ends. */
+  /** Set by the main thread when the process is exiting. */
   processExiting: 1,
 } as const;
 
 export type ServeOptions = {
-  /** In ms since the epoch: each thread counts from a beginning of its own. */
+  /** In milliseconds since the epoch, because each thread has its own monotonic time origin. */
   readonly startedAt: number;
   readonly endpoints: Endpoints;
   readonly serviceMetrics: SharedArrayBuffer | null;
-  /** Null without keys. Both threads count in the same memory. */
+  /** Null if authentication is disabled. Both threads update the same counters. */
   readonly access: (Omit<AuthOptions, 'counts'> & { readonly counts: SharedArrayBuffer }) | null;
   readonly page: DashboardAuth | undefined;
 };
 
-/** How far the state machine is, and which nodes have another database. */
+/** The state machine's progress, and the nodes whose database differs from it. */
 export type ApplyProgress = Pick<StateMachine, 'applied' | 'rev'> & {
   readonly digests: Pick<DigestTracker, 'differing'>;
 };
 
-/** `T` without its largest bytes, which are packed; and of how many items they are, if they are no entries. */
+/**
+ * A value whose bulk data has been moved to `packed`, for transfer to another thread. `count` is
+ * the number of packed items; it is omitted for log entries.
+ */
 type Serialized<T> = {
   readonly value: T;
   readonly packed: TransferableBytes | null;
@@ -130,7 +133,7 @@ export function packEntries(entries: readonly Entry[]): TransferableBytes {
   return packed;
 }
 
-/** The entries again; their records are views of `packed`. They were checked before they came here. */
+/** Decodes entries as views of `packed`. Their checksums have already been verified. */
 export function unpackEntries(packed: Uint8Array): readonly Entry[] {
   const bytes = asBuffer(packed);
   const entries: Entry[] = [];
@@ -144,16 +147,16 @@ export function packItems(items: readonly ForwardedItem[]) {
   return { count: items.length, packed: encodeItems(items) as TransferableBytes };
 }
 
-/** The items again; their frames are views of what was packed. */
+/** Decodes items, whose frames are views of the packed bytes. */
 function unpackItems({ count = 0, packed }: Serialized<unknown>): readonly ReceivedForwardedItem[] {
   const items = packed ? decodeItems(asBuffer(packed), count) : [];
-  assert(typeof items !== 'string', 'a run is whole on the way to another thread');
+  assert(typeof items !== 'string', 'items passed between threads must be intact');
   return items;
 }
 
-export function serializePeerMessage(mail: PeerMessage): Serialized<PeerMessage> {
-  if (!('items' in mail)) return { value: withCopiedBytes(mail), packed: null };
-  return { value: { ...mail, items: [] }, ...packItems(mail.items) };
+export function serializePeerMessage(message: PeerMessage): Serialized<PeerMessage> {
+  if (!('items' in message)) return { value: withCopiedBytes(message), packed: null };
+  return { value: { ...message, items: [] }, ...packItems(message.items) };
 }
 
 export function deserializePeerMessage(serialized: Serialized<PeerMessage>): PeerMessage {
@@ -182,7 +185,7 @@ export function deserializeInput(serialized: Serialized<Input>): Input {
   return { ...value, proposals };
 }
 
-/** Plain data of which every run of bytes has memory of its own. */
+/** Deep-copies plain data so that each byte array has its own buffer and is cheap to post. */
 export function withCopiedBytes<T>(value: T): T {
   if (typeof value !== 'object' || value === null) return value;
   if (value instanceof Uint8Array) return new Uint8Array(value) as T;

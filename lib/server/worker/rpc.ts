@@ -6,10 +6,10 @@ import {
 } from '../../util/errors.ts';
 import { type ChannelClock, type ChannelPort, WorkerChannel } from './channel.ts';
 
-/** What one end of a line does when the other says so, by name. What returns a promise is a question. */
+/** The methods that one side offers. A method that returns a promise can be used with `call`. */
 export type RpcMethods = Readonly<Record<string, (payload: never) => unknown>>;
 
-/** Something that is said to `There`, as plain data. What is asked has an `id`, and gets a `Return` with that. */
+/** A message to the `Remote` side: a method invocation, or the response to one of its calls. */
 export type RpcMessage<Remote extends RpcMethods> =
   | {
       readonly [Name in string & keyof Remote]: Parameters<Remote[Name]> extends []
@@ -24,30 +24,30 @@ type RpcResponse = {
   readonly error?: SerializedError;
 };
 type RpcRequest = {
-  /** Of what there is at that end; or the number of the question that had a function with it. */
+  /** The method name, or the ID of the call whose callback is being invoked. */
   readonly name: string | number;
   readonly payload?: unknown;
   readonly id?: number;
-  /** It has one with it, that can be called until it is answered. */
+  /** True if the argument is a callback, which can be invoked until the call returns. */
   readonly hasCallback?: boolean;
 };
 
 type PendingCall = {
   readonly resolve: (value: unknown) => void;
   readonly reject: (reason: unknown) => void;
-  /** What went with the question, if that was a function. */
+  /** The call's argument, which is kept in case it is a callback. */
   readonly argument: unknown;
 };
 
 /**
- * A line of which this end does what the other one says, and asks it. What is thrown there is thrown here, as the error
- * it is. A function that goes with a question is called here.
+ * Adds remote procedure calls to a `WorkerChannel`. An error thrown on the remote side is rethrown
+ * here with its class intact. A function passed as an argument runs on the caller's side.
  */
 export class RpcChannel<Remote extends RpcMethods> extends WorkerChannel<RpcMessage<Remote>> {
   readonly #methods: RpcMethods;
   readonly #pendingCalls = new Map<number, PendingCall>();
   #lastId = 0;
-  /** Why the other end answers no more. */
+  /** Set once the remote side is gone. */
   #closed: { readonly reason: unknown } | null = null;
 
   constructor(port: ChannelPort, clock: ChannelClock, methods: RpcMethods) {
@@ -75,7 +75,7 @@ export class RpcChannel<Remote extends RpcMethods> extends WorkerChannel<RpcMess
     return response;
   }
 
-  /** The other end is gone: whoever waits for it, or asks it from now on, hears why. */
+  /** Rejects all pending and future calls with `reason`, because the remote side is gone. */
   close(reason: unknown): void {
     this.#closed ??= { reason };
     for (const { reject } of this.#pendingCalls.values()) reject(reason);
@@ -106,10 +106,10 @@ export class RpcChannel<Remote extends RpcMethods> extends WorkerChannel<RpcMess
   }
 }
 
-/** Errors that keep their kind on the way to another thread; all others arrive as those of Node itself. */
+/** The error classes that survive serialization. Others arrive as built-in errors. */
 const ERROR_CLASSES = { ConfigError, InvariantViolation, StorageError, TransportError };
 
-/** An error as it travels. A clone has message, stack and cause, and what else it had is `own`. */
+/** An error in transit. Structured cloning keeps only the message, stack and cause of `error`. */
 export type SerializedError = { readonly error: Error; readonly properties: object };
 
 export function serializeError(reason: unknown): SerializedError {

@@ -31,7 +31,7 @@ const statusWith = (members: readonly Member[], index = 0): RaftStatus => {
   return { configuration, configurationIndex: index, configurations } as unknown as RaftStatus;
 };
 
-/** Node 1 with these members; says whom it dials. */
+/** Creates the address book of node 1. `dials` lists the peers that it connects to. */
 function setUp(members: readonly Member[], configuredNodes: readonly (Member & object)[] = []) {
   const network = new FakeNetwork();
   const clock = manualClock(0);
@@ -43,45 +43,52 @@ function setUp(members: readonly Member[], configuredNodes: readonly (Member & o
   return { peers, clock, dials };
 }
 
-test('all other members are dialled, and their mail is believed', (t) => {
+test('the address book dials all other members and accepts their messages', (t) => {
   const { peers, dials } = setUp([member(1), member(2), member(3)]);
   t.deepEqual(dials(), [
     [2, 'tcp://h:21'],
     [3, 'tcp://h:31'],
   ]);
   t.is(peers.checkSender(2, 5), null);
-  t.is(peers.checkSender(4, 5), 'server 4 is not a member');
+  t.is(peers.checkSender(4, 5), 'node 4 is not a member');
 });
 
-test('of a member that is pinned only the mail of that very process is believed', (t) => {
+test('a member with a pinned incarnation is accepted only with that incarnation', (t) => {
   const { peers } = setUp([member(1), member(2, 22)]);
   t.is(peers.checkSender(2, 22), null);
-  t.regex(peers.checkSender(2, 23) ?? '', /server 2 has other data .*: its disk was wiped, or two/);
+  t.regex(
+    peers.checkSender(2, 23) ?? '',
+    /incarnation mismatch: node 2 .*; its disk was wiped, or two/,
+  );
 });
 
-test('until its log names this very node it believes whoever has the id of a member', (t) => {
+test('a node ignores peer incarnations until its log names its own incarnation', (t) => {
   const { peers } = setUp([member(1, 10), member(2, 22), member(3)]);
   t.is(
     peers.checkSender(2, 23),
     null,
-    'the entry is of a former node 1, and perhaps of a former node 2',
+    'the entry names an earlier node 1, so its node 2 may be outdated too',
   );
-  t.is(peers.member(1)?.incarnation, 10, 'that it is another one itself it knows');
+  t.is(peers.member(1)?.incarnation, 10, 'the recorded incarnation of this node is kept');
   peers.onStatus(statusWith([member(2, 22)], 4));
   t.is(peers.checkSender(2, 23), null);
   const recorded = statusWith([member(1, 11), member(2, 23)], 5);
   peers.onStatus(recorded);
   t.is(peers.checkSender(2, 23), null);
-  t.regex(peers.checkSender(2, 22) ?? '', /server 2 has other data/);
+  t.regex(peers.checkSender(2, 22) ?? '', /incarnation mismatch: node 2/);
   const without = statusWith([member(2, 22)], 6);
   peers.onStatus({
     ...without,
     configurations: [...recorded.configurations, ...without.configurations],
   });
-  t.regex(peers.checkSender(2, 23) ?? '', /server 2 has other data/, 'it was named before');
+  t.regex(
+    peers.checkSender(2, 23) ?? '',
+    /incarnation mismatch: node 2/,
+    'an earlier configuration named this node',
+  );
 });
 
-test('who leaves the configuration is still dialled for a while', (t) => {
+test('a removed member stays connected for ten seconds', (t) => {
   const { peers, clock, dials } = setUp([member(1), member(2), member(3)]);
   peers.onStatus(statusWith([member(1), member(2)], 5));
   t.deepEqual(dials().length, 2);
@@ -89,10 +96,10 @@ test('who leaves the configuration is still dialled for a while', (t) => {
   clock.advance(10_000);
   peers.removeExpired();
   t.deepEqual(dials(), [[2, 'tcp://h:21']]);
-  t.is(peers.checkSender(3, 5), 'server 3 is not a member');
+  t.is(peers.checkSender(3, 5), 'node 3 is not a member');
 });
 
-test('M30: whoever introduces itself to a node without a cluster is answered', (t) => {
+test('a node without a cluster dials and accepts any node that sends a hello', (t) => {
   const { peers, dials } = setUp([]);
   t.true(peers.hasNoMembers);
   t.truthy(peers.checkSender(2, 22));
@@ -102,7 +109,7 @@ test('M30: whoever introduces itself to a node without a cluster is answered', (
   t.truthy(peers.checkSender(2, 23));
 });
 
-test('a guest that is silent is forgotten, and there are never too many', (t) => {
+test('non-members are limited in number and expire when silent', (t) => {
   const { peers, clock, dials } = setUp([member(1)]);
   for (let id = 2; id < 40; id += 1) peers.recordNonMemberHello(hello(id, 1), null);
   t.is(dials().length, 16);
@@ -111,7 +118,7 @@ test('a guest that is silent is forgotten, and there are never too many', (t) =>
   t.deepEqual(dials(), []);
 });
 
-test('a process that is not the member of its name is dialled aside, and the member where it is', (t) => {
+test('a node with the wrong incarnation gets an auxiliary link, and the member keeps its own', (t) => {
   const { peers, dials } = setUp([member(1), member(2, 22)]);
   const nonMember = peers.recordNonMemberHello(hello(2, 23, 'elsewhere'), 'wiped');
   t.true(isAuxiliaryLink(nonMember.link));
@@ -124,14 +131,14 @@ test('a process that is not the member of its name is dialled aside, and the mem
   t.is(peers.checkSender(2, 22), null);
 });
 
-test('who was refused is judged anew by the next configuration', (t) => {
+test('rejected nodes are forgotten when the configuration changes', (t) => {
   const { peers } = setUp([member(1), member(2, 22)]);
   peers.recordNonMemberHello(hello(2, 23), 'wiped');
   peers.onStatus(statusWith([member(1)], 4));
   t.deepEqual(peers.nonMembers, []);
 });
 
-test('a member that has moved is dialled where it says, until the configuration says it too', (t) => {
+test('a member that has moved is dialed at its advertised address', (t) => {
   const { peers, dials } = setUp([member(1), member(2)]);
   peers.recordMemberHello(hello(2, 22, 'new'));
   t.deepEqual(dials(), [[2, 'tcp://new:21']]);
@@ -141,7 +148,7 @@ test('a member that has moved is dialled where it says, until the configuration 
   t.deepEqual(dials(), [[2, 'tcp://h:21']]);
 });
 
-test('where the configuration file says otherwise both places are tried, until the member is met', (t) => {
+test('the addresses in the log and the configuration file are both dialed until a hello arrives', (t) => {
   const configuredNodes = [member(1), { ...member(2), ...endpointsOf(2, 'file') }, member(7)];
   const { peers, dials } = setUp([member(1), member(2)], configuredNodes);
   t.deepEqual(dials(), [

@@ -11,7 +11,7 @@ import type { Applied, StateMachine } from '../../../lib/storage/state-machine.t
 import { FakeNetwork } from '../../support/fake-network.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 
-/** The feed of a node that is at `rev`; what it publishes besides roles and commits. */
+/** Creates the event publisher of a node whose state machine is at `rev`. */
 function setUp(rev: number, ...subscriptions: readonly string[]) {
   const network = new FakeNetwork();
   network.subscriptions = subscriptions;
@@ -27,16 +27,16 @@ function setUp(rev: number, ...subscriptions: readonly string[]) {
   } as unknown as NodeContext;
   const publisher = new EventPublisher(context);
   const configurations: ConfigurationAt[] = [{ index: 0, configuration: votersOnly([1]) }];
-  const view = { role: 'follower', term: 1, leader: 1, commit: 0, configurations };
+  const status = { role: 'follower', term: 1, leader: 1, commit: 0, configurations };
   return {
     configurations,
     network,
     stateMachine,
     turn: (ms = PROGRESS_INTERVAL_MS) => {
       clock.advance(ms);
-      publisher.onOutput({ view } as unknown as Output);
+      publisher.onOutput({ status } as unknown as Output);
     },
-    /** @param keys that change, and what happens between. */
+    /** @param keys the keys to change, and functions to call between the changes. */
     apply: (...keys: readonly (string | (() => void))[]) => {
       const changes = keys.flatMap((key) => {
         if (typeof key === 'function') {
@@ -48,7 +48,7 @@ function setUp(rev: number, ...subscriptions: readonly string[]) {
       });
       publisher.onApplied([{ index: 1, reply: null, changes } satisfies Applied]);
     },
-    told: (start: string) =>
+    published: (start: string) =>
       network.published.splice(0).flatMap(({ topic, body }) => {
         const decoded = decodeEvent(Buffer.from(topic), body);
         if (typeof decoded === 'string') throw new Error(decoded);
@@ -58,35 +58,37 @@ function setUp(rev: number, ...subscriptions: readonly string[]) {
   };
 }
 
-test('changes of keys that nobody watches say nothing of what came before them', (t) => {
-  const { apply, told } = setUp(0, 'kv.');
+test('a change event has no `after` field when its key is not under a watched prefix', (t) => {
+  const { apply, published } = setUp(0, 'kv.');
   apply('a', 'gone');
-  t.deepEqual(told('kv.'), [
+  t.deepEqual(published('kv.'), [
     { topic: 'kv.a', rev: 1, key: 'a', value: 1 },
     { topic: 'kv.gone', rev: 2, key: 'gone', deleted: true },
   ]);
 });
 
-test('a change of a watched key says what came before it, from the first batch on', (t) => {
-  const { apply, told, network } = setUp(7, 'mark.a', 'kv.a');
+test('a change event under a watched prefix names the preceding change', (t) => {
+  const { apply, published, network } = setUp(7, 'mark.a', 'kv.a');
   apply('b', 'a1', 'a2');
-  t.deepEqual(told('kv.a'), [
+  t.deepEqual(published('kv.a'), [
     { topic: 'kv.a1', rev: 9, key: 'a1', value: 1, after: [[1, 7]] },
     { topic: 'kv.a2', rev: 10, key: 'a2', value: 1, after: [[1, 9]] },
   ]);
   network.subscriptions = ['mark.a', 'mark.', 'kv.'];
   apply('c');
-  t.deepEqual(told('kv.c'), [{ topic: 'kv.c', rev: 11, key: 'c', value: 1, after: [[0, 10]] }]);
+  t.deepEqual(published('kv.c'), [
+    { topic: 'kv.c', rev: 11, key: 'c', value: 1, after: [[0, 10]] },
+  ]);
 });
 
-test('whoever wants batches gets what was applied together in one', (t) => {
-  const { apply, told } = setUp(7, 'batch.1.a', 'batch.0.', 'batch.1.c', 'batch.9.a');
+test('a batch subscriber receives the changes that were applied together in one event', (t) => {
+  const { apply, published } = setUp(7, 'batch.1.a', 'batch.0.', 'batch.1.c', 'batch.9.a');
   apply('b', 'a1', 'gone');
   const [b, a] = [
     { rev: 8, key: 'b', value: 1 },
     { rev: 9, key: 'a1', value: 1 },
   ];
-  t.deepEqual(told('batch.'), [
+  t.deepEqual(published('batch.'), [
     {
       topic: 'batch.0.',
       after: 7,
@@ -96,22 +98,22 @@ test('whoever wants batches gets what was applied together in one', (t) => {
     { topic: 'batch.1.a', after: 7, rev: 9, changes: [a] },
   ]);
   apply('a2');
-  t.like(told('batch.1'), [{ after: 9, rev: 11 }]);
+  t.like(published('batch.1'), [{ after: 9, rev: 11 }]);
 });
 
-test('a batch ends where changes are missing', (t) => {
-  const { apply, told, stateMachine } = setUp(0, 'batch.0.');
+test('a batch event ends at a gap in the revs', (t) => {
+  const { apply, published, stateMachine } = setUp(0, 'batch.0.');
   apply('a', () => (stateMachine.rev = 9), 'b');
-  t.like(told('batch.'), [
+  t.like(published('batch.'), [
     { after: 0, rev: 1 },
     { after: 9, rev: 10 },
   ]);
 });
 
-test('a batch is full with 64 KiB, and the next one goes on after it', (t) => {
-  const { apply, told } = setUp(0, 'batch.0.');
+test('a batch event is split at 64 KiB, and each part continues from the previous one', (t) => {
+  const { apply, published } = setUp(0, 'batch.0.');
   apply(...Array.from({ length: 200 }, (_, i) => `${i}`.padEnd(1000)));
-  const batches = told('batch.').map((fields) => {
+  const batches = published('batch.').map((fields) => {
     const { after, rev, changes } = fields as unknown as BatchFields;
     return [after, rev, changes.length];
   });
@@ -123,40 +125,40 @@ test('a batch is full with 64 KiB, and the next one goes on after it', (t) => {
   ]);
 });
 
-test('marks come at their interval, whether anything changes or not', (t) => {
-  const { turn, apply, told } = setUp(0, 'mark.a');
+test('progress notifications are published at their interval, with or without changes', (t) => {
+  const { turn, apply, published } = setUp(0, 'mark.a');
   turn();
-  t.deepEqual(told('mark.'), [
+  t.deepEqual(published('mark.'), [
     { topic: 'mark.a', rev: 0, last: 0, every: PROGRESS_INTERVAL_MS, batches: true },
   ]);
   apply('a', 'b');
   turn(PROGRESS_INTERVAL_MS - 1);
-  t.deepEqual(told('mark.'), []);
+  t.deepEqual(published('mark.'), []);
   turn(1);
-  t.deepEqual(told('mark.'), [
+  t.deepEqual(published('mark.'), [
     { topic: 'mark.a', rev: 2, last: 1, every: PROGRESS_INTERVAL_MS, batches: true },
   ]);
 });
 
-test('marks name the history of the cluster once it has one for good', (t) => {
-  const { turn, told, configurations } = setUp(0, 'mark.a');
+test('progress notifications include the cluster ID once it is committed', (t) => {
+  const { turn, published, configurations } = setUp(0, 'mark.a');
   turn();
-  t.false('history' in (told('mark.')[0] ?? {}));
+  t.false('history' in (published('mark.')[0] ?? {}));
   const configuration = { ...votersOnly([1]), version: 3, history: 77 };
   configurations.push({ index: 1, configuration });
   turn();
-  t.false('history' in (told('mark.')[0] ?? {}), 'it is not committed');
+  t.false('history' in (published('mark.')[0] ?? {}), 'the cluster ID is not committed yet');
   configurations.splice(0, 2, { index: 0, configuration });
   turn();
-  t.like(told('mark.')[0], { history: 77 });
+  t.like(published('mark.')[0], { history: 77 });
 });
 
-test('a state that was replaced whole is marked as one of which nothing is known', (t) => {
-  const { turn, apply, told, stateMachine } = setUp(0, 'mark.a');
+test('after a snapshot install, a progress notification reports the new rev as the last change', (t) => {
+  const { turn, apply, published, stateMachine } = setUp(0, 'mark.a');
   apply('a');
   stateMachine.rev = 500;
   turn();
-  t.like(told('mark.')[0], { rev: 500, last: 500 });
+  t.like(published('mark.')[0], { rev: 500, last: 500 });
 });
 
 function createProgress(rev: number, ...prefixes: readonly string[]) {
@@ -165,23 +167,23 @@ function createProgress(rev: number, ...prefixes: readonly string[]) {
   return progress;
 }
 
-test('of very many prefixes each has its turn, less often, and says how often', (t) => {
+test('progress notifications rotate through many prefixes and report the longer interval', (t) => {
   const prefixes = Array.from({ length: 250 }, (_, i) => `p${i}/`);
   const progress = createProgress(0, ...prefixes);
-  const told = [
+  const rounds = [
     progress.nextNotifications(),
     progress.nextNotifications(),
     progress.nextNotifications(),
   ];
   t.deepEqual(
-    told.map((some) => some.length),
+    rounds.map((some) => some.length),
     [100, 100, 100],
   );
-  t.is(new Set(told.flat().map(({ prefix }) => prefix)).size, 250);
-  t.is(told[0]?.[0]?.every, 3 * PROGRESS_INTERVAL_MS);
+  t.is(new Set(rounds.flat().map(({ prefix }) => prefix)).size, 250);
+  t.is(rounds[0]?.[0]?.every, 3 * PROGRESS_INTERVAL_MS);
 });
 
-test('lengths are bytes of UTF-8, and a key that is shorter has no such prefix', (t) => {
+test('prefix lengths are reported in UTF-8 bytes, and a longer prefix does not match a key', (t) => {
   const progress = createProgress(0, 'é', 'éé');
   t.deepEqual(progress.record({ rev: 1, key: 'é' }), [[2, 0]]);
   t.deepEqual(progress.record({ rev: 2, key: 'éé1' }), [

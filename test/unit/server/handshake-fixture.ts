@@ -69,7 +69,7 @@ export const rejection = (
   ...change,
 });
 
-/** Node 1 of a cluster, as it gets to know others. */
+/** Runs the handshake stage of node 1 on a fake network. */
 export function setUp({
   members = [member(1), member(2), member(3)],
   isJoining = false,
@@ -96,11 +96,11 @@ export function setUp({
     logger,
     limits: { recordBytes: 1000 },
   } as unknown as NodeContext;
-  let view = { role: 'follower', term: 1, leader: 2, commit: 5, last: 5 } as RaftStatus;
+  let status = { role: 'follower', term: 1, leader: 2, commit: 5, last: 5 } as RaftStatus;
   const configuration = bootstrapConfiguration(members, enabledVersion);
   const configurations = [{ index: 3, configuration }];
-  view = { ...view, configuration, configurationIndex: 3, configurations };
-  const peers = new AddressBook(context, view);
+  status = { ...status, configuration, configurationIndex: 3, configurations };
+  const peers = new AddressBook(context, status);
   const [peerMessage$, link$, output$] = [
     new Subject<PeerMessage>(),
     new Subject<LinkEvent>(),
@@ -114,18 +114,18 @@ export function setUp({
   });
   const emitOutput = (
     change: Partial<RaftStatus>,
-    refusals: readonly RefusedByCore[] = [],
-    forgetful: readonly LogRegression[] = [],
+    rejected: readonly RefusedByCore[] = [],
+    logRegressions: readonly LogRegression[] = [],
   ): void => {
-    view = { ...view, ...change };
-    const { configuration, configurationIndex: index } = view;
+    status = { ...status, ...change };
+    const { configuration, configurationIndex: index } = status;
     const initial = { index: 0, configuration: bootstrapConfiguration(members) };
-    view = { ...view, configurations: [initial, { index, configuration }] };
-    peers.onStatus(view);
-    output$.next({ view, refused: refusals, forgetful } as unknown as Output);
+    status = { ...status, configurations: [initial, { index, configuration }] };
+    peers.onStatus(status);
+    output$.next({ status, rejected, logRegressions } as unknown as Output);
   };
   emitOutput({});
-  /** What was sent since the last time, as its receiver reads it. */
+  /** Returns the messages sent since the last call, decoded as their recipients would. */
   const sent = (): unknown[] =>
     network.peerMessages.splice(0).map(({ to, frames }) => {
       for (const [cluster, node] of [
@@ -134,13 +134,13 @@ export function setUp({
         ['test', 3],
         ['other', 9],
       ] as const) {
-        const mail = decodePeerMessage(
+        const message = decodePeerMessage(
           frames,
           { cluster, node, incarnation: 0 },
           { recordBytes: 1000 },
         );
-        if (typeof mail !== 'string')
-          return mail.kind === 'Refused' ? [node, mail.reason] : [node, mail.kind];
+        if (typeof message !== 'string')
+          return message.kind === 'Refused' ? [node, message.reason] : [node, message.kind];
       }
       return 'unreadable';
     });
@@ -151,7 +151,7 @@ export function setUp({
     peers,
     peerMessage$,
     link$,
-    decide: emitOutput,
+    emitOutput,
     inputs,
     errors,
     removed,

@@ -24,7 +24,7 @@ const HANDSHAKE = [
   [2, 'Introduction'],
 ];
 
-test('a node introduces itself when a link comes up, and every two seconds', (t) => {
+test('a node sends its handshake when a link comes up, and every two seconds after that', (t) => {
   const { link$, clock, sent } = setUp();
   link$.next({ peer: 2, up: true });
   t.deepEqual(sent(), HANDSHAKE);
@@ -35,59 +35,59 @@ test('a node introduces itself when a link comes up, and every two seconds', (t)
   t.deepEqual(sent(), []);
 });
 
-test('the leader writes down which processes its members are, itself included, once', (t) => {
-  const { peerMessage$, decide, inputs } = setUp();
+test('a leader records the incarnation of each member once, including its own', (t) => {
+  const { peerMessage$, emitOutput, inputs } = setUp();
   peerMessage$.next(hello(2));
-  t.deepEqual(inputs, [], 'a follower writes nothing down');
-  decide({ role: 'leader', leader: 1 });
+  t.deepEqual(inputs, [], 'a follower proposes no updates');
+  emitOutput({ role: 'leader', leader: 1 });
   t.deepEqual(inputs.splice(0), [update(member(1, 11, 2), member(2, 22, 1))]);
   peerMessage$.next(hello(2));
-  decide({ commit: 6 });
+  emitOutput({ commit: 6 });
   const configuration = bootstrapConfiguration([member(1, 11, 2), member(2, 22), member(3)]);
-  decide({ configuration, configurationIndex: 7, commit: 7 });
+  emitOutput({ configuration, configurationIndex: 7, commit: 7 });
   inputs.splice(0);
   peerMessage$.next(hello(2));
-  t.deepEqual(inputs, [], 'nothing is left to write');
+  t.deepEqual(inputs, [], 'the records are up to date');
   peerMessage$.next(hello(3));
   t.deepEqual(inputs, [update(member(3, 33, 1))]);
 });
 
-test('what another change holds up is written down after it', (t) => {
-  const { decide, inputs } = setUp();
-  decide({ role: 'leader', leader: 1 });
+test('a member update that was blocked by another change is retried after the next commit', (t) => {
+  const { emitOutput, inputs } = setUp();
+  emitOutput({ role: 'leader', leader: 1 });
   inputs.splice(0);
-  decide({}, [{ requestIds: [MEMBER_UPDATE_ID], reason: 'ConfigInProgress', leader: 1 }]);
+  emitOutput({}, [{ requestIds: [MEMBER_UPDATE_ID], reason: 'ConfigInProgress', leader: 1 }]);
   t.deepEqual(inputs, []);
-  decide({ commit: 6 });
+  emitOutput({ commit: 6 });
   t.deepEqual(inputs, [update(member(1, 11, 2))]);
 });
 
-test('a member that has moved is written down where it is', (t) => {
+test('a leader records the new address of a member that has moved', (t) => {
   const members = [member(1, 11, 2), member(2, 22), member(3, 33)];
-  const { peerMessage$, decide, inputs } = setUp({ members });
-  decide({ role: 'leader', leader: 1 });
+  const { peerMessage$, emitOutput, inputs } = setUp({ members });
+  emitOutput({ role: 'leader', leader: 1 });
   peerMessage$.next(hello(2, endpointsOf(8)));
   t.deepEqual(inputs, [update({ id: 2, ...endpointsOf(8), incarnation: 22, version: 1 })]);
 });
 
-test('an address that cannot be written down is told', (t) => {
+test('a leader logs a warning when the core rejects an address update', (t) => {
   const warnings: unknown[] = [];
   const warn = (event: string, fields?: object) => warnings.push([event, fields]);
-  const { decide } = setUp({ logger: { ...SILENT, warn } });
-  const detail = 'server 3 is reached at an address of server 2';
-  decide({ role: 'leader' }, [
+  const { emitOutput } = setUp({ logger: { ...SILENT, warn } });
+  const detail = 'node 3 uses an address of node 2';
+  emitOutput({ role: 'leader' }, [
     { requestIds: [MEMBER_UPDATE_ID], reason: 'BadChange', leader: 1, detail },
   ]);
   t.deepEqual(warnings, [['members.wrong', { reason: detail }]]);
 });
 
-test('a wiped member is told by the leader, over a link of its own', (t) => {
-  const { peerMessage$, link$, decide, peers, sent } = setUp({
+test('a leader rejects a member with the wrong incarnation over an auxiliary link', (t) => {
+  const { peerMessage$, link$, emitOutput, peers, sent } = setUp({
     members: [member(1), member(2, 5)],
   });
   peerMessage$.next(hello(2));
-  t.is(peers.nonMembers[0]?.rejection, null, 'a follower may be wrong about it');
-  decide({ role: 'leader', leader: 1 });
+  t.is(peers.nonMembers[0]?.rejection, null, 'a follower may have an outdated member list');
+  emitOutput({ role: 'leader', leader: 1 });
   peerMessage$.next(hello(2));
   link$.next({ peer: peers.nonMembers[0]?.link ?? 0, up: true });
   t.deepEqual(sent(), [[2, 'wiped']]);
@@ -95,48 +95,48 @@ test('a wiped member is told by the leader, over a link of its own', (t) => {
   t.deepEqual(sent(), [[2, 'wiped']]);
 });
 
-test('a node of another cluster is told so, in the name of its own', (t) => {
+test('a node from another cluster gets a rejection that carries its own cluster name', (t) => {
   const { peerMessage$, link$, peers, sent } = setUp();
   peerMessage$.next(hello(9, { cluster: 'other' }));
   link$.next({ peer: peers.nonMembers[0]?.link ?? 0, up: true });
   t.deepEqual(sent(), [[9, 'foreign']]);
 });
 
-test('the leader tells a node that is no member, a follower does not know', (t) => {
-  const { peerMessage$, link$, decide, sent } = setUp({ members: [member(1), member(2)] });
+test('only a leader rejects a node for not being a member', (t) => {
+  const { peerMessage$, link$, emitOutput, sent } = setUp({ members: [member(1), member(2)] });
   peerMessage$.next(hello(3));
   link$.next({ peer: 3, up: true });
   t.deepEqual(sent(), [
     [3, 'Speaks'],
     [3, 'Introduction'],
   ]);
-  decide({ role: 'leader', leader: 1 });
+  emitOutput({ role: 'leader', leader: 1 });
   peerMessage$.next(hello(3));
   t.deepEqual(sent(), [[3, 'removed']]);
 });
 
-test('a node that is refused as wiped ends with the reason and what to do', (t) => {
+test('a node rejected for an incarnation mismatch exits with the reason and the remedy', (t) => {
   const { peerMessage$, errors } = setUp({ members: [member(1, 4), member(2)] });
   peerMessage$.next(rejection('wiped'));
   t.true(errors[0] instanceof IdentityError);
   t.regex(String(errors[0]), /incarnation mismatch: node 2 knows member 1 .*raftmq remove 1/);
 });
 
-test('what is about another process under its name does not concern it', (t) => {
+test('a node ignores a rejection meant for another incarnation of its ID', (t) => {
   const { peerMessage$, errors } = setUp();
   peerMessage$.next(rejection('wiped', { rejectedIncarnation: 12 }));
   peerMessage$.next(rejection('foreign', { rejectedIncarnation: 12 }));
   t.deepEqual(errors, []);
 });
 
-test('a refusal that rests on an older configuration than its own does not concern it', (t) => {
+test('a node ignores a rejection based on an older configuration than its own', (t) => {
   const { peerMessage$, errors, removed } = setUp();
   peerMessage$.next(rejection('wiped', { index: 2 }));
   peerMessage$.next(rejection('removed', { index: 2 }));
   t.deepEqual([errors, removed], [[], []]);
 });
 
-test('a node that was removed is told so once, and leaves in order', (t) => {
+test('a removed node records its removal once and shuts down without an error', (t) => {
   const { peerMessage$, errors, removed } = setUp();
   peerMessage$.next(rejection('removed'));
   peerMessage$.next(rejection('removed'));
@@ -145,89 +145,92 @@ test('a node that was removed is told so once, and leaves in order', (t) => {
 
 for (const [what, received] of [
   [
-    'since when',
+    'with a configuration index',
     receivedWithConfigurationIndex('60/1', 7, { voters: [2, 3], members: [member(2), member(3)] }),
   ],
-  ['not since when', snapshotReceived('60/1', bootstrapConfiguration([member(2), member(3)]))],
+  [
+    'without a configuration index',
+    snapshotReceived('60/1', bootstrapConfiguration([member(2), member(3)])),
+  ],
 ] as const) {
-  test(`M38: a node that a snapshot has told that it is out, and ${what}, leaves when the leader says so`, (t) => {
-    const { peerMessage$, decide, removed } = setUp();
+  test(`a node removed by a snapshot ${what} shuts down when the leader confirms it`, (t) => {
+    const { peerMessage$, emitOutput, removed } = setUp();
     const n1 = createNode(1, { term: 1 });
-    decide(n1.status);
+    emitOutput(n1.status);
     peerMessage$.next(rejection('removed', { index: -1 }));
-    t.deepEqual(removed, [], 'it is still in');
-    decide(step(n1, turn(received)).status);
+    t.deepEqual(removed, [], 'the node is still a member');
+    emitOutput(step(n1, turn(received)).status);
     peerMessage$.next(rejection('removed'));
     t.deepEqual(removed, [7]);
   });
 }
 
-test('a node that never was a member is told how to become one', (t) => {
-  const { peerMessage$, decide, errors } = setUp();
-  decide({ commit: 0, last: 0 });
+test('a node that was never a member exits with instructions for joining', (t) => {
+  const { peerMessage$, emitOutput, errors } = setUp();
+  emitOutput({ commit: 0, last: 0 });
   peerMessage$.next(rejection('removed'));
   t.regex(String(errors[0]), /not a cluster member: .* node 1 is not an initial .* --join/);
 });
 
-test('a node that asks to be added is not told that it is no member, until it has been', (t) => {
-  const { peerMessage$, decide, removed } = setUp({ isJoining: true });
+test('a joining node ignores removal notices until it has been added', (t) => {
+  const { peerMessage$, emitOutput, removed } = setUp({ isJoining: true });
   peerMessage$.next(rejection('removed'));
   t.deepEqual(removed, []);
-  decide({ configurationIndex: 6, last: 6 });
+  emitOutput({ configurationIndex: 6, last: 6 });
   peerMessage$.next(rejection('removed', { index: 8 }));
   t.deepEqual(removed, [8]);
 });
 
-test('of two clusters only a node that has nothing yet gives way', (t) => {
-  const { peerMessage$, decide, errors } = setUp();
+test('a node exits on a cluster name mismatch only if its log is empty', (t) => {
+  const { peerMessage$, emitOutput, errors } = setUp();
   peerMessage$.next(rejection('foreign', { cluster: 'other' }));
   t.deepEqual(errors, []);
-  decide({ commit: 0, last: 0 });
+  emitOutput({ commit: 0, last: 0 });
   peerMessage$.next(rejection('foreign', { cluster: 'other' }));
   t.regex(String(errors[0]), /cluster name mismatch: .* belongs to the cluster "other"/);
 });
 
-test('the leader tells a member that its disk has forgotten something, if its program understands', (t) => {
+test('a leader reports lost entries only to followers that can decode the rejection', (t) => {
   const members = [member(1), member(2, 22, 3), member(3, 33, 2)];
-  const { link$, decide, sent } = setUp({ members });
+  const { link$, emitOutput, sent } = setUp({ members });
   for (const peer of [2, 3]) link$.next({ peer, up: true });
   sent();
   const lacking = [2, 3].map((id) => ({ id, ackedIndex: 7 }));
-  decide({ role: 'leader', leader: 1 }, [], lacking);
+  emitOutput({ role: 'leader', leader: 1 }, [], lacking);
   t.deepEqual(sent(), [[2, 'forgetful']]);
 });
 
-test('who has forgotten what it had acknowledged ends with the remedy; who has it does not', (t) => {
-  const { peerMessage$, decide, errors } = setUp();
-  decide({ last: 7 });
+test('a node exits when it lacks an entry that it acknowledged, but not when it has the entry', (t) => {
+  const { peerMessage$, emitOutput, errors } = setUp();
+  emitOutput({ last: 7 });
   peerMessage$.next(rejection('forgetful', { index: 7 }));
   t.deepEqual(errors, []);
-  decide({ last: 6 });
+  emitOutput({ last: 6 });
   peerMessage$.next(rejection('forgetful', { index: 7 }));
   t.regex(String(errors[0]), /acknowledged entry 7 .* Put the current directory back/);
 });
 
-/** What is switched on, in a configuration that is committed. */
+/** Returns a status in which `version` is enabled and committed. */
 const enabled = (version: number, ...members: readonly Member[]): Partial<RaftStatus> => ({
   configuration: { ...bootstrapConfiguration(members), version },
   configurationIndex: 4,
   commit: 5,
 });
 
-test('a member that tells what it speaks is written down with that, and once', (t) => {
+test('a leader records the version that a member advertises', (t) => {
   const members = [member(1, 11, 2), member(2, 22), member(3, 33)];
-  const { peerMessage$, decide, inputs } = setUp({ members });
-  decide({ role: 'leader', leader: 1 });
+  const { peerMessage$, emitOutput, inputs } = setUp({ members });
+  emitOutput({ role: 'leader', leader: 1 });
   peerMessage$.next(hello(3));
   peerMessage$.next(versionInfo(2, 2));
   peerMessage$.next(hello(2));
   t.deepEqual(inputs, [update(member(2, 22, 2))]);
 });
 
-test('a member that comes back as an older program is written down as that, at once', (t) => {
+test('a leader immediately records the lower version of a member that returns downgraded', (t) => {
   const members = [member(1, 11, 2), member(2, 22, 2)];
-  const { peerMessage$, link$, decide, inputs } = setUp({ members });
-  decide({ role: 'leader', leader: 1 });
+  const { peerMessage$, link$, emitOutput, inputs } = setUp({ members });
+  emitOutput({ role: 'leader', leader: 1 });
   peerMessage$.next(versionInfo(2, 2));
   link$.next({ peer: 2, up: false });
   link$.next({ peer: 2, up: true });
@@ -235,9 +238,11 @@ test('a member that comes back as an older program is written down as that, at o
   t.deepEqual(inputs, [update(member(2, 22, 1))]);
 });
 
-test('of what a member says one word may be lost, not three', (t) => {
-  const { peerMessage$, decide, inputs } = setUp({ members: [member(1, 11, 2), member(2, 22, 2)] });
-  decide({ role: 'leader', leader: 1 });
+test('a version advertisement covers three hellos, after which version 1 is assumed', (t) => {
+  const { peerMessage$, emitOutput, inputs } = setUp({
+    members: [member(1, 11, 2), member(2, 22, 2)],
+  });
+  emitOutput({ role: 'leader', leader: 1 });
   peerMessage$.next(versionInfo(2, 2));
   for (let i = 0; i < 3; i += 1) peerMessage$.next(hello(2));
   t.deepEqual(inputs, []);
@@ -245,9 +250,9 @@ test('of what a member says one word may be lost, not three', (t) => {
   t.deepEqual(inputs, [update(member(2, 22, 1))]);
 });
 
-test('N04: a program that does not speak what is switched on is told so, and is not written down', (t) => {
-  const { peerMessage$, link$, decide, inputs, sent } = setUp();
-  decide({ role: 'leader', leader: 1, ...enabled(2, member(1, 11, 2), member(2, 22, 2)) });
+test('a member that does not support the cluster version is rejected and not recorded', (t) => {
+  const { peerMessage$, link$, emitOutput, inputs, sent } = setUp();
+  emitOutput({ role: 'leader', leader: 1, ...enabled(2, member(1, 11, 2), member(2, 22, 2)) });
   link$.next({ peer: 2, up: true });
   sent();
   peerMessage$.next(versionInfo(2, 1));
@@ -255,10 +260,10 @@ test('N04: a program that does not speak what is switched on is told so, and is 
   t.deepEqual([sent(), inputs], [[[2, 'outdated']], []]);
 });
 
-test('N04: a program that is refused for what it speaks ends, if that is true', (t) => {
+test('a node rejected for its version exits only if it really lacks that version', (t) => {
   const { peerMessage$, errors } = setUp();
   peerMessage$.next(rejection('outdated', { version: 2 }));
-  t.deepEqual(errors, [], 'it speaks that: its word was lost');
+  t.deepEqual(errors, [], 'the node supports version 2, so its advertisement must have been lost');
   peerMessage$.next(rejection('outdated', { version: 5 }));
   t.regex(
     String(errors[0]),
@@ -266,18 +271,18 @@ test('N04: a program that is refused for what it speaks ends, if that is true', 
   );
 });
 
-test('what is switched on is noted once it is committed; who does not speak it ends at once', (t) => {
-  const { decide, noted, errors } = setUp();
-  decide({ ...enabled(2, member(1, 11, 2)), configurationIndex: 6 });
+test('a node persists the cluster version once committed, and exits on an unsupported one', (t) => {
+  const { emitOutput, noted, errors } = setUp();
+  emitOutput({ ...enabled(2, member(1, 11, 2)), configurationIndex: 6 });
   t.deepEqual(noted, []);
-  decide({ commit: 6 });
-  decide({ commit: 7 });
+  emitOutput({ commit: 6 });
+  emitOutput({ commit: 7 });
   t.deepEqual([noted, errors], [[2], []]);
-  decide({ ...enabled(3, member(1, 11, 3)), configurationIndex: 9 });
+  emitOutput({ ...enabled(3, member(1, 11, 3)), configurationIndex: 9 });
   t.regex(String(errors[0]), /switched to version 3/);
 });
 
-/** Node 2 joins a cluster that has it already, at the place of `there`. */
+/** Joins node 2 to a cluster that has recorded it at the endpoints of node `recordedAt`. */
 async function join(recordedAt: number): Promise<readonly unknown[]> {
   const calls: unknown[] = [];
   const client = {
@@ -292,18 +297,18 @@ async function join(recordedAt: number): Promise<readonly unknown[]> {
     warn: (event: string, fields?: object) => calls.push([event, fields]),
   };
   const node = {
-    ended: new Promise<void>(() => {}),
+    closed: new Promise<void>(() => {}),
     isJoining: true,
-    listens: { id: 2, ...endpointsOf(2) },
+    endpoints: { id: 2, ...endpointsOf(2) },
     incarnation: 22,
-    view: () => ({ configuration: bootstrapConfiguration([member(1), member(2)]) }),
+    status: () => ({ configuration: bootstrapConfiguration([member(1), member(2)]) }),
   };
   const joining = { id: 2, client, logger } as unknown as JoinContext;
   await becomeMember(joining, node as unknown as RunningNode);
   return calls;
 }
 
-test('a node that was added with a mistyped address tells the cluster where it is', async (t) => {
+test('a node that was added with a mistyped address corrects it when it joins', async (t) => {
   const [was, is] = [8, 2].map((id) => Object.values(endpointsOf(id)).join(' '));
   t.deepEqual(await join(8), [
     { id: 2, ...endpointsOf(2), incarnation: 22 },

@@ -12,7 +12,7 @@ import type { Principal } from '../../../lib/transport/authenticator.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { ALICE, createNodeFixture, get, identityOf, put } from '../streams/node-fixture.ts';
 
-/** What each role may do besides what the one before it may. */
+/** The operations that each role adds to those of the previous role. */
 const ALLOWED: Readonly<Record<Role, readonly string[]>> = {
   read: ['get', 'range', 'changes', 'status', 'members', 'digest', 'page'],
   write: [
@@ -25,7 +25,7 @@ const ALLOWED: Readonly<Record<Role, readonly string[]>> = {
   ],
 };
 
-/** A machine like the database, with two operations of its own, one of them called as a read of ours. */
+/** The built-in operations plus two custom writes, one of which reuses a built-in read's name. */
 const stateMachine = {
   route: (op: string) => {
     if (op === 'count' || op === 'members') return 'write' as const;
@@ -42,7 +42,7 @@ const createAuthorizer = (counts = new AuthMetrics()): Authorizer =>
     accessMetrics: counts,
   });
 
-test('each role may do what it may, and nothing more', (t) => {
+test('each role is allowed exactly its own operations and those of lower roles', (t) => {
   const authorizer = createAuthorizer();
   const own = { ...stateMachine, route: () => null };
   const builtIn = new Authorizer({
@@ -58,17 +58,25 @@ test('each role may do what it may, and nothing more', (t) => {
       t.is(error === null, allowed.has(op), `${role} ${op}`);
       if (error) t.like(error, { code: 'UNAUTHORIZED', outcome: 'rejected' });
     }
-    t.is(authorizer.check({ name: 'alice', role }, 'count') === null, role !== 'read', 'of a user');
+    t.is(
+      authorizer.check({ name: 'alice', role }, 'count') === null,
+      role !== 'read',
+      'a custom write',
+    );
     t.is(
       authorizer.check({ name: 'alice', role }, 'members') === null,
       role !== 'read',
-      'namesake',
+      'a custom write with the name of a built-in read',
     );
-    t.is(authorizer.check({ name: 'alice', role }, 'unknown'), null, 'refused as what it is');
+    t.is(
+      authorizer.check({ name: 'alice', role }, 'unknown'),
+      null,
+      'an unknown operation is left to validation',
+    );
   }
 });
 
-test('whose key is gone, and who has no name, may nothing at all', (t) => {
+test('a client with a revoked key or without a name is denied every operation', (t) => {
   const counts = new AuthMetrics();
   const authorizer = createAuthorizer(counts);
   for (const op of [...Object.keys(OPERATIONS), 'unknown']) {
@@ -84,7 +92,7 @@ test('whose key is gone, and who has no name, may nothing at all', (t) => {
 
 for (const isThreaded of [false, true]) {
   const threads = isThreaded ? 'two threads' : 'one thread';
-  test(`${threads}: what a key does not allow has no effect; what another node passes on was looked at there`, async (t) => {
+  test(`${threads}: a denied request has no effect, and forwarded requests are not checked again`, async (t) => {
     const { request, becomeLeader, receive, peers, quiet, running } = createNodeFixture({
       isThreaded,
     });
@@ -92,7 +100,8 @@ for (const isThreaded of [false, true]) {
     await becomeLeader();
     const as = (principal: Principal) => ({ ...ALICE, principal });
     const denied = await request(as({ name: 'bob', role: 'read' }), put(1));
-    const message = 'put needs the role write, and bob has read';
+    const message =
+      'permission denied: put requires the write role, but client bob has the read role';
     t.like(denied[0] as object, { id: 1, code: 'UNAUTHORIZED', message });
     t.like((await request(as({ name: 'alice', role: 'write' }), put(2)))[0] as object, { rev: 1 });
     t.like((await request(ALICE, put(3)))[0] as object, { rev: 2 });

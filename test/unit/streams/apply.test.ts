@@ -17,7 +17,7 @@ const entry = (index: number): Entry => makeEntry(index, 1, 'noop');
 const noops = (from: number, to: number): Entry[] =>
   Array.from({ length: to - from + 1 }, (_, i) => entry(from + i));
 
-/** A machine that only remembers in what batches it was asked to apply. */
+/** A state machine that only records the batches that it applies. */
 class RecordingStateMachine {
   readonly rev = 0;
   readonly batches: number[][] = [];
@@ -39,7 +39,7 @@ function setUp(applied: number, onDisk: readonly Entry[] = []) {
   const clock = manualClock();
   const read: [number, number][] = [];
   const log = {
-    underWay: null as Promise<void> | null,
+    pendingCommit: null as Promise<void> | null,
     read: async (from: number, bytesMax: number) => {
       read.push([from, bytesMax]);
       return onDisk.filter(({ index }) => index >= from).slice(0, 10);
@@ -52,19 +52,19 @@ function setUp(applied: number, onDisk: readonly Entry[] = []) {
     clock,
   };
   const applied$ = applyCommitted(context, output$);
-  const release = (upTo: number, held: readonly Entry[], role = 'follower'): void =>
-    output$.next({ release: { upTo, entries: held }, view: { role } } as unknown as Output);
-  return { stateMachine, clock, read, log, output$, applied$, release };
+  const commit = (upTo: number, held: readonly Entry[], role = 'follower'): void =>
+    output$.next({ applyBatch: { upTo, entries: held }, status: { role } } as unknown as Output);
+  return { stateMachine, clock, read, log, output$, applied$, commit };
 }
 
 const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-test('a long run is applied in parts, with a trip of the loop between them', (t) => {
-  const { stateMachine, clock, applied$, release } = setUp(0);
+test('many committed entries are applied in batches, one per event loop iteration', (t) => {
+  const { stateMachine, clock, applied$, commit } = setUp(0);
   applied$.subscribe();
-  release(3000, noops(1, 3000));
+  commit(3000, noops(1, 3000));
   t.is(stateMachine.applied, 1024);
-  release(3001, noops(3001, 3001));
+  commit(3001, noops(3001, 3001));
   t.is(stateMachine.applied, 1024);
   while (clock.runDeferred() > 0);
   t.is(stateMachine.applied, 3001);
@@ -74,17 +74,17 @@ test('a long run is applied in parts, with a trip of the loop between them', (t)
   );
 });
 
-test('a follower acknowledges what it is writing before it applies; a leader has clients that wait', async (t) => {
-  const { stateMachine, clock, log, applied$, release } = setUp(0);
+test('a follower finishes its log write before applying, and a leader applies immediately', async (t) => {
+  const { stateMachine, clock, log, applied$, commit } = setUp(0);
   applied$.subscribe();
   let written = (): void => {};
-  log.underWay = new Promise((resolve) => {
+  log.pendingCommit = new Promise((resolve) => {
     written = resolve;
   });
-  release(1, noops(1, 1), 'leader');
+  commit(1, noops(1, 1), 'leader');
   t.is(stateMachine.applied, 1);
-  release(2, noops(2, 2));
-  release(3, noops(3, 3));
+  commit(2, noops(2, 2));
+  commit(3, noops(3, 3));
   await nextTick();
   clock.runDeferred();
   t.is(stateMachine.applied, 1);
@@ -94,20 +94,20 @@ test('a follower acknowledges what it is writing before it applies; a leader has
   t.is(stateMachine.applied, 3);
 });
 
-test('large entries make short transactions', (t) => {
-  const { stateMachine, clock, applied$, release } = setUp(0);
+test('apply batches are limited by size when entries are large', (t) => {
+  const { stateMachine, clock, applied$, commit } = setUp(0);
   applied$.subscribe();
   const sizes = [10, 300_000, 300_000, 500_000, 2_000_000, 10, 10];
   const large = sizes.map((bytes, i) => makeEntry(i + 1, 1, 'command', new Uint8Array(bytes)));
-  release(large.length, large);
+  commit(large.length, large);
   while (clock.runDeferred() > 0);
   t.deepEqual(stateMachine.batches, [[1, 2, 3], [4], [5], [6, 7]]);
 });
 
-test('what memory no longer holds is read back from the log, up to what it holds', async (t) => {
-  const { stateMachine, clock, read, applied$, release } = setUp(5, noops(1, 40));
+test('committed entries that are not in memory are read from the log', async (t) => {
+  const { stateMachine, clock, read, applied$, commit } = setUp(5, noops(1, 40));
   applied$.subscribe();
-  release(42, noops(39, 42));
+  commit(42, noops(39, 42));
   for (let i = 0; i < 12; i += 1) {
     await nextTick();
     clock.runDeferred();
@@ -123,13 +123,13 @@ test('what memory no longer holds is read back from the log, up to what it holds
   );
 });
 
-test('what waits to be applied takes no more memory than it may: the rest is read from the log', async (t) => {
+test('entries beyond the memory limit of the apply queue are read from the log', async (t) => {
   const MEBIBYTE = new Uint8Array(1 << 20);
   const large = Array.from({ length: 20 }, (_, i) => makeEntry(2001 + i, 1, 'command', MEBIBYTE));
-  const { stateMachine, clock, read, applied$, release } = setUp(0, large);
+  const { stateMachine, clock, read, applied$, commit } = setUp(0, large);
   applied$.subscribe();
-  release(2000, noops(1, 2000));
-  for (const entry of large) release(entry.index, [entry]);
+  commit(2000, noops(1, 2000));
+  for (const entry of large) commit(entry.index, [entry]);
   while (stateMachine.applied < 2020) {
     clock.runDeferred();
     await nextTick();
@@ -144,7 +144,7 @@ test('what waits to be applied takes no more memory than it may: the rest is rea
   );
 });
 
-test('what was wanted for a follower is not looked for after another leader has replaced it by less', async (t) => {
+test('a read for a follower is skipped once a new leader has truncated the log', async (t) => {
   const { store } = await openLog(new MemoryDisk());
   await store.commit([write(entries(1, 1, 'a', 'b', 'c', 'd'), hard(1))]);
   const output$ = new Subject<Output>();
@@ -156,7 +156,7 @@ test('what was wanted for a follower is not looked for after another leader has 
   });
   const loads = [2, 3].map((to) => ({ to, from: 4, bytesMax: 100 }));
   output$.next({ ...idleOutput({ role: 'leader', term: 1 }), loads });
-  // a node hands over what to store in the turn that says so
+  // In a real node, the write starts in the same turn as the status change.
   const storing = store.commit([write(entries(2, 2, 'B'), hard(2))]);
   output$.next(idleOutput({ role: 'follower', term: 2 }));
   await storing;
@@ -165,13 +165,13 @@ test('what was wanted for a follower is not looked for after another leader has 
   t.deepEqual(
     inputs.map((input) => input.kind === 'EntriesLoaded' && input.to),
     [2],
-    'that was read when it was still there',
+    'the first read started before the truncation',
   );
 });
 
 type Writable<T> = { -readonly [K in keyof T]: T[K] };
 
-/** A node that leads in `term`, or in none, of a machine of which something ends at `next`. */
+/** Runs the expiry stage on a state machine whose next expiry is at log time `next`. */
 function setUpExpiry(next: number | null) {
   const clock = manualClock(1000);
   const time: Writable<LogTime> = { now: 0, entries: 0, next, isTimed: () => false };
@@ -184,16 +184,16 @@ function setUpExpiry(next: number | null) {
   });
   const setLeaderTerm = (term: number | null): void =>
     output$.next({
-      view: { role: term ? 'leader' : 'follower', term: term ?? 1 },
+      status: { role: term ? 'leader' : 'follower', term: term ?? 1 },
     } as unknown as Output);
-  /** A clock entry is applied, and then something ends at `nextEnd`. */
+  /** Applies a clock entry of `ms`, after which the next expiry is at `nextExpiry`. */
   const applyClockEntry = (ms: number, nextExpiry: number | null): void => {
     time.now += ms;
     time.entries += 1;
     time.next = nextExpiry;
     applied$.next([]);
   };
-  /** It leads, and what had passed until then is applied. */
+  /** Makes the node the leader, and applies its first clock entry. */
   const becomeLeader = (nextExpiry = next): void => {
     setLeaderTerm(1);
     clock.advance(0);
@@ -203,18 +203,18 @@ function setUpExpiry(next: number | null) {
   return {
     clock,
     time,
-    lead: setLeaderTerm,
-    takeOffice: becomeLeader,
-    pass: applyClockEntry,
+    setLeaderTerm,
+    becomeLeader,
+    applyClockEntry,
     applied$,
     requested: () => requested,
   };
 }
 
-test('who takes office asks for the time that has passed without a leader', (t) => {
-  const { clock, lead: setLeaderTerm, requested } = setUpExpiry(500);
+test('a new leader immediately requests a clock entry when a TTL is pending', (t) => {
+  const { clock, setLeaderTerm, requested } = setUpExpiry(500);
   clock.advance(10_000);
-  t.is(requested(), 0, 'who does not lead asks for nothing');
+  t.is(requested(), 0, 'a follower requests nothing');
   setLeaderTerm(1);
   clock.advance(0);
   t.is(requested(), 1);
@@ -225,19 +225,19 @@ test('who takes office asks for the time that has passed without a leader', (t) 
   t.is(requested(), 2);
 });
 
-test('a leader asks for time when the next end has come, once', (t) => {
-  const { clock, takeOffice: becomeLeader, requested } = setUpExpiry(500);
+test('a leader requests one clock entry when the next expiry is due', (t) => {
+  const { clock, becomeLeader, requested } = setUpExpiry(500);
   becomeLeader();
   clock.advance(499);
   t.is(requested(), 0);
   clock.advance(1);
   t.is(requested(), 1);
   clock.advance(10_000);
-  t.is(requested(), 1, 'nothing came of it yet, so there is no majority');
+  t.is(requested(), 1, 'no second request is made until the first entry is applied');
 });
 
-test('when the time that came was not enough, it asks again after the rest', (t) => {
-  const { clock, takeOffice: becomeLeader, pass: applyClockEntry, requested } = setUpExpiry(500);
+test('a leader requests another clock entry if the previous one fell short of the expiry', (t) => {
+  const { clock, becomeLeader, applyClockEntry, requested } = setUpExpiry(500);
   becomeLeader();
   clock.advance(500);
   applyClockEntry(350, 500);
@@ -247,8 +247,8 @@ test('when the time that came was not enough, it asks again after the rest', (t)
   t.is(requested(), 2);
 });
 
-test('ends that follow each other closely share an entry', (t) => {
-  const { clock, takeOffice: becomeLeader, pass: applyClockEntry, requested } = setUpExpiry(500);
+test('expiries that are close together share one clock entry', (t) => {
+  const { clock, becomeLeader, applyClockEntry, requested } = setUpExpiry(500);
   becomeLeader();
   clock.advance(500);
   applyClockEntry(500, 501);
@@ -258,8 +258,8 @@ test('ends that follow each other closely share an entry', (t) => {
   t.is(requested(), 2);
 });
 
-test('when more has ended than one entry could do, it asks again at once, even if no time passed', (t) => {
-  const { clock, takeOffice: becomeLeader, pass: applyClockEntry, requested } = setUpExpiry(500);
+test('a leader immediately requests another clock entry while expired items remain', (t) => {
+  const { clock, becomeLeader, applyClockEntry, requested } = setUpExpiry(500);
   becomeLeader();
   clock.advance(500);
   applyClockEntry(500, 500);
@@ -272,8 +272,8 @@ test('when more has ended than one entry could do, it asks again at once, even i
   t.is(requested(), 3);
 });
 
-test('an end that comes nearer is minded', (t) => {
-  const { clock, time, takeOffice: becomeLeader, applied$, requested } = setUpExpiry(500);
+test('a leader reschedules the clock entry when an earlier expiry appears', (t) => {
+  const { clock, time, becomeLeader, applied$, requested } = setUpExpiry(500);
   becomeLeader();
   clock.advance(100);
   time.next = 200;
@@ -287,14 +287,14 @@ test('an end that comes nearer is minded', (t) => {
 const DAY_MS = 24 * 60 * 60 * 1000;
 const INTERVALS: readonly [what: string, leftMs: number, afterMs: number][] = [
   ['soon', 900, 900],
-  ['in some seconds', 3000, 1000],
+  ['in a few seconds', 3000, 1000],
   ['in a minute', 60_000, 15_000],
   ['in a month', 30 * DAY_MS, 60_000],
   ['in a year', 365 * DAY_MS, 60_000],
 ];
 for (const [what, leftMs, afterMs] of INTERVALS) {
-  test(`while something ends ${what}, time is written after ${afterMs} ms`, (t) => {
-    const { clock, takeOffice: becomeLeader, requested } = setUpExpiry(leftMs);
+  test(`a leader requests a clock entry after ${afterMs} ms when the next expiry is ${what}`, (t) => {
+    const { clock, becomeLeader, requested } = setUpExpiry(leftMs);
     becomeLeader();
     clock.advance(afterMs - 1);
     t.is(requested(), 0);
@@ -303,8 +303,8 @@ for (const [what, leftMs, afterMs] of INTERVALS) {
   });
 }
 
-test('where nothing ends nothing is asked for', (t) => {
-  const { clock, lead: setLeaderTerm, requested } = setUpExpiry(null);
+test('a leader requests no clock entry when no TTL is pending', (t) => {
+  const { clock, setLeaderTerm, requested } = setUpExpiry(null);
   setLeaderTerm(1);
   clock.advance(100_000);
   t.is(requested(), 0);

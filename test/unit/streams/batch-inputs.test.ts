@@ -36,7 +36,7 @@ import { createNode, from, heartbeat, SETTINGS } from '../raft/builders.ts';
 const tick: Input = { kind: 'Tick' };
 const unreachable = (peer: number): Input => ({ kind: 'Unreachable', peer });
 
-test('a turn holds at most so many inputs; the rest keep their order and their place', (t) => {
+test('batchInputs limits the size of a turn and keeps the remaining inputs in order', (t) => {
   const clock = manualClock();
   const source = new Subject<Input>();
   const peers: number[][] = [];
@@ -57,7 +57,7 @@ test('a turn holds at most so many inputs; the rest keep their order and their p
   ]);
 });
 
-test('who comes alone has a turn before the loop goes on; who came in company waits for it', (t) => {
+test('batchInputs starts a turn in a microtask when idle, and defers it under load', (t) => {
   const manual = manualClock();
   const microtasks: (() => void)[] = [];
   const clock = { ...manual, next: (task: () => void) => void microtasks.push(task) };
@@ -68,28 +68,28 @@ test('who comes alone has a turn before the loop goes on; who came in company wa
     const isImmediate = microtasks.length > 0;
     microtasks.pop()?.();
     manual.runDeferred();
-    return isImmediate ? 'at once' : 'later';
+    return isImmediate ? 'immediately' : 'later';
   };
   const idle = (): void => {
     for (let i = 0; i < 16; i += 1) send(1);
     manual.advance(1);
   };
 
-  t.is(send(1), 'later', 'there may be load');
+  t.is(send(1), 'later', 'load is assumed at first');
   idle();
-  t.is(send(1), 'at once');
-  t.is(send(1), 'later', 'right behind another');
+  t.is(send(1), 'immediately');
+  t.is(send(1), 'later', 'the input closely follows a turn');
   manual.advance(1);
-  t.is(send(9), 'at once');
+  t.is(send(9), 'immediately');
   manual.advance(1);
-  t.is(send(1), 'later', 'the last ones were many');
+  t.is(send(1), 'later', 'the previous turn had many inputs');
   idle();
-  t.is(send(1), 'at once');
+  t.is(send(1), 'immediately');
 });
 
 const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-test('large messages wait for the next trip of the loop sooner than small ones', async (t) => {
+test('fromSocket yields to the event loop after a burst, by size or by count', async (t) => {
   const clock = manualClock();
   const frames = (bytes: number): readonly Uint8Array[] => [new Uint8Array(bytes)];
   async function* socket() {
@@ -107,7 +107,7 @@ test('large messages wait for the next trip of the loop sooner than small ones',
   t.deepEqual(bursts, [2, 4, 6, 262, 306, 306]);
 });
 
-/** Work that is done when it is told to. */
+/** Returns a batch function that finishes or fails when the test says so. */
 function manualWork(): {
   readonly work: (batch: readonly number[]) => Promise<string>;
   readonly batches: (readonly number[])[];
@@ -136,7 +136,7 @@ function manualWork(): {
   };
 }
 
-test('what is too heavy for one batch makes several, and nothing is too heavy alone', async (t) => {
+test('batchMap splits batches by weight and gives an overweight value its own batch', async (t) => {
   const { work, batches, finish } = manualWork();
   const source = new Subject<number>();
   const limit = { weightOf: (value: number) => value, weightMax: 5 };
@@ -146,7 +146,7 @@ test('what is too heavy for one batch makes several, and nothing is too heavy al
   t.deepEqual(batches, [[1], [2, 3], [4], [9], [0, 5]]);
 });
 
-test('whoever unsubscribes while a batch is in flight has no other begun', async (t) => {
+test('batchMap starts no further batch after unsubscription', async (t) => {
   const { work, batches, finish } = manualWork();
   const source = new Subject<number>();
   const subscription = source.pipe(batchMap(work, 10)).subscribe();
@@ -157,7 +157,7 @@ test('whoever unsubscribes while a batch is in flight has no other begun', async
   t.is(batches.length, 1);
 });
 
-test('a source that outruns the limit is a bug, and is called one', (t) => {
+test('batchMap fails with an InvariantViolation when too many values are waiting', (t) => {
   const { work } = manualWork();
   const source = new Subject<number>();
   const errors: unknown[] = [];
@@ -168,7 +168,7 @@ test('a source that outruns the limit is a bug, and is called one', (t) => {
   t.true(errors[0] instanceof InvariantViolation);
 });
 
-test('a recorded fold gives what the fold gives, and a turn that kills it is written down', async (t) => {
+test('withRecorder returns the output of step, and records a turn that throws', async (t) => {
   const disk = new MemoryDisk();
   const owner = { cluster: 'test', node: 1, incarnation: 1 };
   const options = { owner, version: '0', clock: manualClock(), logger: SILENT };
@@ -206,7 +206,7 @@ const { after } = realClock;
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 
-test('a timer of months does not ring at once', async (t) => {
+test('the real clock does not fire a months-long timer immediately', async (t) => {
   const fired: string[] = [];
   const cancels = [30 * DAY_MS, 2 ** 31, 365 * DAY_MS, Number.MAX_SAFE_INTEGER].map((ms) =>
     after(ms, () => fired.push(`${ms}`)),
@@ -216,18 +216,18 @@ test('a timer of months does not ring at once', async (t) => {
   for (const cancel of cancels) cancel();
 });
 
-test('a timer does not ring before its time, or its owner would have to wake up twice', async (t) => {
+test('the real clock does not fire a timer early', async (t) => {
   let early = 0;
   for (let i = 0; i < 10; i += 1) {
     const due = realClock.now() + 1.9;
     await new Promise<void>((resolve) => void after(1.9, resolve));
     if (realClock.now() < due) early += 1;
   }
-  // a process that is held up between two lines may still see one
+  // A process that is paused between two statements can still observe an early timer.
   t.true(early < 5);
 });
 
-test('a timer that is called off does not ring', async (t) => {
+test('the real clock does not fire a canceled timer', async (t) => {
   let fired = 0;
   const count = (): void => {
     fired += 1;
@@ -255,7 +255,7 @@ test('Timer keeps one timeout pending: start replaces it and stop cancels it', (
   t.deepEqual(firedAt, [20, 25]);
 });
 
-test('a repeated beat takes no turn, and puts off the election by as much as it came later', (t) => {
+test('a repeated heartbeat is skipped without a turn, but still postpones the election', (t) => {
   const clock = manualClock();
   const state = createNode(1);
   const turnFilter = new TurnFilter(clock);
@@ -277,20 +277,24 @@ test('a repeated beat takes no turn, and puts off the election by as much as it 
   t.deepEqual(ticks, []);
   clock.advance(50);
   t.deepEqual(ticks, [dueAt + 50]);
-  t.true(isAccepted(1, 2), 'the next one');
-  t.true(isAccepted(2, 2, 3), 'that of another leader');
-  t.true(isAccepted(1, 2), 'an old one, which has to be told of the term');
+  t.true(isAccepted(1, 2), 'a new round is accepted');
+  t.true(isAccepted(2, 2, 3), 'a heartbeat from a new leader is accepted');
+  t.true(isAccepted(1, 2), 'a stale heartbeat is accepted, so that its sender learns the term');
   output$.next(step(state, { now: clock.now() + 1000, inputs: [] }));
-  t.true(isAccepted(2, 2, 3), 'who stands for election hears its leader again');
+  t.true(isAccepted(2, 2, 3), 'a campaigning node accepts a repeated heartbeat');
   clock.advance(50);
   t.false(isAccepted(2, 2, 3));
   step(state, { now: clock.now() + 1000, inputs: [] });
   const refusal = from(2, { kind: 'PreVoteReply', term: 3, granted: false });
   output$.next(step(state, { now: clock.now(), inputs: [refusal] }));
-  t.is(turnFilter.electionDelayMs, 0, 'the sign of a leader that is none any more');
+  t.is(
+    turnFilter.electionDelayMs,
+    0,
+    'heartbeats from a former leader do not postpone the election',
+  );
 });
 
-test('an input that is fed back from inside a turn waits for the next one', (t) => {
+test('batchInputs puts an input that is fed back during a turn into the next turn', (t) => {
   const clock = manualClock();
   const source = new Subject<Input>();
   const trace: string[] = [];
@@ -308,7 +312,7 @@ test('an input that is fed back from inside a turn waits for the next one', (t) 
   t.deepEqual(trace.slice(2), ['first sees 1', 'first is done']);
 });
 
-test('completion waits for the batch in flight and for those behind it', async (t) => {
+test('batchMap completes only after the current and the waiting batches have finished', async (t) => {
   const { work, finish } = manualWork();
   const source = new Subject<number>();
   const trace: string[] = [];
@@ -341,7 +345,7 @@ const summary = (
   ...change,
 });
 
-test('two decisions in one: all of both lists, the newer of the rest, entries from the log', (t) => {
+test('mergeSummaries concatenates lists, keeps the newer values and drops entries', (t) => {
   const older = summary({
     accepted: [{ requestIds: [1], first: 6, term: 2 }],
     applyBatch: { upTo: 5, entries: [makeEntry(5, 2, 'noop')], install: null },
@@ -359,7 +363,7 @@ test('two decisions in one: all of both lists, the newer of the rest, entries fr
 });
 
 for (const change of [{ role: 'follower' }, { term: 3 }, { leader: 2 }] as Partial<RaftStatus>[]) {
-  test(`nobody may miss that a lead was lost: ${JSON.stringify(change)}`, (t) => {
+  test(`a leadership change is urgent and is never merged: ${JSON.stringify(change)}`, (t) => {
     t.true(isUrgent(summary({}, change), summary()));
     t.is(mergeSummaries(summary(), summary({}, change)), null);
   });

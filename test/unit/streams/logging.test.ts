@@ -13,24 +13,24 @@ import { warnAboutSlowLinks } from '../../../streams/slow-links.ts';
 import { idleOutput } from '../../support/idle-output.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 
-/** Whom node 1 of three has followed, what happened, the event, and why that was. */
+/** Node 1's previous leader, what happened, and the expected log event and cause. */
 type Row = readonly [number, { gone?: number[]; lateMs?: number; term?: number }, string, string];
 
 const ROWS: Readonly<Record<string, Row>> = {
-  'a leader that is gone': [3, { gone: [3] }, 'leader.lost', 'gone'],
-  'a leader that is connected and says nothing': [3, {}, 'leader.lost', 'silent'],
-  'a late timer, which is no dead leader': [3, { lateMs: 400 }, 'leader.lost', 'paused'],
-  'an election that another has begun': [3, { term: 9 }, 'leader.lost', 'term'],
-  'its own leadership, without the others': [1, { gone: [2, 3] }, 'leader.left', 'gone'],
+  'the leader disconnected': [3, { gone: [3] }, 'leader.lost', 'gone'],
+  'the leader is connected but silent': [3, {}, 'leader.lost', 'silent'],
+  'this process was paused': [3, { lateMs: 400 }, 'leader.lost', 'paused'],
+  'another node started an election': [3, { term: 9 }, 'leader.lost', 'term'],
+  'this node was the leader and lost its majority': [1, { gone: [2, 3] }, 'leader.left', 'gone'],
 };
 
 for (const [what, [leader, { gone = [], lateMs = 0, term = 8 }, event, why]] of Object.entries(
   ROWS,
 )) {
-  test(`a node that loses its leader says what it was: ${what}`, (t) => {
+  test(`a node logs why it lost its leader when ${what}`, (t) => {
     const clock = manualClock();
-    const told: [string, LogFields | undefined][] = [];
-    const record = (...args: [string, LogFields?]): void => void told.push([args[0], args[1]]);
+    const logged: [string, LogFields | undefined][] = [];
+    const record = (...args: [string, LogFields?]): void => void logged.push([args[0], args[1]]);
     const [output$, link$] = [new Subject<Output>(), new Subject<LinkEvent>()];
     const pauses = new PauseDetector();
     const context = {
@@ -46,34 +46,37 @@ for (const [what, [leader, { gone = [], lateMs = 0, term = 8 }, event, why]] of 
     clock.advance(5000);
     pauses.onTimerFired(lateMs, clock.now());
     output$.next(idleOutput({ leader: null, term }));
-    t.is(new Map(told).get(event)?.['why'], why);
+    t.is(new Map(logged).get(event)?.['why'], why);
   });
 }
 
-test('a node that starts does not tell what its cluster had switched on before', (t) => {
+test('a restarted node does not report a version change that was already in its log', (t) => {
   const idle = idleOutput();
   const configuration = { ...idle.status.configuration, version: 3 };
   const configurations = [...idle.status.configurations, { index: 5, configuration }];
   const changeWithLastIndex = (last: number): unknown => {
-    const told = createVersionChangeDetector();
-    told(null, { ...idle.status, last });
-    return told(idle.status, { ...idle.status, configurations, commit: 5 });
+    const findChange = createVersionChangeDetector();
+    findChange(null, { ...idle.status, last });
+    return findChange(idle.status, { ...idle.status, configurations, commit: 5 });
   };
   t.is(changeWithLastIndex(5), null);
   t.deepEqual(changeWithLastIndex(4), { from: 1, to: 3 });
 });
 
-/** What a leader says of links with such round trips to nodes 2 and 3, the second of which does not vote. */
+/** Returns a leader's warnings for a round-trip time of `ms` to voter 2 and learner 3. */
 function slowLinkWarnings(ms: number, lateMs = 0): readonly (LogFields | undefined)[] {
   const clock = manualClock();
-  const told: (LogFields | undefined)[] = [];
-  const warn = (_: string, fields?: LogFields): void => void told.push(fields);
+  const logged: (LogFields | undefined)[] = [];
+  const warn = (_: string, fields?: LogFields): void => void logged.push(fields);
   const [output$, peerMessage$] = [new Subject<Output>(), new Subject<PeerMessage>()];
   warnAboutSlowLinks({ clock, logger: { ...SILENT, warn } }, output$, peerMessage$).subscribe();
   const idle = idleOutput({ role: 'leader', term: 8 });
-  const view = { ...idle.status, configuration: { ...idle.status.configuration, voters: [1, 2] } };
+  const status = {
+    ...idle.status,
+    configuration: { ...idle.status.configuration, voters: [1, 2] },
+  };
   for (let round = 1; round <= 400; round += 1) {
-    output$.next({ ...idle, view, beat: { round } } as unknown as Output);
+    output$.next({ ...idle, status, heartbeat: { round } } as unknown as Output);
     clock.after(ms + (round % 2) * lateMs, () => {
       for (const [from, term] of [
         [2, 8],
@@ -86,13 +89,13 @@ function slowLinkWarnings(ms: number, lateMs = 0): readonly (LogFields | undefin
     });
     clock.advance(10);
   }
-  return told;
+  return logged;
 }
 
-test('a leader says once what suits a link that is too long for the election timeouts', (t) => {
-  const [told, ...more] = slowLinkWarnings(190);
-  t.like(told, { peer: 2, ms: 190, heartbeat: 190, election: [1900, 3800] });
+test('a leader recommends timeouts once when a link is too slow for the election timeout', (t) => {
+  const [warning, ...more] = slowLinkWarnings(190);
+  t.like(warning, { peer: 2, ms: 190, heartbeat: 190, election: [1900, 3800] });
   t.deepEqual(more, []);
   t.deepEqual(slowLinkWarnings(10), []);
-  t.deepEqual(slowLinkWarnings(10, 500), [], 'a busy process is no long way');
+  t.deepEqual(slowLinkWarnings(10, 500), [], 'a busy process is not mistaken for a slow link');
 });

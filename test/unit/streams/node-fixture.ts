@@ -25,8 +25,8 @@ import { createMemoryStateMachine, LIMITS } from '../kv/state-machine-fixture.ts
 import { SETTINGS } from '../raft/builders.ts';
 
 /**
- * One shipped node, server 1 of three, with everything around it under control: what a client, a peer or a
- * disk does to it is said in a line, and what it does is seen from outside only.
+ * A fixture that runs the real pipeline as node 1 of three, with a fake clock, network and log.
+ * Tests act as clients, peers and the disk, and observe the node only from the outside.
  */
 
 export const ALICE: ClientRoute = { route: Buffer.from('alice'), envelope: [] };
@@ -47,11 +47,11 @@ export const member = (id: number) => ({
 });
 export const identityOf = (node: number) => ({ cluster: 'test', node, incarnation: node * 11 });
 
-/** A disk that syncs at once, or when it is told to. */
+/** A log that syncs immediately or, if `isStuck` is set, when the test calls `finishSync`. */
 class FakeLog implements Pick<LogStore, 'commit' | 'read'> {
   readonly #entries: Entry[] = [];
   readonly #trace: string[];
-  /** A sync that goes on. */
+  /** The sync in progress. */
   #sync: { done: () => void; fail: (reason: Error) => void } | null = null;
   isStuck = false;
 
@@ -87,10 +87,10 @@ class FakeLog implements Pick<LogStore, 'commit' | 'read'> {
 }
 
 type Options = {
-  /** With the database and the clients in a thread of their own. */
+  /** Runs the client service behind a worker channel, as in the threaded runtime. */
   readonly isThreaded?: boolean;
   readonly pendingRequests?: number;
-  /** What the cluster begins with, besides its members. */
+  /** Overrides for the initial Raft configuration. */
   readonly configuration?: Partial<Configuration>;
 };
 
@@ -145,7 +145,7 @@ export function createNodeFixture({
     ? startThreadedNode(initialState, context, { attach: () => {} }, listener)
     : startNode(initialState, context, listener);
 
-  /** Lets everything that can happen now happen. */
+  /** Runs the event loop until the node is idle, without advancing the clock. */
   const settle = async (): Promise<void> => {
     for (let i = 0; i < 12; i += 1) {
       await new Promise(setImmediate);
@@ -172,19 +172,19 @@ export function createNodeFixture({
     pass: advance,
     shutdown: () => shutdownSignal.request(),
     view: () => view as RaftStatus,
-    /** @returns what clients have been told since the last time. */
+    /** Sends a client message, and returns all replies sent since the last call. */
     async request(client: ClientRoute, ...frames: readonly Buffer[]): Promise<readonly unknown[]> {
       network.fromClients.push({ client, frames });
       await settle();
       return network.takeReplies();
     },
-    /** Until it leads; its peers vote for it. */
+    /** Advances the clock until the node has won an election. */
     async becomeLeader(): Promise<void> {
       while (view?.role !== 'leader') await advance(25);
       await settle();
       trace.length = 0;
     },
-    /** What a peer says to it. */
+    /** Delivers a peer message to the node. */
     async receive(frames: readonly Uint8Array[]): Promise<void> {
       network.fromPeers.push(frames.map((frame) => Buffer.from(frame)));
       await settle();
@@ -192,18 +192,20 @@ export function createNodeFixture({
   };
 }
 
-/** Servers 2, 3 and whoever else is added, as far as the node hears of them. */
+/** Plays the roles of all other nodes. */
 class FakePeers {
-  /** Healthy followers of the node, who have on disk whatever they are sent; or silent. */
+  /**
+   * If true, the peers act as healthy followers that persist everything. If false, they are silent.
+   */
   isResponding = true;
-  /** Whether they take entries, besides voting. */
+  /** If false, the peers vote but do not acknowledge entries. */
   isWriting = true;
-  /** Those who say nothing whatever the others do. */
+  /** The peers that stay silent regardless of `isResponding`. */
   readonly silent = new Set<number>();
-  /** Who leads, and beats while time passes, if it is one of them. */
+  /** The peer that is the leader, if any. It sends heartbeats as the clock advances. */
   leader: { readonly id: number; readonly term: number } | null = null;
-  /** What they were told besides: requests, answers, introductions. */
-  readonly #received: { readonly to: number; readonly mail: PeerMessage }[] = [];
+  /** The messages received other than Raft messages: forwarded requests, replies and handshakes. */
+  readonly #received: { readonly to: number; readonly peerMessage: PeerMessage }[] = [];
   readonly #network: FakeNetwork;
   readonly #last = new Map<number, EntryId>();
 
@@ -216,25 +218,27 @@ class FakePeers {
     };
     network.toPeer = (to, frames) => {
       if (network.unreachable.has(to)) return false;
-      const mail = decodePeerMessage(frames, identityOf(to), { recordBytes: 1 << 20 });
-      if (typeof mail === 'string') throw new Error(mail);
-      if (mail.kind !== 'Received') this.#received.push({ to, mail });
+      const peerMessage = decodePeerMessage(frames, identityOf(to), { recordBytes: 1 << 20 });
+      if (typeof peerMessage === 'string') throw new Error(peerMessage);
+      if (peerMessage.kind !== 'Received') this.#received.push({ to, peerMessage });
       else {
-        trace.push(`to ${to}: ${mail.message.kind}`);
-        this.#onMessage(to, mail.message);
+        trace.push(`to ${to}: ${peerMessage.message.kind}`);
+        this.#onMessage(to, peerMessage.message);
       }
       return true;
     };
   }
 
-  /** What was said to `to`, of one kind, since the last time. */
+  /** Returns the messages of one kind that were sent to `to` since the last call. */
   drain<K extends PeerMessage['kind']>(
     to: number,
     kind: K,
   ): readonly (PeerMessage & { kind: K })[] {
-    const taken = this.#received.filter((one) => one.to === to && one.mail.kind === kind);
-    for (const one of taken) this.#received.splice(this.#received.indexOf(one), 1);
-    return taken.map(({ mail }) => mail as PeerMessage & { kind: K });
+    const matching = this.#received.filter(
+      (sent) => sent.to === to && sent.peerMessage.kind === kind,
+    );
+    for (const sent of matching) this.#received.splice(this.#received.indexOf(sent), 1);
+    return matching.map(({ peerMessage }) => peerMessage as PeerMessage & { kind: K });
   }
 
   send(from: number, message: Message): void {
@@ -277,7 +281,7 @@ class FakePeers {
   }
 }
 
-/** What a leader sends: `requests` as the entries after `prev`. */
+/** Creates an `AppendEntries` message with `requests` as the entries after `prev`. */
 export function append(
   term: number,
   prev: EntryId,

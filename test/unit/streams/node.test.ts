@@ -6,7 +6,7 @@ const BEFORE = { index: 0, term: 0 };
 const FIRST = append(1, BEFORE, [put(0)], 0);
 const NEXT = [1, 2].map((index) => append(1, { index, term: 1 }, [put(index)], 0));
 
-/** A node that has heard nobody yet, with a disk that syncs when it is told to. */
+/** Creates a node with silent peers and a log that syncs only when the test says so. */
 async function setUp() {
   const node = createNodeFixture();
   node.log.isStuck = true;
@@ -14,7 +14,7 @@ async function setUp() {
   await node.quiet();
   return {
     ...node,
-    /** What the node writes and sends after that, up to the next time. */
+    /** Runs the actions, and returns what the node has written and sent since the last call. */
     async after(...actions: readonly (() => unknown)[]): Promise<readonly string[]> {
       for (const action of actions) {
         action();
@@ -25,7 +25,7 @@ async function setUp() {
   };
 }
 
-test('sworn mail waits for the disk, and one sync serves all who waited', async (t) => {
+test('a follower acknowledges entries only after the sync, and one sync covers all waiting entries', async (t) => {
   const { after, peers, log, running } = await setUp();
   t.deepEqual(await after(() => peers.send(2, FIRST)), ['write 1 entries']);
   t.deepEqual(await after(...NEXT.map((message) => () => peers.send(2, message))), []);
@@ -37,7 +37,7 @@ test('sworn mail waits for the disk, and one sync serves all who waited', async 
   running.stop();
 });
 
-test('the answer to a repeated append waits for the write of the first', async (t) => {
+test('the reply to a duplicate AppendEntries waits for the sync of the original', async (t) => {
   const { after, peers, log, running } = await setUp();
   const again = () => peers.send(2, FIRST);
   t.deepEqual(await after(again, again), ['write 1 entries']);
@@ -48,7 +48,7 @@ test('the answer to a repeated append waits for the write of the first', async (
   running.stop();
 });
 
-test('free mail does not wait: a beat is answered while the disk is busy', async (t) => {
+test('a follower replies to a heartbeat while a sync is in progress', async (t) => {
   const { after, peers, running } = await setUp();
   const heartbeat = { kind: 'Heartbeat', term: 1, commit: BEFORE, round: 1 } as const;
   t.deepEqual(
@@ -61,7 +61,7 @@ test('free mail does not wait: a beat is answered while the disk is busy', async
   running.stop();
 });
 
-test('a candidate asks for votes once its own is durable; a leader sends entries before its disk has them', async (t) => {
+test('a candidate syncs its vote before requesting votes, and a leader replicates before syncing', async (t) => {
   const { after, peers, log, clock, running, network } = await setUp();
   t.deepEqual(await after(() => clock.advance(600)), ['to 2: PreVote', 'to 3: PreVote']);
   const granted = { term: 1, granted: true };
@@ -78,7 +78,7 @@ test('a candidate asks for votes once its own is durable; a leader sends entries
   running.stop();
 });
 
-test('D13: a failed sync ends the node, and nothing is said afterwards', async (t) => {
+test('a failed sync stops the node, which sends nothing afterwards', async (t) => {
   const { after, peers, log, ends } = await setUp();
   await after(() => peers.send(2, FIRST));
   const reason = new StorageError('IO', 'the disk is gone');
@@ -92,7 +92,7 @@ test('D13: a failed sync ends the node, and nothing is said afterwards', async (
   t.deepEqual(ends, [reason]);
 });
 
-test('N05: bytes that are no mail, or mail of strangers, change nothing', async (t) => {
+test('a node ignores malformed messages and messages from unknown nodes', async (t) => {
   const { after, peers, ends, running, network } = await setUp();
   network.fromPeers.push([]);
   network.fromPeers.push([Buffer.from('GET / HTTP/1.1')]);

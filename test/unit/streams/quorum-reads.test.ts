@@ -7,7 +7,7 @@ const [, SECOND = 0, THIRD = 0] = members.map(({ incarnation }) => incarnation);
 
 const found = { value: 1, rev: 1, created: 1, version: 1, at: 1 };
 
-/** Server 1 leads, and what it has written is committed; but from now on nobody answers it. */
+/** Creates a leader that has committed one write, and whose peers have stopped responding. */
 async function isolatedLeader(options: Parameters<typeof createNodeFixture>[0] = {}) {
   const node = createNodeFixture({ configuration: { members }, ...options });
   await node.quiet();
@@ -17,7 +17,7 @@ async function isolatedLeader(options: Parameters<typeof createNodeFixture>[0] =
   return node;
 }
 
-test('who asks a quorum itself hears at once what a leader has, and in which term it leads', async (t) => {
+test('a leader serves a read immediately, with its term, when the client confirms the quorum', async (t) => {
   const { request, view } = await isolatedLeader();
   const { term } = view();
   t.like((await request(ALICE, get(2, { quorum: [SECOND] })))[0], { id: 2, value: 1, term });
@@ -27,7 +27,7 @@ test('who asks a quorum itself hears at once what a leader has, and in which ter
   t.like((await request(ALICE, encodeRequest(5, 'status', {})))[0], { quorumId: 11, term });
 });
 
-test('a leader hears itself from a quorum if its client does not ask one', async (t) => {
+test('a leader confirms its own leadership when the nodes named by the client are not a quorum', async (t) => {
   const { request, pass, peers, network } = await isolatedLeader();
   const others = [[], [11], [99], [SECOND + 1, 11]].map((quorum, i) => get(i, { quorum }));
   const stale = get(9, { read: 'stale', quorum: [SECOND] });
@@ -43,7 +43,7 @@ test('a leader hears itself from a quorum if its client does not ask one', async
   );
 });
 
-test('while voters change, a quorum of the old and of the new ones has to be asked', async (t) => {
+test('a quorum read in a joint configuration needs a quorum of both old and new voters', async (t) => {
   const { request, peers, view } = await isolatedLeader();
   peers.isResponding = true;
   peers.isWriting = false;
@@ -54,7 +54,7 @@ test('while voters change, a quorum of the old and of the new ones has to be ask
   t.like((await request(ALICE, get(4, { quorum: [SECOND] })))[0], { id: 4, value: 1 });
 });
 
-test('a new leader does not answer before an entry of its term is committed', async (t) => {
+test('a new leader serves no quorum read until it has committed an entry of its term', async (t) => {
   const { request, becomeLeader, quiet, peers, pass, network } = createNodeFixture({
     configuration: { members },
   });
@@ -67,7 +67,7 @@ test('a new leader does not answer before an entry of its term is committed', as
   t.deepEqual(network.takeReplies(), [{ id: 1, ok: true, found: false, at: 0 }]);
 });
 
-test('a leader whose database is behind does not answer before it has caught up', async (t) => {
+test('a leader serves no quorum read until it has applied all committed entries', async (t) => {
   const { request, stateMachine } = await isolatedLeader();
   const { applied } = stateMachine;
   Object.defineProperty(stateMachine, 'applied', { configurable: true, value: applied - 1 });
@@ -76,7 +76,7 @@ test('a leader whose database is behind does not answer before it has caught up'
   t.like((await request(ALICE, get(3, { quorum: [SECOND] })))[0], { id: 3, value: 1 });
 });
 
-test('nobody else answers for a leader, and no node whose clients are served in another thread', async (t) => {
+test('followers and threaded nodes do not serve client-confirmed quorum reads', async (t) => {
   const follower = createNodeFixture({ configuration: { members } });
   await follower.quiet();
   follower.peers.send(2, append(1, { index: 0, term: 0 }, [put(0)], 1));

@@ -113,7 +113,7 @@ async function forward(node: ReturnType<typeof createNodeFixture>, frames: reado
 
 test.serial('an exception in the request parser fails only its own request', async (t) => {
   const node = await leader(t);
-  // No known input makes the parser throw, so this plants a bug in the reading of one number.
+  // No known input makes the parser throw, so this injects a bug into the reading of one number.
   const { readDoubleBE } = Buffer.prototype;
   t.teardown(() => Object.assign(Buffer.prototype, { readDoubleBE }));
   Buffer.prototype.readDoubleBE = function (this: Buffer, offset: number): number {

@@ -20,7 +20,9 @@ import {
 
 type Node = ReturnType<typeof createNodeFixture>;
 
-/** What a node promises its clients, whether they are served in the thread of its loop or in another. */
+/**
+ * Declares a test for each runtime: with the client service in the Raft thread, and in a worker.
+ */
 function testBothRuntimes(
   title: string,
   body: (t: ExecutionContext, node: Node) => Promise<void>,
@@ -39,7 +41,7 @@ function testBothRuntimes(
 const BEFORE = { index: 0, term: 0 };
 const FIRST = { index: 1, term: 1 };
 
-/** Server 2 leads in term 1, and its first entry is committed. */
+/** Makes the node a follower of node 2 in term 1, with the first entry committed. */
 async function follow({ peers, quiet }: Node): Promise<void> {
   peers.send(2, append(1, BEFORE, [put(0)], 0));
   await quiet();
@@ -48,7 +50,7 @@ async function follow({ peers, quiet }: Node): Promise<void> {
   await quiet();
 }
 
-/** All that was said, and nothing else, is like that. */
+/** Asserts that the replies match `expected` one for one. */
 function assertReplies(
   t: ExecutionContext,
   all: readonly unknown[],
@@ -58,14 +60,14 @@ function assertReplies(
   for (const [i, one] of expected.entries()) t.like(all[i], one);
 }
 
-/** What `ids` are told that had no effect, or may have had one. */
+/** These two build the expected error replies for the outcomes `rejected` and `unknown`. */
 const rejected = (code: string, ...ids: readonly (number | null)[]) =>
   ids.map((id) => ({ id, ok: false, code, outcome: 'rejected' }));
 const unknown = (code: string, ...ids: readonly number[]) =>
   ids.map((id) => ({ id, ok: false, code, outcome: 'unknown' }));
 
 testBothRuntimes(
-  'writes of one message are answered together, once a majority has them',
+  'writes from one message are replied to in one message, once a majority has them',
   async (t, node) => {
     const { becomeLeader, request, peers, network, pass } = node;
     await becomeLeader();
@@ -87,7 +89,7 @@ testBothRuntimes(
 );
 
 testBothRuntimes(
-  'a REQ gets one message for each it sent, when all its requests are answered',
+  'a REQ client gets one reply message per request message, once all replies are ready',
   async (t, node) => {
     const { becomeLeader, request, peers, network, pass } = node;
     await becomeLeader();
@@ -103,7 +105,7 @@ testBothRuntimes(
 );
 
 testBothRuntimes(
-  'what cannot be taken is refused, and a good request beside it is done',
+  'invalid requests are rejected without affecting a valid request in the same message',
   async (t, node) => {
     const { becomeLeader, request } = node;
     await becomeLeader();
@@ -139,7 +141,7 @@ testBothRuntimes(
 );
 
 testBothRuntimes(
-  'a write whose time is up is unknown, and its late result is not sent',
+  'a write that times out has the outcome unknown, and its late result is not sent',
   async (t, node) => {
     const { becomeLeader, request, peers, pass, network } = node;
     await becomeLeader();
@@ -154,7 +156,7 @@ testBothRuntimes(
 );
 
 testBothRuntimes(
-  'who loses the lead does not know what becomes of writes, and never answers with what comes in their place',
+  'a deposed leader fails uncommitted writes as unknown, and ignores the entries that replace them',
   async (t, node) => {
     const { becomeLeader, request, peers, quiet, network, view } = node;
     await becomeLeader();
@@ -173,7 +175,7 @@ testBothRuntimes(
 );
 
 testBothRuntimes(
-  'L07: a leader reads once a majority has confirmed that it leads; L11: a stale read waits for nobody',
+  'a linearizable read waits for a majority to confirm the leader, and a stale read does not',
   async (t, node) => {
     const { becomeLeader, request, peers, pass, network } = node;
     await becomeLeader();
@@ -189,7 +191,7 @@ testBothRuntimes(
 );
 
 testBothRuntimes(
-  'of packed writes each hears what became of it, also when only some were committed or had room',
+  'each write in a multi-request frame gets its own outcome when only some are admitted or committed',
   async (t, node) => {
     const { becomeLeader, request, peers, quiet, network, view, pass } = node;
     await becomeLeader();
@@ -221,7 +223,7 @@ testBothRuntimes(
 );
 
 testBothRuntimes(
-  'packed writes of a session have an effect once, and a repetition hears of the first',
+  'retried session writes in a multi-request frame take effect once and return the first result',
   async (t, node) => {
     const { becomeLeader, request } = node;
     await becomeLeader();
@@ -242,26 +244,29 @@ testBothRuntimes(
   { configuration: { version: 3, history: 7 } },
 );
 
-testBothRuntimes('packed reads find what is there, and what is not', async (t, node) => {
-  const { becomeLeader, request } = node;
-  await becomeLeader();
-  await request(ALICE, put(1));
-  const reads = [get(2), get(3, { key: 'none' }), get(4, { read: 'stale' }), get(5)];
-  const replies = (await request(ALICE, Buffer.concat(reads))) as { id: number }[];
-  const found = { found: true, value: 1, rev: 1, created: 1, version: 1, at: 1 };
-  t.deepEqual(
-    replies.sort((a, b) => a.id - b.id),
-    [
-      { id: 2, ok: true, ...found },
-      { id: 3, ok: true, found: false, at: 1 },
-      { id: 4, ok: true, ...found },
-      { id: 5, ok: true, ...found },
-    ],
-  );
-});
+testBothRuntimes(
+  'reads in a multi-request frame report both existing and missing keys',
+  async (t, node) => {
+    const { becomeLeader, request } = node;
+    await becomeLeader();
+    await request(ALICE, put(1));
+    const reads = [get(2), get(3, { key: 'none' }), get(4, { read: 'stale' }), get(5)];
+    const replies = (await request(ALICE, Buffer.concat(reads))) as { id: number }[];
+    const found = { found: true, value: 1, rev: 1, created: 1, version: 1, at: 1 };
+    t.deepEqual(
+      replies.sort((a, b) => a.id - b.id),
+      [
+        { id: 2, ok: true, ...found },
+        { id: 3, ok: true, found: false, at: 1 },
+        { id: 4, ok: true, ...found },
+        { id: 5, ok: true, ...found },
+      ],
+    );
+  },
+);
 
 testBothRuntimes(
-  'large replies leave in several trips of the loop, and none is lost',
+  'large replies are spread over several event loop iterations, and none is lost',
   async (t, node) => {
     const { becomeLeader, request, network, clock } = node;
     await becomeLeader();
@@ -283,11 +288,14 @@ testBothRuntimes(
   },
 );
 
-testBothRuntimes('without a leader nothing is taken, and that is said', async (t, { request }) => {
-  assertReplies(t, await request(ALICE, put(1), get(2)), rejected('NO_LEADER', 1, 2));
-});
+testBothRuntimes(
+  'requests are rejected with NO_LEADER when no leader is known',
+  async (t, { request }) => {
+    assertReplies(t, await request(ALICE, put(1), get(2)), rejected('NO_LEADER', 1, 2));
+  },
+);
 
-testBothRuntimes('status and members are answered by whoever is asked', async (t, node) => {
+testBothRuntimes('a follower serves status and members itself', async (t, node) => {
   await follow(node);
   const replies = await node.request(
     ALICE,
@@ -301,7 +309,7 @@ testBothRuntimes('status and members are answered by whoever is asked', async (t
 });
 
 testBothRuntimes(
-  'a follower forwards writes in one message, and hands over what the leader answers, once',
+  'a follower forwards writes in one message and relays each reply from the leader once',
   async (t, node) => {
     await follow(node);
     const { request, peers, receive, network } = node;
@@ -317,7 +325,7 @@ testBothRuntimes(
     });
     for (const from of [3, 2, 2]) {
       for (const frames of encodeForwardReply(answers, 1, identityOf(from))) await receive(frames);
-      // of server 3 nobody has asked anything
+      // Nothing was forwarded to node 3, so its replies are ignored.
       const expected =
         from === 3 || network.replies.length === 0
           ? []
@@ -331,7 +339,7 @@ testBothRuntimes(
 );
 
 testBothRuntimes(
-  'what cannot be forwarded never left: there is no leader, or it is busy',
+  'a request that cannot be forwarded is rejected with NO_LEADER or BUSY',
   async (t, node) => {
     await follow(node);
     const { request, network, quiet } = node;
@@ -344,7 +352,7 @@ testBothRuntimes(
 );
 
 testBothRuntimes(
-  'when contact with the leader is lost, forwarded writes are unknown and reads rejected',
+  'when the link to the leader goes down, forwarded writes are unknown and reads are rejected',
   async (t, node) => {
     await follow(node);
     const { request, network, quiet } = node;
@@ -362,7 +370,7 @@ testBothRuntimes(
 );
 
 testBothRuntimes(
-  'a leader answers what a peer forwards to that peer, if need be when it is reached again',
+  'a leader replies to forwarded requests, and retries if the link is down or full',
   async (t, node) => {
     const { becomeLeader, receive, pass, peers, network, quiet } = node;
     await becomeLeader();
@@ -382,7 +390,7 @@ testBothRuntimes(
     await quiet();
     t.is(peers.drain(3, 'Answer').length, 1);
 
-    // the link is there, and full for a moment
+    // The link is up but temporarily full.
     network.unreachable.add(3);
     for (const frames of forward) await receive(frames);
     await pass(100);
@@ -393,7 +401,7 @@ testBothRuntimes(
 );
 
 testBothRuntimes(
-  'what a peer forwards is answered under its token, whatever stands beside it',
+  'each forwarded request is replied to under its own internal ID in a mixed batch',
   async (t, node) => {
     const { becomeLeader, receive, peers, pass } = node;
     await becomeLeader();
@@ -407,22 +415,22 @@ testBothRuntimes(
       get(7),
     ];
     const items = frames.map((frame, i) => ({ internalId: i < 4 ? 70 + i : 90 + i, frame }));
-    for (const mail of encodeForward(items, 1, identityOf(3))) await receive(mail);
+    for (const message of encodeForward(items, 1, identityOf(3))) await receive(message);
     await pass(100);
     const answers = peers.drain(3, 'Answer').flatMap((answer) => answer.items);
-    const told = answers.map(({ internalId, frame }) => {
+    const replies = answers.map(({ internalId, frame }) => {
       const decoded = decodeReply(frame);
       return { internalId, id: typeof decoded === 'string' ? decoded : decoded.id };
     });
     t.deepEqual(
-      told.sort((a, b) => a.internalId - b.internalId),
+      replies.sort((a, b) => a.internalId - b.internalId),
       items.map(({ internalId }, i) => ({ internalId, id: i + 1 })),
     );
   },
 );
 
 testBothRuntimes(
-  'a request is forwarded once only: whoever got it by mistake says who leads',
+  'a follower rejects a forwarded request instead of forwarding it again',
   async (t, node) => {
     await follow(node);
     const { receive, peers } = node;
@@ -435,7 +443,7 @@ testBothRuntimes(
 );
 
 testBothRuntimes(
-  'L01: a follower asks the leader how far to apply, once for all reads of a moment, and serves them itself',
+  'a follower sends one ReadIndex per batch of reads and serves the reads itself',
   async (t, node) => {
     await follow(node);
     const { request, peers, receive, network, quiet } = node;
@@ -444,9 +452,9 @@ testBothRuntimes(
     t.deepEqual([round?.byLease, lease?.byLease, others.length], [false, true, 0]);
     const internalId = round?.internalId ?? 0;
     await receive(encodePeerMessage('Index', { internalId, index: 1 }, 1, identityOf(3)));
-    t.deepEqual(network.takeReplies(), [], 'only from whom it was asked');
+    t.deepEqual(network.takeReplies(), [], 'a reply from another node is ignored');
     await receive(encodePeerMessage('Index', { internalId, index: 2 }, 1, identityOf(2)));
-    t.deepEqual(network.takeReplies(), [], 'not before it has applied that far');
+    t.deepEqual(network.takeReplies(), [], 'the reads wait until the index is applied');
     peers.send(2, append(1, FIRST, [put(5)], 2));
     await quiet();
     assertReplies(t, network.takeReplies(), [
@@ -454,7 +462,7 @@ testBothRuntimes(
       { id: 2, value: 5 },
     ]);
     await receive(encodePeerMessage('Index', { internalId, index: 2 }, 1, identityOf(2)));
-    t.deepEqual(network.takeReplies(), [], 'L05: once');
+    t.deepEqual(network.takeReplies(), [], 'a duplicate reply is ignored');
     await receive(
       encodePeerMessage(
         'Index',
@@ -463,13 +471,13 @@ testBothRuntimes(
         identityOf(2),
       ),
     );
-    // it cannot confirm that it leads
+    // Node 2 cannot confirm its leadership.
     assertReplies(t, network.takeReplies(), rejected('NO_LEADER', 3));
   },
 );
 
 testBothRuntimes(
-  'L03: when another leads, reads that asked the one before are rejected',
+  'reads waiting for a ReadIndex reply are rejected when the leader changes',
   async (t, node) => {
     await follow(node);
     const { request, peers, receive, network, quiet } = node;
@@ -491,7 +499,7 @@ testBothRuntimes(
 );
 
 testBothRuntimes(
-  'a read that waits for the own disk goes on to the leader; a stale one waits until its node is far enough',
+  'a read delayed by the local disk is forwarded to the leader, while a stale read keeps waiting',
   async (t, node) => {
     await follow(node);
     const { request, peers, receive, network, pass, quiet } = node;
@@ -517,7 +525,7 @@ testBothRuntimes(
 );
 
 testBothRuntimes(
-  'a leader names the index to those who ask, and who does not lead says so',
+  'a node replies to ReadIndex with its commit index as leader, and with null otherwise',
   async (t, node) => {
     const { becomeLeader, receive, peers, view, quiet } = node;
     const readIndex = {
@@ -538,7 +546,7 @@ testBothRuntimes(
   },
 );
 
-/** A peer gets the office that the node hands over. */
+/** Makes `peer` win the election that a leadership transfer starts. */
 async function completeTransfer(peer: number, { peers, view, quiet }: Node): Promise<void> {
   const { term, last } = view();
   const lastEntry = { index: last, term };
@@ -549,7 +557,7 @@ async function completeTransfer(peer: number, { peers, view, quiet }: Node): Pro
 }
 
 testBothRuntimes(
-  'T01 T07: a transfer is answered when the other leads; what is asked meanwhile may be tried again',
+  'a transfer is replied to once the target is the leader, and writes are rejected until then',
   async (t, node) => {
     const { becomeLeader, request, network, story } = node;
     await becomeLeader();
@@ -562,7 +570,7 @@ testBothRuntimes(
 );
 
 testBothRuntimes(
-  'a transfer to who is no voter, or cannot be reached, is refused; one that has begun may happen yet',
+  'a transfer to a non-member or a lagging node is rejected, and a stalled one is unknown',
   async (t, node) => {
     const { becomeLeader, request, peers, pass, network } = node;
     await becomeLeader();
@@ -574,7 +582,7 @@ testBothRuntimes(
     await request(ALICE, encodeRequest(2, 'transfer', {}));
     await pass(1000);
     assertReplies(t, network.takeReplies(), unknown('TIMEOUT', 2));
-    // one that does not get what is in the log
+    // Node 3 falls behind.
     peers.silent.add(3);
     assertReplies(t, await request(ALICE, put(3)), [{ id: 3, ok: true }]);
     await request(ALICE, encodeRequest(4, 'transfer', { to: 3 }));
@@ -584,7 +592,7 @@ testBothRuntimes(
 );
 
 testBothRuntimes(
-  'O07: a leader that leaves makes another lead first, takes nothing new and answers what it holds',
+  'a leader that shuts down transfers leadership, rejects new requests and drains pending ones',
   async (t, node) => {
     const { becomeLeader, request, shutdown, peers, pass, network, ends, receive, story } = node;
     await becomeLeader();
@@ -593,7 +601,7 @@ testBothRuntimes(
     shutdown();
     await node.quiet();
     assertReplies(t, await request(ALICE, put(2)), rejected('SHUTTING_DOWN', 2));
-    // what others have forwarded to it is not sent away as from a node that stops
+    // Forwarded requests do not get SHUTTING_DOWN during the transfer.
     for (const frames of encodeForward([{ internalId: 7, frame: put(3) }], 1, identityOf(3))) {
       await receive(frames);
     }
@@ -609,7 +617,7 @@ testBothRuntimes(
 );
 
 testBothRuntimes(
-  'a node that leaves goes when nobody waits for an answer, or after a while',
+  'a node that shuts down fails its pending requests and stops after the drain timeout',
   async (t, node) => {
     await follow(node);
     const { request, shutdown, pass, network, ends } = node;
@@ -632,7 +640,7 @@ const add = (id: number, more: object = {}): Buffer => {
 };
 
 testBothRuntimes(
-  'a change of members is answered when it is complete; of two at a time one is refused',
+  'a membership change is replied to when complete, and a concurrent one is rejected',
   async (t, node) => {
     const { becomeLeader, request, pass, network, peers } = node;
     await becomeLeader();
@@ -661,7 +669,7 @@ testBothRuntimes(
 );
 
 testBothRuntimes(
-  'a leader that is deposed cannot know what becomes of a change; a follower passes it on',
+  'a deposed leader fails a membership change as unknown, and then forwards the next one',
   async (t, node) => {
     const { becomeLeader, request, network, peers, quiet, pass } = node;
     await becomeLeader();
@@ -680,7 +688,7 @@ testBothRuntimes(
 const WITH_CLUSTER_ID = { configuration: { version: 3, history: 77 } };
 
 testBothRuntimes(
-  'a request for another history is refused, by whoever gets it, and changes nothing',
+  'a request with a different cluster ID is rejected and has no effect',
   async (t, node) => {
     const { becomeLeader, request } = node;
     await becomeLeader();
@@ -698,18 +706,18 @@ testBothRuntimes(
 );
 
 testBothRuntimes(
-  'what the cluster has not switched on is refused, and who holds it back is named',
+  'an operation that needs a newer cluster version is rejected with the outdated node named',
   async (t, { becomeLeader, request }) => {
     await becomeLeader();
     const [refusal] = await request(ALICE, encodeRequest(1, 'digest', {}));
     t.like(refusal, { id: 1, outcome: 'rejected' });
-    t.regex(JSON.stringify(refusal), /digest needs version 3 .*Node 2 speaks version 2/);
+    t.regex(JSON.stringify(refusal), /digest needs version 3 .*Node 2 supports at most version 2/);
   },
   { configuration: { members: [member(1), { ...member(2), version: 2 }, member(3)] } },
 );
 
 testBothRuntimes(
-  'before a node knows the history of its cluster it takes nothing that rests on one',
+  'requests that depend on the cluster ID are rejected until the node knows it',
   async (t, node) => {
     await follow(node);
     const withClusterId = { history: 77 };
@@ -726,7 +734,7 @@ testBothRuntimes(
 );
 
 testBothRuntimes(
-  'nodes compare their databases now and then, and tell whose differs',
+  'nodes periodically compare digests and report the nodes whose database differs',
   async (t, { becomeLeader, request, peers, receive, pass }) => {
     const write = () => request(ALICE, ...[1, 2, 3, 4].map((id) => put(id)));
     await becomeLeader();
@@ -734,22 +742,22 @@ testBothRuntimes(
     const [asked] = peers.drain(2, 'Forward');
     t.is(peers.drain(3, 'Forward').length, 1);
     await write();
-    t.is(peers.drain(2, 'Forward').length, 0, 'it is too soon');
+    t.is(peers.drain(2, 'Forward').length, 0, 'the interval has not passed');
 
     const { internalId } = asked?.items[0] ?? { internalId: 0 };
     const digests = [4, 8].map((index) => ({ index, sum: 5 }));
     const frame = encodeReply(1, { ok: true, digests });
     const status = encodeRequest(9, 'status', {});
     for (const [from, differing] of [
-      [3, []], // it was asked by another name
+      [3, []], // Node 3 was asked under a different ID.
       [2, [2]],
     ] as const) {
       for (const frames of encodeForwardReply([{ internalId, frame }], 1, identityOf(from)))
         await receive(frames);
-      const [{ differing: told } = {}] = (await request(ALICE, status)) as {
+      const [{ differing: reported } = {}] = (await request(ALICE, status)) as {
         differing?: unknown;
       }[];
-      t.deepEqual(told, differing);
+      t.deepEqual(reported, differing);
     }
     await pass(10_000);
     await write();
@@ -759,7 +767,7 @@ testBothRuntimes(
 );
 
 testBothRuntimes(
-  'a database that fails ends the node, as the error it is',
+  'a state machine error stops the node with that error',
   async (t, { becomeLeader, request, ends, stateMachine }) => {
     await becomeLeader();
     stateMachine.apply = () => {
@@ -773,7 +781,7 @@ testBothRuntimes(
 );
 
 testBothRuntimes(
-  'a node that nobody asks is woken by nothing but Raft itself',
+  'an idle node runs no timers other than those of Raft',
   async (t, { pass, clock, request, becomeLeader }) => {
     await becomeLeader();
     await pass(1000);
@@ -784,7 +792,10 @@ testBothRuntimes(
     };
     const idle = await timersFiredIn(1000);
     await request(ALICE, get(1, { read: 'stale', atLeast: 99, timeout: 60_000 }));
-    t.true((await timersFiredIn(1000)) >= idle + 15, 'somebody waits, and has a deadline');
+    t.true(
+      (await timersFiredIn(1000)) >= idle + 15,
+      'a pending request keeps the deadline timer running',
+    );
     await pass(60_000);
     t.true((await timersFiredIn(1000)) <= idle + 1);
   },

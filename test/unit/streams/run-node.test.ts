@@ -27,17 +27,17 @@ import { ConfigError, TransportError } from '../../../lib/util/errors.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { createConfig } from '../../../streams/index.ts';
 import { runNode } from '../../../streams/run-node.ts';
-import { openMachine } from '../../support/counting-machine.ts';
+import { openStateMachine } from '../../support/counting-machine.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
-/** A node by itself, on ports of its own. */
+/** Returns the configuration of a single-node cluster on free ports. */
 async function singleNodeConfig(data: string) {
   const [peer, client, events] = (await freePorts(3)).map((free) => `tcp://127.0.0.1:${free}`);
   const nodes = JSON.stringify([{ id: 1, peer, client, events }]);
   return loadConfig({ flags: { data, nodes } });
 }
 
-test('a node that dies tells why, and lets go of everything, though its state machine cannot be closed', async (t) => {
+test('a failed node reports the cause and releases its resources, even if closing the state machine fails', async (t) => {
   const config = await singleNodeConfig(temporaryDirectory(t));
   const fail = (what: string) => (): never => {
     throw new Error(what);
@@ -52,12 +52,12 @@ test('a node that dies tells why, and lets go of everything, though its state ma
     close: async () => fail('it cannot be closed')(),
   };
   for (const _ of ['first', 'again']) {
-    const { ended } = await runNode(config, 1, SILENT, async () => machine);
-    await t.throwsAsync(ended, { message: 'it cannot be applied' });
+    const { closed } = await runNode(config, 1, SILENT, async () => machine);
+    await t.throwsAsync(closed, { message: 'it cannot be applied' });
   }
 });
 
-test('a node whose HTTP address is taken never begins its loop', async (t) => {
+test('a node does not start its pipeline if its HTTP port is in use', async (t) => {
   const other = createServer().listen(0, '127.0.0.1');
   await once(other, 'listening');
   t.teardown(() => other.close());
@@ -72,10 +72,10 @@ test('a node whose HTTP address is taken never begins its loop', async (t) => {
     instanceOf: TransportError,
     message: /cannot listen on http:.* in use/,
   });
-  t.false(logged.includes('role'), 'no turn was taken');
+  t.false(logged.includes('role'), 'no turn ran');
 });
 
-test('a node that still reads back what it has says over HTTP that it lives, and why it does not serve', async (t) => {
+test('a recovering node reports over HTTP that it is live but not ready, with the reason', async (t) => {
   const [peer, client, events, http] = await freePorts(4);
   const at = (port?: number): string => `tcp://127.0.0.1:${port}`;
   const page = `http://127.0.0.1:${http}`;
@@ -87,7 +87,7 @@ test('a node that still reads back what it has says over HTTP that it lives, and
       const reply = await fetch(page + path);
       seen.push([path, reply.status, /reading back|raftmq_ready 0/.test(await reply.text())]);
     }
-    return await openMachine(...args);
+    return await openStateMachine(...args);
   });
   t.teardown(stop);
   t.deepEqual(seen, [
@@ -114,7 +114,7 @@ async function threadedConfig(t: ExecutionContext): Promise<Config> {
   return loadConfig({ flags });
 }
 
-test('it serves clients and watchers, stops when told to, and finds its data again', async (t) => {
+test('a threaded node serves clients and watchers, stops on request and recovers its data', async (t) => {
   const config = await threadedConfig(t);
   const [{ client: endpoint, events }] = config.nodes as [Config['nodes'][0]];
   const client = connect({ endpoints: [endpoint] });
@@ -127,12 +127,12 @@ test('it serves clients and watchers, stops when told to, and finds its data aga
   watcher.subscribe('kv.b');
   await client.put('a', 1);
   const heard = watcher.receive();
-  let told: readonly Buffer[] | null = null;
+  let received: readonly Buffer[] | null = null;
   void heard.then((frames) => {
-    told = frames;
+    received = frames;
   });
-  // until the subscription has arrived nobody is told
-  while (told === null) await client.put('b', 2);
+  // Changes are not published until the subscription has arrived.
+  while (received === null) await client.put('b', 2);
   const [topic, body] = (await heard) as [Buffer, Buffer];
   const event = decodeEvent(topic, body);
   t.like(event, { topic: 'kv.b', event: { node: 1, key: 'b', value: 2 } });
@@ -143,11 +143,14 @@ test('it serves clients and watchers, stops when told to, and finds its data aga
   t.is(value, 1);
   const { applied, uptime } = await client.status();
   t.true(applied > 0);
-  t.true(uptime >= 0 && uptime < 60_000, 'the thread counts from the start of the node');
+  t.true(
+    uptime >= 0 && uptime < 60_000,
+    'the uptime in the worker counts from the start of the node',
+  );
   await again.stop();
 });
 
-test('a client port that is taken is told as by a node of one thread, and nothing stays open', async (t) => {
+test('a threaded node reports a client port that is in use, and releases its resources', async (t) => {
   const config = await threadedConfig(t);
   const port = Number(new URL(config.nodes[0]?.client ?? '').port);
   const otherServer = createServer().listen(port, '127.0.0.1');
@@ -162,16 +165,16 @@ test('a client port that is taken is told as by a node of one thread, and nothin
   await node.stop();
 });
 
-test('a state machine comes as a module; a function cannot go to another thread', async (t) => {
+test('a custom state machine loads from a module, and the threaded runtime rejects a function', async (t) => {
   const config = await threadedConfig(t);
-  await t.throwsAsync(runNode(config, 1, SILENT, openMachine), {
+  await t.throwsAsync(runNode(config, 1, SILENT, openStateMachine), {
     instanceOf: ConfigError,
-    message: /give the URL of a module that exports it as openMachine/,
+    message: /pass the URL of a module that exports openStateMachine/,
   });
   const nothing = new URL('data:text/javascript,export const other = 1;');
   await t.throwsAsync(runNode(config, 1, SILENT, nothing), {
     instanceOf: ConfigError,
-    message: /must export a function openMachine/,
+    message: /must export a function named openStateMachine/,
   });
   const logged: string[] = [];
   const logger = { ...SILENT, info: (event: string) => logged.push(event) };
@@ -186,10 +189,10 @@ test('a state machine comes as a module; a function cannot go to another thread'
   t.is(logged.filter((event) => event === 'machine.open').length, 2);
 });
 
-/** Flags of the whole process, which a thread refuses if it is given them. */
+/** Process-wide flags, which a worker rejects if they are passed to it explicitly. */
 const FLAGS = ['--max-old-space-size=1000', '--title=raftmq', '--stack-trace-limit=50'];
 
-/** Runs `config` in a process of its own, which does `then` with the `node`. */
+/** Starts a node in a child process, which then runs the code in `then` with `node` in scope. */
 function spawnNode(config: Config, then: string) {
   const run = new URL('../../../streams/run-node.js', import.meta.url).href;
   const program = `
@@ -207,12 +210,12 @@ function spawnNode(config: Config, then: string) {
   return { child, stderr: () => stderr };
 }
 
-test('a process that exits at once while the thread has sockets open exits as it wants', async (t) => {
+test('process.exit keeps its exit code while the service thread has open sockets', async (t) => {
   const { child, stderr } = spawnNode(await threadedConfig(t), 'process.exit(7);');
   t.deepEqual(await once(child, 'close'), [7, null], stderr());
 });
 
-test('so does one that exits while the thread waits for a client to read the last replies', async (t) => {
+test('process.exit keeps its exit code while the service thread waits to send its last replies', async (t) => {
   const config = await threadedConfig(t);
   const { child, stderr } = spawnNode(
     config,
@@ -227,7 +230,7 @@ test('so does one that exits while the thread waits for a client to read the las
   client.connect(config.nodes[0]?.client ?? '');
   await client.send(encodeRequest(1, 'put', { key: 'a', value: 'x'.repeat(1_000_000) }));
   await client.receive();
-  // taken together, and answered with a few at a time, of which it reads the first
+  // The replies are sent a few at a time, and the client reads only the first message.
   await client.send(new Array(50).fill(encodeRequest(2, 'get', { key: 'a', read: 'stale' })));
   await client.receive();
   child.stdin.write('stop');
@@ -246,7 +249,7 @@ function isListening(port: number): Promise<boolean> {
   });
 }
 
-/** What the replies of the older program said (test/fixtures/README.md). */
+/** The values that older versions returned when they wrote the data (test/fixtures/README.md). */
 const FIXTURES = [
   { name: 'version-1', lease: 9, session: 16, onceAt: 18 },
   { name: 'version-2', lease: 11, session: 19, onceAt: 21 },
@@ -254,7 +257,7 @@ const FIXTURES = [
 ];
 
 for (const { name, lease, session, onceAt } of FIXTURES) {
-  test(`O01: data of an older program open whole: ${name}`, async (t) => {
+  test(`a node opens data written by an older version: ${name}`, async (t) => {
     const data = temporaryDirectory(t);
     const root = join(data, '1');
     mkdirSync(root);
@@ -280,13 +283,17 @@ for (const { name, lease, session, onceAt } of FIXTURES) {
         changes.map(({ rev, key }) => `${rev} ${key}`),
         ['1 a', '2 leased', '3 once', '4 a', '5 b', '6 once'],
       );
-      // what was numbered before its cluster had a history goes on in it
+      // Sessions and leases from before the cluster had an ID remain valid once it has one.
       for (let tries = 0; (await client.status()).history === undefined; tries += 1) {
-        if (tries === 600) throw new Error('the cluster gets no history');
+        if (tries === 600) throw new Error('the cluster was never assigned an ID');
         await pause(50);
       }
       const again = { key: 'once', value: 1, session, seq: 1 };
-      t.like(await client.request('put', again), { rev: 3, index: onceAt }, 'it was written');
+      t.like(
+        await client.request('put', again),
+        { rev: 3, index: onceAt },
+        'the retry returns the original result',
+      );
       await client.revokeLease(lease);
       t.false((await client.get('leased')).found);
       const { members } = await client.members();
@@ -306,7 +313,7 @@ const LATER = votersOnly([1, 2, 3]);
 const SNAPSHOT = { index: 20, term: 3, configuration: LATER, rev: 9, bytes: 100, checksum: 7 };
 const BASE = { index: 12, term: 2 };
 
-test('a log that holds everything begins with the configuration that the cluster began with', (t) => {
+test('an uncompacted log starts with the initial configuration', (t) => {
   const whole = { base: ORIGIN, configurations: [{ index: 5, configuration: LATER }] };
   t.deepEqual(restoreConfigurations(INITIAL, SNAPSHOT, whole), [
     { index: 0, configuration: INITIAL },
@@ -314,14 +321,14 @@ test('a log that holds everything begins with the configuration that the cluster
   ]);
 });
 
-test('a log that has let go of entries goes on at its base, wherever its snapshot ends', (t) => {
+test('a compacted log starts with the configuration of its snapshot, placed at the log base', (t) => {
   const compacted = { base: BASE, configurations: [] };
   t.deepEqual(restoreConfigurations(INITIAL, SNAPSHOT, compacted), [
     { index: 12, configuration: LATER },
   ]);
 });
 
-test('S26: it goes by the entry of the configuration, if the snapshot names that and the log does not hold it', (t) => {
+test('a compacted log uses the configuration index of its snapshot when that entry was compacted', (t) => {
   const compacted = { base: BASE, configurations: [] };
   const named = (configurationIndex: number) =>
     restoreConfigurations(INITIAL, { ...SNAPSHOT, configurationIndex }, compacted)[0]?.index;
@@ -329,7 +336,7 @@ test('S26: it goes by the entry of the configuration, if the snapshot names that
   t.is(named(12), 12);
 });
 
-test('S26: a snapshot that brings what the log holds too says nothing of what was before that', (t) => {
+test('a compacted log ignores the configuration of its snapshot when it holds that entry itself', (t) => {
   const configurations = [
     { index: 15, configuration: LATER },
     { index: 18, configuration: { ...LATER, version: 2 } },
@@ -341,7 +348,7 @@ test('S26: a snapshot that brings what the log holds too says nothing of what wa
   ]);
 });
 
-test('a server that has run before may have promised its loyalty, also if it has stored no term', (t) => {
+test('a restarted node assumes recent contact with a leader, even if it has stored no term', (t) => {
   const log = { base: ORIGIN, last: ORIGIN, terms: [], tail: [], configurations: [] };
   const recovered = {
     log: { ...log, hard: { term: 0, vote: null } },
@@ -358,7 +365,7 @@ test('a server that has run before may have promised its loyalty, also if it has
   t.like(again?.role, { name: 'follower', lastContactAt: again?.now });
 });
 
-test('a follower takes the largest value that any node may be set to take, whatever its own settings', (t) => {
+test('a follower accepts the largest configurable value, whatever its own limit', (t) => {
   const flags = { 'client.valueBytes': '1024' };
   const limits = computeLimits(loadConfig({ flags }));
   const entries = [makeEntry(1, 1, 'command', Buffer.alloc(64 << 20))];

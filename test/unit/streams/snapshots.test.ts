@@ -6,7 +6,7 @@ import { bootstrapConfiguration, votersOnly } from '../../../lib/raft/membership
 import type { Message } from '../../../lib/raft/message.ts';
 import type { Output } from '../../../lib/raft/output.ts';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
-import type { RaftContext, SnapshotOptions } from '../../../lib/server/context.ts';
+import type { RaftContext } from '../../../lib/server/context.ts';
 import type { SnapshotContext } from '../../../lib/server/snapshots/context.ts';
 import type { SnapshotEvent } from '../../../lib/server/snapshots/events.ts';
 import { SnapshotReceiver } from '../../../lib/server/snapshots/receiver.ts';
@@ -28,18 +28,19 @@ const TERM = 3;
 
 const identity = (node: number): NodeIdentity => ({ cluster: 'test', node, incarnation: 1 });
 
-/** All messages that a node has sent since the last look, as the other one decodes them. */
+/** Returns the messages sent since the last call, decoded as node `to` would. */
 function drainSent<M extends Message>(network: FakeNetwork, to: number): M[] {
   return network.peerMessages.splice(0).map(({ frames }) => {
-    const mail = decodePeerMessage(frames, identity(to), { recordBytes: 1000 });
-    if (typeof mail === 'string' || mail.kind !== 'Received') throw new Error(String(mail));
-    return mail.message as M;
+    const decoded = decodePeerMessage(frames, identity(to), { recordBytes: 1000 });
+    if (typeof decoded === 'string' || decoded.kind !== 'Received')
+      throw new Error(String(decoded));
+    return decoded.message as M;
   });
 }
 
 const STATUS = { commit: 0, configurations: [{ index: 0, configuration: votersOnly([1, 2]) }] };
 
-/** A leader, node 1, that sends `snapshot` to node 2, and what it hears. */
+/** Starts sending `snapshot` from the leader, node 1, to node 2. */
 function createSender(store: MemorySnapshots, snapshot: Snapshot) {
   const network = new FakeNetwork();
   const clock = manualClock();
@@ -63,19 +64,19 @@ function createSender(store: MemorySnapshots, snapshot: Snapshot) {
   };
 }
 
-/** Node 2, which takes chunks from its leader. */
+/** Creates the snapshot receiver of node 2. */
 function createReceiver(store = new MemorySnapshots(), commit = 0) {
   const network = new FakeNetwork();
   const traffic = new SnapshotTransfers();
   const configurations = [{ index: 0, configuration: bootstrapConfiguration([]) }];
-  const view = { term: TERM, commit, configurations } as unknown as RaftStatus;
+  const status = { term: TERM, commit, configurations } as unknown as RaftStatus;
   const receiver = new SnapshotReceiver({
     network,
     identity: identity(2),
     store,
     chunkBytes: CHUNK_BYTES,
     traffic,
-    getStatus: () => view,
+    getStatus: () => status,
   } as unknown as SnapshotContext);
   const take = async (message: Message<'InstallSnapshot'>) => ({
     event: await receiver.receive({ from: 1, message }),
@@ -86,7 +87,7 @@ function createReceiver(store = new MemorySnapshots(), commit = 0) {
 
 const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-/** Carries mail both ways until nothing is said any more; `spoil` may lose, double or change it. */
+/** Relays messages both ways until they stop. `tamper` may drop, duplicate or alter a chunk. */
 async function exchange(
   from: ReturnType<typeof createSender>,
   to: ReturnType<typeof createReceiver>,
@@ -111,7 +112,7 @@ async function exchange(
   return all;
 }
 
-test('never is more under way than the follower has granted', async (t) => {
+test('a snapshot sender never exceeds the credit granted by the follower', async (t) => {
   const source = new MemorySnapshots();
   const from = createSender(source, source.add(createSnapshotFile(9, 1000)));
   from.sent();
@@ -142,7 +143,7 @@ test('never is more under way than the follower has granted', async (t) => {
   from.sender.stop();
 });
 
-test('S15: parts of two snapshots never mix, and the one under way is of the newest word', async (t) => {
+test('a snapshot receiver keeps chunks of two snapshots apart and follows the latest chunk', async (t) => {
   const to = createReceiver();
   const [old, newer] = [createSnapshotFile(5, 25), createSnapshotFile(9, 25)];
   const part = ({ snapshot, content }: typeof old, offset: number, end = offset + 10) => {
@@ -155,14 +156,14 @@ test('S15: parts of two snapshots never mix, and the one under way is of the new
   t.like(
     (await part(old, 10)).replies,
     [{ index: 5, offset: 20, result: 'continue' }],
-    'what was there of it is kept',
+    'the partial file was kept',
   );
   t.like((await part(old, 20, 25)).event, { kind: 'received', snapshot: old.snapshot });
   t.deepEqual(to.store.contents.get(old.snapshot.checksum), old.content);
   t.false(to.store.contents.has(newer.snapshot.checksum));
 });
 
-test('S15: a transfer goes on where it was, also from another leader with the same file', async (t) => {
+test('a snapshot transfer resumes from a partial file, even with a new sender', async (t) => {
   const source = new MemorySnapshots();
   const file = createSnapshotFile(9, 205);
   const store = new MemorySnapshots();
@@ -176,7 +177,7 @@ test('S15: a transfer goes on where it was, also from another leader with the sa
   t.deepEqual(offsets, [150, 160, 170, 180, 190, 200]);
 });
 
-test('S15: what arrives damaged is dropped, and sent again from the beginning', async (t) => {
+test('a snapshot that arrives corrupted is discarded and sent again from the start', async (t) => {
   const source = new MemorySnapshots();
   const file = createSnapshotFile(9, 45);
   const from = createSender(source, source.add(file));
@@ -194,7 +195,7 @@ test('S15: what arrives damaged is dropped, and sent again from the beginning', 
   t.deepEqual(to.store.contents.get(file.snapshot.checksum), file.content);
 });
 
-test('a follower that has committed as much wants nothing of it', async (t) => {
+test('a follower declines a snapshot whose index it has already committed', async (t) => {
   const to = createReceiver(new MemorySnapshots(), 9);
   const { snapshot } = createSnapshotFile(9, 25);
   const { event, replies } = await to.take(probe(snapshot));
@@ -202,7 +203,7 @@ test('a follower that has committed as much wants nothing of it', async (t) => {
   t.like(replies, [{ result: 'complete' }]);
 });
 
-test('a file that is gone ends the transfer, and one that nobody wants is let go', async (t) => {
+test('a snapshot transfer fails and releases its hold when the file is gone', async (t) => {
   const store = new MemorySnapshots();
   const { snapshot } = createSnapshotFile(9, 25);
   const from = createSender(store, snapshot);
@@ -222,7 +223,7 @@ function probe(snapshot: Snapshot): Message<'InstallSnapshot'> {
 const MEBIBYTE = 1 << 20;
 const SNAPSHOT_MS = 1000;
 
-/** A node that has applied what is in its newest snapshot, of `bytes`; its entries have `entryBytes`. */
+/** Creates a snapshotter whose newest snapshot has `bytes`, and whose entries have `entryBytes`. */
 function createSnapshotter(bytes: number, entryBytes: number) {
   const taken: number[] = [];
   const clock = manualClock();
@@ -254,26 +255,26 @@ function createSnapshotter(bytes: number, entryBytes: number) {
   return { taken, context, apply, snapshotter };
 }
 
-/** After how many entries a snapshot is taken. */
+/** Returns the number of entries after which the next snapshot is taken. */
 async function entriesUntilTaken(bytes: number, entryBytes: number): Promise<number> {
   const { taken, apply } = createSnapshotter(bytes, entryBytes);
   for (let i = 0; i < 2000 && taken.length === 0; i += 1) await apply(50);
   return taken[0] ?? 0;
 }
 
-test('a snapshot is taken when enough has happened; the larger it is, the more that is', async (t) => {
+test('the log growth that triggers a snapshot rises with the snapshot size', async (t) => {
   t.is(await entriesUntilTaken(0, 10), 100);
   t.is(await entriesUntilTaken(4 * MEBIBYTE, 10), 100);
-  // four times what is beyond 4 MiB
+  // The threshold is four times the size above 4 MiB.
   t.is(await entriesUntilTaken(9 * MEBIBYTE, MEBIBYTE / 50), 1000);
-  // up to 64 MiB, or a quarter of it
+  // It is capped at 64 MiB or a quarter of the snapshot, whichever is larger.
   t.is(await entriesUntilTaken(104 * MEBIBYTE, MEBIBYTE / 10), 650);
   t.is(await entriesUntilTaken(800 * MEBIBYTE, MEBIBYTE / 10), 2000);
-  // and however large it is, what the log may hold at most
+  // `everyBytes` triggers a snapshot of any size.
   t.is(await entriesUntilTaken(1e12, MEBIBYTE), 300);
 });
 
-test('after a large snapshot the next waits nine times as long as that took, and comes without another write', async (t) => {
+test('a large snapshot starts a cooldown of nine times its duration, and the next one follows it unprompted', async (t) => {
   const { taken, context, apply } = createSnapshotter(100 * MEBIBYTE, MEBIBYTE / 10);
   await apply(700);
   await apply(700);
@@ -285,7 +286,7 @@ test('after a large snapshot the next waits nine times as long as that took, and
   t.deepEqual(taken, [700, 1401]);
 });
 
-test('no snapshot waits that is small, that the log needs, or that an operator asks for', async (t) => {
+test('the cooldown does not delay small snapshots, requested ones, or those due to everyBytes', async (t) => {
   const small = createSnapshotter(4 * MEBIBYTE, 10);
   await small.apply(100);
   await small.apply(100);
@@ -298,7 +299,7 @@ test('no snapshot waits that is small, that the log needs, or that an operator a
   t.deepEqual(large.taken, [700, 701, 2701]);
 });
 
-test('a node that has stopped takes no snapshot that waited', async (t) => {
+test('a stopped snapshotter does not take the snapshot that was waiting for the cooldown', async (t) => {
   const { taken, context, apply, snapshotter } = createSnapshotter(100 * MEBIBYTE, MEBIBYTE / 10);
   await apply(700);
   await apply(700);
@@ -308,7 +309,7 @@ test('a node that has stopped takes no snapshot that waited', async (t) => {
   t.deepEqual(taken, [700]);
 });
 
-test('none is taken of a database that is behind the newest one, which came from a leader', async (t) => {
+test('no snapshot is taken while the state machine is behind a received snapshot', async (t) => {
   const { taken, context, apply } = createSnapshotter(0, 10);
   context.log.bytesAfter = () => 1e12;
   await apply(-50);
@@ -317,7 +318,7 @@ test('none is taken of a database that is behind the newest one, which came from
   t.deepEqual(taken, [1]);
 });
 
-test('a node that catches up by its log gives up the snapshot that was on its way, and takes its own again', async (t) => {
+test('a node that catches up from the log abandons an incoming snapshot and takes its own again', async (t) => {
   const store = new MemorySnapshots();
   store.next = async () => createSnapshotFile(20, 10).snapshot;
   const traffic = new SnapshotTransfers();
@@ -332,14 +333,13 @@ test('a node that catches up by its log gives up the snapshot that was on its wa
     log: { bytesAfter: () => 0 },
   } as unknown as RaftContext;
   const configurations = [{ index: 0, configuration: votersOnly([1, 2, 3]) }];
-  const view = { ...configurations[0], configurations, role: 'follower', term: 1, commit: 0 };
+  const status = { ...configurations[0], configurations, role: 'follower', term: 1, commit: 0 };
   const output$ = new Subject<Output>();
   const applied$ = new Subject<readonly Applied[]>();
-  const parts = snapshots as unknown as SnapshotOptions;
-  const snapshotStage = createSnapshotStage(context, parts, view as unknown as RaftStatus);
-  const running = snapshotStage.run(output$, applied$).subscribe();
-  const emitOutput = (commit: number, shipments: readonly unknown[] = []): void =>
-    output$.next({ view: { ...view, commit }, shipments } as unknown as Output);
+  const snapshotStage = createSnapshotStage(context, status as unknown as RaftStatus);
+  const running = snapshotStage?.run(output$, applied$).subscribe();
+  const emitOutput = (commit: number, snapshotActions: readonly unknown[] = []): void =>
+    output$.next({ status: { ...status, commit }, snapshotActions } as unknown as Output);
   const nextTick = (): Promise<void> => new Promise(setImmediate);
 
   const { snapshot, content } = createSnapshotFile(9, 25);
@@ -349,7 +349,7 @@ test('a node that catches up by its log gives up the snapshot that was on its wa
   await nextTick();
   t.like(traffic.incoming, { index: 9, done: 10 });
 
-  // its leader is gone, and the next one has all the entries that it lacks
+  // The leader changes, and the new one has all the entries that this node lacks.
   emitOutput(20);
   await nextTick();
   t.is(traffic.incoming, null);
@@ -357,16 +357,16 @@ test('a node that catches up by its log gives up the snapshot that was on its wa
   applied$.next([]);
   await nextTick();
   t.is(store.taken.length, 1);
-  running.unsubscribe();
+  running?.unsubscribe();
 });
 
-test('of the entries before a snapshot those stay that come to so many bytes, however many they are', (t) => {
+test('the retention index keeps keepBytes of entries before the snapshot', (t) => {
   const log = { bytesAfter: (index: number) => Math.max(0, 1000 - Math.max(index, 200)) * 10 };
   const kept = [0, 10, 15, 1000, 7000, 1e9].map((bytes) => computeRetentionIndex(900, log, bytes));
-  t.deepEqual(kept, [900, 899, 899, 800, 0, 0], 'the log begins after 200');
+  t.deepEqual(kept, [900, 899, 899, 800, 0, 0], 'the log starts after index 200');
 });
 
-test('a snapshot that the log still goes on from is kept: whole files are given back, and no more', async (t) => {
+test('compaction keeps snapshots from the actual log base, which may be below the requested index', async (t) => {
   const kept = new Promise<number>((resolve) => {
     const log: Pick<LogStore, 'compact'> = { compact: async () => ({ index: 20, term: 1 }) };
     const store: Pick<SnapshotStore, 'setLogBase'> = { setLogBase: async (base) => resolve(base) };

@@ -22,7 +22,7 @@ function createPorts(t: ExecutionContext): { near: MessagePort; far: MessagePort
   return { near, far };
 }
 
-/** A line whose other end is only a port: a parcel is taken when the test says so. */
+/** Creates a channel whose other end is a bare port, so the test controls acknowledgements. */
 function setUp(t: ExecutionContext) {
   const { near, far } = createPorts(t);
   const clock = manualClock();
@@ -43,7 +43,7 @@ function setUp(t: ExecutionContext) {
   return { channel, clock, far, nextBatch, acknowledge, fill };
 }
 
-test('no more than so many parcels are on their way: what is said meanwhile leaves as one', async (t) => {
+test('a full channel holds further messages and sends them as one batch after an acknowledgement', async (t) => {
   const { channel, clock, far, acknowledge, fill } = setUp(t);
   const arrived: string[][] = [];
   far.on('message', ({ messages }: { messages: string[] }) => arrived.push(messages));
@@ -65,7 +65,7 @@ test('no more than so many parcels are on their way: what is said meanwhile leav
   t.true(channel.isFull);
 });
 
-test('while the other side is too far behind nothing is taken from a socket', async (t) => {
+test('withBackpressure stops reading a socket while the channel is full', async (t) => {
   const { channel, acknowledge, fill } = setUp(t);
   const socket = new AsyncQueue<string>();
   const iterator = channel.withBackpressure(socket)[Symbol.asyncIterator]();
@@ -82,7 +82,7 @@ test('while the other side is too far behind nothing is taken from a socket', as
   t.deepEqual(received, ['second']);
 });
 
-test('both sides go on although each has more to say than may be on its way', async (t) => {
+test('two channels that are both full do not deadlock', async (t) => {
   const { near, far } = createPorts(t);
   let taken = 0;
   const count = (): void => {
@@ -105,7 +105,7 @@ test('both sides go on although each has more to say than may be on its way', as
   t.is(taken, 2 * (BATCHES_IN_FLIGHT_MAX + 1));
 });
 
-test('the last word leaves at once, however far behind the other side is', async (t) => {
+test('sendLast posts immediately even if the channel is full', async (t) => {
   const { channel, far, fill } = setUp(t);
   const arrived: string[] = [];
   far.on('message', ({ messages }: { messages: string[] }) => arrived.push(...messages));
@@ -116,24 +116,24 @@ test('the last word leaves at once, however far behind the other side is', async
   t.deepEqual(arrived.slice(-2), ['before', 'last']);
 });
 
-/** What arrives in another thread: a clone, of which the memory has moved. */
+/** Simulates `postMessage`: clones the value and transfers the buffer of `bytes`. */
 function posted<T>(value: T, bytes?: Uint8Array<ArrayBuffer>): T {
   return structuredClone(value, { transfer: bytes && bytes.length > 0 ? [bytes.buffer] : [] });
 }
 
-test('nothing is handed over but what was packed: others still read the memory it was in', (t) => {
+test('packing copies the bytes, so a transfer leaves the source buffer usable', (t) => {
   const batch = Buffer.allocUnsafeSlow(8192).fill(7);
   const frame = batch.subarray(100, 300);
   const items = packItems([{ internalId: 1, frame }]);
   posted(items, items.packed);
-  t.is(items.packed.length, 0, 'the packed memory is gone');
+  t.is(items.packed.length, 0, 'the packed buffer was transferred');
   t.is(frame[199], 7);
   const entry = makeEntry(1, 1, 'command', frame);
   const records = packEntries([entry]);
   t.is(records.buffer.byteLength, entry.record.length);
 });
 
-test('bytes anywhere in plain data get memory of their own, and the rest stays as it is', (t) => {
+test('withCopiedBytes gives nested byte arrays their own buffers and preserves other values', (t) => {
   const view = Buffer.alloc(8192).subarray(10, 13);
   const value = { kind: 'x', list: [{ at: 1, bytes: view }], numbers: [1, 2], nothing: null };
   const own = withCopiedBytes(value);
@@ -148,12 +148,12 @@ const ERRORS: readonly Error[] = [
   new StorageError('FULL', 'the disk is full', { cause: new Error('ENOSPC') }),
   new TransportError('cannot listen', { cause: new TransportError('deeper') }),
   new ConfigError(['one', 'two']),
-  new InvariantViolation('cannot be'),
-  new RangeError('of Node.js itself'),
+  new InvariantViolation('impossible state'),
+  new RangeError('a built-in error'),
 ];
 
 for (const error of ERRORS) {
-  test(`a ${error.name} is the same to whoever hears of it in another thread`, (t) => {
+  test(`a serialized ${error.name} keeps its class, message, stack, cause and fields`, (t) => {
     const arrived = deserializeError(structuredClone(serializeError(error)));
     t.is(arrived.constructor, error.constructor);
     t.is(arrived.message, error.message);
@@ -171,11 +171,11 @@ for (const error of ERRORS) {
   });
 }
 
-test('what was thrown and is no error is told as it is', (t) => {
-  t.is(deserializeError(serializeError('a word')).message, 'a word');
+test('a thrown value that is not an Error is serialized as its message', (t) => {
+  t.is(deserializeError(serializeError('a string')).message, 'a string');
 });
 
-test('a letter that nobody waits for travels with the next one, or a little later', async (t) => {
+test('a lazily sent message travels with the next batch or after a short delay', async (t) => {
   const { channel, clock, nextBatch } = setUp(t);
   const first = nextBatch();
   channel.sendLazily('a');
@@ -189,7 +189,7 @@ test('a letter that nobody waits for travels with the next one, or a little late
   t.deepEqual((await second).messages, ['c']);
 });
 
-test('a letter may be taken back until it has left', (t) => {
+test('a message can be retracted until it has been posted', (t) => {
   const { channel, clock } = setUp(t);
   channel.send('a');
   t.true(channel.retract('a'));

@@ -18,7 +18,7 @@ const EVENTS: Readonly<Record<number, { happenings: LogEvent[]; letters: TracedM
     happenings: [
       [1, 1000, 'info', 'leader', { leader: 1, term: 3 }],
       [2, 9010, 'warn', 'peer.down', { peer: 1 }],
-      [3, 9350, 'warn', 'leader.lost', { previous: 1, term: 3, why: 'gone' }],
+      [3, 9350, 'warn', 'leader.lost', { former: 1, term: 3, why: 'gone' }],
       [4, 9400, 'info', 'role', { role: 'leader', term: 4, last: 7 }],
     ],
     letters: [

@@ -18,8 +18,8 @@ function createFixture() {
   const { state, status } = idleOutput({ leader: 2 });
   const configuration = { ...state.configuration, members: MEMBERS };
   const turn = (change: Partial<RaftState>, leader: number | null = 2): void => {
-    const changed = { ...state, configuration, ...change, view: { ...status, leader } };
-    raftMetrics.onTurn({ state: changed, status: changed.view });
+    const changed = { ...state, configuration, ...change, status: { ...status, leader } };
+    raftMetrics.onTurn({ state: changed, status: changed.status });
     raftMetrics.updateFreshness(changed.now, stateMachine.applied);
   };
   const service = { stalledSeconds: 0 };

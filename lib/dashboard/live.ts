@@ -13,6 +13,7 @@ const SESSION_STORAGE_KEY = 'raftmq session';
 
 /**
  * Streams server-sent events from the node into the model, and reconnects after a failure.
+ *
  * It uses `fetch` because an EventSource cannot send an Authorization header, and a cookie would be
  * sent to every service on the same host.
  */

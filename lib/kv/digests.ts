@@ -30,10 +30,12 @@ export type DigestCounters = readonly number[];
 
 /**
  * Computes database digests, which nodes compare to detect divergence.
+ *
  * A digest is a running checksum of every change since the cluster ID was assigned, plus a scan of
  * a few stored rows. A change that one node applied differently affects all later digests.
  * Corruption on disk is detected when the scan reaches it. The scan is incremental because reading
  * the whole database would take seconds.
+ *
  * The inputs must not change within a cluster version, or nodes that run different releases would
  * report false mismatches.
  */

@@ -11,6 +11,7 @@ const ID_COUNT = 2 ** 47 - 1;
 
 /**
  * Returns the ID of the session or lease that the entry at `index` creates.
+ *
  * IDs are never reused. A cluster that is re-created, restored or recovered reuses log indexes, but
  * its new cluster ID offsets them differently. A client that presents an old ID therefore gets an
  * expiry error instead of another client's session or lease.

@@ -167,6 +167,7 @@ const TXN_REPLY_BYTES = 1 << 20;
 /**
  * Whether `steps` could produce an oversized reply. Without this check, a 2 KB request could read a
  * 1 MiB value 128 times. It runs before any write, so that a rejected txn has no effect.
+ *
  * The estimate is an upper bound: a value that the txn writes counts for every step that could read
  * it.
  */

@@ -25,6 +25,7 @@ type Flush = {
  * A write buffer for a large table with random writes. Writing straight to LMDB would dirty one
  * page per row, so rows go to a memtable and an append-only journal, which is stored with each
  * transaction of the backing store.
+ *
  * The rows are later flushed in key order, a few per transaction. A flush starts when the memtable
  * or the journal is full, or for a checkpoint. Opening the table replays the journal, whose rows
  * take precedence over those in the backing table.
@@ -197,6 +198,7 @@ const FOLLOWING_BYTES = 2048;
 /**
  * Returns the rows that follow the range `first` to `last`, or null if the table has a key in that
  * range.
+ *
  * LMDB fills a page completely when rows are appended to it, but splits it in half on any other
  * insert. Sequential keys would therefore leave every page half empty, unless the following rows
  * are removed during the insert.

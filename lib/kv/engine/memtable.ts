@@ -45,6 +45,7 @@ export class Arena {
 /**
  * An in-memory table with a hash index for lookups and a sorted index for scans. A row holds a
  * value or a tombstone, and is identified by its number.
+ *
  * Keys and values are packed into large blocks, and all other data is in typed arrays, so the
  * number of rows does not affect garbage collection.
  */

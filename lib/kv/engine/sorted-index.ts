@@ -23,6 +23,7 @@ const NONE = 2 ** 16 - 1;
 /**
  * Keeps row numbers in key order. New rows are sorted into a run, and runs of similar length are
  * merged, so each row moves only a few times and only a few runs exist.
+ *
  * Keys are scattered in memory, so reading two of them per comparison would dominate the cost.
  * Neighboring keys share a prefix, and the few bytes after it decide most comparisons. The index
  * therefore caches those bytes as a number (an abbreviated key).

@@ -3,6 +3,7 @@ import type { ByteSlice } from './byte-slice.ts';
 /**
  * An ordered, transactional store of named tables: the storage interface of the state machine.
  * Nodes use LMDB, and the simulator and tests use an in-memory implementation.
+ *
  * All methods except `close` are synchronous. A failure of the underlying storage throws a
  * StorageError and is fatal.
  */

@@ -31,6 +31,7 @@ const FLUSH_RATIO = 8;
  * row that is written repeatedly costs one write, and so does a page that many rows share. The
  * backing store lags behind, but is always consistent. After a crash, the missing writes are
  * replayed from the Raft log.
+ *
  * A transaction that throws is not rolled back. Instead, the store rejects all further writes and
  * writes nothing back.
  */

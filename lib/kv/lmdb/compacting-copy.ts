@@ -45,9 +45,11 @@ type WriteChunk = (bytes: Uint8Array) => Promise<void>;
  * Streams a copy of an LMDB file without its free pages, which can be most of the file after many
  * deletes. The trees are traversed to find the pages in use, and those are then copied in file
  * order and renumbered. A file with an unknown layout is copied verbatim.
+ *
  * LMDB's own compacting copy (`mdb_env_copy2`) is not usable: lmdb 3.5.9 crashes on a write to such
  * a copy (see `FIRST_TRANSACTION` in page-format.ts), and making it would load all pages into
  * resident memory.
+ *
  * The meta pages are read synchronously, so the copy reflects the state at the time of the call.
  */
 export async function copyFile(source: CopySource, write: WriteChunk): Promise<void> {

@@ -70,6 +70,7 @@ function stringOrNull(value: unknown): string | null {
 
 /**
  * Replaces the marker durably.
+ *
  * To keep rollback possible, the real marker is nested under `now`, inside one marker per older
  * format. An older release sees its own format in the state `opening`, so it discards the database
  * and rebuilds it from the log.

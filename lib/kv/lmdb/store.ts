@@ -27,6 +27,7 @@ const BYTES = { encoding: 'binary', keyEncoding: 'binary' } as const;
  * crash, because it is in the page cache. A host crash can leave the file corrupt, and LMDB has no
  * checksums to detect that. The file must therefore be disposable; `openDatabase` decides when to
  * discard it.
+ *
  * Pages are written with pwrite. A writable memory map would halve the cost of a put, but a full
  * disk would then kill the process with SIGBUS instead of returning an error.
  */

@@ -29,6 +29,7 @@ export function createDashboardAuth(
 
 /**
  * Decides what a request may see. With authentication enabled, everything requires a session token.
+ *
  * Without it, the cluster status is public, like `/status`. Keys and values require a local browser
  * or a session token, because the client port may be closed to many who can reach the HTTP port.
  */

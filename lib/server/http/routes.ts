@@ -30,6 +30,7 @@ export type AdminSources = {
 
 /**
  * Creates the health, status and metrics routes. They are unauthenticated and expose no secrets.
+ *
  * `/livez` and `/readyz` follow the Kubernetes convention: they return 200, or 503 with the
  * reasons. `?verbose` also lists the checks on success, and `?exclude=NAME` skips a check.
  */

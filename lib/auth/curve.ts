@@ -5,7 +5,7 @@ import {
   type KeyObject,
 } from 'node:crypto';
 
-/** Keys of CURVE as ZeroMQ writes them: 32 bytes in 40 characters of Z85. */
+/** A CURVE key pair in ZeroMQ's text form: each 32-byte key is 40 characters of Z85. */
 export type KeyPair = { readonly publicKey: string; readonly secretKey: string };
 
 export function generateKeyPair(): KeyPair {
@@ -21,7 +21,7 @@ export function derivePublicKey(secretKey: string): string {
   );
 }
 
-/** What comes before the 32 bytes of a private key of X25519 in PKCS #8. */
+/** The PKCS #8 header that precedes the 32 bytes of an X25519 private key. */
 const PKCS8_X25519_PREFIX = Buffer.from('302e020100300506032b656e04220420', 'hex');
 
 function exportZ85(key: KeyObject, part: 'x' | 'd'): string {
@@ -32,12 +32,12 @@ const Z85_ALPHABET =
   '0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-:+=^!/*?&<>()[]{}@%$#';
 const KEY_LENGTH = 40;
 
-/** True for 40 characters that stand for 32 bytes. */
+/** Returns whether `text` is 40 characters of Z85 that decode to 32 bytes. */
 export function isValidKey(text: string): boolean {
   return text.length === KEY_LENGTH && decodeGroups(text).every((value) => value <= 0xffff_ffff);
 }
 
-/** Bytes in Z85 (ZeroMQ RFC 32), four of them in five characters. */
+/** Encodes bytes as Z85 (ZeroMQ RFC 32), which uses five characters for every four bytes. */
 export function encodeZ85(bytes: Uint8Array): string {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   let text = '';
@@ -59,7 +59,7 @@ function decodeZ85(key: string): Buffer {
   return bytes;
 }
 
-/** The numbers that each five characters stand for; infinite if one of them is no digit. */
+/** Decodes each group of five characters. A group with an invalid character gives Infinity. */
 function decodeGroups(text: string): number[] {
   return (text.match(/.{5}/gs) ?? []).map((group) =>
     [...group].reduce((value, character) => {

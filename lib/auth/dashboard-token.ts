@@ -2,29 +2,34 @@ import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { Keyring } from './keyring.ts';
 
 /**
- * Passes let people in to the live page of a node who have shown at its client port that they may read: a ticket for a
- * minute, which a browser turns into a session. Both carry all that there is to know of them, sealed, so that the
- * threads of a node, and nodes with keys among each other, need not tell.
+ * Signed tokens for dashboard authentication. A client with read access requests a ticket on the
+ * client port, and the browser exchanges the ticket for a session token within a minute.
+ *
+ * Tokens are self-contained and signed with an HMAC. The threads of a node, and nodes that share a
+ * cluster key, can therefore verify them without any shared state.
  */
 
-/** How long a link to the page is good for, in ms; and whoever came by it, in ms. */
+/** The lifetime of a ticket, which is embedded in a dashboard link. */
 export const TICKET_TTL_MS = 60_000;
 const SESSION_TTL_MS = 7 * 24 * 3600_000;
-/** Of the seal: nobody finds one of so many by trying. */
+/** The length of the truncated HMAC. 128 bits are too many to guess. */
 const SIGNATURE_BYTES = 16;
 
-/** What a pass says. Nobody but a node of the cluster can have written it. */
+/** The content of a token. Only a node of the cluster can sign it. */
 type Claims = {
   readonly kind: 'ticket' | 'session';
-  /** The name of whoever asked for a ticket; the key of whoever has a session. Null without keys. */
+  /** The client's name in a ticket, its public key in a session, or null without authentication. */
   readonly client: string | null;
   readonly expiresAt: number;
-  /** Of a ticket: the node that it is for, and its name, which is taken once. */
+  /** Tickets only: the node that accepts the ticket, and a nonce that makes it single-use. */
   readonly node?: number;
   readonly nonce?: string;
 };
 
-/** @param client the name that its key has; null without keys. */
+/**
+ * Creates a single-use ticket for the dashboard of `node`.
+ * @param client the name of the client's key, or null if authentication is disabled.
+ */
 export function createTicket(secret: Uint8Array, node: number, client: string | null): string {
   const nonce = randomBytes(12).toString('base64url');
   return sign(secret, {
@@ -36,7 +41,10 @@ export function createTicket(secret: Uint8Array, node: number, client: string | 
   });
 }
 
-/** @returns what turns a ticket of this node into a session, once; null for any other. */
+/**
+ * Returns a function that exchanges a ticket for a session token. That function returns null if the
+ * ticket is invalid, expired, already used or issued for another node.
+ */
 export function createTicketRedeemer(secret: Uint8Array, node: number) {
   const redeemed = new Map<string, number>();
   return (ticket: string, keyring: Keyring | null): string | null => {
@@ -51,7 +59,7 @@ export function createTicketRedeemer(secret: Uint8Array, node: number) {
   };
 }
 
-/** Whether a session is good: its time is not up, and the key that it was given for still opens the cluster. */
+/** Returns whether a session has not expired and the key it was issued for is still authorized. */
 export function isSessionValid(
   secret: Uint8Array,
   session: string,
@@ -65,7 +73,7 @@ export function isSessionValid(
 }
 
 function sign(secret: Uint8Array, { kind, client, expiresAt, node, nonce }: Claims): string {
-  // short, for it is part of a link
+  // An array keeps the token short, because it is part of a URL.
   const json = Buffer.from(JSON.stringify([kind, client, expiresAt, node, nonce]));
   const body = json.toString('base64url');
   return `${body}.${computeSignature(secret, body)}`;
@@ -89,7 +97,7 @@ function computeSignature(secret: Uint8Array, body: string): string {
   return hmac.toString('base64url', 0, SIGNATURE_BYTES);
 }
 
-/** What a connection is called that has the key of the cluster itself. */
+/** The principal name of a connection that authenticated with a cluster key. */
 export const NODE_PRINCIPAL_NAME = 'a node of the cluster';
 
 function findPublicKey({ cluster, clients }: Keyring, name: string | null): string | undefined {
@@ -97,7 +105,10 @@ function findPublicKey({ cluster, clients }: Keyring, name: string | null): stri
   return [...clients].find(([, client]) => client.name === name)?.[0];
 }
 
-/** What passes are sealed with: the same on all nodes that have the same keys, else made by chance. */
+/**
+ * Returns the secret that signs tokens. It is derived from the cluster key, so all nodes with that
+ * key share it. Without authentication it is random.
+ */
 export function createTokenSecret(keyring: Keyring | null): Buffer {
   if (keyring === null) return randomBytes(32);
   return createHmac('sha256', keyring.cluster.secretKey).update('raftmq page').digest();

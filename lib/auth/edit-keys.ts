@@ -13,7 +13,7 @@ import {
   validateKeyName,
 } from './keyring.ts';
 
-/** Makes a pair for the cluster, and the directory if there is none. @returns the files. */
+/** Creates a cluster key pair, and the directory if necessary. Returns the paths of the files. */
 export function createClusterKeys(
   directory: string,
   name: typeof CLUSTER_KEY_NAME | 'next',
@@ -27,7 +27,7 @@ export function createClusterKeys(
   const hint =
     name === CLUSTER_KEY_NAME ? '; to rotate the cluster key, run raftmq keys new --next' : '';
   throwConfigErrorIf(!!existing && `${existing} already exists and was not overwritten${hint}`);
-  // a node is a client of others, too
+  // The file includes server-key because a node also connects to other nodes as a client.
   writeKeyFile(
     files[0],
     { ...pair, metadata: { ...metadata, 'server-key': pair.publicKey } },
@@ -37,7 +37,11 @@ export function createClusterKeys(
   return [...files];
 }
 
-/** Lets a client in, with the key that it has made itself, or else with a new one, which is written to `here`. */
+/**
+ * Authorizes a client, and returns the paths of the files written. It uses the public key in
+ * `publicFile` if there is one. Otherwise it generates a key pair and writes it to
+ * `outputDirectory`.
+ */
 export function addClient(
   directory: string,
   name: string,
@@ -92,7 +96,7 @@ function readClusterPublicKey(directory: string): string {
   );
 }
 
-/** Takes a client's key away, or a key of the cluster that is not in use. */
+/** Removes a client's key, or the `next` or `previous` cluster key. Returns the deleted paths. */
 export function removeKeys(directory: string, name: string): string[] {
   const isRotationKey = ROTATION_KEY_NAMES.some((other) => other === name);
   throwConfigErrorIf(!isRotationKey && validateKeyName(name));
@@ -106,7 +110,11 @@ export function removeKeys(directory: string, name: string): string[] {
   return existing;
 }
 
-/** Nodes listen with the next key from their next start on. There is a key at any moment: they may be looking. */
+/**
+ * Makes the `next` key the cluster key, and keeps the old one as `previous`. Each node starts
+ * listening with the new key when it restarts. Running nodes poll the directory, so the cluster key
+ * is replaced atomically and is never missing.
+ */
 export function switchClusterKeys(directory: string): void {
   const path = (name: string, extension: string): string => join(directory, `${name}.${extension}`);
   const missing = `no next key found in ${directory}: run raftmq keys new --next to create one`;

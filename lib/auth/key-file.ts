@@ -12,14 +12,20 @@ import { decodeText } from '../util/decode.ts';
 import { ConfigError } from '../util/errors.ts';
 import { derivePublicKey, isValidKey, type KeyPair } from './curve.ts';
 
-/** As CZMQ (`zcert`) and pyzmq have them: NAME.key may be shown to anybody, NAME.key_secret holds the secret too. */
+/**
+ * A certificate in the format of CZMQ (`zcert`) and pyzmq. NAME.key is public, and NAME.key_secret
+ * also contains the secret key.
+ */
 export type KeyFile = {
   readonly publicKey: string;
   readonly secretKey: string | null;
   readonly metadata: { readonly [name: string]: string };
 };
 
-/** What is thrown names the file and the remedy, and never holds a part of a secret key. */
+/**
+ * Reads and validates a key file.
+ * @throws {ConfigError} that names the file and the remedy, and never quotes a secret key.
+ */
 export function readKeyFile(path: string): KeyFile {
   const decoded = decodeText(readBoundedFile(path));
   if ('problem' in decoded) throwConfigError(`${path}: ${decoded.problem}`);
@@ -82,12 +88,15 @@ function readAtMost(file: number, length: number): Buffer {
   return bytes.subarray(0, filled);
 }
 
-/** By its content, whatever it is called and however it is encoded. */
+/** Detects a secret key by content, so the file's name and text encoding do not matter. */
 function containsSecretKey(bytes: Buffer): boolean {
   return bytes.toString('latin1').replaceAll('\0', '').includes('secret-key');
 }
 
-/** A file of root may be read by a group, as systems that hand out secrets make it. */
+/**
+ * Returns an error message if the file's permissions are too open, and otherwise null. A secret
+ * owned by root may be group-readable, because secret managers install files that way.
+ */
 export function checkPermissions(path: string, stats: Stats, isSecret: boolean): string | null {
   if (process.platform === 'win32') return null;
   const isOwnedByRoot = stats.uid === 0 && process.getuid?.() !== 0;
@@ -106,7 +115,7 @@ export function shellQuote(path: string): string {
   return /^[\w./:@%+=-]+$/.test(path) ? path : `'${path.replaceAll("'", `'\\''`)}'`;
 }
 
-/** Quotes of any kind; keys, names and roles have none. */
+/** Matches any quotation mark. Keys, names and roles never contain one. */
 const QUOTE = /["'`\u2018-\u201f\u00ab\u00bb]/;
 const NAME = /^\s*([\w-]+)\s*=/;
 const QUOTED = /^"([^"]*)"\s*(?:#|$)/;
@@ -126,7 +135,7 @@ function parseEntry(line: string): { readonly name: string; readonly value: stri
   return { name, value: value.slice(start, end).trim() };
 }
 
-/** All `name = "value"`, in whatever section, and however it is indented. */
+/** Parses every `name = "value"` line, ignoring sections and indentation. */
 function parseEntries(path: string, text: string): { readonly [name: string]: string } {
   const entries = new Map<string, string>();
   for (const [index, line] of text.split(/\r\n|\n|\r/).entries()) {
@@ -149,7 +158,7 @@ function parseEntries(path: string, text: string): { readonly [name: string]: st
   return Object.fromEntries(entries);
 }
 
-/** Writes NAME.key_secret, if there is a secret, or NAME.key. No key is ever written over another one. */
+/** Writes a key file, with mode 0600 if it contains a secret. It never overwrites a file. */
 export function writeKeyFile(
   path: string,
   { publicKey, secretKey, metadata }: KeyFile,

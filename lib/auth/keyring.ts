@@ -14,16 +14,19 @@ import { ConfigError } from '../util/errors.ts';
 import type { KeyPair } from './curve.ts';
 import { checkPermissions, readKeyFile, readSecretFile } from './key-file.ts';
 
-/** Who may come in: what the directory `access.keys` says, the same on every node. */
+/** The authorized keys, read from the `access.keys` directory. Every node has the same ones. */
 export type Keyring = {
-  /** The cluster's own pair: whoever has it is a node. A node listens with that of its start. */
+  /** The key pair that identifies nodes. A node listens with the pair that it read at startup. */
   readonly cluster: KeyPair;
-  /** The next pair and the previous one, while the cluster's is changed: taken and tried as well. */
+  /** The next and previous pairs during a key rotation. Nodes accept them and dial with them. */
   readonly rotationPairs: readonly KeyPair[];
   readonly clients: ReadonlyMap<string, AuthorizedClient>;
 };
 
-/** The same for the same keys and roles, so that nodes can be compared; it tells nothing of secrets. */
+/**
+ * Returns a digest of the public keys, names and roles, for comparing the keyrings of nodes. It
+ * reveals nothing about secret keys.
+ */
 export function computeKeyringDigest({ cluster, rotationPairs, clients }: Keyring): string {
   const nodes = [cluster, ...rotationPairs].map(({ publicKey }) => `${publicKey} node`);
   const lines = [
@@ -31,13 +34,13 @@ export function computeKeyringDigest({ cluster, rotationPairs, clients }: Keyrin
     ...[...clients].map(([key, { name, role }]) => `${key} ${role} ${name}`),
   ];
   const hash = createHash('sha256').update(lines.sort().join('\n')).digest('hex');
-  // below 2 ** 63, and never shorter
+  // The leading 1 gives the digest a fixed length, and its value stays below 2 ** 63.
   return `1${hash.slice(0, 11)}`;
 }
 
 export type AuthorizedClient = { readonly name: string; readonly role: Role };
 
-/** The files of a directory of keys, without their endings. */
+/** Names in a key directory, without their extensions. */
 export const CLUSTER_KEY_NAME = 'cluster';
 export const ROTATION_KEY_NAMES = ['next', 'previous'] as const;
 export const CLIENTS_DIRECTORY = 'clients';
@@ -57,16 +60,19 @@ export function validateKeyName(name: string): string | null {
     : null;
 }
 
-/** What it throws names all that is wrong in the directory, and what mends it. */
+/**
+ * Reads and validates a key directory.
+ * @throws {ConfigError} that lists every problem in the directory with its remedy.
+ */
 export function readKeyring(directory: string): Keyring {
   const clientPath = (name: string): string => join(directory, CLIENTS_DIRECTORY, `${name}.key`);
-  const { cluster, others, named } = parseAll({
+  const { cluster, rotationPairs, clientFiles } = parseAll({
     cluster: () => readClusterKeyPair(directory),
-    others: () => {
+    rotationPairs: () => {
       const paths = ROTATION_KEY_NAMES.map((name) => join(directory, `${name}.key_secret`));
       return paths.filter((path) => existsSync(path)).map(readKeyPair);
     },
-    named: () => {
+    clientFiles: () => {
       const readers = listClientNames(directory).map((name) => {
         const problem = validateKeyName(name);
         const path = clientPath(name);
@@ -78,9 +84,9 @@ export function readKeyring(directory: string): Keyring {
       return parseAll(Object.fromEntries(readers));
     },
   });
-  const clusterKeys = new Set([cluster, ...others].map(({ publicKey }) => publicKey));
+  const clusterKeys = new Set([cluster, ...rotationPairs].map(({ publicKey }) => publicKey));
   const clients = new Map<string, AuthorizedClient>();
-  for (const [name, { publicKey, role }] of Object.entries(named)) {
+  for (const [name, { publicKey, role }] of Object.entries(clientFiles)) {
     const path = clientPath(name);
     const duplicate = clients.get(publicKey);
     throwConfigErrorIf(
@@ -93,7 +99,7 @@ export function readKeyring(directory: string): Keyring {
   }
   return {
     cluster,
-    rotationPairs: others.filter((pair) => pair.publicKey !== cluster.publicKey),
+    rotationPairs: rotationPairs.filter((pair) => pair.publicKey !== cluster.publicKey),
     clients,
   };
 }
@@ -138,7 +144,7 @@ function readKeyPair(path: string): KeyPair {
   return { publicKey, secretKey };
 }
 
-/** The names of all clients, in order. Files that are called otherwise are nobody's key. */
+/** Returns the sorted names of all clients. It ignores hidden files and other extensions. */
 export function listClientNames(directory: string): readonly string[] {
   const path = join(directory, CLIENTS_DIRECTORY);
   if (!existsSync(path)) return [];
@@ -166,12 +172,17 @@ export function readClientFile(path: string): { readonly publicKey: string; read
 }
 
 /**
- * Looks at the directory `access.keys` of a node that runs, whose files come and go, each time that it is called.
- * @param ring what was read last without a fault.
- * @returns the keys, if they have changed or a fault is over; or a fault, once: what was known before still counts.
+ * Returns a function that checks the key directory of a running node for changes. Each call returns
+ * one of:
+ *
+ * - the new keyring, if it changed or a previous error has been fixed;
+ * - an error, the first time it occurs, in which case the last valid keyring stays in effect;
+ * - null, if there is nothing new.
+ *
+ * @param keyring the last keyring that was read successfully.
  */
 export function createKeyringPoller(path: string, keyring: Keyring) {
-  /** What the files looked like then; '' to read them again in any case. */
+  /** The state of the files at the last read. An empty string forces another read. */
   let lastFingerprint = '';
   let lastError: string | null = null;
   return async (): Promise<Keyring | ConfigError | null> => {
@@ -194,7 +205,7 @@ export function createKeyringPoller(path: string, keyring: Keyring) {
   };
 }
 
-/** Changes whenever a file comes, goes or is written. '' if that cannot be told. */
+/** Returns a string that changes whenever a file is added, removed or modified, or '' on error. */
 async function fingerprintDirectory(directory: string): Promise<string> {
   try {
     const files = [directory, join(directory, CLIENTS_DIRECTORY)].map(async (path) => {
@@ -203,7 +214,7 @@ async function fingerprintDirectory(directory: string): Promise<string> {
     });
     return (await Promise.all(files)).flat().join('\n');
   } catch {
-    return ''; // one went while it was looked at
+    return ''; // A file was removed during the scan.
   }
 }
 
@@ -212,16 +223,19 @@ async function fingerprintFile(path: string): Promise<string> {
   return [path, ino, size, mode, mtimeNs, ctimeNs].join(' ');
 }
 
-/** What a client shows, and how it knows the cluster. */
+/** The keys with which a client authenticates itself and verifies the cluster. */
 export type ClientCredentials = {
-  /** The name that the nodes know it by, as far as its file says. */
+  /** The client's name according to its key file. Nodes use the name in their own keyring. */
   readonly name: string;
   readonly pair: KeyPair;
-  /** The public key of the cluster, and the next one while it is changed: any of them will do. */
+  /** The cluster's public key, and the next one during a rotation. Either is accepted. */
   readonly serverKeys: readonly string[];
 };
 
-/** Reads NAME.key_secret. `cluster.key` beside it counts in place of its `server-key`, and `next.key` as well. */
+/**
+ * Reads a client's NAME.key_secret file. A `cluster.key` in the same directory overrides the file's
+ * `server-key`, and a `next.key` there is accepted as well.
+ */
 export function readClientCredentials(file: string): ClientCredentials {
   const { publicKey, secretKey, metadata } = readSecretFile(file);
   const readSiblingKey = (name: string): string | undefined => {

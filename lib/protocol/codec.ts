@@ -2,37 +2,38 @@ import type { EntryId } from '../raft/types.ts';
 import { quote } from './quote.ts';
 
 /**
- * How values of one type stand in mail between nodes, and in recordings: as fields, one behind the other in
- * a flat list. Shapes are made of others, so that writing and reading follow from the same words, in the
- * order of the fields:
+ * Encodes values of one type as a flat list of fields, for peer messages and flight recordings.
+ * Codecs are composed from smaller ones, so one definition determines both encoding and decoding.
+ * Fields are positional: their order in the definition is part of the format.
  *
  *     import * as is from './codec.ts';
- *     const BEAT: is.Shape<Beat> = is.record({ round: is.index, sentAt: is.number });
+ *     const PING: is.Codec<Ping> = is.record({ round: is.index, sentAt: is.number });
  *
- * A shape that lacks a member of its type does not compile.
+ * A record codec that omits a property of its type does not compile.
  */
 export type Codec<T> = {
   encode(fields: unknown[], value: T): void;
   /**
-   * @param into what a record adds its members to: it may be a part of something larger.
-   * @throws {FieldFault} if there is none.
+   * Reads one value from `fields`.
+   * @param into the object to which a record adds its properties, if it is part of a larger value.
+   * @throws {FieldError} if the fields are not a valid value.
    */
   decode(fields: FieldReader, into?: object): T;
 };
 
 export type ValueOf<S> = S extends Codec<infer T> ? T : never;
 
-/** What is wrong with fields, in a sentence. */
+/** Thrown when a field is missing or invalid. */
 export class FieldError extends TypeError {}
 
 export class FieldReader {
-  /** Of the recording that they are from. */
+  /** The format version of the recording that the fields come from. Infinity for peer messages. */
   readonly format: number;
-  /** The bytes that come with them, until they are taken. */
+  /** The body frame that accompanies the fields, until a codec consumes it. */
   body: Buffer | undefined;
-  /** Longest record to believe there. */
+  /** The size of the largest log record to accept in the body. */
   recordBytesMax = Number.POSITIVE_INFINITY;
-  /** What is taken at the moment. */
+  /** The name of the field that is being decoded, for error messages. */
   name = 'a field';
   readonly #items: readonly unknown[];
   #next: number;
@@ -70,7 +71,10 @@ export function encodeFields<T>(codec: Codec<T>, value: T): readonly unknown[] {
   return fields;
 }
 
-/** The value that all of `fields` are. @throws {FieldFault} */
+/**
+ * Decodes a value that must consume all fields and the body.
+ * @throws {FieldError} if a field is invalid or anything is left over.
+ */
 export function decodeFields<T>(codec: Codec<T>, fields: FieldReader): T {
   const value = codec.decode(fields);
   if (fields.remaining > 0) throw new FieldError(`unexpected extra fields: ${fields.remaining}`);
@@ -78,7 +82,7 @@ export function decodeFields<T>(codec: Codec<T>, fields: FieldReader): T {
   return value;
 }
 
-/** The same, or what is wrong. */
+/** Like `decodeFields`, but returns the error message instead of throwing. */
 export function tryDecodeFields<T>(codec: Codec<T>, fields: FieldReader): T | string {
   try {
     return decodeFields(codec, fields);
@@ -108,19 +112,19 @@ export function integer(min: number, max = Number.MAX_SAFE_INTEGER): Codec<numbe
   return scalar(isInRange, `an integer from ${min} to ${max}`);
 }
 
-/** Largest term to believe from a peer: an election every 30 ms for a thousand years. */
+/** The largest term accepted from a peer: enough for an election every 30 ms for 1,000 years. */
 const TERM_MAX = 2 ** 40;
 const INDEX_MAX = 2 ** 48 - 1;
 export const NODE_MAX = 2 ** 31 - 1;
 
-/** In fractions; Infinity and -Infinity are after and before all others. */
+/** Any number except NaN, including fractions and infinities. */
 export const number = scalar<number>(
   (value) => typeof value === 'number' && !Number.isNaN(value),
   'a number',
 );
 export const boolean = scalar<boolean>((value) => typeof value === 'boolean', 'true or false');
 export const bytes: Codec<Uint8Array> = scalar((value) => value instanceof Uint8Array, 'bytes');
-/** Servers speak in terms from 1 on; who has never voted is in term 0. */
+/** Terms in messages start at 1. Only a node that has never seen an election is in term 0. */
 export const term = integer(1, TERM_MAX);
 export const termOrNone = integer(0, TERM_MAX);
 export const index = integer(0, INDEX_MAX);
@@ -133,13 +137,13 @@ export function string(lengthMax: number): Codec<string> {
   return scalar(isString, `a string of at most ${lengthMax} characters`);
 }
 
-/** For a member that is left out unless it is true. */
+/** A boolean for an optional property that is either true or absent. */
 export const ifTrue: Codec<true> = {
   encode: (fields, value) => void fields.push(value === true),
   decode: (fields) => (boolean.decode(fields) || undefined) as true,
 };
 
-/** @param absent the number that stands for null. */
+/** A nullable number. `sentinel` is the number that represents null. */
 export function nullAs(codec: Codec<number>, sentinel: number): Codec<number | null> {
   return {
     encode: (fields, value) => void fields.push(value ?? sentinel),
@@ -150,7 +154,7 @@ export function nullAs(codec: Codec<number>, sentinel: number): Codec<number | n
   };
 }
 
-/** Nobody is node 0. */
+/** Encodes null as 0, which is never a node ID. */
 export const nodeOrNull = nullAs(number, 0);
 export const millisOrNull = nullAs(number, Number.POSITIVE_INFINITY);
 
@@ -219,7 +223,7 @@ export function record<T extends object>(codecs: Codecs<T>): Codec<T> {
   };
 }
 
-/** @param faultIn what is wrong with a value, or null. */
+/** Adds validation to a codec. `validate` returns an error message, or null for a valid value. */
 export function checked<T>(codec: Codec<T>, validate: (value: T) => string | null): Codec<T> {
   return {
     ...codec,
@@ -232,20 +236,23 @@ export function checked<T>(codec: Codec<T>, validate: (value: T) => string | nul
   };
 }
 
-/** The place before the first entry has neither. */
+/** An index and a term. Both are 0 for the position before the first entry. */
 export const entryId = checked<EntryId>(record({ index, term: termOrNone }), (id) =>
   (id.index === 0) === (id.term === 0)
     ? null
     : 'the index and term of an entry must both be zero or both be positive',
 );
 
-/** A shape for each of several types that the member `Key` tells apart, without that. */
+/** One codec for each member of a union, excluding the discriminant `Key`. */
 export type Variants<T extends Record<Key, string>, Key extends string> = {
   readonly [Name in T[Key]]: Codec<Without<Extract<T, Record<Key, Name>>, Key>>;
 };
 export type Without<T, Key extends string> = T extends unknown ? Omit<T, Key> : never;
 
-/** One of these: what stands for it, its place among them unless `codes` has others, and its fields. */
+/**
+ * A discriminated union, encoded as a code followed by the variant's fields. The code is the
+ * variant's position in `variants`, unless `codes` is given.
+ */
 export function variant<T extends Record<Key, string>, Key extends string>(
   key: Key,
   variants: Variants<T, Key>,
@@ -271,7 +278,7 @@ export function variant<T extends Record<Key, string>, Key extends string>(
   };
 }
 
-/** In a recording that is older than `format` there is none, and it is `otherwise`. */
+/** A field that was added in recording format `format`. Older ones decode to `defaultValue`. */
 export function since<T>(format: number, codec: Codec<T>, defaultValue: T): Codec<T> {
   return {
     ...codec,
@@ -279,7 +286,7 @@ export function since<T>(format: number, codec: Codec<T>, defaultValue: T): Code
   };
 }
 
-/** Before `format` there was something else in front of it, which means nothing any more. */
+/** Skips the field `removed`, which preceded this one in recordings older than `format`. */
 export function afterRemovedField<T>(
   format: number,
   removed: Codec<unknown>,
@@ -294,7 +301,7 @@ export function afterRemovedField<T>(
   };
 }
 
-/** Ends a list of fields, unless it is `otherwise`, or left out. */
+/** An optional last field, which is omitted if it equals `defaultValue`. */
 export function trailing<T>(codec: Codec<T>, defaultValue?: T): Codec<T> {
   return {
     encode: (fields, value) => void (value !== defaultValue && codec.encode(fields, value)),

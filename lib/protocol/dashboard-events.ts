@@ -1,17 +1,21 @@
 import type { Configuration, Index, NodeId, Term } from '../raft/types.ts';
 import type { LogFields, LogLevel } from '../util/logger.ts';
 
-/** What nodes tell live pages (lib/page), while one is open. Nodes may be of several versions. */
+/**
+ * The events that nodes publish for the dashboard (lib/dashboard) while one is open. Nodes of
+ * different versions exchange them, so all property names and tuple positions are part of the wire
+ * format.
+ */
 export const DASHBOARD_TOPIC_PREFIX = 'page.';
 export const BACKLOG_TOPIC_PREFIX = `${DASHBOARD_TOPIC_PREFIX}past.`;
 export type BacklogTopic = `page.past.${string}`;
 
-/** How a node is, several times a second while something changes. */
+/** The state of a node, published several times per second while it changes. */
 export type NodeReport = {
-  /** When it was started, in ms since the epoch: tells runs of a node apart. */
+  /** The node's start time in ms since the epoch, which distinguishes its processes. */
   readonly run: number;
   readonly version: string;
-  /** Where its own page is; null if it has none. */
+  /** The address of the node's own dashboard, or null if it has none. */
   readonly http: string | null;
   readonly role: 'follower' | 'precandidate' | 'candidate' | 'leader';
   readonly term: Term;
@@ -24,34 +28,37 @@ export type NodeReport = {
     readonly index: Index;
   };
   readonly links: readonly NodeId[];
-  /** Of a leader: what each other node lacks of its log at this moment, and how long an answer takes, in ms. */
+  /** On a leader: the replication state of each other node. */
   readonly others: readonly FollowerReport[];
   readonly logBytes: number;
-  /** What it has done since its start; null where nobody counts. */
+  /** The node's latency histograms since startup, or null if metrics are not collected. */
   readonly work: LatencyHistograms | null;
 };
 
-/** How many took how long: one number for each step of `bounds` (in seconds), and one for those beyond. */
+/** Counts for each histogram bucket in `bounds` (in seconds), followed by the overflow count. */
 export type LatencyHistograms = Readonly<
   Record<'bounds' | 'writes' | 'reads' | 'syncs', readonly number[]>
 >;
 
-/** Null for what a new leader does not know yet. */
-export type FollowerReport = readonly [id: NodeId, lacks: number | null, delayMs: number | null];
+/** A follower's lag in entries and its reply delay. Each is null until a new leader learns it. */
+export type FollowerReport = readonly [id: NodeId, lag: number | null, delayMs: number | null];
 
-/** What happened at a node since the last time, or all that it remembers. */
+/**
+ * A node's log events (`happenings`) and traced peer messages (`letters`): either those since its
+ * last update, or its whole backlog.
+ */
 export type TimelineUpdate = {
   readonly happenings: readonly LogEvent[];
   readonly letters: readonly TracedMessage[];
 };
 
-/** What is known of the past of a node: each thing once, however often it was told. */
+/** The events and messages received from one node, deduplicated. */
 export type NodeTimeline = {
   readonly happenings: Map<number, LogEvent>;
   readonly letters: Map<string, TracedMessage>;
 };
 
-/** Adds what is new; `max` happenings and as many letters are kept, the newest. */
+/** Merges an update into a timeline, keeping the newest `max` events and `max` messages. */
 export function addToTimeline(
   timeline: NodeTimeline,
   { happenings, letters }: TimelineUpdate,
@@ -71,7 +78,8 @@ function evictOldest(entries: Map<unknown, unknown>, max: number): void {
 }
 
 /**
- * One line of the log of a node (lib/util/log-messages.ts has the words). Its number never comes again.
+ * One diagnostic log event of a node. Its number is never reused. The message texts are in
+ * lib/util/log-messages.ts.
  */
 export type LogEvent = readonly [
   number: number,
@@ -82,12 +90,12 @@ export type LogEvent = readonly [
 ];
 
 /**
- * A message of an election, or a beat near one, with the node at the other side (0 for all).
- * `detail` says whether a vote was given, and the number of a beat.
+ * An election message, or a heartbeat close to an election. `peer` is the other node, or 0 for a
+ * broadcast. `detail` indicates whether a vote was granted, or is the round of a heartbeat.
  */
 export type TracedMessage = readonly [
   at: number,
-  way: 'to' | 'from',
+  direction: 'to' | 'from',
   peer: NodeId,
   kind: TracedMessageKind,
   term: Term,
@@ -102,7 +110,7 @@ export type TracedMessageKind =
   | 'TimeoutNow'
   | 'Heartbeat';
 
-/** Which keys a page looks at: those that begin so, and one of them with its versions. */
+/** Selects the keys to display: all with a prefix, and optionally one key with its versions. */
 export type KeyQuery = { readonly prefix: string; readonly key: string | null };
 
 export type KeyListing =
@@ -111,7 +119,7 @@ export type KeyListing =
       readonly keys: readonly (readonly [key: string, rev: number, value: string])[];
       readonly more: boolean;
       readonly chosen: KeyDetails | null;
-      /** Of that key, the oldest first, as far back as they are kept. */
+      /** The retained versions of the chosen key, oldest first. */
       readonly versions: readonly KeyVersion[];
     }
   | { readonly problem: string };
@@ -138,6 +146,6 @@ export type DashboardHello = {
   readonly node: NodeId;
   readonly cluster: string;
   readonly version: string;
-  /** False if it is shown no keys; and how to see them. */
+  /** Whether this viewer is allowed to see database keys. */
   readonly seesKeys: boolean;
 };

@@ -10,10 +10,12 @@ import type { NodeIdentity } from './peer/envelope.ts';
 import { HEARTBEAT_CODEC } from './peer/raft-messages.ts';
 import { quote } from './quote.ts';
 
-/** Where beats are published: the one event that peers act on, and anybody may watch. */
+/**
+ * The topic of heartbeats. It is the only event that peers act on, and clients may subscribe too.
+ */
 export const HEARTBEAT_TOPIC = 'raft.heartbeat';
 
-/** The event feed: what each topic tells besides the stamp (docs/events.md). */
+/** The fields of each topic's events, in addition to EventHeader (docs/events.md). */
 export type EventFields = {
   readonly 'raft.heartbeat': ReturnType<typeof createHeartbeatFields>;
   readonly 'raft.role': { readonly role: string; readonly term: Term };
@@ -38,7 +40,7 @@ export type EventFields = {
   readonly [prefix: ProgressTopic]: ProgressFields;
 };
 
-/** A snapshot was taken of this node, sent to another, received from one, or is in use now. */
+/** Reports that this node has taken, sent, received or installed a snapshot. */
 export type SnapshotEventFields = {
   readonly kind: 'taken' | 'sent' | 'received' | 'installed';
   readonly index: Index;
@@ -49,7 +51,7 @@ export type SnapshotEventFields = {
 
 export type KeyTopic = `kv.${string}`;
 export type ProgressTopic = `mark.${string}`;
-/** `batch.`, the length of a prefix of keys in bytes, a dot, and the prefix. */
+/** Consists of `batch.`, the length of a key prefix in bytes, a dot, and the prefix. */
 export type BatchTopic = `batch.${number}.${string}`;
 export type Topic = keyof EventFields;
 
@@ -59,25 +61,28 @@ export type KeyChange = {
   readonly after?: PreviousRevs;
 } & ({ readonly value: Raw } | { readonly deleted: true });
 
-/** For each watched prefix, by its length in bytes: since when no other such key has changed. */
+/**
+ * For each watched prefix, identified by its length in bytes: the revision since which no other key
+ * with that prefix has changed.
+ */
 export type PreviousRevs = readonly (readonly [prefixBytes: number, rev: number])[];
 
-/** The changes of keys with a prefix, as `changes` has them: all that there are above `after` and up to `rev`. */
+/** All changes under a prefix with `after < revision <= rev`, in the format of `changes`. */
 export type BatchFields = {
   readonly after: number;
   readonly rev: number;
   readonly changes: readonly KeyChange[];
 };
 
-/** How far a node is: above `last` and up to `rev` there is no change of a key with the prefix. */
+/** A progress notification: no key with the prefix changed after revision `last`, up to `rev`. */
 export type ProgressFields = {
   readonly rev: number;
   readonly last: number;
-  /** When the next mark of the same prefix is due, in ms; a busy node may be late. */
+  /** The time until the next notification for this prefix, in ms. A busy node may be late. */
   readonly every: number;
-  /** The node publishes batches for whoever subscribes to them; older ones do not. */
+  /** Indicates that the node supports batch topics. Older nodes omit it. */
   readonly batches: true;
-  /** Of the cluster, once it has one: revs mean something within it only. */
+  /** The cluster ID, once there is one. Revisions are only comparable within one cluster ID. */
   readonly history?: number;
 };
 
@@ -85,12 +90,18 @@ export const PROGRESS_TOPIC_PREFIX = 'mark.';
 export const KEY_TOPIC_PREFIX = 'kv.';
 export const BATCH_TOPIC_PREFIX = 'batch.';
 
-/** Where a node tells how far it is with keys that start with `prefix`, if somebody subscribes. */
+/**
+ * Returns the topic of progress notifications for `prefix`, published only while it has
+ * subscribers.
+ */
 export function progressTopic(prefix: string): ProgressTopic {
   return `${PROGRESS_TOPIC_PREFIX}${prefix}`;
 }
 
-/** Many changes at once. The length keeps those apart who watch keys and some of these. */
+/**
+ * Returns the topic of change batches for `prefix`. ZeroMQ matches topics by prefix, so the length
+ * keeps a subscriber of `a` from also receiving the batches of `ab`.
+ */
 export function batchTopic(prefix: string): BatchTopic {
   return `${BATCH_TOPIC_PREFIX}${Buffer.byteLength(prefix)}.${prefix}`;
 }
@@ -100,10 +111,12 @@ export function parseBatchTopic(topic: string): string | null {
   return batchTopic(prefix) === topic ? prefix : null;
 }
 
-/** What every event has: who publishes, when (ms since the epoch), and the how manieth it is. */
+/**
+ * The fields of every event: its publisher, its time (ms since the epoch) and its sequence number.
+ */
 export type EventHeader = { readonly node: NodeId; readonly at: number; readonly seq: number };
 
-/** The topic of changes of `key`. Subscribing to it takes in all keys that start so. */
+/** Returns the topic of changes to `key`. A subscription also matches all keys with that prefix. */
 export function keyTopic(key: string): KeyTopic {
   return `${KEY_TOPIC_PREFIX}${key}`;
 }
@@ -119,7 +132,7 @@ export type DecodedEvent = {
 
 const EVENT_HEADER = is.record<EventHeader>({ node: is.node, at: is.index, seq: is.index });
 
-/** Reads an event, or says why it is none. Values come as `unpack` says. */
+/** Decodes an event, or returns an error message. Values are decoded as by `unpack`. */
 export function decodeEvent(topic: Uint8Array, body: Uint8Array): DecodedEvent | string {
   const event = unpackMap(body);
   if (typeof event === 'string') return event;
@@ -129,7 +142,10 @@ export function decodeEvent(topic: Uint8Array, body: Uint8Array): DecodedEvent |
   return { topic: Buffer.from(topic).toString('utf8'), event: event as DecodedEvent['event'] };
 }
 
-/** A beat as an event: whose it is, and a checksum, because peers commit by it. */
+/**
+ * Returns the event fields of a heartbeat. They include the sender's identity and a checksum,
+ * because followers advance their commit index from them.
+ */
 export function createHeartbeatFields(
   { term, commit, round }: Message<'Heartbeat'>,
   { node, cluster, incarnation }: NodeIdentity,
@@ -146,7 +162,7 @@ export function createHeartbeatFields(
   return { term, leader: node, round, commit: index, commitTerm, cluster, incarnation, check };
 }
 
-/** CRC-32 of the numbers as float64, and the name of the cluster behind them. */
+/** Computes the CRC-32 of the numbers, each as float64, followed by the cluster name. */
 function computeChecksum(cluster: string, numbers: readonly number[]): number {
   const bytes = Buffer.concat([Buffer.alloc(numbers.length * 8), Buffer.from(cluster)]);
   for (const [i, number] of numbers.entries()) bytes.writeDoubleBE(number, i * 8);
@@ -159,7 +175,9 @@ export type PeerHeartbeat = {
   readonly heartbeat: Message<'Heartbeat'>;
 };
 
-/** Reads a beat of another node of our cluster that can be true, or says what is wrong. */
+/**
+ * Decodes and validates a heartbeat from another node of this cluster, or returns an error message.
+ */
 export function decodeHeartbeat(
   topic: Uint8Array,
   body: Uint8Array,

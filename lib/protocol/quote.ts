@@ -1,6 +1,6 @@
 const QUOTED_CHARACTERS_MAX = 40;
 
-/** A value from a stranger, for a message: printable, on one line and short. */
+/** Formats an untrusted value for an error message: escaped, on one line and truncated. */
 export function quote(value: unknown): string {
   if (typeof value !== 'string')
     return typeof value === 'number' ? `${value}` : `a ${typeof value}`;

@@ -2,38 +2,38 @@ import type { Role } from '../protocol/client/operations.ts';
 import type { MetricValues } from '../util/metrics.ts';
 import { PORTS, type Port } from './ports.ts';
 
-/** Why a connection was refused that wanted to be made. */
+/** The reasons why an incoming handshake fails. They appear in metric labels and log fields. */
 const REASONS = [
-  /** This node does not know its key. */
+  /** The key is not in this node's keyring. */
   'unknown-key',
-  /** It has the key of a client, and this port is for nodes. */
+  /** A client key was used on the peer port. */
   'no-node',
-  /** It has none. */
+  /** The connection did not use CURVE. */
   'no-key',
-  /** It was made for a cluster with another key. */
+  /** The connection expected a different cluster key. */
   'other-cluster',
-  /** What it said is not the protocol. */
+  /** The handshake violated the protocol. */
   'protocol',
-  /** It ended in the middle; who has no key often goes first. */
+  /** The connection closed during the handshake, as clients without a key often do. */
   'broken-off',
 ] as const;
 export type AuthFailureReason = (typeof REASONS)[number];
 
-/** What is counted, by labels; the place of each is that of its number. */
+/** The label sets of the handshake counters, in the order in which the counters are stored. */
 const HANDSHAKE_LABELS = PORTS.flatMap((port) => REASONS.map((reason) => ({ port, reason })));
-/** `none`: a key that has been taken away. */
+/** The role `none` stands for a revoked key. */
 const DENIAL_LABELS = (['read', 'write', 'none'] as const).map((role) => ({ role }));
 const DIGEST_INDEX = HANDSHAKE_LABELS.length + DENIAL_LABELS.length;
 
 /**
- * Who was refused, counted since the start of the node, and by which keys it goes now; its threads have the same
- * memory.
+ * Counts rejected handshakes and denied requests since startup, and holds the digest of the current
+ * keyring. The values are in shared memory, so all threads of a node use the same ones.
  */
 export class AuthMetrics {
   readonly memory: SharedArrayBuffer;
   readonly #counters: BigInt64Array;
 
-  /** @param memory of the counts that another thread has made. */
+  /** @param memory the `memory` of an instance in another thread. */
   constructor(memory = new SharedArrayBuffer((DIGEST_INDEX + 1) * 8)) {
     this.memory = memory;
     this.#counters = new BigInt64Array(memory);
@@ -51,7 +51,7 @@ export class AuthMetrics {
     Atomics.add(this.#counters, HANDSHAKE_LABELS.length + index, 1n);
   }
 
-  /** A number that only nodes with the same keys have in common, in hexadecimal (lib/auth/keyring.ts). */
+  /** The hexadecimal digest of the keyring in use (see `computeKeyringDigest`). */
   get keyringDigest(): string {
     return Atomics.load(this.#counters, DIGEST_INDEX).toString(16);
   }

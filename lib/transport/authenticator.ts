@@ -10,25 +10,32 @@ import type { AuthFailureReason, AuthMetrics } from './auth-metrics.ts';
 import type { DialStrategy } from './dial.ts';
 import type { Port } from './ports.ts';
 
-/** Who is at the other end of a connection: the key says so, and nothing that the client claims. */
+/**
+ * The authenticated identity of a connection. It depends only on the key, never on client claims.
+ */
 export type Principal = {
-  /** Null if the connection has no name, so that nobody knows whose it is. */
+  /** Null if the connection's routing ID belongs to no known key. */
   readonly name: string | null;
-  /** Null for one whose key has been taken away, and for one that has no name: neither may anything. */
+  /** Null if the key is revoked or unknown. Such a connection may not do anything. */
   readonly role: Role | null;
 };
 
-/** How to make a connection: with which pair, which the other side has too; or null, without keys. */
+/** The cluster key pair with which to dial a peer, or null for a plaintext connection. */
 export type Credentials = KeyPair | null;
 
 export type AuthOptions = {
   readonly keyring: Keyring;
-  /** Connections without keys while a cluster moves to them: taken and made, made only, or neither. */
+  /**
+   * Controls plaintext connections while a cluster migrates to keys: `listen` accepts and dials
+   * them, `dial` only dials them, and `never` does neither.
+   */
   readonly plain: 'listen' | 'dial' | 'never';
   readonly counts: AuthMetrics;
 };
 
-/** Who is behind a name: changed in place when its key comes, goes, or gets another role. */
+/**
+ * The state of one key. `principal` is replaced when the key is revoked, restored or changes role.
+ */
 type KeyEntry = { principal: Principal; readonly tag: Buffer };
 
 const TAG_BYTES = 16;
@@ -36,23 +43,25 @@ const NODE: Principal = { name: NODE_PRINCIPAL_NAME, role: 'admin' };
 const ANONYMOUS: Principal = { name: null, role: null };
 
 /**
- * Who may come in, and who it is that did. Each key has a secret tag, made by chance; a connection is named
- * after the tag of its key and a number. ZeroMQ gives us that name with each message, so one look into a map
- * tells who sent it, and nothing is kept for each connection.
+ * Authenticates connections and identifies the sender of each message.
+ *
+ * Each key has a random secret tag. A connection's routing ID consists of that tag and a counter.
+ * ZeroMQ delivers the routing ID with every message, so one map lookup finds the sender, and no
+ * state is kept per connection.
  */
 export class Authenticator {
   readonly plain: AuthOptions['plain'];
   readonly #counts: AuthMetrics;
   readonly #logger: Logger;
-  /** What this node listens with, from its start to its end; null while it takes connections without keys. */
+  /** The key pair that this node listens with until it exits, or null if it accepts plaintext. */
   readonly serverKeyPair: KeyPair | null;
-  /** How to dial other nodes, the best way first. */
+  /** The credentials with which to dial other nodes, in order of preference. */
   dialCredentials: readonly Credentials[] = [];
   readonly #byKey = new Map<string, KeyEntry>();
   readonly #byTag = new Map<string, KeyEntry>();
   #connections = 0;
 
-  /** @throws {ConfigError} if this build of ZeroMQ has no CURVE. */
+  /** @throws {ConfigError} if this build of ZeroMQ does not support CURVE. */
   constructor(
     { keyring, plain, counts }: AuthOptions,
     logger: Logger,
@@ -73,9 +82,8 @@ export class Authenticator {
   }
 
   /**
-   * Other keys count from now on.
-   *
-   * @returns true if one was taken away: whoever has it may still be connected.
+   * Replaces the set of authorized keys.
+   * @returns true if a key was revoked. Connections that use it may still be open.
    */
   setKeyring({ cluster, rotationPairs, clients }: Keyring): boolean {
     const pairs = [cluster, ...rotationPairs];
@@ -86,7 +94,7 @@ export class Authenticator {
     for (const [key, entry] of this.#byKey) {
       if (principals.has(key) || entry.principal.role === null) continue;
       hasRevoked = true;
-      // remembered, so that whoever is connected with it hears why nothing is open any more
+      // Keep the name, so that requests on open connections get an error that explains the denial.
       entry.principal = { name: entry.principal.name, role: null };
     }
     for (const [key, principal] of principals) {
@@ -99,14 +107,14 @@ export class Authenticator {
 
   #register(key: string, principal: Principal): void {
     const tag = randomBytes(TAG_BYTES);
-    // the names that ZeroMQ itself gives begin with 0
+    // Routing IDs that start with a zero byte are reserved for ZeroMQ.
     tag[0] = (tag[0] as number) | 1;
     const entry = { principal, tag };
     this.#byKey.set(key, entry);
     this.#byTag.set(tag.toString('latin1'), entry);
   }
 
-  /** The name of a new connection with that key; or, if it may not come in there, who it is. */
+  /** Returns the routing ID for a new connection, or the principal if `key` may not use `port`. */
   authenticate(port: Port, key: string): Buffer | Principal {
     const entry = this.#byKey.get(key);
     if (!entry || entry.principal.role === null) return ANONYMOUS;
@@ -118,7 +126,6 @@ export class Authenticator {
     return routingId;
   }
 
-  /** Who is behind the connection of that name. */
   findPrincipal(routingId: Buffer): Principal {
     return this.#byTag.get(routingId.toString('latin1', 0, TAG_BYTES))?.principal ?? ANONYMOUS;
   }
@@ -127,30 +134,37 @@ export class Authenticator {
     return this.findPrincipal(routingId) === NODE;
   }
 
-  /** A connection was refused that wanted to be made. */
+  /** Counts and logs a rejected incoming connection. */
   reportRejection(port: Port, reason: AuthFailureReason, fields: LogFields = {}): void {
     this.#counts.countRejectedHandshake(port, reason);
     const level = reason === 'broken-off' ? 'debug' : 'warn';
     this.#logger[level]('access.refused', { port, reason, ...fields });
   }
 
-  /** Another node takes none of our keys. */
+  /** Logs that another node rejects all of this node's credentials. */
   reportDialFailure(endpoint: string): void {
     this.#logger.warn('access.failed', { endpoint });
   }
 }
 
-/** When to dial again after all our keys were refused, in ms: at once at first, for a node that restarts may take others. */
+/**
+ * The backoff after a peer has rejected all credentials. It starts low, because a restarting peer
+ * may soon accept one of them.
+ */
 const BACKOFF_MS = { min: 25, max: 1000 };
-/** Refused so often in a row it is no chance any more. */
+/**
+ * After this many failed rounds through all credentials, the failure is unlikely to be transient.
+ */
 const WARN_AFTER_ROUNDS = 4;
 
-/** With which of our keys another node is dialled: after each that it refuses with the next. */
+/**
+ * Chooses the credentials for dialing one peer, and moves to the next after each failed handshake.
+ */
 export class PeerDialStrategy implements DialStrategy {
   credentials: Credentials;
   readonly #authenticator: Authenticator;
   readonly #endpoint: string;
-  /** Handshakes that failed since the last that did not. */
+  /** The number of consecutive failed handshakes. */
   #failures = 0;
 
   constructor(authenticator: Authenticator, endpoint: string) {

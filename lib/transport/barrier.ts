@@ -6,9 +6,12 @@ import { receiveMessages } from './receive.ts';
 import { createSocket } from './sockets.ts';
 
 /**
- * Calls back once ZeroMQ's own thread has finished what it was doing: a message goes through it and comes
- * back. An answer about a connection that overtakes what the client says of itself is overruled by that
- * (libzmq 4.3.5); one that is given after the barrier never is. The context has one such thread.
+ * Waits until ZeroMQ's I/O thread has finished its current work, by sending a message through it. A
+ * context has exactly one I/O thread.
+ *
+ * In libzmq 4.3.5, if a ZAP reply arrives before the client's metadata has been processed, the
+ * routing ID that the client claims overrides the one in the reply. A reply sent after the barrier
+ * is never overridden.
  */
 export class IoThreadBarrier {
   readonly #receiver: Pair;
@@ -18,7 +21,7 @@ export class IoThreadBarrier {
 
   constructor(context: Context) {
     const [listener, caller] = [generateKeyPair(), generateKeyPair()];
-    // whoever else finds the way here has not the key
+    // CURVE keeps out other processes that discover the endpoint.
     this.#receiver = createSocket(Pair, context, {
       linger: 0,
       curveServer: true,
@@ -40,7 +43,7 @@ export class IoThreadBarrier {
     void this.#serve();
   }
 
-  /** Calls `task` when all has been done that ZeroMQ's thread was at by now. */
+  /** Calls `task` after the I/O thread has finished the work that is now in progress. */
   afterPass(task: () => void): void {
     this.#next.push(task);
     if (this.#waiting.length === 0) this.#send();

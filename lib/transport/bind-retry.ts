@@ -7,17 +7,16 @@ import { TransportError } from '../util/errors.ts';
 import { type Logger, rateLimited } from '../util/logger.ts';
 import { ListenError, type NamedEndpoint } from './listen.ts';
 
-/** Longer than the system remembers a connection that has ended (60 s), and its port with it. */
+/** Longer than TIME_WAIT (60 s), during which a closed connection still occupies its port. */
 const BIND_TIMEOUT_MS = 90_000;
 const RETRY_MS = 500;
 
 /**
- * What `open` gives, tried again while a port cannot be listened on for a reason that passes: the name of
- * this machine is not known yet, or stands for the address that it had before; or a connection that
- * somebody here has made was given the port.
+ * Calls `open`, and retries while binding fails for a reason that may be transient: the host name
+ * does not resolve yet or resolves to a previous address, or an outgoing connection occupies the
+ * port.
  *
- * @param patienceMs for how long.
- * @throws {TransportError} that says what was in the way.
+ * @throws {TransportError} with the reason, if it is permanent or lasts longer than `timeoutMs`.
  */
 export async function bindWithRetry<T>(
   open: () => Promise<T>,
@@ -44,7 +43,7 @@ export async function bindWithRetry<T>(
   }
 }
 
-/** What is in the way, and would be gone by itself or by the remedy; null if it would not. */
+/** Returns the cause of a bind error and its remedy, or null if retrying cannot help. */
 async function describeTransientError({ address, cause }: ListenError): Promise<string | null> {
   const { hostname: host, port } = new URL(address.endpoint);
   const { code = '' } = cause as NodeJS.ErrnoException;
@@ -63,7 +62,7 @@ async function describeTransientError({ address, cause }: ListenError): Promise<
   }
 }
 
-/** ENODEV is what libzmq makes of a name that it cannot look up. */
+/** libzmq reports a host name that it cannot resolve as ENODEV. */
 const NAME_ERROR_CODES = ['ENODEV', 'EADDRNOTAVAIL', 'ENOTFOUND', 'EAI_AGAIN'];
 
 function formatReserveHint(ports: readonly (number | string)[]): string {
@@ -73,12 +72,15 @@ function formatReserveHint(ports: readonly (number | string)[]): string {
   );
 }
 
-/** In hexadecimal: `0: 0100007F:9FC7 00000000:0000 0A`, place, local address, the other one, state. */
+/**
+ * Matches a line of /proc/self/net/tcp such as `0: 0100007F:9FC7 00000000:0000 0A`. Its columns are
+ * the slot, the local address, the remote address and the state, in hexadecimal.
+ */
 const CONNECTION = /^ *\d+: [\dA-F]+:([\dA-F]{4}) \S+ ([\dA-F]{2})/gm;
 const LISTEN = '0A';
 const ESTABLISHED = '01';
 
-/** The states of all that has one of these ports, for each port; nothing where the system does not tell. */
+/** Returns the TCP states of the sockets on each local port, or an empty list without /proc. */
 async function readTcpStates(ports: readonly number[]): Promise<readonly (readonly string[])[]> {
   const tables = ['/proc/self/net/tcp', '/proc/self/net/tcp6'];
   const texts = await Promise.all(tables.map((path) => readFile(path, 'latin1').catch(() => '')));
@@ -89,22 +91,25 @@ async function readTcpStates(ports: readonly number[]): Promise<readonly (readon
   return texts.every((text) => text === '') ? [] : [...states.values()];
 }
 
-/** True if connections have the port, and nothing listens on it; false where that is not known. */
+/** Returns whether connections occupy the port although nothing listens on it. False if unknown. */
 export async function isUsedByConnectionsOnly(port: number): Promise<boolean> {
   const [states = []] = await readTcpStates([port]);
   return states.length > 0 && !states.includes(LISTEN);
 }
 
-/** How many have connected to each of these ports; nothing where the system does not tell. */
+/** Counts the established connections on each port. Returns an empty list without /proc. */
 export async function countConnections(ports: readonly number[]): Promise<readonly number[]> {
   const statesByPort = await readTcpStates(ports);
   return statesByPort.map((states) => states.filter((state) => state === ESTABLISHED).length);
 }
 
 /**
- * Says so if the system may give ports of this node to connections while it is down; if nobody else reaches them,
- * because the name of this machine stands for the machine itself, as Debian sets it up (`127.0.1.1` in /etc/hosts); or
- * if whoever does may do everything.
+ * Logs a warning for each of these risks:
+ *
+ * - A port is in the ephemeral range, so an outgoing connection may take it while the node is down.
+ * - A host name resolves to loopback, as Debian's `127.0.1.1` in /etc/hosts does, so other hosts
+ *   cannot connect.
+ * - Other hosts can connect, and authentication is disabled.
  */
 export async function warnAboutEndpoints(
   endpoints: readonly NamedEndpoint[],
@@ -121,7 +126,7 @@ export async function warnAboutEndpoints(
     const host = new URL(endpoint).hostname;
     if (checkedHosts.has(host)) continue;
     checkedHosts.add(host);
-    // it was known a moment ago; if it is not any more there is nothing to say
+    // The name resolved for the bind a moment ago. If it no longer does, skip the checks.
     const address = isAddress(host) ? host : await resolveHost(host).catch(() => null);
     if (address?.startsWith('127.') && !isAddress(host) && !/^(.*\.)?localhost\.?$/i.test(host)) {
       logger.warn('listen.loopback', { host, address });
@@ -137,7 +142,7 @@ async function resolveHost(host: string): Promise<string> {
   return (await lookup(host, { family: 4 })).address;
 }
 
-/** Those ports that the system may give to connections. */
+/** Returns the ports of `endpoints` that the kernel may assign to outgoing connections. */
 function findEphemeralPorts(endpoints: readonly NamedEndpoint[]): readonly number[] {
   const { first, last, reserved } = readEphemeralRange();
   return endpoints
@@ -146,7 +151,7 @@ function findEphemeralPorts(endpoints: readonly NamedEndpoint[]): readonly numbe
     .filter((port) => !reserved.some(([from, to]) => port >= from && port <= to));
 }
 
-/** The ports that Linux gives to outgoing connections; its default elsewhere, and nothing of it. */
+/** Reads the ephemeral port range of Linux. On other systems the range is empty. */
 function readEphemeralRange() {
   const [first = 32_768, last = 0] = (
     readOptionalFile('/proc/sys/net/ipv4/ip_local_port_range').match(/\d+/g) ?? []

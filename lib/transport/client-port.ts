@@ -16,8 +16,8 @@ type ClientPortOptions = {
 };
 
 /**
- * Where clients ask and get their replies.
- * @throws {TransportError} if it cannot be bound.
+ * Opens the ROUTER socket that receives client requests and sends the replies.
+ * @throws {TransportError} if the port cannot be bound.
  */
 export function openClientPort(
   context: Context,
@@ -32,8 +32,8 @@ export function openClientPort(
     authenticator,
   );
   const limited = rateLimited(logger, { by: ['reason'] });
-  // a client that left does not miss its replies; one that is there and does not read them waits
-  // for what is lost now, until its time is up
+  // A disconnected client does not miss its replies. A connected client that is not reading will
+  // wait for the dropped replies until it times out, so that case is a warning.
   const onSendError = ({ code }: NodeJS.ErrnoException): void => {
     if (code === 'EHOSTUNREACH') limited.debug('reply.undelivered', { reason: 'gone' });
     else limited.warn('reply.undelivered', { reason: 'full' });
@@ -56,7 +56,7 @@ export function openClientPort(
   } satisfies Pick<Network, 'fromClients' | 'toClient' | 'close'>;
 }
 
-/** Routing id, the envelope if there is one, requests. */
+/** Splits a message into its routing ID, optional envelope and request frames. */
 function readClientMessage(received: Buffer[]): ClientMessage | null {
   const head = findFirstRequest(received);
   if (received.length <= head) return null;
@@ -68,8 +68,9 @@ function readClientMessage(received: Buffer[]): ClientMessage | null {
 const NO_ENVELOPE: readonly Buffer[] = [];
 
 /**
- * Behind the first empty frame. One with nothing behind it, or with a request before it, delimits
- * nothing: it is a request without bytes, and refused like any other that is none.
+ * Returns the index of the first request frame, which follows the first empty frame. An empty frame
+ * is not a delimiter if it comes last or follows a request. It is then rejected as a malformed
+ * request.
  */
 function findFirstRequest(received: readonly Buffer[]): number {
   const empty = received.findIndex((frame, index) => index > 0 && frame.length === 0);

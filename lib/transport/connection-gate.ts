@@ -8,39 +8,41 @@ import { closeSocket } from './listen.ts';
 import type { Port } from './ports.ts';
 import { receiveMessages } from './receive.ts';
 
-/** With so many open files allowed memory is used up before them. */
+/** With a limit of at least this many open files, memory runs out before file descriptors do. */
 const AMPLE_FILE_LIMIT = 16_384;
 /**
- * Open files that clients leave to the log, to snapshots, to new peers, and to those that are being turned away:
- * an eighth of what is allowed, or 64 if that is more, but never more than three eighths.
+ * Returns the number of file descriptors reserved for the log, snapshots, new peers and connections
+ * that await rejection. It is an eighth of the limit or 64, whichever is larger, but at most three
+ * eighths.
  */
 function computeReserve(filesMax: number): number {
   return Math.max(filesMax >> 3, Math.min(64, (filesMax * 3) >> 3));
 }
 
-/** For how long one count of the open files holds, in ms. */
 const COUNT_CACHE_MS = 20;
 /**
- * How long whoever is turned away waits for the answer, in ms: long, because it dials again at once, but
- * not while even those who wait are too many. Never at once: libzmq 4.3.5 leaves a connection open whose
- * answer it finds while it still asks.
+ * The delay before rejecting a connection for lack of file descriptors. It is normally long,
+ * because the client reconnects immediately, and short when the waiting connections themselves use
+ * up the reserve. It is never zero: libzmq 4.3.5 leaves the connection open if the reply arrives
+ * while it is still sending the ZAP request.
  */
 const REJECT_DELAY_MS = { normal: 500, critical: 30 };
-/** Where libzmq asks who may come in (ZeroMQ RFC 27). */
+/** The endpoint to which libzmq sends authentication requests (ZAP, ZeroMQ RFC 27). */
 const ZAP_ENDPOINT = 'inproc://zeromq.zap.01';
 
-/** How long a stranger waits for its refusal, in ms, so that it cannot dial as fast as it likes. */
+/** The delay before rejecting an unauthorized key, which limits the rate of attempts. */
 const AUTH_FAILURE_DELAY_MS = 1000;
 
-/** What libzmq asks of a connection that wants to be made. */
+/** libzmq sends one ZAP request for each incoming connection. */
 type ZapRequest = ReturnType<typeof parseZapRequest>;
 
 /**
- * Says who may come in, for all ports of a context.
+ * The ZAP handler, which accepts or rejects incoming connections on all ports of a context.
  *
- * While the process has few open files left, clients and watchers are turned away. Without that ZeroMQ takes
- * connections until there is none for the next segment of the log, and the node ends. With keys it knows whose
- * each connection is, gives it its name (access.ts), and refuses strangers.
+ * It rejects clients and subscribers while the process is short of file descriptors. Otherwise
+ * ZeroMQ would accept connections until the log could not open its next segment, and the node would
+ * exit. If authentication is enabled, it also rejects unknown keys and assigns each connection its
+ * routing ID (authenticator.ts).
  */
 export class ConnectionGate {
   readonly #socket: Router;
@@ -52,10 +54,9 @@ export class ConnectionGate {
   #lastCount = { at: Number.NEGATIVE_INFINITY, files: 0 };
 
   /**
-   * @param filesMax how many files may be open; null if that is plenty.
-   * @param count how many files are open.
-   * @param access left out without keys.
-   * @param barrier behind which it is safe to say who a connection is.
+   * @param filesMax the limit on open files, or null if it is high enough to ignore.
+   * @param authenticator null if authentication is disabled.
+   * @param barrier delays each assignment of a routing ID until the client cannot override it.
    */
   constructor(
     context: Context,
@@ -85,8 +86,8 @@ export class ConnectionGate {
   async #serve(): Promise<void> {
     for await (const request of receiveMessages(this.#socket, parseZapRequest)) {
       const waitMs = this.#rejectionDelayMs(request.port);
-      // No status that says no: those make ZeroMQ's clients give up for good. One that is none ends the
-      // connection, and they dial again.
+      // A regular error status would make ZeroMQ clients stop reconnecting. An invalid status
+      // closes the connection, and the client tries again.
       if (waitMs !== null) this.#replyLater(waitMs, request, '0');
       else if (this.#authenticator === null) this.#reply(request, '200');
       else if (request.key === null) this.#acceptPlaintext(request);
@@ -94,7 +95,7 @@ export class ConnectionGate {
     }
   }
 
-  /** This port takes connections without keys for now; where it does not, libzmq itself refuses them. */
+  /** Reached only if the port accepts plaintext. Otherwise libzmq rejects the connection itself. */
   #acceptPlaintext(request: ZapRequest): void {
     const { port, address } = request;
     this.#logger.warn('access.plain', { port, address });
@@ -118,18 +119,20 @@ export class ConnectionGate {
     setTimeout(() => this.#reply(request, status), waitMs).unref();
   }
 
-  /** Once for each request: another answer fails an assertion of libzmq. */
+  /** Call this once per request. A second reply fails an assertion in libzmq. */
   #reply({ head }: ZapRequest, status: string, routingId?: Buffer): void {
     if (this.#socket.closed) return;
     const properties = routingId ? encodeIdentityProperty(routingId) : '';
     this.#socket.send([...head, status, '', '', properties]).catch(() => {});
   }
 
-  /** For how long to leave one waiting that is turned away; null if there are files enough for it. */
+  /**
+   * Returns the delay before rejecting a connection, or null if enough file descriptors are free.
+   */
   #rejectionDelayMs(port: Port): number | null {
     if (this.#filesMax === null || port === 'peer') return null;
     const { free, reserve, isCritical } = this.#fileUsage();
-    // longer for the one where peers hear our beats
+    // The event port may use half of the reserve, because peers receive heartbeats through it.
     if (free > (port === 'client' ? reserve : reserve >> 1)) return null;
     this.#logger.warn('files.used-up', { max: this.#filesMax });
     return isCritical ? REJECT_DELAY_MS.critical : REJECT_DELAY_MS.normal;
@@ -148,36 +151,39 @@ export class ConnectionGate {
 
 const UNLIMITED_FILES = { free: Number.POSITIVE_INFINITY, reserve: 0, isCritical: false };
 
-/** Route, empty frame, version, id; domain, address, routing id of our socket, mechanism, credentials. */
+/**
+ * Parses a ZAP request. Its frames are: route, delimiter, version, request ID, domain, address, the
+ * socket's routing ID, mechanism and credentials.
+ */
 function parseZapRequest(frames: readonly Buffer[]) {
   const [port, address, , , key] = frames.slice(4);
   return {
-    /** Where the answer goes, and what it begins with. */
+    /** The frames with which the reply must start. */
     head: frames.slice(0, 4),
     port: String(port) as Port,
     address: String(address),
-    /** Its public key; null if it has none. */
+    /** The client's public key, or null for a plaintext connection. */
     key: key ? encodeZ85(key) : null,
   };
 }
 
-/** The property that libzmq takes for the routing id of the connection, as ZMTP writes properties. */
+/** Encodes the ZMTP property that libzmq uses as the connection's routing ID. */
 function encodeIdentityProperty(routingId: Buffer): Buffer {
   const head = Buffer.from('\x08Identity\0\0\0\0', 'latin1');
   head.writeUInt32BE(routingId.length, head.length - 4);
   return Buffer.concat([head, routingId]);
 }
 
-/** How many files this process has open. */
+/** Returns the number of file descriptors that this process has open. */
 export function countFiles(): number {
   try {
     return readdirSync('/proc/self/fd').length;
   } catch {
-    return Number.POSITIVE_INFINITY; // not even one to look with
+    return Number.POSITIVE_INFINITY; // No descriptor is left to read the directory.
   }
 }
 
-/** How many files this process may have open; null where the system does not tell. */
+/** Returns this process's limit on open files, or null if the system does not report it. */
 export function readFileLimit(): number | null {
   try {
     const [, max] = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8')) ?? [];
@@ -187,7 +193,7 @@ export function readFileLimit(): number | null {
   }
 }
 
-/** The same; null as well if that is plenty. */
+/** Returns the limit on open files if it is low enough to need protection, and otherwise null. */
 export function readLowFileLimit(): number | null {
   const max = readFileLimit();
   return max !== null && max < AMPLE_FILE_LIMIT ? max : null;

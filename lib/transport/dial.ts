@@ -3,69 +3,71 @@ import type { HostResolver } from '../util/hosts.ts';
 import { retryOnEintr } from '../util/retry-eintr.ts';
 import { type MessageSource, receiveMessages } from './receive.ts';
 
-/** How long a connection may take from TCP to the end of the handshake, in ms. */
+/** The time allowed from the TCP connection to the end of the ZMTP handshake. */
 export const HANDSHAKE_TIMEOUT_MS = 3000;
 
 /**
- * When to give up on a connection that has got so far and goes no further, in ms. ZeroMQ connects
- * again by itself after most failures, and says so at once. After some it never does: what answers
- * there does not speak ZMTP, or has the wrong kind of socket, or sent garbage later on. Whoever
- * that was may be gone tomorrow, so we dial again.
+ * How long to wait for the next socket event after each of these, before replacing the socket.
+ *
+ * After most failures ZeroMQ reconnects and reports that immediately. It never reconnects if the
+ * other side does not speak ZMTP, has the wrong socket type, or sends invalid data. A real node may
+ * take over that address later, so Dial keeps trying.
  */
 const STALL_TIMEOUT_MS: Partial<Record<EventType, number>> = {
   connect: HANDSHAKE_TIMEOUT_MS + 1000,
   disconnect: 1000,
 };
 
-/** When to try again if the process may open no more files, in ms. */
+/** The delay before retrying after a socket fails, for example for lack of file descriptors. */
 const REOPEN_DELAY_MS = 100;
 
-/** Why a handshake failed, as ZeroMQ has it: `status` is an answer of whoever listens. */
+/** A failed handshake as ZeroMQ reports it. `status` is the ZAP status from the listener. */
 export type HandshakeError = { readonly code?: string; readonly status?: number };
 
-/** The keys with which one endpoint is dialled. */
+/** Chooses the credentials with which one endpoint is dialed. */
 export type DialStrategy = {
-  /** They were taken. */
+  /** Called after a successful handshake. */
   onAccepted(): void;
-  /** They were not. @returns when to dial again, in ms, with the keys as they are then. */
+  /** Called after a failed handshake. Returns the delay in ms before the next attempt. */
   onRejected(error: HandshakeError, elapsedMs: number): number | Promise<number>;
-  /** @returns true if they do not count any more, and others are to be used. */
+  /** Replaces credentials that are no longer valid, and returns whether it did. */
   refreshCredentials?(): boolean;
 };
 
 export type DialOptions<S> = {
   readonly endpoint: string;
   readonly hosts: HostResolver;
-  /** Null without keys. */
+  /** Null if authentication is disabled. */
   readonly strategy: DialStrategy | null;
-  /** A new socket with its options, not connected. */
+  /** Creates a configured socket that is not yet connected. */
   readonly createSocket: () => S;
-  /** The connection was made, or lost. */
+  /** Called when the connection goes up or down. */
   readonly onStateChange: (up: boolean) => void;
-  /** Left out, nothing is received. */
+  /** If omitted, the socket is never read. */
   readonly onMessage?: (frames: Buffer[]) => void;
-  /** Nobody was reached, or nobody let us in. It is tried again. */
+  /** Called when the endpoint is unreachable or rejects the handshake. Dial then retries. */
   readonly onConnectFailure?: () => void;
-  /** Something went wrong that has no explanation: a bug. */
+  /** Called for an unexpected error, which indicates a bug. */
   readonly onError: (error: unknown) => void;
 };
 
 /**
- * One connection that is dialled for ever: a socket, and another where ZeroMQ would not get through. Never the same
- * one again: it could have two connections for a while, and messages would take turns between them.
+ * Maintains one outgoing connection until it is closed, and replaces the socket whenever ZeroMQ
+ * would not reconnect by itself. A socket is never connected twice, because it could briefly have
+ * two connections and would alternate messages between them.
  */
 export class Dial<S extends Dealer | Subscriber> {
-  /** True between a handshake and the loss of the connection. */
+  /** True from a successful handshake until the connection is lost. */
   up = false;
-  /** Null while there is none, as when open files are used up. */
+  /** Null while no socket is open, for example when file descriptors are exhausted. */
   socket: S | null = null;
-  /** In words, why none can be opened. */
+  /** The reason why the last attempt to open a socket failed, or null. */
   openError: string | null = null;
   readonly #options: DialOptions<S>;
-  /** Until ZeroMQ's own thread has let go of each socket. */
+  /** Resolves when ZeroMQ's I/O thread has released every socket opened so far. */
   #released: Promise<void> = Promise.resolve();
   #timer: NodeJS.Timeout | undefined;
-  /** When the system had made the connection: the handshake comes after it. */
+  /** The time of the TCP connection, which precedes the handshake. */
   #connectedAtMs = 0;
   #isClosed = false;
 
@@ -74,7 +76,7 @@ export class Dial<S extends Dealer | Subscriber> {
     this.#open();
   }
 
-  /** Hangs up, which is told, and dials again with another socket. */
+  /** Disconnects, reports the connection as down, and dials again with a new socket. */
   redial(afterMs = 0): void {
     if (this.#isClosed) return;
     this.#disconnect();
@@ -83,12 +85,14 @@ export class Dial<S extends Dealer | Subscriber> {
     else this.#timer = setTimeout(() => this.#open(), afterMs);
   }
 
-  /** Other keys may count: dials again if this connection was made with some that do not any more. */
+  /** Reconnects if the credentials of this connection are no longer valid. */
   refreshCredentials(): void {
     if (this.#options.strategy?.refreshCredentials?.()) this.redial();
   }
 
-  /** Resolves when ZeroMQ's own thread has let go of it: a thread that ends before aborts the process. */
+  /**
+   * Resolves when ZeroMQ has released the socket. A thread that exits earlier aborts the process.
+   */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.up = false;
@@ -121,13 +125,13 @@ export class Dial<S extends Dealer | Subscriber> {
       socket?.close();
       const { code, message } = error as NodeJS.ErrnoException;
       this.openError = `cannot open a socket: ${message}`;
-      // others may be closed soon
+      // EMFILE is not a bug, and other files may be closed soon.
       if (code !== 'EMFILE') onError(error);
       this.redial(REOPEN_DELAY_MS);
     }
   }
 
-  /** Ends when the socket is closed. */
+  /** Passes each item to `handle` until the socket is closed. */
   async #read<T>(socket: S, source: MessageSource<T>, handle: (item: T) => void): Promise<void> {
     const { onError } = this.#options;
     try {
@@ -179,7 +183,7 @@ export class Dial<S extends Dealer | Subscriber> {
     this.#options.onStateChange(up);
   }
 
-  /** To where the host is now, if it came back elsewhere. */
+  /** Reconnects if the host name now resolves to a different address. */
   async #redialIfHostMoved(): Promise<void> {
     const { socket } = this;
     const { hosts, endpoint } = this.#options;
@@ -187,11 +191,11 @@ export class Dial<S extends Dealer | Subscriber> {
     if (hasMoved && socket === this.socket && !this.up) this.redial();
   }
 
-  /** What answers there does not take these keys, or none: maybe it takes others. */
+  /** Lets the strategy choose other credentials and a delay, and then dials again. */
   async #onHandshakeError(error: HandshakeError): Promise<void> {
     const { strategy, onConnectFailure } = this.#options;
     if (strategy === null) return;
-    // ZeroMQ would go on by itself, and with the same keys
+    // Left alone, ZeroMQ would reconnect with the same credentials.
     this.#disconnect();
     const delayMs = await strategy.onRejected(error, performance.now() - this.#connectedAtMs);
     if (this.#isClosed) return;

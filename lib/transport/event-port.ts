@@ -7,23 +7,22 @@ import { receiveMessages } from './receive.ts';
 import { EVENT_PORT_OPTIONS } from './sockets.ts';
 import { Subscriptions } from './subscriptions.ts';
 
-/** When to listen again where that was not possible, in ms. */
+/** The delay between attempts to bind the port again. */
 const RETRY_MS = 100;
 
-/** Where events are published, for whoever has subscribed. */
+/** The XPUB socket on which a node publishes heartbeats and events. */
 export class EventPort {
   readonly #open: () => void;
   readonly #onError: (error: unknown) => void;
   #socket!: XPublisher;
   #closeSocket!: () => Promise<void>;
-  /** What anybody wants to hear. */
   subscriptions!: Subscriptions;
   #isClosed = false;
   #restarting = Promise.resolve();
 
   /**
-   * @param failed the socket cannot be read: a bug.
-   * @throws {TransportError} if it cannot be bound.
+   * @param onError called if reading the socket fails, which indicates a bug.
+   * @throws {TransportError} if the port cannot be bound.
    */
   constructor(
     context: Context,
@@ -49,8 +48,8 @@ export class EventPort {
   }
 
   /**
-   * Ends the connections of all subscribers, which ZeroMQ cannot do for one of them. Whoever still may comes
-   * back at once, and catches up.
+   * Disconnects all subscribers by reopening the port, because ZeroMQ cannot disconnect a single
+   * one. Subscribers that are still authorized reconnect immediately and catch up.
    */
   disconnectAll(): void {
     this.#restarting = this.#restarting.then(() => this.#reopen()).catch(this.#onError);
@@ -63,7 +62,7 @@ export class EventPort {
       try {
         return this.#open();
       } catch (error) {
-        // somebody else has the port, who may have been given it for a connection just now
+        // An outgoing connection may have just been assigned the port.
         if (!(error instanceof ListenError)) throw error;
       }
     }
@@ -71,7 +70,7 @@ export class EventPort {
 
   publish(topic: string, body: Uint8Array): void {
     if (this.#socket.closed) return;
-    // an XPUB takes every message; it can only refuse while the process is ending
+    // An XPUB accepts every message, so sending can only fail while the process exits.
     this.#socket.send([topic, body]).catch(() => {});
   }
 
@@ -81,7 +80,9 @@ export class EventPort {
     await this.#restarting;
   }
 
-  /** Subscriptions come as messages of one frame; others are of somebody who plays with an XSUB. */
+  /**
+   * Reads subscriptions, which have one frame. Other messages come from an XSUB and are ignored.
+   */
   async #read(socket: XPublisher): Promise<void> {
     const received = receiveMessages(socket, ([message, ...more]) =>
       message && more.length === 0 ? message : null,

@@ -9,10 +9,9 @@ import type { Port } from './ports.ts';
 import { receiveMessages } from './receive.ts';
 import { createSocket, LISTENER_OPTIONS, type SocketType } from './sockets.ts';
 
-/** An endpoint and the setting that it comes from, for messages. */
+/** An endpoint and the setting that it comes from, for error messages. */
 export type NamedEndpoint = { readonly endpoint: string; readonly setting: string };
 
-/** Where a node has one of its ports. */
 export function namedEndpoint<P extends Port>(
   node: Pick<NodeEndpoints, 'id' | P>,
   port: P,
@@ -20,7 +19,7 @@ export function namedEndpoint<P extends Port>(
   return { endpoint: node[port], setting: `${port} of node ${node.id}` };
 }
 
-/** The system does not let us listen at `place`. */
+/** Thrown when the operating system rejects a bind to `address`. */
 export class ListenError extends TransportError {
   readonly address: NamedEndpoint;
 
@@ -31,23 +30,26 @@ export class ListenError extends TransportError {
   }
 }
 
-/** A sentence about an endpoint that is none, or null: ZeroMQ takes nonsense without a word. */
+/**
+ * Returns an error message for an invalid endpoint, or null. ZeroMQ accepts some of them silently.
+ */
 export function validateNamedEndpoint({ endpoint, setting }: NamedEndpoint): string | null {
   const problem = validateEndpoint(endpoint);
   return problem === null ? null : `${setting}: ${problem}`;
 }
 
-/** IPv6 is for addresses only: a name is looked up as IPv4, wherever it stands. */
+/** IPv6 is used only for literal addresses. Host names always resolve to IPv4. */
 export function isIpv6(endpoint: string): boolean {
   return endpoint.startsWith('tcp://[');
 }
 
 /**
- * A socket that listens at one of the ports of this node, and what closes it: that resolves when ZeroMQ's own thread
- * has let go of it.
+ * Binds a socket to one of this node's ports. Returns the socket and a function that closes it,
+ * which resolves when ZeroMQ has released the port.
  *
- * @param own options that it has besides those of all that listen.
- * @throws {ListenError} naming endpoint, setting and remedy; {TransportError} if the endpoint is none.
+ * @param options socket options in addition to LISTENER_OPTIONS.
+ * @throws {ListenError} with the endpoint, the setting and a remedy if the bind fails.
+ * @throws {TransportError} if the endpoint is invalid.
  */
 export function listenAt<S extends Socket>(
   Type: SocketType<S>,
@@ -60,8 +62,8 @@ export function listenAt<S extends Socket>(
   const address = namedEndpoint(self, port);
   const problem = validateNamedEndpoint(address);
   if (problem !== null) throw new TransportError(problem);
-  // With keys the port is for those that have one. Both settings of ZAP are needed: without a domain nobody is asked,
-  // and without `enforce` everybody may in when nobody is there to ask.
+  // Both ZAP options are required. Without a domain, libzmq does not consult the ZAP handler.
+  // Without `zapEnforceDomain`, it accepts every connection while no handler is running.
   const curveOptions = authenticator?.serverKeyPair && {
     curveServer: true,
     curveSecretKey: authenticator.serverKeyPair.secretKey,
@@ -75,7 +77,7 @@ export function listenAt<S extends Socket>(
     ...curveOptions,
   });
   try {
-    // at once: while `bind` waits, every other call throws EBUSY
+    // Bind synchronously, because every other call throws EBUSY while `bind` is pending.
     socket.bindSync(address.endpoint);
     const ended = authenticator?.serverKeyPair
       ? reportFailedHandshakes(socket, port, authenticator)
@@ -87,13 +89,13 @@ export function listenAt<S extends Socket>(
   }
 }
 
-/** What libzmq calls it when somebody comes without a key, or with one that is for another cluster. */
+/** The libzmq error codes for a connection that has no key or expects another cluster key. */
 const REASONS: Readonly<Record<string, AuthFailureReason>> = {
   ERR_ZMTP_MECHANISM_MISMATCH: 'no-key',
   ERR_ZMTP_CRYPTOGRAPHIC: 'other-cluster',
 };
 
-/** Tells of those that ZeroMQ itself sends away from a port that needs a key, before anybody is asked (admission.ts). */
+/** Reports the handshakes that libzmq rejects before it consults the ConnectionGate. */
 async function reportFailedHandshakes(
   socket: Socket,
   port: Port,
@@ -119,7 +121,7 @@ function describeBindError(
         `with lsof -i ${/:\d+/.exec(endpoint)}), or give this node another port`
       );
     case 'EADDRNOTAVAIL':
-    case 'ENODEV': // what libzmq makes of a name that it cannot look up, and of IPv6 where there is none
+    case 'ENODEV': // libzmq reports this for an unresolvable name, and for unavailable IPv6.
       return 'the address is not local; use an address of this host, or start the node on the host that has it';
     case 'EACCES':
       return 'permission denied; give this node a port above 1023';
@@ -129,14 +131,15 @@ function describeBindError(
 }
 
 /**
- * Closes `socket`; resolves when ZeroMQ's own thread has let go of it, and its port is free.
+ * Closes `socket`, and resolves when ZeroMQ has released it and its port is free.
  *
- * @param ended for a socket whose events are read already: when there will be no more of them.
+ * @param ended required if the socket's events already have a reader; resolves when they end.
  */
 export async function closeSocket(socket: Socket, ended?: Promise<void>): Promise<void> {
   if (socket.closed) return ended;
   const end = ended ?? drainEvents(retryOnEintr(() => socket.events));
-  // A socket that is closed does not hold its context any more, and one that is collected tells no end.
+  // A closed socket no longer references its context. If the context were garbage collected, the
+  // socket's event stream would never end.
   const reference = { context: socket.context };
   CLOSING_CONTEXTS.add(reference);
   socket.close();

@@ -2,109 +2,113 @@ import type { Keyring } from '../auth/keyring.ts';
 import type { Principal } from './authenticator.ts';
 
 /**
- * One node's sockets, as plain functions and async iterables (docs/zeromq.md).
+ * The sockets of one node, exposed as functions and async iterables (docs/zeromq.md).
  *
- *     peer port    ROUTER  binds     mail from peers arrives here; nothing is ever sent from it
- *     peer links   DEALER  connects  one to each peer's port, anonymous; nothing ever arrives here
- *     client port  ROUTER  binds     requests in, replies out
- *     event port   XPUB    binds     beats and events out; tells us what anyone subscribes to
- *     beat feeds   SUB     connects  one to each peer's event port, for `raft.heartbeat`
+ *     peer port       ROUTER  binds     receives peer messages; never sends
+ *     peer link       DEALER  connects  sends to one peer; anonymous; never receives
+ *     client port     ROUTER  binds     receives requests and sends replies
+ *     event port      XPUB    binds     publishes heartbeats and events; reports subscriptions
+ *     heartbeat feed  SUB     connects  receives `raft.heartbeat` from one peer
  *
- * Each iterable has one consumer, and ends when the network is closed. Messages of peers and clients
- * are only received when they are asked for: a consumer that does not ask makes ZeroMQ and TCP slow
- * down the senders. Frames that are sent must not be changed afterwards: ZeroMQ's own thread reads
- * them later.
+ * Each iterable supports one consumer and ends when the network is closed. Peer and client messages
+ * are received only on demand, so a slow consumer applies backpressure through ZeroMQ and TCP. Do
+ * not modify a frame after sending it, because ZeroMQ's I/O thread reads it later.
  */
 export interface Network {
   /**
-   * Frames of each message from a peer, routing id removed. A frame may hold on to the memory it
-   * was received in, about 8 KiB: what is kept of a smaller one must be copied.
+   * The frames of each peer message, without the routing ID. A frame may retain its whole 8 KiB
+   * receive buffer, so copy a small frame before keeping it.
    */
   readonly fromPeers: AsyncIterable<readonly Buffer[]>;
   readonly fromClients: AsyncIterable<ClientMessage>;
-  /** Topic and body of each beat that a peer published. Of beats that nobody reads the oldest are dropped. */
+  /** The topic and body of each peer heartbeat. The oldest are dropped if the consumer lags. */
   readonly heartbeats: AsyncIterable<readonly Buffer[]>;
   /**
-   * A link to a peer went up or down; all are down at first. Throws if a socket fails, which is a bug.
+   * Reports each peer link that goes up or down. All links start down. The iterator throws if a
+   * socket fails unexpectedly, which indicates a bug.
    */
   readonly links: AsyncIterable<LinkEvent>;
 
   /**
-   * Who is dialled from now on: all of them, and nobody else. A peer that is new, or that has moved,
-   * is dialled at its address; links to whoever is not named any more go down and are closed.
+   * Replaces the set of peers. New peers and changed addresses are dialed, and links to all other
+   * peers are reported as down and closed.
    *
-   * @returns a sentence about each endpoint that is none; those peers are left out.
+   * @returns an error message for each peer that was skipped because of an invalid endpoint.
    */
   setPeers(peers: readonly PeerEndpoints[]): readonly string[];
   /**
-   * Never waits.
+   * Sends a message to a peer without blocking.
    *
-   * @returns false if the message was not taken: no such peer, no link, or the link is full. What
-   *   was taken is lost only if the link breaks, which `links` tells.
+   * @returns false if the peer is unknown, or its link is down or full. An accepted message is lost
+   * only if the link breaks, which `links` reports.
    */
   toPeer(peer: number, frames: readonly Uint8Array[]): boolean;
   /**
-   * Never waits. What the client does not take, because it is gone or does not read, is lost; the
-   * operator is told, the caller is not: by the time ZeroMQ says so the caller has moved on.
+   * Sends replies to a client without blocking. They are dropped if the client has disconnected or
+   * is not reading. ZeroMQ reports that asynchronously, so it is logged instead of returned.
    */
   toClient(client: ClientRoute, frames: readonly Uint8Array[]): void;
-  /** True if anyone may have subscribed to a prefix of `topic`: publishing to nobody costs nothing. */
+  /** Returns whether a subscription may match `topic`. If not, the caller can skip the event. */
   hasSubscriber(topic: string): boolean;
-  /** True if anyone may have subscribed to a topic that begins with `prefix`. */
+  /** Returns whether a subscription may match any topic that starts with `prefix`. */
   hasSubscriberUnder(prefix: string): boolean;
   /**
-   * The prefixes that begin with `start` and that somebody has subscribed to; too many of them are
-   * not all told. The same array until something changes.
+   * Returns the subscribed prefixes that begin with `start`. The list is incomplete if there are
+   * too many subscriptions. The same array is returned until the subscriptions change.
    */
   listSubscriptions(start: string): readonly string[];
-  /** Drops for subscribers that do not keep up, as PUB does. */
+  /** Publishes an event. As with PUB, it is dropped for subscribers that have fallen behind. */
   publish(topic: string, body: Uint8Array): void;
 
-  /** Resolves when nothing is left and the ports are free. At any time, and more than once. */
+  /** Closes all sockets, and resolves when the ports are free. It is idempotent. */
   close(): Promise<void>;
 }
 
 /**
- * Another node: where it takes mail, and where it publishes its beats. `id` names the link to it:
- * its own id, or any other number that no peer has.
+ * The endpoints on which another node receives messages and publishes heartbeats. `id` identifies
+ * the link: it is the node's ID, or any number that no other link uses.
  */
 export type PeerEndpoints = { readonly id: number; readonly peer: string; readonly events: string };
 
-/** A node and the endpoints of its ports, `tcp://HOST:PORT`. */
+/** A node's ID and its three endpoints, each as `tcp://HOST:PORT`. */
 export type NodeEndpoints = PeerEndpoints & { readonly client: string };
 
-/** Where replies go. */
+/** The return address of a client message. */
 export type ClientRoute = {
   readonly route: Buffer;
   /**
-   * What stood before the requests, up to an empty frame, and goes back before the replies: a REQ sends
-   * such a frame, and its number before that if it is told to; each proxy on the way adds one. Nothing
-   * of it from a DEALER.
+   * The frames that preceded the requests, including the empty delimiter. They are sent back before
+   * the replies. A REQ socket sends the delimiter, preceded by a request number if it correlates
+   * replies, and each proxy adds one frame. A direct DEALER has no envelope.
    */
   readonly envelope: readonly Buffer[];
-  /** Whose key it has. Left out where none is needed: everybody may do everything. */
+  /** The authenticated client. Absent if authentication is disabled, which permits everything. */
   readonly principal?: Principal;
 };
 
-/** `frames` are the requests, at least one: routing id and envelope removed. They may be kept. */
+/** One or more request frames from a client. The frames are safe to retain. */
 export type ClientMessage = { readonly client: ClientRoute; readonly frames: readonly Buffer[] };
 
 export type LinkEvent = { readonly peer: number; readonly up: boolean };
 
-/** The part of it that Raft itself needs: all but the clients. */
+/** The part of the network that Raft needs: everything except the client port. */
 export type RaftNetwork = Omit<Network, 'fromClients' | 'toClient'>;
 
-/** Sockets with keys that come and go. */
+/** A network whose authorized keys can change while it is open. */
 export type KeyringTarget = {
-  /** These keys count from now on; whoever has one that is gone may do nothing more. Without keys of no effect. */
+  /**
+   * Replaces the keyring, and denies revoked keys. It does nothing if authentication is disabled.
+   */
   setKeyring(keyring: Keyring): void;
 };
 
-/** The same, with whom it dials. */
+/** The network of a thread that only serves clients, and manages its own peer links and keys. */
 export type ServiceThreadNetwork = ServiceNetwork &
   KeyringTarget & { setPeers(peers: readonly PeerEndpoints[]): void };
 
-/** The part of it that serves clients; mail to peers passes their requests on, and answers them. */
+/**
+ * The part of the network that serves clients. It uses `toPeer` to forward requests and replies.
+ */
 export type ServiceNetwork = Pick<
   Network,
   'fromClients' | 'toClient' | 'toPeer' | 'links' | 'close'

@@ -23,43 +23,46 @@ export type NetworkOptions = {
   readonly self: NodeEndpoints;
   readonly limits: NetworkLimits;
   readonly logger: Logger;
-  /** How long to wait for a port or a name that is not there yet, in ms; own-ports.ts if left out. */
+  /**
+   * How long to retry a bind that fails for a transient reason. The default is in bind-retry.ts.
+   */
   readonly bindTimeoutMs?: number;
-  /** Who may come in. Left out without keys: everybody. */
+  /** The authentication settings. If omitted, every connection is accepted. */
   readonly access?: AuthOptions | undefined;
 };
 
-/** What is opened, who may come in there, and what there is of it already. */
+/** The options and state of one attempt to open a network. */
 type OpenContext = NetworkOptions & {
   readonly authenticator: Authenticator | null;
   readonly resources: Resources;
 };
 
 /**
- * Opens a node's sockets. Nobody is dialled before `setPeers`. What keeps a port from being listened on may pass;
- * that is waited for (own-ports.ts).
+ * Opens a node's sockets, retrying transient bind errors (bind-retry.ts). No peer is dialed until
+ * `setPeers` is called.
  *
- * @throws {TransportError} if a port cannot be bound or an endpoint is none. Nothing is left open.
+ * @throws {TransportError} if a port cannot be bound or an endpoint is invalid. No socket stays
+ * open.
  */
 export function openNetwork(options: NetworkOptions): Promise<Network & KeyringTarget> {
   return openAndWarn(options, (setup) => {
     const context = createContext(setup);
     const raft = openRaftSockets(setup, context);
-    // a crowd of clients that are turned away must not hold up beats in ZeroMQ's own thread
+    // A flood of rejected clients must not delay heartbeats, so they get their own I/O thread.
     const needsOwnContext = readLowFileLimit() !== null || setup.authenticator !== null;
     const clients = openClientPort(needsOwnContext ? createContext(setup) : context, setup);
     return { ...setup.resources.add(clients), ...raft };
   });
 }
 
-/** The same for a thread that serves no clients. */
+/** Like `openNetwork`, but without the client port, for a thread that only runs Raft. */
 export function openRaftNetwork(options: NetworkOptions): Promise<RaftNetwork & KeyringTarget> {
   return openAndWarn(options, (setup) => openRaftSockets(setup, createContext(setup)));
 }
 
 /**
- * The same for a thread that does nothing but serve clients. Its links to peers are its own, and
- * beside those of the loop: what it sends over them and what the loop sends have no order.
+ * Like `openNetwork`, but for a thread that only serves clients. It has its own peer links, so its
+ * messages are not ordered relative to those of the Raft thread.
  */
 export function openServiceNetwork(options: NetworkOptions): Promise<ServiceThreadNetwork> {
   return open(options, (setup) => {
@@ -103,7 +106,7 @@ async function openAndWarn<T>(options: NetworkOptions, create: (setup: OpenConte
   return network;
 }
 
-/** One for each node, and each of its threads: what several in one process do does not mix. */
+/** Each node and thread has its own context, so nodes in one process do not affect each other. */
 function createContext({ logger, authenticator, resources }: OpenContext): Context {
   const context = new Context();
   context.blocky = false;
@@ -129,7 +132,7 @@ function openRaftSockets(
   resources.add({ close });
   const links = resources.add(new PeerLinks(context, limits, authenticator));
   const events = resources.add(new EventPort(context, self, links.fail, authenticator));
-  // the key of a node may have been taken away while it is connected
+  // A cluster key may have been revoked after the peer connected.
   const isAuthorized = (route: Buffer): boolean =>
     !authenticator?.serverKeyPair || authenticator.isNode(route);
   return {
@@ -144,7 +147,7 @@ function openRaftSockets(
       links.refreshCredentials();
     },
     toPeer: (peer, frames) => links.send(peer, frames),
-    // beats are always wanted: peers are there to hear them, whatever others cancel
+    // Heartbeats are always published, even if a misbehaving subscriber cancels the subscription.
     hasSubscriber: (topic) =>
       topic === HEARTBEAT_TOPIC || events.subscriptions.hasSubscriber(topic),
     hasSubscriberUnder: (prefix) => events.subscriptions.hasSubscriberUnder(prefix),
@@ -156,7 +159,9 @@ function openRaftSockets(
 
 type Closable = { close(): Promise<void> };
 
-/** What a network consists of, closed together: each may take its time to say its last words. */
+/**
+ * Closes the parts of a network concurrently, because each may linger to send its last messages.
+ */
 class Resources {
   readonly #resources: Closable[] = [];
   #closing: Promise<void> | null = null;
@@ -166,7 +171,7 @@ class Resources {
     return resource;
   }
 
-  /** At any time, and more than once. */
+  /** Idempotent, and safe to call at any time. */
   readonly close = (): Promise<void> => {
     this.#closing ??= Promise.all(this.#resources.map((resource) => resource.close())).then(
       () => {},

@@ -12,17 +12,16 @@ import {
   type NetworkLimits,
 } from './sockets.ts';
 
-/** One name at a time is looked up: the others of those threads are for the disk. */
+/** Resolves one name at a time, which leaves the rest of libuv's thread pool for disk I/O. */
 const HOSTS = new HostResolver(1);
 
-/** What connects us to one peer. */
 type PeerConnections = {
   readonly peer: PeerEndpoints;
   readonly messages: Dial<Dealer>;
   readonly heartbeats: Dial<Subscriber> | null;
 };
 
-/** All that connects us to our peers: mail to each of them, beats from each of them. */
+/** Manages the connections to all peers: one to send messages, and one to receive heartbeats. */
 export class PeerLinks {
   readonly heartbeats = new AsyncQueue<readonly Buffer[]>(HEARTBEAT_QUEUE_MAX);
   readonly links = new AsyncQueue<LinkEvent>();
@@ -31,10 +30,10 @@ export class PeerLinks {
   readonly #authenticator: Authenticator | null;
   readonly #receivesHeartbeats: boolean;
   readonly #connections = new Map<number, PeerConnections>();
-  /** Sockets of former peers that ZeroMQ's own thread has not let go of yet. */
+  /** Resolves when ZeroMQ has released the sockets of removed peers. */
   #closing: Promise<void> = Promise.resolve();
 
-  /** @param hasBeats false if those are others' business. */
+  /** @param receivesHeartbeats false if another thread receives the heartbeats. */
   constructor(
     context: Context,
     limits: NetworkLimits,
@@ -47,7 +46,7 @@ export class PeerLinks {
     this.#receivesHeartbeats = receivesHeartbeats;
   }
 
-  /** See Network. */
+  /** See `Network.setPeers`. */
   set(peers: readonly PeerEndpoints[]): readonly string[] {
     const problems: string[] = [];
     const wanted = new Map<number, PeerEndpoints>();
@@ -75,20 +74,20 @@ export class PeerLinks {
     );
   }
 
-  /** See Network. */
+  /** See `Network.toPeer`. */
   send(peer: number, frames: readonly Uint8Array[]): boolean {
     const messages = this.#connections.get(peer)?.messages;
     const socket = messages?.up ? messages.socket : null;
     if (!socket?.writable) return false;
-    // Refused only if the connection broke since the line above. If that was between two frames, ZeroMQ
-    // takes what is sent next for the rest of this message, and drops it.
+    // The send fails only if the connection broke after the check above. If it broke between two
+    // frames, ZeroMQ would drop the next message as the rest of this one, so replace the socket.
     socket.send(frames as Uint8Array[]).catch(() => {
       if (socket === messages?.socket) messages.redial();
     });
     return true;
   }
 
-  /** Other keys count: links that were made with one that does not any more are made anew. */
+  /** Reconnects every link whose credentials are no longer in the keyring. */
   refreshCredentials(): void {
     for (const { messages, heartbeats } of this.#connections.values()) {
       messages.refreshCredentials();
@@ -96,7 +95,7 @@ export class PeerLinks {
     }
   }
 
-  /** A socket failed in a way that has no explanation. */
+  /** Reports an unexpected socket error to the consumer of `links`. */
   readonly fail = (error: unknown): void => {
     this.links.end(error);
   };

@@ -1,19 +1,19 @@
-/** A socket that receives, or an observer of one. */
+/** A socket that receives messages, or the observer of a socket's events. */
 export type MessageSource<M> = { readonly closed: boolean; receive(): Promise<M> };
 
 /**
- * The messages of `socket`, as `read` makes them; those it makes nothing of are left out. Ends when
- * the socket is closed, whatever ZeroMQ calls that: `for await` over the socket itself may throw then.
+ * Iterates over the messages of `socket`, converted by `read`, and skips those for which it returns
+ * null. The iteration ends without an error when the socket closes, whereas iterating over the
+ * socket itself may throw.
  *
- * Nothing is received before it is asked for: a consumer that does not ask makes ZeroMQ's queue
- * fill up to its high-water mark, and then TCP slow down whoever sends. For one consumer; a second
- * would be told EBUSY.
+ * Messages are received only on demand. If the consumer stalls, ZeroMQ's queue fills to its
+ * high-water mark and TCP slows the sender. Only one consumer is allowed; a second would get EBUSY.
  */
 export function receiveMessages<M, T>(
   socket: MessageSource<M>,
   read: (message: M) => T | null,
 ): AsyncIterable<T> {
-  // one promise a message besides that of ZeroMQ: `async` would make three of it
+  // This creates one extra promise per message, where an async function would create three.
   const next = (): Promise<IteratorResult<T>> => {
     try {
       return socket.receive().then(readNext, onError);
@@ -34,15 +34,15 @@ export function receiveMessages<M, T>(
 
 const DONE: IteratorReturnResult<undefined> = { done: true, value: undefined };
 
-/** ZeroMQ reads this much at a time from a connection; larger frames get memory of their own. */
+/** The size of ZeroMQ's receive buffer. A larger frame gets its own allocation. */
 const BATCH_BYTES = 8192;
-/** The binding copies frames up to this size. Others between the two are views of a batch. */
+/** zeromq.js copies frames up to this size. Frames between the two sizes share a receive buffer. */
 const COPIED_BYTES_MAX = 128;
 
 /**
- * `frames`, fit to be kept: together they hold on to no more than a few times their size. A frame of
- * 200 bytes that came alone holds on to the whole batch it was received in: 5000 of them took 46 MB,
- * their copies 6. Frames that came in numbers fill the batches they share, and stay where they are.
+ * Returns frames that retain at most a few times their own size in memory. A small frame that
+ * arrived alone would retain its whole receive buffer, so it is copied. Frames that together fill
+ * at least half a buffer are not.
  */
 export function detachFrames(frames: Buffer[]): Buffer[] {
   let shared = 0;
@@ -62,17 +62,17 @@ function isShared(length: number): boolean {
   return length > COPIED_BYTES_MAX && length <= BATCH_BYTES;
 }
 
-/** Beats that wait to be read, of all peers together. */
+/** The most unread heartbeats to queue, for all peers together. */
 export const HEARTBEAT_QUEUE_MAX = 64;
 
-/** Values that were pushed, pulled by one consumer: whoever pushes never waits. */
+/** An async queue with one consumer, whose producer never waits. */
 export class AsyncQueue<T> implements AsyncIterable<T> {
   readonly #max: number;
   readonly #items: { readonly value: T; readonly onPulled: () => void }[] = [];
   #end: { readonly reason: unknown } | null = null;
   #wake = NOOP;
 
-  /** @param max the oldest are dropped beyond so many that wait. */
+  /** @param max the capacity. When the queue is full, the oldest item is dropped. */
   constructor(max = Number.POSITIVE_INFINITY) {
     this.#max = max;
   }
@@ -84,7 +84,7 @@ export class AsyncQueue<T> implements AsyncIterable<T> {
     this.#wake();
   }
 
-  /** Ends the iteration once what waits is pulled; with `reason`, by throwing it. */
+  /** Ends the iteration after the queued items. If `reason` is given, the iterator throws it. */
   end(reason?: unknown): void {
     this.#end ??= { reason };
     this.#wake();

@@ -14,96 +14,98 @@ import { HANDSHAKE_TIMEOUT_MS } from './dial.ts';
 import type { Port } from './ports.ts';
 
 /**
- * What the sockets of a node must hold at most. Memory is bounded by these and by the high-water
- * marks below, which count messages: for each connection, on each side.
+ * The size limits of a node's sockets. Together with the high-water marks below, they bound its
+ * memory use. A high-water mark counts messages, per connection and per side.
  */
 export type NetworkLimits = {
-  /** Largest frame from a peer, in bytes. Beyond it the connection is dropped without a word. */
+  /** The largest frame from a peer. ZeroMQ silently closes a connection that exceeds it. */
   readonly peerFrameBytes: number;
   /**
-   * Largest frame from a client, in bytes. Beyond it the connection is dropped without a word, and
-   * the client connects again: what shall be refused with a reply must be well below.
+   * The largest frame from a client. ZeroMQ silently closes a connection that exceeds it, so the
+   * limits that produce an error reply must be well below this one.
    */
   readonly clientFrameBytes: number;
   /**
-   * Messages on their way to one peer before `toPeer` says no. More than the leader's window, so
-   * that the window closes first.
+   * The number of messages queued for one peer before `toPeer` returns false. It exceeds the
+   * leader's in-flight window, so that Raft's flow control applies first.
    */
   readonly peerMessages: number;
 };
 
-/** Every socket. */
 const COMMON_OPTIONS = {
-  // At close what has not left is dropped. The default, -1, would hang for ever.
+  // Drop unsent messages on close. With the default of -1, closing could hang forever.
   linger: 0,
-  // Strangers that connect and say nothing.
+  // Close connections that never complete the handshake.
   handshakeInterval: HANDSHAKE_TIMEOUT_MS,
-  // Finds peers that vanished without closing, and keeps firewalls from forgetting the connection:
-  // after 2 s without traffic the kernel asks, and gives up after another 3 s. Not ZeroMQ's own
-  // heartbeats: they end this process when a peer goes whose messages wait behind a full inbox, for
-  // the next one is written to a connection that libzmq 4.3.5 has given up already (`Assertion
-  // failed: !_io_error`, stream_engine_base.cpp:310).
+  // TCP keepalive detects peers that vanished without closing, and keeps firewall state alive. The
+  // kernel probes after 2 s of silence and gives up 3 s later.
+  //
+  // ZMTP heartbeats are not used. If a peer disconnects while its messages wait behind a full
+  // queue, libzmq 4.3.5 writes the next heartbeat to the dead connection and aborts the process
+  // (`Assertion failed: !_io_error`, stream_engine_base.cpp:310).
   tcpKeepalive: 1,
   tcpKeepaliveIdle: 2,
   tcpKeepaliveInterval: 1,
   tcpKeepaliveCount: 3,
 } as const;
 
-/** Sockets that bind: after a failover all clients come at once. */
+/** The backlog is large because all clients reconnect together after a failover. */
 export const LISTENER_OPTIONS = { ...COMMON_OPTIONS, backlog: 512 } as const;
 
-/** Sockets that send. With 0 `send` settles at once: it neither waits nor ever throws EBUSY. */
+/** With a timeout of 0, `send` settles immediately, so it never blocks or throws EBUSY. */
 const SENDER_OPTIONS = { sendTimeout: 0 } as const;
 
-/** Mail from peers arrives here; nothing is ever sent from it. */
+/** Returns the options of the socket that receives peer messages. It never sends. */
 export function peerPortOptions({ peerFrameBytes }: NetworkLimits): Partial<Router> {
   return {
-    // that wait to be read; then ZeroMQ stops reading, and TCP pushes back
+    // When this many messages are unread, ZeroMQ stops reading and TCP applies backpressure.
     receiveHighWaterMark: 64,
     maxMessageSize: peerFrameBytes,
-    // A stranger that chooses the routing id of another cannot take its place.
+    // A new connection cannot take over the routing ID of an existing one.
     handover: false,
   };
 }
 
-/** What a node says last, to clients that wait and to watchers, gets so long to leave, in ms. */
+/** The time allowed at shutdown for the last replies and events to be sent. */
 export const LINGER_MS = 2000;
 
 export function clientPortOptions({ clientFrameBytes }: NetworkLimits): Partial<Router> {
   return {
     ...SENDER_OPTIONS,
     linger: LINGER_MS,
-    // Replies that wait for one client. One that leaves so many unread loses the next.
+    // A client that leaves this many reply messages unread loses further ones.
     sendHighWaterMark: 1024,
-    // So many, because libzmq 4.3.5 had better not stop reading small ones: if a client with ZMTP heartbeats dies
-    // meanwhile, and a heartbeat lies behind the message that found no room, in the same 8 KiB, the process is
-    // aborted when it reads on (`!_io_error`). And always as many: ZeroMQ hears of what was read each time that it
-    // is half the mark, so whoever sent more than a mark that was lowered since is never read again.
+    // This mark is high so that libzmq 4.3.5 rarely stops reading small requests. It aborts the
+    // process (`!_io_error`) if a client that uses ZMTP heartbeats dies while reading is paused and
+    // one of its heartbeats follows the blocked message in the same 8 KiB buffer.
+    //
+    // The mark must never change. ZeroMQ reports progress after every half mark of messages, so
+    // lowering it can stall a connection permanently.
     receiveHighWaterMark: 16_384,
     maxMessageSize: clientFrameBytes,
-    // A reply to a client that is gone or full is refused, where it would vanish without a word.
+    // Make `send` fail if the client is gone or its queue is full, instead of dropping silently.
     mandatory: true,
     zapDomain: 'client' satisfies Port,
     handover: false,
   };
 }
 
-/** Events. XPUB is PUB on the wire, and tells us what anybody subscribes to. */
+/** An XPUB is a PUB on the wire, but it also reports subscriptions to the node. */
 export const EVENT_PORT_OPTIONS: Partial<XPublisher> = {
   ...SENDER_OPTIONS,
   linger: LINGER_MS,
-  // Events that wait for one subscriber; it loses the next. A burst in one trip round the event loop reaches ZeroMQ
-  // faster than it can leave, so this is how many changes can be applied at once without a watcher that keeps up
-  // having to catch up.
+  // A subscriber with this many queued events loses further ones. A burst within one event loop
+  // iteration is queued faster than it is sent, so this is also the most changes that can be
+  // applied together without forcing a healthy watcher to catch up.
   sendHighWaterMark: 4096,
-  // A subscription is a topic with one byte before it.
+  // The port receives only subscriptions, each of which is one byte and a topic.
   maxMessageSize: 4096,
-  // Drop for who is slow; with true one stuck subscriber would stop all.
+  // Drop events for slow subscribers. Otherwise one stalled subscriber would block all others.
   noDrop: false,
   zapDomain: 'events' satisfies Port,
 };
 
-/** A connection that is to be made: with which pair, which the other side has too, if there are keys. */
+/** The parameters of an outgoing connection. Both sides use the same cluster key pair. */
 export type ConnectOptions = {
   readonly context: Context;
   readonly ipv6: boolean;
@@ -120,8 +122,8 @@ function dialerOptions({ ipv6, credentials }: ConnectOptions) {
     ...COMMON_OPTIONS,
     ...curveOptions,
     connectTimeout: 2000,
-    // 50, 100, 200, 200 ...: a node that comes back must be found well within an election timeout,
-    // or a leader that needs it hears nothing from it and resigns.
+    // Retry after 50, 100, 200, 200 ms and so on. A restarted node must be reached well within an
+    // election timeout, or a leader that needs it for a quorum would step down.
     reconnectInterval: 50,
     reconnectMaxInterval: 200,
     ipv6,
@@ -129,28 +131,28 @@ function dialerOptions({ ipv6, credentials }: ConnectOptions) {
 }
 
 /**
- * Mail to one peer; nothing ever arrives here. Anonymous: a chosen routing id can be stolen, or end
- * the other process.
+ * Creates the socket that sends messages to one peer. It sets no routing ID, because a chosen ID
+ * can be stolen, and can make libzmq abort the receiving process.
  */
 export function createPeerSocket(to: ConnectOptions, { peerMessages }: NetworkLimits): Dealer {
   return createSocket(Dealer, to.context, {
     ...dialerOptions(to),
     ...SENDER_OPTIONS,
-    // The kernel only asks when nothing is on its way; this is for when something is.
+    // TCP keepalive only covers idle connections. This covers those with unacknowledged data.
     tcpMaxRetransmitTimeout: 3000,
-    // Nothing is queued for a peer that is not there: stale mail would greet it when it returns.
+    // Queue nothing for a disconnected peer, which would receive stale messages when it returns.
     immediate: true,
     sendHighWaterMark: peerMessages,
-    // It is never read.
+    // This socket is never read.
     receiveHighWaterMark: 1,
-    // Only the greeting of ZeroMQ itself, of 41 bytes, or more with keys. The system may connect us to ourselves: if
-    // nobody listens yet, and our own end is given that very port. Then the first mail comes back and ends it; with
-    // keys the greeting.
+    // Accept only ZeroMQ's handshake, which has 41 bytes, or more with CURVE. This also breaks a
+    // TCP self-connection, which occurs if nothing listens yet and the kernel picks the peer's port
+    // as the source port: the first message (with CURVE, the handshake) comes back and closes it.
     maxMessageSize: to.credentials === null ? 64 : 1024,
   });
 }
 
-/** Beats of one peer, each of which is overtaken by the next one. */
+/** Creates the socket that receives one peer's heartbeats. Each supersedes the previous one. */
 export function createHeartbeatSocket(from: ConnectOptions): Subscriber {
   const socket = createSocket(Subscriber, from.context, {
     ...dialerOptions(from),
@@ -164,8 +166,8 @@ export function createHeartbeatSocket(from: ConnectOptions): Subscriber {
 export type SocketType<S> = new (options: SocketOptions<Socket>) => S;
 
 /**
- * A socket with its options. They are assigned after construction: a constructor that throws over
- * one leaves a process that crashes when it exits.
+ * Creates a socket and then assigns its options. If the constructor threw for an invalid option,
+ * the process would crash on exit.
  */
 export function createSocket<S extends Socket>(
   Type: SocketType<S>,

@@ -1,8 +1,8 @@
 import { isUtf8 } from 'node:buffer';
 
-/** Topics have at most so many bytes (`kv.` and a key); a longer prefix matches none. */
+/** No topic (`kv.` and a key) is longer than this, so a longer prefix cannot match. */
 const PREFIX_BYTES_MAX = 1100;
-/** Most prefixes remembered. Beyond it every topic is taken to be wanted. */
+/** The most prefixes to track. Beyond this, every topic is assumed to have a subscriber. */
 export const PREFIXES_MAX = 10_000;
 
 const SUBSCRIBE = 1;
@@ -12,24 +12,26 @@ const NON_ASCII = /[^\0-\x7f]/;
 type PrefixMatches = { readonly hasAny: boolean; readonly texts: readonly string[] };
 
 /**
- * What the subscribers of an XPUB want. It reports a prefix when the first one subscribes to it and
- * when the last one leaves, and drops what nobody wants by itself: this table saves the work of
- * making events, so it may take too much for wanted, but not too little. (It would if someone
- * cancelled what others subscribed to, which no ZeroMQ library does: the XPUB reports that, too.)
+ * Tracks the subscriptions of an XPUB socket, so that the node can skip building events that have
+ * no subscriber. The socket reports a prefix when its first subscriber arrives and when its last
+ * one leaves.
  *
- * Prefixes are bytes, and need not end where a character of UTF-8 does. Here they are strings of one
- * character a byte (latin1).
+ * The socket does its own filtering, so a false positive is harmless, but a false negative loses
+ * events. One can occur only if a client cancels a subscription that it does not hold, which no
+ * ZeroMQ library does.
+ *
+ * Prefixes are bytes and may end inside a UTF-8 character, so they are stored as Latin-1 strings.
  */
 export class Subscriptions {
   readonly #prefixes = new Set<string>();
-  /** Each length that some of them have: there are few. Null after a change. */
+  /** The distinct lengths of the prefixes, of which there are few. Null after a change. */
   #lengths: readonly number[] | null = null;
-  /** Prefixes that found no place. */
+  /** The number of subscribed prefixes that exceeded PREFIXES_MAX. */
   #overflowCount = 0;
-  /** Of those that begin with something, what was found since the last change. */
+  /** The results of `#find` since the last change. */
   readonly #matchCache = new Map<string, PrefixMatches>();
 
-  /** Takes a message that the XPUB received. What is no (un)subscription has no effect. */
+  /** Applies a subscribe or unsubscribe message from the XPUB, and ignores any other message. */
   handleMessage(message: Buffer): void {
     const [kind] = message;
     if (message.length > 1 + PREFIX_BYTES_MAX) return;
@@ -44,7 +46,7 @@ export class Subscriptions {
     this.#lengths = null;
   }
 
-  /** True if anyone may have subscribed to a prefix of `topic`. */
+  /** Returns whether a subscription may match `topic`. */
   hasSubscriber(topic: string): boolean {
     if (this.#overflowCount > 0) return true;
     this.#lengths ??= [...new Set([...this.#prefixes].map(({ length }) => length))];
@@ -52,14 +54,16 @@ export class Subscriptions {
     return this.#lengths.some((length) => this.#prefixes.has(bytes.slice(0, length)));
   }
 
-  /** True if anyone may have subscribed to a topic that begins with `start`, which is ASCII. */
+  /**
+   * Returns whether a subscription may match any topic that begins with `start`, which is ASCII.
+   */
   hasSubscriberUnder(start: string): boolean {
     return this.#find(start).hasAny || this.hasSubscriber(start);
   }
 
   /**
-   * All prefixes that begin with `start`, as text, in the order of their bytes; those that are not
-   * UTF-8 are left out. The same array as long as nothing changes.
+   * Returns the subscribed prefixes that begin with `start`, in byte order, omitting those that are
+   * not valid UTF-8. The same array is returned until the subscriptions change.
    */
   startingWith(start: string): readonly string[] {
     return this.#find(start).texts;

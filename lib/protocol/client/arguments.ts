@@ -31,21 +31,21 @@ import {
 } from './operations.ts';
 import { type ErrorReply, errorReply, type Request } from './request.ts';
 
-/** Longest key, in bytes of UTF-8; the shortest has one. */
+/** The maximum length of a key in UTF-8 bytes. The minimum is 1. */
 export const KEY_BYTES_MAX = 1024;
-/** Longest bound of a range: one byte more makes the first place after the longest key. */
+/** A range bound may be one byte longer than a key, so it can start just after the longest key. */
 const BOUND_BYTES_MAX = KEY_BYTES_MAX + 1;
-/** Conditions, and steps of either branch, in one txn. */
+/** The maximum number of conditions in a txn, and of steps in each branch. */
 const TXN_ITEMS_MAX = 128;
 export const CHANGES_MAX = 64;
-/** The version of the cluster that the holder `keep` came with. */
+/** The cluster version that introduced `lease: "keep"`. */
 const KEEP_LEASE_VERSION = 3;
 const READ_MODES = ['linearizable', 'lease', 'stale'];
 const QUORUM_MAX = 64;
 
-/** What arguments are read of, and by which limits. */
+/** The request whose arguments are being parsed, and the limits that apply to them. */
 type ParseContext = Pick<Request, 'id' | 'session'> & {
-  /** For messages: `txn: then[2]`. */
+  /** The prefix of error messages, such as `txn: then[2]`. */
   readonly location: string;
   readonly valueBytesMax: number;
   readonly version: number;
@@ -55,10 +55,10 @@ function nestContext(context: ParseContext, location: string): ParseContext {
   return { ...context, location: `${context.location}: ${location}` };
 }
 
-/** What an argument must be, in words, and how it is read. */
+/** The parser for one type of argument. `expected` completes the sentence "NAME must be …". */
 type ArgumentType<Value> = {
   readonly expected: string | ((argument: Argument) => string);
-  /** @returns null if it is not that. */
+  /** Returns null if the value does not have this type. */
   readonly read: (
     raw: Raw,
     context: ParseContext,
@@ -154,7 +154,7 @@ function listType<Item>(
   };
 }
 
-/** Which nodes the client of a read asks itself, by the `quorumId` in their `status`. */
+/** Parses the `quorum` of a read: the `quorumId` of each node that the client queries itself. */
 export function readQuorum(raw: Raw): readonly number[] | null {
   const items = scanArray(raw, QUORUM_MAX);
   const numbers = typeof items === 'string' ? [null] : items.map(readUint);
@@ -175,7 +175,7 @@ function readKey(raw: Raw, context: ParseContext, name: string): Key | null {
 function checkSize(value: Raw, context: ParseContext): Raw {
   const max = context.valueBytesMax;
   if (value.bytes.length <= max) return value;
-  // as its writer measures it: of a str or bin the content, of anything else the msgpack
+  // Measure as a user would: the content of a str or bin, and the encoding of any other value.
   const { length } = readBytes(value) ?? textBytes(value);
   if (length <= max) return value;
   return throwInvalid(
@@ -185,7 +185,7 @@ function checkSize(value: Raw, context: ParseContext): Raw {
   );
 }
 
-/** What follows the header of a str, or all of anything else. */
+/** Returns the content of a str, or the complete encoding of any other value. */
 function textBytes({ bytes }: Raw): Uint8Array {
   return bytes.subarray(Math.max(0, stringStart(asBuffer(bytes), 0)));
 }
@@ -201,7 +201,7 @@ function readExpectation(input: Raw, context: ParseContext): Expectation | null 
   return rev ? { kind: 'rev', rev } : null;
 }
 
-/** A node and its addresses, each of which others must be able to dial. */
+/** Parses a node and its endpoints, each of which other nodes must be able to dial. */
 function readNode(raw: Raw, outer: ParseContext, name: string, argument: Argument): Member | null {
   const fields = scanMap(raw.bytes);
   if (typeof fields === 'string') return null;
@@ -214,7 +214,7 @@ function readNode(raw: Raw, outer: ParseContext, name: string, argument: Argumen
   return version ? { ...node, version } : node;
 }
 
-/** Operations as they may stand in a list, by what they are called there. */
+/** The operations that are allowed in a list, by the name that they have there. */
 type OperationLookup = ReadonlyMap<string, OperationSpec & { readonly op: string }>;
 const ALL_OPERATIONS = Object.entries<OperationSpec>(OPERATIONS).map(([op, row]) => ({
   op,
@@ -231,7 +231,7 @@ const STEPS: OperationLookup = new Map(
   }),
 );
 
-/** A list has no request whose `id` is in the way, so it names a member there. */
+/** In `member.change`, `id` names the member, because a list item has no request ID. */
 const CHANGES: OperationLookup = new Map(
   ALL_OPERATIONS.filter(({ kind, args }) => kind === 'change' && !args['changes']).map(
     (operation) => {
@@ -241,7 +241,7 @@ const CHANGES: OperationLookup = new Map(
   ),
 );
 
-/** Its `op` is one of `known`, and all else are the arguments of that. */
+/** Parses a list item whose `op` is in `known` and whose other fields are the arguments. */
 function readListItem(
   item: Map<string, Raw>,
   context: ParseContext,
@@ -264,7 +264,10 @@ function readChange(item: Map<string, Raw>, context: ParseContext): MemberChange
   return (id === undefined ? change : { ...change, node: id }) as MemberChange;
 }
 
-/** @throws {Refusal} as it is: an Error would take ten times as long as to read the request. */
+/**
+ * Throws an ErrorReply. It is not wrapped in an Error, because creating one takes ten times as long
+ * as parsing a request.
+ */
 export function throwInvalid(
   { location }: ParseContext,
   message: string,
@@ -273,13 +276,19 @@ export function throwInvalid(
   throw errorReply(code, `${location}: ${message}`);
 }
 
-/** Else members whose programs are older would not do it, and the nodes would differ. */
+/**
+ * Rejects a feature that the cluster version does not enable yet. Nodes that run an older release
+ * could not apply it, so replicas would diverge.
+ */
 export function requireVersion(context: ParseContext, version: number, feature: string): void {
   if (version <= context.version) return;
   throwInvalid(context, formatVersionError(feature, version, context.version));
 }
 
-/** Reads what `table` lists, for the operation `op` if it is that of one. @throws {Refusal} */
+/**
+ * Parses the arguments that `table` lists, and adds `op` to the result if it is given.
+ * @throws {ErrorReply} if an argument is missing, unknown or invalid.
+ */
 export function parseArguments<Table extends ArgumentTable>(
   context: ParseContext,
   input: ReadonlyMap<string, Raw>,
@@ -289,7 +298,7 @@ export function parseArguments<Table extends ArgumentTable>(
   const rows = compileTable(table);
   let knownCount = 0;
   for (const { name } of rows) if (input.has(name)) knownCount += 1;
-  // first, because a name that is misspelled is also missing
+  // Unknown names are reported first, because a misspelled argument would also be missing.
   if (knownCount < input.size) rejectUnknownArguments(context, input, Object.keys(table));
   const parsed: Record<string, unknown> = op === undefined ? {} : { op };
   for (const row of rows) parsed[row.name] = parseArgument(context, row, input.get(row.name));
@@ -309,7 +318,7 @@ function rejectUnknownArguments(
   if (unknown) throwInvalid(context, `unknown argument ${quote(unknown[0])}; ${hint}`);
 }
 
-/** Many programs write nil for what they leave out. */
+/** Treats nil as an omitted optional argument, because many encoders write it that way. */
 function parseArgument(
   context: ParseContext,
   row: CompiledArgument,
@@ -326,7 +335,9 @@ function parseArgument(
   return row.read(raw, context, name, argument) ?? throwInvalid(context, typeError);
 }
 
-/** An argument of a table with what is known of its type: all have the same members, which V8 reads faster. */
+/**
+ * Combines an argument with its type's parser. All results have one shape, which V8 reads faster.
+ */
 function compileArgument([name, argument]: readonly [string, Argument]) {
   const { optional: isOptional = false, defaultValue = null, defaultFrom, since, type } = argument;
   const { expected, read } = ARGUMENT_TYPES[type];

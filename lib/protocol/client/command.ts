@@ -13,7 +13,7 @@ import {
 } from './operations.ts';
 import { type ErrorReply, errorReply, type Request, type RequestLimits } from './request.ts';
 
-/** The commands of the database, read by one function for the leader and for who applies them. */
+/** A parsed database command. Validation before the log and apply after it use the same parser. */
 export type Command = WriteCommand | ReadCommand;
 export type WriteCommand = ParsedOperation<OperationsWith<{ kind: 'write' }>>;
 export type ReadCommand = ParsedOperation<OperationsWith<{ kind: 'read' }>>;
@@ -22,7 +22,7 @@ export function isWrite(command: Command): command is WriteCommand {
   return OPERATIONS[command.op].kind === 'write';
 }
 
-/** Whether the database does `op`, and as what; null if it does not. */
+/** Returns whether `op` is a database write or read, or null if it is not a database operation. */
 export function classifyOperation(op: string): 'write' | 'read' | null {
   const kind = findOperation(op)?.kind;
   return kind === 'write' || kind === 'read' ? kind : null;
@@ -31,8 +31,8 @@ export function classifyOperation(op: string): 'write' | 'read' | null {
 type ParsableRequest = Pick<Request, 'id' | 'op' | 'args' | 'session' | 'seq'>;
 
 /**
- * Reads a command of the database. Keys and values are views of the request's frame. Without
- * `limits` and `version`, as for what is in the log, it depends on nothing but the bytes.
+ * Parses a database command. Keys and values are views of the request's frame. Log entries are
+ * parsed without `limits` and `version`, so the result depends only on their bytes.
  */
 export function parseCommand(
   request: ParsableRequest,
@@ -43,7 +43,7 @@ export function parseCommand(
   return errorReply('UNKNOWN_OP', `the database has no operation ${quote(request.op)}`);
 }
 
-/** The same of any operation in the table. */
+/** Parses the arguments of any operation in OPERATIONS, under the same rules as `parseCommand`. */
 export function parseOperation<Name extends OperationName>(
   request: ParsableRequest,
   limits?: RequestLimits,
@@ -85,7 +85,10 @@ function validateSessionFields(
     : 'this operation takes no seq because it is always safe to retry; omit seq';
 }
 
-/** The changes of members that a request asks for, why it cannot be taken, or null if it asks for none. */
+/**
+ * Returns the membership changes in a request, an error reply if they are invalid, or null if the
+ * request is not a membership change.
+ */
 export function parseMembershipChanges(
   request: Request,
 ): readonly MembershipChange[] | ErrorReply | null {

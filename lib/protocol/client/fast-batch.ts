@@ -4,7 +4,10 @@ import { FastRequest, readFastRequest } from './fast-request.ts';
 import { isMap, MULTI_FRAME_BYTES_MAX } from './multi-request.ts';
 import { TIMEOUT_MS_DEFAULT } from './request.ts';
 
-/** Plain puts, or gets, that came together and are alike. They stay together up to the reply. */
+/**
+ * Consecutive fast-path requests from one frame that share their operation, timeout, cluster ID and
+ * use of a session. The node handles them as one unit until it replies.
+ */
 export class FastPathBatch {
   readonly op: 'put' | 'get';
   readonly timeoutMs: number;
@@ -12,10 +15,10 @@ export class FastPathBatch {
   readonly isInSession: boolean;
   readonly ids: number[] = [];
   readonly #frame: Buffer;
-  /** Where the first begins; and how many bytes behind that each one ends. */
+  /** The offset of the first request in the frame. `#ends` is relative to it. */
   readonly #start: number;
   readonly #ends: number[] = [];
-  /** Where the key of each get begins and ends. */
+  /** The start and end offset of each get's key. */
   readonly #keys: number[];
 
   constructor(frame: Buffer, start: number, first: FastRequest) {
@@ -32,7 +35,7 @@ export class FastPathBatch {
     return this.#ends.at(-1) ?? 0;
   }
 
-  /** The request at `place`, as the client sent it: a view. */
+  /** Returns a view of the request at `index`, as the client sent it. */
   request(index: number): Buffer {
     const start = this.#start + (index === 0 ? 0 : (this.#ends[index - 1] as number));
     return this.#frame.subarray(start, this.#start + (this.#ends[index] as number));
@@ -47,18 +50,18 @@ export class FastPathBatch {
     return this.#ends;
   }
 
-  /** All of them, as the log takes them. */
+  /** All requests as log entry payloads. */
   get payloads(): Payloads {
     const payload = this.#frame.subarray(this.#start, this.#start + this.bytes);
     return { payload, ends: this.#ends };
   }
 
-  /** The key that the get at `place` asks for: a view. */
+  /** Returns a view of the key of the get at `index`. */
   key(index: number): Buffer {
     return this.#frame.subarray(this.#keys[2 * index], this.#keys[2 * index + 1]);
   }
 
-  /** Whether `one` is like those that are here. */
+  /** Returns whether a request can join this batch. */
   isCompatible({ isGet, timeoutMs, clusterId, session }: FastRequest): boolean {
     return (
       isGet === (this.op === 'get') &&
@@ -68,7 +71,11 @@ export class FastPathBatch {
     );
   }
 
-  /** Takes the one that begins where the last one ends. `offset`: how far the places in it are from ours. */
+  /**
+   * Appends the request that directly follows the last one.
+   * @param offset is subtracted from the request's offsets to make them relative to this batch's
+   * frame.
+   */
   add({ isGet, id, keyStart, keyEnd }: FastRequest, end: number, offset = 0): void {
     this.ids.push(id);
     this.#ends.push(end - offset - this.#start);
@@ -87,8 +94,11 @@ function isValueTooLarge(
 }
 
 /**
- * The requests of a frame in their order, plain ones in runs; the frame itself if it is anything
- * but maps. They are views of a frame of ours, and copies of a larger one.
+ * Splits a frame into its requests, in order, and groups fast-path requests into batches. Returns
+ * the frame itself if it is not a sequence of maps.
+ *
+ * The results are views of the frame if it has at most MULTI_FRAME_BYTES_MAX bytes. A larger frame
+ * is copied in parts, so that one pending request does not retain all of it.
  */
 export function splitRequests(
   frame: Buffer,

@@ -1,6 +1,6 @@
 import { numberAt } from '../msgpack/walk.ts';
 
-/** A key that a get has found: where its value lies, as msgpack, and its numbers. Filled again for each. */
+/** The result of a fast-path get: the msgpack value and its metadata. Instances are reused. */
 export class FastGetResult {
   bytes: Buffer = EMPTY;
   valueStart = 0;
@@ -11,9 +11,9 @@ export class FastGetResult {
 
 const EMPTY = Buffer.alloc(0);
 
-/** Memory is taken in pieces of this size; a larger reply gets a piece of its own. */
+/** Replies are written to chunks of this size. A larger reply gets a chunk of its own. */
 const CHUNK_BYTES = 32 * 1024;
-/** Of a reply, without the value. */
+/** The maximum size of a fast-path reply, excluding the value. */
 export const REPLY_BYTES_MAX = 96;
 
 const ID = latin1('\x84\xa2id');
@@ -32,20 +32,20 @@ function latin1(text: string): Buffer {
   return Buffer.from(text, 'latin1');
 }
 
-/** Replies to plain requests: what `encodeReply` would make, in a fraction of the time. */
+/** Writes replies to fast-path requests. It produces the same bytes as `encodeReply`, faster. */
 export class FastReplyWriter {
   #chunk = EMPTY;
   #start = 0;
   #end = 0;
 
-  /** A put became the write `rev` of the database, and the entry `index`. */
+  /** Appends the reply to a put that created revision `rev` at log index `index`. */
   writePut(id: number, rev: number, index: number): void {
     const chunk = this.#reserve(0);
     const at = writeUint(chunk, writeBytes(chunk, this.#end, ID), id);
     this.#end = writePutFields(chunk, at, rev, index);
   }
 
-  /** @param state the rev of the state that was read. */
+  /** Appends the reply to a get. `storeRev` is the revision of the database that was read. */
   writeFound(
     id: number,
     { bytes, valueStart, rev, created, version }: FastGetResult,
@@ -71,11 +71,11 @@ export class FastReplyWriter {
     return this.#end - this.#start;
   }
 
-  /** All that was written since the last time. The bytes are never written to again. */
+  /** Returns the replies written since the last call. Their bytes are never overwritten. */
   flush(): Buffer {
     const replies = this.#chunk.subarray(this.#start, this.#end);
     this.#start = this.#end;
-    // small replies must not keep the memory of a large one
+    // Small replies must not retain the memory of a large one.
     if (this.#chunk.length > 4 * CHUNK_BYTES) {
       this.#chunk = EMPTY;
       this.#start = this.#end = 0;
@@ -83,7 +83,10 @@ export class FastReplyWriter {
     return replies;
   }
 
-  /** Memory for a reply with a value of so many bytes. What does not fit any more moves to a new piece. */
+  /**
+   * Returns a chunk with space for a reply whose value has `valueBytes`. If the current chunk is
+   * too small, the unflushed replies move to a new one.
+   */
   #reserve(valueBytes: number): Buffer {
     const bytes = REPLY_BYTES_MAX + valueBytes;
     if (this.#end + bytes <= this.#chunk.length) return this.#chunk;
@@ -102,7 +105,7 @@ function writePutFields(chunk: Buffer, at: number, rev: number, index: number): 
   return writeUint(chunk, writeBytes(chunk, revEnd, INDEX), index);
 }
 
-/** The reply to a plain put as a session keeps it, without an id. @returns where it ends. */
+/** Writes a put reply without an ID, as a session caches it. Returns the end offset. */
 export function writeCachedPutReply(
   target: Buffer,
   at: number,
@@ -112,14 +115,14 @@ export function writeCachedPutReply(
   return writePutFields(target, writeBytes(target, at, NO_ID), rev, index);
 }
 
-/** What `written` says, read again. Filled again for each. */
+/** A decoded reply to a fast-path put. Instances are reused. */
 export class FastPutReply {
   id = 0;
   rev = 0;
   index = 0;
 }
 
-/** Reads the reply to a plain put. @returns where it ends, or -1 if it is any other. */
+/** Parses the reply to a fast-path put. Returns its end offset, or -1 for any other reply. */
 export function readFastPutReply(bytes: Buffer, start: number, reply: FastPutReply): number {
   cursor = skip(bytes, start, ID);
   reply.id = readUint(bytes);
@@ -130,17 +133,17 @@ export function readFastPutReply(bytes: Buffer, start: number, reply: FastPutRep
   return cursor;
 }
 
-/** Where the next part of a reply begins; -1 once it has turned out to be another one. */
+/** The offset of the next field, or -1 once the reply has failed to match. */
 let cursor = 0;
 
-/** @returns where `expected` ends if it is at `at`, else -1. */
+/** Returns the offset after `expected` if those bytes are at `at`, and otherwise -1. */
 function skip(bytes: Buffer, at: number, expected: Buffer): number {
   if (at < 0) return -1;
   for (let i = 0; i < expected.length; i += 1) if (bytes[at + i] !== expected[i]) return -1;
   return at + expected.length;
 }
 
-/** Takes what `putCount` has put at `next`. */
+/** Reads an integer that `writeUint` wrote at `cursor`, and advances the cursor. */
 function readUint(bytes: Buffer): number {
   if (cursor < 0) return 0;
   const start = cursor;
@@ -151,13 +154,16 @@ function readUint(bytes: Buffer): number {
   return cursor < 0 ? 0 : Number(numberAt(bytes, start));
 }
 
-/** So few bytes are there before a call to copy them has begun. @returns where they end. */
+/** Returns the end offset. For a few bytes, a loop is faster than a call to `copy`. */
 function writeBytes(chunk: Buffer, at: number, bytes: Buffer): number {
   for (let i = 0; i < bytes.length; i += 1) chunk[at + i] = bytes[i] as number;
   return at + bytes.length;
 }
 
-/** What has more than 32 bits goes as a float, which every client reads (see `packForAll`). @returns where it ends. */
+/**
+ * Writes an unsigned integer and returns the end offset. A value above 32 bits is written as
+ * float64, which every client can read (see `packPortable`).
+ */
 function writeUint(chunk: Buffer, at: number, value: number): number {
   if (value < 0x80) {
     chunk[at] = value;

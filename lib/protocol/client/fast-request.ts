@@ -3,12 +3,15 @@ import { DEPTH_MAX, numberAt, u16, valueEnd } from '../msgpack/walk.ts';
 import { KEY_BYTES_MAX } from './arguments.ts';
 import { NO_ROUTING, type RequestRouting, STORED_NUMBER_MAX, TIMEOUT_MS_MAX } from './request.ts';
 
-/** A put or a get with nothing unusual about it, as numbers. Filled again for each. */
+/**
+ * A put or get that qualifies for the fast path, parsed into numbers and offsets without
+ * allocating. Instances are reused.
+ */
 export class FastRequest {
-  /** It has no value then. */
+  /** A get has no value, so `valueStart` and `valueEnd` do not apply to it. */
   isGet = false;
   id = 0;
-  /** 0 if it is left out, like those below. */
+  /** This field and the next four are 0 if the request omits them. */
   timeoutMs = 0;
   clusterId = 0;
   session = 0;
@@ -20,7 +23,7 @@ export class FastRequest {
   valueEnd = 0;
 }
 
-/** Members of such a request, and the bit by which `seen` knows each. */
+/** One bit for each field of a fast-path request, in the order of NAMES. */
 const ID = 1;
 const TIMEOUT = 2;
 const CLUSTER_ID = 4;
@@ -35,20 +38,20 @@ const IN_SESSION = SESSION | SEQ | ACKED;
 
 const NAMES = ['id', 'timeout', 'history', 'session', 'seq', 'acked', 'op', 'key', 'value'];
 const NAME_LENGTH_MAX = 7;
-/** Each in eight bytes, the rest of them zeros. */
+/** The field names, each padded with zeros to eight bytes. */
 const PADDED_NAMES = Buffer.from(NAMES.map((name) => name.padEnd(8, '\0')).join(''));
-/** By `slotOf`, the place in `NAMES` and one. */
+/** Maps the result of `hashName` to the index in NAMES plus one. 0 means an unknown name. */
 const NAME_INDEXES = new Uint8Array(256);
 for (const [index, { length }] of NAMES.entries()) {
   NAME_INDEXES[hashName(PADDED_NAMES, 8 * index, length)] = index + 1;
 }
 
-/** No two of the names have the same length and the same first letter. */
+/** A perfect hash for NAMES: no two of them share both their length and their first letter. */
 function hashName(bytes: Buffer, at: number, length: number): number {
   return ((length & 7) << 5) | ((bytes[at] as number) & 31);
 }
 
-/** Whether `bytes` are a plain put. If not, the readers of all requests say what it is. */
+/** Returns whether the bytes are exactly one fast-path put. If not, use the general parser. */
 export function readFastPut(
   bytes: Buffer,
   start: number,
@@ -95,7 +98,7 @@ export function readFastRequest(
   return isSessionValid ? at : -1;
 }
 
-/** The bit of the member whose name of `length` bytes is at `at`, or 0. */
+/** Returns the bit of the field whose name is at `at`, or 0 if the name is unknown. */
 function matchField(bytes: Buffer, at: number, length: number): number {
   const index = (NAME_INDEXES[hashName(bytes, at, length)] as number) - 1;
   if (index < 0) return 0;
@@ -109,7 +112,7 @@ function isNameAt(name: Buffer, bytes: Buffer, at: number): boolean {
   return true;
 }
 
-/** @returns where the member ends, or -1 if it is not plain. */
+/** Parses a field's value. Returns its end offset, or -1 if the fast path cannot handle it. */
 function readField(
   bytes: Buffer,
   at: number,
@@ -180,22 +183,22 @@ function readKey(bytes: Buffer, at: number, limit: number, request: FastRequest)
 }
 
 const U32_MAX = 0xffff_ffff;
-/** Where the id is in a request that begins with it. */
+/** The offset of the ID's four bytes in a template. */
 const ID_OFFSET = 5;
-/** From the seq of a request to where its key begins. */
+/** The distance from the four bytes of `seq` to the end of a template. */
 const SEQ_TO_KEY = 8;
 
 /**
- * Writes plain requests in half the time of `encodeRequest`: what those of one client have in common is packed once,
- * and the numbers in it are written over.
+ * Encodes simple puts and gets in half the time of `encodeRequest`. It encodes the fields that a
+ * client's requests share once, as a template, and overwrites `id` and `seq` for each request.
  */
 export class FastRequestEncoder {
   readonly #getTemplate = createTemplate('get', {});
   #putTemplate = createTemplate('put', {});
-  /** That of the last put. */
+  /** The routing fields in the current put template. */
   #routing: RequestRouting = {};
 
-  /** @returns null if it is any other request, or cannot be written. */
+  /** Returns null if the request does not qualify for the fast path or cannot be encoded. */
   encode(
     id: number,
     op: string,
@@ -218,15 +221,17 @@ export class FastRequestEncoder {
     try {
       return packAfter(template, isGet ? [key] : [key, 'value', value]);
     } catch {
-      return null; // whoever packs all of it says what is wrong, and where
+      // The caller falls back to `encodeRequest`, which reports the error with its path.
+      return null;
     }
   }
 }
 
-/** A request up to the name of its key, with the largest numbers. */
+/** Encodes a request up to the field name `key`, with 32-bit placeholders for `id` and `seq`. */
 function createTemplate(op: 'put' | 'get', routing: RequestRouting): Buffer {
   const numbers = routing.seq === undefined ? routing : { ...routing, seq: U32_MAX };
   const template = pack({ id: U32_MAX, op, ...numbers, key: '' }).subarray(0, -1);
-  if (op === 'put') (template[0] as number) += 1; // the value is its last member
+  // Count the value, which is appended as the last field.
+  if (op === 'put') (template[0] as number) += 1;
   return template;
 }

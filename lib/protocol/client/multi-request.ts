@@ -1,13 +1,17 @@
 import { MESSAGE_DEPTH_MAX, valueEnd } from '../msgpack/walk.ts';
 
-/** Several requests, or replies, in a frame, which costs a socket as much as a small request. */
+/**
+ * Multi-request frames hold several requests or replies, one map after another. They exist because
+ * each frame costs a socket about as much as a small request does.
+ */
 
-/** A frame is filled up to here. Larger requests and replies go by themselves, without a copy. */
+/** Frames are filled up to this size. A larger request or reply is sent alone, without a copy. */
 export const MULTI_FRAME_BYTES_MAX = 64 * 1024;
 
 /**
- * The maps that a frame holds, or the frame itself if it is none. They are views of a frame of
- * ours, and copies of a larger one, so that one request does not keep all of them in memory.
+ * Splits a frame into its maps, or returns the frame itself if it is not a sequence of maps. The
+ * maps of a frame above MULTI_FRAME_BYTES_MAX are copied, so that one request does not retain all
+ * of it.
  */
 export function splitMaps(frame: Uint8Array): readonly Uint8Array[] {
   let end = valueEnd(frame, 0, MESSAGE_DEPTH_MAX);
@@ -45,13 +49,16 @@ export function isMap(tag: number | undefined): boolean {
   return tag !== undefined && ((tag & 0xf0) === 0x80 || tag === 0xde || tag === 0xdf);
 }
 
-/** The same in as few frames as their sizes allow, in their order. */
+/** Concatenates encoded maps, in order, into as few frames as their sizes allow. */
 export function packFrames(maps: readonly Uint8Array[]): Uint8Array[] {
   const parts = partitionBySize(maps, MULTI_FRAME_BYTES_MAX, ({ length }) => length);
   return parts.map((part) => (part.length === 1 ? (part[0] as Uint8Array) : Buffer.concat(part)));
 }
 
-/** Cuts a list into parts of so many bytes, and so many items, at most; one item always fits. */
+/**
+ * Splits a list into parts of at most `bytesMax` bytes and `itemsMax` items. An item above
+ * `bytesMax` gets a part of its own.
+ */
 export function partitionBySize<Item>(
   items: readonly Item[],
   bytesMax: number,

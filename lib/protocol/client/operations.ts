@@ -5,52 +5,59 @@ import type { Raw } from '../msgpack/raw.ts';
 import { VERSION_MAX } from '../peer/handshake.ts';
 
 /**
- * What a client can ask of a node (docs/protocol.md). All that goes by the operation reads this
- * table; only what it does is written elsewhere, as a function under its name:
- * lib/kv/writes.ts and answer-read.ts.
+ * Describes one client operation (docs/protocol.md). Parsing, routing, authorization, retries and
+ * the CLI are all driven by the OPERATIONS table. Database operations are implemented in
+ * lib/kv/writes.ts and lib/kv/reads.ts.
  */
 export type OperationSpec = {
   /**
-   * Who carries it out: every node as an entry of the log (`write`), one from its database
-   * (`read`), the leader (`change`, `transfer`), or the node that is asked (`about`, `snapshot`).
+   * Determines where the operation runs:
+   *
+   * - `write`: on every node, as a log entry;
+   * - `read`: on one node, against its database;
+   * - `change` and `transfer`: on the leader;
+   * - `local` and `snapshot`: on the node that receives the request.
    */
   readonly kind: 'write' | 'read' | 'change' | 'transfer' | 'snapshot' | 'local';
-  /** What it works on: the one key that it names, any keys, or something else. */
+  /**
+   * The state that the operation accesses. `key` is the one key that it names; `keys` is any
+   * number.
+   */
   readonly touches: 'key' | 'keys' | 'leases' | 'sessions' | 'members' | 'node';
-  /** Whether asking twice does no more than asking once, also where nobody knows what came of the first. */
+  /** Whether a client may safely retry the operation when its outcome is unknown. */
   readonly isIdempotent: boolean;
-  /** It begins or prolongs the life of something that ends by log time. */
+  /** Set if the operation starts or renews a TTL, which is measured in log time. */
   readonly renewsTtl?: true;
-  /** What the key of a client must allow, where clients have keys. */
+  /** The minimum role that a client needs when authentication is enabled. */
   readonly role: Role;
-  /** The version of the cluster that it came with (lib/raft/membership/cluster-version.ts). */
+  /** The cluster version that introduced the operation (lib/raft/membership/cluster-version.ts). */
   readonly since: number;
   readonly isStep?: true;
   readonly args: ArgumentTable;
-  /** What it does, in a line. Without it people cannot type the operation, but write JSON. */
+  /** One line of CLI help. An operation without it can only be sent from the CLI as JSON. */
   readonly help?: string;
 };
 
-/** Who may ask, each of them more than the one before. The key of a client says which it is. */
+/** Client roles, from least to most privileged. Each client key is assigned one. */
 export const ROLES = ['read', 'write', 'admin'] as const;
 export type Role = (typeof ROLES)[number];
 
-/** The arguments of something by name, in the order in which they are read and typed. */
+/** Arguments by name, in the order in which they are parsed and given on the command line. */
 export type ArgumentTable = { readonly [name: string]: Argument };
 
 export type Argument = {
-  /** What it must be: see arguments.ts. */
+  /** Selects the parser in arguments.ts. */
   readonly type: keyof ArgumentValues;
   readonly optional?: true;
-  /** What it is if it is left out; else null. */
+  /** The value of an omitted argument. Without a default, an omitted argument is null. */
   readonly defaultValue?: number | string | false;
-  /** If it is left out, it is what the request has under this name. */
+  /** The request field that supplies the value of an omitted argument. */
   readonly defaultFrom?: 'id' | 'session';
-  /** The version of the cluster that it came with, if that was later than its operation. */
+  /** The cluster version that introduced the argument, if it is newer than the operation. */
   readonly since?: number;
   readonly min?: number;
   readonly max?: number;
-  /** What it is in a step of a `txn`, if that differs. */
+  /** Replaces this definition inside a `txn` step. */
   readonly inStep?: Argument;
   readonly fields?: ArgumentTable;
 };
@@ -66,13 +73,15 @@ const NUMBER = { ...COUNT, min: 1 } as const;
 const TTL = { type: 'uint', min: 1, max: TTL_MS_MAX } as const;
 export const MEMBER = { type: 'member', min: 1, max: NODE_MAX } as const;
 const ADDRESS = { type: 'endpoint' } as const;
-/** Entries or changes in one reply; fewer within a `txn`, which every node has to carry out. */
+/**
+ * Limits the entries or changes in a reply. The limit is lower in a `txn`, which every node runs.
+ */
 const STEP_LIMIT = { type: 'uint', optional: true, min: 1, max: 100, defaultValue: 100 } as const;
 const LIMIT = { ...STEP_LIMIT, max: 10_000, defaultValue: 1_000, inStep: STEP_LIMIT } as const;
 
 /**
- * What every read may say besides: how fresh it must be, the rev that the node must have, and which nodes the client
- * asks itself whether another one was elected.
+ * The options of every read: the consistency level, the minimum revision, and the nodes with which
+ * the client itself confirms the leader's term.
  */
 export const READ_OPTIONS = {
   read: { type: 'mode', optional: true, defaultValue: 'linearizable' },
@@ -82,7 +91,10 @@ export const READ_OPTIONS = {
 
 export const CONDITION = { key: KEY, expect: EXPECT } as const;
 
-/** A node, and where others reach it. That of a configuration has `http` as well, which concerns nobody but itself. */
+/**
+ * A node and its endpoints. `http` is accepted and ignored, so that a node's entry in a
+ * configuration file can be passed unchanged.
+ */
 const NODE_FIELDS = {
   id: MEMBER,
   peer: ADDRESS,
@@ -98,12 +110,12 @@ const SUPPORTED_VERSION = {
   max: VERSION_MAX,
 } as const;
 const NEW_NODE = { type: 'node', fields: { ...NODE_FIELDS, version: SUPPORTED_VERSION } } as const;
-/** What its program speaks a member tells by itself. */
+/** Has no `version`, because an existing member reports its own. */
 const KNOWN_NODE = { type: 'node', fields: NODE_FIELDS } as const;
-/** A map has one `id`, which names the request: so a member is named by `node`. */
+/** The member is named by `node`, because `id` is already the request ID. */
 const MEMBER_ARGS = { node: { ...MEMBER, optional: true, defaultFrom: 'id' } } as const;
 
-/** What cannot be taken back, and happens once more if it is asked once more. */
+/** A write is not idempotent by default: sending it twice applies it twice. */
 const WRITE = { kind: 'write', role: 'write', isIdempotent: false, since: 1 } as const;
 const WRITE_KEY = { ...WRITE, touches: 'key', isStep: true } as const;
 const READ = { kind: 'read', role: 'read', isIdempotent: true, since: 1 } as const;
@@ -142,7 +154,7 @@ export const OPERATIONS = {
     touches: 'keys',
     args: {
       if: { type: 'conditions', optional: true },
-      // biome-ignore lint/suspicious/noThenProperty: the protocol calls it so
+      // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the protocol
       then: { type: 'steps', optional: true },
       else: { type: 'steps', optional: true },
     },
@@ -220,7 +232,7 @@ export const OPERATIONS = {
 
 type OperationTable = typeof OPERATIONS;
 export type OperationName = keyof OperationTable;
-/** The names of those operations that are as `What` says: `OperationsThat<{ kind: 'read' }>`. */
+/** The names of the operations that match a filter, such as `OperationsWith<{ kind: 'read' }>`. */
 export type OperationsWith<Filter extends Partial<OperationSpec>> = {
   [Name in OperationName]: OperationTable[Name] extends Filter ? Name : never;
 }[OperationName];
@@ -234,14 +246,14 @@ type NullIfOmitted<Arg extends Argument> = Arg extends { optional: true }
     : null
   : never;
 
-/** An operation that is asked for, with its arguments: `Asked<'get'>`. */
+/** An operation with its parsed arguments, such as `ParsedOperation<'get'>`. */
 export type ParsedOperation<Name extends OperationName> = {
   [Op in Name]: { readonly op: Op } & ParsedArguments<OperationTable[Op]['args']>;
 }[Name];
 
 const BY_NAME: ReadonlyMap<string, OperationSpec> = new Map(Object.entries(OPERATIONS));
 
-/** What is said of what came with a later version than the cluster has switched on. */
+/** Formats the error for a feature that needs a higher cluster version than is enabled. */
 export function formatVersionError(feature: string, since: number, version: number): string {
   return (
     `${feature} requires cluster version ${since}, but the cluster is at version ${version}; ` +
@@ -249,29 +261,29 @@ export function formatVersionError(feature: string, since: number, version: numb
   );
 }
 
-/** The operation that a request names, or undefined: a state machine of a user has others. */
+/** Returns undefined for an unknown operation, which a custom state machine may still support. */
 export function findOperation(op: string): OperationSpec | undefined {
   return BY_NAME.get(op);
 }
 
-/** Whether a request may have a place in a session: a write that is not about sessions themselves. */
+/** Returns whether `op` takes a `seq` in a session. All writes do, except `session.*`. */
 export function takesSessionSeq(op: string): boolean {
   const operation = BY_NAME.get(op);
   return operation?.kind === 'write' && operation.touches !== 'sessions';
 }
 
-/** Whether `op` may be asked again although nobody knows what came of the first time. */
+/** Returns whether `op` may be retried when the outcome of an earlier attempt is unknown. */
 export function isIdempotentOperation(op: string): boolean {
   return BY_NAME.get(op)?.isIdempotent ?? false;
 }
 
-/** Whether `op` leaves everything as it is. One that is not known is taken for a write. */
+/** Returns whether `op` changes no replicated state. An unknown operation counts as a write. */
 export function isReadOnly(op: string): boolean {
   const kind = BY_NAME.get(op)?.kind;
   return kind === 'read' || kind === 'local' || kind === 'snapshot';
 }
 
-/** Whether `op` is a change of one member that takes no more than which: its `node` may be left out. */
+/** Returns whether `op` is a membership change whose only argument is an optional member ID. */
 export function takesMemberIdOnly(op: string): boolean {
   return BY_NAME.get(op)?.args['node']?.defaultFrom === 'id';
 }
@@ -281,7 +293,7 @@ export type ArgumentValues = {
   readonly value: Raw;
   readonly expect: Expectation;
   readonly leaseOption: NonNullable<LeaseOption>;
-  /** A place between keys, or a prefix of them: may be empty. */
+  /** A range bound or a key prefix. Unlike a key, it may be empty. */
   readonly bound: string;
   readonly uint: number;
   readonly boolean: boolean;
@@ -295,19 +307,19 @@ export type ArgumentValues = {
   readonly changes: readonly MemberChange[];
 };
 
-/** A key as text, and as the UTF-8 bytes that order it (a view of the request's frame). */
+/** A key as a string, and as the UTF-8 bytes that determine its order (a view of the frame). */
 export type Key = { readonly text: string; readonly bytes: Uint8Array };
 
-/** Which lease holds a key from now on: that one, the one that holds it already, or none (null). */
+/** The lease to attach to a key: a lease ID, `keep` for its current lease, or null for none. */
 export type LeaseOption = number | 'keep' | null;
 
-/** What a key must be: hold this value (see `sameValue`), have this rev, or not be there. */
+/** A condition on a key: it has this value (see `sameValue`), has this revision, or is absent. */
 export type Expectation =
   | { readonly kind: 'value'; readonly value: Raw }
   | { readonly kind: 'rev'; readonly rev: number }
   | { readonly kind: 'absent' };
 
-/** Steps are done in order, each seeing those before it. */
+/** One step of a `txn`. Steps run in order, and each sees the effects of the earlier ones. */
 export type TxnStep = {
   [Name in OperationsWith<{ isStep: true }>]: Omit<
     ParsedOperation<Name>,

@@ -15,48 +15,50 @@ import { quote } from '../quote.ts';
 import { FastPutReply, readFastPutReply } from './fast-reply.ts';
 import { findOperation } from './operations.ts';
 
-/** What a client asks, decoded as far as every operation needs it (docs/protocol.md). */
+/** A client request, with the fields that all operations share decoded (docs/protocol.md). */
 export type Request = {
   readonly id: RequestId;
   readonly op: string;
   readonly timeoutMs: number;
-  /** The history of the cluster that it is meant for, or null: any cluster will do. */
+  /** The ID of the cluster that the request is for, or null if any cluster may handle it. */
   readonly history: number | null;
-  /** The session that a write belongs to, or that is kept or closed; reads ignore it. */
+  /** The session that a write belongs to, or the one to renew or close. Reads ignore it. */
   readonly session: number | null;
   readonly seq: number | null;
-  /** No write up to this one will be repeated: its replies may be forgotten. */
+  /**
+   * The client will not retry any write up to this `seq`, so their cached replies can be dropped.
+   */
   readonly acked: number;
-  /** The frame as the client sent it: what is put into the log. */
+  /** The request as the client sent it. For a write, these bytes become the log entry's payload. */
   readonly frame: Uint8Array;
-  /** The other members of the map by name, undecoded. */
+  /** The remaining fields by name, still encoded. */
   readonly args: ReadonlyMap<string, Raw>;
 };
 
-/** Of more than 32 bits it stays as it came: there are several ways to write such a number. */
+/** An ID above 32 bits stays encoded, so that the reply echoes it in the client's own format. */
 export type RequestId = number | Raw;
 
-/** The members of a successful reply besides `id` and `ok`. A Raw member is embedded as it is. */
+/** A successful reply without its `id`. A Raw field is embedded unchanged. */
 export type Reply = { readonly ok: true } & { readonly [field: string]: unknown };
 
 export type RequestOutcome = 'rejected' | 'unknown';
 
-/** A reply that is not ok. `rejected` provably never took and never will take effect. */
+/** An error reply. The outcome `rejected` guarantees that the request never takes effect. */
 export type ErrorReply = {
   readonly ok: false;
   readonly code: ErrorCode;
   readonly message: string;
   readonly outcome: RequestOutcome;
   readonly leader?: LeaderAddress;
-  /** With COMPACTED: the smallest `since` that can still be answered. */
+  /** For COMPACTED: the smallest `since` that is still available. */
   readonly oldest?: number;
-  /** With BUSY: the setting whose limit is reached, if a pause alone will hardly help. */
+  /** For BUSY: the setting whose limit was reached, if backing off is unlikely to help. */
   readonly limit?: string;
 };
 
 export type LeaderAddress = { readonly id: number; readonly client: string };
 
-/** Every code a client can meet, and whether the request may have taken effect. */
+/** Maps each error code to its outcome, which says whether the request may have taken effect. */
 export const ERROR_CODES = {
   BAD_REQUEST: 'rejected',
   UNKNOWN_OP: 'rejected',
@@ -90,15 +92,17 @@ export function errorReply(
   return leader ? { ...reply, leader } : reply;
 }
 
-/** A frame that is no request. `id` is null if not even that could be read. */
+/**
+ * A frame that is not a valid request, with the reply to send. `id` is null if it is unreadable.
+ */
 export type InvalidRequest = { readonly id: RequestId | null; readonly refusal: ErrorReply };
 
-/** What one request may weigh. Only checked where it enters: what is in a log was let in already. */
+/** Size limits for requests. They apply on arrival only, never to entries that are in the log. */
 export type RequestLimits = {
   readonly valueBytes: number;
 };
 
-/** What a request may weigh besides one value of the largest size, so that its record has 4096. */
+/** The bytes allowed in a request beyond one maximum-size value: 4096 with the record header. */
 export const REQUEST_OVERHEAD_BYTES = 4096 - RECORD_HEADER_BYTES;
 export const TIMEOUT_MS_DEFAULT = 5_000;
 export const TIMEOUT_MS_MAX = 600_000;
@@ -106,8 +110,9 @@ export const TIMEOUT_MS_MAX = 600_000;
 export const STORED_NUMBER_MAX = 2 ** 48 - 1;
 
 /**
- * Reads a frame from a client, or from the log, where no `limits` are given: applying depends on no
- * setting. Total: any bytes give a request or a refusal. The request keeps views of `frame`.
+ * Decodes a request from a client or from the log. It never throws, and the result holds views of
+ * `frame`. Omit `limits` for log entries, because applying an entry must not depend on a node's
+ * settings.
  */
 export function decodeRequest(frame: Uint8Array, limits?: RequestLimits): Request | InvalidRequest {
   const fields = scanMap(frame);
@@ -135,7 +140,7 @@ export function decodeRequest(frame: Uint8Array, limits?: RequestLimits): Reques
   if (timeoutMs === null || timeoutMs < 1 || timeoutMs > TIMEOUT_MS_MAX) {
     return { id, refusal: badRequest(`timeout must be an integer from 1 to ${TIMEOUT_MS_MAX} ms`) };
   }
-  // a state machine of a user may have an argument of that name
+  // A custom state machine may have its own argument named `history`.
   const hasClusterId = isPresent(fields, 'history') && findOperation(name) !== undefined;
   const history = hasClusterId ? readUintField(fields, 'history') : null;
   if (hasClusterId && !history) {
@@ -188,7 +193,7 @@ function parseRequestId(raw: Raw | undefined): RequestId | null {
   return isWideUint(raw) ? raw : null;
 }
 
-/** False for an argument that is left out, or nil, which says the same. */
+/** Returns false for a field that is omitted or nil. */
 function isPresent(fields: ReadonlyMap<string, Raw>, name: string): boolean {
   const raw = fields.get(name);
   return raw !== undefined && !isNil(raw);
@@ -199,12 +204,12 @@ function readUintField(fields: ReadonlyMap<string, Raw>, name: string): number |
   return raw ? readUint(raw) : null;
 }
 
-/** The frame of a reply. Raw members, at any depth, are embedded as they are. */
+/** Encodes a reply. Raw values are embedded unchanged at any depth. */
 export function encodeReply(id: RequestId | null, reply: Reply | ErrorReply): Buffer {
   return packPortable({ id, ...reply });
 }
 
-/** Where a write stands in its session, or the history that a request is meant for. */
+/** The optional request fields that select a session and a cluster. `history` is the cluster ID. */
 export type RequestRouting = {
   readonly session?: number;
   readonly seq?: number;
@@ -215,8 +220,8 @@ export type RequestRouting = {
 export const NO_ROUTING: RequestRouting = {};
 
 /**
- * The frame of a request. Arguments that are undefined are left out.
- * @throws {RangeError} if an argument cannot be written (see `pack`).
+ * Encodes a request, omitting arguments that are undefined.
+ * @throws {RangeError} if an argument cannot be encoded (see `pack`).
  */
 export function encodeRequest(
   id: number,
@@ -230,7 +235,7 @@ export function encodeRequest(
 
 export type DecodedReply = { readonly id: number | null; readonly reply: Reply | ErrorReply };
 
-/** Reads a frame from a node, or says why it is no reply. There may be codes beside CODES. */
+/** Decodes a reply, or returns an error message. It accepts codes that are not in ERROR_CODES. */
 export function decodeReply(frame: Uint8Array): DecodedReply | string {
   const fields = unpackMap(frame);
   if (typeof fields === 'string') return fields;
@@ -240,10 +245,10 @@ export function decodeReply(frame: Uint8Array): DecodedReply | string {
   return isReply ? { id: id as number | null, reply: reply as Reply | ErrorReply } : 'not a reply';
 }
 
-/** The same of all replies that a frame holds, one behind the other. Most are to plain puts. */
+/** Decodes all replies in a frame, with a fast path for put replies, which are the most common. */
 export function decodeReplies(frame: Buffer): readonly (DecodedReply | string)[] {
   const replies: (DecodedReply | string)[] = [];
-  // an empty frame is no reply either, and is told as such
+  // The loop runs at least once, so an empty frame is reported as an error.
   for (let at = 0, end = 0; at < frame.length || replies.length === 0; at = end) {
     end = readFastPutReply(frame, at, PUT_REPLY);
     if (end > 0 && Number.isSafeInteger(PUT_REPLY.id)) {
@@ -252,7 +257,7 @@ export function decodeReplies(frame: Buffer): readonly (DecodedReply | string)[]
       continue;
     }
     end = valueEnd(frame, at, MESSAGE_DEPTH_MAX);
-    if (end < 0) end = frame.length; // whoever decodes it says what is wrong
+    if (end < 0) end = frame.length; // `decodeReply` reports the error.
     replies.push(decodeReply(frame.subarray(at, end)));
   }
   return replies;
@@ -260,10 +265,12 @@ export function decodeReplies(frame: Buffer): readonly (DecodedReply | string)[]
 
 const PUT_REPLY = new FastPutReply();
 
-/** Whether a reply that a node wrote is ok, or why not: its result is not read. */
+/**
+ * Returns the error in a reply that a node encoded, or `{ ok: true }` without decoding the result.
+ */
 export function peekReply(frame: Uint8Array): Reply | ErrorReply {
   const source = asBuffer(frame);
-  // a short map that begins with `id`, and then `ok`
+  // A node's reply is a short map whose first two fields are `id` and `ok`.
   const okAt = valueEnd(source, 1 + SHORT_NAME_BYTES) + SHORT_NAME_BYTES;
   if (source[okAt] === TRUE) return OK;
   const decoded = decodeReply(frame);

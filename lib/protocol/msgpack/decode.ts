@@ -14,7 +14,9 @@ import {
   valueEnd,
 } from './walk.ts';
 
-/** @returns the value in a box, or a sentence saying why `bytes` are not exactly one value. */
+/**
+ * Decodes exactly one msgpack value. Returns `{ value }`, or an error message for invalid input.
+ */
 export function unpack(bytes: Uint8Array, dates = true): { readonly value: unknown } | string {
   const unpacked = unpackAt(bytes, 0, dates);
   if (typeof unpacked === 'string') return unpacked;
@@ -23,10 +25,15 @@ export function unpack(bytes: Uint8Array, dates = true): { readonly value: unkno
 }
 
 /**
- * Decodes the msgpack value that begins at `start`. No bytes run code, touch a prototype, or take more than
- * time and memory in proportion to their length. Integers beyond 2^53 become bigints, bin a copy as Buffer,
- * maps with other keys than str a Map, timestamps a Date if `dates` are wanted, and other extensions, or str
- * that is not UTF-8, Raw.
+ * Decodes the msgpack value at `start`, or returns an error message. It is safe for untrusted
+ * input: it runs no code, never modifies a prototype, and uses time and memory proportional to the
+ * input.
+ *
+ * - Integers beyond 2^53 become bigints.
+ * - A bin is copied into a Buffer.
+ * - A map with a key that is not a string becomes a Map.
+ * - A timestamp becomes a Date if `dates` is true.
+ * - Other extensions, and strings that are not UTF-8, become Raw.
  */
 export function unpackAt(
   bytes: Uint8Array,
@@ -64,21 +71,23 @@ export function decodeWithoutMsgpackr(bytes: Buffer, start: number, dates: boole
   return value;
 }
 
-/** The same for a map whose keys are all str, as every message of ours is. */
+/**
+ * Decodes a map with string keys, such as a request, reply or event, or returns an error message.
+ */
 export function unpackMap(bytes: Uint8Array): Record<string, unknown> | string {
   const unpacked = unpack(bytes);
   if (typeof unpacked === 'string') return unpacked;
   return isObject(unpacked.value) ? unpacked.value : 'not a map with string keys';
 }
 
-/** Whether an unpacked value was a map whose keys are all str. */
+/** Returns whether a decoded value was a map whose keys are all strings. */
 export function isObject(value: unknown): value is Record<string, unknown> {
   if (typeof value !== 'object' || value === null) return false;
   return Object.getPrototypeOf(value) === Object.prototype;
 }
 
 const EMPTY = Buffer.alloc(0);
-// what is being decoded; well-formed, and not nested too deep for recursion
+// The decoder's state. The input has been validated, so its depth is safe for recursion.
 let source: Buffer = EMPTY;
 let at = 0;
 let reviveDates = true;
@@ -103,7 +112,7 @@ function decodeNext(): unknown {
   return tag === 0xc0 ? null : tag === 0xc3;
 }
 
-/** A length of 8, 16 or 32 bits. */
+/** Reads a length of 8, 16 or 32 bits, for a `width` of 0, 1 or 2. */
 function lengthAt(offset: number, width: number): number {
   if (width === 0) return source[offset] as number;
   return width === 1 ? u16(source, offset) : u32(source, offset);
@@ -122,14 +131,14 @@ function decodeStringOrBinary(bytes: number, header: number, isBin = false): unk
   return decodeUtf8(source, start + header, at) ?? copyRaw(start);
 }
 
-/** Names and short texts, many of which come again and again. */
+/** Decodes a short string through the name cache, because field names repeat constantly. */
 function decodeShortString(bytes: number): unknown {
   const start = at;
   at += 1 + bytes;
   return decodeName(source, start + 1, at) ?? copyRaw(start);
 }
 
-/** A copy, so that what a user keeps does not keep the frame it came in. */
+/** Copies the bytes, so that a value kept by the application does not retain its whole frame. */
 function copyRaw(start: number): Raw {
   return new Raw(Buffer.from(source.subarray(start, at)));
 }
@@ -141,7 +150,9 @@ function decodeArray(count: number, header: number): unknown[] {
   return items;
 }
 
-/** An object as long as keys are names; the first other key makes it a Map. */
+/**
+ * Decodes to an object while the keys are strings, and switches to a Map at the first other key.
+ */
 function decodeMap(count: number, header: number): unknown {
   at += header;
   const object: Record<string, unknown> = {};
@@ -165,7 +176,7 @@ function decodeRemainingEntries(
   return map;
 }
 
-/** A member of any name, even one that assignment would take for the prototype. */
+/** Defines an own property. Assigning to `__proto__` would change the prototype instead. */
 function defineField(object: object, name: string, value: unknown): void {
   const options = { configurable: true, enumerable: true, writable: true };
   Object.defineProperty(object, name, { value, ...options });

@@ -3,7 +3,7 @@ import { Raw } from './raw.ts';
 import { ValueInterner } from './value-interner.ts';
 import { asBuffer, u32 } from './walk.ts';
 
-/** Values longer than this are the same only if they are so byte by byte: decoding takes time. */
+/** Larger values are compared byte by byte, because decoding them would take too long. */
 export const COMPARED_BYTES_MAX = 64 * 1024;
 
 /**
@@ -58,7 +58,7 @@ function isSameRaw(a: Raw, b: Raw): boolean {
   return time !== null && time === readNanoseconds(b);
 }
 
-/** Nanoseconds since 1970, or null for what is no timestamp. */
+/** Returns the nanoseconds since 1970, or null if the value is not a timestamp. */
 function readNanoseconds({ bytes }: Raw): bigint | null {
   const source = asBuffer(bytes);
   const prefix = source.toString('hex', 0, 3);
@@ -73,10 +73,10 @@ function readNanoseconds({ bytes }: Raw): bigint | null {
 
 const SECOND = 1_000_000_000n;
 
-/** A bigint is an integer that a number cannot hold, but a float may still be equal to it. */
+/** A decoded bigint is never a safe integer, but it may still equal a float. */
 function isSameNumber(a: number | bigint, b: unknown): boolean {
   if (typeof b !== 'number' && typeof b !== 'bigint') return false;
-  // biome-ignore lint/suspicious/noDoubleEquals: between a bigint and a number it is exact
+  // biome-ignore lint/suspicious/noDoubleEquals: `==` compares a bigint and a number exactly
   return a == b || (Number.isNaN(a) && Number.isNaN(b));
 }
 

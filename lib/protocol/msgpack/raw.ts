@@ -1,4 +1,4 @@
-/** One msgpack value as it came: values of users are never decoded on their way. */
+/** One encoded msgpack value. Nodes store and forward user values without decoding them. */
 export class Raw {
   readonly bytes: Uint8Array;
 

@@ -15,16 +15,15 @@ import {
 } from './walk.ts';
 
 /**
- * A reader of msgpack for bytes from strangers: it finds where values begin and end, allocates
- * nothing by what a length claims, does not recurse, and never throws. What users nest in their
- * values is not looked at.
+ * A msgpack scanner for untrusted input. It finds the boundaries of values without decoding nested
+ * ones. It never throws, never recurses, and never allocates according to a declared length.
  */
 
-/** Most members of a map read by `scanMap`; no request has half as many. */
+/** The most fields that `scanMap` accepts. No valid request has even half as many. */
 const FIELDS_MAX = 64;
 export const NAME_BYTES_MAX = 64;
 
-/** Reads a map whose keys are names, or says why `bytes` are none. The values are views. */
+/** Splits a map with string keys into views of its values, or returns an error message. */
 export function scanMap(bytes: Uint8Array, depthMax = DEPTH_MAX): Map<string, Raw> | string {
   const source = asBuffer(bytes);
   const count = readItemCount(source, 0x80);
@@ -52,7 +51,7 @@ export function scanMap(bytes: Uint8Array, depthMax = DEPTH_MAX): Map<string, Ra
   return at === source.length ? fields : 'unexpected bytes after the end of the map';
 }
 
-/** The items of an array of at most `itemsMax`, as views, or why there is none. */
+/** Splits an array of at most `itemsMax` items into views, or returns an error message. */
 export function scanArray(raw: Raw, itemsMax: number): readonly Raw[] | string {
   const source = asBuffer(raw.bytes);
   const count = readItemCount(source, 0x90);
@@ -69,7 +68,7 @@ export function scanArray(raw: Raw, itemsMax: number): readonly Raw[] | string {
   return at === source.length ? items : 'unexpected bytes after the end of the array';
 }
 
-/** The text of a msgpack str that is valid UTF-8, else null. */
+/** Decodes a msgpack string. Returns null for another type or for invalid UTF-8. */
 export function readString(raw: Raw): string | null {
   const source = asBuffer(raw.bytes);
   const start = stringStart(source, 0);
@@ -77,7 +76,7 @@ export function readString(raw: Raw): string | null {
   return decodeUtf8(source, start, source.length);
 }
 
-/** The content of a msgpack bin, as a view; else null. */
+/** Returns a view of the content of a msgpack bin, or null for another type. */
 export function readBytes(raw: Raw): Uint8Array | null {
   const { bytes } = raw;
   const tag = bytes[0] ?? 0;
@@ -85,7 +84,7 @@ export function readBytes(raw: Raw): Uint8Array | null {
   return bytes.subarray(1 + (1 << (tag - 0xc4)));
 }
 
-/** A safe integer of 0 or more, from any msgpack integer or float that holds one; else null. */
+/** Decodes a non-negative safe integer from any msgpack integer or float, or returns null. */
 export function readUint(raw: Raw): number | null {
   const { bytes } = raw;
   const tag = bytes[0] ?? 0xc1;
@@ -95,7 +94,7 @@ export function readUint(raw: Raw): number | null {
   return Number.isSafeInteger(value) && (value as number) >= 0 ? (value as number) + 0 : null;
 }
 
-/** True for a msgpack integer of 2^53 or more, which no number holds. */
+/** Returns whether the value is an integer of 2^53 or more, which a number cannot hold exactly. */
 export function isWideUint({ bytes }: Raw): boolean {
   const tag = bytes[0];
   if ((tag !== 0xcf && tag !== 0xd3) || bytes.length !== 9) return false;
@@ -109,13 +108,16 @@ export function readBoolean(raw: Raw): boolean | null {
   return tag === 0xc3 ? true : tag === 0xc2 ? false : null;
 }
 
-/** What programs write for what they leave out: nil, or the `undefined` of msgpackr. */
+/**
+ * Returns whether the value is nil or msgpackr's `undefined`. Encoders write both for omitted
+ * fields.
+ */
 export function isNil({ bytes }: Raw): boolean {
   if (bytes[0] !== 0xd4) return bytes.length === 1 && bytes[0] === 0xc0;
   return bytes.length === 3 && bytes[1] === 0 && bytes[2] === 0;
 }
 
-/** Items of the array (`fix` is 0x90), or members of the map (0x80), that all of `source` should be. */
+/** Returns the size of the array (`fix` is 0x90) or map (0x80) in `source`, or an error message. */
 function readItemCount(source: Buffer, fix: number): number | string {
   const tag = source[0];
   if (tag === undefined) return 'the input is empty';
@@ -124,7 +126,7 @@ function readItemCount(source: Buffer, fix: number): number | string {
   if (isExpectedType && source.length < headerBytes(source)) return describeScanError(TRUNCATED);
   if (isExpectedType) return tag & 1 ? u32(source, 1) : u16(source, 1);
   if (fix === 0x90) return 'not an array';
-  // the encoders of msgpackr write objects as records of its own unless told otherwise
+  // By default, msgpackr's Packr encodes objects in its own record format.
   const isRecord = tag === 0xd4 && source[1] === 0x72;
   return isRecord
     ? 'found a msgpackr record instead of a map (set useRecords: false)'

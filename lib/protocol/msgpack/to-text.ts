@@ -5,14 +5,15 @@ import { toTypedJson } from '../typed-json/print.ts';
 import { Raw } from './raw.ts';
 
 /**
- * A value as JSON on one line. What JSON lacks is a string of digits, `"NaN"`, `"-Infinity"`, `{"$bytes": BASE64}`,
- * `{"$map": PAIRS}` or `{"$msgpack": BASE64}`. A `StoredValue` is written as typed JSON, which is lossless.
+ * Formats a value as one line of JSON. Types that JSON lacks become a string of digits, `"NaN"`,
+ * `"-Infinity"`, `{"$bytes": BASE64}`, `{"$map": PAIRS}` or `{"$msgpack": BASE64}`. A `StoredValue`
+ * is written as typed JSON, which is lossless.
  */
 export function toJson(value: unknown): string {
   return printable(JSON.stringify(value, replace) ?? 'null');
 }
 
-/** The same for people: a number is written as such, whatever it is. */
+/** Formats a value for display. It is like `toJson`, but never puts a number in quotes. */
 export function toText(value: unknown): string {
   let isMarked = false;
   const json = JSON.stringify(value, function (this: unknown, name, part) {
@@ -25,12 +26,14 @@ export function toText(value: unknown): string {
   return printable(unmarked ?? 'null');
 }
 
-/** Numbers that JSON lacks stand in strings that nobody else can have written. */
+/**
+ * Marks numbers that JSON lacks, so their quotes can be removed. User data cannot guess the UUID.
+ */
 const NUMBER_MARKER = `number ${randomUUID()} `;
 const MARKED_NUMBERS = new RegExp(`"${NUMBER_MARKER}([-\\w]+)"`, 'g');
 
 function replace(this: unknown, name: string, value: unknown): unknown {
-  // Buffer and Date turn into something else before they get here
+  // JSON.stringify has already called `toJSON` on a Buffer or Date, so fetch the original.
   const original = (this as Record<string, unknown>)[name];
   if (typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value)))
     return `${value}`;

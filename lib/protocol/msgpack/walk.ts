@@ -1,23 +1,23 @@
 import { isUtf8 } from 'node:buffer';
 
 /**
- * Where values of msgpack end, and what numbers and texts say.
+ * Low-level msgpack readers: value boundaries, numbers and strings.
  * @see https://github.com/msgpack/msgpack/blob/master/spec.md
  */
 
-/** Deepest nesting of arrays and maps in a member of a request: Python's msgpack writes 511 levels. */
+/** The maximum nesting depth of a request argument. Python's msgpack writes up to 511 levels. */
 export const DEPTH_MAX = 512;
-/** The same for what holds values of clients: replies put up to five levels around one. */
+/** The maximum depth of a whole message. A reply wraps a user value in up to five more levels. */
 export const MESSAGE_DEPTH_MAX = DEPTH_MAX + 8;
-/** What `valueEnd` returns instead of an offset. */
+/** Error codes that the functions below return instead of an offset. */
 export const TRUNCATED = -1;
 export const TOO_DEEP = -2;
 export const RESERVED = -3;
 export const NOT_A_STRING = -4;
 
 /**
- * Returns the end of the value that starts at `start`, or SHORT, TOO_DEEP or RESERVED. It uses constant
- * memory and reads only the first `size` bytes.
+ * Returns the end of the value that starts at `start`, or TRUNCATED, TOO_DEEP or RESERVED. It uses
+ * constant memory and reads only the first `size` bytes.
  */
 export function valueEnd(
   bytes: Uint8Array,
@@ -34,7 +34,7 @@ export function valueEnd(
     left--;
     let items = 0;
     if (tag < 0x80 || tag >= 0xe0) {
-      // a small integer is its own tag
+      // A fixint has no bytes after its tag.
     } else if (tag < 0x90) items = (tag & 0x0f) * 2;
     else if (tag < 0xa0) items = tag & 0x0f;
     else if (tag < 0xc0) at += tag & 0x1f;
@@ -54,7 +54,7 @@ export function valueEnd(
       at += lengthBytes + fixed;
     }
     if (items > 0) {
-      // every item takes a byte at least, so a claim of more than is left is false
+      // Every item takes at least one byte, so a larger count cannot be satisfied.
       if (items > size - at) return TRUNCATED;
       if (depth === depthMax) return TOO_DEEP;
       REMAINING_BY_DEPTH[depth++] = left;
@@ -67,11 +67,11 @@ export function valueEnd(
   }
 }
 
-/** Values still to come at each level that `valueEnd` is inside of. */
+/** The number of values left in each container that `valueEnd` has entered. */
 const REMAINING_BY_DEPTH = new Float64Array(MESSAGE_DEPTH_MAX);
 
-// By tag from 0xc0 to 0xdb: width of the length field, and bytes besides it (-1: not msgpack).
-//                    nil  -  f  t |bin      |ext      |f32 f64|uint        |int
+// For each tag from 0xc0 to 0xdb: the width of its length field, and the number of additional fixed
+// bytes (-1 for the reserved tag).
 const LENGTH_BYTES = [
   0, 0, 0, 0, 1, 2, 4, 1, 2, 4, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 4,
 ];
@@ -85,7 +85,7 @@ export function describeScanError(code: number): string {
   return 'the value is truncated';
 }
 
-/** Where the text of the str at `at` starts, or NOT_TEXT, or SHORT. */
+/** Returns the offset of the content of the string at `at`, or NOT_A_STRING or TRUNCATED. */
 export function stringStart(source: Buffer, at: number): number {
   const tag = source[at];
   if (tag === undefined) return TRUNCATED;
@@ -93,22 +93,22 @@ export function stringStart(source: Buffer, at: number): number {
   return tag >= 0xd9 && tag <= 0xdb ? at + 1 + (1 << (tag - 0xd9)) : NOT_A_STRING;
 }
 
-/** The text between two offsets, or null if it is not UTF-8. */
+/** Decodes the bytes between two offsets, or returns null if they are not valid UTF-8. */
 export function decodeUtf8(source: Buffer, start: number, end: number): string | null {
   if (isAscii(source, start, end)) return source.toString('latin1', start, end);
   return isUtf8(source.subarray(start, end)) ? source.toString('utf8', start, end) : null;
 }
 
 function isAscii(source: Buffer, start: number, end: number): boolean {
-  if (end - start > 256) return false; // the native check of UTF-8 is faster by then
+  if (end - start > 256) return false; // At this length, the native UTF-8 check is faster.
   for (let at = start; at < end; at++) if ((source[at] as number) > 0x7f) return false;
   return true;
 }
 
-/** The same few names come with every message, so their strings are made once. */
+/** Caches short ASCII strings by hash, because the same field names occur in every message. */
 const NAME_CACHE: (string | undefined)[] = new Array(256).fill(undefined);
 
-/** The same for a short text that is likely to come again, as names of members are. */
+/** Like `decodeUtf8`, but caches the result. Use it for short strings that repeat. */
 export function decodeName(source: Buffer, start: number, end: number): string | null {
   let slot = end - start;
   for (let at = start; at < end; at++) slot = (slot * 31 + (source[at] as number)) & 0xff;
@@ -128,7 +128,7 @@ function isNameAt(name: string, source: Buffer, start: number): boolean {
   return true;
 }
 
-/** The number whose tag is at `at`; a bigint if it is an integer that a number cannot hold. */
+/** Decodes the number whose tag is at `at`. An integer outside the safe range becomes a bigint. */
 export function numberAt(source: Buffer, at: number): number | bigint {
   const tag = source[at] as number;
   switch (tag) {

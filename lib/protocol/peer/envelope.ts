@@ -29,22 +29,25 @@ import {
 } from './handshake.ts';
 import { createRaftMessageCodecs, encodeBody } from './raft-messages.ts';
 
-/** Who a node is, towards its peers. A wiped node comes back with another incarnation. */
+/** Identifies a node to its peers. A node that loses its data gets a new incarnation. */
 export type NodeIdentity = {
   readonly cluster: string;
   readonly node: NodeId;
   readonly incarnation: number;
-  /** Up to which version of the cluster it speaks; all that this program knows if left out. */
+  /** The highest cluster version that the node supports. The default is the newest one. */
   readonly version?: number;
-  /** Which run of the node it is: no two have the same. Larger for one that was started later. */
+  /**
+   * Uniquely identifies this start of the node; it is not the OS PID. A later start has a larger
+   * ID.
+   */
   readonly processId?: number;
-  /** The history of its cluster, as far as it knew when it was started; null or none if it did not. */
+  /** The cluster ID that the node knew at startup. Null or absent if it knew none. */
   readonly clusterId?: number | null;
-  /** The checksum of the snapshot that it began with, if it was restored or recovered. */
+  /** The checksum of the snapshot from which the node was restored or recovered, if any. */
   readonly origin?: number | null;
 };
 
-/** What comes as a run of bytes beside the fields, which say how many there are in it. */
+/** Creates a codec for items in the body frame. The header holds only their count. */
 function inBody<T extends { readonly length: number }>(
   noun: string,
   read: (body: Buffer, count: number, fields: is.FieldReader) => T | string,
@@ -63,12 +66,12 @@ function inBody<T extends { readonly length: number }>(
 }
 
 const NO_BYTES = Buffer.alloc(0);
-/** Their checksums were made by their leader. */
+/** Log records, each with the checksum that the leader computed when it created the entry. */
 const ENTRIES = inBody('entries', (body, _, { recordBytesMax }) =>
   readRecords(body, recordBytesMax),
 );
 const CHUNK = inBody<Uint8Array>('bytes', (body) => body);
-/** Requests or replies of clients; `token` is the name that a follower has for each. */
+/** Forwarded requests or their replies. `internalId` is the follower's ID for each request. */
 const ITEMS = inBody<readonly ReceivedForwardedItem[]>(
   'items',
   decodeItems,
@@ -84,17 +87,19 @@ const INDEX_IF_LEADER: is.Codec<Index | null> = {
   },
 };
 
-/** All mail, each kind with its fields. */
+/** The codec of every kind of peer message. */
 const CODECS = {
   ...createRaftMessageCodecs(ENTRIES, CHUNK),
   ...HANDSHAKE_CODECS,
-  /** Requests of clients that a follower passes on to the leader, as they came. */
+  /** Client requests that a follower forwards to the leader unchanged. */
   Forward: is.record({ items: ITEMS }),
-  /** The leader's replies to those, with the id of the client's request inside. */
+  /** The leader's replies to forwarded requests. Each already contains the client's request ID. */
   Answer: is.record({ items: ITEMS }),
-  /** Reads that wait at a node which does not lead: how far must it have applied? By its lease, if they trust it. */
+  /**
+   * Requests the leader's read index (ReadIndex). With `byLease`, the leader may rely on its lease.
+   */
   AskIndex: is.record({ internalId: is.safeUint, byLease: is.boolean }),
-  /** What was asked for, or null from a node that does not lead. */
+  /** Returns the read index, or null if the sender is not the leader (ReadIndexReply). */
   Index: is.record({ internalId: is.safeUint, index: INDEX_IF_LEADER }),
 };
 
@@ -103,7 +108,7 @@ type Payload = {
   [Name in Kind]: { readonly kind: Name } & is.ValueOf<(typeof CODECS)[Name]>;
 }[Kind];
 
-/** What a message is called on the wire. A number is never used again for anything else. */
+/** The wire code of each message kind. A code must never be reused. */
 export const OPCODES = {
   PreVote: 1,
   PreVoteReply: 2,
@@ -133,7 +138,7 @@ export type ForwardReply = FromPeer<'Answer', typeof CODECS.Answer>;
 export type ReadIndex = FromPeer<'AskIndex', typeof CODECS.AskIndex>;
 export type ReadIndexReply = FromPeer<'Index', typeof CODECS.Index>;
 
-/** What arrived. `incarnation` is the sender's: whether it is the one we know, the caller decides. */
+/** A decoded peer message. The caller must check the sender's `incarnation`. */
 export type PeerMessage =
   | (Input<'Received'> & { readonly incarnation: number })
   | Forward
@@ -145,11 +150,11 @@ export type PeerMessage =
   | ClusterInfo
   | PeerRejection;
 
-/** Where that stands in a header, before the fields of the message. */
+/** The index of the opcode in the header. The message's own fields follow it. */
 const OPCODE_INDEX = 5;
 const CHECKSUM_BYTES = 4;
 const EMPTY_CHECKSUM = Buffer.alloc(CHECKSUM_BYTES);
-/** What comes in a run of these has no checksums of its own. */
+/** The messages whose body has no checksums of its own, so the header's checksum covers it. */
 const CHECKSUM_COVERS_BODY: ReadonlySet<unknown> = new Set([
   OPCODES.Forward,
   OPCODES.Answer,
@@ -157,19 +162,19 @@ const CHECKSUM_COVERS_BODY: ReadonlySet<unknown> = new Set([
 ]);
 
 /**
- * Mail between nodes, one ZeroMQ message each:
+ * Encodes a peer message as the frames of one ZeroMQ message:
  *
- *     frame 0   msgpack array, then u32 (little-endian): CRC-32
- *               [version, cluster, from, to, incarnation, opcode, ...fields of the message]
- *     frame 1   with entries, requests or answers only: the run of them; of a snapshot a chunk
+ *     frame 0   header: a msgpack array, then its CRC-32 (u32, little-endian)
+ *               [version, cluster, from, to, incarnation, opcode, ...message fields]
+ *     frame 1   optional body: log records, forwarded requests or replies, or a snapshot chunk
  *
- * Records in a run of entries carry their own checksums, made once by the leader; the CRC covers
- * frame 0, and the run as well where that has none.
+ * Log records carry their own checksums, which the leader computes once. The CRC covers the header
+ * and any other kind of body.
  *
- * The version of a message of the core is what its sender knows the cluster to have switched on
- * (features.ts). A program that does not speak it reads none of it: it cannot follow, acknowledge or
- * be elected, whatever it is told. All other mail has the first version, by which programs of all
- * versions introduce themselves and are refused.
+ * A Raft message has the cluster version that its sender knows to be enabled
+ * (lib/raft/membership/cluster-version.ts). A node that does not support that version discards the
+ * message, so it cannot follow, acknowledge or be elected. All other messages have version 1, so
+ * that nodes of any version can exchange handshakes and rejections.
  */
 export function encodePeerMessage<Name extends Kind>(
   kind: Name,
@@ -192,7 +197,7 @@ function computeChecksum(header: Buffer, opcode: unknown, body?: Uint8Array | nu
   return body && CHECKSUM_COVERS_BODY.has(opcode) ? checksum(body, sum) : sum;
 }
 
-/** Those of a message of the core; `version` is what the sender's cluster has switched on. */
+/** Encodes a Raft message. `version` is the cluster version that the sender knows to be enabled. */
 export function encodeRaftMessage(
   { to, message }: Envelope,
   identity: NodeIdentity,
@@ -208,7 +213,9 @@ export function encodeRaftMessage(
   );
 }
 
-/** The messages that pass requests on to the leader: one, unless they are very many or large. */
+/**
+ * Encodes requests for the leader. The result is one message unless they exceed the batch limits.
+ */
 export const encodeForward = createForwardEncoder('Forward');
 export const encodeForwardReply = createForwardEncoder('Answer');
 
@@ -219,7 +226,7 @@ function createForwardEncoder(kind: 'Forward' | 'Answer') {
     });
 }
 
-/** The frames that answer a node that is not taken, sealed for its own cluster. */
+/** Encodes the rejection of a node. The header uses that node's cluster name, so it is accepted. */
 export function encodeRejection(
   { from, cluster, incarnation }: Pick<Hello, 'from' | 'cluster' | 'incarnation'>,
   reason: PeerRejection['reason'],
@@ -235,14 +242,14 @@ export function encodeRejection(
   return encodePeerMessage('Refused', rejection, from, { ...identity, cluster });
 }
 
-/** Longest frame 0 to look at: a part of a snapshot has up to 900 bytes for each member. */
+/** The largest header to decode. InstallSnapshot needs up to 900 bytes for each member. */
 const HEADER_BYTES_MAX = 1 << 18;
-/** ZeroMQ reads this much at a time from a connection. */
+/** The size of the buffer into which ZeroMQ reads from a connection. */
 const BATCH_BYTES = 8192;
 
 /**
- * Reads what a peer of our cluster sent us, or says why it is no mail.
- * A short run is copied, because a received buffer keeps its whole receive batch in memory.
+ * Decodes and validates a peer message, or returns an error message. A short body is copied,
+ * because the received frame would retain ZeroMQ's whole read buffer.
  */
 export function decodePeerMessage(
   frames: readonly Uint8Array[],
@@ -274,10 +281,10 @@ export function decodePeerMessage(
 }
 
 function opcodeName(opcode: unknown): string {
-  return Object.entries(OPCODES).find(([, known]) => known === opcode)?.[0] ?? 'mail';
+  return Object.entries(OPCODES).find(([, known]) => known === opcode)?.[0] ?? 'message';
 }
 
-/** The fields of the header, or what is wrong. */
+/** Verifies the version and the checksum, and returns the header fields or an error message. */
 function decodeHeader(
   header: Buffer,
   body: Uint8Array | undefined,
@@ -299,12 +306,15 @@ function decodeHeader(
   return isIntact ? value : 'message checksum mismatch';
 }
 
-/** Why mail with this head is not for us, or not from a peer. Whoever dials the wrong cluster is to be told. */
+/**
+ * Returns an error message if the header is not from a peer or not for this node, and otherwise
+ * null. A Hello from another cluster passes, so that its sender can receive a rejection.
+ */
 function validateAddressing(
   items: readonly unknown[],
   { cluster, node }: NodeIdentity,
 ): string | null {
-  // by their places: an array is slower to take apart
+  // Object destructuring avoids the slower array iterator.
   const { 1: senderCluster, 2: from, 3: to, 4: incarnation, [OPCODE_INDEX]: opcode } = items;
   const isHello = opcode === OPCODES.Introduction;
   const isValidName =

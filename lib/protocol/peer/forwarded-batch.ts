@@ -1,20 +1,19 @@
 import { partitionBySize } from '../client/multi-request.ts';
 
 /**
- * Many frames in one: what a follower forwards to the leader, and the leader's answers. One run of
- * bytes costs a fifth of as many ZeroMQ frames (measured: 25 against 145 µs for 64 frames of 150
- * bytes, both sides). Each item is
+ * A request that a follower forwards to the leader, or the reply to one. Items are concatenated
+ * into one frame, which costs much less than a ZeroMQ frame for each. An item has this layout:
  *
- *     offset 0  u48  token     6  u32  length of the frame     10  the frame
+ *     offset 0  u48  internal ID     6  u32  frame length     10  frame
  *
- * with little-endian numbers.
+ * The integers are little-endian.
  */
 export type ForwardedItem = { readonly internalId: number; readonly frame: Uint8Array };
 export type ReceivedForwardedItem = { readonly internalId: number; readonly frame: Buffer };
 
-/** Most items in one run: more are refused, since small ones take far more memory once read. */
+/** The most items that a batch may have. Small items take far more memory once they are decoded. */
 export const BATCH_ITEMS_MAX = 65_536;
-/** A run ends once it is so long; one item always fits. Sockets refuse messages beyond a limit. */
+/** The size at which a batch is split, to stay below the socket's limit. One item always fits. */
 export const BATCH_BYTES_MAX = 1024 * 1024;
 const HEADER_BYTES = 10;
 
@@ -39,7 +38,7 @@ export function encodeItems(items: readonly ForwardedItem[]): Buffer {
   return batch;
 }
 
-/** Reads a run of exactly `count` items, as views, or says what is wrong. */
+/** Decodes a batch of exactly `count` items as views, or returns an error message. */
 export function decodeItems(
   batch: Buffer,
   count: number,

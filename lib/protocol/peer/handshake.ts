@@ -3,66 +3,80 @@ import type { NodeId } from '../../raft/types.ts';
 import * as is from '../codec.ts';
 
 export const CLUSTER_LENGTH_MAX = 64;
-/** A host of 253 bytes, a port, and `tcp://[]:`. */
+/** The limit allows for a host name of 253 bytes, a port, and `tcp://[]:`. */
 const ENDPOINT = is.string(272);
 const CLUSTER = is.string(CLUSTER_LENGTH_MAX);
 export const VERSION_MAX = 0xffff;
 const VERSION = is.integer(OLDEST_VERSION, VERSION_MAX);
 const OPTIONAL_NUMBER = is.nullAs(is.safeUint, 0);
 
-/** Why a node is not taken. Each once and for good: its place is its number on the wire. */
+/**
+ * The reasons for rejecting a node. They are encoded by position, so never reorder or remove one.
+ */
 const REASON = is.oneOf(
-  /** The member of that id has another incarnation. */
+  /** Incarnation mismatch: the member with this ID has a different data directory. */
   'wiped',
-  /** The cluster has no member of that id any more. */
+  /** The member with this ID was removed from the cluster. */
   'removed',
+  /** Cluster name mismatch. */
   'foreign',
-  /** Its program does not speak the version that the cluster has switched on. */
+  /** The node does not support the cluster version that is enabled. */
   'outdated',
-  /** Another process runs with the same data. */
+  /** Duplicate process: another process is running with the same data. */
   'twin',
-  /** The cluster has the same name and another history, or was restored from another backup. */
+  /**
+   * Cluster ID mismatch: the name is the same, but the cluster ID or the restored backup differs.
+   */
   'history',
-  /** Its disk has lost what it had acknowledged. */
+  /** Log regression: the node has lost entries that it acknowledged. */
   'forgetful',
 );
 export type PeerRejectionReason = is.ValueOf<typeof REASON>;
 
 const REJECTION = is.record({
   reason: REASON,
-  /** Whom it is about: another process may have the same id, and the same address. */
+  /** Identifies the rejected node, because another process may have the same ID and address. */
   rejectedIncarnation: is.safeUint,
-  /** The configuration that says so: that of the entry at this index. Of who is forgetful, what it lacks. */
+  /**
+   * The index of the configuration that justifies the rejection. For a log regression, it is the
+   * index that the node had acknowledged.
+   */
   index: is.index,
   cluster: CLUSTER,
 });
-/** What the cluster has switched on, for one that is outdated; else 1. */
+/** The enabled cluster version if the reason is `outdated`, and otherwise 1. */
 type RequiredVersion = { readonly version: number };
-/** Which of the processes with that incarnation it is about, for a twin; else 0. */
+/** The rejected process if the reason is `twin`, and otherwise 0. */
 type DuplicateProcess = { readonly processId: number };
 
-/** What a node tells of itself, and of whom it does not take. */
+/** The codecs of the handshake messages, by message kind. */
 export const HANDSHAKE_CODECS = {
-  /** Where a node is reached (`tcp://HOST:PORT` each): a configuration may be older than the servers it is read by. */
+  /**
+   * Hello: the sender's current endpoints (`tcp://HOST:PORT`), which may be newer than those in the
+   * cluster configuration.
+   */
   Introduction: is.record({ peer: ENDPOINT, client: ENDPOINT, events: ENDPOINT }),
   /**
-   * What the program of a node speaks. Told before an introduction, and not in it, since programs of the
-   * first version would not read one with more fields. Of two runs the one that was started later is
-   * larger; 0 if it does not tell.
+   * VersionInfo: the highest cluster version that the sender supports, and its process ID (0 if
+   * unknown). It is a separate message, sent before Hello, because version 1 nodes reject a Hello
+   * with extra fields.
    */
   Speaks: is.record({ version: VERSION, processId: is.safeUint }),
-  /** Of which history of its cluster a node is: names and addresses are used again. */
+  /** ClusterInfo: identifies the sender's cluster, because names and addresses can be reused. */
   Belongs: is.record({
-    /** Null if it knows of none: there is none yet, or it is behind. */
+    /** Null if the cluster has no ID yet, or if the sender has not learned it. */
     clusterId: OPTIONAL_NUMBER,
-    /** The checksum of the snapshot that it began with, if it was restored or recovered. */
+    /** The checksum of the snapshot from which the sender was restored or recovered, if any. */
     origin: OPTIONAL_NUMBER,
-    /** The incarnation by which it knows the receiver, if it does. */
+    /** The incarnation that the sender has recorded for the receiver, if any. */
     receiverIncarnation: OPTIONAL_NUMBER,
-    /** It follows a leader, or leads. */
+    /** Whether the sender is the leader or knows one. */
     hasLeader: is.boolean,
   }),
-  /** Programs of the first version read the other reasons, and take no field more. */
+  /**
+   * PeerRejection. Only `twin` and `outdated` have an extra field, because version 1 nodes decode
+   * the older reasons and reject extra fields.
+   */
   Refused: {
     encode(fields, rejection) {
       REJECTION.encode(fields, rejection);
@@ -81,7 +95,7 @@ export const HANDSHAKE_CODECS = {
   } satisfies is.Codec<is.ValueOf<typeof REJECTION> & RequiredVersion & DuplicateProcess>,
 };
 
-/** What a node tells, in this life of its data. */
+/** A decoded message with the ID and incarnation of its sender. */
 export type FromPeer<Kind extends string, PayloadCodec> = {
   readonly kind: Kind;
   readonly from: NodeId;

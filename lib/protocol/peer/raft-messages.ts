@@ -14,7 +14,7 @@ export const CONFIGURATION: is.Codec<Configuration> = {
   },
 };
 
-/** Without the index of its configuration: programs of the first version know none. */
+/** Snapshot metadata without the configuration index, which version 1 nodes do not support. */
 export const SNAPSHOT = is.checked(
   is.record<Omit<Snapshot, 'configurationIndex'>>({
     index: is.index,
@@ -27,7 +27,7 @@ export const SNAPSHOT = is.checked(
   ({ index }) => (index > 0 ? null : 'the snapshot index is 0'),
 );
 
-/** Adds that, from the next field. */
+/** Reads the configuration index from the next field, and adds it to the snapshot. */
 export function withConfigurationIndex(snapshot: Snapshot, fields: is.FieldReader): Snapshot {
   const configurationIndex = is.index.decode(fields);
   if (configurationIndex <= snapshot.index) return { ...snapshot, configurationIndex };
@@ -45,7 +45,7 @@ const RESULT = is.variant<is.Without<Message<'AppendEntriesReply'>, 'kind' | 'te
 
 const TERM = is.record({ term: is.term });
 
-/** Logs hold no entries of terms to come. */
+/** Returns an error message if `entry` has a later term than `term`, which no valid log allows. */
 function checkEntryTerm(term: Term, entry: EntryId): string | null {
   return entry.term <= term
     ? null
@@ -58,8 +58,8 @@ export const HEARTBEAT_CODEC = is.checked(
 );
 
 /**
- * All that one server says to another (lib/raft/message.ts), as fields. How entries and parts of a
- * snapshot stand there is for whoever writes them down.
+ * Creates the codecs of all Raft messages (lib/raft/message.ts). The caller supplies the codecs for
+ * entries and snapshot chunks, because the wire and the flight recorder store them differently.
  */
 export function createRaftMessageCodecs(
   entries: is.Codec<readonly Entry[]>,
@@ -129,11 +129,11 @@ function validateAppendEntries(message: Omit<Message<'AppendEntries'>, 'kind'>):
   return `entry ${first.index} of term ${first.term} does not follow entry ${prev.index} of term ${prev.term}`;
 }
 
-/** Followers mostly get the same entries in the same turn, so the last run is kept. */
+/** Caches the last body, because the leader usually sends the same entries to every follower. */
 let lastEntries: readonly Entry[] = [];
 let lastBody: Uint8Array = Buffer.alloc(0);
 
-/** The records of a message's entries in one piece, or its chunk; null if it has none. */
+/** Returns a message's body (its log records or its snapshot chunk), or null if it has none. */
 export function encodeBody(m: Message): Uint8Array | null {
   if (m.kind === 'InstallSnapshot') return m.chunk.length > 0 ? m.chunk : null;
   if (m.kind !== 'AppendEntries' || m.entries.length === 0) return null;

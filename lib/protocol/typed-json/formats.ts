@@ -2,7 +2,7 @@ import { NANOSECONDS_PER_SECOND } from '../msgpack/header.ts';
 
 /**
  * Writers for specific msgpack formats. Typed JSON reproduces a value byte for byte, and a general
- * encoder cannot be told which of the equivalent formats to use.
+ * encoder does not let the caller choose among equivalent formats.
  */
 
 type SizedType = 'str' | 'bin' | 'array' | 'map' | 'ext';

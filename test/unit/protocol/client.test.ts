@@ -40,30 +40,30 @@ import type { Message } from '../../../lib/raft/message.ts';
 
 const limits = { valueBytes: 4096 };
 
-function taken(frame: Uint8Array): Request {
+function decodeValid(frame: Uint8Array): Request {
   const request = decodeRequest(frame, limits);
   if ('refusal' in request) throw new Error(request.refusal.message);
   return request;
 }
 
-function refused(members: object): InvalidRequest {
-  const request = decodeRequest(pack(members), limits);
+function decodeInvalid(fields: object): InvalidRequest {
+  const request = decodeRequest(pack(fields), limits);
   if ('refusal' in request) return request;
-  throw new Error('taken');
+  throw new Error('the request was accepted');
 }
 
-test('a request keeps its frame, and its arguments undecoded', (t) => {
+test('a decoded request keeps its frame and leaves its arguments encoded', (t) => {
   const frame = encodeRequest(7, 'put', { key: 'a', value: [1, { b: null }] }, 250);
-  const request = taken(frame);
+  const request = decodeValid(frame);
   t.like(request, { id: 7, op: 'put', timeoutMs: 250, session: null, seq: null });
   t.is(request.frame, frame);
   t.deepEqual([...request.args.keys()], ['key', 'value']);
   t.deepEqual(request.args.get('value')?.bytes, pack([1, { b: null }]));
 });
 
-test('a put or a get that says nothing unusual is known as plain, in a session as well', (t) => {
+test('only simple puts and gets take the fast path, with or without a session', (t) => {
   const put = { key: 'a', value: { b: [1] } };
-  for (const [args, isPlain] of [
+  for (const [args, isFastPath] of [
     [put, true],
     [{ value: 'x'.repeat(4096 - 3), key: 'k'.repeat(1024) }, true],
     [{ ...put, history: 2 ** 52, session: 2 ** 40, seq: 2 ** 33, acked: 2 ** 33 - 1 }, true],
@@ -78,10 +78,10 @@ test('a put or a get that says nothing unusual is known as plain, in a session a
     [{ ...put, value: 'x'.repeat(5000) }, false],
     [{ ...put, other: 1 }, false],
   ] as const) {
-    const [run] = splitRequests(encodeRequest(1, 'put', args), limits.valueBytes);
-    t.is(run instanceof FastPathBatch, isPlain, JSON.stringify(args).slice(0, 99));
+    const [batch] = splitRequests(encodeRequest(1, 'put', args), limits.valueBytes);
+    t.is(batch instanceof FastPathBatch, isFastPath, JSON.stringify(args).slice(0, 99));
   }
-  for (const [args, isPlain] of [
+  for (const [args, isFastPath] of [
     [{ key: 'a' }, true],
     [{ key: 'a', timeout: 5, history: 7 }, true],
     [{ key: 'a', read: 'stale' }, false],
@@ -89,14 +89,14 @@ test('a put or a get that says nothing unusual is known as plain, in a session a
     [{ key: 'a', value: 1 }, false],
     [{}, false],
   ] as const) {
-    const [run] = splitRequests(encodeRequest(1, 'get', args), limits.valueBytes);
-    t.is(run instanceof FastPathBatch && run.op === 'get', isPlain, JSON.stringify(args));
+    const [batch] = splitRequests(encodeRequest(1, 'get', args), limits.valueBytes);
+    t.is(batch instanceof FastPathBatch && batch.op === 'get', isFastPath, JSON.stringify(args));
   }
 });
 
-test('a plain request that is written quickly says what it would say otherwise', (t) => {
+test('FastRequestEncoder encodes the same request as encodeRequest, or declines', (t) => {
   const requests = new FastRequestEncoder();
-  const asked: [op: string, args: object, place?: RequestRouting, isPlain?: false][] = [
+  const input: [op: string, args: object, routing?: RequestRouting, isFastPath?: false][] = [
     ['put', { key: 'a', value: { b: [1] } }],
     ['get', { key: 'é' }],
     ['put', { key: 'k'.repeat(300), value: null }, { session: 2 ** 40, seq: 1 }],
@@ -113,16 +113,16 @@ test('a plain request that is written quickly says what it would say otherwise',
     ['put', { key: 5, value: 1 }, {}, false],
     ['put', { key: 'a', value: { b: () => 1 } }, {}, false],
   ];
-  for (const [i, [op, args, place = NO_ROUTING, isPlain = true]] of asked.entries()) {
-    const written = requests.encode(i, op, { ...args }, place);
-    const otherwise = isPlain
-      ? unpackMap(encodeRequest(i, op, { ...args }, undefined, place))
+  for (const [i, [op, args, routing = NO_ROUTING, isFastPath = true]] of input.entries()) {
+    const written = requests.encode(i, op, { ...args }, routing);
+    const expected = isFastPath
+      ? unpackMap(encodeRequest(i, op, { ...args }, undefined, routing))
       : null;
-    t.deepEqual(written && unpackMap(written), otherwise);
+    t.deepEqual(written && unpackMap(written), expected);
   }
 });
 
-test('replies to plain requests are the bytes that others would be', (t) => {
+test('FastReplyWriter writes the same bytes as encodeReply', (t) => {
   const replies = new FastReplyWriter();
   const value = pack({ a: 'x'.repeat(300) });
   const found = Object.assign(new FastGetResult(), {
@@ -135,9 +135,9 @@ test('replies to plain requests are the bytes that others would be', (t) => {
     replies.writePut(id, count, count + 1);
     const written = replies.flush();
     t.deepEqual(written, encodeReply(id, { ok: true, rev: count, index: count + 1 }));
-    const kept = pack({ ok: true, rev: new Raw(packPortable(count)), index: 1 });
-    const room = Buffer.alloc(REPLY_BYTES_MAX);
-    t.deepEqual(room.subarray(0, writeCachedPutReply(room, 0, count, 1)), kept);
+    const cached = pack({ ok: true, rev: new Raw(packPortable(count)), index: 1 });
+    const buffer = Buffer.alloc(REPLY_BYTES_MAX);
+    t.deepEqual(buffer.subarray(0, writeCachedPutReply(buffer, 0, count, 1)), cached);
     Object.assign(found, { rev: count, created: 1, version: count });
     replies.writeFound(id, found, count);
     replies.writeNotFound(id, count);
@@ -150,25 +150,25 @@ test('replies to plain requests are the bytes that others would be', (t) => {
     const all = [written, ...expected, written];
     t.deepEqual(decodeReplies(Buffer.concat(all)), all.map(decodeReply));
     for (let end = 1; end < written.length; end += 1) {
-      t.deepEqual(decodeReplies(written.subarray(0, end)), ['bytes end before the value does']);
+      t.deepEqual(decodeReplies(written.subarray(0, end)), ['the value is truncated']);
     }
   }
 });
 
 const NOISE = Buffer.from('noise');
 
-test('a request without a timeout has 5 seconds', (t) => {
-  t.is(taken(encodeRequest(0, 'status', {})).timeoutMs, 5000);
+test('a request without a timeout defaults to 5 seconds', (t) => {
+  t.is(decodeValid(encodeRequest(0, 'status', {})).timeoutMs, 5000);
 });
 
-test('the bytes that docs/protocol.md shows are those that are exchanged', (t) => {
+test('the example bytes in docs/protocol.md match the encoders', (t) => {
   const request = Buffer.from('84a2696401a26f70a3707574a36b6579a161a576616c756505', 'hex');
   t.deepEqual(encodeRequest(1, 'put', { key: 'a', value: 5 }), request);
   const reply = Buffer.from('84a2696401a26f6bc3a372657601a5696e64657802', 'hex');
   t.deepEqual(encodeReply(1, { ok: true, rev: 1, index: 2 }), reply);
 });
 
-test('a count may be written in whatever holds it exactly', (t) => {
+test('an integer field accepts any msgpack format that holds its value exactly', (t) => {
   for (const [hex, timeoutMs] of [
     ['cc ff', 255],
     ['cd 0100', 256],
@@ -187,25 +187,25 @@ test('a count may be written in whatever holds it exactly', (t) => {
   }
 });
 
-test('an argument that is undefined is not sent', (t) => {
+test('encodeRequest omits an undefined argument', (t) => {
   t.deepEqual(
-    [...taken(encodeRequest(1, 'get', { key: 'a', read: undefined })).args.keys()],
+    [...decodeValid(encodeRequest(1, 'get', { key: 'a', read: undefined })).args.keys()],
     ['key'],
   );
 });
 
-test('an argument that is nil, or the undefined of msgpackr, is as if left out', (t) => {
-  const nothing = { timeout: null, session: undefined, seq: null, acked: undefined };
+test('a field that is nil or the undefined of msgpackr counts as omitted', (t) => {
+  const omitted = { timeout: null, session: undefined, seq: null, acked: undefined };
   for (const write of [pack, packAsMsgpackr]) {
-    const request = taken(write({ id: 1, op: 'put', key: 'a', value: null, ...nothing }));
+    const request = decodeValid(write({ id: 1, op: 'put', key: 'a', value: null, ...omitted }));
     t.like(request, { timeoutMs: 5000, session: null, seq: null, acked: 0 });
     t.true(request.args.has('value'));
   }
 });
 
-test('a reply has the id that its request had, as every client reads and writes it', (t) => {
+test('a reply echoes the request ID in the encoding that the client used', (t) => {
   const echoed = (id: unknown, write: (value: unknown) => Buffer): Buffer => {
-    const request = taken(write({ id, op: 'status' }));
+    const request = decodeValid(write({ id, op: 'status' }));
     return encodeReply(request.id, { ok: true });
   };
   for (const id of [
@@ -222,67 +222,67 @@ test('a reply has the id that its request had, as every client reads and writes 
   }
 });
 
-test('numbers of a reply are numbers to msgpackr, whatever their size', (t) => {
+test('msgpackr decodes integers above 32 bits in a reply as numbers', (t) => {
   const reply = { id: 1, ok: true, rev: 2 ** 32, at: Date.now(), low: -(2 ** 40) } as const;
-  const { id, ...members } = reply;
-  t.deepEqual(unpackAsMsgpackr(encodeReply(id, members)), reply);
+  const { id, ...fields } = reply;
+  t.deepEqual(unpackAsMsgpackr(encodeReply(id, fields)), reply);
 });
 
-test('who sends a record of msgpackr is told how to send a map', (t) => {
+test('the error for a msgpackr record explains how to send a map', (t) => {
   const { refusal } = decodeRequest(new Packr().pack({ id: 1, op: 'status' })) as InvalidRequest;
   t.regex(refusal.message, /useRecords: false/);
 });
 
-const refuses = test.macro({
-  exec(t, members: object, code: ErrorCode, message: RegExp, id: number | null = 1) {
-    const { id: answered, refusal } = refused(members);
-    t.is(answered, id);
+const rejects = test.macro({
+  exec(t, fields: object, code: ErrorCode, message: RegExp, id: number | null = 1) {
+    const { id: replyId, refusal } = decodeInvalid(fields);
+    t.is(replyId, id);
     t.like(refusal, { ok: false, code, outcome: ERROR_CODES[code] });
     t.regex(refusal.message, message);
   },
-  title: (_, members, code) => `${code} answers ${JSON.stringify(members)}`,
+  title: (_, fields, code) => `decodeRequest returns ${code} for ${JSON.stringify(fields)}`,
 });
 
-test(refuses, { op: 'get' }, 'BAD_REQUEST', /^id must be/, null);
-test(refuses, { id: -1, op: 'get' }, 'BAD_REQUEST', /^id must be/, null);
-test(refuses, { id: '1', op: 'get' }, 'BAD_REQUEST', /^id must be/, null);
-test(refuses, { id: 1 }, 'BAD_REQUEST', /^op must be/);
-test(refuses, { id: 1, op: 5 }, 'BAD_REQUEST', /^op must be/);
+test(rejects, { op: 'get' }, 'BAD_REQUEST', /^id must be/, null);
+test(rejects, { id: -1, op: 'get' }, 'BAD_REQUEST', /^id must be/, null);
+test(rejects, { id: '1', op: 'get' }, 'BAD_REQUEST', /^id must be/, null);
+test(rejects, { id: 1 }, 'BAD_REQUEST', /^op must be/);
+test(rejects, { id: 1, op: 5 }, 'BAD_REQUEST', /^op must be/);
 for (const timeout of [0, -1, 1.5, 600_001, '5']) {
-  test(refuses, { id: 1, op: 'get', timeout }, 'BAD_REQUEST', /^timeout must be an integer from 1/);
+  test(rejects, { id: 1, op: 'get', timeout }, 'BAD_REQUEST', /^timeout must be an integer from 1/);
 }
-test(refuses, { id: 1, op: 'put', session: 'x' }, 'BAD_REQUEST', /^session must be/);
-test(refuses, { id: 1, op: 'put', session: 4, seq: -1 }, 'BAD_REQUEST', /^seq must be/);
-test(refuses, { id: 1, op: 'put', session: 0, seq: 1 }, 'BAD_REQUEST', /^session must be/);
-test(refuses, { id: 1, op: 'put', session: 4, seq: 0 }, 'BAD_REQUEST', /^seq must be/);
-test(refuses, { id: 1, op: 'put', seq: 1 }, 'BAD_REQUEST', /^seq means nothing without session/);
+test(rejects, { id: 1, op: 'put', session: 'x' }, 'BAD_REQUEST', /^session must be/);
+test(rejects, { id: 1, op: 'put', session: 4, seq: -1 }, 'BAD_REQUEST', /^seq must be/);
+test(rejects, { id: 1, op: 'put', session: 0, seq: 1 }, 'BAD_REQUEST', /^session must be/);
+test(rejects, { id: 1, op: 'put', session: 4, seq: 0 }, 'BAD_REQUEST', /^seq must be/);
+test(rejects, { id: 1, op: 'put', seq: 1 }, 'BAD_REQUEST', /^seq requires session/);
 for (const acked of [3, 4, -1, 'x']) {
-  const asked = { id: 1, op: 'put', session: 4, seq: 3, acked };
-  test(refuses, asked, 'BAD_REQUEST', /^acked must be an integer below seq/);
+  const input = { id: 1, op: 'put', session: 4, seq: 3, acked };
+  test(rejects, input, 'BAD_REQUEST', /^acked must be an integer below seq/);
 }
 
-test('a request says where it stands in its session', (t) => {
-  const asked = { id: 1, op: 'put', session: 4, seq: 3, acked: 2, key: 'a' };
-  const request = taken(pack(asked));
+test('decodeRequest separates session, seq and acked from the arguments', (t) => {
+  const input = { id: 1, op: 'put', session: 4, seq: 3, acked: 2, key: 'a' };
+  const request = decodeValid(pack(input));
   t.like(request, { session: 4, seq: 3, acked: 2 });
   t.deepEqual([...request.args.keys()], ['key']);
-  const outside = taken(pack({ id: 1, op: 'put', acked: 2 }));
-  t.true(outside.args.has('acked'), 'outside of one it is an argument like any other');
+  const outside = decodeValid(pack({ id: 1, op: 'put', acked: 2 }));
+  t.true(outside.args.has('acked'), 'outside a session, acked is an ordinary argument');
 });
 
-test('a frame above the limit is refused by its size, and only where it enters', (t) => {
+test('an oversized request is rejected on arrival, but not when read from the log', (t) => {
   const bytes = limits.valueBytes + REQUEST_OVERHEAD_BYTES;
   const around = encodeRequest(1, 'put', { value: Buffer.alloc(300) }).length - 300 + 2 - 2;
   const largest = encodeRequest(1, 'put', { value: Buffer.alloc(bytes - around) });
   t.is(largest.length, bytes);
-  t.is(taken(largest).op, 'put');
+  t.is(decodeValid(largest).op, 'put');
   const above = encodeRequest(1, 'put', { value: Buffer.alloc(bytes - around + 1) });
   const refusal = decodeRequest(above, limits);
   t.like(refusal, { id: 1, refusal: { code: 'TOO_LARGE', outcome: 'rejected' } });
-  t.like(decodeRequest(above), { id: 1, op: 'put' }, 'what is in the log was let in already');
+  t.like(decodeRequest(above), { id: 1, op: 'put' }, 'limits do not apply to log entries');
 });
 
-test('a reply carries raw values as they are, at any depth', (t) => {
+test('a reply embeds Raw values unchanged at any depth', (t) => {
   const value = new Raw(Buffer.from('cf0000000000000001', 'hex'));
   const frame = encodeReply(3, { ok: true, entries: [{ key: 'a', value }], more: false });
   const expected = Buffer.concat([
@@ -293,7 +293,7 @@ test('a reply carries raw values as they are, at any depth', (t) => {
   t.deepEqual(frame, expected);
 });
 
-test('a reply comes back with its id, and values decoded', (t) => {
+test('decodeReply returns the ID and the decoded fields of a reply', (t) => {
   const reply = {
     ok: true,
     rev: 2 ** 40,
@@ -307,15 +307,15 @@ test('a reply comes back with its id, and values decoded', (t) => {
   t.deepEqual(decodeReply(encodeReply(1, compacted)), { id: 1, reply: compacted });
 });
 
-test('a value nested as deep as a request takes comes back in any reply', (t) => {
+test('a value at the maximum request depth can be returned in any reply', (t) => {
   const value = new Raw(Buffer.from(`${'91'.repeat(512)}c0`, 'hex'));
-  t.like(taken(encodeRequest(1, 'put', { value })), { op: 'put' });
+  t.like(decodeValid(encodeRequest(1, 'put', { value })), { op: 'put' });
   const frame = encodeReply(1, { ok: true, results: [{ entries: [{ value }] }] });
   t.is(typeof decodeReply(frame), 'object');
   t.like(decodeRequest(encodeRequest(1, 'put', { value: [value] })), { id: null });
 });
 
-test('a refusal says by its code whether the request may have taken effect', (t) => {
+test('errorReply derives the outcome from the error code', (t) => {
   t.deepEqual(errorReply('TIMEOUT', 'late'), {
     ok: false,
     code: 'TIMEOUT',
@@ -325,11 +325,11 @@ test('a refusal says by its code whether the request may have taken effect', (t)
   t.false('leader' in errorReply('NO_LEADER', 'none', null));
 });
 
-const isNoReply = test.macro({
+const rejectsReply = test.macro({
   exec(t, reply: unknown) {
     t.is(typeof decodeReply(pack(reply)), 'string');
   },
-  title: (_, reply) => `${JSON.stringify(reply)} is no reply`,
+  title: (_, reply) => `decodeReply rejects ${JSON.stringify(reply)}`,
 });
 
 for (const reply of [
@@ -347,40 +347,40 @@ for (const reply of [
   { id: 1, ok: false, code: 'BUSY', message: 'm', outcome: 'rejected', leader: 2 },
   { id: 1, ok: false, code: 'BUSY', message: 'm', outcome: 'rejected', leader: { id: 2 } },
 ]) {
-  test(isNoReply, reply);
+  test(rejectsReply, reply);
 }
 
-test('a code of a newer node is still a refusal, with its outcome', (t) => {
+test('decodeReply accepts an unknown error code and keeps its outcome', (t) => {
   const reply = { ok: false, code: 'NEW_CODE', message: 'm', outcome: 'unknown' };
   t.deepEqual(decodeReply(pack({ id: 1, ...reply })), { id: 1, reply } as never);
 });
 
-test('messages repeat little of what strangers send, and nothing that could break a line', (t) => {
-  const { refusal } = refused({ id: 1, op: 'x\n'.repeat(1000) });
+test('an error message truncates and escapes untrusted input', (t) => {
+  const { refusal } = decodeInvalid({ id: 1, op: 'x\n'.repeat(1000) });
   t.is(refusal.code, 'UNKNOWN_OP');
   t.true(refusal.message.length < 200);
   t.false(refusal.message.includes('\n'));
 });
 
-test('a request may say for which history it is; that is no argument of its operation', (t) => {
+test('history is a request field for built-in operations and an argument for custom ones', (t) => {
   const history = 2 ** 47 + 5;
-  const request = taken(pack({ id: 1, op: 'get', key: 'a', history }));
+  const request = decodeValid(pack({ id: 1, op: 'get', key: 'a', history }));
   t.is(request.history, history);
   t.deepEqual([...request.args.keys()], ['key']);
-  t.is(taken(pack({ id: 1, op: 'get', history: null })).history, null);
+  t.is(decodeValid(pack({ id: 1, op: 'get', history: null })).history, null);
   for (const wrong of ['x', 0, -1, 1.5]) {
-    const refused = decodeRequest(pack({ id: 1, op: 'get', history: wrong }));
-    t.like(refused, { refusal: { code: 'BAD_REQUEST' } });
+    const result = decodeRequest(pack({ id: 1, op: 'get', history: wrong }));
+    t.like(result, { refusal: { code: 'BAD_REQUEST' } });
   }
-  const own = taken(pack({ id: 1, op: 'visit', history: ['a'] }));
-  t.is(own.history, null, 'an operation of an embedded state machine has its own arguments');
-  t.deepEqual([...own.args.keys()], ['history']);
+  const custom = decodeValid(pack({ id: 1, op: 'visit', history: ['a'] }));
+  t.is(custom.history, null, 'an operation of an embedded state machine has its own arguments');
+  t.deepEqual([...custom.args.keys()], ['history']);
 });
 
-const one: NodeIdentity = { cluster: 'local', node: 1, incarnation: 2 ** 50 };
-const two: NodeIdentity = { cluster: 'local', node: 2, incarnation: 7 };
+const node1: NodeIdentity = { cluster: 'local', node: 1, incarnation: 2 ** 50 };
+const node2: NodeIdentity = { cluster: 'local', node: 2, incarnation: 7 };
 const topic = Buffer.from(HEARTBEAT_TOPIC);
-const stamp = { node: 1, at: 1_700_000_000_000, seq: 5 };
+const header = { node: 1, at: 1_700_000_000_000, seq: 5 };
 const heartbeat: Message<'Heartbeat'> = {
   kind: 'Heartbeat',
   term: 3,
@@ -389,79 +389,89 @@ const heartbeat: Message<'Heartbeat'> = {
 };
 
 const read = (event: object, at: Buffer = topic): PeerHeartbeat | string =>
-  decodeHeartbeat(at, pack(event), two);
-const beat = { ...stamp, ...createHeartbeatFields(heartbeat, one) };
+  decodeHeartbeat(at, pack(event), node2);
+const heartbeatEvent = { ...header, ...createHeartbeatFields(heartbeat, node1) };
 
-test('a beat is an event like any other, and comes back as the heartbeat it was', (t) => {
-  t.deepEqual(read(beat), { from: 1, incarnation: one.incarnation, heartbeat });
-  t.deepEqual(decodeEvent(topic, encodeEvent(beat)), { topic: 'raft.heartbeat', event: beat });
-  t.like(beat, { term: 3, leader: 1, round: 17, commit: 9, commitTerm: 2, cluster: 'local' });
+test('a heartbeat decodes both as a heartbeat and as an ordinary event', (t) => {
+  t.deepEqual(read(heartbeatEvent), { from: 1, incarnation: node1.incarnation, heartbeat });
+  t.deepEqual(decodeEvent(topic, encodeEvent(heartbeatEvent)), {
+    topic: 'raft.heartbeat',
+    event: heartbeatEvent,
+  });
+  t.like(heartbeatEvent, {
+    term: 3,
+    leader: 1,
+    round: 17,
+    commit: 9,
+    commitTerm: 2,
+    cluster: 'local',
+  });
 });
 
-test('a beat of a log where nothing is committed', (t) => {
+test('a heartbeat with commit index 0 is accepted', (t) => {
   const empty = { ...heartbeat, commit: { index: 0, term: 0 } };
-  t.like(read({ ...stamp, ...createHeartbeatFields(empty, one) }), { heartbeat: empty });
+  t.like(read({ ...header, ...createHeartbeatFields(empty, node1) }), { heartbeat: empty });
 });
 
-test('members that a newer node adds do no harm', (t) => {
-  t.is(typeof read({ ...beat, more: [1, 2] }), 'object');
+test('decodeHeartbeat ignores unknown fields', (t) => {
+  t.is(typeof read({ ...heartbeatEvent, more: [1, 2] }), 'object');
 });
 
-const refusesBeat = test.macro({
+const rejectsHeartbeat = test.macro({
   exec(t, change: Record<string, unknown>, reason: RegExp) {
-    const refusal = read({ ...beat, ...change });
+    const refusal = read({ ...heartbeatEvent, ...change });
     t.is(typeof refusal, 'string');
     t.regex(refusal as string, reason);
   },
   title: (_, change, reason) =>
-    `a beat with ${JSON.stringify(change).slice(0, 60)}: ${String(reason)}`,
+    `decodeHeartbeat rejects ${JSON.stringify(change).slice(0, 60)}: ${String(reason)}`,
 });
 
-test(refusesBeat, { cluster: 'prod' }, /of cluster "prod", where this is "local"/);
-test(refusesBeat, { leader: 2 }, /of server 2, which is this one/);
-test(refusesBeat, { leader: 3 }, /wrong checksum/);
+test(rejectsHeartbeat, { cluster: 'prod' }, /from cluster "prod", expected "local"/);
+test(rejectsHeartbeat, { leader: 2 }, /from node 2, which is this node's own ID/);
+test(rejectsHeartbeat, { leader: 3 }, /checksum mismatch/);
 for (const bad of [0, -1, 1.5, null, 'x', 2 ** 41]) {
-  test(refusesBeat, { term: bad }, /term is not an integer/);
-  if (bad !== 2 ** 41) test(refusesBeat, { leader: bad }, /leader is not an integer/);
+  test(rejectsHeartbeat, { term: bad }, /term is not an integer/);
+  if (bad !== 2 ** 41) test(rejectsHeartbeat, { leader: bad }, /leader is not an integer/);
 }
-test(refusesBeat, { commit: 10 }, /wrong checksum/);
-test(refusesBeat, { commit: -1 }, /index is not an integer/);
-test(refusesBeat, { commitTerm: 4 }, /a term to come after/);
-test(refusesBeat, { commitTerm: 0 }, /an index or a term, but not both/);
-test(refusesBeat, { round: Number.MAX_SAFE_INTEGER }, /round is not an integer/);
-test(refusesBeat, { round: 18 }, /wrong checksum/);
-test(refusesBeat, { incarnation: 5 }, /wrong checksum/);
-test(refusesBeat, { check: undefined }, /check is not an integer/);
-test(refusesBeat, { padding: 'x'.repeat(2000) }, /a beat of \d+ bytes/);
+test(rejectsHeartbeat, { commit: 10 }, /checksum mismatch/);
+test(rejectsHeartbeat, { commit: -1 }, /index is not an integer/);
+test(rejectsHeartbeat, { commitTerm: 4 }, /which is later than term/);
+test(rejectsHeartbeat, { commitTerm: 0 }, /both be zero or both be positive/);
+test(rejectsHeartbeat, { round: Number.MAX_SAFE_INTEGER }, /round is not an integer/);
+test(rejectsHeartbeat, { round: 18 }, /checksum mismatch/);
+test(rejectsHeartbeat, { incarnation: 5 }, /checksum mismatch/);
+test(rejectsHeartbeat, { check: undefined }, /check is not an integer/);
+test(rejectsHeartbeat, { padding: 'x'.repeat(2000) }, /heartbeat is too large: \d+ bytes/);
 
-test('one bit of the meaning that flips is noticed', (t) => {
-  const body = encodeEvent(beat);
+test('a flipped bit never changes the decoded content of a heartbeat', (t) => {
+  const body = encodeEvent(heartbeatEvent);
   for (let bit = 0; bit < body.length * 8; bit += 1) {
     const flipped = Buffer.from(body);
     flipped[bit >> 3] = (flipped[bit >> 3] ?? 0) ^ (1 << (bit & 7));
-    const read = decodeHeartbeat(topic, flipped, two);
+    const read = decodeHeartbeat(topic, flipped, node2);
     if (typeof read !== 'string') t.deepEqual(read.heartbeat, heartbeat);
   }
 });
 
-test('only the topic of beats is read as one', (t) => {
+test('decodeHeartbeat rejects every other topic', (t) => {
   for (const other of ['', 'raft.heartbea', 'raft.heartbeat2', 'raft.role', 'kv.raft.heartbeat']) {
-    t.is(read(beat, Buffer.from(other)), 'an event that is no beat');
+    t.is(read(heartbeatEvent, Buffer.from(other)), 'the event is not a heartbeat');
   }
 });
 
-test('a key that changed is told with its value as it came', (t) => {
+test('a key event embeds its value unchanged', (t) => {
   const value = new Raw(Buffer.from('cf0000000000000001', 'hex'));
-  const body = encodeEvent({ ...stamp, rev: 4, key: 'orders/é', value });
+  const body = encodeEvent({ ...header, rev: 4, key: 'orders/é', value });
   t.true(body.includes(Buffer.from(value.bytes)));
   t.is(keyTopic('orders/é'), 'kv.orders/é');
   t.deepEqual(decodeEvent(Buffer.from(keyTopic('orders/é')), body), {
     topic: 'kv.orders/é',
-    event: { ...stamp, rev: 4, key: 'orders/é', value: 1 },
+    event: { ...header, rev: 4, key: 'orders/é', value: 1 },
   });
 });
 
-test('what has no stamp is no event', (t) => {
+test('decodeEvent rejects an event without a valid node, at and seq', (t) => {
   for (const event of [
     5,
     [],

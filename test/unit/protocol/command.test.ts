@@ -31,8 +31,8 @@ const key = (text: string): object => ({ text, bytes: Buffer.from(text) });
 const raw = (value: unknown): Raw => new Raw(pack(value));
 
 const A = key('a');
-const all = { from: null, to: null, prefix: null };
-const fresh = { read: 'linearizable', atLeast: 0, quorum: null };
+const unbounded = { from: null, to: null, prefix: null };
+const readDefaults = { read: 'linearizable', atLeast: 0, quorum: null };
 const SWAP = { key: 'a', value: 1 };
 const SWAPS = { key: A, value: raw(1), lease: null };
 
@@ -46,9 +46,13 @@ for (const [op, args, command] of [
   ['put', { key: '\0', value: 1, lease: 7 }, { key: key('\0'), value: raw(1), lease: 7 }],
   ['put', { key: 'a', value: 1, lease: 'keep' }, { key: A, value: raw(1), lease: 'keep' }],
   ['delete', { key: 'a' }, { key: A }],
-  ['get', { key: 'a', read: 'stale', atLeast: 4 }, { key: A, ...fresh, read: 'stale', atLeast: 4 }],
-  ['get', { key: 'a', quorum: [1, 2 ** 47] }, { key: A, ...fresh, quorum: [1, 2 ** 47] }],
-  ['get', { key: 'a', session: 4 }, { key: A, ...fresh }],
+  [
+    'get',
+    { key: 'a', read: 'stale', atLeast: 4 },
+    { key: A, ...readDefaults, read: 'stale', atLeast: 4 },
+  ],
+  ['get', { key: 'a', quorum: [1, 2 ** 47] }, { key: A, ...readDefaults, quorum: [1, 2 ** 47] }],
+  ['get', { key: 'a', session: 4 }, { key: A, ...readDefaults }],
   ['session.open', {}, { ttl: 60_000 }],
   ['session.open', { ttl: 5 }, { ttl: 5 }],
   ['session.keep', { session: 4 }, { session: 4 }],
@@ -56,16 +60,24 @@ for (const [op, args, command] of [
   ['lease.grant', { ttl: 5, session: 4, seq: 1 }, { ttl: 5 }],
   ['lease.keep', { lease: 4 }, { lease: 4 }],
   ['lease.revoke', { lease: 4 }, { lease: 4 }],
-  ['range', {}, { ...all, limit: 1000, ...fresh }],
-  ['range', { from: '', limit: 10_000 }, { ...all, from: '', limit: 10_000, ...fresh }],
-  ['range', { to: 'b', prefix: 'é' }, { ...all, to: 'b', prefix: 'é', limit: 1000, ...fresh }],
-  ['changes', { since: 0 }, { since: 0, prefix: null, limit: 1000, ...fresh }],
+  ['range', {}, { ...unbounded, limit: 1000, ...readDefaults }],
+  [
+    'range',
+    { from: '', limit: 10_000 },
+    { ...unbounded, from: '', limit: 10_000, ...readDefaults },
+  ],
+  [
+    'range',
+    { to: 'b', prefix: 'é' },
+    { ...unbounded, to: 'b', prefix: 'é', limit: 1000, ...readDefaults },
+  ],
+  ['changes', { since: 0 }, { since: 0, prefix: null, limit: 1000, ...readDefaults }],
   [
     'changes',
     { since: 2 ** 40, prefix: 'a', limit: 1 },
-    { since: 2 ** 40, prefix: 'a', limit: 1, ...fresh },
+    { since: 2 ** 40, prefix: 'a', limit: 1, ...readDefaults },
   ],
-  // biome-ignore lint/suspicious/noThenProperty: the protocol calls it so
+  // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the protocol
   ['txn', {}, { if: null, then: null, else: null }],
   ['cas', { ...SWAP, expect: { absent: true } }, { ...SWAPS, expect: { kind: 'absent' } }],
   ['cas', { ...SWAP, expect: { rev: 3 } }, { ...SWAPS, expect: { kind: 'rev', rev: 3 } }],
@@ -75,32 +87,32 @@ for (const [op, args, command] of [
     { ...SWAPS, expect: { kind: 'value', value: raw(5) } },
   ],
 ] as const) {
-  test(`${op} takes ${JSON.stringify(args)}`, (t) => {
+  test(`${op} accepts ${JSON.stringify(args)}`, (t) => {
     t.deepEqual(parse(op, args), { op, ...command } as never);
   });
 }
 
-test('a txn holds conditions and steps', (t) => {
+test('parseCommand parses the conditions and steps of a txn', (t) => {
   const read = { op: 'range', prefix: 'c' };
   const args = {
     if: [{ key: 'a', expect: { rev: 1 } }],
-    // biome-ignore lint/suspicious/noThenProperty: the protocol calls it so
+    // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the protocol
     then: [{ op: 'put', key: 'a', value: 1 }, read],
     else: [{ op: 'delete', key: 'a' }],
   };
   t.deepEqual(parse('txn', args), {
     op: 'txn',
     if: [{ key: A, expect: { kind: 'rev', rev: 1 } }],
-    // biome-ignore lint/suspicious/noThenProperty: the protocol calls it so
+    // biome-ignore lint/suspicious/noThenProperty: `then` is a field of the protocol
     then: [
       { op: 'put', key: A, value: raw(1), lease: null },
-      { op: 'range', ...all, prefix: 'c', limit: 100 },
+      { op: 'range', ...unbounded, prefix: 'c', limit: 100 },
     ],
     else: [{ op: 'delete', key: A }],
   } as never);
 });
 
-const refuses = test.macro({
+const rejects = test.macro({
   exec(
     t,
     op: string,
@@ -112,36 +124,46 @@ const refuses = test.macro({
     t.like(refusal, { ok: false, code });
     t.true('message' in refusal && refusal.message.includes(message), JSON.stringify(refusal));
   },
-  title: (_, op, args, message) => `${op} ${JSON.stringify(args).slice(0, 80)}: ${message}`,
+  title: (_, op, args, message) => `${op} rejects ${JSON.stringify(args).slice(0, 80)}: ${message}`,
 });
 
-test(refuses, 'nope', {}, 'no operation "nope"', 'UNKNOWN_OP');
-test(refuses, 'txn.', {}, 'no operation', 'UNKNOWN_OP');
-test(refuses, '__proto__', {}, 'no operation', 'UNKNOWN_OP');
-test(refuses, 'put', { key: 'a' }, 'argument value is missing');
-test(refuses, 'put', { value: 1 }, 'argument key is missing');
-test(refuses, 'put', { key: 1, value: 1 }, 'key must be a string');
-test(refuses, 'put', { key: Buffer.from('a'), value: 1 }, 'key must be a string');
-test(refuses, 'put', { key: '', value: 1 }, 'key must have 1 to 1024 bytes, not 0');
-test(refuses, 'put', { key: 'é'.repeat(513), value: 1 }, 'not 1026');
-test(refuses, 'put', { key: 'a', value: 1, ttl: 5 }, 'unknown argument "ttl"; known are key');
-test(refuses, 'put', { key: 'a', value: 1, lease: 0 }, 'lease must be an integer from 1');
-test(refuses, 'put', { key: 'a', value: 1, lease: 'x' }, 'an integer from 1, or "keep"');
-test(refuses, 'put', { key: 'a', value: 1, session: 4 }, 'a write within a session has a seq');
-test(refuses, 'session.open', { ttl: 0 }, 'ttl must be an integer from 1');
-test(refuses, 'session.open', { session: 4 }, 'not opened within another');
-test(refuses, 'session.keep', {}, 'argument session is missing');
-test(refuses, 'session.close', { session: 4, seq: 1 }, 'takes no seq');
-test(refuses, 'session.close', { session: 4, ttl: 1 }, 'unknown argument "ttl"; known are session');
-test(refuses, 'lease.grant', {}, 'ttl must be an integer from 1');
-test(refuses, 'lease.keep', { lease: 'x' }, 'lease must be an integer from 1');
-test(refuses, 'put', { key: 'a', value: 1, ['x'.repeat(64)]: 1 }, `"${'x'.repeat(40)}"…; known`);
-test(refuses, 'get', { key: 'a', read: 'fresh' }, 'read must be one of linearizable, lease, stale');
-test(refuses, 'get', { key: 'a', read: 1 }, 'read must be one of');
-test(refuses, 'get', { key: 'a', atLeast: -1 }, 'atLeast must be an integer from 0');
+test(rejects, 'nope', {}, 'no operation "nope"', 'UNKNOWN_OP');
+test(rejects, 'txn.', {}, 'no operation', 'UNKNOWN_OP');
+test(rejects, '__proto__', {}, 'no operation', 'UNKNOWN_OP');
+test(rejects, 'put', { key: 'a' }, 'argument value is missing');
+test(rejects, 'put', { value: 1 }, 'argument key is missing');
+test(rejects, 'put', { key: 1, value: 1 }, 'key must be a string');
+test(rejects, 'put', { key: Buffer.from('a'), value: 1 }, 'key must be a string');
+test(rejects, 'put', { key: '', value: 1 }, 'key must have 1 to 1024 bytes, not 0');
+test(rejects, 'put', { key: 'é'.repeat(513), value: 1 }, 'not 1026');
+test(
+  rejects,
+  'put',
+  { key: 'a', value: 1, ttl: 5 },
+  'unknown argument "ttl"; valid arguments are key',
+);
+test(rejects, 'put', { key: 'a', value: 1, lease: 0 }, 'lease must be an integer from 1');
+test(rejects, 'put', { key: 'a', value: 1, lease: 'x' }, 'an integer from 1, or "keep"');
+test(rejects, 'put', { key: 'a', value: 1, session: 4 }, 'a write in a session requires seq');
+test(rejects, 'session.open', { ttl: 0 }, 'ttl must be an integer from 1');
+test(rejects, 'session.open', { session: 4 }, 'cannot open a session inside another session');
+test(rejects, 'session.keep', {}, 'argument session is missing');
+test(rejects, 'session.close', { session: 4, seq: 1 }, 'takes no seq');
+test(
+  rejects,
+  'session.close',
+  { session: 4, ttl: 1 },
+  'unknown argument "ttl"; valid arguments are session',
+);
+test(rejects, 'lease.grant', {}, 'ttl must be an integer from 1');
+test(rejects, 'lease.keep', { lease: 'x' }, 'lease must be an integer from 1');
+test(rejects, 'put', { key: 'a', value: 1, ['x'.repeat(64)]: 1 }, `"${'x'.repeat(40)}"…; valid`);
+test(rejects, 'get', { key: 'a', read: 'fresh' }, 'read must be one of linearizable, lease, stale');
+test(rejects, 'get', { key: 'a', read: 1 }, 'read must be one of');
+test(rejects, 'get', { key: 'a', atLeast: -1 }, 'atLeast must be an integer from 0');
 for (const quorum of [5, ['a'], [-1], Array(65).fill(1)])
-  test(refuses, 'get', { key: 'a', quorum }, 'quorum must be a list of at most 64 integers');
-test(refuses, 'delete', { key: 'a', value: 1 }, 'unknown argument "value"');
+  test(rejects, 'get', { key: 'a', quorum }, 'quorum must be a list of at most 64 integers');
+test(rejects, 'delete', { key: 'a', value: 1 }, 'unknown argument "value"');
 const expects = 'expect must be one of {value: v}, {rev: n} with n from 1, {absent: true}';
 for (const expect of [
   {},
@@ -152,88 +174,91 @@ for (const expect of [
   { no: 1 },
   5,
 ]) {
-  test(refuses, 'cas', { key: 'a', expect, value: 1 }, expects);
+  test(rejects, 'cas', { key: 'a', expect, value: 1 }, expects);
 }
-test(refuses, 'cas', { key: 'a', value: 1 }, 'argument expect is missing');
+test(rejects, 'cas', { key: 'a', value: 1 }, 'argument expect is missing');
 const tooLarge = { value: 'x'.repeat(1001) };
-test(refuses, 'cas', { key: 'a', expect: tooLarge, value: 1 }, 'at most 1000', 'TOO_LARGE');
+test(rejects, 'cas', { key: 'a', expect: tooLarge, value: 1 }, 'the limit is 1000', 'TOO_LARGE');
 for (const limit of [0, -1, 10_001, 1.5, 'x']) {
-  test(refuses, 'range', { limit }, 'limit must be an integer from 1 to 10000');
+  test(rejects, 'range', { limit }, 'limit must be an integer from 1 to 10000');
 }
-test(refuses, 'range', { from: 1 }, 'from must be a string of at most 1025 bytes');
-test(refuses, 'range', { to: 'a'.repeat(1026) }, 'to must be a string of at most 1025 bytes');
-test(refuses, 'changes', {}, 'since must be an integer');
-test(refuses, 'changes', { since: -1 }, 'since must be an integer');
+test(rejects, 'range', { from: 1 }, 'from must be a string of at most 1025 bytes');
+test(rejects, 'range', { to: 'a'.repeat(1026) }, 'to must be a string of at most 1025 bytes');
+test(rejects, 'changes', {}, 'since must be an integer');
+test(rejects, 'changes', { since: -1 }, 'since must be an integer');
 
 const items = (count: number): object[] =>
   Array.from({ length: count }, () => ({ op: 'get', key: 'a' }));
-test(refuses, 'txn', { else: 5 }, 'else must be a list of at most 128 maps');
-test(refuses, 'txn', { else: items(129) }, 'else must be a list of at most 128 maps');
-test(refuses, 'txn', { else: [5] }, 'else[0] must be a map');
-test(refuses, 'txn', { else: [...items(1), { op: 'txn' }] }, 'else[1]: op must be one of');
-test(refuses, 'txn', { else: [{ op: 'changes', since: 1 }] }, 'not "changes"');
-test(refuses, 'txn', { else: [{ key: 'a' }] }, 'else[0]: op must be one of put, get, delete, cas');
-test(refuses, 'txn', { else: [{ op: 'put', key: 'a' }] }, 'else[0]: argument value is missing');
-test(refuses, 'txn', { else: [{ op: 'get', key: 'a', read: 'stale' }] }, 'unknown argument "read"');
-test(refuses, 'txn', { else: [{ op: 'range', limit: 101 }] }, 'an integer from 1 to 100');
-test(refuses, 'txn', { if: [{ op: 'get', key: 'a' }] }, 'unknown argument "op"');
-test(refuses, 'txn', { if: [{ key: 'a' }] }, 'if[0]: argument expect is missing');
-test(refuses, 'txn', { unless: [] }, 'known are if, then, else');
+test(rejects, 'txn', { else: 5 }, 'else must be a list of at most 128 maps');
+test(rejects, 'txn', { else: items(129) }, 'else must be a list of at most 128 maps');
+test(rejects, 'txn', { else: [5] }, 'else[0] must be a map');
+test(rejects, 'txn', { else: [...items(1), { op: 'txn' }] }, 'else[1]: op must be one of');
+test(rejects, 'txn', { else: [{ op: 'changes', since: 1 }] }, 'not "changes"');
+test(rejects, 'txn', { else: [{ key: 'a' }] }, 'else[0]: op must be one of put, get, delete, cas');
+test(rejects, 'txn', { else: [{ op: 'put', key: 'a' }] }, 'else[0]: argument value is missing');
+test(rejects, 'txn', { else: [{ op: 'get', key: 'a', read: 'stale' }] }, 'unknown argument "read"');
+test(rejects, 'txn', { else: [{ op: 'range', limit: 101 }] }, 'an integer from 1 to 100');
+test(rejects, 'txn', { if: [{ op: 'get', key: 'a' }] }, 'unknown argument "op"');
+test(rejects, 'txn', { if: [{ key: 'a' }] }, 'if[0]: argument expect is missing');
+test(rejects, 'txn', { unless: [] }, 'valid arguments are if, then, else');
 
-test('half a character (a lone surrogate) is no text, wherever a key may stand', (t) => {
-  // what encoders write that do not look: U+D800 as if it were a character
-  const half = new Raw(Buffer.from('a3eda080', 'hex'));
-  const asked: readonly [op: string, args: Record<string, unknown>][] = [
-    ['put', { key: half, value: 1 }],
-    ['get', { key: half }],
-    ['range', { from: half }],
-    ['range', { prefix: half }],
-    ['changes', { since: 0, prefix: half }],
-    ['txn', { if: [{ key: half, expect: { absent: true } }] }],
-    ['txn', { else: [{ op: 'delete', key: half }] }],
+test('a lone surrogate is rejected in every key, bound and prefix', (t) => {
+  // An encoder that does not validate writes U+D800 as if it were a character.
+  const surrogate = new Raw(Buffer.from('a3eda080', 'hex'));
+  const requests: readonly [op: string, args: Record<string, unknown>][] = [
+    ['put', { key: surrogate, value: 1 }],
+    ['get', { key: surrogate }],
+    ['range', { from: surrogate }],
+    ['range', { prefix: surrogate }],
+    ['changes', { since: 0, prefix: surrogate }],
+    ['txn', { if: [{ key: surrogate, expect: { absent: true } }] }],
+    ['txn', { else: [{ op: 'delete', key: surrogate }] }],
   ];
-  for (const [op, args] of asked) t.like(parse(op, args), { code: 'BAD_REQUEST' }, op);
-  t.like(parse('put', { key: 'a', value: half }), { op: 'put' }, 'a value is whatever it is');
+  for (const [op, args] of requests) t.like(parse(op, args), { code: 'BAD_REQUEST' }, op);
+  t.like(parse('put', { key: 'a', value: surrogate }), { op: 'put' }, 'values are not validated');
 });
 
-test('as many steps as allowed are taken, and a range from right after the longest key', (t) => {
+test('a txn of 128 steps and a range that starts after the longest key are accepted', (t) => {
   t.like(parse('txn', { else: items(128) }), { op: 'txn', else: { length: 128 } });
   const from = `${'a'.repeat(1024)}\0`;
   t.like(parse('range', { from }), { op: 'range', from });
 });
 
-test('the size of a value is checked where it enters only, so applying depends on no setting', (t) => {
+test('the value size limit applies on arrival only, so apply does not depend on settings', (t) => {
   const request = decodeRequest(encodeRequest(1, 'put', { key: 'a', value: 'x'.repeat(5000) }));
   if ('refusal' in request) return t.fail();
   t.like(parseCommand(request, limits), { code: 'TOO_LARGE' });
   t.like(parseCommand(request), { op: 'put' });
 });
 
-const gated = test.macro({
+const requiresVersion3 = test.macro({
   exec(t, op: string, args: Record<string, unknown>, what: string) {
     const request = decodeRequest(encodeRequest(1, op, args));
     if ('refusal' in request) return t.fail();
     const refusal = parseCommand(request, limits, 2);
     t.like(refusal, { ok: false, code: 'BAD_REQUEST', outcome: 'rejected' });
     const { message } = refusal as ErrorReply;
-    t.true(message.includes(`${what} needs version 3 of the cluster, which has 2`), message);
+    t.true(
+      message.includes(`${what} requires cluster version 3, but the cluster is at version 2`),
+      message,
+    );
     t.like(parseCommand(request, limits, 3), { op });
     t.like(parseCommand(request), { op });
   },
-  title: (_, op, args) => `${op} ${JSON.stringify(args)} is for clusters that have switched it on`,
+  title: (_, op, args) => `${op} ${JSON.stringify(args)} requires cluster version 3`,
 });
 
 const swap = { key: 'a', expect: { rev: 1 }, value: 1 };
-test(gated, 'cas', { ...swap, lease: 5 }, 'argument lease');
-test(gated, 'put', { key: 'a', value: 1, lease: 'keep' }, 'lease "keep"');
-test(gated, 'txn', { else: [{ op: 'cas', ...swap, lease: 5 }] }, 'argument lease');
+test(requiresVersion3, 'cas', { ...swap, lease: 5 }, 'argument lease');
+test(requiresVersion3, 'put', { key: 'a', value: 1, lease: 'keep' }, 'lease "keep"');
+test(requiresVersion3, 'txn', { else: [{ op: 'cas', ...swap, lease: 5 }] }, 'argument lease');
 
-test('what says nothing needs no version', (t) => {
+test('a nil argument does not require its cluster version', (t) => {
   const request = decodeRequest(encodeRequest(1, 'cas', { ...swap, lease: null }));
   t.like('refusal' in request ? request : parseCommand(request, limits, 1), { lease: null });
 });
 
-test('the largest str and bin have as many bytes as a value may, without their header', (t) => {
+test('the value size limit excludes the header of a str or bin', (t) => {
   for (const fill of ['x', Buffer.from('x')]) {
     const put = (bytes: number) => {
       const value = typeof fill === 'string' ? fill.repeat(bytes) : Buffer.alloc(bytes, fill);
@@ -246,9 +271,9 @@ test('the largest str and bin have as many bytes as a value may, without their h
   t.like(parse('put', { key: 'a', value: new Array(998).fill(0) }), { code: 'TOO_LARGE' });
 });
 
-test('an option that is nil is as if left out, even one that there is not', (t) => {
-  const nothing = { from: null, to: null, limit: null, read: null, atLeast: null, key: null };
-  t.deepEqual(parse('range', { prefix: 'a', ...nothing }), parse('range', { prefix: 'a' }));
+test('a nil option counts as omitted, even if its name is unknown', (t) => {
+  const omitted = { from: null, to: null, limit: null, read: null, atLeast: null, key: null };
+  t.deepEqual(parse('range', { prefix: 'a', ...omitted }), parse('range', { prefix: 'a' }));
   const step = { op: 'put', key: 'a', value: null };
   const txn = { if: null, else: [{ ...step, lease: null }] };
   t.deepEqual(parse('txn', txn), parse('txn', { else: [step] }));
@@ -285,18 +310,18 @@ for (const [op, args, ...changes] of [
   ['member.remove', {}, { kind: 'remove', id: 7 }],
   ['member.change', { changes: both }, added('voter'), { kind: 'remove', id: 3 }],
 ] as const) {
-  test(`${op} ${JSON.stringify(args)} is understood`, (t) => {
+  test(`parseMembershipChanges parses ${op} ${JSON.stringify(args)}`, (t) => {
     t.deepEqual(read(op, args) as unknown, changes);
   });
 }
 
-test('what is no change of members is none', (t) => {
+test('parseMembershipChanges returns null for other operations', (t) => {
   t.is(read('put', { key: 'a', value: 1 }), null);
   t.is(read('member.unknown', {}), null);
 });
 
 const changed = (change: object) => ({ node: { ...NODE, ...change } });
-const NO_CHANGES: Readonly<
+const INVALID_CHANGES: Readonly<
   Record<string, readonly (readonly [args: Readonly<Record<string, unknown>>, reason: RegExp])[]>
 > = {
   'member.add': [
@@ -311,7 +336,7 @@ const NO_CHANGES: Readonly<
     ],
     [changed({ peer: 'h:1' }), /peer: found "h:1", allowed is tcp:/],
     [changed({ events: 'tcp://0.0.0.0:1' }), /events: .* nobody can connect/],
-    [changed({ peer: 'tcp://h:2' }), /must be three endpoints, and two are/],
+    [changed({ peer: 'tcp://h:2' }), /must be three different endpoints/],
     [changed({ http2: 'http://h:4' }), /unknown argument "http2"/],
     [changed({ incarnation: -1 }), /incarnation must be an integer/],
     [{ node: NODE, learner: 1 }, /learner must be true or false/],
@@ -330,7 +355,7 @@ const NO_CHANGES: Readonly<
     [{ changes: [3] }, /changes\[0\] must be a map/],
     [
       { changes: [{ op: 'put' }] },
-      /changes\[0\]: op must be one of add, promote, demote, remove, update, not "put"/,
+      /changes\[0\]: op must be spec of add, promote, demote, remove, update, not "put"/,
     ],
     [{ changes: [{ op: 'remove' }] }, /changes\[0\]: argument id is missing/],
     [
@@ -344,8 +369,8 @@ const NO_CHANGES: Readonly<
     ],
   ],
 };
-for (const [op, rows] of Object.entries(NO_CHANGES)) {
-  test(`a ${op} that makes no sense is refused with the reason`, (t) => {
+for (const [op, rows] of Object.entries(INVALID_CHANGES)) {
+  test(`an invalid ${op} is rejected with the reason`, (t) => {
     for (const [args, reason] of rows) {
       const refusal = read(op, args);
       t.like(refusal, { ok: false, code: 'BAD_REQUEST', outcome: 'rejected' });
@@ -354,15 +379,15 @@ for (const [op, rows] of Object.entries(NO_CHANGES)) {
   });
 }
 
-test('a request whose id can be no member must name one', (t) => {
+test('member.remove requires node if the request ID is not a valid member ID', (t) => {
   t.like(read('member.remove', {}, 0), { code: 'BAD_REQUEST' });
   t.deepEqual(read('member.remove', { node: 3 }, 0) as unknown, [{ kind: 'remove', id: 3 }]);
 });
 
 const page = readFileSync('docs/protocol.md', 'utf8');
 
-/** The rows of the table of operations in docs/protocol.md: names, and what it says of the arguments. */
-function documented(): ReadonlyMap<string, string> {
+/** Maps each operation in the table of docs/protocol.md to its arguments cell. */
+function readOperationsTable(): ReadonlyMap<string, string> {
   const section = page.split(/^## /m).find((part) => part.startsWith('Operations\n')) ?? '';
   const rows = section.split('\n').filter((line) => line.startsWith('| `'));
   return new Map(
@@ -373,8 +398,10 @@ function documented(): ReadonlyMap<string, string> {
   );
 }
 
-/** What such a cell says: `key`, `lease? since 3`, … in its order; what is inside of an argument is left out. */
-function argumentsIn(cell: string): readonly string[] {
+/**
+ * Parses an arguments cell into items such as `key` and `lease? since 3`, ignoring nested fields.
+ */
+function parseArgumentsCell(cell: string): readonly string[] {
   const [, listed = ''] = /`([^`]+)`/.exec(cell) ?? [];
   const later = new Map(
     [...cell.matchAll(/`(\w+)` since version (\d+)/g)].map(([, name, since]) => [name, since]),
@@ -386,8 +413,8 @@ function argumentsIn(cell: string): readonly string[] {
   });
 }
 
-test('the table of operations in the documentation is that of the code', (t) => {
-  const rows = documented();
+test('the table of operations in docs/protocol.md matches OPERATIONS', (t) => {
+  const rows = readOperationsTable();
   for (const [name, operation] of Object.entries(OPERATIONS) as [string, OperationSpec][]) {
     const { args, kind, since } = operation;
     const own = Object.entries(args).filter(([argument]) => !(argument in READ_OPTIONS));
@@ -396,15 +423,17 @@ test('the table of operations in the documentation is that of the code', (t) => 
     const line = `| \`${name}\`${later} | \`${written.join(', ')}\` | (its result) |`;
     const cell = rows.get(name);
     if (cell === undefined) return t.fail(`docs/protocol.md lacks under Operations: ${line}`);
-    const dated = own.map(([, one], i) => written[i] + (one.since ? ` since ${one.since}` : ''));
-    t.deepEqual(argumentsIn(cell), dated, name);
+    const expected = own.map(
+      ([, spec], i) => written[i] + (spec.since ? ` since ${spec.since}` : ''),
+    );
+    t.deepEqual(parseArgumentsCell(cell), expected, name);
     t.is(page.includes(`\`${name}\` (since version ${since})`), since > 1, name);
     t.is(cell.includes('read options'), kind === 'read', name);
   }
   t.is(rows.size, Object.keys(OPERATIONS).length);
 });
 
-test('an operation that programs of the first version lack has a later version: a cluster that is upgraded would differ', (t) => {
+test('only the original operations have version 1, so replicas do not diverge during an upgrade', (t) => {
   const first = Object.entries(OPERATIONS as Readonly<Record<string, OperationSpec>>)
     .filter(([, { since }]) => since === 1)
     .map(([name]) => name.replace(/^(lease|session|member)\..*/, '$1'));

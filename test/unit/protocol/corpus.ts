@@ -1,7 +1,6 @@
 /**
- * Bytes that somebody might send to harm a node, or by mistake. None of them is a request, mail, a
- * beat or an event. `hex` is the start; `fill` bytes of `with` follow, so that large ones stay short
- * here.
+ * Malformed input that is not a valid request, peer message, heartbeat or event. Each case is the
+ * bytes in `hex`, followed by `fill` copies of the byte `with`.
  */
 export type Malformed = {
   readonly what: string;
@@ -10,7 +9,7 @@ export type Malformed = {
   readonly with?: number;
 };
 
-/** `id` and `op` of a request, as members of a map. */
+/** The encoded `id` and `op` fields of a request. */
 const ID = 'a26964 01';
 const OP = 'a26f70 a3707574';
 
@@ -42,7 +41,7 @@ export const MALFORMED: readonly Malformed[] = [
   { what: 'a second map after the first', hex: `82 ${ID} ${OP} 82 ${ID} ${OP}` },
   { what: 'a megabyte of numbers after the map', hex: `82 ${ID} ${OP}`, fill: 1 << 20, with: 1 },
 
-  { what: 'a map that claims 2^32-1 members', hex: 'dfffffffff a26964 01' },
+  { what: 'a map that claims 2^32-1 fields', hex: 'dfffffffff a26964 01' },
   { what: 'an array that claims 2^32-1 items', hex: `83 ${ID} ${OP} a16b ddffffffff` },
   { what: 'a str that claims 2^32-1 bytes', hex: `83 ${ID} ${OP} a16b dbffffffff61` },
   { what: 'a bin that claims 2^32-1 bytes', hex: `83 ${ID} ${OP} a16b c6ffffffff61` },
@@ -56,8 +55,8 @@ export const MALFORMED: readonly Malformed[] = [
   { what: 'a megabyte of arrays in arrays', hex: `83 ${ID} ${OP} a16b`, fill: 1 << 20, with: 0x91 },
   { what: 'a megabyte of maps in maps', hex: `83 ${ID} ${OP} a16b`, fill: 1 << 20, with: 0x81 },
   { what: 'nesting one level too deep', hex: `83 ${ID} ${OP} a16b ${'91'.repeat(32)} c0` },
-  { what: 'a map of more members than any request has', hex: 'de0041', fill: 200, with: 1 },
-  { what: '65 members', hex: `de0041 ${encodeFields(65)}` },
+  { what: 'a map with more fields than any request has', hex: 'de0041', fill: 200, with: 1 },
+  { what: '65 fields', hex: `de0041 ${encodeFields(65)}` },
 
   { what: 'a name that is a number', hex: '8101c0' },
   { what: 'a name that is nil', hex: '81c0c0' },
@@ -109,7 +108,6 @@ function encodeFields(count: number): string {
   return hex;
 }
 
-/** The bytes of one of them. */
 export function toBytes({ hex, fill = 0, with: byte = 0 }: Malformed): Buffer {
   const start = Buffer.from(hex.replaceAll(' ', ''), 'hex');
   return Buffer.concat([start, Buffer.alloc(fill, byte)]);

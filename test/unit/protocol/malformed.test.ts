@@ -42,12 +42,12 @@ import { leader, TestNode } from '../raft/test-node.ts';
 import { MALFORMED, toBytes } from './corpus.ts';
 import { framesWithChecksum } from './peer-frames.ts';
 
-const one: NodeIdentity = { cluster: 'local', node: 1, incarnation: 5 };
-const two: NodeIdentity = { cluster: 'local', node: 2, incarnation: 7 };
+const node1: NodeIdentity = { cluster: 'local', node: 1, incarnation: 5 };
+const node2: NodeIdentity = { cluster: 'local', node: 2, incarnation: 7 };
 const limits = { valueBytes: 1 << 20, recordBytes: 1 << 20 };
 const topic = Buffer.from(HEARTBEAT_TOPIC);
 
-/** Everything that reads what strangers sent. */
+/** Runs every decoder that handles untrusted input. */
 function decodeAll(bytes: Buffer): void {
   scanMap(bytes);
   const raw = new Raw(bytes);
@@ -68,27 +68,27 @@ function decodeAll(bytes: Buffer): void {
   if (first instanceof FastPathBatch && first.ids.length === 1 && parts.length === 1) {
     assertSame(first, request);
   }
-  const all = parts.flatMap((one) => (one instanceof FastPathBatch ? one.requests : [one]));
-  assert(isDeepStrictEqual(all, splitMaps(bytes)), 'a frame is taken to pieces in another way');
+  const all = parts.flatMap((part) => (part instanceof FastPathBatch ? part.requests : [part]));
+  assert(isDeepStrictEqual(all, splitMaps(bytes)), 'splitRequests and splitMaps disagree');
   decodeReply(bytes);
-  decodePeerMessage([bytes], two, limits);
-  decodePeerMessage([HEADER, bytes], two, limits);
-  decodePeerMessage([FORWARD_HEADER, bytes], two, limits);
-  decodeHeartbeat(topic, bytes, two);
+  decodePeerMessage([bytes], node2, limits);
+  decodePeerMessage([HEADER, bytes], node2, limits);
+  decodePeerMessage([FORWARD_HEADER, bytes], node2, limits);
+  decodeHeartbeat(topic, bytes, node2);
   decodeEvent(topic, bytes);
 }
 
-/** A plain request is what every reader of requests says that it is, and is taken. */
-function assertSame(run: FastPathBatch, request: Request | InvalidRequest): void {
-  const isTaken = !('refusal' in request) && !('ok' in parseCommand(request, limits));
-  assert(isTaken, 'what is no request is taken for a plain one');
+/** Asserts that the general parser accepts a fast-path request and gives the same result. */
+function assertSame(batch: FastPathBatch, request: Request | InvalidRequest): void {
+  const isAccepted = !('refusal' in request) && !('ok' in parseCommand(request, limits));
+  assert(isAccepted, 'the fast path accepted an invalid request');
   const { id, op, timeoutMs, history, session, args } = request;
-  const told = [run.ids[0], run.op, run.timeoutMs, run.clusterId, run.isInSession];
+  const actual = [batch.ids[0], batch.op, batch.timeoutMs, batch.clusterId, batch.isInSession];
   const key = op === 'get' ? readString(args.get('key') as Raw) : null;
   assert(
-    isDeepStrictEqual(told, [id, op, timeoutMs, history, session !== null]) &&
-      (key === null || key === run.key(0).toString()),
-    'a plain request is taken for another',
+    isDeepStrictEqual(actual, [id, op, timeoutMs, history, session !== null]) &&
+      (key === null || key === batch.key(0).toString()),
+    'the fast path and the general parser disagree',
   );
 }
 
@@ -105,50 +105,48 @@ const appendEntries = encodeRaftMessage(
       commit: 3,
     },
   },
-  one,
+  node1,
 );
 const [HEADER = Buffer.alloc(0)] = appendEntries;
-const forward = encodeForward([{ internalId: 1, frame: Buffer.from('request') }], 2, one)[0] ?? [];
+const forward =
+  encodeForward([{ internalId: 1, frame: Buffer.from('request') }], 2, node1)[0] ?? [];
 const [FORWARD_HEADER = Buffer.alloc(0)] = forward;
 
-const isRefused = test.macro({
+const isRejected = test.macro({
   exec(t, bytes: Buffer) {
     const request = decodeRequest(bytes, limits);
-    const taken = 'refusal' in request ? request : parseCommand(request, limits);
-    t.true('refusal' in taken || 'ok' in taken);
+    const accepted = 'refusal' in request ? request : parseCommand(request, limits);
+    t.true('refusal' in accepted || 'ok' in accepted);
     t.is(typeof decodeReply(bytes), 'string');
-    t.is(typeof decodePeerMessage([bytes], two, limits), 'string');
-    t.is(typeof decodeHeartbeat(topic, bytes, two), 'string');
+    t.is(typeof decodePeerMessage([bytes], node2, limits), 'string');
+    t.is(typeof decodeHeartbeat(topic, bytes, node2), 'string');
     t.is(typeof decodeEvent(topic, bytes), 'string');
   },
-  title: (what) => `refused by every decoder: ${what}`,
+  title: (what) => `every decoder rejects ${what}`,
 });
 
-for (const malformed of MALFORMED) test(malformed.what, isRefused, toBytes(malformed));
+for (const malformed of MALFORMED) test(malformed.what, isRejected, toBytes(malformed));
 
-test.serial(
-  'N03: the whole corpus takes little time and memory, and leaves nothing behind',
-  (t) => {
-    const corpus = MALFORMED.map(toBytes);
-    const rss = process.memoryUsage().rss;
-    const cpu = process.cpuUsage();
-    for (const bytes of corpus) decodeAll(bytes);
-    const { user, system } = process.cpuUsage(cpu);
-    t.true((user + system) / 1e6 < 2, `${(user + system) / 1e6} s of CPU time`);
-    const grown = (process.memoryUsage().rss - rss) / (1 << 20);
-    t.true(grown < 200, `${grown} MiB more memory`);
+test.serial('decoding the malformed corpus uses bounded resources and corrupts no state', (t) => {
+  const corpus = MALFORMED.map(toBytes);
+  const rss = process.memoryUsage().rss;
+  const cpu = process.cpuUsage();
+  for (const bytes of corpus) decodeAll(bytes);
+  const { user, system } = process.cpuUsage(cpu);
+  t.true((user + system) / 1e6 < 2, `${(user + system) / 1e6} s of CPU time`);
+  const grown = (process.memoryUsage().rss - rss) / (1 << 20);
+  t.true(grown < 200, `${grown} MiB more memory`);
 
-    t.deepEqual(Object.keys(Object.prototype), []);
-    t.false('polluted' in {});
-    t.like(decodeRequest(encodeRequest(1, 'get', { key: 'a' })), { id: 1, op: 'get' });
-    t.deepEqual(unpack(pack({ a: [1] })), { value: { a: [1] } });
-    t.is(typeof decodePeerMessage(appendEntries, two, limits), 'object');
-  },
-);
+  t.deepEqual(Object.keys(Object.prototype), []);
+  t.false('polluted' in {});
+  t.like(decodeRequest(encodeRequest(1, 'get', { key: 'a' })), { id: 1, op: 'get' });
+  t.deepEqual(unpack(pack({ a: [1] })), { value: { a: [1] } });
+  t.is(typeof decodePeerMessage(appendEntries, node2, limits), 'object');
+});
 
-test.serial('N14: whatever the bytes, no decoder throws', (t) => {
-  const chance = new Prng(15);
-  const below = (limit: number): number => chance.whole(0, limit - 1);
+test.serial('no decoder throws on random or mutated input', (t) => {
+  const prng = new Prng(15);
+  const below = (limit: number): number => prng.whole(0, limit - 1);
   const wellFormed = [
     encodeRequest(7, 'put', { key: 'a/b', value: 'x', session: 9, seq: 4, acked: 2 }, 900),
     encodeRequest(1, 'put', { key: 'orders/1', value: { a: [1, 'x', null], b: Buffer.alloc(9) } }),
@@ -166,7 +164,7 @@ test.serial('N14: whatever the bytes, no decoder throws', (t) => {
       seq: 1,
       ...createHeartbeatFields(
         { kind: 'Heartbeat', term: 2, commit: { index: 3, term: 1 }, round: 4 },
-        one,
+        node1,
       ),
     }),
     ...appendEntries,
@@ -184,7 +182,7 @@ test.serial('N14: whatever the bytes, no decoder throws', (t) => {
     return below(4) === 0 ? bytes.subarray(0, below(bytes.length)) : bytes;
   };
   const odd = [0, 1, 2, 3, -1, 1.5, Number.NaN, 2 ** 48, 2n ** 63n, true, null, 'x', [], {}];
-  const lies = (): readonly Uint8Array[] => {
+  const randomMessage = (): readonly Uint8Array[] => {
     const fields = Array.from({ length: below(6) }, () => odd[below(odd.length)]);
     return framesWithChecksum(
       [1, 'local', 1, 2, 5, 1 + below(18), ...fields],
@@ -195,9 +193,9 @@ test.serial('N14: whatever the bytes, no decoder throws', (t) => {
     const bytes = tried % 2 === 0 ? noise() : mutation();
     try {
       decodeAll(bytes);
-      decodePeerMessage(lies(), two, limits);
-    } catch (reason) {
-      t.fail(`${bytes.toString('hex')}: ${reason}`);
+      decodePeerMessage(randomMessage(), node2, limits);
+    } catch (error) {
+      t.fail(`${bytes.toString('hex')}: ${error}`);
       return;
     }
   }
@@ -206,52 +204,52 @@ test.serial('N14: whatever the bytes, no decoder throws', (t) => {
 
 const OPCODES = 8;
 
-/** Values that fields may have: mostly small numbers, so that many a lie is possible. */
+/** Field values, mostly small numbers so that many random messages are valid. */
 const FIELDS: readonly unknown[] = [0, 1, 2, 3, 4, 1, 2, 3, 4, 9, true, false, -1, 1.5, 2 ** 40];
 
-/** Mail from a peer with the right checksum, and anything at all in it. */
-function lie(chance: Prng): readonly Uint8Array[] {
-  const opcode = chance.whole(1, OPCODES);
-  const fields = Array.from({ length: chance.whole(1, 5) }, () => chance.pick(FIELDS));
-  const head = [1, 'local', chance.whole(2, 4), 1, 7, opcode, ...fields];
-  if (opcode !== 5 || chance.happens(0.3)) return framesWithChecksum(head);
-  const { index, term } = { index: chance.whole(0, 4), term: chance.whole(0, 3) };
-  const entries = Array.from({ length: chance.whole(1, 3) }, (_, i) =>
-    makeEntry(index + 1 + i, chance.whole(Math.max(1, term), 4), 'command'),
+/** Generates a peer message with random fields and a valid checksum. */
+function generateMessage(prng: Prng): readonly Uint8Array[] {
+  const opcode = prng.whole(1, OPCODES);
+  const fields = Array.from({ length: prng.whole(1, 5) }, () => prng.pick(FIELDS));
+  const head = [1, 'local', prng.whole(2, 4), 1, 7, opcode, ...fields];
+  if (opcode !== 5 || prng.happens(0.3)) return framesWithChecksum(head);
+  const { index, term } = { index: prng.whole(0, 4), term: prng.whole(0, 3) };
+  const entries = Array.from({ length: prng.whole(1, 3) }, (_, i) =>
+    makeEntry(index + 1 + i, prng.whole(Math.max(1, term), 4), 'command'),
   );
-  const append = [chance.whole(1, 5), index, index === 0 ? 0 : term, chance.whole(0, 9)];
-  const run = Buffer.concat(entries.map(({ record }) => record));
+  const append = [prng.whole(1, 5), index, index === 0 ? 0 : term, prng.whole(0, 9)];
+  const batch = Buffer.concat(entries.map(({ record }) => record));
   return framesWithChecksum(
-    [1, 'local', chance.whole(2, 4), 1, 7, 5, ...append, entries.length],
-    run,
+    [1, 'local', prng.whole(2, 4), 1, 7, 5, ...append, entries.length],
+    batch,
   );
 }
 
-/** A server in some role, with a log of its own. */
-function anybody(chance: Prng): TestNode {
-  const log = chance.pick(['', '1', '1 1 2', '1 2 3 3']);
-  const kind = chance.pick(['follower', 'candidate', 'leader']);
+/** Creates a node with a random role and log. */
+function createRandomNode(prng: Prng): TestNode {
+  const log = prng.pick(['', '1', '1 1 2', '1 2 3 3']);
+  const kind = prng.pick(['follower', 'candidate', 'leader']);
   if (kind === 'leader') return leader({ log });
   const n1 = new TestNode(1, { log });
   if (kind === 'candidate') n1.campaign();
   return n1;
 }
 
-test('N14: whatever a peer says under a right checksum, it is refused or breaks no rule of one server', (t) => {
-  const chance = new Prng(14);
-  const taken = new Set<string>();
-  let refused = 0;
-  for (let life = 0; life < 1000; life += 1) {
-    const n1 = anybody(chance);
+test('a random peer message with a valid checksum is rejected or violates no node invariant', (t) => {
+  const prng = new Prng(14);
+  const accepted = new Set<string>();
+  let rejected = 0;
+  for (let round = 0; round < 1000; round += 1) {
+    const n1 = createRandomNode(prng);
     for (let i = 0; i < 20; i += 1) {
-      const mail = decodePeerMessage(lie(chance), one, limits);
-      if (typeof mail === 'string') refused += 1;
-      else if (mail.kind === 'Received') {
-        taken.add(mail.message.kind);
-        n1.receive(mail.from, mail.message);
+      const decoded = decodePeerMessage(generateMessage(prng), node1, limits);
+      if (typeof decoded === 'string') rejected += 1;
+      else if (decoded.kind === 'Received') {
+        accepted.add(decoded.message.kind);
+        n1.receive(decoded.from, decoded.message);
       }
     }
   }
-  t.is(taken.size, OPCODES, 'some mail of each kind is taken');
-  t.true(refused > 1000);
+  t.is(accepted.size, OPCODES, 'messages of every kind were accepted');
+  t.true(rejected > 1000);
 });

@@ -15,7 +15,7 @@ const unpacked = (bytes: Uint8Array): unknown => {
 };
 const hex = (value: unknown): string => pack(value).toString('hex');
 
-test('every value comes back as it went in', (t) => {
+test('any value survives a round trip through pack and unpack', (t) => {
   fc.assert(
     fc.property(anyValue, (value) => {
       t.deepEqual(unpacked(pack(value)), value);
@@ -24,14 +24,14 @@ test('every value comes back as it went in', (t) => {
   );
 });
 
-test('msgpackr reads what we write, and we read what msgpackr writes', (t) => {
-  // its types do not know 'auto', which gives a bigint where a number would not be exact
+test('pack and unpack interoperate with msgpackr', (t) => {
+  // The typings of msgpackr lack 'auto', which gives a bigint where a number would be inexact.
   const options: object = { useRecords: false, int64AsType: 'auto' };
   const unpackr = new Unpackr(options);
   const packr = new Packr({ useRecords: false, int64AsType: 'number' });
   fc.assert(
     fc.property(anyValue, (value) => {
-      // msgpackr renames a member that is called __proto__
+      // msgpackr renames a field called __proto__.
       fc.pre(!JSON.stringify(value, (_, v) => (typeof v === 'bigint' ? 0 : v)).includes('__proto'));
       t.deepEqual(unpackr.unpack(pack(value)), value);
       t.deepEqual(unpacked(packr.pack(value)), value);
@@ -44,7 +44,8 @@ const packsAs = test.macro({
   exec(t, value: unknown, expected: string) {
     t.is(hex(value), expected.replaceAll(' ', ''));
   },
-  title: (_, value, expected) => `${typeof value} ${String(value).slice(0, 20)} is ${expected}`,
+  title: (_, value, expected) =>
+    `pack encodes the ${typeof value} ${String(value).slice(0, 20)} as ${expected}`,
 });
 
 for (const [value, expected] of [
@@ -73,7 +74,7 @@ for (const [value, expected] of [
   test(packsAs, value, expected);
 }
 
-test('raw values are embedded as they are, at any depth', (t) => {
+test('pack embeds Raw values unchanged at any depth', (t) => {
   const one = 'cf0000000000000001';
   const raw = new Raw(Buffer.from(one, 'hex'));
   t.is(hex(raw), one);
@@ -99,32 +100,33 @@ const map = new Map<unknown, unknown>([
   [null, new Map([[true, 'x']])],
 ]);
 
-/** What JavaScript has, and how it comes back. */
-const COMES_BACK: readonly (readonly [what: string, value: unknown, back: unknown])[] = [
-  ['a member that is undefined', { a: undefined, b: 1 }, { b: 1 }],
-  ['an item that is undefined', [undefined, 1], [null, 1]],
-  ['an item that is not there', Object.assign([], { 0: 1, 2: 2 }), [1, null, 2]],
-  ['a view of memory', numbers, Buffer.from(numbers.buffer, 2, 4)],
-  ['another view', new DataView(numbers.buffer, 4, 2), Buffer.from(numbers.buffer, 4, 2)],
+/** JavaScript values, and what they become after a round trip. */
+const CONVERSIONS: readonly (readonly [what: string, value: unknown, expected: unknown])[] = [
+  ['an undefined field', { a: undefined, b: 1 }, { b: 1 }],
+  ['an undefined item', [undefined, 1], [null, 1]],
+  ['a sparse array', Object.assign([], { 0: 1, 2: 2 }), [1, null, 2]],
+  ['a typed array', numbers, Buffer.from(numbers.buffer, 2, 4)],
+  ['a DataView', new DataView(numbers.buffer, 4, 2), Buffer.from(numbers.buffer, 4, 2)],
   ['memory', new Uint16Array([1]).buffer, Buffer.from([1, 0])],
-  ['a map with keys that are not text', map, map],
+  ['a map with keys that are not strings', map, map],
   ['a set', new Set([1, 'a']), [1, 'a']],
   ['a regular expression', /a+/g, ['a+', 'g']],
   ['an error', new RangeError('far', { cause: 5 }), ['RangeError', 'far', 5]],
   [
-    'what has a toJSON',
+    'objects with toJSON',
     { a: new Money(), b: [new URL('http://a/')] },
     { a: '0.05', b: ['http://a/'] },
   ],
-  ['a toJSON that gives what it belongs to', self, { cents: 5 }],
-  ['a toJSON that gives a date', { toJSON: () => new Date(5) }, new Date(5)],
+  ['a toJSON that returns its own object', self, { cents: 5 }],
+  ['a toJSON that returns a date', { toJSON: () => new Date(5) }, new Date(5)],
 ];
 
-test('what msgpack has no type for comes back as what is nearest', (t) => {
-  for (const [what, value, back] of COMES_BACK) t.deepEqual(unpacked(pack(value)), back, what);
+test('pack converts a type that msgpack lacks to the closest one', (t) => {
+  for (const [what, value, expected] of CONVERSIONS)
+    t.deepEqual(unpacked(pack(value)), expected, what);
 });
 
-test('a member may have any name without touching a prototype', (t) => {
+test('a field named __proto__ does not modify any prototype', (t) => {
   const value = unpacked(
     pack(JSON.parse('{"__proto__":{"polluted":1},"constructor":2,"toString":3}')),
   );
@@ -133,11 +135,11 @@ test('a member may have any name without touching a prototype', (t) => {
   t.false('polluted' in {});
 });
 
-test('dates are timestamps; other extensions stay as they came', (t) => {
+test('timestamps decode to Date, and other extensions to Raw', (t) => {
   for (const date of [new Date(0), new Date(1234), new Date(-1234), new Date(1e15)]) {
     t.deepEqual(unpacked(pack(date)), date);
   }
-  // msgpackr would take these for a record definition, a huge integer and a regular expression
+  // msgpackr would decode these as a record definition, a huge integer and a regular expression.
   for (const bytes of ['d40500', 'd47240', 'c70342ffffff', 'd47800', 'd80500'.padEnd(36, '0')]) {
     const raw = new Raw(Buffer.from(bytes, 'hex'));
     t.deepEqual(unpacked(raw.bytes), raw);
@@ -146,7 +148,7 @@ test('dates are timestamps; other extensions stay as they came', (t) => {
   t.deepEqual(unpack(nanos, false), { value: new Raw(nanos) });
 });
 
-test('what was packed is not touched by what is packed later', (t) => {
+test('later calls to pack do not overwrite an earlier result', (t) => {
   const first = pack(['first', 'x'.repeat(200)]);
   const copy = Buffer.from(first);
   for (let i = 0; i < 1000; i += 1) pack(['later', 'y'.repeat(i)]);
@@ -163,14 +165,14 @@ class Document {
   }
 }
 
-test('an instance of a class is what the plain object with its members is, at any depth', (t) => {
-  pack('x'.repeat(1000)); // what was written before must not shine through
+test('a class instance is encoded like a plain object with its fields, at any depth', (t) => {
+  pack('x'.repeat(1000)); // Stale bytes in the buffer must not leak into the result.
   t.is(hex(new Document()), hex({ ...new Document() }));
   t.is(hex([{ a: new Document() }]), hex([{ a: { ...new Document() } }]));
   t.is(hex(new Document()), '82a474657874a161a6766563746f72c4080000003f0000c03f');
 });
 
-test('an object of another realm is what it is here', (t) => {
+test('an object from another realm is encoded like a local one', (t) => {
   for (const source of [
     '({ a: 1, b: undefined, c: [1, { d: 2 }] })',
     'new Map([[1, 2]])',
@@ -185,19 +187,19 @@ test('an object of another realm is what it is here', (t) => {
   }
 });
 
-test('what cannot be kept is refused with its place', (t) => {
-  const at = (bad: unknown, place: string, value: unknown) =>
+test('pack rejects an unsupported value and reports its path', (t) => {
+  const at = (bad: unknown, path: string, value: unknown) =>
     t.throws(
       () => pack(value),
-      { instanceOf: RangeError, message: new RegExp(`^${place} is `) },
+      { instanceOf: RangeError, message: new RegExp(`^${path} is `) },
       String(bad),
     );
-  const bads: readonly unknown[] = [
+  const unsupported: readonly unknown[] = [
     () => 1,
     Symbol('a'),
     Promise.resolve(1),
     new (class Query {
-      // biome-ignore lint/suspicious/noThenProperty: a query that runs when it is awaited
+      // biome-ignore lint/suspicious/noThenProperty: models a query that runs when it is awaited
       then(): void {}
     })(),
     Object(5),
@@ -214,21 +216,23 @@ test('what cannot be kept is refused with its place', (t) => {
     new Raw(Buffer.from('0101', 'hex')),
     new Raw(Buffer.from('92', 'hex')),
   ];
-  for (const bad of bads) {
+  for (const bad of unsupported) {
     at(bad, 'the value', bad);
     at(bad, 'value\\.items\\[1\\]\\["a b"\\]', { value: { items: [1, { 'a b': bad }] } });
     at(bad, 'value\\[7\\]', { value: new Map([[7, bad]]) });
   }
-  t.throws(() => pack({ value: { 'a\ud800': 1 } }), { message: /^value\["a\\ud800"\] is text/ });
+  t.throws(() => pack({ value: { 'a\ud800': 1 } }), {
+    message: /^value\["a\\ud800"\] is a string with a lone surrogate/,
+  });
 });
 
-test('an answer leaves whatever it says', (t) => {
+test('packPortable replaces unsupported values instead of throwing', (t) => {
   const value = { a: () => 1, b: Promise.resolve(1), c: 'half \ud83d', d: 2 ** 40, e: 2n ** 64n };
   const expected = { a: null, b: null, c: 'half \ufffd', d: 2 ** 40, e: null };
   t.deepEqual(unpacked(packPortable(value)), expected);
 });
 
-test('a getter is read once, and may write something itself', (t) => {
+test('pack reads a getter once, and the getter may call pack itself', (t) => {
   let reads = 0;
   const value = {
     get first() {
@@ -244,58 +248,58 @@ test('a getter is read once, and may write something itself', (t) => {
   t.is(reads, 1);
 });
 
-test('a value that holds itself cannot be written', (t) => {
+test('pack rejects a circular value', (t) => {
   const loop: unknown[] = [];
   loop.push(loop);
   t.throws(() => pack(loop), { instanceOf: RangeError, message: /nested deeper than 512/ });
-  t.is(hex([1]), '9101', 'and the next one is written as if nothing had been');
+  t.is(hex([1]), '9101', 'the failure does not affect the next call');
 });
 
 const packr = new Packr({ useRecords: false, int64AsType: 'number' });
 const raw = (hex: string): Raw => new Raw(Buffer.from(hex.replaceAll(' ', ''), 'hex'));
 
-/** Bytes that mean the same, and what makes them differ. */
+/** Pairs of different encodings of the same value. */
 const SAME: Readonly<Record<string, readonly [a: string, b: string]>> = {
   'width of an integer': ['01', 'cf 0000000000000001'],
   'signed or not': ['d3 0000000000000001', 'cc 01'],
   negative: ['ff', 'd2 ffffffff'],
-  'a float that is whole': ['01', 'cb 3ff0000000000000'],
+  'a float with an integer value': ['01', 'cb 3ff0000000000000'],
   'width of a float': ['ca 3f800000', 'cb 3ff0000000000000'],
   'zero has no sign': ['00', 'cb 8000000000000000'],
   NaN: ['ca 7fc00000', 'cb 7ff8000000000001'],
   'beyond 2^53, exactly': ['cf 1000000000000000', 'cb 43b0000000000000'],
-  'length of text': ['a1 61', 'db 00000001 61'],
-  'length of bytes': ['c4 01 61', 'c6 00000001 61'],
-  'length of an array': ['92 01 02', 'dc 0002 01 02'],
+  'width of a string header': ['a1 61', 'db 00000001 61'],
+  'width of a bin header': ['c4 01 61', 'c6 00000001 61'],
+  'width of an array header': ['92 01 02', 'dc 0002 01 02'],
   'order of a map': ['82 a161 01 a162 02', 'de 0002 a162 02 a161 01'],
   'keys that are numbers': ['81 01 02', '81 cc01 02'],
 };
 
-/** Bytes that do not. */
-const OTHER: Readonly<Record<string, readonly [a: string, b: string]>> = {
+/** Pairs of different values. */
+const DIFFERENT: Readonly<Record<string, readonly [a: string, b: string]>> = {
   '0.1 in two widths is two numbers': ['ca 3dcccccd', 'cb 3fb999999999999a'],
   'beyond 2^53, off by one': ['cf 1000000000000001', 'cb 43b0000000000000'],
-  'text is not bytes': ['a1 61', 'c4 01 61'],
+  'a string is not bytes': ['a1 61', 'c4 01 61'],
   'true is not 1': ['c3', '01'],
   'nil is not false': ['c0', 'c2'],
   'nil is not an empty map': ['c0', '80'],
   'an array is not a map': ['90', '80'],
   'order of an array': ['92 01 02', '92 02 01'],
-  'a map with more': ['81 a161 01', '82 a161 01 a162 02'],
+  'a map with an extra entry': ['81 a161 01', '82 a161 01 a162 02'],
   'other names': ['82 a161 01 a162 02', '82 a161 01 a163 02'],
-  'a name of every object': ['81 a161 01', '81 a8 746f537472696e67 01'],
-  'a number is not its text as a key': ['81 01 02', '81 a131 02'],
-  'extensions as they are': ['d4 05 01', 'd4 05 02'],
+  'a name from Object.prototype': ['81 a161 01', '81 a8 746f537472696e67 01'],
+  'a number key is not a string key': ['81 01 02', '81 a131 02'],
+  'extensions with different payloads': ['d4 05 01', 'd4 05 02'],
   'nanoseconds count': ['d7ff 0000000400000001', 'd7ff 0000000800000001'],
-  'text that is not UTF-8, as it is': ['a1 ff', 'a1 fe'],
-  'no value at all': ['', '01'],
-  'bytes that are no value': ['c1', 'c101'],
+  'different invalid UTF-8': ['a1 ff', 'a1 fe'],
+  'empty input': ['', '01'],
+  'malformed input': ['c1', 'c101'],
 };
 
-test('values are the same by what they mean, not by their bytes', (t) => {
+test('sameValue compares values regardless of their encoding', (t) => {
   for (const [rows, isSame] of [
     [SAME, true],
-    [OTHER, false],
+    [DIFFERENT, false],
   ] as const) {
     for (const [what, [a, b]] of Object.entries(rows)) {
       t.is(sameValue(raw(a), raw(b)), isSame, what);
@@ -304,7 +308,7 @@ test('values are the same by what they mean, not by their bytes', (t) => {
   }
 });
 
-test('a time is the same in each of its shapes, once all nodes read it so', (t) => {
+test('sameValue ignores the format of a timestamp only under the timestamps rules', (t) => {
   const second = ['d6ff 00000001', 'd7ff 0000000000000001', 'c70cff 00000000 0000000000000001'];
   const others = [
     'd6ff 00000002',
@@ -325,12 +329,12 @@ test('a time is the same in each of its shapes, once all nodes read it so', (t) 
   );
 });
 
-test('a value is the same as itself, however another encoder writes it', (t) => {
+test('sameValue treats the encodings of pack and msgpackr as equal', (t) => {
   fc.assert(
     fc.property(anyValue, anyValue, (value, other) => {
       const [a, b] = [new Raw(pack(value)), new Raw(packr.pack(value))];
       fc.pre(Math.max(a.bytes.length, b.bytes.length) <= COMPARED_BYTES_MAX);
-      // msgpackr writes integers beyond 32 bits as floats, and lengths wider than they need
+      // msgpackr writes integers above 32 bits as floats, and some headers wider than necessary.
       t.true(sameValue(a, b));
       const c = new Raw(pack(other));
       t.is(sameValue(a, c), sameValue(c, a));
@@ -339,7 +343,7 @@ test('a value is the same as itself, however another encoder writes it', (t) => 
   );
 });
 
-test('long values are compared byte by byte', (t) => {
+test('sameValue compares large values byte by byte', (t) => {
   const [long, short] = ['x'.repeat(COMPARED_BYTES_MAX), 'x'.repeat(100)];
   for (const [text, same] of [
     [long, false],

@@ -30,14 +30,14 @@ const KNOWN_BYTES: readonly (readonly [value: unknown, hex: string, asReply?: st
   [{ constructor: null, toJSON: 1 }, '82 ab636f6e7374727563746f72 c0 a6746f4a534f4e 01'],
 ];
 
-test('pack and packForAll write the bytes that nodes of every version write', (t) => {
+test('pack and packPortable write the bytes that nodes of every version write', (t) => {
   for (const [value, hex, asReply = hex] of KNOWN_BYTES) {
     t.deepEqual(pack(value), bytesOf(hex), hex);
     t.deepEqual(packPortable(value), bytesOf(asReply), asReply);
   }
 });
 
-test('packBehind writes the same bytes as pack, on the fast path and off it', (t) => {
+test('packAfter writes the same bytes as pack, on the fast path and off it', (t) => {
   const length = fc.constantFrom(0, 1, 10, 11, 16, 31, 32, 85, 86, 128, 255, 256, 2700, 9000);
   const text = fc.tuple(fc.constantFrom('a', 'é', '€', '😀'), length).map(([c, n]) => c.repeat(n));
   const binary = length.map((n) => Buffer.alloc(n, n));

@@ -14,15 +14,15 @@ const SMALL = put(1);
 const LARGE = encodeRequest(2, 'put', { key: 'a', value: 'x'.repeat(MULTI_FRAME_BYTES_MAX) });
 
 const ROWS: readonly (readonly [string, readonly Buffer[], number])[] = [
-  ['nothing', [], 0],
-  ['one map', [SMALL], 1],
-  ['several', [SMALL, encodeRequest(70_000, 'get', { key: 'b' }), SMALL], 1],
-  ['a large one between', [SMALL, LARGE, SMALL, SMALL], 3],
-  ['more than a frame is filled with', Array.from({ length: 5000 }, () => SMALL), 2],
+  ['no maps', [], 0],
+  ['a single map', [SMALL], 1],
+  ['several maps', [SMALL, encodeRequest(70_000, 'get', { key: 'b' }), SMALL], 1],
+  ['a large map between small ones', [SMALL, LARGE, SMALL, SMALL], 3],
+  ['more maps than fit in a frame', Array.from({ length: 5000 }, () => SMALL), 2],
 ];
 
 for (const [what, maps, frames] of ROWS) {
-  test(`${what}: packed and read back in ${frames} frames`, (t) => {
+  test(`packFrames and splitMaps round-trip ${what} in ${frames} frames`, (t) => {
     const together = packFrames(maps);
     t.is(together.length, frames);
     t.deepEqual(bytes(together.flatMap(splitMaps)), bytes(maps));
@@ -30,11 +30,11 @@ for (const [what, maps, frames] of ROWS) {
 }
 
 for (const [what, tail] of [
-  ['a line end', Buffer.from('\n')],
-  ['half a map', SMALL.subarray(0, -1)],
-  ['no msgpack', Buffer.from([0xc1])],
+  ['a newline', Buffer.from('\n')],
+  ['a truncated map', SMALL.subarray(0, -1)],
+  ['invalid msgpack', Buffer.from([0xc1])],
 ] as const) {
-  test(`a request with ${what} behind it is refused as a whole`, async (t) => {
+  test(`a frame is rejected as a whole if ${what} follows its requests`, async (t) => {
     const { request, becomeLeader, running, stateMachine } = createNodeFixture();
     await becomeLeader();
     const replies = await request(ALICE, Buffer.concat([SMALL, SMALL, tail]));
@@ -45,7 +45,7 @@ for (const [what, tail] of [
 }
 
 for (const client of [ALICE, REQ]) {
-  test(`${client.route} packs its requests, and gets one frame of replies`, async (t) => {
+  test(`client ${client.route} gets one frame of replies for a multi-request frame`, async (t) => {
     const sent: unknown[] = [];
     const { request, becomeLeader, running, network } = createNodeFixture();
     await becomeLeader();
@@ -56,7 +56,7 @@ for (const client of [ALICE, REQ]) {
   });
 }
 
-test('packed replies fill frames of the same size, however many belong together', async (t) => {
+test('large replies to one multi-request frame are split into frames of bounded size', async (t) => {
   const sizes: number[] = [];
   const { request, becomeLeader, running, network } = createNodeFixture();
   await becomeLeader();

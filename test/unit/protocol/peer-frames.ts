@@ -1,7 +1,7 @@
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { checksum } from '../../../lib/util/checksum.ts';
 
-/** Frames with any header at all, under a checksum that is right. */
+/** Builds the frames of a peer message with arbitrary header fields and a valid checksum. */
 export function framesWithChecksum(fields: readonly unknown[], body?: Uint8Array): Uint8Array[] {
   const packed = pack(fields);
   const sum = Buffer.alloc(4);

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 
-/** Where encodings change. */
+/** The boundaries between msgpack integer formats. */
 const EDGES = [0, 127, 128, 255, 256, 65_535, 65_536, 2 ** 32 - 1, 2 ** 32, 2 ** 60].concat([
   -1,
   -32,
@@ -14,7 +14,7 @@ const EDGES = [0, 127, 128, 255, 256, 65_535, 65_536, 2 ** 32 - 1, 2 ** 32, 2 **
   Number.MAX_SAFE_INTEGER,
 ]);
 
-/** A number that every language writes alike: no -0, and NaN only where it is meant. */
+/** A number that every language encodes alike, which excludes -0 and NaN. */
 const anyNumber = fc.oneof(
   fc.integer(),
   fc.maxSafeInteger(),
@@ -29,13 +29,13 @@ const anyText = fc.oneof(
 
 const anyBytes = fc.uint8Array({ maxLength: 300 }).map((bytes) => Buffer.from(bytes));
 
-/** Integers that a number cannot hold. */
+/** An integer outside the safe range. */
 const anyBigInt = fc.oneof(
   fc.bigInt({ min: 2n ** 53n + 1n, max: 2n ** 64n - 1n }),
   fc.bigInt({ min: -(2n ** 63n), max: -(2n ** 53n) - 1n }),
 );
 
-/** Any value that a client of ours writes and reads back as the same. */
+/** Any value that survives a round trip through `pack` and `unpack` unchanged. */
 export const anyValue: fc.Arbitrary<unknown> = fc.letrec((tie) => ({
   value: fc.oneof(
     { maxDepth: 4, withCrossShrink: true },

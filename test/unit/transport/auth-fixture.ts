@@ -13,7 +13,7 @@ import { LIMITS } from './network-fixture.ts';
 export const CLUSTER = generateKeyPair();
 export const [ALICE, BOB, EVE] = [generateKeyPair(), generateKeyPair(), generateKeyPair()];
 
-/** Alice may write, Bob read, and nobody knows Eve. */
+/** Alice may write, Bob may read, and Eve is not authorized. */
 export const KEYRING: Keyring = {
   cluster: CLUSTER,
   rotationPairs: [],
@@ -23,14 +23,13 @@ export const KEYRING: Keyring = {
   ]),
 };
 
-/** What was logged: the event, and its fields. */
 export type LoggedEvents = (readonly [event: string, fields: LogFields])[];
 
 export function createRecordingLogger(logged: LoggedEvents): Logger {
   return { ...SILENT, warn: (event, fields = {}) => void logged.push([event, fields]) };
 }
 
-/** Opens a node; it is closed after the test. */
+/** Opens the network of one node with authentication, and closes it after the test. */
 export async function openWithKeys(
   t: ExecutionContext,
   nodes: readonly NodeEndpoints[],
@@ -48,7 +47,7 @@ export async function openWithKeys(
   return network;
 }
 
-/** A socket that any program could have, connected; with a pair of keys, or without. */
+/** Connects an ordinary ZeroMQ socket, using CURVE if `keys` is given. */
 export function connect<S extends Socket & { connect(endpoint: string): void }>(
   t: ExecutionContext,
   Type: new (options: SocketOptions<S>) => S,
@@ -68,7 +67,7 @@ export function connect<S extends Socket & { connect(endpoint: string): void }>(
   return socket;
 }
 
-/** The same for a client that says `text` at once. */
+/** Connects a DEALER and immediately sends `text`. */
 export function connectAndSend(
   t: ExecutionContext,
   endpoint: string,

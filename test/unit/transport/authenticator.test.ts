@@ -27,7 +27,7 @@ import {
 } from './auth-fixture.ts';
 import { addresses, eventually, LIMITS, reader, text, waitForLinks } from './network-fixture.ts';
 
-test('a node knows each client by its key, whatever that claims', async (t) => {
+test('a node identifies each client by its key, whatever routing ID it claims', async (t) => {
   const all = await addresses(1);
   const [{ client }] = all as [NodeEndpoints];
   const received = reader((await openWithKeys(t, all)).fromClients);
@@ -36,31 +36,36 @@ test('a node knows each client by its key, whatever that claims', async (t) => {
   connectAndSend(t, client, BOB, 'bob again', { routingId: 'alice' });
   connectAndSend(t, client, CLUSTER, 'a node');
   void connect(t, Request, client, BOB).send('bob by REQ');
-  const heard = await received.take(5);
+  const messages = await received.take(5);
   t.deepEqual(
-    heard.map(({ client: { principal }, frames }) => `${text(frames)}: ${principal?.role}`).sort(),
+    messages
+      .map(({ client: { principal }, frames }) => `${text(frames)}: ${principal?.role}`)
+      .sort(),
     ['a node: admin', 'alice: write', 'bob again: read', 'bob by REQ: read', 'bob: read'],
   );
 });
 
-test('what a client claims never overtakes the answer about its key', async (t) => {
+test('a claimed routing ID never overrides the one from the ZAP handler', async (t) => {
   const all = await addresses(1);
   const [{ client }] = all as [NodeEndpoints];
   const received = reader((await openWithKeys(t, all)).fromClients);
   for (let i = 0; i < 60; i++)
     connectAndSend(t, client, ALICE, `${i}`, { routingId: `claims ${i}` });
-  const heard = await received.take(60);
-  t.deepEqual([...new Set(heard.map(({ client: { principal } }) => principal?.name))], ['alice']);
+  const messages = await received.take(60);
+  t.deepEqual(
+    [...new Set(messages.map(({ client: { principal } }) => principal?.name))],
+    ['alice'],
+  );
 });
 
-test('strangers are refused at every port, told and counted', async (t) => {
+test('unauthorized connections are rejected, logged and counted on every port', async (t) => {
   const all = await addresses(1);
   const [{ client, events, peer }] = all as [NodeEndpoints];
   const logged: LoggedEvents = [];
   const counts = new AuthMetrics();
   const network = await openWithKeys(t, all, { logged, counts });
   const received = reader(network.fromClients);
-  const mail = reader(network.fromPeers);
+  const peerMessages = reader(network.fromPeers);
   for (const at of [client, peer]) {
     connectAndSend(t, at, EVE, 'unknown');
     connectAndSend(t, at, null, 'no key');
@@ -68,16 +73,16 @@ test('strangers are refused at every port, told and counted', async (t) => {
   }
   connectAndSend(t, peer, ALICE, 'a client where nodes meet');
   for (const keys of [EVE, null]) connect(t, Subscriber, events, keys).subscribe('kv.');
-  const refused = () =>
+  const rejected = () =>
     counts.metrics.raftmq_handshakes_refused_total
       .filter(([, times]) => times > 0)
-      // one without a key may go before ZeroMQ says so
+      // A client without a key may disconnect before ZeroMQ reports the mismatch.
       .map(([labels]) => `${labels['port']} ${labels['reason']}`.replace('broken-off', 'no-key'));
-  await eventually(() => new Set(refused()).size === 9, 'not all were refused');
+  await eventually(() => new Set(rejected()).size === 9, 'not all connections were rejected');
   connectAndSend(t, client, ALICE, 'alice');
   connectAndSend(t, peer, CLUSTER, 'a node');
   t.deepEqual(text((await received.next()).frames), ['alice']);
-  t.deepEqual(text(await mail.next()), ['a node']);
+  t.deepEqual(text(await peerMessages.next()), ['a node']);
   t.false(network.hasSubscriberUnder('kv.'));
   const unknown = logged.map(([event, fields]) => [
     event,
@@ -85,12 +90,12 @@ test('strangers are refused at every port, told and counted', async (t) => {
     fields['key'] ?? fields['client'],
   ]);
   for (const port of ['client', 'events', 'peer']) {
-    t.true(isIn(unknown, ['access.refused', port, EVE.publicKey]), port);
+    t.true(contains(unknown, ['access.refused', port, EVE.publicKey]), port);
   }
-  t.true(isIn(unknown, ['access.refused', 'peer', 'alice']));
+  t.true(contains(unknown, ['access.refused', 'peer', 'alice']));
 });
 
-test('a crowd that is refused and dials again neither gets in nor holds up others', async (t) => {
+test('many rejected clients that keep reconnecting do not block an authorized one', async (t) => {
   const all = await addresses(1);
   const [{ client }] = all as [NodeEndpoints];
   const counts = new AuthMetrics();
@@ -100,25 +105,25 @@ test('a crowd that is refused and dials again neither gets in nor holds up other
     const other = i % 2 === 0 ? CLUSTER : EVE;
     connectAndSend(t, client, i % 3 === 0 ? null : EVE, 'let me in', {}, other.publicKey);
   }
-  const refused = () =>
+  const rejected = () =>
     counts.metrics.raftmq_handshakes_refused_total.reduce((sum, [, times]) => sum + times, 0);
-  await eventually(() => refused() > 3 * crowd, 'they do not dial again');
+  await eventually(() => rejected() > 3 * crowd, 'the clients did not reconnect');
   const alice = connectAndSend(t, client, ALICE, '0');
   const received = reader(network.fromClients);
   for (let i = 0; i < 100; i++) {
-    const { client: asker, frames } = await received.next();
+    const { client: route, frames } = await received.next();
     t.is(text(frames)[0], `${i}`);
-    network.toClient(asker, frames);
+    network.toClient(route, frames);
     await alice.receive();
     void alice.send(`${i + 1}`);
   }
 });
 
-function isIn(all: readonly unknown[], one: unknown): boolean {
-  return all.some((other) => isDeepStrictEqual(other, one));
+function contains(all: readonly unknown[], item: unknown): boolean {
+  return all.some((other) => isDeepStrictEqual(other, item));
 }
 
-/** What a stranger may send in place of a handshake, after the greeting of ZMTP or without one. */
+/** Attempts to skip or downgrade the CURVE handshake. */
 const OLD_PROTOCOLS: Readonly<Record<string, Buffer>> = {
   'ZMTP 1': Buffer.from('\x01\x00\x07\x00old v1', 'latin1'),
   'ZMTP 2': Buffer.concat([greeting(1, '').subarray(0, 11), frame(5, ''), frame(0, 'old v2')]),
@@ -147,11 +152,11 @@ function ready(): Buffer {
   return frame(4, '\x05READY\x0bSocket-Type\0\0\0\x06DEALER\x08Identity\0\0\0\0');
 }
 
-test('nothing of any old protocol reaches a node', async (t) => {
+test('a connection that skips or downgrades the CURVE handshake delivers no message', async (t) => {
   const all = await addresses(1);
   const [{ client, events, peer }] = all as [NodeEndpoints];
   const network = await openWithKeys(t, all);
-  const [received, mail] = [reader(network.fromClients), reader(network.fromPeers)];
+  const [received, peerMessages] = [reader(network.fromClients), reader(network.fromPeers)];
   const ended = [client, events, peer].flatMap((endpoint) =>
     Object.values(OLD_PROTOCOLS).map((bytes) => {
       return new Promise<void>((resolve) => {
@@ -166,12 +171,12 @@ test('nothing of any old protocol reaches a node', async (t) => {
   connectAndSend(t, client, ALICE, 'alice');
   connectAndSend(t, peer, CLUSTER, 'a node');
   t.deepEqual(text((await received.next()).frames), ['alice']);
-  t.deepEqual(text(await mail.next()), ['a node']);
+  t.deepEqual(text(await peerMessages.next()), ['a node']);
   t.false(network.hasSubscriberUnder('kv.'));
 });
 
-test('without a handler that answers nobody comes in, and a slow one only makes them wait', async (t) => {
-  const access = new Authenticator(
+test('connections are accepted only while a ZAP handler is running', async (t) => {
+  const authenticator = new Authenticator(
     { keyring: KEYRING, plain: 'never', counts: new AuthMetrics() },
     SILENT,
   );
@@ -183,70 +188,70 @@ test('without a handler that answers nobody comes in, and a slow one only makes 
     clientPortOptions(LIMITS),
     node,
     'client',
-    access,
+    authenticator,
   );
   t.teardown(close);
   connectAndSend(t, port.lastEndpoint as string, ALICE, 'alice', { handshakeInterval: 100 });
   port.receiveTimeout = 150;
-  await t.throwsAsync(port.receive(), { code: 'EAGAIN' }, 'there is no handler');
-  const first = new ConnectionGate(context, null, SILENT, undefined, access);
+  await t.throwsAsync(port.receive(), { code: 'EAGAIN' }, 'no handler has started');
+  const first = new ConnectionGate(context, null, SILENT, undefined, authenticator);
   port.receiveTimeout = -1;
-  t.is(String((await port.receive())[1]), 'alice', 'it is there later');
+  t.is(String((await port.receive())[1]), 'alice', 'the handler has started');
   await first.close();
   connectAndSend(t, port.lastEndpoint as string, BOB, 'bob');
   port.receiveTimeout = 150;
-  await t.throwsAsync(port.receive(), { code: 'EAGAIN' }, 'it has ended');
+  await t.throwsAsync(port.receive(), { code: 'EAGAIN' }, 'the handler has stopped');
 });
 
-test('each question is answered once: of a key behind the barrier, of a stranger last', async (t) => {
-  const access = new Authenticator(
+test('each ZAP request gets one reply: after the barrier if accepted, after a delay if not', async (t) => {
+  const authenticator = new Authenticator(
     { keyring: KEYRING, plain: 'never', counts: new AuthMetrics() },
     SILENT,
   );
   const context = new Context();
   const held: (() => void)[] = [];
   const barrier = { afterPass: (task: () => void) => held.push(task), close: async () => {} };
-  const admission = new ConnectionGate(context, null, SILENT, undefined, access, barrier);
-  const asking = new Dealer({ context, linger: 0 });
+  const gate = new ConnectionGate(context, null, SILENT, undefined, authenticator, barrier);
+  const zap = new Dealer({ context, linger: 0 });
   t.teardown(async () => {
-    asking.close();
-    await admission.close();
+    zap.close();
+    await gate.close();
   });
-  asking.connect('inproc://zeromq.zap.01');
-  const ask = (id: string, domain: string, key: string) =>
-    asking.send(['', '1.0', id, domain, '10.0.0.1', '', 'CURVE', bytesOf(key)]);
-  await ask('eve', 'client', EVE.publicKey);
-  await ask('alice', 'client', ALICE.publicKey);
-  await ask('node', 'peer', CLUSTER.publicKey);
-  await eventually(() => held.length === 2, 'an answer did not wait');
-  asking.receiveTimeout = 0;
-  await t.throwsAsync(asking.receive(), { code: 'EAGAIN' }, 'answers wait');
-  asking.receiveTimeout = -1;
-  for (const answer of held) answer();
-  const answers: string[] = [];
+  zap.connect('inproc://zeromq.zap.01');
+  const sendZapRequest = (id: string, domain: string, key: string) =>
+    zap.send(['', '1.0', id, domain, '10.0.0.1', '', 'CURVE', decodeZ85(key)]);
+  await sendZapRequest('eve', 'client', EVE.publicKey);
+  await sendZapRequest('alice', 'client', ALICE.publicKey);
+  await sendZapRequest('node', 'peer', CLUSTER.publicKey);
+  await eventually(() => held.length === 2, 'the replies did not reach the barrier');
+  zap.receiveTimeout = 0;
+  await t.throwsAsync(zap.receive(), { code: 'EAGAIN' }, 'no reply is sent before the barrier');
+  zap.receiveTimeout = -1;
+  for (const release of held) release();
+  const replies: string[] = [];
   for (let i = 0; i < 3; i++) {
-    const [, , id, status, , , properties] = await asking.receive();
-    answers.push(`${id} ${status} ${properties?.length}`);
+    const [, , id, status, , , properties] = await zap.receive();
+    replies.push(`${id} ${status} ${properties?.length}`);
   }
-  // one byte for the length of the name `Identity`, that, four for the length of the value, and the value
-  t.deepEqual(answers, ['alice 200 33', 'node 200 33', 'eve 400 0']);
-  asking.receiveTimeout = 50;
-  await t.throwsAsync(asking.receive(), { code: 'EAGAIN' }, 'that was all');
+  // The 33 bytes are: name length (1), `Identity` (8), value length (4) and routing ID (20).
+  t.deepEqual(replies, ['alice 200 33', 'node 200 33', 'eve 400 0']);
+  zap.receiveTimeout = 50;
+  await t.throwsAsync(zap.receive(), { code: 'EAGAIN' }, 'no further reply is sent');
 });
 
-function bytesOf(key: string): Buffer {
+function decodeZ85(key: string): Buffer {
   const digits =
     '0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-:+=^!/*?&<>()[]{}@%$#';
   const bytes = Buffer.alloc(32);
   for (let five = 0; five < 8; five++) {
     const characters = [...key.slice(five * 5, five * 5 + 5)];
-    const value = characters.reduce((sum, one) => sum * 85 + digits.indexOf(one), 0);
+    const value = characters.reduce((sum, item) => sum * 85 + digits.indexOf(item), 0);
     bytes.writeUInt32BE(value, five * 4);
   }
   return bytes;
 }
 
-test('a key that is taken away opens nothing more, on old connections too', async (t) => {
+test('revoking a key also denies its existing connections', async (t) => {
   const all = await addresses(1);
   const [{ client, events }] = all as [NodeEndpoints];
   const network = await openWithKeys(t, all);
@@ -254,10 +259,13 @@ test('a key that is taken away opens nothing more, on old connections too', asyn
   const [alice, bob] = [connectAndSend(t, client, ALICE, 'a'), connectAndSend(t, client, BOB, 'b')];
   const feeds = [ALICE, BOB].map((keys) => connect(t, Subscriber, events, keys));
   for (const feed of feeds) feed.subscribe('kv.');
-  // a SUB that nobody reads does not subscribe again
-  const [hers, his] = feeds.map((feed) => feed.receive()) as [Promise<Buffer[]>, Promise<Buffer[]>];
+  // A SUB socket resubscribes only while it is being read.
+  const [aliceEvent, bobEvent] = feeds.map((feed) => feed.receive()) as [
+    Promise<Buffer[]>,
+    Promise<Buffer[]>,
+  ];
   await received.take(2);
-  await eventually(() => network.hasSubscriberUnder('kv.'), 'nobody subscribed');
+  await eventually(() => network.hasSubscriberUnder('kv.'), 'no subscription arrived');
 
   const clients = new Map([...KEYRING.clients].filter(([key]) => key !== BOB.publicKey));
   network.setKeyring({ ...KEYRING, clients });
@@ -265,30 +273,33 @@ test('a key that is taken away opens nothing more, on old connections too', asyn
   t.like((await received.next()).client.principal, { name: 'bob', role: null });
   void alice.send('a');
   t.like((await received.next()).client.principal, { name: 'alice', role: 'write' });
-  await eventually(() => !network.hasSubscriberUnder('kv.'), 'subscribers stayed');
-  await eventually(() => network.hasSubscriberUnder('kv.'), 'none came back');
+  await eventually(
+    () => !network.hasSubscriberUnder('kv.'),
+    'the subscribers were not disconnected',
+  );
+  await eventually(() => network.hasSubscriberUnder('kv.'), 'no subscriber reconnected');
   network.publish('kv.a', Buffer.from('1'));
-  t.is(String((await hers)[1]), '1');
-  t.is(await Promise.race([his, pause(50, 'nothing')]), 'nothing');
+  t.is(String((await aliceEvent)[1]), '1');
+  t.is(await Promise.race([bobEvent, pause(50, 'nothing')]), 'nothing');
 
   network.setKeyring(KEYRING);
   void bob.send('b');
   t.like((await received.next()).client.principal, { name: 'bob', role: 'read' });
 });
 
-test('a node without keys says so once if other machines can reach it', async (t) => {
-  const told: LoggedEvents = [];
+test('a node without authentication warns once if other hosts can reach it', async (t) => {
+  const logged: LoggedEvents = [];
   const warn = (...hosts: readonly string[]) => {
-    const places = hosts.map((host) => ({ endpoint: `tcp://${host}:7201`, setting: 'client' }));
-    return warnAboutEndpoints(places, false, createRecordingLogger(told));
+    const endpoints = hosts.map((host) => ({ endpoint: `tcp://${host}:7201`, setting: 'client' }));
+    return warnAboutEndpoints(endpoints, false, createRecordingLogger(logged));
   };
   await warn('127.0.0.1', 'localhost', '[::1]');
-  t.deepEqual(told, []);
+  t.deepEqual(logged, []);
   await warn('127.0.0.1', '10.0.0.1', '0.0.0.0');
-  t.deepEqual(told, [['access.open', { endpoint: 'tcp://10.0.0.1:7201' }]]);
+  t.deepEqual(logged, [['access.open', { endpoint: 'tcp://10.0.0.1:7201' }]]);
 });
 
-test('a ZeroMQ without CURVE is told at the start', (t) => {
+test('the Authenticator throws if ZeroMQ was built without CURVE', (t) => {
   const options = { keyring: KEYRING, plain: 'never', counts: new AuthMetrics() } as const;
   t.throws(() => new Authenticator(options, SILENT, false), {
     instanceOf: ConfigError,
@@ -304,21 +315,21 @@ const [OLD, BOTH, SWITCHED, NEW] = [
   { ...KEYRING, cluster: NEXT },
 ];
 
-/** Nodes that stand beside each other while a cluster moves to keys, and to others. */
-for (const [name, ...two] of [
+/** The pairs of settings that coexist while a cluster enables authentication or rotates its key. */
+for (const [name, ...settings] of [
   ['listen and listen', { plain: 'listen' }, { plain: 'listen' }],
   ['listen and dial', { plain: 'listen' }, { plain: 'dial' }],
   ['dial and dial', { plain: 'dial' }, { plain: 'dial' }],
   ['dial and never', { plain: 'dial' }, { plain: 'never' }],
   ['never and never', {}, {}],
-  ['the next key on one of them', { keyring: OLD }, { keyring: BOTH }],
-  ['the next key in use on one of them', { keyring: BOTH }, { keyring: SWITCHED }],
-  ['the old key gone on one of them', { keyring: SWITCHED }, { keyring: NEW }],
+  ['the next key installed on one node', { keyring: OLD }, { keyring: BOTH }],
+  ['the next key in use on one node', { keyring: BOTH }, { keyring: SWITCHED }],
+  ['the old key removed on one node', { keyring: SWITCHED }, { keyring: NEW }],
 ] as const) {
-  test(`nodes reach each other: ${name}`, async (t) => {
+  test(`two nodes exchange messages and heartbeats with ${name}`, async (t) => {
     const all = await addresses(2);
     const [a, b] = await Promise.all(
-      two.map((one, i) => openWithKeys(t, all, { id: i + 1, ...one })),
+      settings.map((item, i) => openWithKeys(t, all, { id: i + 1, ...item })),
     );
     if (!a || !b) return t.fail();
     await Promise.all([waitForLinks(a), waitForLinks(b)]);
@@ -326,9 +337,9 @@ for (const [name, ...two] of [
     t.true(a.toPeer(2, [Buffer.from('to b')]));
     t.true(b.toPeer(1, [Buffer.from('to a')]));
     t.deepEqual([text(await atA.next()), text(await atB.next())], [['to a'], ['to b']]);
-    const beats = reader(b.heartbeats);
-    const beating = setInterval(() => a.publish('raft.heartbeat', Buffer.from('beat')), 20);
-    t.teardown(() => clearInterval(beating));
-    t.is(text(await beats.next())[1], 'beat');
+    const heartbeats = reader(b.heartbeats);
+    const timer = setInterval(() => a.publish('raft.heartbeat', Buffer.from('heartbeat')), 20);
+    t.teardown(() => clearInterval(timer));
+    t.is(text(await heartbeats.next())[1], 'heartbeat');
   });
 }

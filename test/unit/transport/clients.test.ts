@@ -6,10 +6,10 @@ import { type Logger, SILENT } from '../../../lib/util/logger.ts';
 import { addresses, eventually, open, reader, text, withTimeout } from './network-fixture.ts';
 import { shakeHands } from './zmtp.ts';
 
-async function node(t: ExecutionContext, logger?: Logger) {
+async function openNode(t: ExecutionContext, logger?: Logger) {
   const all = await addresses(1);
   const network = await open(t, all, 1, logger);
-  return { network, endpoint: all[0]?.client ?? '', asked: reader(network.fromClients) };
+  return { network, endpoint: all[0]?.client ?? '', requests: reader(network.fromClients) };
 }
 
 function dealer(t: ExecutionContext, endpoint: string): Dealer {
@@ -19,69 +19,69 @@ function dealer(t: ExecutionContext, endpoint: string): Dealer {
   return socket;
 }
 
-async function answer(socket: Dealer | Request): Promise<string[]> {
+async function receiveReply(socket: Dealer | Request): Promise<string[]> {
   return text(await withTimeout(socket.receive(), 'no reply'));
 }
 
-test('all frames of one message are one, and so are the replies to it', async (t) => {
-  const { network, endpoint, asked } = await node(t);
+test('the frames of a request message and of its reply stay together', async (t) => {
+  const { network, endpoint, requests } = await openNode(t);
   const client = dealer(t, endpoint);
   await client.send(['a', 'b', 'c']);
-  const message = await asked.next();
+  const message = await requests.next();
   t.deepEqual(text(message.frames), ['a', 'b', 'c']);
   t.deepEqual(message.client.envelope, []);
   network.toClient(message.client, [Buffer.from('A'), Buffer.from('B')]);
-  t.deepEqual(await answer(client), ['A', 'B']);
+  t.deepEqual(await receiveReply(client), ['A', 'B']);
 });
 
-test('a REQ that numbers its requests gets an answer, also through proxies', async (t) => {
-  const { network, endpoint, asked } = await node(t);
+test('replies reach a REQ socket with correlation, and a client behind proxies', async (t) => {
+  const { network, endpoint, requests } = await openNode(t);
   const client = new Request({ linger: 0, correlate: true, relaxed: true });
   t.teardown(() => client.close());
   client.connect(endpoint);
   await client.send('one');
-  const message = await asked.next();
+  const message = await requests.next();
   t.deepEqual(text(message.frames), ['one']);
   t.is(message.client.envelope.length, 2);
   network.toClient(message.client, [Buffer.from('one!')]);
-  t.deepEqual(await answer(client), ['one!']);
+  t.deepEqual(await receiveReply(client), ['one!']);
 
   const proxy = dealer(t, endpoint);
   await proxy.send(['outer', 'inner', '', 'two', 'three']);
-  const passed = await asked.next();
+  const passed = await requests.next();
   t.deepEqual(text(passed.frames), ['two', 'three']);
   network.toClient(passed.client, [Buffer.from('two!'), Buffer.from('three!')]);
-  t.deepEqual(await answer(proxy), ['outer', 'inner', '', 'two!', 'three!']);
+  t.deepEqual(await receiveReply(proxy), ['outer', 'inner', '', 'two!', 'three!']);
 });
 
-test('a delimiter stands before requests; a frame without bytes alone is one to be refused', async (t) => {
-  const { network, endpoint, asked } = await node(t);
+test('an empty frame is a delimiter only if it precedes the requests', async (t) => {
+  const { network, endpoint, requests } = await openNode(t);
   const client = dealer(t, endpoint);
   await client.send('');
   await client.send(['', 'delimited']);
   const request = encodeRequest(1, 'status', {});
   await client.send([request, '', 'third']);
-  t.deepEqual(text((await asked.next()).frames), ['']);
-  t.deepEqual(text((await asked.next()).frames), ['delimited']);
-  const message = await asked.next();
+  t.deepEqual(text((await requests.next()).frames), ['']);
+  t.deepEqual(text((await requests.next()).frames), ['delimited']);
+  const message = await requests.next();
   t.deepEqual(text(message.frames), [String(request), '', 'third']);
   network.toClient(message.client, []);
   network.toClient(message.client, [Buffer.from('reply')]);
-  t.deepEqual(await answer(client), ['reply'], 'an empty message is no reply');
+  t.deepEqual(await receiveReply(client), ['reply'], 'an empty list of replies is not sent');
 });
 
-test('requests may be kept: they change no more, and hold on to little more than they are', async (t) => {
-  const { endpoint, asked } = await node(t);
+test('received frames are never overwritten and retain little extra memory', async (t) => {
+  const { endpoint, requests } = await openNode(t);
   const client = dealer(t, endpoint);
   const sizes = [1, 128, 129, 1000, 4095, 4096, 8192, 8193, 100_000];
   const kept: ClientMessage[] = [];
   for (const size of sizes) {
     await client.send(Buffer.alloc(size, size % 251));
-    kept.push(await asked.next());
+    kept.push(await requests.next());
   }
-  // what comes later would fill the memory that earlier frames were received in
+  // Later messages would overwrite a receive buffer that was reused.
   for (let i = 0; i < 100; i++) await client.send(Buffer.alloc(5000, 0xff));
-  await asked.take(100);
+  await requests.take(100);
   for (const [i, size] of sizes.entries()) {
     const [frame] = kept[i]?.frames ?? [];
     t.deepEqual(frame, Buffer.alloc(size, size % 251));
@@ -90,26 +90,26 @@ test('requests may be kept: they change no more, and hold on to little more than
   for (const { length, buffer } of small) t.is(buffer.byteLength, length);
 
   await client.send([Buffer.alloc(200, 1), Buffer.alloc(300, 2), Buffer.alloc(50, 3)]);
-  const { frames } = await asked.next();
+  const { frames } = await requests.next();
   t.deepEqual(frames, [Buffer.alloc(200, 1), Buffer.alloc(300, 2), Buffer.alloc(50, 3)]);
-  t.is(frames[0]?.buffer, frames[1]?.buffer, 'copied into memory of their own, in one piece');
+  t.is(frames[0]?.buffer, frames[1]?.buffer, 'small frames are copied into one allocation');
   t.is(frames[0]?.buffer.byteLength, 500);
 });
 
-test('thousands of replies in one go never meet EBUSY, and arrive in order', async (t) => {
-  const { network, endpoint, asked } = await node(t);
+test('thousands of consecutive replies arrive in order without EBUSY', async (t) => {
+  const { network, endpoint, requests } = await openNode(t);
   const client = dealer(t, endpoint);
   client.receiveHighWaterMark = 0;
   await client.send('?');
-  const { client: route } = await asked.next();
+  const { client: route } = await requests.next();
   for (let batch = 0; batch < 4; batch++) {
     for (let i = 0; i < 500; i++) network.toClient(route, [Buffer.from(`${batch * 500 + i}`)]);
-    for (let i = 0; i < 500; i++) t.deepEqual(await answer(client), [`${batch * 500 + i}`]);
+    for (let i = 0; i < 500; i++) t.deepEqual(await receiveReply(client), [`${batch * 500 + i}`]);
   }
 });
 
-/** Keeps what was logged. */
-class Notes {
+/** Records log events. */
+class LogRecorder {
   readonly lines: string[] = [];
   readonly logger: Logger = {
     ...SILENT,
@@ -118,54 +118,54 @@ class Notes {
   };
 }
 
-test('a reply to a client that is gone is lost, which is told to whoever debugs', async (t) => {
-  const notes = new Notes();
-  const { network, endpoint, asked } = await node(t, notes.logger);
+test('a reply to a disconnected client is dropped and logged at debug level', async (t) => {
+  const log = new LogRecorder();
+  const { network, endpoint, requests } = await openNode(t, log.logger);
   const client = dealer(t, endpoint);
   await client.send('?');
-  const { client: gone } = await asked.next();
+  const { client: gone } = await requests.next();
   client.close();
   await eventually(() => {
     network.toClient(gone, [Buffer.from('too late')]);
-    return notes.lines.length > 0;
-  }, 'nothing was said');
-  t.deepEqual(notes.lines, ['debug reply.undelivered gone']);
+    return log.lines.length > 0;
+  }, 'nothing was logged');
+  t.deepEqual(log.lines, ['debug reply.undelivered gone']);
 });
 
-test('a client that does not read loses replies, which is told; others are served', async (t) => {
-  const notes = new Notes();
-  const { network, endpoint, asked } = await node(t, notes.logger);
+test('a client that does not read loses replies with a warning, and others are still served', async (t) => {
+  const log = new LogRecorder();
+  const { network, endpoint, requests } = await openNode(t, log.logger);
   const stuck = await shakeHands(t, endpoint, 'DEALER');
   stuck.pause();
   stuck.write(Buffer.from([0, 1, 0x3f]));
-  const { client: full } = await asked.next();
+  const { client: full } = await requests.next();
   const client = dealer(t, endpoint);
   await client.send('?');
-  const { client: reading } = await asked.next();
+  const { client: reading } = await requests.next();
   const large = Buffer.alloc(64 << 10);
-  const ask = async (i: number): Promise<void> => {
+  const checkReply = async (i: number): Promise<void> => {
     network.toClient(reading, [Buffer.from(`${i}`)]);
-    t.deepEqual(await answer(client), [`${i}`]);
+    t.deepEqual(await receiveReply(client), [`${i}`]);
   };
-  for (let i = 0; notes.lines.length === 0 && i < 5000; i++) {
+  for (let i = 0; log.lines.length === 0 && i < 5000; i++) {
     network.toClient(full, [large]);
-    if (i % 100 === 0) await ask(i);
+    if (i % 100 === 0) await checkReply(i);
   }
-  t.deepEqual(notes.lines, ['warn reply.undelivered full']);
-  await ask(-1);
+  t.deepEqual(log.lines, ['warn reply.undelivered full']);
+  await checkReply(-1);
 });
 
-test('a client may not take the place of another by taking its routing id', async (t) => {
-  const { network, endpoint, asked } = await node(t);
+test('a client cannot take over the routing ID of another', async (t) => {
+  const { network, endpoint, requests } = await openNode(t);
   const victim = dealerNamed(t, endpoint, 'victim');
   await victim.send('mine');
-  const { client } = await asked.next();
+  const { client } = await requests.next();
   const thief = dealerNamed(t, endpoint, 'victim');
   await thief.send('give me that');
   network.toClient(client, [Buffer.from('for the victim')]);
-  t.deepEqual(await answer(victim), ['for the victim']);
+  t.deepEqual(await receiveReply(victim), ['for the victim']);
   await victim.send('still mine');
-  t.deepEqual(text((await asked.next()).frames), ['still mine'], 'and it is not heard');
+  t.deepEqual(text((await requests.next()).frames), ['still mine'], 'the second client is ignored');
 });
 
 function dealerNamed(t: ExecutionContext, endpoint: string, routingId: string): Dealer {
@@ -175,8 +175,8 @@ function dealerNamed(t: ExecutionContext, endpoint: string, routingId: string): 
   return socket;
 }
 
-test('a client is heard whatever it sends after what: small requests, large ones, small ones again', async (t) => {
-  const { endpoint, asked } = await node(t);
+test('a client can alternate between small and large requests without stalling', async (t) => {
+  const { endpoint, requests } = await openNode(t);
   const client = dealer(t, endpoint);
   for (const [count, bytes] of [
     [100, 100],
@@ -185,17 +185,17 @@ test('a client is heard whatever it sends after what: small requests, large ones
   ] as const) {
     for (let i = 0; i < count; i++) {
       await client.send(Buffer.alloc(bytes, 1));
-      t.is((await asked.next()).frames[0]?.length, bytes);
+      t.is((await requests.next()).frames[0]?.length, bytes);
     }
   }
 });
 
-test('whoever does not ask for requests makes the clients wait, and loses none', async (t) => {
-  const { network, endpoint, asked } = await node(t);
+test('a node that does not read requests applies backpressure and loses none', async (t) => {
+  const { network, endpoint, requests } = await openNode(t);
   const client = dealer(t, endpoint);
   client.sendHighWaterMark = 10;
   await client.send('0');
-  const { client: route } = await asked.next();
+  const { client: route } = await requests.next();
   const request = Buffer.alloc(4 << 10);
   const COUNT = 20_000;
   let sent = 0;
@@ -209,24 +209,24 @@ test('whoever does not ask for requests makes the clients wait, and loses none',
     before = sent;
     return still;
   }, 'the client was never slowed down');
-  t.true(sent < COUNT, 'it waits');
-  const got = await asked.take(COUNT);
+  t.true(sent < COUNT, 'the client is blocked');
+  const received = await requests.take(COUNT);
   await sending;
   t.deepEqual(
-    got.map(({ frames }) => String(frames[0])),
+    received.map(({ frames }) => String(frames[0])),
     Array.from({ length: COUNT }, (_, i) => `${i + 1}`),
   );
   network.toClient(route, [Buffer.from('done')]);
-  t.deepEqual(await answer(client), ['done']);
+  t.deepEqual(await receiveReply(client), ['done']);
 });
 
-test('what a node says last arrives', async (t) => {
-  const { network, endpoint, asked } = await node(t);
+test('a reply sent just before close is delivered', async (t) => {
+  const { network, endpoint, requests } = await openNode(t);
   const client = dealer(t, endpoint);
   await client.send('?');
-  const { client: route } = await asked.next();
-  // more than the kernel takes at once
+  const { client: route } = await requests.next();
+  // This is more than the kernel buffers.
   network.toClient(route, [Buffer.alloc(16 << 20), Buffer.from('bye')]);
   await network.close();
-  t.is((await answer(client))[1], 'bye');
+  t.is((await receiveReply(client))[1], 'bye');
 });

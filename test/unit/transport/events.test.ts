@@ -20,40 +20,43 @@ import { shakeHands } from './zmtp.ts';
 
 const BODY = Buffer.from('body');
 
-test('an event reaches who subscribed to a prefix of its topic', async (t) => {
+test('an event reaches a subscriber of a prefix of its topic', async (t) => {
   const all = await addresses(1);
   const node = await open(t, all);
-  const subscriber = subscribed(t, all[0]?.events ?? '', 'kv.orders/');
+  const subscriber = createSubscriber(t, all[0]?.events ?? '', 'kv.orders/');
   await eventually(() => node.hasSubscriber('kv.orders/1'), 'the subscription did not arrive');
   node.publish('kv.other', BODY);
   node.publish('kv.orders/é', BODY);
   t.deepEqual(text(await withTimeout(subscriber.receive(), 'no event')), ['kv.orders/é', 'body']);
 });
 
-test('nothing is wanted while nobody is there to want it, but beats', async (t) => {
+test('hasSubscriber follows the subscriptions, and is always true for heartbeats', async (t) => {
   const all = await addresses(1);
   const node = await open(t, all);
   t.false(node.hasSubscriber('kv.a'));
-  const [one, two] = [0, 1].map(() => subscribed(t, all[0]?.events ?? '', 'kv.'));
+  const [one, two] = [0, 1].map(() => createSubscriber(t, all[0]?.events ?? '', 'kv.'));
   await eventually(() => node.hasSubscriber('kv.a'), 'the subscription did not arrive');
   t.false(node.hasSubscriber('raft.role'));
   one?.subscribe('raft.');
   await eventually(() => node.hasSubscriber('raft.role'), 'the subscription did not arrive');
   one?.close();
-  await eventually(() => !node.hasSubscriber('raft.role'), 'who left is still there');
-  t.true(node.hasSubscriber('kv.a'), 'the other is still there');
+  await eventually(
+    () => !node.hasSubscriber('raft.role'),
+    'the subscription of the closed socket remains',
+  );
+  t.true(node.hasSubscriber('kv.a'), 'the second subscriber remains');
   two?.unsubscribe('kv.');
-  await eventually(() => !node.hasSubscriber('kv.a'), 'the cancelled subscription is still there');
+  await eventually(() => !node.hasSubscriber('kv.a'), 'the cancelled subscription remains');
   t.true(node.hasSubscriber('raft.heartbeat'));
 });
 
-test('a subscriber that reads nothing loses events; nobody waits for it', async (t) => {
+test('a subscriber that does not read does not block the others', async (t) => {
   const all = await addresses(1);
   const node = await open(t, all);
   const stuck = await shakeHands(t, all[0]?.events ?? '', 'SUB');
   stuck.pause();
   stuck.write(Buffer.from([0, 4, 1, ...Buffer.from('kv.')]));
-  const reading = subscribed(t, all[0]?.events ?? '', 'kv.', 'end');
+  const reading = createSubscriber(t, all[0]?.events ?? '', 'kv.', 'end');
   await eventually(
     () => node.hasSubscriber('kv.a') && node.hasSubscriber('end'),
     'no subscriptions',
@@ -71,46 +74,46 @@ test('a subscriber that reads nothing loses events; nobody waits for it', async 
   const count = 10_000;
   for (let i = 0; i < count; i++) {
     node.publish('kv.a', large);
-    // as many as a node would publish in one go, then the other gets the time to read them
-    if (i % 50 === 49) await eventually(() => read > i - 500, 'the other waits');
+    // Publish a realistic burst, then let the healthy subscriber catch up.
+    if (i % 50 === 49) await eventually(() => read > i - 500, 'the healthy subscriber stalled');
   }
   node.publish('end', BODY);
-  await withTimeout(done, 'the other waits');
-  t.is(read, count, 'who keeps up loses nothing');
+  await withTimeout(done, 'the healthy subscriber stalled');
+  t.is(read, count, 'the healthy subscriber loses nothing');
 });
 
-test('subscriptions that no topic could match, and messages from below, are ignored', async (t) => {
+test('the event port ignores oversized subscriptions and other XSUB messages', async (t) => {
   const all = await addresses(1);
   const node = await open(t, all);
-  const strange = new XSubscriber({ linger: 0 });
-  t.teardown(() => strange.close());
-  strange.connect(all[0]?.events ?? '');
-  await strange.send('neither a subscription nor a cancellation');
-  await strange.send(['a message', 'of two frames']);
-  await strange.send(Buffer.concat([Buffer.from([1]), Buffer.alloc(2000, 'x')]));
-  await strange.send('\x01done');
-  await eventually(() => node.hasSubscriber('done'), 'the last one did not arrive');
+  const xsub = new XSubscriber({ linger: 0 });
+  t.teardown(() => xsub.close());
+  xsub.connect(all[0]?.events ?? '');
+  await xsub.send('neither a subscription nor a cancellation');
+  await xsub.send(['a message', 'of two frames']);
+  await xsub.send(Buffer.concat([Buffer.from([1]), Buffer.alloc(2000, 'x')]));
+  await xsub.send('\x01done');
+  await eventually(() => node.hasSubscriber('done'), 'the last subscription did not arrive');
   t.false(node.hasSubscriber('kv.a'));
   t.false(node.hasSubscriber('x'.repeat(2000)));
 });
 
-test('beats of all peers arrive, and only beats', async (t) => {
+test('a node receives the heartbeats of all peers, and no other events', async (t) => {
   const [one, two, three] = await openAll(t, await addresses(3));
-  const beats = reader((one as NonNullable<typeof one>).heartbeats);
-  const heard = new Set<string>();
-  // a subscription is on its way for a while, and nobody tells when it has arrived
+  const heartbeats = reader((one as NonNullable<typeof one>).heartbeats);
+  const received = new Set<string>();
+  // A subscriber cannot know when its subscription has arrived, so publish repeatedly.
   const timer = setInterval(() => {
     for (const [id, node] of [two, three].entries()) {
-      node?.publish('raft.role', Buffer.from('no beat'));
+      node?.publish('raft.role', Buffer.from('not a heartbeat'));
       node?.publish('raft.heartbeat', Buffer.from(`of ${id + 2}`));
     }
   }, 5);
   t.teardown(() => clearInterval(timer));
-  while (heard.size < 2) heard.add(text(await beats.next()).join(' '));
-  t.deepEqual([...heard].sort(), ['raft.heartbeat of 2', 'raft.heartbeat of 3']);
+  while (received.size < 2) received.add(text(await heartbeats.next()).join(' '));
+  t.deepEqual([...received].sort(), ['raft.heartbeat of 2', 'raft.heartbeat of 3']);
 });
 
-function subscribed(
+function createSubscriber(
   t: { teardown(end: () => void): void },
   endpoint: string,
   ...prefixes: readonly string[]
@@ -142,43 +145,43 @@ async function endpoint(t: ExecutionContext, sources: Partial<AdminSources> = {}
   return opened.address;
 }
 
-test('/health is 200 while the node knows a leader, and 503 otherwise', async (t) => {
+test('/health returns 200 while the node knows a leader, and 503 otherwise', async (t) => {
   let healthy = true;
   const address = await endpoint(t, { healthy: () => healthy });
-  const well = await fetch(`${address}/health`);
-  t.is(well.status, 200);
-  t.deepEqual(await well.json(), { healthy: true, node: 1, role: 'leader', term: 3, leader: 1 });
+  const okReply = await fetch(`${address}/health`);
+  t.is(okReply.status, 200);
+  t.deepEqual(await okReply.json(), { healthy: true, node: 1, role: 'leader', term: 3, leader: 1 });
   healthy = false;
-  const ill = await fetch(`${address}/health`);
-  t.is(ill.status, 503);
-  t.like(await ill.json(), { healthy: false, node: 1 });
+  const errorReply = await fetch(`${address}/health`);
+  t.is(errorReply.status, 503);
+  t.like(await errorReply.json(), { healthy: false, node: 1 });
 });
 
-test('/status shows what the request `status` answers', async (t) => {
+test('/status returns the same fields as the status operation', async (t) => {
   const address = await endpoint(t);
   const reply = await fetch(`${address}/status?pretty=1`);
   t.is(reply.headers.get('content-type'), 'application/json');
   t.deepEqual(await reply.json(), LEADING);
 });
 
-test('/readyz says whether all checks pass, and why not', async (t) => {
+test('/readyz and /livez report whether all checks pass, with the reason for a failure', async (t) => {
   const ready = [
     { name: 'disk', failure: null },
     { name: 'leader', failure: 'there is none' },
   ];
   const address = await endpoint(t, { ready: () => ready });
-  const told = async (path: string) => {
+  const get = async (path: string) => {
     const reply = await fetch(address + path);
     return [reply.status, await reply.text()];
   };
   const listed = '[+]disk ok\n[-]leader failed: there is none\nreadyz check failed\n';
-  t.deepEqual(await told('/readyz'), [503, listed]);
-  t.deepEqual(await told('/readyz?exclude=leader'), [200, 'ok']);
-  t.deepEqual(await told('/livez'), [200, 'ok']);
-  t.deepEqual(await told('/livez?verbose'), [200, '[+]loop ok\nlivez check passed\n']);
+  t.deepEqual(await get('/readyz'), [503, listed]);
+  t.deepEqual(await get('/readyz?exclude=leader'), [200, 'ok']);
+  t.deepEqual(await get('/livez'), [200, 'ok']);
+  t.deepEqual(await get('/livez?verbose'), [200, '[+]loop ok\nlivez check passed\n']);
 });
 
-test('other paths and methods are told what there is', async (t) => {
+test('the HTTP server returns 404 for other paths and 405 for other methods', async (t) => {
   const address = await endpoint(t);
   t.is((await fetch(`${address}/`)).status, 404);
   const posted = await fetch(`${address}/status`, { method: 'POST', body: 'x' });
@@ -187,7 +190,7 @@ test('other paths and methods are told what there is', async (t) => {
   t.is((await fetch(`${address}/health`, { method: 'HEAD' })).status, 200);
 });
 
-test('a port in use is a TransportError that names the address and the setting', async (t) => {
+test('an HTTP port in use causes a TransportError with the address and the setting', async (t) => {
   const address = await endpoint(t);
   const error = await t.throwsAsync(openHttp(address, adminRoutes(SOURCES), SILENT), {
     instanceOf: TransportError,
@@ -198,7 +201,7 @@ test('a port in use is a TransportError that names the address and the setting',
   );
 });
 
-test('a client that never ends its request is closed, whatever it has sent', async (t) => {
+test('the HTTP server closes a connection whose request never completes', async (t) => {
   const { address, close } = await openHttp(
     'http://127.0.0.1:0',
     adminRoutes(SOURCES),
@@ -206,12 +209,12 @@ test('a client that never ends its request is closed, whatever it has sent', asy
     200,
   );
   t.teardown(close);
-  const begun = [
+  const partialRequests = [
     '',
     'GET /health HT',
     'GET /health HTTP/1.1\r\nhost: a\r\ncontent-length: 9\r\n\r\n1',
   ];
-  const closed = begun.map(async (text) => {
+  const closed = partialRequests.map(async (text) => {
     const client = connect(Number(new URL(address).port), '127.0.0.1', () => client.write(text));
     client.resume();
     await once(client, 'close');
@@ -220,12 +223,12 @@ test('a client that never ends its request is closed, whatever it has sent', asy
   t.is(await Promise.race([Promise.all(closed).then(() => 'closed'), late]), 'closed');
 });
 
-test('closing does not wait for clients that keep their connection or say nonsense', async (t) => {
+test('closing the HTTP server does not wait for idle or incomplete connections', async (t) => {
   const opened = await openHttp('http://127.0.0.1:0', adminRoutes(SOURCES), SILENT);
   const idle = connect(Number(new URL(opened.address).port), '127.0.0.1');
-  idle.on('error', () => {}); // it is closed in mid-sentence, which is the point
-  const spoke = new Promise((resolve) => idle.once('connect', resolve));
-  await spoke;
+  idle.on('error', () => {}); // The server is expected to close the connection mid-request.
+  const connected = new Promise((resolve) => idle.once('connect', resolve));
+  await connected;
   idle.write('GET /status HTTP/1.1\r\nHost: x\r\n');
   const gone = new Promise((resolve) => idle.once('close', resolve));
   await fetch(`${opened.address}/status`);

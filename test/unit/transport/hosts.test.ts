@@ -4,7 +4,7 @@ import { Dealer, Router } from 'zeromq';
 import { freePorts } from '../../../lib/cli/bench/ports.ts';
 import { HostResolver } from '../../../lib/util/hosts.ts';
 
-test('a name without an answer holds up no other, and a host that has moved is found', async (t) => {
+test('a hanging name lookup does not block others, and an address change is detected', async (t) => {
   const [port] = await freePorts(1);
   const there = { gone: new Promise<never>(() => {}), here: ['127.0.0.2', '127.0.0.1'] };
   const hosts = new HostResolver(2, async (name) => there[name as keyof typeof there], 1);
@@ -19,7 +19,7 @@ test('a name without an answer holds up no other, and a host that has moved is f
 
   hosts.connect(stuck, `tcp://gone:${port}`);
   hosts.connect(first, endpoint);
-  t.false(await hosts.hasMoved(stuck, `tcp://gone:${port}`), 'nobody knows where it is');
+  t.false(await hosts.hasMoved(stuck, `tcp://gone:${port}`), 'the name has not resolved');
   let hasMoved = false;
   for (let asked = 0; asked < 3 && !hasMoved; asked++) {
     await setTimeout(1);

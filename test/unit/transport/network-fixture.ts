@@ -7,10 +7,10 @@ import { SILENT } from '../../../lib/util/logger.ts';
 
 export const LIMITS = { peerFrameBytes: 1 << 20, clientFrameBytes: 1 << 20, peerMessages: 64 };
 
-/** Only a hang exceeds it, in ms. */
+/** A timeout that only a hang can exceed. */
 const HANG_MS = 15_000;
 
-/** `count` nodes on free ports of loopback, numbered from 1. */
+/** Returns endpoints on free loopback ports for `count` nodes, numbered from 1. */
 export async function addresses(count: number): Promise<readonly NodeEndpoints[]> {
   const ports = await freePorts(count * 3);
   const endpoint = (index: number): string => `tcp://127.0.0.1:${ports[index]}`;
@@ -22,7 +22,9 @@ export async function addresses(count: number): Promise<readonly NodeEndpoints[]
   }));
 }
 
-/** Opens the node `id` of `all`; the others are its peers. It is closed after the test. */
+/**
+ * Opens the network of node `id` with the other nodes as its peers, and closes it after the test.
+ */
 export async function open(
   t: ExecutionContext,
   nodes: readonly NodeEndpoints[],
@@ -36,7 +38,7 @@ export async function open(
   return network;
 }
 
-/** Opens all nodes, and waits until the first one has its links. */
+/** Opens the networks of all nodes, and waits until the first node's links are up. */
 export async function openAll(
   t: ExecutionContext,
   nodes: readonly NodeEndpoints[],
@@ -47,24 +49,24 @@ export async function openAll(
   return networks;
 }
 
-/** Resolves when `count` links went up. Takes what the links tell until then. */
+/** Consumes link events until `count` links have come up. */
 export async function waitForLinks(network: Network, count = 1): Promise<void> {
   const links = reader(network.links);
   for (let up = 0; up < count; ) if ((await links.next()).up) up++;
 }
 
 export type Reader<T> = {
-  /** The next one; throws if there is none within the time, or it has ended. */
+  /** Returns the next item. Throws on a timeout or at the end of the iteration. */
   next(): Promise<T>;
   take(count: number): Promise<T[]>;
 };
 
-/** Reads one at a time, and leaves the rest for later. */
+/** Wraps an async iterable so that a test can read items on demand. */
 export function reader<T>(source: AsyncIterable<T>): Reader<T> {
   const iterator = source[Symbol.asyncIterator]();
   const next = async (): Promise<T> => {
-    const result = await withTimeout(iterator.next(), 'nothing came');
-    if (result.done) throw new Error('it has ended');
+    const result = await withTimeout(iterator.next(), 'no item arrived');
+    if (result.done) throw new Error('the iterator has ended');
     return result.value;
   };
   const take = async (count: number): Promise<T[]> => {
@@ -87,7 +89,7 @@ export function up(peer: number): LinkEvent {
   return { peer, up: true };
 }
 
-/** Rejects if `promise` takes so long that it must be hanging. */
+/** Rejects if `promise` does not settle within HANG_MS. */
 export async function withTimeout<T>(promise: Promise<T>, failure: string): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => {
@@ -96,7 +98,7 @@ export async function withTimeout<T>(promise: Promise<T>, failure: string): Prom
   return Promise.race([promise, late]).finally(() => clearTimeout(timer));
 }
 
-/** Resolves once `holds`; for what ZeroMQ does in its own thread and tells nobody. */
+/** Polls until `condition` holds, for changes that ZeroMQ's I/O thread does not report. */
 export async function eventually(condition: () => boolean, failure: string): Promise<void> {
   const deadline = performance.now() + HANG_MS;
   while (!condition()) {

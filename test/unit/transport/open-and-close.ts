@@ -1,4 +1,4 @@
-/** Opens two nodes that talk, closes them, and leaves nothing that keeps the process alive. */
+/** Opens two networks, sends a message and closes them. The process must then exit by itself. */
 
 import type { NodeEndpoints } from '../../../lib/transport/network.ts';
 import { openNetwork } from '../../../lib/transport/open-network.ts';
@@ -12,7 +12,7 @@ const networks = await Promise.all(
 process.disconnect();
 for (const [i, { setPeers }] of networks.entries()) setPeers(all.filter((_, j) => j !== i));
 const [one, two] = networks;
-if (!one || !two) throw new Error('give two nodes');
+if (!one || !two) throw new Error('expected the endpoints of two nodes');
 for await (const { up } of one.links) if (up) break;
 one.toPeer(2, [Buffer.alloc(1000)]);
 for await (const frames of two.fromPeers) if (frames.length === 1) break;

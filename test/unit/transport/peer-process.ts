@@ -1,6 +1,7 @@
 /**
- * A node of its own process, to be killed or stopped: its number, whether it reads its mail, and the
- * addresses of all nodes as JSON are its arguments. Tells its parent what arrives.
+ * A peer in its own process, which a test can kill or stop. Its arguments are its node ID, whether
+ * it reads messages, and the endpoints of all nodes as JSON. It sends what it receives to its
+ * parent.
  */
 
 import type { NodeEndpoints } from '../../../lib/transport/network.ts';
@@ -8,11 +9,11 @@ import { openNetwork } from '../../../lib/transport/open-network.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { LIMITS } from './network-fixture.ts';
 
-const [id, reads, given = '[]'] = process.argv.slice(2);
-const all: readonly NodeEndpoints[] = JSON.parse(given);
-const self = all.find((node) => node.id === Number(id)) as NodeEndpoints;
+const [id, reads, json = '[]'] = process.argv.slice(2);
+const nodes: readonly NodeEndpoints[] = JSON.parse(json);
+const self = nodes.find((node) => node.id === Number(id)) as NodeEndpoints;
 const network = await openNetwork({ self, limits: LIMITS, logger: SILENT });
-network.setPeers(all.filter((node) => node !== self));
+network.setPeers(nodes.filter((node) => node !== self));
 process.on('disconnect', () => process.exit());
 process.send?.('open');
 if (reads === 'reads') {

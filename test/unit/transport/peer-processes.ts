@@ -7,9 +7,9 @@ import { withTimeout } from './network-fixture.ts';
 
 const PROGRAM = fileURLToPath(new URL('peer-process.js', import.meta.url));
 
-/** A peer in a process of its own, killed after the test. */
+/** Controls a peer in a child process, which is killed after the test. */
 export class PeerProcess {
-  /** First frames of the messages that it got. */
+  /** The first frame of each message that the peer received. */
   readonly received: string[] = [];
   readonly #child: ChildProcess;
 
@@ -20,7 +20,7 @@ export class PeerProcess {
     });
   }
 
-  /** Starts node `id` of `all`; resolves when its sockets are open. */
+  /** Starts node `id`, and resolves when its sockets are open. */
   static async start(
     t: ExecutionContext,
     nodes: readonly NodeEndpoints[],
@@ -31,18 +31,21 @@ export class PeerProcess {
     t.teardown(() => child.kill('SIGKILL'));
     const peer = new PeerProcess(child);
     const exit = once(child, 'exit').then(([code]) => Promise.reject(new Error(`exit ${code}`)));
-    await withTimeout(Promise.race([once(child, 'message'), exit]), 'it did not open its sockets');
+    await withTimeout(
+      Promise.race([once(child, 'message'), exit]),
+      'the peer did not open its sockets',
+    );
     return peer;
   }
 
-  /** As if its machine lost power, except that the kernel closes its connections. */
+  /** Simulates a power failure, except that the kernel closes the connections. */
   async kill(): Promise<void> {
     const exit = once(this.#child, 'exit');
     this.#child.kill('SIGKILL');
     await exit;
   }
 
-  /** Its connections stay, and nobody reads them. */
+  /** Pauses the process. Its connections stay open but are not read. */
   stop(): void {
     this.#child.kill('SIGSTOP');
   }

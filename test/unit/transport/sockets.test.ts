@@ -23,16 +23,16 @@ import { TransportError } from '../../../lib/util/errors.ts';
 import { type LogFields, SILENT } from '../../../lib/util/logger.ts';
 import { addresses, LIMITS, open, openAll, reader, withTimeout } from './network-fixture.ts';
 
-test('every socket of a node limits frames, and none sends heartbeats of ZeroMQ, which can end the process', async (t) => {
+test('every socket limits its frame size and uses TCP keepalive instead of ZMTP heartbeats', async (t) => {
   const context = new Context({ blocky: false });
   const to = { context, ipv6: false, credentials: null };
   const [node] = (await addresses(1)) as [NodeEndpoints];
-  const [mail] = listenAt(Router, context, peerPortOptions(LIMITS), node, 'peer', null);
-  const [asked] = listenAt(Router, context, clientPortOptions(LIMITS), node, 'client', null);
+  const [peerPort] = listenAt(Router, context, peerPortOptions(LIMITS), node, 'peer', null);
+  const [clientPort] = listenAt(Router, context, clientPortOptions(LIMITS), node, 'client', null);
   const [events] = listenAt(XPublisher, context, EVENT_PORT_OPTIONS, node, 'events', null);
   const sockets = {
-    mail,
-    asked,
+    peerPort,
+    clientPort,
     events,
     link: createPeerSocket(to, LIMITS),
     feed: createHeartbeatSocket(to),
@@ -44,11 +44,11 @@ test('every socket of a node limits frames, and none sends heartbeats of ZeroMQ,
   for (const [name, socket] of Object.entries(sockets)) {
     t.is(socket.heartbeatInterval, 0, name);
     t.is(socket.tcpKeepalive, 1, name);
-    t.true(socket.maxMessageSize > 0, `${name} takes frames of any length`);
+    t.true(socket.maxMessageSize > 0, `${name} must limit the frame size`);
   }
 });
 
-test('the end of a socket that is closed while it waits is no error, whatever it is called', async (t) => {
+test('receiveMessages ends normally when the socket closes, whatever the error code', async (t) => {
   for (const code of ['EAGAIN', 'ENOTSOCK', 'EBADF', 'ETERM']) {
     const socket = {
       closed: false,
@@ -63,7 +63,7 @@ test('the end of a socket that is closed while it waits is no error, whatever it
   }
 });
 
-test('an error of a socket that is open is thrown', async (t) => {
+test('receiveMessages throws an error from an open socket', async (t) => {
   const socket = { closed: false, receive: () => Promise.reject(new Error('EFAULT')) };
   const next = receiveMessages(socket, (one) => one)
     [Symbol.asyncIterator]()
@@ -71,25 +71,28 @@ test('an error of a socket that is open is thrown', async (t) => {
   await t.throwsAsync(next, { message: 'EFAULT' });
 });
 
-test('clients are turned away while few open files are left, and come in by themselves later', async (t) => {
+test('clients are rejected while file descriptors are scarce, and reconnect afterwards', async (t) => {
   const context = new Context();
-  const told: LogFields[] = [];
-  const logger = { ...SILENT, warn: (_: string, fields: LogFields = {}) => void told.push(fields) };
+  const reported: LogFields[] = [];
+  const logger = {
+    ...SILENT,
+    warn: (_: string, fields: LogFields = {}) => void reported.push(fields),
+  };
   let open = 80;
-  const admission = new ConnectionGate(context, 100, logger, () => open);
+  const gate = new ConnectionGate(context, 100, logger, () => open);
   const port = new Router({ context, linger: 0, zapDomain: 'client' });
   await port.bind('tcp://127.0.0.1:*');
   const client = new Dealer({ linger: 0, reconnectInterval: 10 });
   t.teardown(async () => {
     client.close();
     port.close();
-    await admission.close();
+    await gate.close();
   });
   client.connect(port.lastEndpoint ?? '');
   await client.send('hello');
   const received = port.receive();
-  while (told.length === 0) await new Promise((resolve) => setTimeout(resolve, 10));
-  t.deepEqual(told, [{ max: 100 }]);
+  while (reported.length === 0) await new Promise((resolve) => setTimeout(resolve, 10));
+  t.deepEqual(reported, [{ max: 100 }]);
   open = 50;
   const [, message] = await received;
   t.is(String(message), 'hello');
@@ -109,7 +112,7 @@ function table(...messages: readonly Buffer[]): Subscriptions {
   return subscriptions;
 }
 
-test('an answer is that of a look at every prefix', (t) => {
+test('Subscriptions agrees with a linear scan of all prefixes', (t) => {
   const letters = fc.string({ unit: fc.constantFrom('a', 'b', 'é'), maxLength: 5 });
   const event = fc.record({ prefix: letters, subscribes: fc.boolean() });
   fc.assert(
@@ -132,7 +135,7 @@ test('an answer is that of a look at every prefix', (t) => {
   );
 });
 
-test('with too many prefixes everything is wanted, until there are fewer', (t) => {
+test('hasSubscriber is true for every topic while there are too many prefixes', (t) => {
   const many = Array.from({ length: PREFIXES_MAX }, (_, i) => `kv.${i}/`);
   const subscriptions = table(...many.map(subscribe));
   t.false(subscriptions.hasSubscriber('raft.role'));
@@ -143,64 +146,72 @@ test('with too many prefixes everything is wanted, until there are fewer', (t) =
   t.true(subscriptions.hasSubscriber('kv.9999/x'));
 });
 
-test('the prefixes that begin with something are told as text, the same until one comes or goes', (t) => {
+test('startingWith returns the valid UTF-8 prefixes, and the same array until they change', (t) => {
   const [first = 0] = Buffer.from('é');
   const within = Buffer.concat([Buffer.from('mark.'), Buffer.from([first])]);
   const subscriptions = table(...['mark.é', 'kv.', 'mark.', 'mark', 'mark.a'].map(subscribe));
   subscriptions.handleMessage(subscribe(within));
-  const told = subscriptions.startingWith('mark.');
-  t.deepEqual([...told], ['mark.', 'mark.a', 'mark.é']);
-  t.is(subscriptions.startingWith('mark.'), told);
+  const reported = subscriptions.startingWith('mark.');
+  t.deepEqual([...reported], ['mark.', 'mark.a', 'mark.é']);
+  t.is(subscriptions.startingWith('mark.'), reported);
   subscriptions.handleMessage(cancel('mark.a'));
   t.deepEqual([...subscriptions.startingWith('mark.')], ['mark.', 'mark.é']);
 });
 
-async function alone(self: NodeEndpoints, peers: readonly NodeEndpoints[] = []) {
+async function openWithoutRetry(self: NodeEndpoints, peers: readonly NodeEndpoints[] = []) {
   const network = await openNetwork({ self, limits: LIMITS, logger: SILENT, bindTimeoutMs: 0 });
   network.setPeers(peers);
   return network;
 }
 
 for (const port of PORTS) {
-  test(`a ${port} port that is in use is an error that says so, and leaves nothing open`, async (t) => {
+  test(`openNetwork fails and leaves nothing open if the ${port} port is in use`, async (t) => {
     const [holder, self] = (await addresses(2)) as [NodeEndpoints, NodeEndpoints];
     await open(t, [holder]);
-    const error = await t.throwsAsync(alone({ ...self, [port]: holder[port] }), {
+    const error = await t.throwsAsync(openWithoutRetry({ ...self, [port]: holder[port] }), {
       instanceOf: TransportError,
     });
     const { port: taken } = new URL(holder[port]);
     t.is(
       error.message,
-      `cannot listen on ${holder[port]} (${port} of node 2): the port is in use; stop what listens there (a node or cluster that was started elsewhere? lsof -i :${taken} tells), or give this node another port`,
+      `cannot listen on ${holder[port]} (${port} of node 2): the port is in use; stop the process that listens on it (possibly another node; find it with lsof -i :${taken}), or give this node another port`,
     );
-    await (await alone(self)).close();
+    await (await openWithoutRetry(self)).close();
     t.pass('the other ports are free again');
   });
 }
 
-const isRefused = test.macro({
-  async exec(t, endpoint: string, says: RegExp) {
+const failsToListen = test.macro({
+  async exec(t, endpoint: string, expected: RegExp) {
     const [self, peer] = (await addresses(2)) as [NodeEndpoints, NodeEndpoints];
     for (const port of PORTS) {
-      const error = await t.throwsAsync(alone({ ...self, [port]: endpoint }), {
+      const error = await t.throwsAsync(openWithoutRetry({ ...self, [port]: endpoint }), {
         instanceOf: TransportError,
       });
-      t.regex(error.message, says);
+      t.regex(error.message, expected);
       t.true(error.message.includes(endpoint) && error.message.includes(`${port} of node 1`));
     }
-    await (await alone(self, [peer])).close();
+    await (await openWithoutRetry(self, [peer])).close();
   },
-  title: (_, endpoint) => `listening on ${endpoint} is refused with the reason`,
+  title: (_, endpoint) => `openNetwork explains why it cannot listen on ${endpoint}`,
 });
 
-// an address of a network that is kept for documentation
-test(isRefused, 'tcp://192.0.2.1:7101', /not on this machine; give one that is/);
-test(isRefused, 'tcp://no-such-host.invalid:7101', /name no-such-host.invalid cannot be looked up/);
-test(isRefused, 'tcp://127.0.0.1:99999', /from 1 to 65535/);
-test(isRefused, 'udp://127.0.0.1:7101', /tcp:\/\/HOST:PORT/);
+// 192.0.2.0/24 is reserved for documentation.
+test(
+  failsToListen,
+  'tcp://192.0.2.1:7101',
+  /the address is not local; use an address of this host/,
+);
+test(
+  failsToListen,
+  'tcp://no-such-host.invalid:7101',
+  /cannot resolve the host name no-such-host.invalid/,
+);
+test(failsToListen, 'tcp://127.0.0.1:99999', /from 1 to 65535/);
+test(failsToListen, 'udp://127.0.0.1:7101', /tcp:\/\/HOST:PORT/);
 
 (process.platform === 'linux' ? test : test.skip)(
-  'a port that the system gave to a connection is waited for, and told if it stays taken',
+  'openNetwork retries while an outgoing connection occupies its port, and then fails',
   async (t) => {
     const server = createServer((taken) => taken.on('error', () => {})).listen(0, '127.0.0.1');
     await once(server, 'listening');
@@ -209,22 +220,25 @@ test(isRefused, 'udp://127.0.0.1:7101', /tcp:\/\/HOST:PORT/);
     t.teardown(() => server.close());
     const [node] = (await addresses(1)) as [NodeEndpoints];
     const self = { ...node, events: `tcp://127.0.0.1:${connection.localPort}` };
-    const error = await t.throwsAsync(alone(self), { instanceOf: TransportError });
-    t.regex(error.message, /events of node 1.*nobody listens there, but a connection.*ports below/);
+    const error = await t.throwsAsync(openWithoutRetry(self), { instanceOf: TransportError });
+    t.regex(
+      error.message,
+      /events of node 1.*has no listener, but an outgoing connection.*ports below/,
+    );
 
-    const told = new Promise<LogFields>((resolve) => {
+    const reported = new Promise<LogFields>((resolve) => {
       const warn = (event: string, fields: LogFields = {}): void => {
         if (event === 'listen.waiting') resolve(fields);
       };
       const opening = openNetwork({ self, limits: LIMITS, logger: { ...SILENT, warn } });
       t.teardown(async () => (await opening).close());
     });
-    t.is((await told)['endpoint'], self.events);
-    connection.resetAndDestroy(); // so that the system forgets it at once
+    t.is((await reported)['endpoint'], self.events);
+    connection.resetAndDestroy(); // A reset avoids TIME_WAIT.
   },
 );
 
-test('a name is listened on and dialled', async (t) => {
+test('a node can listen on and dial a host name', async (t) => {
   const named = (await addresses(2)).map((node) => ({
     ...node,
     peer: node.peer.replace('127.0.0.1', 'localhost'),
@@ -236,7 +250,7 @@ test('a name is listened on and dialled', async (t) => {
   ]);
 });
 
-test('closing ends whoever reads, frees the ports, and may be done again', async (t) => {
+test('close ends all iterables, frees the ports, and is idempotent', async (t) => {
   const all = await addresses(2);
   const [one, two] = await openAll(t, all);
   if (!one || !two) return t.fail();
@@ -246,19 +260,20 @@ test('closing ends whoever reads, frees the ports, and may be done again', async
     return read;
   });
   await Promise.all([one.close(), one.close()]);
-  t.deepEqual(await withTimeout(Promise.all(reads), 'somebody still reads'), [[], [], [], []]);
+  t.deepEqual(await withTimeout(Promise.all(reads), 'an iterable did not end'), [[], [], [], []]);
   await one.close();
   t.false(one.toPeer(2, [Buffer.from('x')]));
   one.toClient({ route: Buffer.from('x'), envelope: [] }, [Buffer.from('x')]);
   one.publish('raft.role', Buffer.from('x'));
-  for (let i = 0; i < 100; i++) await (await alone(all[0] as NodeEndpoints, all.slice(1))).close();
+  for (let i = 0; i < 100; i++)
+    await (await openWithoutRetry(all[0] as NodeEndpoints, all.slice(1))).close();
 });
 
-test('a process ends by itself once its network is closed', async (t) => {
+test('a process exits by itself after its network is closed', async (t) => {
   const program = fileURLToPath(new URL('open-and-close.js', import.meta.url));
   const child = fork(program, [JSON.stringify(await addresses(2))], { stdio: 'inherit' });
   t.teardown(() => child.kill('SIGKILL'));
-  const [code, signal] = await withTimeout(once(child, 'exit'), 'the process does not end');
+  const [code, signal] = await withTimeout(once(child, 'exit'), 'the process did not exit');
   t.is(signal, null);
   t.is(code, 0);
 });

@@ -2,10 +2,10 @@ import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import type { ExecutionContext } from 'ava';
 
-/** ZMTP 3.0 by hand (rfc 23), for what no library would send. */
+/** A hand-written ZMTP 3.0 client (ZeroMQ RFC 23), for input that no library would send. */
 const MECHANISM = 12;
 
-/** The greeting of version 3.0 with the mechanism NULL. */
+/** The version 3.0 greeting with the NULL mechanism. */
 export const GREETING = Buffer.alloc(64);
 GREETING.set([0xff, 0, 0, 0, 0, 0, 0, 0, 1, 0x7f, 3, 0]);
 GREETING.write('NULL', MECHANISM);
@@ -32,18 +32,18 @@ function command(...parts: readonly Uint8Array[]): Buffer {
   return Buffer.concat([Buffer.from([4, body.length]), body]);
 }
 
-/** A bare TCP connection to `endpoint`, gone after the test. */
+/** Opens a raw TCP connection, which is destroyed after the test. */
 export async function dial(t: ExecutionContext, endpoint: string): Promise<Socket> {
   const { hostname, port } = new URL(endpoint.replace('tcp:', 'http:'));
   const socket = connect(Number(port), hostname);
-  // that the node hangs up on us is often the point
+  // Many tests expect the node to close the connection.
   socket.on('error', () => {});
   t.teardown(() => socket.destroy());
   await once(socket, 'connect');
   return socket;
 }
 
-/** A connection that has shaken hands; what comes back from now on is left unread. */
+/** Opens a connection and completes the handshake. Later data is left unread. */
 export async function shakeHands(
   t: ExecutionContext,
   endpoint: string,
@@ -51,21 +51,21 @@ export async function shakeHands(
 ): Promise<Socket> {
   const socket = await dial(t, endpoint);
   socket.write(Buffer.concat([GREETING, ready(socketType)]));
-  // a node that is sent more before it has said READY hangs up
+  // The node closes a connection that sends data before the node has sent READY.
   let received = '';
   while (!received.includes('READY')) received += String((await once(socket, 'data'))[0]);
   socket.pause();
   return socket;
 }
 
-/** Something else that listens where a node should. */
+/** A TCP server that occupies the address of a node. */
 export type FakePeer = {
-  /** Resolves when somebody has connected. */
+  /** Resolves on the first connection. */
   readonly connected: Promise<unknown>;
   readonly sockets: ReadonlySet<Socket>;
-  /** Leaves the port to whoever comes next, and keeps its connections. */
+  /** Stops listening, but keeps the open connections. */
   close(): void;
-  /** Leaves the port, and hangs up. */
+  /** Stops listening and closes all connections. */
   shutDown(): Promise<void>;
 };
 

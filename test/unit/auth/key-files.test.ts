@@ -300,13 +300,16 @@ test('raftmq keys creates keys and lists which nodes use them', async (t) => {
   const nodes = ['--endpoints', cluster.config.nodes[0]?.client ?? ''];
   t.regex(
     await raftmq('keys', 'list', ...nodes),
-    /^0 cluster .*\nalice +write .* has these keys\n$/s,
+    /^0 cluster .*\nalice +write .* has the same keys\n$/s,
   );
   cpSync(keys, join(outputDirectory, 'others'), { recursive: true });
-  t.regex(await raftmq('others', 'remove', 'alice'), /^0 .*alice\.key is gone\n/);
-  t.regex(await raftmq('others', 'list', ...nodes), /^1 .* other keys: copy .*others there\n$/s);
+  t.regex(await raftmq('others', 'remove', 'alice'), /^0 removed .*alice\.key\n/);
+  t.regex(
+    await raftmq('others', 'list', ...nodes),
+    /^1 .* different keys; copy .*others to this node\n$/s,
+  );
   t.regex(await raftmq('new', 'new'), /^0 .*cluster\.key_secret\n.*Copy .* to every node/s);
-  t.regex(await raftmq('new', 'list', ...nodes), /^1 .* this is not the cluster/s);
+  t.regex(await raftmq('new', 'list', ...nodes), /^1 .* cluster key mismatch/s);
 });
 
 test('shellQuote turns a path into one shell word', (t) => {

@@ -334,8 +334,8 @@ const INVALID_CHANGES: Readonly<
       changed({ peer: undefined }),
       /node: argument peer is missing; peer must be an endpoint such as tcp/,
     ],
-    [changed({ peer: 'h:1' }), /peer: found "h:1", allowed is tcp:/],
-    [changed({ events: 'tcp://0.0.0.0:1' }), /events: .* nobody can connect/],
+    [changed({ peer: 'h:1' }), /peer: found "h:1", expected tcp:/],
+    [changed({ events: 'tcp://0.0.0.0:1' }), /events: .* is a wildcard address/],
     [changed({ peer: 'tcp://h:2' }), /must be three different endpoints/],
     [changed({ http2: 'http://h:4' }), /unknown argument "http2"/],
     [changed({ incarnation: -1 }), /incarnation must be an integer/],
@@ -355,7 +355,7 @@ const INVALID_CHANGES: Readonly<
     [{ changes: [3] }, /changes\[0\] must be a map/],
     [
       { changes: [{ op: 'put' }] },
-      /changes\[0\]: op must be spec of add, promote, demote, remove, update, not "put"/,
+      /changes\[0\]: op must be one of add, promote, demote, remove, update, not "put"/,
     ],
     [{ changes: [{ op: 'remove' }] }, /changes\[0\]: argument id is missing/],
     [

@@ -440,7 +440,11 @@ rejects({
     /entry 5 of term 1 does not follow entry 4 of term 2/,
     after(4, 1),
   ],
-  'decreasing terms': [append(2), /record 1 of the run does not follow/, after(4, 3, 2)],
+  'decreasing terms': [
+    append(2),
+    /record 1 of the batch has an out-of-order index or term/,
+    after(4, 3, 2),
+  ],
   'an entry from a future term': [
     append(1),
     /entry 5 has term 4, which is later than term 3/,
@@ -451,8 +455,8 @@ rejects({
     /entry 1 of term 0 does not follow/,
     after(0, 0),
   ],
-  'a record above the limit': [append(1), /bad length/, concatRecords(large)],
-  'a corrupt record': [append(1), /bad checksum/, damaged],
+  'a record above the limit': [append(1), /invalid \(length\)/, concatRecords(large)],
+  'a corrupt record': [append(1), /invalid \(checksum\)/, damaged],
 });
 
 const NAMES = ['a', 'b', 'c'];

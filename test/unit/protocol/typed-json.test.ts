@@ -77,7 +77,7 @@ const MALFORMED: readonly (readonly [string, RegExp])[] = [
   ['{"$map16": []}', /of type map/],
   [`{"$str8": "${'a'.repeat(256)}"}`, /at most 255/],
   ['{"$msgpack": "kQ=="}', /exactly one msgpack value/],
-  ['{"$msgpack": "AQE="}', /bytes follow the end/],
+  ['{"$msgpack": "AQE="}', /unexpected bytes after the end/],
   ['"\\ud800"', /unpaired surrogate/],
   [`${'['.repeat(513)}1${']'.repeat(513)}`, /nested deeper than 512/],
 ];

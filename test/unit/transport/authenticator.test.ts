@@ -303,7 +303,7 @@ test('the Authenticator throws if ZeroMQ was built without CURVE', (t) => {
   const options = { keyring: KEYRING, plain: 'never', counts: new AuthMetrics() } as const;
   t.throws(() => new Authenticator(options, SILENT, false), {
     instanceOf: ConfigError,
-    message: /access\.keys.*without CURVE.*install/,
+    message: /access\.keys.*does not support CURVE.*install/,
   });
 });
 

@@ -64,7 +64,7 @@ test('setPeers keeps an unchanged link, and reports and skips an invalid endpoin
   await waitForLinks(node1);
   const problems = node1.setPeers([{ ...second }, { ...second, id: 7, peer: 'tcp://*:1' }]);
   t.is(problems.length, 1);
-  t.regex(problems[0] ?? '', /^peer of node 7: found "tcp:\/\/\*:1", but nobody can connect/);
+  t.regex(problems[0] ?? '', /^peer of node 7: found "tcp:\/\/\*:1", but \* is a wildcard address/);
   t.true(node1.toPeer(2, [Buffer.from('a')]));
   t.false(node1.toPeer(7, [Buffer.from('a')]));
 });

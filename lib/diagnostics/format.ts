@@ -22,11 +22,11 @@ export function formatState(state: RaftState): string {
   const { id, role, hard, log, commit, applyingIndex } = state;
   const base = log.base.index > 0 ? ` base=${formatEntryId(log.base)}` : '';
   const summary = `${formatFields(hard)}${base} log=${formatLog(log)} commit=${commit}`;
-  const stored = log.persisted === log.last.index ? '' : ` persisted=${log.persisted}`;
+  const persisted = log.persisted === log.last.index ? '' : ` persisted=${log.persisted}`;
   const applying = applyingIndex === commit ? '' : ` applying=${applyingIndex}`;
   const leadership = role.name === 'leader' ? formatLeader(role) : '';
   const members = `${formatMembership(state)}${formatTransfer(state)}`;
-  return `${formatNode(id)} ${formatRole(state)} ${summary}${stored}${applying}${members}${leadership}`;
+  return `${formatNode(id)} ${formatRole(state)} ${summary}${persisted}${applying}${members}${leadership}`;
 }
 
 function formatTransfer({ transfer }: RaftState): string {

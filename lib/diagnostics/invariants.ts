@@ -43,10 +43,10 @@ export function summarizeState(state: RaftState) {
     electionDeadline,
     unpersistedSince,
     base,
-    stored: persisted,
+    persisted,
     last,
     epoch,
-    windowFirst: firstCached,
+    firstCached,
     role: role.name,
     round: role.name === 'leader' ? role.round : 0,
     /** On a follower: the current leader, and the time of the last contact with a leader. */
@@ -260,7 +260,7 @@ const TURN_INVARIANTS = Object.entries<Invariant<[Output, before: StateSummary]>
   'the cache evicts no entry above the applying index': (
     { state: { log, applyingIndex } },
     before,
-  ) => log.firstCached <= Math.max(before.windowFirst, applyingIndex + 1),
+  ) => log.firstCached <= Math.max(before.firstCached, applyingIndex + 1),
   'a new term or vote is written in the same turn': ({ write, state: { hard } }, before) =>
     (hard.term === before.hard.term && hard.vote === before.hard.vote) || write?.hard === hard,
   'new entries are written in the same turn, up to the last index': (

@@ -60,7 +60,7 @@ export async function openDataDirectory(path: string, expected: ExpectedIdentity
   await createDirectories(root, walPath);
   const lock = acquireLock(root);
   try {
-    const created = await withStorageError('make', snapshotsPath, makeDirectory(snapshotsPath));
+    const created = await withStorageError('create', snapshotsPath, makeDirectory(snapshotsPath));
     if (created !== undefined) await syncDirectory(root);
     const incarnation = randomInt(1, INCARNATION_MAX);
     const disk = realDisk(root);
@@ -97,7 +97,7 @@ export function readIdentity(directory: string, expected: ExpectedIdentity | nul
  * two levels above `root` are always synced, because an interrupted start may have created them.
  */
 async function createDirectories(root: string, walPath: string): Promise<void> {
-  const created = await withStorageError('make', walPath, makeDirectory(walPath));
+  const created = await withStorageError('create', walPath, makeDirectory(walPath));
   const grandparent = dirname(dirname(root));
   const top = created === undefined ? grandparent : dirname(created);
   const highest = top.length < grandparent.length ? top : grandparent;

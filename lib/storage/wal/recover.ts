@@ -228,12 +228,12 @@ function lostEntriesError(path: string, last: EntryId, { index, term }: EntryId)
  */
 async function findFirstSegment(files: SegmentFiles, ids: readonly number[]): Promise<number> {
   for (const id of [...ids].reverse()) {
-    const begins = await withFile(files.disk, segmentName(id), async (file) => {
+    const startsLog = await withFile(files.disk, segmentName(id), async (file) => {
       const sector = await file.read(FIRST_BATCH_OFFSET, SECTOR_BYTES);
-      const place = { segment: id, offset: FIRST_BATCH_OFFSET };
-      return decodeHeader(sector, 0, files.owner, place)?.startsLog;
+      const position = { segment: id, offset: FIRST_BATCH_OFFSET };
+      return decodeHeader(sector, 0, files.owner, position)?.startsLog;
     });
-    if (begins) return id;
+    if (startsLog) return id;
   }
   return ids[0] as number;
 }

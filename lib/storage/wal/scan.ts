@@ -68,10 +68,10 @@ async function readBatches(
   buffer.moveTo(segment.file);
   while (scan.end < segment.bytes && scan.nextSegment === 0) {
     const offset = scan.end;
-    const place = { segment: segment.id, offset };
+    const position = { segment: segment.id, offset };
     // Avoid `await` when the bytes are already buffered, because it costs more than decoding them.
     const sector = buffer.at(offset, SECTOR_BYTES) ?? (await buffer.read(offset, SECTOR_BYTES));
-    const header = decodeHeader(sector, 0, scan.files.owner, place);
+    const header = decodeHeader(sector, 0, scan.files.owner, position);
     if (header === null) return;
     scan.check(header);
     const bytes = buffer.at(offset, header.bytes) ?? (await buffer.read(offset, header.bytes));

@@ -112,7 +112,7 @@ export function restoreNodes(
 export async function inEmptyDirectory<T>(directory: string, work: () => Promise<T>): Promise<T> {
   const path = resolve(directory);
   checkEmpty(path);
-  const top = await withStorageError('make', path, makeDirectory(path));
+  const top = await withStorageError('create', path, makeDirectory(path));
   try {
     return await work();
   } catch (error) {
@@ -162,7 +162,7 @@ export async function createNodeDirectory(
   origin?: number,
 ): Promise<SnapshotMetadata> {
   const { snapshotsPath } = nodePaths(root);
-  await withStorageError('make', snapshotsPath, makeDirectory(snapshotsPath));
+  await withStorageError('create', snapshotsPath, makeDirectory(snapshotsPath));
   // Write the snapshot before the identity, so that a crash cannot leave a valid but empty node.
   const metadata = await writeSnapshot(realDisk(snapshotsPath), null, source);
   const origins = { origin: origin ?? metadata.snapshot.checksum };

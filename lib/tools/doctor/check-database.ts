@@ -24,7 +24,7 @@ export async function* checkDatabase(
 ): AsyncGenerator<CheckResult, Index | null> {
   const directory = join(root, 'db');
   if (!isDirectory(directory)) {
-    if (existsSync(directory)) yield fatal(storageError('make', directory, NOT_A_DIRECTORY));
+    if (existsSync(directory)) yield fatal(storageError('create', directory, NOT_A_DIRECTORY));
     else {
       const message = `${directory}: there is no database; the node will build it from the newest snapshot and the log`;
       yield note(message);

@@ -49,7 +49,7 @@ test('replay verifies the digest of every turn in the format 7 recordings', (t) 
     }
   }
   t.deepEqual(
-    unverified.filter((one) => one !== THREE_ERRORS),
+    unverified.filter((name) => name !== THREE_ERRORS),
     [],
   );
   t.is(turns, 1108);
@@ -58,10 +58,10 @@ test('replay verifies the digest of every turn in the format 7 recordings', (t) 
 test('replay follows the format 3 recordings of a cluster to their final state', (t) => {
   const ends = readNodes(t, 3).map(({ segment }) => {
     t.is(segment.format, 3);
-    const moments = [...replay([segment])];
-    t.true(moments.every(({ result }) => 'outcome' in result));
-    const state = moments.at(-1)?.state;
-    return [moments.length, state?.commit, state?.hard.term];
+    const turns = [...replay([segment])];
+    t.true(turns.every(({ result }) => 'outcome' in result));
+    const state = turns.at(-1)?.state;
+    return [turns.length, state?.commit, state?.hard.term];
   });
   t.deepEqual(ends, [
     [426, 25, 3],
@@ -112,10 +112,10 @@ test('the JSON summary of a replay keeps its released names for inputs', (t) => 
   );
 });
 
-const OUTCOME = step(createNode(1), turn({ kind: 'Tick' }));
+const OUTPUT = step(createNode(1), turn({ kind: 'Tick' }));
 
 function withTexts(changes: Partial<Output>): Output {
-  return { ...OUTCOME, ...changes };
+  return { ...OUTPUT, ...changes };
 }
 
 function rejected(detail: string): Partial<Output> {
@@ -135,8 +135,8 @@ for (const [what, recorded, replayed] of [
   test(`a turn matches its digest after rewording ${what}, unless something else differs`, (t) => {
     const digest = computeDigest(withTexts(recorded));
     t.is(compareDigest(withTexts(replayed), digest), 'match');
-    t.is(compareDigest(withTexts({ ...replayed, wakeAt: OUTCOME.wakeAt + 1 }), digest), 'mismatch');
-    t.is(compareDigest(OUTCOME, digest), 'mismatch');
+    t.is(compareDigest(withTexts({ ...replayed, wakeAt: OUTPUT.wakeAt + 1 }), digest), 'mismatch');
+    t.is(compareDigest(OUTPUT, digest), 'mismatch');
   });
 }
 

@@ -25,28 +25,28 @@ async function setUp(
   ringBytes = RING_BYTES,
 ) {
   const clock = manualClock();
-  const warned: { event: string; fields: LogFields }[] = [];
-  const warn = (event: string, fields: LogFields = {}) => warned.push({ event, fields });
+  const warnings: { event: string; fields: LogFields }[] = [];
+  const warn = (event: string, fields: LogFields = {}) => warnings.push({ event, fields });
   const logger: Logger = { ...SILENT, warn };
   const owner = { cluster: 'test', node: image.id, incarnation: 1 };
   const ring = await SegmentRing.open(disk, ringBytes);
   const recorder = new FlightRecorder(ring, { owner, version: '0', clock, logger });
   const state = restoreState(image);
   let next = 0;
-  const take = (count = 1): void => {
+  const runTurns = (count = 1): void => {
     for (const { turn } of turns.slice(next, next + count)) {
       recorder.before(state, turn);
       recorder.after(step(state, turn));
     }
     next += count;
   };
-  return { clock, disk, recorder, state, take, warned };
+  return { clock, disk, recorder, state, runTurns, warnings };
 }
 
 /** Lets pending disk operations finish. */
 const settle = () => new Promise((resolve) => setImmediate(resolve));
 
-async function filesOf(disk: MemoryDisk): Promise<Map<string, Buffer>> {
+async function readFiles(disk: MemoryDisk): Promise<Map<string, Buffer>> {
   const files = new Map<string, Buffer>();
   for (const name of [...(await disk.list())].sort()) {
     const file = await disk.open(name);
@@ -55,53 +55,53 @@ async function filesOf(disk: MemoryDisk): Promise<Map<string, Buffer>> {
   return files;
 }
 
-async function segmentsOf(disk: MemoryDisk): Promise<RecordingSegment[]> {
-  const files = [...(await filesOf(disk))].filter(([, bytes]) => bytes.length > 0);
+async function readSegments(disk: MemoryDisk): Promise<RecordingSegment[]> {
+  const files = [...(await readFiles(disk))].filter(([, bytes]) => bytes.length > 0);
   return files.map(([name, bytes]) => readSegment(bytes, name));
 }
 
 test('the recorder stays within its size limit and keeps the newest turns', async (t) => {
-  const { disk, recorder, take, warned } = await setUp();
+  const { disk, recorder, runTurns, warnings } = await setUp();
   const seen = new Set<string>();
-  for (let taken = 0; taken < turns.length; taken += 1) {
-    take();
+  for (let turn = 0; turn < turns.length; turn += 1) {
+    runTurns();
     await settle();
-    const files = await filesOf(disk);
+    const files = await readFiles(disk);
     const bytes = [...files.values()].reduce((sum, { length }) => sum + length, 0);
     // Allow some slack: the last turn of a segment overshoots its size, and states grow a little.
     if (bytes > RING_BYTES + 1024) t.fail(`${bytes} bytes`);
     for (const name of files.keys()) seen.add(name);
   }
   await recorder.close();
-  const segments = await segmentsOf(disk);
+  const segments = await readSegments(disk);
   t.true(seen.size > 2 * segments.length);
   const ends = segments.map(({ end }) => end.kind);
   t.true(ends.slice(0, -1).every((kind) => kind === 'full'));
   t.not(ends.at(-1), 'open', 'the last segment is closed or full');
-  t.deepEqual(warned, []);
+  t.deepEqual(warnings, []);
   t.true((segments[0]?.start.turnsBefore ?? 0) > 0);
   const last = [...replay(segments)].at(-1);
   t.is((segments[0]?.start.turnsBefore ?? 0) + (last?.number ?? 0), turns.length);
 });
 
 test('a killed process loses only the turns since the last flush', async (t) => {
-  const { clock, disk, take } = await setUp({}, new MemoryDisk(), 1 << 20);
-  take(10);
+  const { clock, disk, runTurns } = await setUp({}, new MemoryDisk(), 1 << 20);
+  runTurns(10);
   clock.advance(49);
-  t.is((await segmentsOf(disk))[0]?.turns.length, 0);
+  t.is((await readSegments(disk))[0]?.turns.length, 0);
   clock.advance(1);
-  take(5);
-  const [segment] = await segmentsOf(disk.restart());
+  runTurns(5);
+  const [segment] = await readSegments(disk.restart());
   t.is(segment?.turns.length, 10);
   t.is(segment?.end.kind, 'open');
 });
 
 test('the recording includes a turn that crashes the node', async (t) => {
-  const { disk, recorder, state, take } = await setUp();
-  take(3);
+  const { disk, recorder, state, runTurns } = await setUp();
+  runTurns(3);
   recorder.before(state, { now: 7, inputs: [] });
   await recorder.close();
-  const [segment] = await segmentsOf(disk);
+  const [segment] = await readSegments(disk);
   t.deepEqual(segment?.turns.at(-1), { turn: { now: 7, inputs: [] }, digest: null });
   t.deepEqual(
     [...replay([segment as RecordingSegment])].map(({ isVerified }) => isVerified),
@@ -112,12 +112,12 @@ test('the recording includes a turn that crashes the node', async (t) => {
 test('a node in a crash loop leaves a bounded number of files', async (t) => {
   let disk = new MemoryDisk();
   for (let run = 0; run < 100; run += 1) {
-    const { recorder, take } = await setUp({}, disk, 1 << 20);
-    take();
+    const { recorder, runTurns } = await setUp({}, disk, 1 << 20);
+    runTurns();
     recorder.flush();
     disk = disk.restart();
   }
-  const segments = await segmentsOf(disk);
+  const segments = await readSegments(disk);
   t.true(segments.length < 64, `${segments.length} files`);
   t.is(segments.at(-1)?.start.turnsBefore, 0);
   t.is(segments.at(-1)?.turns.length, 1);
@@ -126,30 +126,30 @@ test('a node in a crash loop leaves a bounded number of files', async (t) => {
 test('the recorder skips turns and logs their count while the next file is not ready', async (t) => {
   const disk = new MemoryDisk();
   const create = disk.create.bind(disk);
-  let made = 0;
-  let go = (): void => {};
+  let created = 0;
+  let unblock = (): void => {};
   const blocked = new Promise<void>((resolve) => {
-    go = resolve;
+    unblock = resolve;
   });
   disk.create = async (name) => {
-    made += 1;
-    if (made === 2) await blocked;
+    created += 1;
+    if (created === 2) await blocked;
     return create(name);
   };
-  const { recorder, take, warned } = await setUp({}, disk);
-  take(1000);
-  t.deepEqual(warned, []);
-  go();
+  const { recorder, runTurns, warnings } = await setUp({}, disk);
+  runTurns(1000);
+  t.deepEqual(warnings, []);
+  unblock();
   await settle();
-  take();
+  runTurns();
   await recorder.close();
-  const segments = await segmentsOf(disk);
+  const segments = await readSegments(disk);
   const [before, after] = segments;
   if (!before || !after) return t.fail('expected two segments');
   const { skippedTurns, turnsBefore } = after.start;
   t.is(before.turns.length + skippedTurns, 1000);
   t.is(turnsBefore, 1000);
-  t.deepEqual(warned, [{ event: 'record.gap', fields: { turns: skippedTurns } }]);
+  t.deepEqual(warnings, [{ event: 'record.gap', fields: { turns: skippedTurns } }]);
   t.true(after.turns.length > 0);
   t.is([...replay(segments)].length, segments.flatMap(({ turns }) => turns).length);
 });
@@ -177,17 +177,17 @@ const stops = test.macro({
   async exec(t, options: MemoryDiskOptions, reason: RegExp) {
     const disk = new MemoryDisk(options);
     const open = countOpen(disk);
-    const { recorder, take, warned } = await setUp({}, disk);
-    for (let taken = 0; taken < 100; taken += 1) {
-      take();
+    const { recorder, runTurns, warnings } = await setUp({}, disk);
+    for (let turn = 0; turn < 100; turn += 1) {
+      runTurns();
       await settle();
     }
     recorder.flush();
     await recorder.close();
     t.is(open(), 0, 'no file is left open');
-    t.is(warned.length, 1);
-    t.is(warned[0]?.event, 'record.stopped');
-    t.regex(String(warned[0]?.fields['reason']), reason);
+    t.is(warnings.length, 1);
+    t.is(warnings[0]?.event, 'record.stopped');
+    t.regex(String(warnings[0]?.fields['reason']), reason);
   },
   title: (name = '') => `${name} stops the recording with one warning, but not the node`,
 });

@@ -34,9 +34,9 @@ import { receivedWithConfigurationIndex, snapshotReceived } from '../raft/snapsh
 import { findLongest, type MemoryRecording, recordSeed, SMALL } from './tape.ts';
 
 const SEED = 6;
-const TAPES = await recordSeed(SEED);
+const RECORDINGS = await recordSeed(SEED);
 /** The recording of one node process, which tests truncate, alter and corrupt. */
-const LIFE = findLongest(TAPES.filter(receivesMessages), 200);
+const RECORDING = findLongest(RECORDINGS.filter(receivesMessages), 200);
 
 function receivesMessages({ segment }: MemoryRecording): boolean {
   return segment.turns.some(({ turn }) => turn.inputs.some(({ kind }) => kind === 'Received'));
@@ -60,22 +60,22 @@ test('a decoded state and turn produce the same output and next state as the ori
   const written = new Map<NodeId, Buffer>();
   const onStart = (_: Millis, id: NodeId, state: RaftState) =>
     void written.set(id, packState(state));
-  const onTurn = (_: Millis, id: NodeId, taken: Turn, outcome: Output): void => {
+  const onTurn = (_: Millis, id: NodeId, original: Turn, output: Output): void => {
     const before = unpack(written.get(id) as Buffer) as { value: unknown[] };
     const state = restoreState(
       decodeFields(STATE, new FieldReader(before.value as unknown[], FORMAT)),
     );
-    const again = decodeTurn(fromDisk(encodeTurn(taken)), FORMAT);
+    const again = decodeTurn(fromDisk(encodeTurn(original)), FORMAT);
     const replayed = step(state, again);
-    written.set(id, packState(outcome.state));
+    written.set(id, packState(output.state));
     turns += 1;
-    roles.add(outcome.status.role);
+    roles.add(output.status.role);
     const isSame =
-      computeDigest(replayed) === computeDigest(outcome) &&
-      replayed.wakeAt === outcome.wakeAt &&
-      formatOutput(replayed).join() === formatOutput(outcome).join() &&
+      computeDigest(replayed) === computeDigest(output) &&
+      replayed.wakeAt === output.wakeAt &&
+      formatOutput(replayed).join() === formatOutput(output).join() &&
       packState(state).equals(written.get(id) as Buffer);
-    if (!isSame) t.fail(`${formatState(outcome.state)} is not ${formatState(state)}`);
+    if (!isSame) t.fail(`${formatState(output.state)} is not ${formatState(state)}`);
   };
   const { violation } = await runSeed(SEED, SMALL, [{ onStart, onTurn }]);
   t.is(violation, null);
@@ -85,7 +85,7 @@ test('a decoded state and turn produce the same output and next state as the ori
 });
 
 test('every node process of a simulated cluster with faults replays to its end', (t) => {
-  for (const { segment } of TAPES) {
+  for (const { segment } of RECORDINGS) {
     let last = 0;
     for (const { number, isVerified } of replay([segment])) {
       last = number;
@@ -93,38 +93,40 @@ test('every node process of a simulated cluster with faults replays to its end',
     }
     t.is(last, segment.turns.length);
   }
-  t.true(TAPES.length > 3);
+  t.true(RECORDINGS.length > 3);
 });
 
 test('replay reports a turn whose time, inputs or digest were altered', (t) => {
-  const { segment } = LIFE;
+  const { segment } = RECORDING;
   const { turns } = segment;
   const at = turns.findIndex(({ turn }) => turn.inputs.some(({ kind }) => kind === 'Received'));
   const altered = turns[at];
   if (!altered) return t.fail('nothing was received');
-  const instead = [
+  const variants = [
     { ...altered, turn: { ...altered.turn, now: altered.turn.now + 2 ** -20 } },
     { ...altered, turn: { ...altered.turn, inputs: [] } },
     { ...altered, digest: ((altered.digest ?? 0) ^ 1) >>> 0 },
   ];
-  for (const one of instead) {
-    const forged = { ...segment, turns: turns.with(at, one) };
+  for (const item of variants) {
+    const forged = { ...segment, turns: turns.with(at, item) };
     const error = t.throws(() => [...replay([forged])], { instanceOf: RecordingError });
     t.regex(error.message, new RegExp(`^tape: turn ${at + 1} differs from what was recorded`));
   }
 });
 
 test('replay reports the exception of a last turn that crashed the node', (t) => {
-  const { segment } = LIFE;
+  const { segment } = RECORDING;
   const bad = { kind: 'Unheard' } as unknown as Input;
   const turns = [{ turn: { now: 0, inputs: [bad] }, digest: null }];
-  const [moment] = [...replay([{ ...segment, turns }])];
-  t.false(moment?.isVerified);
-  t.true(moment && 'thrown' in moment.result && moment.result.thrown instanceof InvariantViolation);
+  const [replayed] = [...replay([{ ...segment, turns }])];
+  t.false(replayed?.isVerified);
+  t.true(
+    replayed && 'thrown' in replayed.result && replayed.result.thrown instanceof InvariantViolation,
+  );
 });
 
 test('replay reports a segment that starts from a different state than the previous one ended in', (t) => {
-  const { segment } = LIFE;
+  const { segment } = RECORDING;
   const start = { ...segment.start, turnsBefore: segment.turns.length };
   const { image } = segment;
   const next = { ...segment, name: 'next', start, image: { ...image, random: image.random + 1 } };
@@ -133,37 +135,37 @@ test('replay reports a segment that starts from a different state than the previ
 });
 
 test('a truncated recording replays its complete blocks and reports the torn bytes', (t) => {
-  const { bytes, segment } = LIFE;
-  const whole = [];
+  const { bytes, segment } = RECORDING;
+  const turnCounts = [];
   for (let length = bytes.length; length > bytes.length - 300; length -= 7) {
     const cut = readSegment(bytes.subarray(0, length), 'cut');
-    whole.push(cut.turns.length);
+    turnCounts.push(cut.turns.length);
     t.is([...replay([cut])].length, cut.turns.length);
     if (cut.end.kind === 'torn') t.true(cut.end.bytes > 0);
     else t.is(cut.end.kind, 'open');
   }
-  t.true((whole.at(-1) ?? 0) < segment.turns.length);
+  t.true((turnCounts.at(-1) ?? 0) < segment.turns.length);
 });
 
 test('a flipped bit ends the recording before the affected block, or makes it unreadable', (t) => {
-  const { bytes, segment } = LIFE;
+  const { bytes, segment } = RECORDING;
   for (let at = 0; at < bytes.length; at += 131) {
-    const rotten = Buffer.from(bytes);
-    rotten[at] = (rotten[at] as number) ^ 0x10;
+    const corrupted = Buffer.from(bytes);
+    corrupted[at] = (corrupted[at] as number) ^ 0x10;
     try {
-      const read = readSegment(rotten, 'rotten');
+      const read = readSegment(corrupted, 'rotten');
       t.true(read.turns.length < segment.turns.length);
       t.is([...replay([read])].length, read.turns.length);
-    } catch (reason) {
-      if (!(reason instanceof RecordingError)) return t.fail(`byte ${at}: ${reason}`);
+    } catch (error) {
+      if (!(error instanceof RecordingError)) return t.fail(`byte ${at}: ${error}`);
     }
   }
 });
 
 test('random bytes with valid checksums either replay or throw a RecordingError', (t) => {
-  const { bytes } = LIFE;
+  const { bytes } = RECORDING;
   let random = 1;
-  const chance = (below: number): number => {
+  const randomInt = (below: number): number => {
     random = (Math.imul(random, 0x5bd1e995) + 0x3c6ef372) >>> 0;
     return Math.floor((random / 2 ** 32) * below);
   };
@@ -171,28 +173,28 @@ test('random bytes with valid checksums either replay or throw a RecordingError'
   const head = bytes.subarray(0, 16);
   const start = bytes.subarray(25, 25 + startLength);
   const rest = bytes.subarray(25 + startLength);
-  let refused = 0;
+  let rejected = 0;
   for (let run = 0; run < 2000; run += 1) {
     const body = Buffer.from(run % 2 === 0 ? start : rest.subarray(9, 9 + rest.readUInt32LE(0)));
-    for (let n = 1 + chance(3); n > 0; n -= 1) body[chance(body.length)] = chance(256);
+    for (let n = 1 + randomInt(3); n > 0; n -= 1) body[randomInt(body.length)] = randomInt(256);
     const forged =
       run % 2 === 0
         ? Buffer.concat([head, encodeBlock('S', body), rest])
         : Buffer.concat([head, encodeBlock('S', start), encodeBlock('T', body)]);
     try {
-      for (const moment of replay([readSegment(forged, 'forged')])) t.truthy(moment.number);
-    } catch (reason) {
-      refused += 1;
-      if (!(reason instanceof RecordingError))
-        return t.fail(`run ${run}: ${(reason as Error).stack}`);
+      for (const replayed of replay([readSegment(forged, 'forged')])) t.truthy(replayed.number);
+    } catch (error) {
+      rejected += 1;
+      if (!(error instanceof RecordingError))
+        return t.fail(`run ${run}: ${(error as Error).stack}`);
     }
   }
-  t.log(`${refused} rejected`);
-  t.true(refused > 500);
+  t.log(`${rejected} rejected`);
+  t.true(rejected > 500);
 });
 
 for (const [what, received] of [
-  ['names', receivedWithConfigurationIndex('9/1', 4, {})],
+  ['with', receivedWithConfigurationIndex('9/1', 4, {})],
   ['without', snapshotReceived('9/1')],
 ] as const) {
   test(`a recording preserves a snapshot ${what} a configuration index`, (t) => {
@@ -214,16 +216,16 @@ for (const [what, received] of [
       { kind: 'SnapshotCreated', snapshot },
       { kind: 'Received', from: 1, message },
     ];
-    const turned = decodeTurn(fromDisk(encodeTurn({ now: 5, inputs })), FORMAT);
-    t.deepEqual(turned, { now: 5, inputs: [...inputs] });
+    const decoded = decodeTurn(fromDisk(encodeTurn({ now: 5, inputs })), FORMAT);
+    t.deepEqual(decoded, { now: 5, inputs: [...inputs] });
   });
 }
 
-const SPEAKING = { ...createMember(2), version: 2 };
+const VERSIONED_MEMBER = { ...createMember(2), version: 2 };
 
 test('a recording preserves the supported version of a member in a membership change', (t) => {
   const changes: readonly MembershipChange[] = [
-    { kind: 'update', member: SPEAKING },
+    { kind: 'update', member: VERSIONED_MEMBER },
     { kind: 'add', member: { ...createMember(4), version: 3 }, as: 'learner' },
     { kind: 'remove', id: 3 },
   ];
@@ -236,13 +238,16 @@ test('a recording preserves the supported version of a member in a membership ch
 
 test('a recording preserves the enabled cluster version and the index of each configuration', (t) => {
   const configurations = [
-    { index: 0, configuration: bootstrapConfiguration([createMember(1), SPEAKING]) },
+    { index: 0, configuration: bootstrapConfiguration([createMember(1), VERSIONED_MEMBER]) },
     {
       index: 7,
-      configuration: bootstrapConfiguration([{ ...createMember(1), version: 2 }, SPEAKING], 2),
+      configuration: bootstrapConfiguration(
+        [{ ...createMember(1), version: 2 }, VERSIONED_MEMBER],
+        2,
+      ),
     },
   ];
-  const fields = encodeFields(STATE, { ...LIFE.segment.image, configurations });
+  const fields = encodeFields(STATE, { ...RECORDING.segment.image, configurations });
   const again = decodeFields(STATE, new FieldReader(fields, FORMAT));
   t.deepEqual(again.configurations, configurations);
 });
@@ -293,7 +298,7 @@ test('a format 6 recording replays to its end', (t) => {
   const segment = olderSegment(t, 'recording-6.flight.gz');
   if (!segment) return t.fail('it is empty');
   t.deepEqual([segment.format, segment.end.kind, segment.turns.length], [6, 'closed', 104]);
-  const told = Array.from(replay([segment]), ({ state }) => `${state.role.name} ${state.commit}`);
-  t.true(told.some((one) => one.startsWith('leader')));
-  t.is(told.at(-1), 'follower 70');
+  const states = Array.from(replay([segment]), ({ state }) => `${state.role.name} ${state.commit}`);
+  t.true(states.some((item) => item.startsWith('leader')));
+  t.is(states.at(-1), 'follower 70');
 });

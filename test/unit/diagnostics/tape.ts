@@ -30,9 +30,9 @@ export class MemoryRecording {
     this.#blocks = [encodeMagic(), encodeBlock('S', encodeStart(start, state))];
   }
 
-  add(turn: Turn, outcome: Output): void {
+  add(turn: Turn, output: Output): void {
     this.#blocks.push(
-      encodeBlock('T', Buffer.concat([pack(encodeTurn(turn)), pack(computeDigest(outcome))])),
+      encodeBlock('T', Buffer.concat([pack(encodeTurn(turn)), pack(computeDigest(output))])),
     );
   }
 
@@ -56,7 +56,7 @@ export async function recordSeed(seed: number): Promise<readonly MemoryRecording
         recordings.push(recording);
         running.set(id, recording);
       },
-      onTurn: (_, id, turn, outcome) => running.get(id)?.add(turn, outcome),
+      onTurn: (_, id, turn, output) => running.get(id)?.add(turn, output),
     },
   ]);
   return recordings;

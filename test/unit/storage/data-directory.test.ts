@@ -31,7 +31,7 @@ function at(id: number) {
   return { id, peer: port(7100), client: port(7200), events: port(7300) };
 }
 
-async function refused(t: ExecutionContext, path: string, node = NODE): Promise<StorageError> {
+async function failToOpen(t: ExecutionContext, path: string, node = NODE): Promise<StorageError> {
   const opening = openDataDirectory(path, node);
   return (await t.throwsAsync(opening, { instanceOf: StorageError })) as StorageError;
 }
@@ -61,7 +61,7 @@ test('a new data directory is created with its ancestors and keeps its incarnati
 test('a data directory cannot be opened while it is locked', async (t) => {
   const path = temporaryDirectory(t);
   const directory = await openDataDirectory(path, NODE);
-  const { code, message } = await refused(t, path);
+  const { code, message } = await failToOpen(t, path);
   t.is(code, 'LOCKED');
   t.regex(message, new RegExp(`${path} is locked by another process \\(pid ${process.pid}\\)`));
   await directory.close();
@@ -82,7 +82,7 @@ test('the lock is compatible with the one that older versions take through the a
   const path = temporaryDirectory(t);
   const earlier = openSync(join(path, 'lock'), 'a+');
   t.true(tryLock(earlier));
-  t.is((await refused(t, path)).code, 'LOCKED');
+  t.is((await failToOpen(t, path)).code, 'LOCKED');
   closeSync(earlier);
 
   const directory = await openDataDirectory(path, NODE);
@@ -106,7 +106,7 @@ test('the directory of another node or cluster is rejected', async (t) => {
     { ...NODE, node: 4 },
     { ...NODE, cluster: 'prod' },
   ]) {
-    const { code, message } = await refused(t, path, node);
+    const { code, message } = await failToOpen(t, path, node);
     t.is(code, 'FOREIGN');
     t.regex(
       message,
@@ -147,7 +147,7 @@ test('a removed node cannot start from its directory unless it joins again', asy
   const directory = await openDataDirectory(path, NODE);
   await directory.change({ removed: 12 });
   await directory.close();
-  const { code, message } = await refused(t, path);
+  const { code, message } = await failToOpen(t, path);
   t.is(code, 'REMOVED');
   t.regex(message, /was removed from its cluster \(entry 12\): start it with --join/);
 
@@ -161,15 +161,18 @@ test('a removed node cannot start from its directory unless it joins again', asy
 
 test('a format 1 identity, which has only node IDs, is upgraded when it is opened', async (t) => {
   const path = temporaryDirectory(t);
-  const { incarnation, ...made } = await openDataDirectory(path, NODE);
-  await made.close();
+  const { incarnation, ...created } = await openDataDirectory(path, NODE);
+  await created.close();
   const file = join(path, 'identity.json');
   const old = { format: 1, cluster: 'test', node: 3, incarnation, voters: [1, 2, 3], hasLog: true };
   writeFileSync(file, JSON.stringify(old));
 
-  const { code, message } = await refused(t, path, { ...NODE, members: toInitialMembers([at(3)]) });
+  const { code, message } = await failToOpen(t, path, {
+    ...NODE,
+    members: toInitialMembers([at(3)]),
+  });
   t.is(code, 'FOREIGN');
-  t.regex(message, /of nodes 1, 2, 3, and the configuration does not say where node 1 is/);
+  t.regex(message, /of nodes 1, 2, 3, but the configuration has no endpoints for node 1/);
   const read = await openDataDirectory(path, NODE);
   t.deepEqual([read.members, read.incarnation], [MEMBERS, incarnation]);
   await read.close();
@@ -182,14 +185,14 @@ test('a node does not start empty inside another node or when its data is one le
   const path = join(data, '3');
   await (await openDataDirectory(path, NODE)).close();
 
-  const inside = await refused(t, join(path, '3'));
+  const inside = await failToOpen(t, join(path, '3'));
   t.is(inside.code, 'FOREIGN');
   t.true(inside.message.includes(`set the data directory to its parent, ${data}`), inside.message);
-  t.true((await refused(t, join(path, 'wal', '3'))).message.includes(`its parent, ${data}`));
+  t.true((await failToOpen(t, join(path, 'wal', '3'))).message.includes(`its parent, ${data}`));
 
   cpSync(path, join(data, 'copy', '3', '3'), { recursive: true });
-  const nested = await refused(t, join(data, 'copy', '3'));
-  t.regex(nested.message, /copy\/3 is empty, and there is a node in .*copy\/3\/3: move/);
+  const nested = await failToOpen(t, join(data, 'copy', '3'));
+  t.regex(nested.message, /copy\/3 has no node data, but its subdirectory .*copy\/3\/3 does: move/);
 
   const above = temporaryDirectory(t);
   cpSync(path, join(above, 'data', '3'), { recursive: true });
@@ -200,21 +203,18 @@ test('a node does not start empty inside another node or when its data is one le
 test('opening a path below a regular file fails with an error that includes the path', async (t) => {
   const path = temporaryDirectory(t);
   writeFileSync(join(path, 'file'), '');
-  const { code, message } = await refused(t, join(path, 'file', 'x'));
+  const { code, message } = await failToOpen(t, join(path, 'file', 'x'));
   t.is(code, 'IO');
-  t.regex(message, /cannot make .*file\/x\/wal: ENOTDIR/);
+  t.regex(message, /cannot create .*file\/x\/wal: ENOTDIR/);
 });
 
 /**
- * Calls `play` repeatedly with a disk that fails from its first operation on, then from its second,
+ * Calls `run` repeatedly with a disk that fails from its first operation on, then from its second,
  * and so on until no operation fails. Operations are counted once `isArmed` is set.
  */
 async function failAtEach(
   seeds: number,
-  play: (
-    fault: { isArmed: boolean; disk: () => MemoryDisk },
-    random: () => number,
-  ) => Promise<void>,
+  run: (fault: { isArmed: boolean; disk: () => MemoryDisk }, random: () => number) => Promise<void>,
 ): Promise<void> {
   for (let number = 1; ; number += 1) {
     let count = 0;
@@ -225,7 +225,7 @@ async function failAtEach(
         return failing.isArmed && count >= number ? ('io' as const) : null;
       };
       const failing = { isArmed: false, disk: () => new MemoryDisk({ fault }) };
-      await play(failing, seededRandom(number * 10 + seed));
+      await run(failing, seededRandom(number * 10 + seed));
     }
     if (count < number) return;
   }
@@ -235,8 +235,8 @@ async function failAtEach(
 function isDone(work: Promise<unknown>): Promise<boolean> {
   return work.then(
     () => true,
-    (reason: unknown) => {
-      if (!(reason instanceof StorageError)) throw reason;
+    (error: unknown) => {
+      if (!(error instanceof StorageError)) throw error;
       return false;
     },
   );
@@ -269,49 +269,49 @@ test('a first start can be repeated after a crash at any operation, and a later 
   async (t) => {
     const path = temporaryDirectory(t);
     symlinkSync('/dev/full', join(path, 'lock'));
-    for (const _ of ['first', 'again']) t.not((await refused(t, path)).code, 'LOCKED');
+    for (const _ of ['first', 'again']) t.not((await failToOpen(t, path)).code, 'LOCKED');
   },
 );
 
 const OLDER = { ...NODE, version: 1 };
 
-async function textOf(root: MemoryDisk): Promise<Record<string, unknown>> {
+async function readIdentityJson(root: MemoryDisk): Promise<Record<string, unknown>> {
   const file = await root.open('identity.json');
   return JSON.parse((await file.read(0, await file.size())).toString());
 }
 
 test('the identity keeps format 2 until the cluster enables a newer version', async (t) => {
   const [root, wal] = [new MemoryDisk(), new MemoryDisk()];
-  const kept = new IdentityFile(root, await ensureIdentity(root, wal, NODE, 7));
-  t.like(await textOf(root), { format: 2, version: undefined });
-  await kept.change({ version: 2 });
-  t.like(await textOf(root), { format: 3, version: 2, node: 3, incarnation: 7 });
+  const file = new IdentityFile(root, await ensureIdentity(root, wal, NODE, 7));
+  t.like(await readIdentityJson(root), { format: 2, version: undefined });
+  await file.change({ version: 2 });
+  t.like(await readIdentityJson(root), { format: 3, version: 2, node: 3, incarnation: 7 });
   t.is((await ensureIdentity(root, wal, NODE, 8)).version, 2);
-  const refused = ensureIdentity(root, wal, OLDER, 8);
-  const { code, message } = (await t.throwsAsync(refused, {
+  const attempt = ensureIdentity(root, wal, OLDER, 8);
+  const { code, message } = (await t.throwsAsync(attempt, {
     instanceOf: StorageError,
   })) as StorageError;
   t.is(code, 'TOO_NEW');
   t.regex(
     message,
-    /switched to version 2, and this program speaks version 1 .* without the setting/,
+    /requires cluster version 2, but this node supports at most version 1: .* without the setting/,
   );
 });
 
 test('concurrent identity changes are all persisted', async (t) => {
   const [root, wal] = [new MemoryDisk(), new MemoryDisk()];
-  const kept = new IdentityFile(root, await ensureIdentity(root, wal, NODE, 7));
-  await Promise.all([kept.change({ version: 2 }), kept.change({ removed: 9 })]);
-  t.like(await textOf(root), { version: 2, removed: 9 });
+  const file = new IdentityFile(root, await ensureIdentity(root, wal, NODE, 7));
+  await Promise.all([file.change({ version: 2 }), file.change({ removed: 9 })]);
+  t.like(await readIdentityJson(root), { version: 2, removed: 9 });
 });
 
 test('the directory opens after a crash at any point of a format upgrade', async (t) => {
   const outcomes = new Set<string>();
   await failAtEach(4, async (failing, random) => {
     const [root, wal] = [failing.disk(), new MemoryDisk()];
-    const kept = new IdentityFile(root, await ensureIdentity(root, wal, NODE, 7));
+    const file = new IdentityFile(root, await ensureIdentity(root, wal, NODE, 7));
     failing.isArmed = true;
-    const isChanged = await isDone(kept.change({ version: 2 }));
+    const isChanged = await isDone(file.change({ version: 2 }));
     const crashed = root.crash(random, { kept: random(), torn: 0 });
     const found = await ensureIdentity(crashed, wal, NODE, 8);
     t.is(found.incarnation, 7);

@@ -7,26 +7,26 @@ import { createDisks, type NodeDisks, NodeProcess, restarted } from './node-fixt
 /**
  * Returns disks with snapshots at 20 and 40, entries up to 50, and a log compacted up to `base`.
  */
-async function seasoned(base: number): Promise<NodeDisks> {
-  const site = createDisks();
-  const server = await NodeProcess.start(site);
-  await server.store(20);
-  await server.snapshot();
-  await server.store(40);
-  await server.snapshot();
-  await server.store(50);
-  if (base > 0) await server.compact(base);
-  await server.log.store.close();
-  return restarted(site);
+async function withTwoSnapshots(base: number): Promise<NodeDisks> {
+  const disks = createDisks();
+  const node = await NodeProcess.start(disks);
+  await node.store(20);
+  await node.snapshot();
+  await node.store(40);
+  await node.snapshot();
+  await node.store(50);
+  if (base > 0) await node.compact(base);
+  await node.log.store.close();
+  return restarted(disks);
 }
 
 /** Returns the disks after a power failure, which loses the database. */
-function withoutDatabase(site: NodeDisks): NodeDisks {
-  return { ...site, tables: new MemoryTables() };
+function withoutDatabase(disks: NodeDisks): NodeDisks {
+  return { ...disks, tables: new MemoryTables() };
 }
 
 /** Flips a bit in the content of the newest snapshot. */
-function rotNewest({ snapshots }: NodeDisks): void {
+function corruptNewest({ snapshots }: NodeDisks): void {
   const [newest] = snapshots.names
     .filter((name) => name.endsWith('.snapshot'))
     .sort()
@@ -35,29 +35,29 @@ function rotNewest({ snapshots }: NodeDisks): void {
 }
 
 test('recovery falls back to the previous snapshot when the newest is damaged and the log reaches back to it', async (t) => {
-  const site = withoutDatabase(await seasoned(20));
-  rotNewest(site);
-  const server = await NodeProcess.start(site);
-  t.is(server.stateMachine.applied, 20);
-  t.is(await server.findProblem(50), null);
-  t.regex(server.recovered.notes.join(), /its content is damaged/);
-  t.is(server.recovered.snapshots.newest?.index, 20);
+  const disks = withoutDatabase(await withTwoSnapshots(20));
+  corruptNewest(disks);
+  const node = await NodeProcess.start(disks);
+  t.is(node.stateMachine.applied, 20);
+  t.is(await node.findProblem(50), null);
+  t.regex(node.recovered.notes.join(), /its content is damaged/);
+  t.is(node.recovered.snapshots.newest?.index, 20);
 });
 
 test('recovery finishes installing a received snapshot after a crash at any stage', async (t) => {
-  const leader = await NodeProcess.start(await seasoned(40));
+  const leader = await NodeProcess.start(await withTwoSnapshots(40));
   for (const stop of ['received', 'begun', 'installed'] as const) {
-    const site = createDisks();
-    const server = await NodeProcess.start(site);
-    await server.store(5);
-    await server.receive(leader);
+    const disks = createDisks();
+    const node = await NodeProcess.start(disks);
+    await node.store(5);
+    await node.receive(leader);
     if (stop !== 'received') {
       const { newest } = leader.recovered.snapshots;
       const base = { index: newest?.index ?? 0, term: 1 };
-      await server.log.store.commit([{ hard: null, entries: [], onPersisted: RECEIPT, base }]);
+      await node.log.store.commit([{ hard: null, entries: [], onPersisted: PERSIST_ACK, base }]);
     }
-    if (stop === 'installed') await server.resetTo(leader);
-    const next = restarted(site);
+    if (stop === 'installed') await node.resetTo(leader);
+    const next = restarted(disks);
     const again = await NodeProcess.start(next);
     t.is(await again.findProblem(40), null, stop);
     await again.store(45);
@@ -65,16 +65,16 @@ test('recovery finishes installing a received snapshot after a crash at any stag
   }
 });
 
-const RECEIPT = { kind: 'LogPersisted', last: 40, term: 1, epoch: 1 } as const;
+const PERSIST_ACK = { kind: 'LogPersisted', last: 40, term: 1, epoch: 1 } as const;
 
 test('recovery ignores a received snapshot that was damaged before the log was reset', async (t) => {
-  const leader = await NodeProcess.start(await seasoned(40));
-  const site = createDisks();
-  const server = await NodeProcess.start(site);
-  await server.store(5);
-  await server.receive(leader);
-  rotNewest(site);
-  const again = await NodeProcess.start(restarted(site));
+  const leader = await NodeProcess.start(await withTwoSnapshots(40));
+  const disks = createDisks();
+  const node = await NodeProcess.start(disks);
+  await node.store(5);
+  await node.receive(leader);
+  corruptNewest(disks);
+  const again = await NodeProcess.start(restarted(disks));
   t.is(await again.findProblem(5), null);
   t.is(again.recovered.snapshot, null);
   t.is(again.recovered.snapshots.newest, null);
@@ -85,79 +85,82 @@ test('recovery ignores a received snapshot that was damaged before the log was r
 });
 
 /** The number of crash states that are sampled per disk, evenly spread. */
-const CUTS_MAX = 25;
+const SAMPLES_MAX = 25;
 
 /** A crash state, and the indexes at which its recovered log may end. */
-type Found = {
-  readonly site: NodeDisks;
-  readonly lasts: readonly number[];
-  readonly describe: string;
+type CrashCase = {
+  readonly disks: NodeDisks;
+  readonly lastIndexes: readonly number[];
+  readonly description: string;
 };
 
 /**
  * Runs `work` in a node process. Collects the states that a kill or power failure could leave
  * before each operation on either disk, and at the end.
  */
-async function cutAtEachStep(
+async function crashAtEachStep(
   start: NodeDisks,
-  lasts: readonly number[],
-  work: (server: NodeProcess) => Promise<void>,
-): Promise<readonly Found[]> {
-  const found: Found[] = [];
+  lastIndexes: readonly number[],
+  work: (node: NodeProcess) => Promise<void>,
+): Promise<readonly CrashCase[]> {
+  const found: CrashCase[] = [];
   let isCut = false;
   const cut = (name: string): null => {
     if (isCut)
-      for (const one of crashesOf(site))
-        found.push({ ...one, lasts, describe: `${name}, ${one.describe}` });
+      for (const item of enumerateCrashes(disks))
+        found.push({ ...item, lastIndexes, description: `${name}, ${item.description}` });
     return null;
   };
   const options = {
     fault: ({ kind, name }: { kind: string; name: string }) => cut(`${kind} ${name}`),
   };
-  const site: NodeDisks = {
+  const disks: NodeDisks = {
     wal: start.wal.restart(options),
     snapshots: start.snapshots.restart(options),
     tables: start.tables,
   };
-  const server = await NodeProcess.start(site);
-  await server.applyAll();
+  const node = await NodeProcess.start(disks);
+  await node.applyAll();
   isCut = true;
-  await work(server);
+  await work(node);
   cut('the end');
   return found;
 }
 
-function* crashesOf({
+function* enumerateCrashes({
   wal,
   snapshots,
   tables,
-}: NodeDisks): Generator<{ site: NodeDisks; describe: string }> {
+}: NodeDisks): Generator<{ disks: NodeDisks; description: string }> {
   const copy = new MemoryTables();
   copy.restore(tables.image());
   const [a, b] = [first(kills(wal, null)), first(kills(snapshots, null))];
-  yield { site: { wal: a.start({}), snapshots: b.start({}), tables: copy }, describe: 'killed' };
-  const [logs, files] = [spread(powerCuts(wal)), spread(powerCuts(snapshots))];
+  yield {
+    disks: { wal: a.start({}), snapshots: b.start({}), tables: copy },
+    description: 'killed',
+  };
+  const [logs, files] = [sample(powerCuts(wal)), sample(powerCuts(snapshots))];
   // Combine every sampled state of each disk with the first and last state of the other.
-  for (const log of logs) for (const file of ends(files)) yield lost(log, file);
-  for (const file of files) for (const log of ends(logs)) yield lost(log, file);
+  for (const log of logs) for (const file of ends(files)) yield afterPowerFailure(log, file);
+  for (const file of files) for (const log of ends(logs)) yield afterPowerFailure(log, file);
 }
 
-function lost(log: Crash, file: Crash): { site: NodeDisks; describe: string } {
-  const site = { wal: log.start({}), snapshots: file.start({}), tables: new MemoryTables() };
-  return { site, describe: `log: ${log.describe()}; snapshots: ${file.describe()}` };
+function afterPowerFailure(log: Crash, file: Crash): { disks: NodeDisks; description: string } {
+  const disks = { wal: log.start({}), snapshots: file.start({}), tables: new MemoryTables() };
+  return { disks, description: `log: ${log.describe()}; snapshots: ${file.describe()}` };
 }
 
 function first<T>(all: Iterable<T>): T {
-  for (const one of all) return one;
+  for (const item of all) return item;
   throw new Error('the iterable is empty');
 }
 
 /** Samples distinct crashes, including the first and the last. */
-function spread(crashes: Iterable<Crash>): readonly Crash[] {
+function sample(crashes: Iterable<Crash>): readonly Crash[] {
   const all = [...new Map([...crashes].map((crash) => [crash.key, crash])).values()];
-  const step = Math.max(1, all.length / CUTS_MAX);
+  const step = Math.max(1, all.length / SAMPLES_MAX);
   const chosen = Array.from(
-    { length: Math.min(all.length, CUTS_MAX) },
+    { length: Math.min(all.length, SAMPLES_MAX) },
     (_, i) => all[Math.floor(i * step)] as Crash,
   );
   return [...new Set([...chosen, all.at(-1) as Crash])];
@@ -168,61 +171,61 @@ function ends(crashes: readonly Crash[]): readonly Crash[] {
 }
 
 /** Recovers from each crash state, checks the contents, and checks that the node keeps working. */
-async function recoverAll(t: ExecutionContext, all: readonly Found[]): Promise<void> {
-  for (const { site, lasts, describe } of all) {
+async function recoverAll(t: ExecutionContext, all: readonly CrashCase[]): Promise<void> {
+  for (const { disks, lastIndexes, description } of all) {
     try {
-      const server = await NodeProcess.start(site);
-      const { last } = server.log;
-      t.true(lasts.includes(last.index), `${describe}: the log ends at ${last.index}`);
-      t.is(await server.findProblem(last.index), null, describe);
-      await server.store(last.index + 1);
-      await server.snapshot();
-      await server.compact(last.index);
-      const again = await NodeProcess.start({ ...restarted(site), tables: new MemoryTables() });
-      t.is(await again.findProblem(last.index + 1), null, `${describe}, after a second restart`);
-    } catch (reason) {
-      return t.fail(`${describe}: ${reason}`);
+      const node = await NodeProcess.start(disks);
+      const { last } = node.log;
+      t.true(lastIndexes.includes(last.index), `${description}: the log ends at ${last.index}`);
+      t.is(await node.findProblem(last.index), null, description);
+      await node.store(last.index + 1);
+      await node.snapshot();
+      await node.compact(last.index);
+      const again = await NodeProcess.start({ ...restarted(disks), tables: new MemoryTables() });
+      t.is(await again.findProblem(last.index + 1), null, `${description}, after a second restart`);
+    } catch (error) {
+      return t.fail(`${description}: ${error}`);
     }
   }
 }
 
-async function grown(last: number, snapshotAt: readonly number[]): Promise<NodeDisks> {
-  const site = createDisks();
-  const server = await NodeProcess.start(site);
+async function populate(last: number, snapshotAt: readonly number[]): Promise<NodeDisks> {
+  const disks = createDisks();
+  const node = await NodeProcess.start(disks);
   for (const index of snapshotAt) {
-    await server.store(index);
-    await server.snapshot();
-    await server.compact(index);
+    await node.store(index);
+    await node.snapshot();
+    await node.compact(index);
   }
-  await server.store(last);
-  return restarted(site);
+  await node.store(last);
+  return restarted(disks);
 }
 
 test('a node recovers from a crash at any point of a snapshot and compaction', async (t) => {
-  const found = await cutAtEachStep(await grown(24, [8]), [24], async (server) => {
-    await server.snapshot();
-    await server.compact(20);
-    await server.compact(24);
+  const found = await crashAtEachStep(await populate(24, [8]), [24], async (node) => {
+    await node.snapshot();
+    await node.compact(20);
+    await node.compact(24);
   });
   t.true(found.length > 100, `${found.length}`);
   await recoverAll(t, found);
 });
 
 test('a node recovers from a crash at any point of storing entries during a compaction', async (t) => {
-  const found = await cutAtEachStep(await grown(24, [8, 24]), [24, 25, 26], async (server) => {
-    await Promise.all([server.store(26), server.compact(24)]);
+  const found = await crashAtEachStep(await populate(24, [8, 24]), [24, 25, 26], async (node) => {
+    await Promise.all([node.store(26), node.compact(24)]);
   });
   t.true(found.length > 80, `${found.length}`);
   await recoverAll(t, found);
 });
 
 test('a node recovers from a crash at any point of receiving and installing a snapshot', async (t) => {
-  const leader = await NodeProcess.start(await grown(40, [40]));
-  for (const before of [await grown(6, []), await grown(24, [8, 20])]) {
+  const leader = await NodeProcess.start(await populate(40, [40]));
+  for (const before of [await populate(6, []), await populate(24, [8, 20])]) {
     const { last } = (await NodeProcess.start(restarted(before))).log;
-    const found = await cutAtEachStep(before, [last.index, 40, 41], async (server) => {
-      await server.installFrom(leader);
-      await server.store(41);
+    const found = await crashAtEachStep(before, [last.index, 40, 41], async (node) => {
+      await node.installFrom(leader);
+      await node.store(41);
     });
     t.true(found.length > 200, `${found.length}`);
     await recoverAll(t, found);

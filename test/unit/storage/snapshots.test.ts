@@ -44,18 +44,18 @@ for (const kind of KINDS) {
     const from = await createNode(t, kind);
     applyUpTo(from.stateMachine, 500);
     const digest = from.stateMachine.digest();
-    const taking = from.snapshots.create(initialConfiguration);
-    let isTaken = false;
-    void taking.then(() => {
-      isTaken = true;
+    const creating = from.snapshots.create(initialConfiguration);
+    let isCreated = false;
+    void creating.then(() => {
+      isCreated = true;
     });
     const before = from.stateMachine.applied;
-    while (!isTaken) {
+    while (!isCreated) {
       const next = from.stateMachine.applied + 1;
       from.stateMachine.apply(generatedEntries(next, next));
       await new Promise((resolve) => setImmediate(resolve));
     }
-    const snapshot = await taking;
+    const snapshot = await creating;
     t.true(snapshot !== null && snapshot.index >= before);
     const to = await createNode(t, kind);
     if (snapshot) t.is(await transferSnapshot(from, to, snapshot), 'complete');
@@ -76,10 +76,10 @@ for (const kind of KINDS) {
     await half.suspend();
 
     const again = await openNode(to.disk, to.stateMachine);
-    const receiving = await again.snapshots.receive(older);
-    t.true(receiving.offset >= older.bytes / 2 && receiving.offset < older.bytes);
-    await send(from.snapshots, older, receiving, 1000);
-    t.is(await receiving.finish(), 'complete');
+    const download = await again.snapshots.receive(older);
+    t.true(download.offset >= older.bytes / 2 && download.offset < older.bytes);
+    await send(from.snapshots, older, download, 1000);
+    t.is(await download.finish(), 'complete');
     t.deepEqual(again.snapshots.newest, older);
 
     // A snapshot that is already on disk needs no more bytes.
@@ -93,11 +93,11 @@ test('a snapshot that is corrupted in transit is dropped and can be sent again',
   const from = await createNode(t, 'in memory');
   const to = await createNode(t, 'in memory');
   const snapshot = await snapshotAt(from, 200);
-  const receiving = await to.snapshots.receive(snapshot);
+  const download = await to.snapshots.receive(snapshot);
   const bytes = Buffer.from((await from.snapshots.read(snapshot, 0, snapshot.bytes)) ?? []);
   bytes[700] = (bytes[700] as number) ^ 1;
-  await receiving.write(bytes);
-  t.is(await receiving.finish(), 'damaged');
+  await download.write(bytes);
+  t.is(await download.finish(), 'damaged');
   t.is(to.snapshots.newest, null);
   t.is(await transferSnapshot(from, to, snapshot), 'complete');
 });
@@ -113,15 +113,15 @@ test('a received snapshot is rejected if its cluster, index, term, rev or config
   ];
   for (const other of others) {
     const to = await createNode(t, 'in memory');
-    const receiving = await to.snapshots.receive(other);
-    await send(from.snapshots, snapshot, receiving);
-    t.is(await receiving.finish(), 'damaged');
+    const download = await to.snapshots.receive(other);
+    await send(from.snapshots, snapshot, download);
+    t.is(await download.finish(), 'damaged');
   }
   const disk = new MemoryDisk();
   const { snapshots } = await openSnapshots(disk, 'another');
-  const receiving = await snapshots.receive(snapshot);
-  await send(from.snapshots, snapshot, receiving);
-  t.is(await receiving.finish(), 'damaged');
+  const download = await snapshots.receive(snapshot);
+  await send(from.snapshots, snapshot, download);
+  t.is(await download.finish(), 'damaged');
 });
 
 test('the configuration index of a snapshot survives a transfer and a restart', async (t) => {
@@ -136,69 +136,69 @@ test('the configuration index of a snapshot survives a transfer and a restart', 
     t.deepEqual(snapshots.newest, snapshot);
   }
   const other = await createNode(t, 'in memory');
-  const receiving = await other.snapshots.receive({ ...snapshot, configurationIndex: 149 });
-  await send(from.snapshots, snapshot, receiving);
-  t.is(await receiving.finish(), 'damaged', 'a different configuration index is rejected');
+  const download = await other.snapshots.receive({ ...snapshot, configurationIndex: 149 });
+  await send(from.snapshots, snapshot, download);
+  t.is(await download.finish(), 'damaged', 'a different configuration index is rejected');
 });
 
 test('a snapshot without a configuration index is written in format 1', (t) => {
   const snapshot = { index: 9, term: 2, configuration: MEMBERS, rev: 4, bytes: 5 };
-  const label = { cluster: 'test', snapshot, chunkChecksums: [77], isReceived: false };
-  const { bytes } = encodeTrailer(label);
-  t.is(bytes.subarray(4, -FOOTER_BYTES).toString(), DESCRIPTION_OF_OLDER);
-  t.is(formatIn(bytes), 1);
-  const named = encodeTrailer({ ...label, snapshot: { ...snapshot, configurationIndex: 3 } });
-  t.is(formatIn(named.bytes), 2);
+  const metadata = { cluster: 'test', snapshot, chunkChecksums: [77], isReceived: false };
+  const { bytes } = encodeTrailer(metadata);
+  t.is(bytes.subarray(4, -FOOTER_BYTES).toString(), FORMAT_1_DESCRIPTION);
+  t.is(readFormat(bytes), 1);
+  const named = encodeTrailer({ ...metadata, snapshot: { ...snapshot, configurationIndex: 3 } });
+  t.is(readFormat(named.bytes), 2);
 });
 
 /** Reads the format number from its documented offset in the footer. */
-function formatIn(bytes: Buffer): number {
+function readFormat(bytes: Buffer): number {
   return bytes.readUInt32LE(bytes.length - FOOTER_BYTES + 8);
 }
 
-const DESCRIPTION_OF_OLDER =
+const FORMAT_1_DESCRIPTION =
   '{"cluster":"test","index":9,"term":2,"rev":4,"bytes":5,"configuration":{"voters":[1,2,3],"outgoing":[],"learners":[],"promoting":[],"members":[]}}';
 
 test('the store keeps the newest snapshot, pinned ones, and the previous one while the log reaches it', async (t) => {
-  const server = await createNode(t, 'in memory');
-  const { disk, snapshots } = server;
-  const first = await snapshotAt(server, 10);
+  const node = await createNode(t, 'in memory');
+  const { disk, snapshots } = node;
+  const first = await snapshotAt(node, 10);
   const release = snapshots.pin(first);
-  const second = await snapshotAt(server, 20);
-  const third = await snapshotAt(server, 30);
-  const there = async () => [...(await disk.list())].sort();
-  t.deepEqual(await there(), [first, second, third].map(snapshotName));
+  const second = await snapshotAt(node, 20);
+  const third = await snapshotAt(node, 30);
+  const listFiles = async () => [...(await disk.list())].sort();
+  t.deepEqual(await listFiles(), [first, second, third].map(snapshotName));
   t.truthy(await snapshots.read(first, 0, 10));
   release();
   await snapshots.setLogBase(20);
-  t.deepEqual(await there(), [second, third].map(snapshotName));
+  t.deepEqual(await listFiles(), [second, third].map(snapshotName));
   t.is(await snapshots.read(first, 0, 10), null);
   await snapshots.setLogBase(21);
-  t.deepEqual(await there(), [snapshotName(third)]);
+  t.deepEqual(await listFiles(), [snapshotName(third)]);
 });
 
 test('reading a corrupt snapshot detects the damage and stops it from being used', async (t) => {
-  const server = await createNode(t, 'in memory');
-  const snapshot = await snapshotAt(server, 100);
-  (server.disk as MemoryDisk).flipBit(snapshotName(snapshot), 500, 3);
-  t.is(await server.snapshots.read(snapshot, 0, 100), null);
-  t.is(server.snapshots.newest, null);
-  await t.throwsAsync(server.snapshots.install(snapshot), {
+  const node = await createNode(t, 'in memory');
+  const snapshot = await snapshotAt(node, 100);
+  (node.disk as MemoryDisk).flipBit(snapshotName(snapshot), 500, 3);
+  t.is(await node.snapshots.read(snapshot, 0, 100), null);
+  t.is(node.snapshots.newest, null);
+  await t.throwsAsync(node.snapshots.install(snapshot), {
     instanceOf: StorageError,
     message: /is damaged/,
   });
-  t.is(server.stateMachine.applied, 100);
+  t.is(node.stateMachine.applied, 100);
   // The state machine is intact, so it can create the snapshot again.
-  t.deepEqual(await server.snapshots.create(initialConfiguration), snapshot);
-  t.truthy(await server.snapshots.read(snapshot, 0, 100));
+  t.deepEqual(await node.snapshots.create(initialConfiguration), snapshot);
+  t.truthy(await node.snapshots.read(snapshot, 0, 100));
 });
 
 test('openSnapshots finds the usable snapshots and reports the other files', async (t) => {
-  const server = await createNode(t, 'in memory');
-  const disk = server.disk as MemoryDisk;
-  const first = await snapshotAt(server, 10);
-  const second = await snapshotAt(server, 20);
-  const third = await snapshotAt(server, 30);
+  const node = await createNode(t, 'in memory');
+  const disk = node.disk as MemoryDisk;
+  const first = await snapshotAt(node, 10);
+  const second = await snapshotAt(node, 20);
+  const third = await snapshotAt(node, 30);
   t.deepEqual(second, { ...second, index: 20 });
   disk.flipBit(snapshotName(third), disk.sizeOf(snapshotName(third)) - 50, 1);
   for (const name of ['taking.tmp', 'notes.txt']) await disk.create(name);
@@ -206,20 +206,20 @@ test('openSnapshots finds the usable snapshots and reports the other files', asy
   t.deepEqual(snapshots.newest, second);
   t.false((await disk.list()).includes('taking.tmp'));
   t.is(notes.length, 2);
-  t.regex(notes.join('\n'), /notes.txt: not a file of this program/);
-  t.regex(notes.join('\n'), /of no use: its description is damaged/);
+  t.regex(notes.join('\n'), /notes.txt: ignored because it is not a raftmq file/);
+  t.regex(notes.join('\n'), /unusable snapshot: its description is damaged/);
   t.is(await snapshots.read(first, 0, 1), null);
 
   // The next snapshot removes the unusable file.
-  snapshots.attach(server.stateMachine);
-  applyUpTo(server.stateMachine, 40);
+  snapshots.attach(node.stateMachine);
+  applyUpTo(node.stateMachine, 40);
   const fourth = await snapshots.create(initialConfiguration);
   t.true(fourth !== null && (await disk.list()).includes(snapshotName(fourth)));
   t.false((await disk.list()).includes(snapshotName(third)));
 
   const other = await openSnapshots(disk, 'another');
   t.is(other.snapshots.newest, null);
-  t.regex(other.notes.join('\n'), /of no use: it is of cluster "test"/);
+  t.regex(other.notes.join('\n'), /unusable snapshot: it belongs to cluster "test"/);
 });
 
 test('the snapshot with the highest index is the newest, even if an older one arrives later', async (t) => {
@@ -242,45 +242,45 @@ test('a snapshot that is waiting to be installed is kept when newer ones arrive'
   const all: Snapshot[] = [];
   for (const index of [100, 200, 300]) {
     const snapshot = await snapshotAt(from, index);
-    const receiving = await to.snapshots.receive(snapshot);
-    await send(from.snapshots, snapshot, receiving);
-    await receiving.finish();
+    const download = await to.snapshots.receive(snapshot);
+    await send(from.snapshots, snapshot, download);
+    await download.finish();
     await to.snapshots.setLogBase(index);
     all.push(snapshot);
   }
-  const there = async () => [...(await to.disk.list())].sort();
-  t.deepEqual(await there(), all.map(snapshotName));
+  const listFiles = async () => [...(await to.disk.list())].sort();
+  t.deepEqual(await listFiles(), all.map(snapshotName));
   await to.snapshots.install(all[1] as Snapshot);
   await to.snapshots.setLogBase(300);
-  t.deepEqual(await there(), all.slice(2).map(snapshotName));
+  t.deepEqual(await listFiles(), all.slice(2).map(snapshotName));
 });
 
 test('creating a snapshot on a full disk fails and leaves no files', async (t) => {
   const tables = new MemoryTables();
-  const machine = openInMemory(tables, LIMITS);
+  const stateMachine = openInMemory(tables, LIMITS);
   const disk = new MemoryDisk({ fault: ({ kind }) => (kind === 'write' ? 'full' : null) });
-  const server: SnapshotNode = await openNode(disk, machine);
-  applyUpTo(machine, 300);
-  const refused = await t.throwsAsync(server.snapshots.create(initialConfiguration));
-  t.is((refused as StorageError).code, 'FULL');
+  const node: SnapshotNode = await openNode(disk, stateMachine);
+  applyUpTo(stateMachine, 300);
+  const error = await t.throwsAsync(node.snapshots.create(initialConfiguration));
+  t.is((error as StorageError).code, 'FULL');
   t.deepEqual(disk.names, []);
-  t.is(server.snapshots.newest, null);
+  t.is(node.snapshots.newest, null);
 });
 
 test('a download that resumes after a failed sync makes the whole snapshot durable', async (t) => {
   const from = await createNode(t, 'in memory');
   const snapshot = await snapshotAt(from, 100);
-  const machine = openInMemory(new MemoryTables(), LIMITS);
+  const stateMachine = openInMemory(new MemoryTables(), LIMITS);
   // The kernel drops the pages that it failed to write, but reads still return them.
   const disk = new MemoryDisk({ fault: ({ kind }) => (kind === 'sync' ? 'lie' : null) });
-  const receiving = await (await openNode(disk, machine)).snapshots.receive(snapshot);
-  await send(from.snapshots, snapshot, receiving);
-  await t.throwsAsync(receiving.finish(), { instanceOf: StorageError });
+  const download = await (await openNode(disk, stateMachine)).snapshots.receive(snapshot);
+  await send(from.snapshots, snapshot, download);
+  await t.throwsAsync(download.finish(), { instanceOf: StorageError });
 
   const next = disk.restart({});
-  const again = await (await openNode(next, machine)).snapshots.receive(snapshot);
+  const again = await (await openNode(next, stateMachine)).snapshots.receive(snapshot);
   t.is(again.offset, snapshot.bytes);
   t.is(await again.finish(), 'complete');
   const powerCut = next.crash(() => 0, { kept: 0, torn: 0 });
-  t.deepEqual((await openNode(powerCut, machine)).snapshots.newest, snapshot);
+  t.deepEqual((await openNode(powerCut, stateMachine)).snapshots.newest, snapshot);
 });

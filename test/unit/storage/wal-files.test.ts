@@ -55,7 +55,7 @@ async function withLastBatch(...payloads: string[]) {
  * Recovers the segment and returns its contents, after checking that it accepts and keeps one more
  * entry.
  */
-async function survivors(segment: Buffer): Promise<{ found: string[]; term: number }> {
+async function recoverAndAppend(segment: Buffer): Promise<{ found: string[]; term: number }> {
   const disk = await diskWith({ [FIRST]: segment });
   const recovered = await openLog(disk, OPTIONS);
   const found = await readAll(recovered);
@@ -85,7 +85,7 @@ test('a last batch that is cut at any byte is either kept or dropped as a whole'
     const fill = FILLS[cut % FILLS.length] as (before: Buffer) => Buffer;
     const rest = fill(before.subarray(cut, end));
     const segment = Buffer.concat([after.subarray(0, cut), rest, after.subarray(end)]);
-    const { found, term } = await survivors(segment);
+    const { found, term } = await recoverAndAppend(segment);
     const isWhole = found.length > ACKNOWLEDGED.length;
     t.deepEqual(found, isWhole ? whole : ACKNOWLEDGED, `cut at byte ${cut - start}`);
     t.is(term, isWhole ? 2 : 1);
@@ -106,7 +106,7 @@ test('a last batch is dropped unless all of its sectors were written', async (t)
       const at = start + sector * SECTOR_BYTES;
       if (subset & (1 << sector)) after.copy(segment, at, at, at + SECTOR_BYTES);
     }
-    const { found } = await survivors(segment);
+    const { found } = await recoverAndAppend(segment);
     t.is(found.length, subset === 2 ** sectors - 1 ? 5 : 2, `subset ${subset.toString(2)}`);
   }
 });
@@ -125,15 +125,15 @@ test('recovery reports the position of a torn tail and erases it durably', async
 test('a flipped bit in an unmarked last batch either fails recovery or is harmless', async (t) => {
   const files = await threeEntries(false);
   const whole = await tryRecover(files);
-  let refused = 0;
+  let rejected = 0;
   const start = 6 * SECTOR_BYTES * 8;
   for (let bit = start; bit < start + SECTOR_BYTES * 8; bit += 1) {
     const found = await tryRecover(flipBit(files, FIRST, bit));
-    if (found instanceof StorageError) refused += 1;
+    if (found instanceof StorageError) rejected += 1;
     else t.deepEqual(found, whole, `bit ${bit - start}`);
   }
   // The checksum does not cover the last 12 bytes, which only identify the footer.
-  t.is(refused, (SECTOR_BYTES - 12) * 8);
+  t.is(rejected, (SECTOR_BYTES - 12) * 8);
 });
 
 test('a corrupt length fails recovery at its offset without allocating that much memory', async (t) => {
@@ -215,8 +215,10 @@ test('a compacted log is recovered only if a snapshot covers the removed entries
   t.true(base.index > 0);
   await store.close();
 
-  const refused = await t.throwsAsync(openLog(disk.restart(), SMALL), { instanceOf: StorageError });
-  t.regex(refused.message, /the log begins after entry \d+, and no snapshot stands for/);
+  const rejected = await t.throwsAsync(openLog(disk.restart(), SMALL), {
+    instanceOf: StorageError,
+  });
+  t.regex(rejected.message, /the log starts after entry \d+, but no snapshot covers/);
 
   const found = await openLog(disk.restart(), {
     ...SMALL,
@@ -308,11 +310,11 @@ test('recovery fails if the log lacks the last entry of a local snapshot', async
   await (await longLog(disk, 5)).close();
   for (const [index, term, message] of [
     [6, 1, /ends at entry 5, although this node took a snapshot at 6/],
-    [4, 2, /entry 4 is not of term 2, although this node took a snapshot of it/],
+    [4, 2, /entry 4 does not have term 2, although this node took a snapshot at that entry/],
   ] as const) {
     const snapshots = [{ index, term, isReceived: false, isDamaged: false }];
-    const refused = openLog(disk.fork(), { ...SMALL, snapshots });
-    await t.throwsAsync(refused, { instanceOf: StorageError, message });
+    const rejected = openLog(disk.fork(), { ...SMALL, snapshots });
+    await t.throwsAsync(rejected, { instanceOf: StorageError, message });
   }
 });
 
@@ -343,31 +345,33 @@ test('the log is written byte for byte in format 1', async (t) => {
   const bytes = await fileBytes(disk, '000000000001.wal');
   const owner = ownerChecksum(OWNER);
   const at = 1536; // After the segment header, the first batch, and the batch of entry 1.
-  const fields: readonly (readonly [place: number, size: number, value: number, name: string])[] = [
-    [8, U32, 1, 'format of the segment'],
-    [12, U32, owner, 'owner'],
-    [16, U48, 1, 'id of the segment'],
-    [22, U48, 4096, 'size of the segment'],
-    [at + 8, U32, owner, 'owner of the batch'],
-    [at + 12, U32, 1, 'records'],
-    [at + 16, U48, 1, 'segment of the batch'],
-    [at + 22, U48, at, 'offset of the batch'],
-    [at + 28, U48, 512, 'size of the batch'],
-    [at + 34, U48, 3, 'sequence'],
-    [at + 40, U32, checksum(bytes.subarray(1024, at - 16)), 'checksum of the previous batch'],
-    [at + 44, U48, 2, 'first index'],
-    [at + 50, U48, 3, 'term'],
-    [at + 56, U48, 2, 'vote'],
-    [at + 62, U48, 0, 'next segment'],
-    [at + 68, U48, 1, 'mark: segment'],
-    [at + 74, U48, at, 'mark: offset'],
-    [at + 80, U48, 1, 'mark: last index'],
-    [at + 86, U48, 3, 'mark: last term'],
-    [at + 512 - 16, U32, checksum(bytes.subarray(at, at + 512 - 16)), 'checksum of the batch'],
-    [at + 512 - 12, U48, 3, 'sequence in the footer'],
-  ];
-  for (const [place, size, value, name] of fields) t.is(bytes.readUIntLE(place, size), value, name);
-  const magic = [0, at, at + 512 - 4].map((place) => bytes.toString('latin1', place, place + 4));
+  const fields: readonly (readonly [offset: number, size: number, value: number, name: string])[] =
+    [
+      [8, U32, 1, 'format of the segment'],
+      [12, U32, owner, 'owner'],
+      [16, U48, 1, 'id of the segment'],
+      [22, U48, 4096, 'size of the segment'],
+      [at + 8, U32, owner, 'owner of the batch'],
+      [at + 12, U32, 1, 'records'],
+      [at + 16, U48, 1, 'segment of the batch'],
+      [at + 22, U48, at, 'offset of the batch'],
+      [at + 28, U48, 512, 'size of the batch'],
+      [at + 34, U48, 3, 'sequence'],
+      [at + 40, U32, checksum(bytes.subarray(1024, at - 16)), 'checksum of the previous batch'],
+      [at + 44, U48, 2, 'first index'],
+      [at + 50, U48, 3, 'term'],
+      [at + 56, U48, 2, 'vote'],
+      [at + 62, U48, 0, 'next segment'],
+      [at + 68, U48, 1, 'mark: segment'],
+      [at + 74, U48, at, 'mark: offset'],
+      [at + 80, U48, 1, 'mark: last index'],
+      [at + 86, U48, 3, 'mark: last term'],
+      [at + 512 - 16, U32, checksum(bytes.subarray(at, at + 512 - 16)), 'checksum of the batch'],
+      [at + 512 - 12, U48, 3, 'sequence in the footer'],
+    ];
+  for (const [offset, size, value, name] of fields)
+    t.is(bytes.readUIntLE(offset, size), value, name);
+  const magic = [0, at, at + 512 - 4].map((offset) => bytes.toString('latin1', offset, offset + 4));
   t.deepEqual(magic, ['RMQS', 'RMQB', 'RMQE']);
   // The hash also covers the records and the fill pattern.
   t.is(

@@ -48,7 +48,10 @@ test('recovery returns the configuration entries that were not replaced', async 
     { index: 3, configuration: votersOnly([1]) },
   ]);
   await store.commit([write([makeEntry(4, 2, 'config', Buffer.from('{}'))])]);
-  await t.throwsAsync(openLog(disk), { code: 'CORRUPT', message: /entry 4 of the log is/ });
+  await t.throwsAsync(openLog(disk), {
+    code: 'CORRUPT',
+    message: /entry 4 is invalid: .*configuration/,
+  });
 });
 
 test('the log works with any segment size, including entries that are larger than a segment', async (t) => {
@@ -57,15 +60,15 @@ test('the log works with any segment size, including entries that are larger tha
     const unit = segmentBytes > 5000 ? 200_000 : 100;
     const disk = new MemoryDisk();
     const { store } = await openLog(disk, { segmentBytes });
-    const wanted: string[] = [];
+    const expected: string[] = [];
     for (let index = 1; index <= 9; index += 1) {
       const payload = `${index}`.repeat(index === 5 ? 100_000 : index * unit);
       await store.commit([write(entries(index, 1, payload), hard(1))]);
-      wanted.push(`${index}/1 ${payload}`);
+      expected.push(`${index}/1 ${payload}`);
     }
     await store.close();
     const found = await readAll(await openLog(disk, { segmentBytes }));
-    t.true(found.join() === wanted.join(), `${segmentBytes}`);
+    t.true(found.join() === expected.join(), `${segmentBytes}`);
   }
 });
 
@@ -141,8 +144,8 @@ test('a write that would violate the Raft log invariants throws an InvariantViol
     'an older term': write([], hard(1)),
     'a changed vote': write([], hard(2, 3)),
   };
-  for (const [bug, one] of Object.entries(bugs)) {
-    t.throws(() => store.commit([one]), { instanceOf: InvariantViolation }, bug);
+  for (const [bug, invalid] of Object.entries(bugs)) {
+    t.throws(() => store.commit([invalid]), { instanceOf: InvariantViolation }, bug);
   }
   await t.throwsAsync(store.read(3, 100), { instanceOf: InvariantViolation });
 });
@@ -238,23 +241,23 @@ test('the next segment is preallocated in small steps with pauses between them',
 
 for (const kind of ['create', 'write', 'sync', 'rename', 'syncDirectory'] as const) {
   test(`a failed ${kind} during preallocation is retried when the segment is needed`, async (t) => {
-    for (const isOverInTime of [true, false]) {
-      let isWrong = false;
+    for (const recoversInTime of [true, false]) {
+      let isFailing = false;
       const disk = new MemoryDisk({
-        fault: ({ kind: asked, name }) =>
-          isWrong && asked === kind && (asked === 'syncDirectory' || isTemporary(name))
+        fault: ({ kind: operation, name }) =>
+          isFailing && operation === kind && (operation === 'syncDirectory' || isTemporary(name))
             ? 'full'
             : null,
       });
       const { store } = await openLog(disk, SMALL);
-      isWrong = true;
+      isFailing = true;
       await fill(store, 1, 6);
-      isWrong = !isOverInTime;
-      if (isOverInTime) await fill(store, 7, 20);
+      isFailing = !recoversInTime;
+      if (recoversInTime) await fill(store, 7, 20);
       else await t.throwsAsync(fill(store, 7, 20), { instanceOf: StorageError, code: 'FULL' });
-      isWrong = false;
+      isFailing = false;
       await store.close();
-      t.is((await openLog(disk, SMALL)).last.index, isOverInTime ? 20 : 6);
+      t.is((await openLog(disk, SMALL)).last.index, recoversInTime ? 20 : 6);
     }
   });
 }
@@ -316,16 +319,19 @@ test('a system error becomes a StorageError with the action, the path and a reme
     const file = await realDisk('/dev').open('full');
     const failed = t.throws(() => file.write(0, [Buffer.from('x')]), { instanceOf: StorageError });
     t.is((failed as StorageError).code, 'FULL');
-    t.regex(failed?.message ?? '', /make room on this disk/);
+    t.regex(failed?.message ?? '', /free up space on this disk/);
     await file.close();
   },
 );
 
 test('the error for a read-only file system suggests a failing disk', (t) => {
-  const reason = Object.assign(new Error('EROFS: read-only file system'), { code: 'EROFS' });
-  const { code, message } = storageError('write', '/data/1/wal/000000000001.wal', reason);
+  const error = Object.assign(new Error('EROFS: read-only file system'), { code: 'EROFS' });
+  const { code, message } = storageError('write', '/data/1/wal/000000000001.wal', error);
   t.is(code, 'IO');
-  t.regex(message, /cannot write .*000000000001\.wal.*read-only: often a sign of a failing disk/);
+  t.regex(
+    message,
+    /cannot write .*000000000001\.wal.*read-only, which often indicates a failing disk/,
+  );
 });
 
 // This test patches `fs.writeSync`, so it must run alone.
@@ -333,10 +339,10 @@ test.serial('a partial write is continued until all bytes are written', async (t
   const disk = realDisk(temporaryDirectory(t));
   const file = await disk.create('a');
   const { writeSync } = fs;
-  const sparing = (fd: number, bytes: Uint8Array, offset: number, length: number, at: number) =>
+  const shortWrite = (fd: number, bytes: Uint8Array, offset: number, length: number, at: number) =>
     writeSync(fd, bytes, offset, Math.min(length, 7), at);
   try {
-    fs.writeSync = sparing as typeof fs.writeSync;
+    fs.writeSync = shortWrite as typeof fs.writeSync;
     syncBuiltinESMExports();
     file.write(3, [Buffer.from('a rather long text'), Buffer.from(', and another one')]);
   } finally {

@@ -106,16 +106,11 @@ const note = (part: string, says: string, damage: Corrupt): CorruptionCase => {
 const rebuilt = (says: string, damage: Corrupt): CorruptionCase => note('database', says, damage);
 
 /** A case in which the node fails to start with the given error. */
-const refused = (
-  part: string,
-  code: StorageCode,
-  says: string,
-  damage: Corrupt,
-): CorruptionCase => {
+const fatal = (part: string, code: StorageCode, says: string, damage: Corrupt): CorruptionCase => {
   return { damage, findings: [['refuses', part, says, code]] };
 };
-const corrupt = (says: string, damage: Corrupt) => refused('log', 'CORRUPT', says, damage);
-const lost = (says: string, damage: Corrupt) => refused('identity', 'CORRUPT', says, damage);
+const corrupt = (says: string, damage: Corrupt) => fatal('log', 'CORRUPT', says, damage);
+const lost = (says: string, damage: Corrupt) => fatal('identity', 'CORRUPT', says, damage);
 
 const NEVER_USED: readonly ExpectedFinding[] = [
   ['note', 'identity', 'has never been used'],
@@ -188,7 +183,7 @@ export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
     'the header has segment ID 3, but the file name has 2',
     (root) => copyFileSync(join(root, 'wal', THIRD), join(root, 'wal', SECOND)),
   ),
-  'a segment in a newer format': refused(
+  'a segment in a newer format': fatal(
     'log',
     'TOO_NEW',
     'has format 2, but this version of raftmq supports at most 1',
@@ -197,7 +192,7 @@ export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
       bytes.writeUInt32LE(checksum(bytes.subarray(8, SECTOR_BYTES)), 4);
     }),
   ),
-  'a log from another incarnation': refused(
+  'a log from another incarnation': fatal(
     'log',
     'FOREIGN',
     'belongs to the log of another node',
@@ -246,13 +241,13 @@ export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
     'identity.json cannot be read',
     inJson('identity.json', { members: [1] }),
   ),
-  'an identity in a newer format': refused(
+  'an identity in a newer format': fatal(
     'identity',
     'TOO_NEW',
     'has format 4',
     inJson('identity.json', { format: 4 }),
   ),
-  'the identity of a removed node': refused(
+  'the identity of a removed node': fatal(
     'identity',
     'REMOVED',
     'was removed from its cluster (entry 7): start it with --join',
@@ -298,7 +293,7 @@ export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
     template: 'killed',
   },
   'a database in an older format': rebuilt('', inJson('db/stamp.json', { format: 0 })),
-  'a database in a newer format': refused(
+  'a database in a newer format': fatal(
     'database',
     'TOO_NEW',
     'has format 5',

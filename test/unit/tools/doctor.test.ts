@@ -54,47 +54,47 @@ for (const [name, { template = 'closed', damage, findings, last = LAST }] of Obj
     const found = (await runDoctor(root)).filter(({ level }) => level !== 'ok');
     t.is(found.length, findings.length, JSON.stringify(found));
     for (const [level, part, says, code = null] of findings) {
-      const isTold = found.some(
-        (one) => one.part === part && one.level === level && one.says.includes(says),
+      const isReported = found.some(
+        (item) => item.part === part && item.level === level && item.says.includes(says),
       );
-      t.true(isTold, `${part}: ${says} in ${JSON.stringify(found)}`);
-      t.true(found.some((one) => one.level === level && one.code === code));
+      t.true(isReported, `${part}: ${says} in ${JSON.stringify(found)}`);
+      t.true(found.some((item) => item.level === level && item.code === code));
     }
-    const refusal = found.find(({ level }) => level === 'refuses');
-    if (refusal?.part !== 'identity') t.is(await faultOfLog(root), messageOfLog(refusal));
-    const reason = await tryStart(root, last);
-    t.deepEqual([refusal?.code, refusal?.says], [reason?.code, reason?.message]);
+    const fatal = found.find(({ level }) => level === 'refuses');
+    if (fatal?.part !== 'identity') t.is(await readLogError(root), logMessage(fatal));
+    const error = await tryStart(root, last);
+    t.deepEqual([fatal?.code, fatal?.says], [error?.code, error?.message]);
   });
 }
 
 /** Returns the error that `raftmq log` would report, or null if the log is intact or missing. */
-async function faultOfLog(root: string): Promise<string | null> {
+async function readLogError(root: string): Promise<string | null> {
   const log = await readLog(join(root, 'wal'));
   await log?.close();
   return log?.error?.message ?? null;
 }
 
-function messageOfLog(refusal: Finding | undefined): string | null {
-  return refusal?.part === 'log' ? refusal.says : null;
+function logMessage(fatal: Finding | undefined): string | null {
+  return fatal?.part === 'log' ? fatal.says : null;
 }
 
 test('doctor reports the metadata of a snapshot', async (t) => {
-  const told = (await runDoctor(await copyTemplate(t, 'compacted'))).find(
+  const finding = (await runDoctor(await copyTemplate(t, 'compacted'))).find(
     ({ part }) => part === 'snapshots',
   );
   t.regex(
-    told?.says ?? '',
-    /\.snapshot: taken here, entry 16 of term 1, rev 16, \d+ bytes as they were written, voters 1, 2, 3.* \(entry 3\)$/,
+    finding?.says ?? '',
+    /\.snapshot: created locally, entry 16 of term 1, rev 16, \d+ bytes verified, voters 1, 2, 3.* \(entry 3\)$/,
   );
 });
 
 test('doctor warns about a node that is not in the configuration, and rejects one from another cluster', async (t) => {
   const root = await copyTemplate(t, 'closed');
-  const among = (ids: number[], name = 'test') =>
+  const checkWith = (ids: number[], name = 'test') =>
     runDoctor(root, { ...EXPECTED, cluster: { name, nodes: membersOf(ids) } });
-  const strange = (await among([4, 5])).filter(({ level }) => level === 'warning');
-  t.regex(strange[0]?.says ?? '', /names the nodes 4, 5, and none of them is 1/);
-  const foreign = (await among([1, 2, 3], 'prod')).filter(({ level }) => level === 'refuses');
+  const warnings = (await checkWith([4, 5])).filter(({ level }) => level === 'warning');
+  t.regex(warnings[0]?.says ?? '', /lists nodes 4, 5 but not node 1/);
+  const foreign = (await checkWith([1, 2, 3], 'prod')).filter(({ level }) => level === 'refuses');
   t.deepEqual(
     foreign.map(({ part, code }) => [part, code]),
     [['identity', 'FOREIGN']],
@@ -104,27 +104,31 @@ test('doctor warns about a node that is not in the configuration, and rejects on
 });
 
 /** Each case has the disk statistics, the log's segment sizes, and the expected finding. */
-const ROOM: readonly (readonly [disk: object, log: object | null, level: string, says: RegExp])[] =
+const SPACE_CASES: readonly (readonly [
+  disk: object,
+  log: object | null,
+  level: string,
+  says: RegExp,
+])[] = [
+  [{}, {}, 'ok', /./],
   [
-    [{}, {}, 'ok', /./],
-    [
-      {},
-      { activeBytes: 2 ** 60 },
-      'warning',
-      /bytes free on the disk of .* takes \d+: .*; make room/,
-    ],
-    [{}, { activeBytes: 2 ** 60, preallocatedBytes: 2 ** 60 }, 'ok', /./],
-    [{ bavail: 0, bfree: 0 }, {}, 'refuses', /^0 bytes free .* make room/],
-    [{ bavail: 0, bfree: 0 }, null, 'refuses', /^0 bytes free .* make room/],
-    [{ ffree: 0 }, {}, 'refuses', /^no inodes free/],
-    // Some file systems do not count inodes.
-    [{ files: 0, ffree: 0 }, {}, 'ok', /./],
-  ];
+    {},
+    { activeBytes: 2 ** 60 },
+    'warning',
+    /bytes free on the disk of .* needs \d+: .*; free up space/,
+  ],
+  [{}, { activeBytes: 2 ** 60, preallocatedBytes: 2 ** 60 }, 'ok', /./],
+  [{ bavail: 0, bfree: 0 }, {}, 'refuses', /^0 bytes free .* free up space/],
+  [{ bavail: 0, bfree: 0 }, null, 'refuses', /^0 bytes free .* free up space/],
+  [{ ffree: 0 }, {}, 'refuses', /^no inodes free/],
+  // Some file systems do not count inodes.
+  [{ files: 0, ffree: 0 }, {}, 'ok', /./],
+];
 
 test('doctor warns if the next segment will not fit, and reports a full disk as fatal', (t) => {
   const root = temporaryDirectory(t);
   const whole = { ...statfsSync(root), bsize: 4096, bavail: 99, bfree: 99, files: 9, ffree: 9 };
-  for (const [disk, log, level, says] of ROOM) {
+  for (const [disk, log, level, says] of SPACE_CASES) {
     const facts = log && { last: LAST, activeBytes: 0, preallocatedBytes: 0, ...log };
     const segmentBytes = log && 'activeBytes' in log ? 2 ** 60 : 8192;
     const [found] = checkSpace(root, facts, segmentBytes, () => ({ ...whole, ...disk }));
@@ -170,10 +174,10 @@ test('doctor agrees with a starting node on randomly corrupted files', async (t)
         bytes[Math.floor(random() * used)] = Math.floor(random() * 256);
       }
     });
-    const refused = (await runDoctor(root)).find(({ level }) => level === 'refuses');
-    const reason = await tryStart(root);
-    t.deepEqual([refused?.code, refused?.says], [reason?.code, reason?.message], name);
-    const verdict = reason?.code ?? 'starts';
+    const fatal = (await runDoctor(root)).find(({ level }) => level === 'refuses');
+    const error = await tryStart(root);
+    t.deepEqual([fatal?.code, fatal?.says], [error?.code, error?.message], name);
+    const verdict = error?.code ?? 'starts';
     verdicts.set(verdict, (verdicts.get(verdict) ?? 0) + 1);
   }
   t.true((verdicts.get('starts') ?? 0) > 3 && (verdicts.get('CORRUPT') ?? 0) > 5);
@@ -189,7 +193,7 @@ test('doctor warns about files that another user owns', async (t) => {
   }
   chownSync(join(root, 'wal', SECOND), 12_345, 12_345);
   const [found] = (await runDoctor(root)).filter(({ level }) => level === 'warning');
-  t.regex(found?.says ?? '', /000000000002\.wal: owned by another user .* chown them alike/);
+  t.regex(found?.says ?? '', /000000000002\.wal: owned by a different user .* use chown/);
 });
 
 test('doctor reports an unwritable segment as fatal, like a starting node', async (t) => {
@@ -200,8 +204,11 @@ test('doctor reports an unwritable segment as fatal, like a starting node', asyn
   }
   chmodSync(join(root, 'wal', SECOND), 0o400);
   const before = fingerprint(root);
-  const refused = (await runDoctor(root)).find(({ level }) => level === 'refuses');
-  t.regex(refused?.says ?? '', /cannot open .*000000000002\.wal.*give this user the right/);
+  const fatal = (await runDoctor(root)).find(({ level }) => level === 'refuses');
+  t.regex(
+    fatal?.says ?? '',
+    /cannot open .*000000000002\.wal.*give this user read and write permission/,
+  );
   t.is(fingerprint(root), before);
   t.is((await tryStart(root))?.code, 'IO');
 });
@@ -257,7 +264,7 @@ test.serial(
 /**
  * Wraps a disk so that `appendEntries` runs just before a reader searches past the end of the log.
  */
-function moving(disk: Disk, goOn: () => Promise<void>): Disk {
+function withConcurrentWrites(disk: Disk, appendEntries: () => Promise<void>): Disk {
   return {
     ...disk,
     path: disk.path,
@@ -270,7 +277,7 @@ function moving(disk: Disk, goOn: () => Promise<void>): Disk {
         // The first call checks the header, and the second precedes the search for a torn tail.
         size: async () => {
           sizes += 1;
-          if (sizes === 2) await goOn();
+          if (sizes === 2) await appendEntries();
           return file.size();
         },
         read: (position, length) => file.read(position, length),
@@ -289,20 +296,20 @@ test('concurrent writes look like corruption to inspectWal, but readLog retries 
     const { store } = await openLog(disk, { segmentBytes: 1 << 20, owner });
     let index = 1;
     let left = times;
-    const goOn = async (): Promise<void> => {
+    const appendEntries = async (): Promise<void> => {
       for (let i = 0; i < 2 && left > 0; i += 1) {
         await store.commit([write(entries(index, 1, 'x'), hard(1))]);
         index += 1;
       }
       left -= 1;
     };
-    const seen = moving(disk, goOn);
-    const hasty = await inspectWal(new SegmentFiles(seen, ownerChecksum(owner)), []);
-    t.regex(hasty.error?.message ?? '', /no intact batch, although .* was written after it/);
+    const seen = withConcurrentWrites(disk, appendEntries);
+    const singlePass = await inspectWal(new SegmentFiles(seen, ownerChecksum(owner)), []);
+    t.regex(singlePass.error?.message ?? '', /no intact batch, although .* was written after it/);
     left = times;
-    const patient = await readLog(directory.walPath, seen);
-    t.deepEqual([patient?.error, patient?.torn], [null, null]);
-    t.true((patient?.scan?.entryIndex.last.index ?? 0) >= 2, `${times}`);
+    const retried = await readLog(directory.walPath, seen);
+    t.deepEqual([retried?.error, retried?.torn], [null, null]);
+    t.true((retried?.scan?.entryIndex.last.index ?? 0) >= 2, `${times}`);
     await store.close();
   }
 });
@@ -340,11 +347,11 @@ test('doctor reconstructs a lost identity file from the log', async (t) => {
   const { incarnation } = directory;
   const { store } = await openLog(realDisk(directory.walPath), { owner: { ...NODE, incarnation } });
   // The leader records the incarnation of each member that has connected to it.
-  const heard = NODE.members.map((one) => ({
-    ...one,
-    incarnation: one.id === 1 ? incarnation : 7,
+  const members = NODE.members.map((item) => ({
+    ...item,
+    incarnation: item.id === 1 ? incarnation : 7,
   }));
-  const payload = encodeConfiguration(bootstrapConfiguration(heard));
+  const payload = encodeConfiguration(bootstrapConfiguration(members));
   await store.commit([write([makeEntry(1, 1, 'config', payload)], hard(1))]);
   await store.close();
   await directory.close();
@@ -355,15 +362,15 @@ test('doctor reconstructs a lost identity file from the log', async (t) => {
   t.is(await findLostIdentity(root, ['another']), null);
   const text = await findLostIdentity(root, ['another', 'test']);
   t.deepEqual(JSON.parse(text ?? ''), lost);
-  const said: Finding[] = [];
+  const reported: Finding[] = [];
   for await (const found of checkDirectory(root, EXPECTED)) {
-    if (found.part === 'identity') said.push(found);
+    if (found.part === 'identity') reported.push(found);
   }
   t.deepEqual(
-    said.map(({ level }) => level),
+    reported.map(({ level }) => level),
     ['refuses', 'note'],
   );
-  t.true(said[1]?.says.endsWith(`identity.json should contain: ${text}`));
+  t.true(reported[1]?.says.endsWith(`identity.json should contain: ${text}`));
 
   writeFileSync(file, text ?? '');
   const again = await openDataDirectory(root, NODE);

@@ -7,13 +7,13 @@ const OPERATIONS = [2, 1, 1];
 test('no acknowledged write is lost in any crash state or corruption of up to two operations', async (t) => {
   for (const [number, setting] of SETTINGS.entries()) {
     const operations = OPERATIONS[number] ?? 1;
-    const { exhaustiveTo, failure, ...met } = await explore({
+    const { exhaustiveTo, failure, ...counts } = await explore({
       operations,
       seconds: 100,
       settings: [setting],
     });
     t.deepEqual([failure, exhaustiveTo], [null, operations]);
-    const { states, distinct, rotten } = met;
+    const { states, distinct, rotten } = counts;
     if (operations > 1) t.true(states > 10_000 && distinct > 3000 && rotten > 1000);
   }
 });

@@ -24,7 +24,7 @@ export type CrashFailure = {
   readonly setting: ProcessSetting;
   readonly operations: readonly LogOperation[];
   /** One line per step. The last line describes the violation. */
-  readonly story: readonly string[];
+  readonly trace: readonly string[];
 };
 
 const DURABILITY = 'after any crash, the log has every acknowledged write and no partial commit';
@@ -37,7 +37,7 @@ type Case = {
   readonly expected: ExpectedLog;
   /** The number of processes that have used the disk before. */
   readonly depth: number;
-  readonly story: () => readonly string[];
+  readonly trace: () => readonly string[];
 };
 
 /** The number of consecutive crashes: one during the sequence, and one during or after recovery. */
@@ -98,8 +98,8 @@ export class Exploration {
     this.#writesAfterRecovery = writesAfterRecovery;
     const start: Case['start'] = (options) => new MemoryDisk(options);
     const expected = { acknowledged: EMPTY_LOG, attempted: EMPTY_LOG };
-    const story = () => [`a new disk, ${JSON.stringify(setting)}`];
-    const empty = { start, expected, depth: 0, story };
+    const trace = () => [`a new disk, ${JSON.stringify(setting)}`];
+    const empty = { start, expected, depth: 0, trace };
     const logProcess = await this.#runProcess(empty, operations);
     if (logProcess !== null) await this.#injectCorruption(logProcess.disk.fork());
     if (operations.length > 0) await this.#failSyncs(empty);
@@ -122,18 +122,18 @@ export class Exploration {
     if (!this.#isNew(`after ${stateKey(logProcess.disk)}`)) return;
     const copy = logProcess.disk.fork();
     const start: Case['start'] = (options) => copy.fork(options);
-    const story = () => [...found.story(), 'recovery, then another restart'];
-    const next = { ...found, start, expected: logProcess.expected, story };
+    const trace = () => [...found.trace(), 'recovery, then another restart'];
+    const next = { ...found, start, expected: logProcess.expected, trace };
     for (const operations of FOLLOW_UPS) await this.#runProcess(next, operations);
   }
 
   /** Runs one process, which recovers the log and then performs the operations. */
   async #runProcess(
-    { start, expected, depth, story }: Case,
+    { start, expected, depth, trace }: Case,
     operations: readonly LogOperation[],
   ): Promise<LogProcess | null> {
     let number = 0;
-    const describe = () => [...story(), `recovery, then ${operations.slice(0, number).join(', ')}`];
+    const describe = () => [...trace(), `recovery, then ${operations.slice(0, number).join(', ')}`];
     const watch: DiskObserver = (logProcess, operation) => {
       const isShorter = depth === 0 && number < operations.length;
       if (!isShorter && depth < DEPTH_MAX)
@@ -198,7 +198,7 @@ export class Exploration {
    * data. The process keeps running, and any write that the log accepts afterwards must survive a
    * power failure.
    */
-  async #failSyncs({ start, expected, story }: Case): Promise<void> {
+  async #failSyncs({ start, expected, trace }: Case): Promise<void> {
     const operations = this.#operations;
     let syncs = 0;
     for (let failing = 1; failing === 1 || syncs >= failing; failing += 1) {
@@ -209,7 +209,7 @@ export class Exploration {
         return isLast && operation?.kind === 'sync' && syncs === failing ? 'lie' : null;
       });
       const describe = () => [
-        ...story(),
+        ...trace(),
         `${operations}, and sync ${failing} of the last one fails and loses data`,
       ];
       try {
@@ -226,8 +226,8 @@ export class Exploration {
     }
   }
 
-  #fail(rule: string, story: readonly string[]): null {
-    this.failure ??= { rule, setting: this.#setting, operations: this.#operations, story };
+  #fail(rule: string, trace: readonly string[]): null {
+    this.failure ??= { rule, setting: this.#setting, operations: this.#operations, trace };
     return null;
   }
 
@@ -236,7 +236,7 @@ export class Exploration {
     logProcess: LogProcess,
     operation: DiskOperation | null,
     depth: number,
-    before: Case['story'],
+    before: Case['trace'],
   ): void {
     const { expected } = logProcess;
     const expectationId = this.#expectationId(expected);
@@ -245,8 +245,8 @@ export class Exploration {
     const add = ({ key, describe, start }: Crash): void => {
       this.states += 1;
       if (!this.#isNew(`${expectationId} ${key}`)) return;
-      const story = () => [...operations, `${at}: ${describe()}`];
-      this.#cases.push({ start, expected, depth, story });
+      const trace = () => [...operations, `${at}: ${describe()}`];
+      this.#cases.push({ start, expected, depth, trace });
     };
     for (const crash of powerCuts(logProcess.disk)) add(crash);
     for (const crash of kills(logProcess.disk, depth === 1 ? operation : null)) add(crash);

@@ -54,7 +54,7 @@ function formatReport(report: SearchReport): string {
     `${cpuSeconds.toFixed(1)} s of CPU time, ${report.distinctPerCpuMinute} states per CPU minute`,
   ];
   if (failure === null) return [...lines, 'none failed'].join('\n');
-  const { rule, setting, operations, story } = failure;
+  const { rule, setting, operations, trace } = failure;
   const reproduce = `--setting ${SETTINGS.indexOf(setting)} --sequence "${operations.join(',')}"`;
-  return [...lines, `FAILED: ${rule}`, ...story, `to reproduce: ${reproduce}`].join('\n');
+  return [...lines, `FAILED: ${rule}`, ...trace, `to reproduce: ${reproduce}`].join('\n');
 }

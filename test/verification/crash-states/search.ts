@@ -72,7 +72,7 @@ export async function findCrashViolation(
 ): Promise<{ rule: string; kind: 'invariant'; story: string } | null> {
   const { failure } = await explore(options);
   if (failure === null) return null;
-  return { rule: failure.rule, kind: 'invariant', story: failure.story.join('\n') };
+  return { rule: failure.rule, kind: 'invariant', story: failure.trace.join('\n') };
 }
 
 async function runAll(

@@ -294,7 +294,7 @@ test('the identity keeps format 2 until the cluster enables a newer version', as
   t.is(code, 'TOO_NEW');
   t.regex(
     message,
-    /requires cluster version 2, but this node supports at most version 1: .* without the setting/,
+    /requires cluster version 2, but this node supports at most version 1: remove the clusterVersion setting/,
   );
 });
 

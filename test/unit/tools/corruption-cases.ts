@@ -265,27 +265,30 @@ export const CORRUPTION_CASES: Readonly<Record<string, CorruptionCase>> = {
     'not start like',
     put('db/data.mdb', '\0'.repeat(90_000)),
   ),
-  'a truncated database file': rebuilt('pages are missing at its end', (root) =>
+  'a truncated database file': rebuilt('the file is truncated', (root) =>
     truncateSync(join(root, 'db/data.mdb'), 12_288),
   ),
   'a database without its shutdown marker': rebuilt(
-    'nothing says how it was left',
+    'stamp.json is missing',
     remove('db/stamp.json'),
   ),
   'a shutdown marker that is not JSON': rebuilt(
-    'stamp.json is damaged',
+    'stamp.json is corrupt',
     put('db/stamp.json', '\0\u0001'),
   ),
   'a shutdown marker with invalid fields': rebuilt(
-    'stamp.json is damaged',
+    'stamp.json is corrupt',
     put('db/stamp.json', '{"format":"1"}'),
   ),
   'a database that crashed the process that opened it': rebuilt(
-    'died while it opened it',
+    'died while opening it',
     inJson('db/stamp.json', { now: { format: 3, state: 'opening' } }),
   ),
   'a database that a power failure may have torn': {
-    ...rebuilt('restarted before it was closed', inJson('db/stamp.json', { boot: 'before' })),
+    ...rebuilt(
+      'not closed cleanly, and the host has rebooted',
+      inJson('db/stamp.json', { boot: 'before' }),
+    ),
     template: 'killed',
   },
   'a database left by an older version that was killed': {

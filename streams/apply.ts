@@ -6,6 +6,7 @@ import { effect, stage } from './operators/effect.ts';
 
 /**
  * Applies committed entries in order, exactly once, and emits the results in batches.
+ *
  * An installed snapshot replaces all earlier entries. The queued entries are then discarded, and an
  * empty batch signals that the state has changed.
  *

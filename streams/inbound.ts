@@ -53,8 +53,9 @@ export function receivePeerMessages(
     if (HANDSHAKE_KINDS.has(message.kind)) return message;
     const reason = addressBook.checkSender(message.from, message.incarnation);
     if (reason !== null) return drop(reason);
-    if (message.kind === 'Received')
+    if (message.kind === 'Received') {
       reporter?.recentEvents.onMessage(message.from, message.message, clock.now());
+    }
     return message;
   };
   return fromSocket(network.fromPeers, clock, decode, totalBytes);

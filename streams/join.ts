@@ -179,12 +179,14 @@ export async function becomeMember(context: JoinContext, node: RunningNode): Pro
       if (isLearner && !wasAdded) logger.info('join.added');
       wasAdded ||= isLearner;
       const { commit } = await client.status(REQUEST_OPTIONS);
-      if (status && status.last < commit)
+      if (status && status.last < commit) {
         progressLogger.info('join.behind', { last: status.last, commit });
+      }
     } catch (error) {
       const { code, reply } = expectRequestError(error);
-      if (code === 'BAD_REQUEST')
+      if (code === 'BAD_REQUEST') {
         throw new IdentityError(`cannot join the cluster: ${reply.message}`);
+      }
       if (!isKnown) rejectionLogger.warn('join.refused', { reason: reply.message });
     }
     await pause(RETRY_DELAY_MS);

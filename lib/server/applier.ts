@@ -37,6 +37,7 @@ type ApplyListener = {
 
 /**
  * Applies committed entries to the state machine in bounded batches.
+ *
  * The first batch is applied immediately, and each further batch in a later event loop iteration.
  * Entries that are no longer in memory (after a restart, or when the state machine is far behind)
  * are read from the log. Committed entries never change, so they can be read at any time.

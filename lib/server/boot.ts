@@ -108,6 +108,7 @@ export function createInitialState(
 
 /**
  * Returns the configurations of a recovered log, starting with the one in effect at its base.
+ *
  * A compacted log starts from its snapshot's configuration, unless the log itself holds a
  * configuration entry between its base and the snapshot index. In that case the configuration at
  * the base is unknown. Nothing depends on it, so the first one in the log stands in for it.
@@ -121,8 +122,9 @@ export function restoreConfigurations(
   if (base.index === 0 || !snapshot) {
     return [{ index: base.index, configuration: initial }, ...configurations];
   }
-  if (firstInLog && firstInLog.index <= snapshot.index)
+  if (firstInLog && firstInLog.index <= snapshot.index) {
     return [{ ...firstInLog, index: base.index }, ...configurations];
+  }
   const { index, configuration } = snapshotConfiguration(snapshot);
   return [{ index: Math.min(index, base.index), configuration }, ...configurations];
 }

@@ -24,6 +24,7 @@ const MAX_TIMEOUT_MS = 2 ** 31 - 3;
 /**
  * Runs `task` once after `ms`, which may be arbitrarily long, and returns a function that cancels
  * it.
+ *
  * The delay is padded so that the task never runs early. `setTimeout` can fire early because it
  * truncates fractions of a millisecond and counts from the start of the current event loop
  * iteration, and a caller that wakes early has to sleep and wake again.

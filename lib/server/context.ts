@@ -1,6 +1,7 @@
 import type { Config } from '../../config/schema.ts';
 import type { NodeIdentity } from '../protocol/peer/envelope.ts';
-import type { Index, Member, Millis, NodeId } from '../raft/types.ts';
+import type { Index, Millis, NodeId } from '../raft/types.ts';
+import type { Endpoints } from '../storage/data-dir/identity.ts';
 import type { LogStore } from '../storage/log-store.ts';
 import type { SnapshotStore } from '../storage/snapshot/store.ts';
 import type { DigestTracker, StateMachine } from '../storage/state-machine.ts';
@@ -51,6 +52,7 @@ export type RaftContext = CommonContext & {
    * - `version`: the committed cluster version. A binary that does not support it must not open
    *   this node's data.
    * - `history`: the cluster ID.
+   *
    * The version and the cluster ID are reported again after each start.
    */
   readonly persistIdentity: (changes: {
@@ -94,7 +96,9 @@ type CommonContext = {
   readonly startedAt: Millis;
   /** The dashboard's address and access settings. Omitted if the node has no dashboard. */
   readonly page?: DashboardAuth | undefined;
-  /** Signals a graceful shutdown: the node rejects new requests and exits after the pending ones. */
+  /**
+   * Signals a graceful shutdown: the node rejects new requests and exits after the pending ones.
+   */
   readonly shutdown: ShutdownSource;
 };
 
@@ -104,8 +108,7 @@ export type SnapshotOptions = Omit<Config['snapshot'], 'keepEntries'> & {
   readonly traffic: SnapshotTransfers;
 };
 
-/** The addresses of a node, each in the form `tcp://HOST:PORT`. */
-export type Endpoints = Pick<Member, 'peer' | 'client' | 'events'>;
+export type { Endpoints };
 
 /** Limits on the data that a node holds on behalf of clients and peers. */
 export type NodeLimits = Omit<Config['client'], 'sessions' | 'leases'> & {

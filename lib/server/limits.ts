@@ -13,6 +13,7 @@ const REPLY_OVERHEAD_BYTES = 1 << 20;
 
 /**
  * Derives a node's size limits from its configuration.
+ *
  * The limits on peer messages are constants. What a peer sends depends on its own settings, which
  * change one node at a time, and on the entries that are already in the log. A follower that
  * rejected one entry could never accept any later entry.

@@ -12,6 +12,7 @@ const BURST_GAP_MS = 0.05;
 /**
  * Groups inputs into turns. Under load, a turn holds all inputs of one event loop iteration. When
  * inputs arrive one at a time, each gets its turn in a microtask, which minimizes latency.
+ *
  * Turns are always emitted asynchronously, so a stage can feed an input back at any time, even
  * during a turn. With synchronous delivery, RxJS would process that input depth first, and later
  * subscribers would see the effect before its cause.

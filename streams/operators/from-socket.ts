@@ -8,6 +8,7 @@ const BURST_BYTES_MAX = 2 << 20;
 /**
  * Emits a socket's messages, and completes when the socket closes. If `decode` is given, its
  * results are emitted instead, and nulls are skipped.
+ *
  * After each burst, reading pauses for one event loop iteration so that a turn can run. This bounds
  * the size of a turn, and lets ZeroMQ and TCP apply backpressure to a fast sender.
  */

@@ -20,9 +20,9 @@ const SETTINGS: RaftSettings = {
 };
 
 /** Returns the output of a turn without inputs on node 1, with the given status fields. */
-export function idleOutput(view: Partial<RaftStatus> = {}): Output {
+export function idleOutput(status: Partial<RaftStatus> = {}): Output {
   const configurations = [{ index: 0, configuration: votersOnly([1, 2, 3]) }];
   const state = createState({ id: 1, configurations, settings: SETTINGS, seed: 7 });
   const output = step(state, { now: 0, inputs: [] });
-  return { ...output, status: { ...output.status, ...view } };
+  return { ...output, status: { ...output.status, ...status } };
 }

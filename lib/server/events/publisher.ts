@@ -92,8 +92,9 @@ export class EventPublisher {
       if (version) this.publish('cluster.version', version);
     }
     if (now - this.#progressPublishedAt >= PROGRESS_INTERVAL_MS) this.#publishProgress(now);
-    if (status.commit === this.#commit || now - this.#commitPublishedAt < COMMIT_INTERVAL_MS)
+    if (status.commit === this.#commit || now - this.#commitPublishedAt < COMMIT_INTERVAL_MS) {
       return;
+    }
     this.#commit = status.commit;
     this.#commitPublishedAt = now;
     const { applied, rev } = stateMachine;

@@ -30,6 +30,7 @@ type WatchedPrefix<C> = {
 
 /**
  * Lets a client that watches a prefix detect missed events.
+ *
  * Such a client sees only some revs, so a gap in the revs proves nothing. This class therefore
  * tracks the rev of the last change to each watched prefix. Each change event names the preceding
  * change, and each progress notification (topic `mark.PREFIX`) names the latest one. Both are facts

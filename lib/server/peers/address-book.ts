@@ -39,6 +39,7 @@ export function isAuxiliaryLink(link: number): boolean {
 /**
  * Tracks which peers this node dials, and from which it accepts messages. Like the Raft core, it
  * uses the latest configuration in the log, whether or not that is committed.
+ *
  * Raft must respond to nodes outside its configuration, because theirs may be newer (thesis
  * §4.2.2). A non-member that has sent a hello is therefore dialed and trusted like a member. The
  * exception is a node with a member's ID but a different incarnation, since it has lost the votes
@@ -138,6 +139,7 @@ export class AddressBook {
   /**
    * Returns the members, without the other nodes' incarnations until a configuration names this
    * node's own incarnation.
+   *
    * A newly added node replays configurations from long before it joined. A node named there may
    * since have lost its disk and been added again, so checking incarnations could reject the very
    * leader that is bringing this node up to date.

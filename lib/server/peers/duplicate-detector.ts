@@ -22,7 +22,9 @@ type ProcessHistory = {
 /**
  * Detects two processes that run at the same time from copies of one data directory. They share a
  * node ID and an incarnation, and each votes and acknowledges entries without knowing of the other.
+ *
  *     A B A ··· A B A B ─► both are running: reject the one that started later
+ *
  * After a normal restart, the old process sends nothing more, and the messages it had in flight
  * arrive together. Proof of a duplicate therefore requires several switches, spaced apart in time.
  */

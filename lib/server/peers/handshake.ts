@@ -158,7 +158,9 @@ export class Handshake {
     else this.#onMemberHello(hello, member, version);
   }
 
-  /** Returns false, after rejecting the sender, if it is in another cluster or has this node's ID. */
+  /**
+   * Returns false, after rejecting the sender, if it is in another cluster or has this node's ID.
+   */
   #checkClusterAndNodeId(hello: Hello): boolean {
     const { identity } = this.#context;
     if (hello.cluster !== identity.cluster) {
@@ -230,7 +232,9 @@ export class Handshake {
     this.#logger.warn('node.refused', { id: hello.from, reason, ...details, peer: hello.peer });
   }
 
-  /** Dials a sender that is not accepted as a member, and sends it `rejection` unless that is null. */
+  /**
+   * Dials a sender that is not accepted as a member, and sends it `rejection` unless that is null.
+   */
   #trackNonMember(hello: Hello, rejection: PeerRejectionReason | null): void {
     this.#sendRejection(this.#addressBook.recordNonMemberHello(hello, rejection));
   }

@@ -19,6 +19,7 @@ export const MEMBER_UPDATE_ID = 2 ** 52;
  * Keeps the member records in the Raft configuration up to date while this node is the leader. It
  * pins the incarnation of the first process that sends a hello under a member's ID, and it records
  * changes of address and of supported version.
+ *
  * Followers also remember each member's hello, so that a new leader does not have to wait for the
  * next one. A change is proposed only if a record differs.
  */
@@ -54,8 +55,9 @@ export class MemberInfoUpdater {
     const { configuration, configurationIndex } = status;
     const rejection = rejected.find(({ requestIds }) => requestIds.includes(MEMBER_UPDATE_ID));
     const isBlocked = rejection?.reason === 'ConfigInProgress';
-    if (rejection?.reason === 'BadChange')
+    if (rejection?.reason === 'BadChange') {
       this.#logger.warn('members.wrong', { reason: rejection.detail });
+    }
     if (isBlocked) this.#upToDate = null;
     else if (status === this.#status) return;
     const hasCommitAdvanced = status.commit > (this.#status?.commit ?? -1);

@@ -19,6 +19,7 @@ const SHUTDOWN_TRANSFER_ID = 0;
 
 /**
  * Handles administrative requests: leadership transfers, membership changes and snapshots.
+ *
  * Only one membership change runs at a time, and a second one from a client is rejected. A request
  * that is blocked only by the cluster's own brief work (promoting a learner, updating an address,
  * or committing the first entry of a term) is deferred and retried.
@@ -73,8 +74,9 @@ export class AdminRequests {
 
   onOutput({ reconfigured, transferred, status }: OutputSummary): void {
     for (const { requestId } of reconfigured) {
-      if (this.#submittedChanges.delete(requestId))
+      if (this.#submittedChanges.delete(requestId)) {
         this.#settle(requestId, { ok: true, ...buildMembersReply(status) });
+      }
     }
     for (const { requestIds, leader, term } of transferred) {
       for (const requestId of requestIds) {

@@ -125,11 +125,14 @@ export class Admission {
     }
   }
 
-  /** Encodes the reply before counting it, so that a reply that cannot be encoded is not counted. */
+  /**
+   * Encodes the reply before counting it, so that a reply that cannot be encoded is not counted.
+   */
   #reply(requester: Requester, id: RequestId | null, op: string, reply: Reply | ErrorReply): void {
     this.#context.replies.reply(requester, id, reply);
-    if (requester.kind === 'client')
+    if (requester.kind === 'client') {
       this.#context.serviceMetrics?.requests.recordReply(op, reply, 0);
+    }
   }
 
   /** Returns the kind of a request to be queued, or the reply to send immediately. */

@@ -13,6 +13,7 @@ const INTERVAL_MS = 10_000;
 
 /**
  * Detects databases that have diverged, which would otherwise go unnoticed.
+ *
  * After computing a new digest, a node requests other nodes' digests with the `digest` operation. A
  * follower asks the leader and the leader asks all followers, so both sides notice a mismatch. An
  * idle cluster computes no new digests, so it sends nothing.

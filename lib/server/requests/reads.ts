@@ -70,6 +70,7 @@ export class ReadCoordinator {
   /**
    * Returns true if this leader can serve a read without confirming its leadership, because the
    * client does that itself.
+   *
    * The reply names the leader's term, and the client asks the nodes in the read's `quorum`
    * argument for their terms after it has started the read. If a quorum knows no later term, no
    * other leader can have been elected before the read, since that requires a vote from one of them
@@ -105,13 +106,12 @@ export class ReadCoordinator {
       if (reads.length === 0) continue;
       const internalId = pending.allocateIds();
       this.#outgoing.set(internalId, { leader, reads });
-      if (leader === identity.node) this.#submitToCore(internalId, byLease);
-      else if (
-        !network.toPeer(
-          leader,
-          encodePeerMessage('AskIndex', { internalId, byLease }, leader, identity),
-        )
-      ) {
+      if (leader === identity.node) {
+        this.#submitToCore(internalId, byLease);
+        continue;
+      }
+      const frames = encodePeerMessage('AskIndex', { internalId, byLease }, leader, identity);
+      if (!network.toPeer(leader, frames)) {
         this.#outgoing.delete(internalId);
         const error = sendFailed(this.#context, leader);
         for (const read of reads) responder.reply(read, error);
@@ -167,8 +167,9 @@ export class ReadCoordinator {
   failRequests(isLost: (leader: NodeId) => boolean): void {
     for (const [internalId, { leader, reads }] of this.#outgoing) {
       // Also drop requests whose reads have all timed out.
-      if (isLost(leader) || !reads.some(isUnanswered))
+      if (isLost(leader) || !reads.some(isUnanswered)) {
         this.onReadIndexReply(leader, { internalId, index: null });
+      }
     }
   }
 
@@ -186,8 +187,9 @@ function isUnanswered({ remaining }: PendingRequest): boolean {
 }
 
 function parseQuorum(pending: PendingRequest): readonly number[] {
-  if (pending.request instanceof FastPathBatch || parseReadMode(pending) !== 'linearizable')
+  if (pending.request instanceof FastPathBatch || parseReadMode(pending) !== 'linearizable') {
     return [];
+  }
   const quorum = pending.request.args.get('quorum');
   return (quorum && readQuorum(quorum)) ?? [];
 }

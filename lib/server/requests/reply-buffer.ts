@@ -88,8 +88,9 @@ export class ReplyBuffer {
     if (reqSocketReplies) {
       reqSocketReplies.frames.push(frame);
       reqSocketReplies.remaining -= count;
-      if (reqSocketReplies.remaining === 0)
+      if (reqSocketReplies.remaining === 0) {
         this.#sendToClient({ client, isMultiRequest, frames: reqSocketReplies.frames });
+      }
       return;
     }
     const buffered = this.#toClients.get(key);
@@ -111,15 +112,17 @@ export class ReplyBuffer {
 
   /** Retries the messages that could not be sent earlier, and sends all buffered replies. */
   flush(): void {
-    if (this.#retryQueues.size > 0)
+    if (this.#retryQueues.size > 0) {
       for (const node of this.#context.connectedPeers) this.#resend(node);
+    }
     // This runs after every event, and usually there is nothing to send.
     if (this.#toClients.size === 0 && this.#toNodes.size === 0) return;
     for (const buffered of this.#toClients.values()) this.#sendToClient(buffered);
     this.#toClients.clear();
     for (const [node, items] of this.#toNodes) {
-      for (const frames of encodeForwardReply(items, node, this.#context.identity))
+      for (const frames of encodeForwardReply(items, node, this.#context.identity)) {
         this.send(node, frames);
+      }
     }
     this.#toNodes.clear();
   }

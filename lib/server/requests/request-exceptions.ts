@@ -5,11 +5,12 @@ import { type Logger, rateLimited } from '../../util/logger.ts';
 import type { ServiceContext } from '../context.ts';
 
 /**
- * Turns an exception in the handling of one request into an error reply, so that a bug in a parser or in
- * a custom state machine does not let a client stop the node.
+ * Turns an exception in the handling of one request into an error reply, so that a bug in a parser
+ * or in a custom state machine does not let a client stop the node.
  *
- * Use it only while the request has had no effect: for reads, and for writes before they are proposed.
- * After that, `rejected` would be untrue, and skipping an entry would make replicas diverge.
+ * Use it only while the request has had no effect: for reads, and for writes before they are
+ * proposed. After that, `rejected` would be untrue, and skipping an entry would make replicas
+ * diverge.
  */
 export class RequestExceptions {
   readonly #logger: Logger;
@@ -17,7 +18,7 @@ export class RequestExceptions {
   readonly #reply: ErrorReply;
 
   constructor(context: Pick<ServiceContext, 'logger' | 'clock' | 'serviceMetrics' | 'identity'>) {
-    // Clients choose the operation and can influence the message, so neither may be a key of the limit.
+    // Clients choose the operation and can influence the message, so the limit ignores both.
     this.#logger = rateLimited(context.logger, { by: [], burst: 5, now: context.clock.now });
     this.#metrics = context.serviceMetrics;
     this.#reply = errorReply(

@@ -144,17 +144,16 @@ export class RequestHandler {
     for (const batch of accepted) assignLogIndexes(this.#context, batch);
     for (const rejection of rejected) this.#onRejected(rejection);
     for (const { requestIds, index } of readable) this.#reads.onCoreResult(requestIds, index);
-    if (
-      previous?.role === 'leader' &&
-      !(status.role === 'leader' && status.term === previous.term)
-    ) {
+    if (previous && lostLeadership(previous, status)) {
       failUncommittedWrites(this.#context, previous.commit, LEADERSHIP_LOST);
       this.#admin.failSubmitted(LEADERSHIP_LOST);
     }
-    if (previous?.leader && previous.leader !== status.leader)
+    if (previous?.leader && previous.leader !== status.leader) {
       shortenForwardDeadlines(this.#context, previous.leader);
-    if (previous?.leader !== status.leader)
+    }
+    if (previous?.leader !== status.leader) {
       this.#reads.failRequests((leader) => leader !== status.leader);
+    }
     if (readable.length > 0) this.#queue.serve();
   }
 
@@ -196,10 +195,8 @@ export class RequestHandler {
     this.#reads.failRequests(() => false);
     // Reads do not have to wait for this node's disk if the leader can serve them.
     const canForward = leader !== null && leader !== this.#context.identity.node;
-    forward(
-      this.#context,
-      this.#queue.removeDelayed(canForward ? DELAYED_READ_MS : Number.POSITIVE_INFINITY),
-    );
+    const maxWaitMs = canForward ? DELAYED_READ_MS : Number.POSITIVE_INFINITY;
+    forward(this.#context, this.#queue.removeDelayed(maxWaitMs));
   }
 
   /** Stops accepting requests. A leader also starts a leadership transfer. */
@@ -223,6 +220,10 @@ export class RequestHandler {
       this.#context.responder.reply(pending, pending.kind === 'read' ? rejected : unknown);
     }
   }
+}
+
+function lostLeadership(previous: RaftStatus, { role, term }: RaftStatus): boolean {
+  return previous.role === 'leader' && (role !== 'leader' || term !== previous.term);
 }
 
 const LEADERSHIP_LOST = errorReply(

@@ -142,8 +142,9 @@ export class Responder {
     const { requester } = pending;
     this.#pending.markReplied(pending, position);
     this.#fastReplyCount += 1;
-    if (requester.kind === 'node' || this.#fastReplies.size >= CHUNK_BYTES)
+    if (requester.kind === 'node' || this.#fastReplies.size >= CHUNK_BYTES) {
       this.#flushFastReplies(requester, position);
+    }
   }
 
   /** Moves the contents of `#fastReplies` to the reply buffer. */

@@ -89,6 +89,7 @@ const CLUSTER_ID_PENDING = errorReply(
  * Validates a request against the cluster version. A request that needs a newer version is rejected
  * before it reaches the log, where older binaries would interpret it differently. Only the
  * committed version counts, because an uncommitted configuration may be replaced.
+ *
  * A new or just upgraded cluster enables the next version within moments. Unless a member is known
  * to hold it back, the error is therefore `NOT_READY`, which the client retries.
  *

@@ -52,6 +52,7 @@ export class Snapshotter {
 
   /**
    * Takes a snapshot if enough has been applied since the last one, and none is being received.
+   *
    * A snapshot copies the whole database, however little has changed, so the required log growth
    * rises with the snapshot size. A cooldown spaces out large snapshots under heavy load. Reaching
    * `everyBytes` overrides both rules.

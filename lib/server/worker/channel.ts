@@ -26,6 +26,7 @@ type Batch<Message> = { readonly messages: readonly Message[]; readonly acked: n
 
 /**
  * A message channel to another thread, with batching and flow control.
+ *
  * The messages of one event loop iteration are posted as one batch, because `postMessage` costs
  * much more than its contents. At most `BATCHES_IN_FLIGHT_MAX` batches are in flight. The outbox
  * itself is unbounded, so the caller must limit what it sends while `isFull` is true.

@@ -48,7 +48,7 @@ function runHandshake(
   sent();
   // A rejected node is reached over an auxiliary link.
   for (const { id } of network.peers) link$.next({ peer: id, up: true });
-  const rejections = sent().filter((one) => Array.isArray(one) && one[1] === 'history');
+  const rejections = sent().filter((item) => Array.isArray(item) && item[1] === 'history');
   return { isNotified: rejections.length > 0, isAccepted: peers.checkSender(3, 33) === null };
 }
 
@@ -104,7 +104,7 @@ test('a restored node drops messages from a peer until that peer reports its bac
 test('a cluster ID report is received even from a peer marked as belonging to another cluster', async (t) => {
   const { context, peers, network } = setUp({ belongs: { origin: 7 }, switchedOn: 3 });
   peers.recordClusterCheck(2, 22, true);
-  const heard = firstValueFrom(receivePeerMessages(context, peers));
+  const received = firstValueFrom(receivePeerMessages(context, peers));
   const report = { clusterId: null, origin: 7, receiverIncarnation: null, hasLeader: false };
   const frames = encodePeerMessage('Belongs', report, 1, {
     cluster: 'test',
@@ -112,7 +112,7 @@ test('a cluster ID report is received even from a peer marked as belonging to an
     incarnation: 22,
   });
   network.fromPeers.push(frames.map((frame) => Buffer.from(frame)));
-  t.like(await heard, { kind: 'Belongs', from: 2, origin: 7 });
+  t.like(await received, { kind: 'Belongs', from: 2, origin: 7 });
 });
 
 test('a leader without a cluster ID rejects a member that has one', (t) => {

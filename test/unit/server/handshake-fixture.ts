@@ -29,8 +29,8 @@ export const endpointsOf = (id: number) => ({
   events: `tcp://h:${id}3`,
 });
 export const member = (id: number, incarnation: number | null = null, version?: number): Member => {
-  const one = { id, ...endpointsOf(id), incarnation };
-  return version === undefined ? one : { ...one, version };
+  const record = { id, ...endpointsOf(id), incarnation };
+  return version === undefined ? record : { ...record, version };
 };
 export const versionInfo = (from: number, version: number, processId = 0): PeerMessage => {
   return { kind: 'Speaks', from, incarnation: from * 11, version, processId };
@@ -89,9 +89,9 @@ export function setUp({
     endpoints: endpointsOf(1),
     configuredNodes: [],
     isJoining,
-    persistIdentity: (news: { removed?: number; version?: number }) => {
-      if (news.removed) removed.push(news.removed);
-      if (news.version) persistedVersions.push(news.version);
+    persistIdentity: (changes: { removed?: number; version?: number }) => {
+      if (changes.removed) removed.push(changes.removed);
+      if (changes.version) persistedVersions.push(changes.version);
     },
     logger,
     limits: { recordBytes: 1000 },
@@ -139,8 +139,9 @@ export function setUp({
           { cluster, node, incarnation: 0 },
           { recordBytes: 1000 },
         );
-        if (typeof message !== 'string')
+        if (typeof message !== 'string') {
           return message.kind === 'Refused' ? [node, message.reason] : [node, message.kind];
+        }
       }
       return 'unreadable';
     });
@@ -163,5 +164,5 @@ export function setUp({
 export const update = (...members: readonly Member[]): Input => ({
   kind: 'ReconfigureRequested',
   requestId: MEMBER_UPDATE_ID,
-  changes: members.map((one) => ({ kind: 'update', member: one })),
+  changes: members.map((member) => ({ kind: 'update', member })),
 });

@@ -267,7 +267,7 @@ test('a node rejected for its version exits only if it really lacks that version
   peerMessage$.next(rejection('outdated', { version: 5 }));
   t.regex(
     String(errors[0]),
-    /switched to version 5, but this node supports at most version 2; .* newer program/,
+    /switched to version 5, but this node supports at most version 2; upgrade raftmq .* version 5/,
   );
 });
 

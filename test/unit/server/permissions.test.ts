@@ -52,7 +52,7 @@ test('each role is allowed exactly its own operations and those of lower roles',
   });
   const all = ROLES.flatMap((role) => ALLOWED[role]);
   for (const [rank, role] of ROLES.entries()) {
-    const allowed = new Set(ROLES.slice(0, rank + 1).flatMap((one) => ALLOWED[one]));
+    const allowed = new Set(ROLES.slice(0, rank + 1).flatMap((included) => ALLOWED[included]));
     for (const op of all) {
       const error = builtIn.check({ name: 'alice', role }, op);
       t.is(error === null, allowed.has(op), `${role} ${op}`);
@@ -93,10 +93,10 @@ test('a client with a revoked key or without a name is denied every operation', 
 for (const isThreaded of [false, true]) {
   const threads = isThreaded ? 'two threads' : 'one thread';
   test(`${threads}: a denied request has no effect, and forwarded requests are not checked again`, async (t) => {
-    const { request, becomeLeader, receive, peers, quiet, running } = createNodeFixture({
+    const { request, becomeLeader, receive, peers, settle, running } = createNodeFixture({
       isThreaded,
     });
-    await quiet();
+    await settle();
     await becomeLeader();
     const as = (principal: Principal) => ({ ...ALICE, principal });
     const denied = await request(as({ name: 'bob', role: 'read' }), put(1));

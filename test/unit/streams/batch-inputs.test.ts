@@ -285,8 +285,8 @@ test('a repeated heartbeat is skipped without a turn, but still postpones the el
   clock.advance(50);
   t.false(isAccepted(2, 2, 3));
   step(state, { now: clock.now() + 1000, inputs: [] });
-  const refusal = from(2, { kind: 'PreVoteReply', term: 3, granted: false });
-  output$.next(step(state, { now: clock.now(), inputs: [refusal] }));
+  const rejection = from(2, { kind: 'PreVoteReply', term: 3, granted: false });
+  output$.next(step(state, { now: clock.now(), inputs: [rejection] }));
   t.is(
     turnFilter.electionDelayMs,
     0,
@@ -339,9 +339,9 @@ const output = (change: Partial<RaftStatus> = {}): Output =>
   idleOutput({ ...LEADER_STATUS, ...change });
 const summary = (
   change: Partial<OutputSummary> = {},
-  view: Partial<RaftStatus> = {},
+  status: Partial<RaftStatus> = {},
 ): OutputSummary => ({
-  ...summarizeOutput(output(view)),
+  ...summarizeOutput(output(status)),
   ...change,
 });
 

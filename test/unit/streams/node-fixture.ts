@@ -132,11 +132,11 @@ export function createNodeFixture({
     now: 1000,
   });
   const ends: unknown[] = [];
-  let view: RaftStatus | null = null;
+  let status: RaftStatus | null = null;
   const peers = new FakePeers(network, trace);
   const listener: NodeListener = {
     onOutput: (output) => {
-      view = output.status;
+      status = output.status;
     },
     onError: (reason) => ends.push(reason),
     onComplete: () => ends.push('complete'),
@@ -168,10 +168,10 @@ export function createNodeFixture({
     peers,
     ends,
     running,
-    quiet: settle,
-    pass: advance,
+    settle,
+    advance,
     shutdown: () => shutdownSignal.request(),
-    view: () => view as RaftStatus,
+    getStatus: () => status as RaftStatus,
     /** Sends a client message, and returns all replies sent since the last call. */
     async request(client: ClientRoute, ...frames: readonly Buffer[]): Promise<readonly unknown[]> {
       network.fromClients.push({ client, frames });
@@ -180,7 +180,7 @@ export function createNodeFixture({
     },
     /** Advances the clock until the node has won an election. */
     async becomeLeader(): Promise<void> {
-      while (view?.role !== 'leader') await advance(25);
+      while (status?.role !== 'leader') await advance(25);
       await settle();
       trace.length = 0;
     },
@@ -267,8 +267,9 @@ class FakePeers {
     if (!this.isResponding || this.silent.has(from)) return;
     const { term } = message;
     if (message.kind === 'PreVote') this.send(from, { kind: 'PreVoteReply', term, granted: true });
-    if (message.kind === 'RequestVote')
+    if (message.kind === 'RequestVote') {
       this.send(from, { kind: 'RequestVoteReply', term, granted: true });
+    }
     if (message.kind === 'Heartbeat') {
       const last = this.#last.get(from) ?? { index: 0, term: 0 };
       this.send(from, { kind: 'HeartbeatReply', term, round: message.round, last });

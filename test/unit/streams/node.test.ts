@@ -11,14 +11,14 @@ async function setUp() {
   const node = createNodeFixture();
   node.log.isStuck = true;
   node.peers.isResponding = false;
-  await node.quiet();
+  await node.settle();
   return {
     ...node,
     /** Runs the actions, and returns what the node has written and sent since the last call. */
     async after(...actions: readonly (() => unknown)[]): Promise<readonly string[]> {
       for (const action of actions) {
         action();
-        await node.quiet();
+        await node.settle();
       }
       return node.story.splice(0);
     },

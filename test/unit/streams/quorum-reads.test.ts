@@ -10,7 +10,7 @@ const found = { value: 1, rev: 1, created: 1, version: 1, at: 1 };
 /** Creates a leader that has committed one write, and whose peers have stopped responding. */
 async function isolatedLeader(options: Parameters<typeof createNodeFixture>[0] = {}) {
   const node = createNodeFixture({ configuration: { members }, ...options });
-  await node.quiet();
+  await node.settle();
   await node.becomeLeader();
   await node.request(ALICE, put(1));
   node.peers.isResponding = false;
@@ -18,8 +18,8 @@ async function isolatedLeader(options: Parameters<typeof createNodeFixture>[0] =
 }
 
 test('a leader serves a read immediately, with its term, when the client confirms the quorum', async (t) => {
-  const { request, view } = await isolatedLeader();
-  const { term } = view();
+  const { request, getStatus } = await isolatedLeader();
+  const { term } = getStatus();
   t.like((await request(ALICE, get(2, { quorum: [SECOND] })))[0], { id: 2, value: 1, term });
   t.like((await request(ALICE, get(3, { quorum: [THIRD, SECOND] })))[0], { id: 3, value: 1, term });
   const range = encodeRequest(4, 'range', { quorum: [THIRD] });
@@ -28,14 +28,14 @@ test('a leader serves a read immediately, with its term, when the client confirm
 });
 
 test('a leader confirms its own leadership when the nodes named by the client are not a quorum', async (t) => {
-  const { request, pass, peers, network } = await isolatedLeader();
+  const { request, advance, peers, network } = await isolatedLeader();
   const others = [[], [11], [99], [SECOND + 1, 11]].map((quorum, i) => get(i, { quorum }));
   const stale = get(9, { read: 'stale', quorum: [SECOND] });
   const [first, ...more] = await request(ALICE, ...others, stale);
   t.deepEqual(first, { id: 9, ok: true, found: true, ...found });
   t.deepEqual(more, []);
   peers.isResponding = true;
-  await pass(100);
+  await advance(100);
   const replies = network.takeReplies();
   t.deepEqual(
     replies,
@@ -44,26 +44,26 @@ test('a leader confirms its own leadership when the nodes named by the client ar
 });
 
 test('a quorum read in a joint configuration needs a quorum of both old and new voters', async (t) => {
-  const { request, peers, view } = await isolatedLeader();
+  const { request, peers, getStatus } = await isolatedLeader();
   peers.isResponding = true;
   peers.isWriting = false;
   await request(ALICE, encodeRequest(2, 'member.remove', { id: 3 }));
-  t.deepEqual(view().configuration.outgoing, [1, 2, 3]);
+  t.deepEqual(getStatus().configuration.outgoing, [1, 2, 3]);
   peers.isResponding = false;
   t.deepEqual(await request(ALICE, get(3, { quorum: [THIRD] })), []);
   t.like((await request(ALICE, get(4, { quorum: [SECOND] })))[0], { id: 4, value: 1 });
 });
 
 test('a new leader serves no quorum read until it has committed an entry of its term', async (t) => {
-  const { request, becomeLeader, quiet, peers, pass, network } = createNodeFixture({
+  const { request, becomeLeader, settle, peers, advance, network } = createNodeFixture({
     configuration: { members },
   });
-  await quiet();
+  await settle();
   peers.isWriting = false;
   await becomeLeader();
   t.deepEqual(await request(ALICE, get(1, { quorum: [SECOND] })), []);
   peers.isWriting = true;
-  await pass(1000);
+  await advance(1000);
   t.deepEqual(network.takeReplies(), [{ id: 1, ok: true, found: false, at: 0 }]);
 });
 
@@ -78,9 +78,9 @@ test('a leader serves no quorum read until it has applied all committed entries'
 
 test('followers and threaded nodes do not serve client-confirmed quorum reads', async (t) => {
   const follower = createNodeFixture({ configuration: { members } });
-  await follower.quiet();
+  await follower.settle();
   follower.peers.send(2, append(1, { index: 0, term: 0 }, [put(0)], 1));
-  await follower.quiet();
+  await follower.settle();
   t.deepEqual(await follower.request(ALICE, get(1, { quorum: [SECOND] })), []);
   const threaded = await isolatedLeader({ isThreaded: true });
   t.deepEqual(await threaded.request(ALICE, get(2, { quorum: [SECOND] })), []);

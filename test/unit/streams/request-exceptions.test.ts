@@ -107,8 +107,8 @@ async function leader(t: ExecutionContext): Promise<ReturnType<typeof createNode
 async function forward(node: ReturnType<typeof createNodeFixture>, frames: readonly Buffer[]) {
   const items = frames.map((frame, i) => ({ internalId: 100 + i, frame }));
   for (const message of encodeForward(items, 1, identityOf(2))) await node.receive(message);
-  const answers = node.peers.drain(2, 'Answer').flatMap((answer) => answer.items);
-  return answers.sort((a, b) => a.internalId - b.internalId).map(({ frame }) => decodeReply(frame));
+  const replies = node.peers.drain(2, 'Answer').flatMap((reply) => reply.items);
+  return replies.sort((a, b) => a.internalId - b.internalId).map(({ frame }) => decodeReply(frame));
 }
 
 test.serial('an exception in the request parser fails only its own request', async (t) => {

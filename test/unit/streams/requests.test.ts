@@ -31,7 +31,7 @@ function testBothRuntimes(
   for (const isThreaded of [false, true]) {
     test(`${isThreaded ? 'two threads' : 'one thread'}: ${title}`, async (t) => {
       const node = createNodeFixture({ ...options, isThreaded });
-      await node.quiet();
+      await node.settle();
       await body(t, node);
       node.running.stop();
     });
@@ -42,12 +42,12 @@ const BEFORE = { index: 0, term: 0 };
 const FIRST = { index: 1, term: 1 };
 
 /** Makes the node a follower of node 2 in term 1, with the first entry committed. */
-async function follow({ peers, quiet }: Node): Promise<void> {
+async function follow({ peers, settle }: Node): Promise<void> {
   peers.send(2, append(1, BEFORE, [put(0)], 0));
-  await quiet();
+  await settle();
   peers.send(2, append(1, FIRST, [], 1));
   peers.leader = { id: 2, term: 1 };
-  await quiet();
+  await settle();
 }
 
 /** Asserts that the replies match `expected` one for one. */
@@ -57,7 +57,7 @@ function assertReplies(
   expected: readonly object[],
 ): void {
   t.is(all.length, expected.length);
-  for (const [i, one] of expected.entries()) t.like(all[i], one);
+  for (const [i, reply] of expected.entries()) t.like(all[i], reply);
 }
 
 /** These two build the expected error replies for the outcomes `rejected` and `unknown`. */
@@ -69,13 +69,13 @@ const unknown = (code: string, ...ids: readonly number[]) =>
 testBothRuntimes(
   'writes from one message are replied to in one message, once a majority has them',
   async (t, node) => {
-    const { becomeLeader, request, peers, network, pass } = node;
+    const { becomeLeader, request, peers, network, advance } = node;
     await becomeLeader();
     peers.isResponding = false;
     t.deepEqual(await request(ALICE, put(1), put(2)), []);
     await request(BOB, put(3));
     peers.isResponding = true;
-    await pass(100);
+    await advance(100);
     t.deepEqual(
       network.replies.map(({ client, frames }) => `${client.route} ${frames.length}`),
       ['alice 2', 'bob 1'],
@@ -91,12 +91,12 @@ testBothRuntimes(
 testBothRuntimes(
   'a REQ client gets one reply message per request message, once all replies are ready',
   async (t, node) => {
-    const { becomeLeader, request, peers, network, pass } = node;
+    const { becomeLeader, request, peers, network, advance } = node;
     await becomeLeader();
     peers.isResponding = false;
     t.deepEqual(await request(REQ, put(1), get(2, { read: 'stale' })), []);
     peers.isResponding = true;
-    await pass(100);
+    await advance(100);
     t.deepEqual(
       network.replies.map(({ frames }) => frames.length),
       [2],
@@ -121,7 +121,10 @@ testBothRuntimes(
       put(8),
     );
     const byId = new Map(
-      (replies as { id: number | null; ok: boolean; code?: string }[]).map((one) => [one.id, one]),
+      (replies as { id: number | null; ok: boolean; code?: string }[]).map((reply) => [
+        reply.id,
+        reply,
+      ]),
     );
     t.deepEqual(
       [null, 2, 3, 4, 5, 6, 7, 8].map((id) => byId.get(id)?.code),
@@ -143,14 +146,14 @@ testBothRuntimes(
 testBothRuntimes(
   'a write that times out has the outcome unknown, and its late result is not sent',
   async (t, node) => {
-    const { becomeLeader, request, peers, pass, network } = node;
+    const { becomeLeader, request, peers, advance, network } = node;
     await becomeLeader();
     peers.isResponding = false;
     await request(ALICE, put(1, { timeout: 100 }), put(2, { timeout: 5000 }));
-    await pass(150);
+    await advance(150);
     assertReplies(t, network.takeReplies(), unknown('TIMEOUT', 1));
     peers.isResponding = true;
-    await pass(100);
+    await advance(100);
     assertReplies(t, network.takeReplies(), [{ id: 2, ok: true }]);
   },
 );
@@ -158,18 +161,18 @@ testBothRuntimes(
 testBothRuntimes(
   'a deposed leader fails uncommitted writes as unknown, and ignores the entries that replace them',
   async (t, node) => {
-    const { becomeLeader, request, peers, quiet, network, view } = node;
+    const { becomeLeader, request, peers, settle, network, getStatus } = node;
     await becomeLeader();
     peers.isResponding = false;
     await request(ALICE, put(1));
-    const { last, term } = view();
+    const { last, term } = getStatus();
     const before = { index: last - 1, term };
     peers.send(2, append(term + 1, before, [put(9), put(9)], last - 1));
-    await quiet();
+    await settle();
     assertReplies(t, network.takeReplies(), unknown('LEADERSHIP_LOST', 1));
     peers.send(2, append(term + 1, { index: last + 1, term: term + 1 }, [], last + 1));
-    await quiet();
-    t.is(view().commit, last + 1);
+    await settle();
+    t.is(getStatus().commit, last + 1);
     t.deepEqual(network.takeReplies(), []);
   },
 );
@@ -177,7 +180,7 @@ testBothRuntimes(
 testBothRuntimes(
   'a linearizable read waits for a majority to confirm the leader, and a stale read does not',
   async (t, node) => {
-    const { becomeLeader, request, peers, pass, network } = node;
+    const { becomeLeader, request, peers, advance, network } = node;
     await becomeLeader();
     await request(ALICE, put(1));
     peers.isResponding = false;
@@ -185,7 +188,7 @@ testBothRuntimes(
       { id: 3, value: 1 },
     ]);
     peers.isResponding = true;
-    await pass(100);
+    await advance(100);
     assertReplies(t, network.takeReplies(), [{ id: 2, value: 1 }]);
   },
 );
@@ -193,12 +196,12 @@ testBothRuntimes(
 testBothRuntimes(
   'each write in a multi-request frame gets its own outcome when only some are admitted or committed',
   async (t, node) => {
-    const { becomeLeader, request, peers, quiet, network, view, pass } = node;
+    const { becomeLeader, request, peers, settle, network, getStatus, advance } = node;
     await becomeLeader();
     peers.isResponding = false;
     const all = [1, 2, 3, 4].map((id) => put(id));
     assertReplies(t, await request(ALICE, Buffer.concat(all)), rejected('BUSY', 4));
-    const { last, term } = view();
+    const { last, term } = getStatus();
     const matched = {
       kind: 'AppendEntriesReply',
       term,
@@ -206,13 +209,13 @@ testBothRuntimes(
       index: last - 2,
     } as const;
     peers.send(2, matched);
-    await quiet();
+    await settle();
     assertReplies(t, network.takeReplies(), [{ id: 1, ok: true, rev: 1, index: last - 2 }]);
     peers.send(2, append(term + 1, { index: last - 2, term }, [put(9)], last - 1));
-    await quiet();
+    await settle();
     assertReplies(t, network.takeReplies(), unknown('LEADERSHIP_LOST', 2, 3));
     peers.isResponding = true;
-    await pass(2000);
+    await advance(2000);
     await becomeLeader();
     assertReplies(t, await request(ALICE, Buffer.concat([put(5), put(6)])), [
       { id: 5, ok: true, rev: 3 },
@@ -274,17 +277,17 @@ testBothRuntimes(
     await request(ALICE, put(0, { value }));
     const reads = [1, 2, 3, 4, 5].map((id) => get(id, id % 2 === 0 ? { read: 'stale' } : {}));
     network.fromClients.push({ client: ALICE, frames: [Buffer.concat(reads)] });
-    const trips: number[] = [];
-    for (let trip = 0; trip < 20; trip += 1) {
+    const perIteration: number[] = [];
+    for (let i = 0; i < 20; i += 1) {
       await new Promise(setImmediate);
       clock.runDeferred();
-      trips.push(network.takeReplies().length);
+      perIteration.push(network.takeReplies().length);
     }
     t.is(
-      trips.reduce((sum, replies) => sum + replies, 0),
+      perIteration.reduce((sum, replies) => sum + replies, 0),
       reads.length,
     );
-    t.is(Math.max(...trips), 2, 'one that fits, and the one that reaches 1 MiB');
+    t.is(Math.max(...perIteration), 2, 'an iteration ends with the reply that reaches 1 MiB');
   },
 );
 
@@ -320,11 +323,12 @@ testBothRuntimes(
       [put(1), put(2)],
     );
     t.is(others.length, 0);
-    const answers = (forward?.items ?? []).map(({ internalId }) => {
+    const replyItems = (forward?.items ?? []).map(({ internalId }) => {
       return { internalId, frame: encodeReply(internalId, { ok: true, rev: 7 }) };
     });
     for (const from of [3, 2, 2]) {
-      for (const frames of encodeForwardReply(answers, 1, identityOf(from))) await receive(frames);
+      for (const frames of encodeForwardReply(replyItems, 1, identityOf(from)))
+        await receive(frames);
       // Nothing was forwarded to node 3, so its replies are ignored.
       const expected =
         from === 3 || network.replies.length === 0
@@ -342,11 +346,11 @@ testBothRuntimes(
   'a request that cannot be forwarded is rejected with NO_LEADER or BUSY',
   async (t, node) => {
     await follow(node);
-    const { request, network, quiet } = node;
+    const { request, network, settle } = node;
     network.unreachable.add(2);
     assertReplies(t, await request(ALICE, put(1), get(2)), rejected('NO_LEADER', 1, 2));
     network.links.push({ peer: 2, up: true });
-    await quiet();
+    await settle();
     assertReplies(t, await request(ALICE, put(3), get(4)), rejected('BUSY', 3, 4));
   },
 );
@@ -355,13 +359,13 @@ testBothRuntimes(
   'when the link to the leader goes down, forwarded writes are unknown and reads are rejected',
   async (t, node) => {
     await follow(node);
-    const { request, network, quiet } = node;
+    const { request, network, settle } = node;
     await request(ALICE, put(1), get(2));
     network.links.push({ peer: 3, up: false });
-    await quiet();
+    await settle();
     t.deepEqual(network.takeReplies(), []);
     network.links.push({ peer: 2, up: false });
-    await quiet();
+    await settle();
     assertReplies(t, network.takeReplies(), [
       { id: 1, outcome: 'unknown' },
       { id: 2, outcome: 'rejected' },
@@ -372,7 +376,7 @@ testBothRuntimes(
 testBothRuntimes(
   'a leader replies to forwarded requests, and retries if the link is down or full',
   async (t, node) => {
-    const { becomeLeader, receive, pass, peers, network, quiet } = node;
+    const { becomeLeader, receive, advance, peers, network, settle } = node;
     await becomeLeader();
     const forward = encodeForward(
       [put(1), put(2)].map((frame, i) => ({ internalId: 70 + i, frame })),
@@ -380,22 +384,22 @@ testBothRuntimes(
       identityOf(3),
     );
     for (const frames of forward) await receive(frames);
-    const [answer, ...others] = peers.drain(3, 'Answer');
-    t.deepEqual([answer?.items.map(({ internalId }) => internalId), others.length], [[70, 71], 0]);
+    const [reply, ...others] = peers.drain(3, 'Answer');
+    t.deepEqual([reply?.items.map(({ internalId }) => internalId), others.length], [[70, 71], 0]);
 
     network.unreachable.add(3);
     for (const frames of forward) await receive(frames);
     network.unreachable.delete(3);
     network.links.push({ peer: 3, up: true });
-    await quiet();
+    await settle();
     t.is(peers.drain(3, 'Answer').length, 1);
 
     // The link is up but temporarily full.
     network.unreachable.add(3);
     for (const frames of forward) await receive(frames);
-    await pass(100);
+    await advance(100);
     network.unreachable.delete(3);
-    await pass(100);
+    await advance(100);
     t.is(peers.drain(3, 'Answer').length, 1);
   },
 );
@@ -403,7 +407,7 @@ testBothRuntimes(
 testBothRuntimes(
   'each forwarded request is replied to under its own internal ID in a mixed batch',
   async (t, node) => {
-    const { becomeLeader, receive, peers, pass } = node;
+    const { becomeLeader, receive, peers, advance } = node;
     await becomeLeader();
     const frames = [
       put(1),
@@ -416,9 +420,9 @@ testBothRuntimes(
     ];
     const items = frames.map((frame, i) => ({ internalId: i < 4 ? 70 + i : 90 + i, frame }));
     for (const message of encodeForward(items, 1, identityOf(3))) await receive(message);
-    await pass(100);
-    const answers = peers.drain(3, 'Answer').flatMap((answer) => answer.items);
-    const replies = answers.map(({ internalId, frame }) => {
+    await advance(100);
+    const replyItems = peers.drain(3, 'Answer').flatMap((reply) => reply.items);
+    const replies = replyItems.map(({ internalId, frame }) => {
       const decoded = decodeReply(frame);
       return { internalId, id: typeof decoded === 'string' ? decoded : decoded.id };
     });
@@ -446,7 +450,7 @@ testBothRuntimes(
   'a follower sends one ReadIndex per batch of reads and serves the reads itself',
   async (t, node) => {
     await follow(node);
-    const { request, peers, receive, network, quiet } = node;
+    const { request, peers, receive, network, settle } = node;
     t.deepEqual(await request(ALICE, get(1), get(2), get(3, { read: 'lease' })), []);
     const [round, lease, ...others] = peers.drain(2, 'AskIndex');
     t.deepEqual([round?.byLease, lease?.byLease, others.length], [false, true, 0]);
@@ -456,7 +460,7 @@ testBothRuntimes(
     await receive(encodePeerMessage('Index', { internalId, index: 2 }, 1, identityOf(2)));
     t.deepEqual(network.takeReplies(), [], 'the reads wait until the index is applied');
     peers.send(2, append(1, FIRST, [put(5)], 2));
-    await quiet();
+    await settle();
     assertReplies(t, network.takeReplies(), [
       { id: 1, value: 5 },
       { id: 2, value: 5 },
@@ -480,19 +484,14 @@ testBothRuntimes(
   'reads waiting for a ReadIndex reply are rejected when the leader changes',
   async (t, node) => {
     await follow(node);
-    const { request, peers, receive, network, quiet } = node;
+    const { request, peers, receive, network, settle } = node;
     await request(ALICE, get(1));
-    const [asked] = peers.drain(2, 'AskIndex');
+    const [sent] = peers.drain(2, 'AskIndex');
     peers.send(3, append(2, FIRST, [put(5)], 1));
-    await quiet();
+    await settle();
     assertReplies(t, network.takeReplies(), [{ id: 1, code: 'NOT_LEADER', leader: { id: 3 } }]);
     await receive(
-      encodePeerMessage(
-        'Index',
-        { internalId: asked?.internalId ?? 0, index: 0 },
-        1,
-        identityOf(2),
-      ),
+      encodePeerMessage('Index', { internalId: sent?.internalId ?? 0, index: 0 }, 1, identityOf(2)),
     );
     t.deepEqual(network.takeReplies(), []);
   },
@@ -502,24 +501,19 @@ testBothRuntimes(
   'a read delayed by the local disk is forwarded to the leader, while a stale read keeps waiting',
   async (t, node) => {
     await follow(node);
-    const { request, peers, receive, network, pass, quiet } = node;
+    const { request, peers, receive, network, advance, settle } = node;
     await request(ALICE, get(1), get(2, { read: 'stale', atLeast: 2 }), get(3, { timeout: 100 }));
-    const [asked] = peers.drain(2, 'AskIndex');
+    const [sent] = peers.drain(2, 'AskIndex');
     await receive(
-      encodePeerMessage(
-        'Index',
-        { internalId: asked?.internalId ?? 0, index: 2 },
-        1,
-        identityOf(2),
-      ),
+      encodePeerMessage('Index', { internalId: sent?.internalId ?? 0, index: 2 }, 1, identityOf(2)),
     );
-    await pass(150);
+    await advance(150);
     assertReplies(t, network.takeReplies(), [{ id: 3, code: 'TIMEOUT' }]);
     t.is(peers.drain(2, 'Forward').length, 0);
-    await pass(150);
+    await advance(150);
     t.is(peers.drain(2, 'Forward')[0]?.items.length, 1);
     peers.send(2, append(1, FIRST, [put(5)], 2));
-    await quiet();
+    await settle();
     assertReplies(t, network.takeReplies(), [{ id: 2, value: 5 }]);
   },
 );
@@ -527,7 +521,7 @@ testBothRuntimes(
 testBothRuntimes(
   'a node replies to ReadIndex with its commit index as leader, and with null otherwise',
   async (t, node) => {
-    const { becomeLeader, receive, peers, view, quiet } = node;
+    const { becomeLeader, receive, peers, getStatus, settle } = node;
     const readIndex = {
       kind: 'AskIndex',
       from: 2,
@@ -541,19 +535,19 @@ testBothRuntimes(
     await receive(
       encodePeerMessage('AskIndex', { ...readIndex, internalId: 71 }, 1, identityOf(2)),
     );
-    await quiet();
-    t.like(peers.drain(2, 'Index')[0], { internalId: 71, index: view().commit });
+    await settle();
+    t.like(peers.drain(2, 'Index')[0], { internalId: 71, index: getStatus().commit });
   },
 );
 
 /** Makes `peer` win the election that a leadership transfer starts. */
-async function completeTransfer(peer: number, { peers, view, quiet }: Node): Promise<void> {
-  const { term, last } = view();
+async function completeTransfer(peer: number, { peers, getStatus, settle }: Node): Promise<void> {
+  const { term, last } = getStatus();
   const lastEntry = { index: last, term };
   peers.send(peer, { kind: 'RequestVote', term: term + 1, last: lastEntry, isTransfer: true });
-  await quiet();
+  await settle();
   peers.send(peer, append(term + 1, lastEntry, [put(0)], last));
-  await quiet();
+  await settle();
 }
 
 testBothRuntimes(
@@ -572,7 +566,7 @@ testBothRuntimes(
 testBothRuntimes(
   'a transfer to a non-member or a lagging node is rejected, and a stalled one is unknown',
   async (t, node) => {
-    const { becomeLeader, request, peers, pass, network } = node;
+    const { becomeLeader, request, peers, advance, network } = node;
     await becomeLeader();
     assertReplies(
       t,
@@ -580,13 +574,13 @@ testBothRuntimes(
       rejected('NOT_A_MEMBER', 1),
     );
     await request(ALICE, encodeRequest(2, 'transfer', {}));
-    await pass(1000);
+    await advance(1000);
     assertReplies(t, network.takeReplies(), unknown('TIMEOUT', 2));
     // Node 3 falls behind.
     peers.silent.add(3);
     assertReplies(t, await request(ALICE, put(3)), [{ id: 3, ok: true }]);
     await request(ALICE, encodeRequest(4, 'transfer', { to: 3 }));
-    await pass(1000);
+    await advance(1000);
     assertReplies(t, network.takeReplies(), rejected('NOT_READY', 4));
   },
 );
@@ -594,24 +588,24 @@ testBothRuntimes(
 testBothRuntimes(
   'a leader that shuts down transfers leadership, rejects new requests and drains pending ones',
   async (t, node) => {
-    const { becomeLeader, request, shutdown, peers, pass, network, ends, receive, story } = node;
+    const { becomeLeader, request, shutdown, peers, advance, network, ends, receive, story } = node;
     await becomeLeader();
     peers.isResponding = false;
     await request(ALICE, put(1));
     shutdown();
-    await node.quiet();
+    await node.settle();
     assertReplies(t, await request(ALICE, put(2)), rejected('SHUTTING_DOWN', 2));
     // Forwarded requests do not get SHUTTING_DOWN during the transfer.
     for (const frames of encodeForward([{ internalId: 7, frame: put(3) }], 1, identityOf(3))) {
       await receive(frames);
     }
     peers.isResponding = true;
-    await pass(100);
+    await advance(100);
     assertReplies(t, network.takeReplies(), [{ id: 1, ok: true }]);
     t.true(story.some((line) => /to \d: TimeoutNow/.test(line)));
     t.deepEqual(ends, []);
     await completeTransfer(2, node);
-    await pass(500);
+    await advance(500);
     t.deepEqual(ends, ['complete']);
   },
 );
@@ -620,12 +614,12 @@ testBothRuntimes(
   'a node that shuts down fails its pending requests and stops after the drain timeout',
   async (t, node) => {
     await follow(node);
-    const { request, shutdown, pass, network, ends } = node;
+    const { request, shutdown, advance, network, ends } = node;
     await request(ALICE, put(1), get(2));
     shutdown();
-    await pass(1000);
+    await advance(1000);
     t.deepEqual([network.takeReplies(), ends], [[], []]);
-    await pass(1500);
+    await advance(1500);
     assertReplies(t, network.takeReplies(), [
       { id: 1, outcome: 'unknown' },
       { id: 2, outcome: 'rejected' },
@@ -642,9 +636,9 @@ const add = (id: number, more: object = {}): Buffer => {
 testBothRuntimes(
   'a membership change is replied to when complete, and a concurrent one is rejected',
   async (t, node) => {
-    const { becomeLeader, request, pass, network, peers } = node;
+    const { becomeLeader, request, advance, network, peers } = node;
     await becomeLeader();
-    await pass(100);
+    await advance(100);
     peers.isResponding = false;
     assertReplies(
       t,
@@ -656,7 +650,7 @@ testBothRuntimes(
       rejected('CONFIG_IN_PROGRESS', 2),
     );
     peers.isResponding = true;
-    await pass(1000);
+    await advance(1000);
     const [done, ...others] = network.takeReplies() as { members: { id: number }[] }[];
     t.like(done, { id: 1, ok: true, joint: false });
     t.deepEqual([done?.members.map(({ id }) => id), others], [[1, 2, 3, 4], []]);
@@ -671,13 +665,13 @@ testBothRuntimes(
 testBothRuntimes(
   'a deposed leader fails a membership change as unknown, and then forwards the next one',
   async (t, node) => {
-    const { becomeLeader, request, network, peers, quiet, pass } = node;
+    const { becomeLeader, request, network, peers, settle, advance } = node;
     await becomeLeader();
-    await pass(100);
+    await advance(100);
     peers.isResponding = false;
     await request(ALICE, add(1));
     await completeTransfer(2, node);
-    await quiet();
+    await settle();
     assertReplies(t, network.takeReplies(), unknown('LEADERSHIP_LOST', 1));
     peers.drain(2, 'Forward');
     assertReplies(t, await request(ALICE, add(2)), []);
@@ -709,9 +703,12 @@ testBothRuntimes(
   'an operation that needs a newer cluster version is rejected with the outdated node named',
   async (t, { becomeLeader, request }) => {
     await becomeLeader();
-    const [refusal] = await request(ALICE, encodeRequest(1, 'digest', {}));
-    t.like(refusal, { id: 1, outcome: 'rejected' });
-    t.regex(JSON.stringify(refusal), /digest needs version 3 .*Node 2 supports at most version 2/);
+    const [error] = await request(ALICE, encodeRequest(1, 'digest', {}));
+    t.like(error, { id: 1, outcome: 'rejected' });
+    t.regex(
+      JSON.stringify(error),
+      /digest requires cluster version 3, .*Node 2 supports at most version 2/,
+    );
   },
   { configuration: { members: [member(1), { ...member(2), version: 2 }, member(3)] } },
 );
@@ -735,16 +732,16 @@ testBothRuntimes(
 
 testBothRuntimes(
   'nodes periodically compare digests and report the nodes whose database differs',
-  async (t, { becomeLeader, request, peers, receive, pass }) => {
+  async (t, { becomeLeader, request, peers, receive, advance }) => {
     const write = () => request(ALICE, ...[1, 2, 3, 4].map((id) => put(id)));
     await becomeLeader();
     await write();
-    const [asked] = peers.drain(2, 'Forward');
+    const [sent] = peers.drain(2, 'Forward');
     t.is(peers.drain(3, 'Forward').length, 1);
     await write();
     t.is(peers.drain(2, 'Forward').length, 0, 'the interval has not passed');
 
-    const { internalId } = asked?.items[0] ?? { internalId: 0 };
+    const { internalId } = sent?.items[0] ?? { internalId: 0 };
     const digests = [4, 8].map((index) => ({ index, sum: 5 }));
     const frame = encodeReply(1, { ok: true, digests });
     const status = encodeRequest(9, 'status', {});
@@ -752,14 +749,15 @@ testBothRuntimes(
       [3, []], // Node 3 was asked under a different ID.
       [2, [2]],
     ] as const) {
-      for (const frames of encodeForwardReply([{ internalId, frame }], 1, identityOf(from)))
+      for (const frames of encodeForwardReply([{ internalId, frame }], 1, identityOf(from))) {
         await receive(frames);
+      }
       const [{ differing: reported } = {}] = (await request(ALICE, status)) as {
         differing?: unknown;
       }[];
       t.deepEqual(reported, differing);
     }
-    await pass(10_000);
+    await advance(10_000);
     await write();
     t.is(peers.drain(2, 'Forward').length, 1);
   },
@@ -782,12 +780,12 @@ testBothRuntimes(
 
 testBothRuntimes(
   'an idle node runs no timers other than those of Raft',
-  async (t, { pass, clock, request, becomeLeader }) => {
+  async (t, { advance, clock, request, becomeLeader }) => {
     await becomeLeader();
-    await pass(1000);
+    await advance(1000);
     const timersFiredIn = async (ms: number): Promise<number> => {
       const before = clock.firedCount();
-      await pass(ms);
+      await advance(ms);
       return clock.firedCount() - before;
     };
     const idle = await timersFiredIn(1000);
@@ -796,7 +794,7 @@ testBothRuntimes(
       (await timersFiredIn(1000)) >= idle + 15,
       'a pending request keeps the deadline timer running',
     );
-    await pass(60_000);
+    await advance(60_000);
     t.true((await timersFiredIn(1000)) <= idle + 1);
   },
 );

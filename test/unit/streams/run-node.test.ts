@@ -85,7 +85,11 @@ test('a recovering node reports over HTTP that it is live but not ready, with th
   const { stop } = await runNode(config, 1, SILENT, async (...args) => {
     for (const path of ['/livez', '/readyz', '/health', '/metrics']) {
       const reply = await fetch(page + path);
-      seen.push([path, reply.status, /reading back|raftmq_ready 0/.test(await reply.text())]);
+      seen.push([
+        path,
+        reply.status,
+        /still loading the log|raftmq_ready 0/.test(await reply.text()),
+      ]);
     }
     return await openStateMachine(...args);
   });
@@ -126,14 +130,14 @@ test('a threaded node serves clients and watchers, stops on request and recovers
   const node = await runNode(config, 1, SILENT);
   watcher.subscribe('kv.b');
   await client.put('a', 1);
-  const heard = watcher.receive();
+  const nextEvent = watcher.receive();
   let received: readonly Buffer[] | null = null;
-  void heard.then((frames) => {
+  void nextEvent.then((frames) => {
     received = frames;
   });
   // Changes are not published until the subscription has arrived.
   while (received === null) await client.put('b', 2);
-  const [topic, body] = (await heard) as [Buffer, Buffer];
+  const [topic, body] = (await nextEvent) as [Buffer, Buffer];
   const event = decodeEvent(topic, body);
   t.like(event, { topic: 'kv.b', event: { node: 1, key: 'b', value: 2 } });
   await node.stop();
@@ -353,7 +357,7 @@ test('a restarted node assumes recent contact with a leader, even if it has stor
   const recovered = {
     log: { ...log, hard: { term: 0, vote: null } },
     snapshot: null,
-    machine: { applied: 0 },
+    stateMachine: { applied: 0 },
   } as unknown as Parameters<typeof createInitialState>[1];
   const [fresh, again] = [true, false].map((isNew) => {
     return createInitialState(

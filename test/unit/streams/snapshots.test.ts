@@ -32,8 +32,9 @@ const identity = (node: number): NodeIdentity => ({ cluster: 'test', node, incar
 function drainSent<M extends Message>(network: FakeNetwork, to: number): M[] {
   return network.peerMessages.splice(0).map(({ frames }) => {
     const decoded = decodePeerMessage(frames, identity(to), { recordBytes: 1000 });
-    if (typeof decoded === 'string' || decoded.kind !== 'Received')
+    if (typeof decoded === 'string' || decoded.kind !== 'Received') {
       throw new Error(String(decoded));
+    }
     return decoded.message as M;
   });
 }
@@ -103,7 +104,7 @@ async function exchange(
     const sent = from.sent();
     silent = sent.length === 0 ? silent + 1 : 0;
     if (sent.length === 0) from.clock.advance(600);
-    for (const chunk of sent.flatMap((one) => tamper(one, i++))) {
+    for (const chunk of sent.flatMap((message) => tamper(message, i++))) {
       const { event, replies } = await to.take(chunk);
       if (event) all.push(event);
       for (const reply of replies) from.sender.onReply(reply);
@@ -230,7 +231,7 @@ function createSnapshotter(bytes: number, entryBytes: number) {
   const stateMachine = { applied: 1000 };
   const store = {
     newest: { index: 1000, bytes },
-    take: async () => {
+    create: async () => {
       taken.push(stateMachine.applied - 1000);
       clock.advance(SNAPSHOT_MS);
       return store.newest;

@@ -30,9 +30,9 @@ function setUp(t: ExecutionContext) {
   const nextBatch = async (): Promise<{ messages: string[]; acked: number }> =>
     (await once(far, 'message'))[0];
   const acknowledge = async (acked: number): Promise<void> => {
-    const heard = once(near, 'message');
+    const received = once(near, 'message');
     far.postMessage({ messages: [], acked });
-    await heard;
+    await received;
   };
   const fill = (): void => {
     for (let i = 0; i < BATCHES_IN_FLIGHT_MAX; i += 1) {

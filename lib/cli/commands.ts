@@ -23,7 +23,7 @@ import { LINE_COMMANDS, type LineCommand, usage, WATCH } from './request-parser.
 import { formatListing } from './terminal.ts';
 
 /** A subcommand of `raftmq`. Its module is loaded on demand, which keeps startup fast. */
-export type Command = {
+export type Subcommand = {
   readonly name: string;
   readonly synopsis: string;
   readonly summary: string;
@@ -76,7 +76,7 @@ const NEW_NAME_MANUAL = `
 The new cluster must have a different name from the old one. Set it with --cluster NAME.
 `;
 
-const TABLE: Readonly<Record<string, Omit<Command, 'name'>>> = {
+const TABLE: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
   start: {
     synopsis: '[--nodes K]',
     summary: 'start all configured nodes on this host',
@@ -235,11 +235,11 @@ const TABLE: Readonly<Record<string, Omit<Command, 'name'>>> = {
   },
 };
 
-export const COMMANDS: readonly Command[] = Object.entries(TABLE).map(([name, command]) => {
+export const COMMANDS: readonly Subcommand[] = Object.entries(TABLE).map(([name, command]) => {
   return { name, ...command };
 });
 
-export const REQUEST_COMMANDS: readonly Command[] = LINE_COMMANDS.filter(
+export const REQUEST_COMMANDS: readonly Subcommand[] = LINE_COMMANDS.filter(
   ({ op }) => op !== WATCH,
 ).map((command) => ({
   name: command.name,
@@ -251,7 +251,7 @@ export const REQUEST_COMMANDS: readonly Command[] = LINE_COMMANDS.filter(
 }));
 
 /** Returns the command that sends a raw JSON request: `raftmq '{"op":"txn",…}'`. */
-export function rawCommand(request: string): Command {
+export function rawCommand(request: string): Subcommand {
   const summary = 'send any protocol request as JSON';
   const options = { ...REQUEST_OPTIONS, typed: TYPED };
   return {
@@ -268,7 +268,7 @@ async function loadRequestCommand(request: LineCommand | string) {
   return { run: (args: ParsedArgs) => runRequest(request, args) };
 }
 
-export function formatHelp(command: Command | null): string {
+export function formatHelp(command: Subcommand | null): string {
   if (command === null) {
     return `raftmq: a replicated log and key-value database (Raft over ZeroMQ)
 
@@ -302,7 +302,7 @@ ${manual}
 ${formatOptions(options, common)}${settings}`;
 }
 
-function formatCommandList(commands: readonly Command[]): string {
+function formatCommandList(commands: readonly Subcommand[]): string {
   return formatListing(
     commands.map(({ name, synopsis, summary }) => [`${name} ${synopsis}`, summary]),
   );

@@ -56,7 +56,7 @@ export function subscribeToEvents(
       const [rejection] = rejections.values();
       if (isUp) return;
       if (!rejection) {
-        return warn(`no node could be reached yet at ${endpoints.join(', ')}; still trying`);
+        return warn(`cannot reach any node at ${endpoints.join(', ')}; still trying`);
       }
       warn(`${rejection} (${[...rejections.keys()].join(', ')})`);
       stop(1);

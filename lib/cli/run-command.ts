@@ -5,14 +5,14 @@ import { version } from '../util/version.ts';
 import { parseCommandLine } from './arguments.ts';
 import {
   COMMANDS,
-  type Command,
+  type Subcommand,
   formatHelp,
   formatSettingsHelp,
   REQUEST_COMMANDS,
   rawCommand,
 } from './commands.ts';
 import { printError, toErrorReport } from './errors.ts';
-import { formatInvocation as typed } from './program.ts';
+import { formatInvocation } from './program.ts';
 import { suggestCommand } from './request-parser.ts';
 import { warn } from './terminal.ts';
 
@@ -58,7 +58,7 @@ function print(text: string): number {
   return 0;
 }
 
-function lookUpCommand(name: string): Command {
+function lookUpCommand(name: string): Subcommand {
   if (name.trimStart().startsWith('{')) return rawCommand(name);
   const commands = [...COMMANDS, ...REQUEST_COMMANDS];
   const command = commands.find((known) => known.name === name);
@@ -67,7 +67,7 @@ function lookUpCommand(name: string): Command {
   const suggested = suggestCommand(name, names);
   const hint =
     suggested === null
-      ? `to list the commands, run: ${typed('help')}`
+      ? `to list the commands, run: ${formatInvocation('help')}`
       : `did you mean ${suggested}?`;
   return throwConfigError(`unknown command ${JSON.stringify(name)}; ${hint}`);
 }

@@ -88,8 +88,8 @@ function selectRange({ entryIndex }: LogScan, { from, to, term, limit }: LogOpti
 }
 
 function parseOptions({ positionals, options }: ParsedArgs) {
-  const { given: values, ...parsed } = parseAll({
-    given: () => parseOptionValues(options, LOG),
+  const { values, ...parsed } = parseAll({
+    values: () => parseOptionValues(options, LOG),
     paths: () =>
       findLogs(
         singlePositional(

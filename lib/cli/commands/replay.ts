@@ -31,7 +31,7 @@ type QueryContext = { readonly path: string; readonly json: boolean; readonly ou
  * @returns 1 if the recording cannot be read, the replay diverges, or no turn matches.
  */
 export async function run(args: ParsedArgs): Promise<number> {
-  const { path, question: query, json } = parseOptions(args);
+  const { path, query, json } = parseOptions(args);
   const out = new BufferedOutput();
   try {
     return await query({ path, json, out });
@@ -131,14 +131,14 @@ function fail(problem: string): number {
 function parseOptions({ positionals, options }: ParsedArgs) {
   const missingMessage =
     'no recording specified; pass a recording file, or a directory such as data/1';
-  const question = parseAll({
+  const parsed = parseAll({
     path: () => {
       const path = singlePositional(positionals, missingMessage, 'recording');
       return existsSync(path) ? path : throwConfigError(`${path}: no such file or directory`);
     },
-    question: () => parseQuery(parseOptionValues(options, REPLAY)),
+    query: () => parseQuery(parseOptionValues(options, REPLAY)),
   });
-  return { ...question, json: options['json'] !== undefined };
+  return { ...parsed, json: options['json'] !== undefined };
 }
 
 function parseQuery({ at, turn, from, to, find }: OptionValues<typeof REPLAY>): Query {

@@ -120,8 +120,8 @@ const DEFAULT_SECONDS = 20;
 type SimulateOptions = ReturnType<typeof readSimulateOptions>;
 
 export function readSimulateOptions({ options }: Pick<ParsedArgs, 'options'>) {
-  const { given: values, without } = parseAll({
-    given: () => parseOptionValues(options, SIMULATE),
+  const { values, without } = parseAll({
+    values: () => parseOptionValues(options, SIMULATE),
     without: () => parseDisabledFaults(options),
   });
   const { seed, seeds, seconds, watch: watchMode = null, from: fromMs, to: toMs } = values;

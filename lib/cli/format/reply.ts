@@ -135,7 +135,7 @@ export function formatWatchItem(item: WatchItem, paint: Paint): string {
   if (!('reread' in item)) return formatChange(item, paint);
   const { reread, rev, oldest } = item;
   return reread === 'begin'
-    ? paint('yellow', `changes up to rev ${oldest} are gone; all keys, as they are at rev ${rev}:`)
+    ? paint('yellow', `changes up to rev ${oldest} were compacted; all keys as of rev ${rev}:`)
     : paint('yellow', `changes after rev ${rev}:`);
 }
 

@@ -1,6 +1,6 @@
 import { on, once } from 'node:events';
 import { createInterface } from 'node:readline';
-import { setTimeout as pause } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import {
   type Arguments,
   type Client,
@@ -10,7 +10,7 @@ import {
   type WatchOptions,
 } from '../../client/client.ts';
 import { ConfigError } from '../../util/errors.ts';
-import type { ParsedArgs as Given } from '../arguments.ts';
+import type { ParsedArgs } from '../arguments.ts';
 import { parseTimeout, resolveCredentials, resolveEndpoints } from '../connection-options.ts';
 import { formatFailure, formatWatchItem } from '../format/reply.ts';
 import { findCommand, LINE_COMMANDS, parseLine, usage, WATCH } from '../request-parser.ts';
@@ -18,7 +18,7 @@ import { type CliRequest, formatResult, sendRequest } from '../request-runner.ts
 import { formatTable, type Paint, paintFor, printLine, warn } from '../terminal.ts';
 import { complete, HISTORY_MAX, type LineReader, openHistory, pipedLines } from './lines.ts';
 
-export async function run(args: Given): Promise<number> {
+export async function run(args: ParsedArgs): Promise<number> {
   const endpoints = resolveEndpoints(args, 'client');
   const isTerminal = process.stdin.isTTY === true;
   const isTyped = args.options['typed'] !== undefined;
@@ -177,7 +177,7 @@ async function printJoinProgress(
     if (line !== previous) printLine(line);
     if (isFinal) return;
     previous = line;
-    await pause(POLL_INTERVAL_MS);
+    await sleep(POLL_INTERVAL_MS);
   }
 }
 

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { accessSync, constants, existsSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join, resolve } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Config } from '../../../config/schema.ts';
 import type { NodeAddress } from '../../../config/values.ts';
 import { readIdentity } from '../../storage/data-dir/data-directory.ts';
@@ -88,7 +88,7 @@ async function findRunningNodes(
   data: string,
   ids: readonly number[],
 ): Promise<Map<number, string>> {
-  for (const deadline = performance.now() + SHUTDOWN_WAIT_MS; ; await pause(POLL_INTERVAL_MS)) {
+  for (const deadline = performance.now() + SHUTDOWN_WAIT_MS; ; await sleep(POLL_INTERVAL_MS)) {
     const holders = ids.map((id) => [id, lockHolder(join(data, `${id}`))] as const);
     const running = new Map(holders.flatMap(([id, pid]) => (pid === null ? [] : [[id, pid]])));
     if (running.size === 0 || performance.now() >= deadline) return running;

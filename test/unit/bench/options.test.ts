@@ -61,26 +61,26 @@ const rejects = test.macro({
   title: (_, line) => `option parsing rejects ${line}`,
 });
 
-test(rejects, '--op write', /--op write: allowed is one of put, get, mixed/);
+test(rejects, '--op write', /--op write: expected one of put, get, mixed/);
 test(
   rejects,
   '--outstanding 64,none',
-  /--outstanding 64,none: allowed is up to 20 integers from 1 to 10000/,
+  /--outstanding 64,none: expected up to 20 integers from 1 to 10000/,
 );
-test(rejects, '--seconds 0', /--seconds 0: allowed is a number from 0.1/);
-test(rejects, '--seconds soon', /--seconds soon: allowed is a number/);
+test(rejects, '--seconds 0', /--seconds 0: expected a number from 0.1/);
+test(rejects, '--seconds soon', /--seconds soon: expected a number/);
 test(rejects, '--size 100000000', /--size 100000000: .* integer from 1 to/);
 test(rejects, '--keys 0', /--keys 0: /);
-test(rejects, '--keys 10,20,30', /--keys 10,20,30: allowed is .*, or two to compare/);
+test(rejects, '--keys 10,20,30', /--keys 10,20,30: expected .*, or two to compare/);
 test(rejects, '--keys 10,10', /--keys 10,10: the two key counts must differ/);
 test(rejects, '--keys 10,20 --curve', /--keys and --curve: only one comparison can run at a time/);
 test(rejects, '--keys 10,20 --runtime async,threaded', /--runtime and --keys: only one comparison/);
 test(rejects, '--curve --runtime async,threaded', /--runtime and --curve: only one comparison/);
-test(rejects, '--runtime green', /--runtime green: allowed is async, threaded, or both/);
-test(rejects, '--runtime async,async', /--runtime async,async: allowed is/);
+test(rejects, '--runtime green', /--runtime green: expected async, threaded, or both/);
+test(rejects, '--runtime async,async', /--runtime async,async: expected/);
 test(rejects, '--rounds 0', /--rounds 0: /);
 test(rejects, '--nodes 99', /--nodes 99: .* from 1 to 15/);
-test(rejects, '--second 5', /--second is no option; did you mean --seconds\?/);
+test(rejects, '--second 5', /unknown option --second; did you mean --seconds\?/);
 test(rejects, '--raft.heartbeat 400', /raft\.election starts at 300 ms/);
 
 test('all invalid options and settings are reported in one error', (t) => {

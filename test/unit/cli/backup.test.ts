@@ -29,14 +29,14 @@ import { recoverDirectory } from '../tools/node-directory.ts';
 import { command } from './command.ts';
 import { raftmqWithFileLimit } from './process.ts';
 
-const OLD = { cluster: 'old', node: 1, members: founders([1, 2, 3]) };
+const OLD = { cluster: 'old', node: 1, members: initialMembers([1, 2, 3]) };
 /** The index of the entry that enabled cluster version 2 in the old cluster. */
-const SWITCHED = 17;
+const VERSION_ENTRY = 17;
 const CONFIGURATION = { ...bootstrapConfiguration(OLD.members), version: 2 };
 const SNAPSHOT = 60;
 const LAST = 100;
 
-function founders(ids: readonly number[]) {
+function initialMembers(ids: readonly number[]) {
   return toInitialMembers(ids.map(addressOf));
 }
 
@@ -48,11 +48,11 @@ function addressOf(id: number) {
 const LARGE = encodeRequest(1, 'put', { key: 'large', value: randomBytes(200_000) });
 
 /** Returns the committed entries of the old cluster. */
-function agreed(from: number, to: number) {
+function committedEntries(from: number, to: number) {
   return generatedEntries(from, to).map((entry) => {
     if (entry.index === 1) return makeEntry(1, 1, 'command', LARGE);
-    if (entry.index !== SWITCHED) return entry;
-    return makeEntry(SWITCHED, 1, 'config', encodeConfiguration(CONFIGURATION));
+    if (entry.index !== VERSION_ENTRY) return entry;
+    return makeEntry(VERSION_ENTRY, 1, 'config', encodeConfiguration(CONFIGURATION));
   });
 }
 
@@ -60,7 +60,7 @@ function agreed(from: number, to: number) {
  * Creates a node of the old cluster that has stored and applied all entries, optionally with a
  * snapshot.
  */
-async function oldNode(t: ExecutionContext, takes = true): Promise<string> {
+async function oldNode(t: ExecutionContext, takesSnapshot = true): Promise<string> {
   const root = join(temporaryDirectory(t), 'data', '1');
   const opened = new CleanupStack();
   const directory = opened.add(await openDataDirectory(root, OLD));
@@ -70,11 +70,11 @@ async function oldNode(t: ExecutionContext, takes = true): Promise<string> {
   opened.add(stateMachine);
   await log.store.commit([write([], hard(1))]);
   for (let first = 1; first <= LAST; first += 20) {
-    const entries = agreed(first, first + 19);
+    const entries = committedEntries(first, first + 19);
     await log.store.commit([write(entries)]);
     stateMachine.apply(entries);
-    if (takes && first + 19 === SNAPSHOT) {
-      await snapshots.create(() => ({ index: SWITCHED, configuration: CONFIGURATION }));
+    if (takesSnapshot && first + 19 === SNAPSHOT) {
+      await snapshots.create(() => ({ index: VERSION_ENTRY, configuration: CONFIGURATION }));
     }
   }
   await opened.close();
@@ -92,12 +92,12 @@ function newCluster(t: ExecutionContext, ids: readonly number[], cluster = 'new'
 }
 
 /** Opens a node of the new cluster and returns the state that it recovers. */
-async function started(data: string, node: number, voters: readonly number[]) {
+async function recoverNode(data: string, node: number, voters: readonly number[]) {
   const root = join(data, `${node}`);
   const opened = new CleanupStack();
-  const applicant = { cluster: 'new', node, members: founders(voters) };
-  const directory = opened.add(await openDataDirectory(root, applicant));
-  const owner = { ...applicant, incarnation: directory.incarnation };
+  const identity = { cluster: 'new', node, members: initialMembers(voters) };
+  const directory = opened.add(await openDataDirectory(root, identity));
+  const owner = { ...identity, incarnation: directory.incarnation };
   const { log, stateMachine, snapshot } = await recoverDirectory(directory, owner);
   opened.add(log.store);
   opened.add(stateMachine);
@@ -109,9 +109,9 @@ async function started(data: string, node: number, voters: readonly number[]) {
 }
 
 /** Returns the expected state: the keys as of entry `last`, and the newest cluster version. */
-function begun(last: number, voters: readonly number[]) {
+function expectedState(last: number, voters: readonly number[]) {
   const machine = createMemoryStateMachine();
-  machine.apply(agreed(1, last));
+  machine.apply(committedEntries(1, last));
   return { version: NEWEST_VERSION, last, named: last, digest: machine.digest(), voters };
 }
 
@@ -139,7 +139,7 @@ test('restoring a backup gives every node of the new cluster the same state', as
   const { code, stderr, lines } = await command(...restore).finish();
   t.deepEqual([code, stderr, lines.length], [0, '', 2]);
   for (const id of [1, 2]) {
-    t.deepEqual(await started(data, id, [1, 2]), begun(SNAPSHOT, [1, 2]));
+    t.deepEqual(await recoverNode(data, id, [1, 2]), expectedState(SNAPSHOT, [1, 2]));
   }
   const [first, second] = [1, 2].map((id) => {
     return JSON.parse(readFileSync(join(data, `${id}`, 'identity.json'), 'utf8')).origin;
@@ -154,8 +154,8 @@ test('recover creates a single-node cluster with --yes, and only prints the plan
   const { file, data } = newCluster(t, [1]);
   const dry = await command('recover', root, '--config', file).finish();
   t.deepEqual([dry.code, dry.stderr], [0, '']);
-  t.regex(dry.stdout, /its snapshot of entry 60 and its log, up to entry 100 of term 1/);
-  t.regex(dry.stdout, /May be lost: .*\n.*\n.*\nNothing was done/);
+  t.regex(dry.stdout, /the snapshot at entry 60 and the log, up to entry 100 of term 1/);
+  t.regex(dry.stdout, /May be lost: .*\n.*\n.*\nNothing was changed/);
   t.false(existsSync(data));
 
   const done = await command('recover', root, '--config', file, '--yes').finish();
@@ -168,16 +168,16 @@ test('recover creates a single-node cluster with --yes, and only prints the plan
   const held = await command('doctor', join(data, '1'), '--clusterVersion', '1').finish();
   t.is(held.code, 1);
   t.regex(held.stdout, /refuses +identity .*version 4, and this program speaks version 1/);
-  t.deepEqual(await started(data, 1, [1]), begun(LAST, [1]));
+  t.deepEqual(await recoverNode(data, 1, [1]), expectedState(LAST, [1]));
 });
 
-for (const [what, spoil] of [
-  ['is damaged', rot],
+for (const [what, damage] of [
+  ['is damaged', corruptSnapshot],
   ['was never taken', null],
 ] as const) {
   test(`recover uses the complete log of a node whose snapshot ${what}`, async (t) => {
-    const root = await oldNode(t, spoil !== null);
-    spoil?.(root);
+    const root = await oldNode(t, damage !== null);
+    damage?.(root);
     const { file, data } = newCluster(t, [1]);
     const recover = ['recover', root, '--yes', '--config', file];
     const older = await command(...recover, '--clusterVersion', '1').finish();
@@ -185,13 +185,13 @@ for (const [what, spoil] of [
     t.regex(older.stderr, /switched to version 2, and this program speaks version 1 at most/);
     const done = await command(...recover).finish();
     t.deepEqual([done.code, done.stderr], [0, '']);
-    t.regex(done.stdout, /its whole log, up to entry 100/);
-    t.deepEqual(await started(data, 1, [1]), begun(LAST, [1]));
+    t.regex(done.stdout, /the complete log, up to entry 100/);
+    t.deepEqual(await recoverNode(data, 1, [1]), expectedState(LAST, [1]));
   });
 }
 
 /** Flips one bit in the content of the node's snapshot. */
-function rot(root: string): void {
+function corruptSnapshot(root: string): void {
   const directory = join(root, 'snapshots');
   flipBit(join(directory, readdirSync(directory)[0] as string), 5000);
 }
@@ -205,33 +205,33 @@ function flipBit(path: string, at: number): void {
 test('backup, restore and recover report invalid input and change no files', async (t) => {
   const root = await oldNode(t);
   const out = await backUp(t, root);
-  const place = dirname(out);
-  const rotten = join(place, 'rotten');
-  writeFileSync(rotten, readFileSync(out));
-  flipBit(rotten, 100);
+  const folder = dirname(out);
+  const damaged = join(folder, 'rotten');
+  writeFileSync(damaged, readFileSync(out));
+  flipBit(damaged, 100);
   const { file, data } = newCluster(t, [1, 2]);
   const same = newCluster(t, [1, 2], 'old');
   const full = newCluster(t, [1, 2]);
   mkdirSync(join(full.data, '2', 'wal'), { recursive: true });
   const other = newCluster(t, [7]);
-  const before = [dirname(root), place, dirname(file), dirname(full.file)].map(fingerprint);
-  const nowhere = join(place, 'no', 'where');
-  for (const [argv, code, says] of [
+  const before = [dirname(root), folder, dirname(file), dirname(full.file)].map(fingerprint);
+  const nowhere = join(folder, 'no', 'where');
+  for (const [argv, code, message] of [
     [['backup', root, '--out', out], 1, /exists already/],
     [['backup', root, '--out', nowhere], 1, /no such file or directory.*; correct the path/],
     [['restore', '--in', nowhere, '--config', file], 1, /no such file.*; correct the path/],
-    [['restore', '--in', rotten, '--config', file], 1, /rotten is damaged: use another copy/],
+    [['restore', '--in', damaged, '--config', file], 1, /rotten is damaged: use another copy/],
     [['restore', '--in', file, '--config', file], 1, /does not end like a snapshot; name a file/],
     [['restore', '--in', out, '--config', same.file], 1, /needs a name of its own/],
     [['restore', '--in', out, '--config', full.file], 1, /only an empty directory is filled/],
-    [['recover', root, '--config', other.file], 2, /does not name node 1/],
+    [['recover', root, '--config', other.file], 2, /node 1 is not in the configuration/],
     [['recover', root, '--yes', '--config', same.file], 1, /needs a name of its own/],
   ] as const) {
-    const ended = await command(...argv).finish();
-    t.is(ended.code, code, argv.join(' '));
-    t.regex(ended.stderr, says, argv.join(' '));
+    const result = await command(...argv).finish();
+    t.is(result.code, code, argv.join(' '));
+    t.regex(result.stderr, message, argv.join(' '));
   }
-  t.deepEqual([dirname(root), place, dirname(file), dirname(full.file)].map(fingerprint), before);
+  t.deepEqual([dirname(root), folder, dirname(file), dirname(full.file)].map(fingerprint), before);
   t.false(existsSync(data));
 });
 
@@ -239,18 +239,18 @@ test('restore creates either all data directories or none', async (t) => {
   const out = await backUp(t, await oldNode(t));
   const { file, data } = newCluster(t, [1, 2, 3]);
   mkdirSync(join(data, '3'), { recursive: true });
-  const inTheWay = join(data, '2');
-  for (const [make, says] of [
-    [() => writeFileSync(inTheWay, ''), /2 is no directory/],
-    [() => symlinkSync(join(data, 'nowhere'), inTheWay), /cannot make .*2/],
+  const obstacle = join(data, '2');
+  for (const [make, message] of [
+    [() => writeFileSync(obstacle, ''), /2 is no directory/],
+    [() => symlinkSync(join(data, 'nowhere'), obstacle), /cannot make .*2/],
   ] as const) {
     make();
     const before = readdirSync(data, { recursive: true });
-    const ended = await command('restore', '--in', out, '--config', file).finish();
-    t.deepEqual([ended.code, ended.stdout], [1, '']);
-    t.regex(ended.stderr, says);
+    const result = await command('restore', '--in', out, '--config', file).finish();
+    t.deepEqual([result.code, result.stdout], [1, '']);
+    t.regex(result.stderr, message);
     t.deepEqual(readdirSync(data, { recursive: true }), before);
-    rmSync(inTheWay);
+    rmSync(obstacle);
   }
   t.is((await command('restore', '--in', out, '--config', file).finish()).code, 0);
 });
@@ -259,27 +259,27 @@ test('recover rejects a running node, and backup needs its configuration or --as
   const root = await oldNode(t);
   const directory = await openDataDirectory(root, OLD);
   const recover = ['recover', root, '--yes', '--config', newCluster(t, [1]).file];
-  const [stranger] = (await fakeCluster(1)) as [FakeNode];
-  t.teardown(() => stranger.close());
-  const mistaken = join(temporaryDirectory(t), 'config.json');
-  const nodes = [{ ...addressOf(1), client: stranger.endpoint }];
-  writeFileSync(mistaken, JSON.stringify({ cluster: 'old', nodes }));
+  const [otherNode] = (await fakeCluster(1)) as [FakeNode];
+  t.teardown(() => otherNode.close());
+  const wrongConfig = join(temporaryDirectory(t), 'config.json');
+  const nodes = [{ ...addressOf(1), client: otherNode.endpoint }];
+  writeFileSync(wrongConfig, JSON.stringify({ cluster: 'old', nodes }));
 
   const backup = ['backup', root, '--out', join(temporaryDirectory(t), 'backup')];
-  for (const [argv, code, says] of [
+  for (const [argv, code, message] of [
     [recover, 1, /a node runs in/],
     [
       [...backup, '--config', newCluster(t, [7]).file],
       2,
-      /can be asked for a snapshot, or say --as/,
+      /cannot request a snapshot .* or use --as-is/,
     ],
-    [[...backup, '--config', newCluster(t, [1]).file], 2, /the configuration is of cluster "new"/],
-    [[...backup, '--config', mistaken], 2, /there is node 1 of cluster "fake"/],
+    [[...backup, '--config', newCluster(t, [1]).file], 2, /the configuration is for cluster "new"/],
+    [[...backup, '--config', wrongConfig], 2, /belongs to node 1 of cluster "fake"/],
     [[...backup, '--as-is'], 0, /^$/],
   ] as const) {
-    const ended = await command(...argv).finish();
-    t.is(ended.code, code, argv.join(' '));
-    t.regex(ended.stderr, says, argv.join(' '));
+    const result = await command(...argv).finish();
+    t.is(result.code, code, argv.join(' '));
+    t.regex(result.stderr, message, argv.join(' '));
   }
   await directory.close();
 });

@@ -14,12 +14,12 @@ async function start(t: ExecutionContext) {
   const nodes = await fakeCluster(1);
   const [node] = nodes as [FakeNode];
   t.teardown(() => node.close());
-  const reach = ['--endpoints', node.endpoint];
+  const connection = ['--endpoints', node.endpoint];
   return {
     node,
-    reach,
-    client: (...argv: string[]) => command('client', ...reach, ...argv),
-    shell: (input: string | Buffer) => command('shell', ...reach).finish(input),
+    connection,
+    client: (...argv: string[]) => command('client', ...connection, ...argv),
+    shell: (input: string | Buffer) => command('shell', ...connection).finish(input),
   };
 }
 
@@ -66,7 +66,7 @@ test('client reports an invalid line in order, runs the other lines and exits wi
   const [, bad, endless, good] = parsed(lines);
   t.like(bad, { id: 2, ok: false, code: 'BAD_REQUEST', outcome: 'rejected' });
   t.regex(bad.message, /usage: put KEY VALUE/);
-  t.regex(endless.message, /a watch never ends/);
+  t.regex(endless.message, /watch is not supported here because it never ends/);
   t.like(good, { id: 4, found: true });
   t.is(code, 1);
 });
@@ -103,8 +103,8 @@ test('client pipelines commands, and keeps replies and writes to the same key in
 });
 
 test('client prints replies while stdin is open, and exits quietly when stdout closes', async (t) => {
-  const { reach } = await start(t);
-  const { child, waitForStdout, finish } = raftmq(t, 'client', ...reach, '--json');
+  const { connection } = await start(t);
+  const { child, waitForStdout, finish } = raftmq(t, 'client', ...connection, '--json');
   child.stdin.write('put a 1\n');
   await waitForStdout('"id":1');
   child.stdin.write('get a\n');
@@ -153,7 +153,7 @@ test('shell reports a line with invalid UTF-8 and runs the remaining lines', asy
   const { code, lines } = await shell(Buffer.from('get a\nput Müller 1\nget a', 'latin1'));
   t.deepEqual(lines, [
     'absent',
-    'line 2 is not UTF-8 (byte FC, column 6): save it as UTF-8',
+    'line 2 is not valid UTF-8 (byte FC, column 6); save it as UTF-8',
     'absent',
   ]);
   t.is(code, 0);
@@ -173,8 +173,8 @@ test('shell help lists all commands or describes one', async (t) => {
 test('shell completes command names, and completes keys if the cluster is reachable', async (t) => {
   const { node } = await start(t);
   const client = connect({ endpoints: [node.endpoint] });
-  const lost = connect({ endpoints: [await unusedEndpoint()] });
-  t.teardown(() => Promise.all([client.close(), lost.close()]));
+  const unreachable = connect({ endpoints: [await unusedEndpoint()] });
+  t.teardown(() => Promise.all([client.close(), unreachable.close()]));
   await Promise.all(['orders/1', 'orders/2', 'or der', 'x'].map((key) => client.put(key, 1)));
 
   t.deepEqual(await complete('p', client), [['put ', 'prefix ', 'page ', 'promote '], 'p']);
@@ -182,7 +182,7 @@ test('shell completes command names, and completes keys if the cluster is reacha
   t.deepEqual(await complete('get or', client), [['orders/1', 'orders/2'], 'or']);
   t.deepEqual(await complete('status x', client), [[], 'x']);
   t.true((await complete('', client))[0].length > 20);
-  t.deepEqual(await complete('get a', lost), [[], 'a']);
+  t.deepEqual(await complete('get a', unreachable), [[], 'a']);
 });
 
 test('shell history persists across sessions, is bounded and is readable only by its owner', (t) => {
@@ -194,39 +194,39 @@ test('shell history persists across sessions, is bounded and is readable only by
   t.is(readFileSync(file, 'utf8').split('\n').at(-2), 'get k0');
   t.is(statSync(file).mode & 0o777, 0o600);
 
-  t.regex(openHistory('/dev/null/x').save(['get a']) ?? '', /could not be kept in \/dev\/null\/x/);
+  t.regex(openHistory('/dev/null/x').save(['get a']) ?? '', /cannot save the shell history to \/dev\/null\/x/);
   t.deepEqual(openHistory('/dev/null/x').lines, []);
   t.is(openHistory('none').save(['get a']), null);
 });
 
 /** Returns the operations, each written as `op key`, that start before any has finished. */
-async function begun(...operations: string[]): Promise<string[]> {
-  const inOrder = new KeyedSerialQueue();
-  const began: string[] = [];
+async function startedOperations(...operations: string[]): Promise<string[]> {
+  const queue = new KeyedSerialQueue();
+  const started: string[] = [];
   for (const operation of operations) {
     const [op = '', key] = operation.split(' ');
-    void inOrder.run(op, key === undefined ? {} : { key }, () => {
-      began.push(operation);
+    void queue.run(op, key === undefined ? {} : { key }, () => {
+      started.push(operation);
       return new Promise(() => {});
     });
   }
   await new Promise(setImmediate);
-  return began;
+  return started;
 }
 
-const together = test.macro({
+const runsConcurrently = test.macro({
   async exec(t, ...operations: string[]) {
-    t.deepEqual(await begun(...operations), operations);
+    t.deepEqual(await startedOperations(...operations), operations);
   },
   title: (_, ...operations) => `KeyedSerialQueue runs ${operations.join(', ')} concurrently`,
 });
 
-test(together, 'put a', 'put b', 'get c', 'delete d', 'cas e');
-test(together, 'get a', 'get a', 'range', 'changes', 'status', 'members');
+test(runsConcurrently, 'put a', 'put b', 'get c', 'delete d', 'cas e');
+test(runsConcurrently, 'get a', 'get a', 'range', 'changes', 'status', 'members');
 
 const waits = test.macro({
   async exec(t, first: string, second: string) {
-    t.deepEqual(await begun(first, second), [first]);
+    t.deepEqual(await startedOperations(first, second), [first]);
   },
   title: (_, first, second) => `KeyedSerialQueue makes ${second} wait for ${first}`,
 });
@@ -244,18 +244,18 @@ test(waits, 'txn', 'txn');
 test(waits, 'member.add', 'members');
 
 test('KeyedSerialQueue starts writes in order even if only the first has to wait', async (t) => {
-  t.deepEqual(await begun('get a', 'put a', 'put b', 'get c'), ['get a', 'get c']);
+  t.deepEqual(await startedOperations('get a', 'put a', 'put b', 'get c'), ['get a', 'get c']);
 });
 
 test('KeyedSerialQueue runs a waiting task after the earlier task fails', async (t) => {
-  const inOrder = new KeyedSerialQueue();
+  const queue = new KeyedSerialQueue();
   let isDone = false;
-  const failed = inOrder.run('put', { key: 'a' }, async () => {
+  const failed = queue.run('put', { key: 'a' }, async () => {
     await new Promise(setImmediate);
     isDone = true;
     throw new Error('put');
   });
-  const next = inOrder.run('get', { key: 'a' }, async () => isDone);
+  const next = queue.run('get', { key: 'a' }, async () => isDone);
   await t.throwsAsync(failed, { message: 'put' });
   t.true(await next);
 });

@@ -53,34 +53,34 @@ test(json, new Map([[1, 'a']]), '{"$map":[[1,"a"]]}');
 test(json, new Date(0), '"1970-01-01T00:00:00.000Z"');
 test(json, [new Raw(Buffer.from([0xc1]))], '[{"$msgpack":"wQ=="}]');
 
-const shows = test.macro({
+const formats = test.macro({
   exec(t, op: string, reply: object, expected: string) {
     t.is(toSingleLine(formatReply(op, { ok: true, ...reply }, plain)), expected);
   },
   title: (_, op, __, expected) => `${op}: ${expected}`,
 });
 
-test(shows, 'put', { rev: 3, index: 9 }, 'ok  rev 3');
-test(shows, 'get', { found: true, value: 'x', rev: 3, version: 1 }, '"x"  rev 3, version 1');
-test(shows, 'get', { found: false, at: 3 }, 'absent');
+test(formats, 'put', { rev: 3, index: 9 }, 'ok  rev 3');
+test(formats, 'get', { found: true, value: 'x', rev: 3, version: 1 }, '"x"  rev 3, version 1');
+test(formats, 'get', { found: false, at: 3 }, 'absent');
 test(
-  shows,
+  formats,
   'cas',
   { swapped: false, current: [2n ** 60n, Number.NaN, -0, Infinity, 'Infinity'] },
   'not swapped, it is [1152921504606846976,NaN,-0,Infinity,"Infinity"]',
 );
-test(shows, 'transfer', { leader: 2, term: 5 }, 'node 2 leads  term 5');
-test(shows, 'lease.grant', { lease: 7, ttl: 5000 }, 'lease 7  lives for 5.0 s unless it is kept');
-test(shows, 'lease.keep', { lease: 7, ttl: 500 }, 'lease 7  lives for 0.5 s unless it is kept');
-test(shows, 'lease.revoke', { lease: 7, ttl: 5000, rev: 4 }, 'revoked lease 7  rev 4');
-test(shows, 'delete', { deleted: true, rev: 4 }, 'deleted  rev 4');
-test(shows, 'delete', { deleted: false, rev: 4 }, 'absent');
-test(shows, 'cas', { swapped: true, rev: 5 }, 'swapped  rev 5');
-test(shows, 'cas', { swapped: false, current: [1], rev: 5 }, 'not swapped, it is [1]');
-test(shows, 'cas', { swapped: false, rev: 5 }, 'not swapped, it is absent');
-test(shows, 'range', { entries: [], more: false }, '0 keys');
+test(formats, 'transfer', { leader: 2, term: 5 }, 'node 2 leads  term 5');
+test(formats, 'lease.grant', { lease: 7, ttl: 5000 }, 'lease 7  lives for 5.0 s unless it is kept');
+test(formats, 'lease.keep', { lease: 7, ttl: 500 }, 'lease 7  lives for 0.5 s unless it is kept');
+test(formats, 'lease.revoke', { lease: 7, ttl: 5000, rev: 4 }, 'revoked lease 7  rev 4');
+test(formats, 'delete', { deleted: true, rev: 4 }, 'deleted  rev 4');
+test(formats, 'delete', { deleted: false, rev: 4 }, 'absent');
+test(formats, 'cas', { swapped: true, rev: 5 }, 'swapped  rev 5');
+test(formats, 'cas', { swapped: false, current: [1], rev: 5 }, 'not swapped, it is [1]');
+test(formats, 'cas', { swapped: false, rev: 5 }, 'not swapped, it is absent');
+test(formats, 'range', { entries: [], more: false }, '0 keys');
 test(
-  shows,
+  formats,
   'range',
   {
     entries: [
@@ -92,19 +92,19 @@ test(
   '2 keys, and more: a = 1  rev 1, "b c" = 2  rev 2',
 );
 test(
-  shows,
+  formats,
   'changes',
   { changes: [{ rev: 7, key: 'a', deleted: true }], more: false },
   '1 change: a deleted  rev 7',
 );
 test(
-  shows,
+  formats,
   'members',
   { members: [{ id: 1, role: 'voter', client: 'tcp://h:1' }], joint: true },
   '1 member (changing): 1 voter  tcp://h:1, speaks version 1',
 );
 test(
-  shows,
+  formats,
   'status',
   {
     node: 2,
@@ -119,47 +119,47 @@ test(
   },
   'node 2 of "local" follows node 1 in term 4  commit 9, applied 8, up 1.2 s, version 0.1.0, cluster version 1',
 );
-test(shows, 'snapshot', { index: 7, bytes: 4096 }, 'snapshot up to entry 7  4096 bytes');
-test(shows, 'txn', { succeeded: true, results: [], rev: 1 }, 'succeeded true  results []  rev 1');
-test(shows, 'something.new', {}, 'ok');
-test(shows, 'changes', { changes: 'not a list' }, '0 changes');
+test(formats, 'snapshot', { index: 7, bytes: 4096 }, 'snapshot up to entry 7  4096 bytes');
+test(formats, 'txn', { succeeded: true, results: [], rev: 1 }, 'succeeded true  results []  rev 1');
+test(formats, 'something.new', {}, 'ok');
+test(formats, 'changes', { changes: 'not a list' }, '0 changes');
 
 test(
-  shows,
+  formats,
   'get',
   { found: true, value: 2n ** 60n, rev: 1, version: 1 },
   `${2n ** 60n}  rev 1, version 1`,
 );
 test(
-  shows,
+  formats,
   'get',
   { found: true, value: { id: -(2n ** 60n), as: `${2n ** 60n}` }, rev: 1, version: 1 },
   `{"id":-${2n ** 60n},"as":"${2n ** 60n}"}  rev 1, version 1`,
 );
 
 test('formatted output contains no control characters, and JSON output keeps its value', (t) => {
-  const nasty = 'x\u009b31m\u202egpj\u001b[31m\u2028\u200b\n';
+  const hostile = 'x\u009b31m\u202egpj\u001b[31m\u2028\u200b\n';
   const reply = {
-    value: nasty,
-    current: nasty,
-    cluster: nasty,
+    value: hostile,
+    current: hostile,
+    cluster: hostile,
     leader: 1,
     joint: true,
     found: true,
-    entries: [{ key: nasty, value: { [nasty]: 1 } }],
-    changes: [{ key: nasty, value: nasty }],
-    members: [{ id: 1, role: 'voter', client: nasty }],
+    entries: [{ key: hostile, value: { [hostile]: 1 } }],
+    changes: [{ key: hostile, value: hostile }],
+    members: [{ id: 1, role: 'voter', client: hostile }],
   };
   const ops = ['put', 'get', 'cas', 'range', 'changes', 'status', 'members', 'txn'];
-  const failure = { ok: false, code: 'BUSY', outcome: 'rejected', message: nasty } as const;
-  const event = { node: 1, at: 0, seq: 1, value: nasty, alarm: nasty };
+  const failure = { ok: false, code: 'BUSY', outcome: 'rejected', message: hostile } as const;
+  const event = { node: 1, at: 0, seq: 1, value: hostile, alarm: hostile };
   const printed = [
     ...ops.map((op) => sanitize(toSingleLine(formatReply(op, reply, plain)))),
     formatFailure(failure, plain).head,
-    formatEvent(`kv.${nasty}`, event, plain),
+    formatEvent(`kv.${hostile}`, event, plain),
     formatEvent('raft.alarm', event, plain),
-    formatLogMessage('alarm', { alarm: nasty }).text,
-    sanitize(nasty.replace('\u001b[31m', '\u001b')).trimEnd(),
+    formatLogMessage('alarm', { alarm: hostile }).text,
+    sanitize(hostile.replace('\u001b[31m', '\u001b')).trimEnd(),
     toJson(reply),
   ];
   for (const text of printed) t.notRegex(text, /[\p{Cc}\p{Cf}\u2028]/u);
@@ -168,28 +168,28 @@ test('formatted output contains no control characters, and JSON output keeps its
 
 test('the start banner names the data directory and the nodes that start empty', (t) => {
   const data = temporaryDirectory(t);
-  const given = parseCommandLine(['--nodes', '3', '--data', relative('', data)], {});
-  const lineup = { starting: [1, 2, 3], joining: [], running: new Map(), removed: [] };
-  const first = () => formatBanner(resolveConfig(given), lineup, plain).split('\n')[0];
+  const args = parseCommandLine(['--nodes', '3', '--data', relative('', data)], {});
+  const plan = { starting: [1, 2, 3], joining: [], running: new Map(), removed: [] };
+  const first = () => formatBanner(resolveConfig(args), plan, plain).split('\n')[0];
   const keep = (id: number): void => {
     mkdirSync(join(data, `${id}`));
     writeFileSync(join(data, `${id}`, 'identity.json'), '');
   };
-  t.is(first(), `cluster local: 3 nodes, data in ${data}, where all begin anew`);
+  t.is(first(), `cluster local: 3 nodes, data in ${data} (all nodes start empty)`);
   keep(1);
-  t.is(first(), `cluster local: 3 nodes, data in ${data}, where nodes 2, 3 begin anew`);
+  t.is(first(), `cluster local: 3 nodes, data in ${data} (nodes 2, 3 start empty)`);
   keep(2);
-  t.is(first(), `cluster local: 3 nodes, data in ${data}, where node 3 begins anew`);
+  t.is(first(), `cluster local: 3 nodes, data in ${data} (node 3 starts empty)`);
   keep(3);
   t.is(first(), `cluster local: 3 nodes, data in ${data}`);
-  const said = formatLogMessage('node.start', {
+  const message = formatLogMessage('node.start', {
     version: '1',
     isNew: true,
     data,
     term: 0,
     last: 0,
   });
-  t.is(said.text, `starts raftmq 1 anew: there was no data in ${data}`);
+  t.is(message.text, `starting raftmq 1 as a new node: no data found in ${data}`);
 });
 
 test('formatKey distinguishes keys that look the same', (t) => {
@@ -205,9 +205,9 @@ test('formatFailure prints the code, the outcome and the message', (t) => {
 });
 
 test('formatFailure uses different colors for unknown and rejected outcomes', (t) => {
-  const colour = (outcome: 'rejected' | 'unknown') =>
+  const color = (outcome: 'rejected' | 'unknown') =>
     formatFailure({ ok: false, code: 'TIMEOUT', outcome, message: '' }, colored).head.slice(0, 5);
-  t.not(colour('rejected'), colour('unknown'));
+  t.not(color('rejected'), color('unknown'));
 });
 
 const event = test.macro({
@@ -238,10 +238,10 @@ test('formatCommand prints the session of a request and the duration of a clock 
   t.is(formatCommand(put), 'put a 1 {"lease":3} (session 9, seq 2)');
   const keep = makeEntry(11, 1, 'command', encodeRequest(1, 'session.keep', { session: 9 }));
   t.is(formatCommand(keep), 'session.keep (session 9)');
-  t.is(formatCommand(makeEntry(12, 1, 'clock', encodeClock(150))), '150 ms have passed');
+  t.is(formatCommand(makeEntry(12, 1, 'clock', encodeClock(150))), 'log time +150 ms');
 });
 
-const says = test.macro({
+const logs = test.macro({
   exec(t, event: string, fields: LogFields, text: string, rest?: string) {
     const found = formatLogMessage(event, fields);
     t.is(found.text, text);
@@ -251,28 +251,28 @@ const says = test.macro({
     `formatLogMessage prints ${event} ${JSON.stringify(fields)} as "${text}"`,
 });
 
-test(says, 'role', { role: 'leader', term: 3, last: 9 }, 'LEADER of term 3', 'last=9');
-test(says, 'role', { role: 'follower', term: 3 }, 'is a follower in term 3');
-test(says, 'role', { role: 'candidate', term: 4 }, 'stands for election in term 4');
-test(says, 'role', { role: 'regent', term: 4 }, 'is now regent in term 4');
-test(says, 'leader', { leader: 2, term: 3 }, 'follows node 2, the leader of term 3');
-test(says, 'leader.lost', { former: 2, term: 3 }, 'has lost its leader, node 2 (term 3)');
-test(says, 'leader.lost', { former: null, term: 3 }, 'knows no leader in term 3');
+test(logs, 'role', { role: 'leader', term: 3, last: 9 }, 'became leader of term 3', 'last=9');
+test(logs, 'role', { role: 'follower', term: 3 }, 'became follower in term 3');
+test(logs, 'role', { role: 'candidate', term: 4 }, 'starting an election in term 4');
+test(logs, 'role', { role: 'regent', term: 4 }, 'became regent in term 4');
+test(logs, 'leader', { leader: 2, term: 3 }, 'following node 2, the leader of term 3');
+test(logs, 'leader.lost', { former: 2, term: 3 }, 'lost leader node 2 in term 3');
+test(logs, 'leader.lost', { former: null, term: 3 }, 'no known leader in term 3');
 test(
-  says,
+  logs,
   'leader.left',
   { term: 3, why: 'paused', pausedMs: 700 },
-  'no longer leads term 3: this process stood still for 700 ms',
+  'stepped down as leader of term 3: process was paused for 700 ms',
 );
 test(
-  says,
+  logs,
   'peer.down',
   { peer: 3, suppressed: 120 },
-  'link to node 3 is down (120 more like this were not shown)',
+  'link to node 3 is down (120 similar messages suppressed)',
 );
-test(says, 'something.new', { a: 1, b: 'x', c: undefined }, 'something.new', 'a=1 b=x');
-test(says, 'alarm', { alarm: 'line\n\u001b[2J' }, 'line\\u000a\\u001b[2J');
-test(says, 'alarm', { alarm: 'two leaders in term {term}' }, 'two leaders in term {term}');
+test(logs, 'something.new', { a: 1, b: 'x', c: undefined }, 'something.new', 'a=1 b=x');
+test(logs, 'alarm', { alarm: 'line\n\u001b[2J' }, 'line\\u000a\\u001b[2J');
+test(logs, 'alarm', { alarm: 'two leaders in term {term}' }, 'two leaders in term {term}');
 
 test('every event that the source code logs has a message template', (t) => {
   const sources = ['lib', 'streams'].flatMap((folder) =>
@@ -328,14 +328,14 @@ const RECORD = {
 
 test('formatLogRecord colors the level and highlights important events', (t) => {
   const line = formatLogRecord(RECORD, colored, false);
-  const parts = [colored('green', 'info '), colored('bold', 'LEADER of term 3')];
+  const parts = [colored('green', 'info '), colored('bold', 'became leader of term 3')];
   t.true(line.endsWith([...parts, colored('dim', 'last=9')].join(' ')));
 });
 
 test('formatLogRecord prints a stack trace below the message', (t) => {
   const fields = { reason: 'a bug', stack: 'Error: a bug\n    at x' };
   const line = formatLogRecord({ ...RECORD, level: 'error', event: 'fatal', fields }, plain, true);
-  t.regex(line, /error node 2 {2}cannot go on: a bug\nError: a bug\n {4}at x$/);
+  t.regex(line, /error node 2 {2}fatal error: a bug\nError: a bug\n {4}at x$/);
 });
 
 test('parseLogRecord parses a JSON log line and returns null for other lines', (t) => {
@@ -355,10 +355,10 @@ function drain(fd: number): string {
     const part = Buffer.alloc(1 << 16);
     try {
       parts.push(part.subarray(0, readSync(fd, part)));
-    } catch (fault) {
-      if ((fault as NodeJS.ErrnoException).code === 'EAGAIN')
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'EAGAIN')
         return Buffer.concat(parts).toString();
-      throw fault;
+      throw error;
     }
   }
 }
@@ -368,25 +368,25 @@ test('LineOutput queues and then drops lines for a stalled reader, and reports t
   execFileSync('mkfifo', [path]);
   const reader = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
   const writer = openSync(path, constants.O_WRONLY | constants.O_NONBLOCK);
-  const told: DroppedLines[] = [];
+  const drops: DroppedLines[] = [];
   const output = new LineOutput((lost) => {
-    told.push(lost);
+    drops.push(lost);
     output.write(`lost ${lost.lines}\n`);
   }, writer);
   for (let line = 0; line < LINES; line += 1) output.write(`${line} ${'x'.repeat(1000)}\n`);
-  t.deepEqual(told, []);
+  t.deepEqual(drops, []);
 
   let text = '';
-  for (let tries = 0; tries < 400 && told.length === 0; tries += 1) {
+  for (let tries = 0; tries < 400 && drops.length === 0; tries += 1) {
     text += drain(reader);
     await wait(10);
   }
   output.write('after\n');
   text += drain(reader);
   const lines = text.trimEnd().split('\n');
-  const lost = told[0]?.lines ?? 0;
+  const lost = drops[0]?.lines ?? 0;
   t.true(lost > 0);
-  t.regex(told[0]?.reason ?? '', /did not keep up/);
+  t.regex(drops[0]?.reason ?? '', /did not keep up/);
   const kept = Array.from({ length: LINES - lost }, (_, line) => `${line} ${'x'.repeat(1000)}`);
   t.deepEqual(lines, [...kept, `lost ${lost}`, 'after']);
   closeSync(reader);
@@ -405,26 +405,26 @@ test('LineOutput queues and then drops lines for a stalled reader, and reports t
 );
 
 test('EventDeduplicator passes each cluster change once', (t) => {
-  const news = new EventDeduplicator();
-  const told = [
+  const deduplicator = new EventDeduplicator();
+  const cases = [
     ['raft.heartbeat', { term: 1 }],
     ['raft.leader', { leader: null, term: 1 }],
-    ['raft.leader', { leader: 2, term: 2 }, 'told'],
+    ['raft.leader', { leader: 2, term: 2 }, 'new'],
     ['raft.leader', { leader: 2, term: 2 }],
-    ['kv.a', { rev: 1 }, 'told'],
-    ['kv.b', { rev: 2 }, 'told'],
+    ['kv.a', { rev: 1 }, 'new'],
+    ['kv.b', { rev: 2 }, 'new'],
     ['kv.a', { rev: 1 }],
-    ['peer.up', { peer: 3 }, 'told'],
-    ['peer.down', { peer: 3 }, 'told'],
+    ['peer.up', { peer: 3 }, 'new'],
+    ['peer.down', { peer: 3 }, 'new'],
     ['peer.down', { peer: 3 }],
-    ['peer.up', { peer: 3 }, 'told'],
-    ['raft.members', { index: 0 }, 'told'],
+    ['peer.up', { peer: 3 }, 'new'],
+    ['raft.members', { index: 0 }, 'new'],
     ['raft.members', { index: 0 }],
-    ['node.stop', {}, 'told'],
+    ['node.stop', {}, 'new'],
   ] as const;
-  for (const [topic, fields, isTold] of told) {
+  for (const [topic, fields, expected] of cases) {
     const event = { node: 1, at: 0, seq: 1, ...fields };
-    t.is(news.isNew({ topic, event }), isTold === 'told', `${topic} ${JSON.stringify(fields)}`);
+    t.is(deduplicator.isNew({ topic, event }), expected === 'new', `${topic} ${JSON.stringify(fields)}`);
   }
 });
 
@@ -435,8 +435,8 @@ test('openLogFile keeps the newest lines and rotates the file at its size limit'
     const file = openLogFile(path, t.fail, 200);
     for (let line = from; line < from + 50; line += 1) file.write(`line ${line}`);
   }
-  const lines = [`${path}.old`, path].flatMap((one) =>
-    readFileSync(one, 'utf8').trim().split('\n'),
+  const lines = [`${path}.old`, path].flatMap((file) =>
+    readFileSync(file, 'utf8').trim().split('\n'),
   );
   t.is(lines.at(-1), 'line 99');
   t.deepEqual(

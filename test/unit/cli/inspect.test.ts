@@ -24,21 +24,21 @@ import { changeLog, copyTemplate, NODE } from '../tools/node-directory.ts';
 import { command } from './command.ts';
 
 /** Runs `doctor` or `log` on a directory, and asserts that no file was modified. */
-async function look(
+async function inspect(
   t: ExecutionContext,
   name: 'doctor' | 'log',
   path: string,
   ...options: string[]
 ) {
   const before = fingerprint(path);
-  const ended = await command(name, path, ...options).finish();
+  const result = await command(name, path, ...options).finish();
   t.is(fingerprint(path), before);
-  return ended;
+  return result;
 }
 
 test('doctor prints one line per finding and a verdict, and exits with 0 for a healthy directory', async (t) => {
   const root = await copyTemplate(t, 'closed');
-  const { code, lines, stderr } = await look(t, 'doctor', root);
+  const { code, lines, stderr } = await inspect(t, 'doctor', root);
   t.deepEqual([code, stderr, lines[0], lines.at(-1)], [0, '', root, '  healthy']);
   t.true(lines.slice(1, -1).every((line) => /^ {2}ok {7}(\w+) {2,10}\S/.test(line)));
   t.true(
@@ -50,18 +50,18 @@ test('doctor checks every node in a directory and exits with 1 if one cannot sta
   const data = dirname(await copyTemplate(t, 'closed'));
   const other = await openDataDirectory(join(data, '2'), { ...NODE, node: 2 });
   await other.close();
-  t.is((await look(t, 'doctor', data)).code, 0);
+  t.is((await inspect(t, 'doctor', data)).code, 0);
   changeLog(join(data, '1'), (files) => flipBit(files, FIRST, (SECOND_BATCH + 300) * 8));
-  const { code, stdout } = await look(t, 'doctor', data);
+  const { code, stdout } = await inspect(t, 'doctor', data);
   t.is(code, 1);
   t.regex(stdout, /^ {2}refuses {2}log +\S+000000000001\.wal at offset 1024: no intact batch/m);
-  t.regex(stdout, /^ {2}the node does not start with this directory$/m);
+  t.regex(stdout, /^ {2}the node cannot start with this directory$/m);
   t.regex(stdout, /^ {2}healthy$/m);
-  const { lines } = await look(t, 'doctor', data, '--json');
+  const { lines } = await inspect(t, 'doctor', data, '--json');
   const refused = lines
     .map((line) => JSON.parse(line))
     .filter(({ level }) => level === 'refuses')
-    .map(({ directory, part, code: why }) => [directory, part, why]);
+    .map(({ directory, part, code: errorCode }) => [directory, part, errorCode]);
   t.deepEqual(refused, [[join(data, '1'), 'log', 'CORRUPT']]);
 });
 
@@ -78,15 +78,15 @@ test('doctor compares the cluster name and node ID with the configuration', asyn
     writeFileSync(file, JSON.stringify({ cluster, nodes, data: dirname(root) }));
     return file;
   };
-  for (const [file, expected, says] of [
+  for (const [file, expected, message] of [
     [config('test', [1, 2, 3]), 0, /healthy/],
     [config('test', [1, 2]), 0, /healthy/], // The membership in the log takes precedence.
     [config('prod', [1, 2, 3]), 1, /refuses .* belongs to node 1 of cluster "test"/],
     [config('test', [7, 8, 9]), 1, /warning .* names the nodes 7, 8, 9, and none of them is 1/],
   ] as const) {
-    const { code, stdout } = await look(t, 'doctor', root, '--config', file);
+    const { code, stdout } = await inspect(t, 'doctor', root, '--config', file);
     t.is(code, expected);
-    t.regex(stdout, says);
+    t.regex(stdout, message);
   }
   const named = await command('doctor', '--config', config('test', [1, 2, 3])).finish();
   t.is(named.code, 0, 'doctor defaults to the configured data directory');
@@ -95,15 +95,15 @@ test('doctor compares the cluster name and node ID with the configuration', asyn
 test('doctor and log work on a running node and report its PID', async (t) => {
   const root = await copyTemplate(t, 'closed');
   const directory = await openDataDirectory(root, NODE);
-  const doctor = await look(t, 'doctor', root);
-  const log = await look(t, 'log', root);
+  const doctor = await inspect(t, 'doctor', root);
+  const log = await inspect(t, 'log', root);
   writeFileSync(join(root, 'lock'), '');
-  const nameless = await look(t, 'log', root);
+  const nameless = await inspect(t, 'log', root);
   await directory.close();
   t.deepEqual([doctor.code, log.code], [0, 0]);
   t.true(doctor.stdout.includes(`note     lock        held by pid ${process.pid}: the node runs`));
-  t.true(log.stdout.includes(`running   held by pid ${process.pid}: it may write on`));
-  t.regex(nameless.stdout, /running {3}held by pid unknown: it may write on/);
+  t.true(log.stdout.includes(`running   locked by pid ${process.pid}; the tail may still change`));
+  t.regex(nameless.stdout, /running {3}locked by pid unknown; the tail may still change/);
 });
 
 const request = (index: number, term: number, op: string, args: Record<string, unknown>) =>
@@ -113,13 +113,13 @@ const request = (index: number, term: number, op: string, args: Record<string, u
  * Creates the log of a node that led term 1, and whose suffix was overwritten by the leader of term
  * 3.
  */
-async function story(t: ExecutionContext): Promise<string> {
+async function createLog(t: ExecutionContext): Promise<string> {
   const root = join(temporaryDirectory(t), '1');
   const directory = await openDataDirectory(root, NODE);
   const owner = { ...NODE, incarnation: directory.incarnation };
   const { store } = await openLog(realDisk(directory.walPath), { owner });
-  const nasty = '\u202e\u0007'.padEnd(300, 'y');
-  for (const one of [
+  const hostile = '\u202e\u0007'.padEnd(300, 'y');
+  for (const batch of [
     write([makeEntry(1, 1, 'noop')], hard(1, 1)),
     write([
       request(2, 1, 'put', { key: 'a', value: 1 }),
@@ -129,13 +129,13 @@ async function story(t: ExecutionContext): Promise<string> {
     write(
       [
         makeEntry(4, 3, 'noop'),
-        request(5, 3, 'cas', { key: 'c', expect: { rev: 2 }, value: nasty }),
+        request(5, 3, 'cas', { key: 'c', expect: { rev: 2 }, value: hostile }),
         makeEntry(6, 3, 'command', Buffer.from('no msgpack at all')),
       ],
       hard(3),
     ),
   ]) {
-    await store.commit([one]);
+    await store.commit([batch]);
   }
   await store.close();
   await directory.close();
@@ -143,19 +143,19 @@ async function story(t: ExecutionContext): Promise<string> {
 }
 
 test('log summarizes the owner, contents and end of a log', async (t) => {
-  const root = await story(t);
+  const root = await createLog(t);
   // The last path is the equivalent of `raftmq log .` inside the log directory.
   for (const path of [root, join(root, '..'), join(root, 'wal'), `${root}/wal/.`]) {
-    const { code, stdout, stderr } = await look(t, 'log', path);
+    const { code, stdout, stderr } = await inspect(t, 'log', path);
     t.deepEqual([code, stderr], [0, '']);
     for (const line of [
       /log of node 1 of cluster "test", incarnation \d+$/m,
-      /^ {2}segments {2}1, 1048576 bytes in all; the last one is written up to offset 3584$/m,
-      /^ {2}batches {3}5, of which 2 say nothing new; the last batch is a mark$/m,
+      /^ {2}segments {2}1, 1048576 bytes in total; the last segment is written up to offset 3584$/m,
+      /^ {2}batches {3}5, of which 2 are empty; the last batch is a mark$/m,
       /^ {2}entries {3}1 to 6, terms: 2$/m,
       /^ {2}last {6}entry 6 of term 3$/m,
       /^ {2}term {6}3, no vote$/m,
-      /^ {2}end {7}nothing follows$/m,
+      /^ {2}end {7}clean$/m,
     ]) {
       t.regex(stdout, line);
     }
@@ -163,22 +163,22 @@ test('log summarizes the owner, contents and end of a log', async (t) => {
 });
 
 test('log --entries prints the command of every entry that was not overwritten', async (t) => {
-  const { lines } = await look(t, 'log', await story(t), '--entries');
+  const { lines } = await inspect(t, 'log', await createLog(t), '--entries');
   t.deepEqual(
     lines.slice(7).map((line) => line.replace(/ +/g, ' ').replace(/\d+ bytes/, 'N bytes')),
     [
-      '1/1 noop N bytes opens its term',
+      '1/1 noop N bytes start of term',
       '2/1 command N bytes put a 1',
       '3/1 command N bytes delete "a b"',
-      '4/3 noop N bytes opens its term',
+      '4/3 noop N bytes start of term',
       `5/3 command N bytes cas c {"rev":2} "\\u202e\\u0007${'y'.repeat(71)}…`,
-      '6/3 command N bytes no request: bytes follow the end of the value',
+      '6/3 command N bytes invalid request: bytes follow the end of the value',
     ],
   );
 });
 
 test('log filters entries by --from, --to, --term and --limit', async (t) => {
-  const root = await story(t);
+  const root = await createLog(t);
   for (const [options, expected] of [
     ['--entries', [1, 2, 3, 4, 5, 6]],
     ['--from 3 --to 4', [3, 4]],
@@ -187,29 +187,29 @@ test('log filters entries by --from, --to, --term and --limit', async (t) => {
     ['--term 2', []],
     ['--from 7', []],
   ] as const) {
-    const { code, lines } = await look(t, 'log', root, '--json', ...options.split(' '));
+    const { code, lines } = await inspect(t, 'log', root, '--json', ...options.split(' '));
     t.is(code, 0);
-    const told = lines.slice(1).map((line) => JSON.parse(line));
+    const printed = lines.slice(1).map((line) => JSON.parse(line));
     t.deepEqual(
-      told.map(({ index }) => index),
+      printed.map(({ index }) => index),
       [...expected],
       options,
     );
-    if (told[0]?.index === 2) t.like(told[0].request, { op: 'put', key: 'a', value: 1 });
+    if (printed[0]?.index === 2) t.like(printed[0].request, { op: 'put', key: 'a', value: 1 });
   }
 });
 
 test('log --batches prints each batch and the entries that were overwritten', async (t) => {
-  const root = await story(t);
-  const told = (await look(t, 'log', root, '--batches')).lines.slice(7);
-  t.is(told.length, 5);
+  const root = await createLog(t);
+  const printed = (await inspect(t, 'log', root, '--batches')).lines.slice(7);
+  t.is(printed.length, 5);
   t.regex(
-    told[2] ?? '',
+    printed[2] ?? '',
     /^1@1536 +batch 3 .* term 1 vote 1 {2}mark 1@1536 {2}entries 2 to 4, of which 4 was replaced later$/,
   );
-  t.regex(told[3] ?? '', /batch 4 .* term 3 vote none .* entries 4 to 6, replaces 4$/);
-  t.regex(told[4] ?? '', /batch 5 .* a mark$/);
-  const json = (await look(t, 'log', root, '--batches', '--json', '--limit', '3')).lines.slice(1);
+  t.regex(printed[3] ?? '', /batch 4 .* term 3 vote none .* entries 4 to 6, replaces 4$/);
+  t.regex(printed[4] ?? '', /batch 5 .* durability mark$/);
+  const json = (await inspect(t, 'log', root, '--batches', '--json', '--limit', '3')).lines.slice(1);
   t.is(json.length, 3);
   t.like(JSON.parse(json[2] ?? ''), { sequence: 3, first: 2, entries: 3, kept: 2, replaces: null });
 });
@@ -220,12 +220,12 @@ test('log reports a torn tail and exits with 0', async (t) => {
     const end = lastBatch(bytes) + 1024;
     bytes.fill(0, end - SECTOR_BYTES, end);
   });
-  const { code, stdout } = await look(t, 'log', root);
+  const { code, stdout } = await inspect(t, 'log', root);
   t.is(code, 0);
   t.regex(stdout, /entries {3}1 to 15/);
   t.regex(
     stdout,
-    /end {7}torn: 1024 bytes of an unfinished batch \(it has no end\), which a start drops/,
+    /end {7}torn: 1024 bytes of an incomplete batch \(it has no end\), which the next start discards/,
   );
 });
 
@@ -236,33 +236,33 @@ test('log prints everything before a damaged or missing segment, and reports the
     ['--entries', /^14\/1 .*\n$/m],
     ['--batches', /batch 17 .* entry 14\n$/],
   ] as const) {
-    const { code, stdout, stderr } = await look(t, 'log', root, lines);
+    const { code, stdout, stderr } = await inspect(t, 'log', root, lines);
     t.is(code, 1);
     t.regex(stderr, /^raftmq: \S+000000000003\.wal at offset \d+: no intact batch/);
-    t.regex(stdout, /end {7}it cannot be read any further/);
+    t.regex(stdout, /end {7}damaged: the rest of the log cannot be read/);
     t.regex(stdout, last);
   }
   rmSync(join(root, 'wal', THIRD));
-  const missing = await look(t, 'log', root, '--entries');
+  const missing = await inspect(t, 'log', root, '--entries');
   t.is(missing.code, 1);
   t.regex(missing.stderr, /000000000003\.wal at offset 0: the file is missing/);
   t.regex(missing.stdout, /^13\/1 .*$/m);
   rmSync(join(root, 'wal'), { recursive: true });
-  const none = await look(t, 'log', root);
+  const none = await inspect(t, 'log', root);
   t.is(none.code, 1);
-  t.regex(none.stderr, /wal holds no log\n$/);
+  t.regex(none.stderr, /no log found in \S+wal\n$/);
 });
 
 test('log prints a log without identity.json, but rejects the log of another node', async (t) => {
   const root = await copyTemplate(t, 'closed');
   const copy = join(temporaryDirectory(t), 'copy');
   cpSync(join(root, 'wal'), copy, { recursive: true });
-  const alone = await look(t, 'log', copy);
+  const alone = await inspect(t, 'log', copy);
   t.is(alone.code, 0);
-  t.regex(alone.stdout, /whose log it is cannot be told/);
+  t.regex(alone.stdout, /log of an unknown node/);
   const identity = join(root, 'identity.json');
   writeFileSync(identity, readFileSync(identity, 'utf8').replace('"test"', '"other"'));
-  const { code, stderr } = await look(t, 'log', root);
+  const { code, stderr } = await inspect(t, 'log', root);
   t.is(code, 1);
   t.regex(stderr, /belongs to the log of another node/);
 });
@@ -310,9 +310,9 @@ test.serial(
       [stdout.write, stderr.write] = own;
     });
     const blocks: string[] = [];
-    const complaints: string[] = [];
+    const errors: string[] = [];
     stdout.write = (text: string | Uint8Array): boolean => blocks.push(String(text)) < 0;
-    stderr.write = (text: string | Uint8Array): boolean => complaints.push(String(text)) > 0;
+    stderr.write = (text: string | Uint8Array): boolean => errors.push(String(text)) > 0;
     const printing = runCommand(['log', root, '--entries']);
     while (blocks.length === 0) await new Promise(setImmediate);
     for (let i = 0; i < 10; i += 1) await new Promise(setImmediate);
@@ -322,7 +322,7 @@ test.serial(
     const reading = setInterval(() => stdout.emit('drain'), 1);
     t.teardown(() => clearInterval(reading));
     t.is(await printing, 1);
-    t.regex(complaints.join(''), /000000000003\.wal .* is damaged/);
+    t.regex(errors.join(''), /000000000003\.wal .* is damaged/);
   },
 );
 
@@ -349,9 +349,9 @@ test('replay selects turns by --from and --to, and lines by --find', async (t) =
 test('replay --at shows the last turn before an offset or a timestamp', async (t) => {
   const file = await recording(t);
   const all = (await replay(file, '--from', '1', '--json')).lines.map((line) => JSON.parse(line));
-  const told = all[20];
-  t.deepEqual(JSON.parse((await replay(file, '--turn', '21', '--json')).stdout), told);
-  t.is(JSON.parse((await replay(file, '--at', `${told.ms}`, '--json')).stdout).ms, told.ms);
+  const printed = all[20];
+  t.deepEqual(JSON.parse((await replay(file, '--turn', '21', '--json')).stdout), printed);
+  t.is(JSON.parse((await replay(file, '--at', `${printed.ms}`, '--json')).stdout).ms, printed.ms);
   const late = JSON.parse((await replay(file, '--at', '2100-01-01', '--json')).stdout);
   t.is(late.turn, all.length);
 });
@@ -359,8 +359,8 @@ test('replay --at shows the last turn before an offset or a timestamp', async (t
 test('replay exits with 1 if the turn, text or recording is not found', async (t) => {
   const file = await recording(t);
   for (const [argv, problem] of [
-    [[file, '--turn', '99999'], /no turn 99999/],
-    [[file, '--find', 'no such words'], /nothing in .* says "no such words"/],
+    [[file, '--turn', '99999'], /turn 99999 not found/],
+    [[file, '--find', 'no such words'], /no turn in .* contains "no such words"/],
     [['package.json'], /it is not a flight recording/],
     [['docs'], /docs holds no flight recording/],
   ] as const) {

@@ -26,9 +26,9 @@ test('help lists the commands, and help COMMAND lists its options', async (t) =>
     ['node', '--help'],
     ['node', '--id', '1', '-h'],
   ]) {
-    const shown = await command(...argv).finish();
-    t.is(shown.code, 0);
-    t.regex(shown.stdout, /^ {2}--id N +which node/m);
+    const result = await command(...argv).finish();
+    t.is(result.code, 0);
+    t.regex(result.stdout, /^ {2}--id N +the ID of this node/m);
   }
 });
 
@@ -50,7 +50,7 @@ test('--version prints the package version', async (t) => {
   t.is((await command('--version').finish()).stdout, `${version}\n`);
 });
 
-const refuses = test.macro({
+const rejects = test.macro({
   async exec(t, argv: string, ...problems: readonly RegExp[]) {
     const { code, stdout, stderr } = await command(...argv.split(' ')).finish();
     t.deepEqual([code, stdout], [2, '']);
@@ -60,73 +60,73 @@ const refuses = test.macro({
   title: (_, argv) => `"raftmq ${argv}" is a usage error`,
 });
 
-test(refuses, 'strat', /"strat" is no command; did you mean start\?/);
-test(refuses, 'help nod', /"nod" is no command; did you mean node\?/);
-test(refuses, 'start --node 3', /--node is no option; did you mean --nodes\?/);
+test(rejects, 'strat', /unknown command "strat"; did you mean start\?/);
+test(rejects, 'help nod', /unknown command "nod"; did you mean node\?/);
+test(rejects, 'start --node 3', /unknown option --node; did you mean --nodes\?/);
 test(
-  refuses,
+  rejects,
   'start --nodes three',
-  /--nodes three: .* a number from 1 to 5, or the nodes themselves as JSON/,
+  /--nodes three: .* a count from 1 to 5, or a node list as JSON/,
 );
 test(
-  refuses,
+  rejects,
   'start --raft.heartbeat 0 --log x',
   /raft\.heartbeat \(--\S+\): found .*, expected /,
   /log\.level \(--\S+\): found .*, expected /,
 );
-test(refuses, 'node --data x', /--id is missing: which of the nodes 1, 2, 3, 4, 5 is this\?/);
-test(refuses, 'node --id 9', /--id 9: there is no such node; .* To add one .*: --join and/);
-test(refuses, 'node --id 1 --runtime green', /found "green", expected one of async, threaded/);
-test(refuses, 'node --id 6 --join h:1', /found "h:1", allowed is tcp:\/\/HOST:PORT, such as/);
-test(refuses, 'node --id 6 --join tcp://h:1 --peer tcp://h:2', /--client and --events: missing/);
-test(refuses, 'node --id six --join tcp://h:1', /--id six: an id is a whole number from 1 to/);
-test(refuses, 'node --id 1 --config /nowhere.json', /\/nowhere\.json cannot be read: there is no/);
-test(refuses, 'client --jsn', /--jsn is no option; did you mean --json\?/);
-test(refuses, 'client put', /"put": nothing is expected here/);
-test(refuses, 'client --endpoints nowhere', /endpoints: found "nowhere"/);
-test(refuses, 'client --timeout soon', /--timeout soon: it must be an integer from 1/);
-test(refuses, 'events --endpoints tcp://h', /endpoints: found "tcp:\/\/h"/);
-test(refuses, 'shell --json', /--json is no option/);
-test(refuses, 'watch a b', /takes one prefix/);
-test(refuses, 'watch --since x', /--since x: a rev is a whole number/);
-test(refuses, 'doctor', /which directory\?/);
-test(refuses, 'doctor docs', /holds no data of a node: name a directory such as data or data\/1/);
-test(refuses, 'doctor package.json', /that is no directory/);
-test(refuses, 'doctor /no/where', /\/no\/where cannot be read: there is no such file or directory/);
-test(refuses, 'doctor docs docs', /one directory at a time/);
-test(refuses, 'log', /which log\?/);
-test(refuses, 'log docs', /docs holds no data of a node/);
-test(refuses, 'log docs docs', /one directory at a time/);
-test(refuses, 'log docs --batches --entries', /docs holds no data/, /one at a time/);
+test(rejects, 'node --data x', /--id is required; the configured nodes are 1, 2, 3, 4, 5/);
+test(rejects, 'node --id 9', /--id 9: unknown node; .* To add a node .*, use --join with/);
+test(rejects, 'node --id 1 --runtime green', /found "green", expected one of async, threaded/);
+test(rejects, 'node --id 6 --join h:1', /found "h:1", expected tcp:\/\/HOST:PORT, such as/);
+test(rejects, 'node --id 6 --join tcp://h:1 --peer tcp://h:2', /missing --client and --events/);
+test(rejects, 'node --id six --join tcp://h:1', /--id six: expected an integer from 1 to/);
+test(rejects, 'node --id 1 --config /nowhere.json', /cannot read config file \/nowhere\.json: no such/);
+test(rejects, 'client --jsn', /unknown option --jsn; did you mean --json\?/);
+test(rejects, 'client put', /unexpected argument "put"/);
+test(rejects, 'client --endpoints nowhere', /endpoints: found "nowhere"/);
+test(rejects, 'client --timeout soon', /--timeout soon: expected an integer from 1/);
+test(rejects, 'events --endpoints tcp://h', /endpoints: found "tcp:\/\/h"/);
+test(rejects, 'shell --json', /unknown option --json/);
+test(rejects, 'watch a b', /takes one prefix/);
+test(rejects, 'watch --since x', /--since x: expected a revision/);
+test(rejects, 'doctor', /no directory specified/);
+test(rejects, 'doctor docs', /no node data found in docs; specify a directory such as data or data\/1/);
+test(rejects, 'doctor package.json', /not a directory/);
+test(rejects, 'doctor /no/where', /cannot read \/no\/where: no such file or directory/);
+test(rejects, 'doctor docs docs', /specify only one directory/);
+test(rejects, 'log', /no log specified/);
+test(rejects, 'log docs', /no node data found in docs/);
+test(rejects, 'log docs docs', /specify only one directory/);
+test(rejects, 'log docs --batches --entries', /no node data found in docs/, /--batches cannot be combined/);
 test(
-  refuses,
+  rejects,
   'log docs --from 0',
-  /docs holds no data/,
-  /--from 0: allowed is an integer from 1 to/,
+  /no node data found in docs/,
+  /--from 0: expected an integer from 1 to/,
 );
-test(refuses, 'log docs --limit 5', /docs holds no data/, /--limit: of what\?/);
-test(refuses, 'log docs --raft.heartbeat 3', /--raft.heartbeat is no option/);
-test(refuses, 'replay', /which recording\?/);
-test(refuses, 'replay /no/where', /there is no such file/);
-test(refuses, 'replay docs docs', /one recording at a time/);
-test(refuses, 'replay docs --raft.heartbeat 3', /--raft.heartbeat is no option/);
-test(refuses, 'replay docs --turn 0', /--turn 0: allowed is an integer from 1/);
-test(refuses, 'replay docs --at noon', /--at noon: allowed are ms/);
-test(refuses, 'replay docs --turn 1 --at 1', /one at a time/);
-test(refuses, 'backup', /--out is missing/, /of which node\?/);
-test(refuses, 'backup docs --out /no/where', /holds no data of a node/);
-test(refuses, 'restore', /--in is missing/);
-test(refuses, 'restore --in x --id 9', /there is no such node/);
-test(refuses, 'recover', /which node has survived\?/);
-test(refuses, 'keys', /keys: what\? there are new, add/);
-test(refuses, 'keys add', /whose key\?; usage: raftmq keys add NAME/);
-test(refuses, 'keys add bob --role boss', /--role boss: no such role: read .*, write .* or admin/);
-test(refuses, 'client --plain', /--plain: only beside --keys FILE/);
+test(rejects, 'log docs --limit 5', /no node data found in docs/, /--limit requires --entries or --batches/);
+test(rejects, 'log docs --raft.heartbeat 3', /unknown option --raft.heartbeat/);
+test(rejects, 'replay', /no recording specified/);
+test(rejects, 'replay /no/where', /no such file/);
+test(rejects, 'replay docs docs', /specify only one recording/);
+test(rejects, 'replay docs --raft.heartbeat 3', /unknown option --raft.heartbeat/);
+test(rejects, 'replay docs --turn 0', /--turn 0: expected an integer from 1/);
+test(rejects, 'replay docs --at noon', /--at noon: expected milliseconds/);
+test(rejects, 'replay docs --turn 1 --at 1', /only one of --at, --turn/);
+test(rejects, 'backup', /--out is required/, /no node specified/);
+test(rejects, 'backup docs --out /no/where', /no node data found/);
+test(rejects, 'restore', /--in is required/);
+test(rejects, 'restore --in x --id 9', /unknown node/);
+test(rejects, 'recover', /no node specified; .* surviving node/);
+test(rejects, 'keys', /keys: no action specified; expected one of new, add/);
+test(rejects, 'keys add', /NAME is missing; usage: raftmq keys add NAME/);
+test(rejects, 'keys add bob --role boss', /unknown role "boss"; use --role read .*, write .* or admin/);
+test(rejects, 'client --plain', /--plain requires --keys FILE/);
 
 test.serial('a command that takes no settings ignores RAFTMQ_CONFIG', async (t) => {
   process.env['RAFTMQ_CONFIG'] = 'cluster.json';
   t.teardown(() => delete process.env['RAFTMQ_CONFIG']);
   const { code, stderr } = await command('log', 'docs').finish();
   t.is(code, 2);
-  t.regex(stderr, /docs holds no/);
+  t.regex(stderr, /no node data found in docs/);
 });

@@ -12,73 +12,73 @@ import { toJson } from '../../../lib/protocol/msgpack/to-text.ts';
 import { ConfigError } from '../../../lib/util/errors.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
-const reads = test.macro({
+const parses = test.macro({
   exec(t, line: string, op: string, args: object) {
     t.deepEqual(parseLine(line), { kind: 'Request', op, args });
   },
   title: (_, line, op, args) => `parseLine parses ${line} as ${op} ${toJson(args)}`,
 });
 
-test(reads, 'put a 1', 'put', { key: 'a', value: 1 });
-test(reads, '  PUT\ta   1  ', 'put', { key: 'a', value: 1 });
-test(reads, 'put a hello', 'put', { key: 'a', value: 'hello' });
-test(reads, 'put a hello big  world', 'put', { key: 'a', value: 'hello big  world' });
-test(reads, 'put a "1"', 'put', { key: 'a', value: '1' });
-test(reads, 'put a ""', 'put', { key: 'a', value: '' });
-test(reads, 'put a null', 'put', { key: 'a', value: null });
-test(reads, 'put a {"b": [1, 2]}', 'put', { key: 'a', value: { b: [1, 2] } });
-test(reads, "put a '5'", 'put', { key: 'a', value: 5 });
-test(reads, 'put a 9007199254740993', 'put', { key: 'a', value: 9007199254740993n });
-test(reads, 'put a {"b": 1234567890123456789}', 'put', {
+test(parses, 'put a 1', 'put', { key: 'a', value: 1 });
+test(parses, '  PUT\ta   1  ', 'put', { key: 'a', value: 1 });
+test(parses, 'put a hello', 'put', { key: 'a', value: 'hello' });
+test(parses, 'put a hello big  world', 'put', { key: 'a', value: 'hello big  world' });
+test(parses, 'put a "1"', 'put', { key: 'a', value: '1' });
+test(parses, 'put a ""', 'put', { key: 'a', value: '' });
+test(parses, 'put a null', 'put', { key: 'a', value: null });
+test(parses, 'put a {"b": [1, 2]}', 'put', { key: 'a', value: { b: [1, 2] } });
+test(parses, "put a '5'", 'put', { key: 'a', value: 5 });
+test(parses, 'put a 9007199254740993', 'put', { key: 'a', value: 9007199254740993n });
+test(parses, 'put a {"b": 1234567890123456789}', 'put', {
   key: 'a',
   value: { b: 1234567890123456789n },
 });
-test(reads, 'put a 007', 'put', { key: 'a', value: '007' });
-test(reads, 'put a 5"', 'put', { key: 'a', value: '5"' });
-test(reads, 'put a "b","c"', 'put', { key: 'a', value: '"b","c"' });
-test(reads, 'put a “b” and “c”', 'put', { key: 'a', value: '“b” and “c”' });
-test(reads, "put a it's", 'put', { key: 'a', value: "it's" });
-test(reads, 'put a \'{"b": 1}\'', 'put', { key: 'a', value: { b: 1 } });
-test(reads, 'put 1 2', 'put', { key: '1', value: 2 });
-test(reads, 'put "a b" 1', 'put', { key: 'a b', value: 1 });
-test(reads, "put 'a \"b' 1", 'put', { key: 'a "b', value: 1 });
-test(reads, 'put "\\u00e4\\n" 1', 'put', { key: 'ä\n', value: 1 });
-test(reads, 'put "a" "b c"', 'put', { key: 'a', value: 'b c' });
-test(reads, 'get put', 'get', { key: 'put' });
-test(reads, 'get orders/17#x', 'get', { key: 'orders/17#x' });
-test(reads, 'grant 5000', 'lease.grant', { ttl: 5000 });
-test(reads, 'lease 7 a 1', 'put', { key: 'a', value: 1, lease: 7 });
-test(reads, 'keep 7', 'lease.keep', { lease: 7 });
-test(reads, 'revoke 7', 'lease.revoke', { lease: 7 });
-test(reads, 'cas a 1 2', 'cas', { key: 'a', expect: { value: 1 }, value: 2 });
-test(reads, 'cas a one two', 'cas', { key: 'a', expect: { value: 'one' }, value: 'two' });
-test(reads, "cas a '5' 2", 'cas', { key: 'a', expect: { value: 5 }, value: 2 });
-test(reads, "cas a 'absent' 2", 'cas', { key: 'a', expect: { value: 'absent' }, value: 2 });
-test(reads, 'cas a "5" 2', 'cas', { key: 'a', expect: { value: '5' }, value: 2 });
-test(reads, 'cas a absent 2', 'cas', { key: 'a', expect: { absent: true }, value: 2 });
-test(reads, 'cas a "absent" 2', 'cas', { key: 'a', expect: { value: 'absent' }, value: 2 });
-test(reads, 'cas a rev:7 2', 'cas', { key: 'a', expect: { rev: 7 }, value: 2 });
-test(reads, 'cas a {"rev": 7} 2', 'cas', { key: 'a', expect: { rev: 7 }, value: 2 });
-test(reads, 'cas a {"value": {"x": 1}} {"x": 2}', 'cas', {
+test(parses, 'put a 007', 'put', { key: 'a', value: '007' });
+test(parses, 'put a 5"', 'put', { key: 'a', value: '5"' });
+test(parses, 'put a "b","c"', 'put', { key: 'a', value: '"b","c"' });
+test(parses, 'put a “b” and “c”', 'put', { key: 'a', value: '“b” and “c”' });
+test(parses, "put a it's", 'put', { key: 'a', value: "it's" });
+test(parses, 'put a \'{"b": 1}\'', 'put', { key: 'a', value: { b: 1 } });
+test(parses, 'put 1 2', 'put', { key: '1', value: 2 });
+test(parses, 'put "a b" 1', 'put', { key: 'a b', value: 1 });
+test(parses, "put 'a \"b' 1", 'put', { key: 'a "b', value: 1 });
+test(parses, 'put "\\u00e4\\n" 1', 'put', { key: 'ä\n', value: 1 });
+test(parses, 'put "a" "b c"', 'put', { key: 'a', value: 'b c' });
+test(parses, 'get put', 'get', { key: 'put' });
+test(parses, 'get orders/17#x', 'get', { key: 'orders/17#x' });
+test(parses, 'grant 5000', 'lease.grant', { ttl: 5000 });
+test(parses, 'lease 7 a 1', 'put', { key: 'a', value: 1, lease: 7 });
+test(parses, 'keep 7', 'lease.keep', { lease: 7 });
+test(parses, 'revoke 7', 'lease.revoke', { lease: 7 });
+test(parses, 'cas a 1 2', 'cas', { key: 'a', expect: { value: 1 }, value: 2 });
+test(parses, 'cas a one two', 'cas', { key: 'a', expect: { value: 'one' }, value: 'two' });
+test(parses, "cas a '5' 2", 'cas', { key: 'a', expect: { value: 5 }, value: 2 });
+test(parses, "cas a 'absent' 2", 'cas', { key: 'a', expect: { value: 'absent' }, value: 2 });
+test(parses, 'cas a "5" 2', 'cas', { key: 'a', expect: { value: '5' }, value: 2 });
+test(parses, 'cas a absent 2', 'cas', { key: 'a', expect: { absent: true }, value: 2 });
+test(parses, 'cas a "absent" 2', 'cas', { key: 'a', expect: { value: 'absent' }, value: 2 });
+test(parses, 'cas a rev:7 2', 'cas', { key: 'a', expect: { rev: 7 }, value: 2 });
+test(parses, 'cas a {"rev": 7} 2', 'cas', { key: 'a', expect: { rev: 7 }, value: 2 });
+test(parses, 'cas a {"value": {"x": 1}} {"x": 2}', 'cas', {
   key: 'a',
   expect: { value: { x: 1 } },
   value: { x: 2 },
 });
-test(reads, 'cas a {"absent": true} 2', 'cas', { key: 'a', expect: { absent: true }, value: 2 });
-test(reads, 'cas a {"x": 1} 2', 'cas', { key: 'a', expect: { value: { x: 1 } }, value: 2 });
-test(reads, 'cas a ["]"] 2', 'cas', { key: 'a', expect: { value: [']'] }, value: 2 });
-test(reads, 'range a b', 'range', { from: 'a', to: 'b' });
-test(reads, 'prefix orders/', 'range', { prefix: 'orders/' });
-test(reads, 'prefix ""', 'range', { prefix: '' });
-test(reads, 'add 6 tcp://h:1 tcp://h:2 tcp://h:3', 'member.add', {
+test(parses, 'cas a {"absent": true} 2', 'cas', { key: 'a', expect: { absent: true }, value: 2 });
+test(parses, 'cas a {"x": 1} 2', 'cas', { key: 'a', expect: { value: { x: 1 } }, value: 2 });
+test(parses, 'cas a ["]"] 2', 'cas', { key: 'a', expect: { value: [']'] }, value: 2 });
+test(parses, 'range a b', 'range', { from: 'a', to: 'b' });
+test(parses, 'prefix orders/', 'range', { prefix: 'orders/' });
+test(parses, 'prefix ""', 'range', { prefix: '' });
+test(parses, 'add 6 tcp://h:1 tcp://h:2 tcp://h:3', 'member.add', {
   node: { id: 6, peer: 'tcp://h:1', client: 'tcp://h:2', events: 'tcp://h:3' },
 });
-test(reads, 'promote 6', 'member.promote', { node: 6 });
-test(reads, 'remove 6', 'member.remove', { node: 6 });
-test(reads, 'transfer', 'transfer', {});
-test(reads, 'transfer 2', 'transfer', { to: 2 });
-test(reads, '{"op":"txn","if":[]}', 'txn', { if: [] });
-test(reads, '{"op":"get","key":"a","read":"stale"}', 'get', { key: 'a', read: 'stale' });
+test(parses, 'promote 6', 'member.promote', { node: 6 });
+test(parses, 'remove 6', 'member.remove', { node: 6 });
+test(parses, 'transfer', 'transfer', {});
+test(parses, 'transfer 2', 'transfer', { to: 2 });
+test(parses, '{"op":"txn","if":[]}', 'txn', { if: [] });
+test(parses, '{"op":"get","key":"a","read":"stale"}', 'get', { key: 'a', read: 'stale' });
 
 test('parseLine treats Unicode spaces and byte-order marks as whitespace', (t) => {
   t.deepEqual(parseLine('\ufeff put\u00a0a\u3000 1\u00a0'), parseLine('put a 1'));
@@ -106,7 +106,7 @@ test(blank, '');
 test(blank, ' \t ');
 test(blank, '# put a 1');
 
-const refuses = test.macro({
+const rejects = test.macro({
   exec(t, line: string, message: RegExp) {
     const parsed = parseLine(line);
     t.is(parsed.kind, 'Invalid');
@@ -115,44 +115,44 @@ const refuses = test.macro({
   title: (_, line, message: RegExp) => `parseLine rejects ${line} with ${message.source}`,
 });
 
-test(refuses, 'put', /^put: KEY is missing; usage: put KEY VALUE$/);
-test(refuses, 'put a', /^put: VALUE is missing; usage: put KEY VALUE$/);
-test(refuses, 'get a b', /^get: "b" is too much .* usage: get KEY$/);
-test(refuses, 'status now', /"now" is too much/);
-test(refuses, 'transfer 1 2', /usage: transfer \[ID\]$/);
-test(refuses, 'get "a', /a double quote is not closed; usage: get KEY/);
-test(refuses, "get 'a", /a single quote is not closed/);
-test(refuses, 'get "a"b', /white space is missing before "b"/);
-test(refuses, 'get "\\x"', /^get: column 6: the backslash before x .*: write \\\\/);
-test(refuses, ' put "a\tb" 1', /^put: column 8: found a tab \(U\+0009\) .*: write \\t/);
-test(refuses, 'put “a b” 1', /^put: column 5: “ \(U\+201C\) is no quote here: write "/);
-test(refuses, 'put a “b”', /column 7: found “ \(U\+201C\)/);
+test(rejects, 'put', /^put: KEY is missing; usage: put KEY VALUE$/);
+test(rejects, 'put a', /^put: VALUE is missing; usage: put KEY VALUE$/);
+test(rejects, 'get a b', /^get: unexpected argument "b" .* usage: get KEY$/);
+test(rejects, 'status now', /unexpected argument "now"/);
+test(rejects, 'transfer 1 2', /usage: transfer \[ID\]$/);
+test(rejects, 'get "a', /unterminated double quote; usage: get KEY/);
+test(rejects, "get 'a", /unterminated single quote/);
+test(rejects, 'get "a"b', /missing whitespace before "b"/);
+test(rejects, 'get "\\x"', /^get: column 6: invalid escape: backslash before x; use \\\\/);
+test(rejects, ' put "a\tb" 1', /^put: column 8: found a tab \(U\+0009\) .*; use \\t/);
+test(rejects, 'put “a b” 1', /^put: column 5: “ \(U\+201C\) is not a valid quote; use "/);
+test(rejects, 'put a “b”', /column 7: found “ \(U\+201C\)/);
 test(
-  refuses,
+  rejects,
   'put a {b: 1}',
-  /column 8: found b .*: write "b"; to keep it as text, write "\{b: 1\}"/,
+  /column 8: found b .*; use "b"; to store it as text, use "\{b: 1\}"/,
 );
-test(refuses, "put a '{b: 1}'", /column 9: found b/);
-test(refuses, 'put a {"b": 1,}', /column 15: found } .*: leave out the comma before it/);
-test(refuses, 'put a {', /column 8: found the end/);
-test(refuses, 'put a {"b": 1, "b": 2}', /"b" is there twice \(columns 8 and 16\)/);
-test(refuses, 'put a "C:\\data"', /column 10: the backslash before d/);
-test(refuses, 'put a "b', /column 7: a double quote is not closed/);
-test(refuses, 'put a 123456789012345678901', /more than 64 bits: write it in double quotes/);
-test(refuses, 'cas a {b: 1} 2', /column 8: found b/);
-test(refuses, 'cas a rev:9007199254740993 2', /9007199254740993 is beyond all revs/);
-test(refuses, 'cas a {"rev": 9007199254740993} 2', /is beyond all revs/);
-test(refuses, '  {"op":"get","key":"a"},', /column 25: found , .*: leave it out/);
-test(refuses, '{“op”:"get"}', /column 2: found “ \(U\+201C\) .*: write "/);
-test(refuses, 'cas a {"x": 1 2', /a bracket is not closed/);
-test(refuses, 'changes now', /SINCE must be a whole number, found "now"/);
-test(refuses, 'changes -1', /SINCE must be a whole number/);
-test(refuses, 'remove 99999999999999999999', /ID must be a whole number/);
-test(refuses, 'ptu a 1', /^"ptu" is no command; did you mean put KEY VALUE\?$/);
-test(refuses, 'frobnicate', /is no command; there are put, get, delete, cas, /);
-test(refuses, '{"op":', /must be a request as JSON/);
-test(refuses, '{"key":"a"}', /needs an "op"/);
-test(refuses, '{"op":"get","id":-1}', /"id" of a request must be a whole number/);
+test(rejects, "put a '{b: 1}'", /column 9: found b/);
+test(rejects, 'put a {"b": 1,}', /column 15: found } .*; remove the trailing comma/);
+test(rejects, 'put a {', /column 8: found the end/);
+test(rejects, 'put a {"b": 1, "b": 2}', /duplicate field "b" \(columns 8 and 16\)/);
+test(rejects, 'put a "C:\\data"', /column 10: invalid escape: backslash before d/);
+test(rejects, 'put a "b', /column 7: unterminated string/);
+test(rejects, 'put a 123456789012345678901', /does not fit in 64 bits; quote it/);
+test(rejects, 'cas a {b: 1} 2', /column 8: found b/);
+test(rejects, 'cas a rev:9007199254740993 2', /9007199254740993 is out of range/);
+test(rejects, 'cas a {"rev": 9007199254740993} 2', /is out of range/);
+test(rejects, '  {"op":"get","key":"a"},', /column 25: found , .*; remove it/);
+test(rejects, '{“op”:"get"}', /column 2: found “ \(U\+201C\) .*; use "/);
+test(rejects, 'cas a {"x": 1 2', /unclosed bracket/);
+test(rejects, 'changes now', /SINCE must be a non-negative integer, found "now"/);
+test(rejects, 'changes -1', /SINCE must be a non-negative integer/);
+test(rejects, 'remove 99999999999999999999', /ID must be a non-negative integer/);
+test(rejects, 'ptu a 1', /^unknown command "ptu"; did you mean put KEY VALUE\?$/);
+test(rejects, 'frobnicate', /unknown command "frobnicate"; the commands are put, get, delete, cas, /);
+test(rejects, '{"op":', /must be a JSON request/);
+test(rejects, '{"key":"a"}', /requires an "op"/);
+test(rejects, '{"op":"get","id":-1}', /"id" of a request must be a non-negative integer/);
 
 test('every documented command exists exactly once', (t) => {
   const usages = LINE_COMMANDS.map(usage);
@@ -161,50 +161,50 @@ test('every documented command exists exactly once', (t) => {
     'watch [PREFIX] [SINCE]|grant TTL|lease LEASE KEY VALUE|keep LEASE|revoke LEASE|demote ID',
     'status|page|members|add ID PEER CLIENT EVENTS|promote ID|remove ID|transfer [ID]|snapshot',
   ];
-  for (const one of known.join('|').split('|')) t.true(usages.includes(one), one);
+  for (const synopsis of known.join('|').split('|')) t.true(usages.includes(synopsis), synopsis);
   t.is(new Set(LINE_COMMANDS.map(({ name }) => name)).size, usages.length);
 });
 
-const OWN = {
+const OPTIONS = {
   id: ['N', 'which node'],
   json: [null, 'a boolean flag'],
   record: ['BYTES', 'a setting with an optional value', '64'],
 } as const;
 
-const readsOptions = test.macro({
+const parsesOptions = test.macro({
   exec(t, argv: string, expected: object) {
     const none = { options: {}, settings: {}, configFile: null, positionals: [] };
     const typed = argv.split(' ').filter(Boolean);
-    t.deepEqual(parseCommandLine(typed, OWN), { ...none, ...expected });
+    t.deepEqual(parseCommandLine(typed, OPTIONS), { ...none, ...expected });
   },
-  title: (_, argv) => `readsOptions "${argv}"`,
+  title: (_, argv) => `parseCommandLine accepts "${argv}"`,
 });
 
-test(readsOptions, '', {});
-test(readsOptions, '--id 3', { options: { id: '3' } });
-test(readsOptions, '--id=3 --json', { options: { id: '3', json: '' } });
-test(readsOptions, '--config a.json', { configFile: 'a.json' });
-test(readsOptions, '--data /x --cluster y', { settings: { data: '/x', cluster: 'y' } });
-test(readsOptions, '--raft.heartbeat 40 --wal.segmentBytes=9', {
+test(parsesOptions, '', {});
+test(parsesOptions, '--id 3', { options: { id: '3' } });
+test(parsesOptions, '--id=3 --json', { options: { id: '3', json: '' } });
+test(parsesOptions, '--config a.json', { configFile: 'a.json' });
+test(parsesOptions, '--data /x --cluster y', { settings: { data: '/x', cluster: 'y' } });
+test(parsesOptions, '--raft.heartbeat 40 --wal.segmentBytes=9', {
   settings: { 'raft.heartbeat': '40', 'wal.segmentBytes': '9' },
 });
-test(readsOptions, '--record --id 3', { options: { id: '3' }, settings: { 'record.bytes': '64' } });
-test(readsOptions, '--record=9', { settings: { 'record.bytes': '9' } });
-test(readsOptions, '--record.bytes 9', { settings: { 'record.bytes': '9' } });
-test(readsOptions, '--log debug', { settings: { 'log.level': 'debug' } });
-test(readsOptions, '--nodes 3', { settings: { nodes: '3' } });
-test(readsOptions, '--raft.diskStall -5', { settings: { 'raft.diskStall': '-5' } });
-test(readsOptions, '--data=--odd', { settings: { data: '--odd' } });
+test(parsesOptions, '--record --id 3', { options: { id: '3' }, settings: { 'record.bytes': '64' } });
+test(parsesOptions, '--record=9', { settings: { 'record.bytes': '9' } });
+test(parsesOptions, '--record.bytes 9', { settings: { 'record.bytes': '9' } });
+test(parsesOptions, '--log debug', { settings: { 'log.level': 'debug' } });
+test(parsesOptions, '--nodes 3', { settings: { nodes: '3' } });
+test(parsesOptions, '--raft.diskStall -5', { settings: { 'raft.diskStall': '-5' } });
+test(parsesOptions, '--data=--odd', { settings: { data: '--odd' } });
 
 test('parseCommandLine keeps positional arguments in order', (t) => {
-  const { positionals, options } = parseCommandLine(['raft.', '--json', 'kv.a'], OWN, true);
+  const { positionals, options } = parseCommandLine(['raft.', '--json', 'kv.a'], OPTIONS, true);
   t.deepEqual(positionals, ['raft.', 'kv.a']);
   t.deepEqual(options, { json: '' });
 });
 
-const refusesOptions = test.macro({
+const rejectsOptions = test.macro({
   exec(t, argv: string, ...problems: string[]) {
-    const error = t.throws(() => parseCommandLine(argv.split(' '), OWN), {
+    const error = t.throws(() => parseCommandLine(argv.split(' '), OPTIONS), {
       instanceOf: ConfigError,
     });
     t.deepEqual(error?.problems, problems);
@@ -212,37 +212,37 @@ const refusesOptions = test.macro({
   title: (_, argv, ...problems) => `parseCommandLine rejects "${argv}": ${problems.join('; ')}`,
 });
 
-test(refusesOptions, '--hartbeat 4', '--hartbeat is no option; --help lists them');
+test(rejectsOptions, '--hartbeat 4', 'unknown option --hartbeat; use --help to list the options');
 test(
-  refusesOptions,
+  rejectsOptions,
   '--raft.hartbeat 4',
-  '--raft.hartbeat is no option; did you mean --raft.heartbeat?',
+  'unknown option --raft.hartbeat; did you mean --raft.heartbeat?',
 );
-test(refusesOptions, '--jsn', '--jsn is no option; did you mean --json?');
-test(refusesOptions, 'fast', '"fast": nothing is expected here');
-test(refusesOptions, '--json fast', '"fast": nothing is expected here');
-test(refusesOptions, '--json=yes', '--json takes no value; found "yes"');
-test(refusesOptions, '--record=', '--record needs a value: --record BYTES');
-test(refusesOptions, '--record --record.bytes 5', '--record.bytes is given twice');
-test(refusesOptions, '--id', '--id needs a value: --id N');
-test(refusesOptions, '--id --json', '--id needs a value: --id N');
-test(refusesOptions, '--data=', '--data needs a value: --data DIR');
-test(refusesOptions, '--id 1 --id 2', '--id is given twice');
-test(refusesOptions, '--log info --log.level warn', '--log.level is given twice');
+test(rejectsOptions, '--jsn', 'unknown option --jsn; did you mean --json?');
+test(rejectsOptions, 'fast', 'unexpected argument "fast"');
+test(rejectsOptions, '--json fast', 'unexpected argument "fast"');
+test(rejectsOptions, '--json=yes', '--json does not take a value; found "yes"');
+test(rejectsOptions, '--record=', '--record requires a value: --record BYTES');
+test(rejectsOptions, '--record --record.bytes 5', '--record.bytes is specified more than once');
+test(rejectsOptions, '--id', '--id requires a value: --id N');
+test(rejectsOptions, '--id --json', '--id requires a value: --id N');
+test(rejectsOptions, '--data=', '--data requires a value: --data DIR');
+test(rejectsOptions, '--id 1 --id 2', '--id is specified more than once');
+test(rejectsOptions, '--log info --log.level warn', '--log.level is specified more than once');
 test(
-  refusesOptions,
+  rejectsOptions,
   '--idd 3 x -j',
-  '--idd is no option; did you mean --id?',
-  '"x": nothing is expected here',
-  '-j is no option; --help lists them',
+  'unknown option --idd; did you mean --id?',
+  'unexpected argument "x"',
+  'unknown option -j; use --help to list the options',
 );
-test(refusesOptions, '—json', '"—json" begins with — (U+2014): write --');
+test(rejectsOptions, '—json', '"—json" starts with — (U+2014); options start with two hyphens (--)');
 test(
-  refusesOptions,
+  rejectsOptions,
   '--id donn\ufffdes',
-  '"donn\ufffdes" holds bytes that are not UTF-8, shown as \ufffd',
+  '"donn\ufffdes" contains invalid UTF-8 (shown as \ufffd)',
 );
-test(refusesOptions, '--constructor 1', '--constructor is no option; --help lists them');
+test(rejectsOptions, '--constructor 1', 'unknown option --constructor; use --help to list the options');
 
 test('--nodes K selects the first K configured nodes', (t) => {
   const config = resolveConfig(parseCommandLine(['--nodes', '3'], {}));
@@ -266,7 +266,7 @@ for (const count of ['0', '6']) {
     });
     t.regex(
       error?.message ?? '',
-      /^--nodes \d: the configuration has 5 nodes; allowed is .* 1 to 5/,
+      /^--nodes \d: the configuration has 5 nodes; expected .* 1 to 5/,
     );
   });
 }
@@ -281,10 +281,10 @@ test('a config file that is a pipe is read once and passed on as settings', (t) 
   const file = { cluster: 'piped', nodes, raft: { heartbeat: 40, election: [300, 500] } };
   spawn('sh', ['-c', 'printf %s "$1" > "$2"', 'sh', JSON.stringify(file), pipe]);
 
-  const given = parseCommandLine(['--config', pipe, '--nodes', '1', '--raft.heartbeat', '30'], {});
-  const config = resolveConfig(given);
+  const args = parseCommandLine(['--config', pipe, '--nodes', '1', '--raft.heartbeat', '30'], {});
+  const config = resolveConfig(args);
   t.like(config, { cluster: 'piped', nodes: nodes.slice(0, 1), raft: { heartbeat: 30 } });
-  const again = parseCommandLine(toArgv(inlinePipedConfig(given, config)), {});
+  const again = parseCommandLine(toArgv(inlinePipedConfig(args, config)), {});
   t.is(again.configFile, null);
   t.deepEqual(resolveConfig(again), config);
 });

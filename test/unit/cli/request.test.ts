@@ -23,33 +23,33 @@ const ROWS: readonly Row[] = [
   ['get lines', '', 0, 'one\ntwo\n'],
   ['put map -', '{"a":[1]}\n', 0, /^ok/],
   ['get map', '', 0, '{"a":[1]}\n'],
-  ['put photo -', BYTES, 2, '', /or store the very bytes with --bytes/],
+  ['put photo -', BYTES, 2, '', /or use --bytes to store the raw bytes/],
   ['put photo - --bytes', BYTES, 0, /^ok/],
   ['get photo', '', 0, '{"$bytes":"/wAK"}\n'],
   ['get photo --bytes', '', 0, String(BYTES)],
   ['get greeting --bytes', '', 0, 'hello there'],
-  ['put photo 1 --bytes', '', 2, '', /--bytes: only with -/],
+  ['put photo 1 --bytes', '', 2, '', /--bytes requires -/],
   ['get nothing', '', 1, ''],
   ['get number --stale', '', 0, '-5\n'],
-  ['put number 6 --stale', '', 2, '', /--stale is no option/],
+  ['put number 6 --stale', '', 2, '', /unknown option --stale/],
   ['get nothing --json', '', 1, /^\{"id":1,"ok":true,"found":false/],
   ['cas number rev:99 6', '', 1, 'not swapped, it is -5\n'],
   ['cas number -5 6', '', 0, /^swapped/],
   ['prefix l', '', 0, /^lines = "one\\ntwo" {2}rev 3\n$/],
   ['{"op":"get","key":"number"}', '', 0, '6\n'],
-  ['{"op":"get"', '', 2, '', /must be a request as JSON/],
+  ['{"op":"get"', '', 2, '', /must be a JSON request/],
   ['delete map', '', 0, /^deleted/],
   [
     'put a b c',
     '',
     2,
     '',
-    /"c" is too much \(quote what holds white space\); usage: put KEY VALUE/,
+    /unexpected argument "c" \(quote arguments that contain whitespace\); usage: put KEY VALUE/,
   ],
   ['put a', '', 2, '', /VALUE is missing/],
   ['put a -', '{"a":', 2, '', /standard input: column 6/],
   ['put a 1 --ttl soon', '', 2, '', /--ttl soon/],
-  ['get a --ttl 5', '', 2, '', /--ttl is no option/],
+  ['get a --ttl 5', '', 2, '', /unknown option --ttl/],
   ['grant 100', '', 1, '', /UNKNOWN_OP \(rejected\) no operation is called lease.grant/],
   ['set a 1', '', 2, '', /did you mean put\?/],
 ];
@@ -66,34 +66,34 @@ test('a one-line command prints only its result and reports success in its exit 
   t.teardown(() => delete process.env['RAFTMQ_ENDPOINTS']);
   for (const [typed, stdin, code, stdout, stderr = /^$/] of ROWS) {
     const argv = typed.split(' ').map((word) => word.replaceAll('_', ' '));
-    const ended = await command(...argv).finish(stdin);
-    t.is(ended.code, code, typed);
-    if (typeof stdout === 'string') t.is(ended.stdout, stdout, typed);
-    else t.regex(ended.stdout, stdout, typed);
-    t.regex(ended.stderr, stderr, typed);
+    const result = await command(...argv).finish(stdin);
+    t.is(result.code, code, typed);
+    if (typeof stdout === 'string') t.is(result.stdout, stdout, typed);
+    else t.regex(result.stdout, stdout, typed);
+    t.regex(result.stderr, stderr, typed);
   }
 });
 
 test('range and changes print every page of a paginated result', async (t) => {
   const node = await start(t);
-  const cells = ['a', 'b', 'c'].map((key, place) => ({ key, value: 1, rev: place + 1 }));
+  const items = ['a', 'b', 'c'].map((key, index) => ({ key, value: 1, rev: index + 1 }));
   node.behaviour = ({ op, from = '', since = 0 }) => {
     if (op !== 'range' && op !== 'changes') return undefined;
-    const [next, ...left] = cells.filter(({ key, rev }) =>
+    const [next, ...left] = items.filter(({ key, rev }) =>
       op === 'range' ? key >= String(from) : rev > Number(since),
     );
     const list = op === 'range' ? 'entries' : 'changes';
     return { ok: true, [list]: [next], more: left.length > 0, at: next?.rev };
   };
-  const ask = (...argv: string[]) => command(...argv, '--endpoints', node.endpoint).finish();
+  const run = (...argv: string[]) => command(...argv, '--endpoints', node.endpoint).finish();
   for (const [argv, list, at] of [
     [['range', '', ''], 'entries', 1],
     [['changes', '0'], 'changes', 3],
   ] as const) {
-    t.deepEqual((await ask(...argv)).lines, ['a = 1  rev 1', 'b = 1  rev 2', 'c = 1  rev 3']);
-    const { stdout } = await ask(...argv, '--json');
-    t.deepEqual(JSON.parse(stdout), { id: 1, ok: true, more: false, at, [list]: cells });
+    t.deepEqual((await run(...argv)).lines, ['a = 1  rev 1', 'b = 1  rev 2', 'c = 1  rev 3']);
+    const { stdout } = await run(...argv, '--json');
+    t.deepEqual(JSON.parse(stdout), { id: 1, ok: true, more: false, at, [list]: items });
   }
-  const { stdout } = await ask('{"op":"range","limit":1}', '--json');
+  const { stdout } = await run('{"op":"range","limit":1}', '--json');
   t.like(JSON.parse(stdout), { more: true, entries: [{ key: 'a' }] });
 });

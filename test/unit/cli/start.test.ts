@@ -10,13 +10,13 @@ import { temporaryDirectory } from '../../support/temporary.ts';
 import { raftmqInTerminal } from './process.ts';
 
 /** Long enough that only a hang exceeds it. */
-const BOUND_MS = 90_000;
+const TIMEOUT_MS = 90_000;
 
 /** Runs `raftmq start` in its own process group, as a terminal does. */
 async function start(t: ExecutionContext, nodes: number, ...argv: string[]) {
   const folder = temporaryDirectory(t);
   const ports = await freePorts(nodes * 3);
-  const endpoint = (place: number): string => `tcp://127.0.0.1:${ports[place]}`;
+  const endpoint = (index: number): string => `tcp://127.0.0.1:${ports[place]}`;
   const config = {
     cluster: 'start',
     data: join(folder, 'data'),
@@ -53,27 +53,27 @@ test.serial(
     t.deepEqual([second.code, second.stdout], [1, '']);
     t.regex(
       second.stderr,
-      /^raftmq: .* running already, as the nodes 1, 2, 3, 4\. .* kill \d+.*\n$/,
+      /^raftmq: .* already running \(nodes 1, 2, 3, 4\)\. .* kill \d+.*\n$/,
     );
     await client.removeMember(4);
     t.regex(
       await waitForStdout(/^raftmq │ node 4 has stopped/),
-      /the others go on$/,
+      /the cluster still has a quorum$/,
       'a removed node gets no restart hint',
     );
     process.kill(pidOf(2), 'SIGKILL');
-    const killed = await waitForStdout(/^raftmq │ node 2 was ended by SIGKILL; the others go on/);
-    t.regex(killed, /To start it again: .*node .*--id 2 --config=/);
+    const killed = await waitForStdout(/^raftmq │ node 2 was killed by SIGKILL; the cluster still has a quorum/);
+    t.regex(killed, /To restart it, run: .*node .*--id 2 --config=/);
 
     signal('SIGINT'); // A terminal signals the whole process group.
     const { code, stdout } = await finish();
     t.is(code, 0);
     t.notRegex(stdout, /^node .* info /m, 'info messages are hidden');
-    const details = readFileSync(join(config.data, 'start.log'), 'utf8');
-    for (const { id, client: asked, events } of config.nodes) {
-      t.regex(stdout, new RegExp(`^raftmq │ ${id} +${asked} +${events}$`, 'm'));
-      t.regex(details, new RegExp(`^[\\d-]+ \\S+ info  node ${id}  starts raftmq `, 'm'));
-      if (id !== 2) t.regex(details, new RegExp(`^\\S+ \\S+ info  node ${id}  stopped$`, 'm'));
+    const logText = readFileSync(join(config.data, 'start.log'), 'utf8');
+    for (const { id, client: endpoint, events } of config.nodes) {
+      t.regex(stdout, new RegExp(`^raftmq │ ${id} +${endpoint} +${events}$`, 'm'));
+      t.regex(logText, new RegExp(`^[\\d-]+ \\S+ info  node ${id}  starting raftmq `, 'm'));
+      if (id !== 2) t.regex(logText, new RegExp(`^\\S+ \\S+ info  node ${id}  stopped$`, 'm'));
     }
     t.regex(stdout, /^raftmq │ all nodes have stopped$/m);
     t.false(signal(0));
@@ -94,21 +94,21 @@ test.serial(
     t.regex(stderr, /node 1 leads; the cluster is ready/);
     t.false(signal(0));
 
-    const whole = again('--verbose');
-    await whole.waitForStdout(/^raftmq │ node 2 has joined the cluster, and votes$/);
-    await whole.waitForStdout(/^node 2 │ \S+ info {2}starts raftmq /);
-    whole.child.kill('SIGTERM');
-    t.is((await whole.finish()).code, 0);
+    const fullCluster = again('--verbose');
+    await fullCluster.waitForStdout(/^raftmq │ node 2 has joined the cluster as a voter$/);
+    await fullCluster.waitForStdout(/^node 2 │ \S+ info {2}starting raftmq /);
+    fullCluster.child.kill('SIGTERM');
+    t.is((await fullCluster.finish()).code, 0);
   },
 );
 
 test.serial(
   'start reports a port in use or an unwritable directory before it starts any node',
   async (t) => {
-    const squatter = createServer().listen(0, '127.0.0.1');
-    t.teardown(() => squatter.close());
-    await once(squatter, 'listening');
-    const { port } = squatter.address() as AddressInfo;
+    const listener = createServer().listen(0, '127.0.0.1');
+    t.teardown(() => listener.close());
+    await once(listener, 'listening');
+    const { port } = listener.address() as AddressInfo;
     const taken = {
       id: 1,
       peer: `tcp://127.0.0.1:${port}`,
@@ -136,7 +136,7 @@ test.serial('start reports why a node failed and exits with 1', async (t) => {
   writeFileSync(join(config.data, '1', 'identity.json'), 'nothing');
   const { code, stdout } = await again().finish();
   t.is(code, 1);
-  t.regex(stdout, /^node 1 │ .* cannot go on: .*identity\.json/m);
+  t.regex(stdout, /^node 1 │ .* fatal error: .*identity\.json/m);
   t.regex(stdout, /^raftmq │ node 1 has failed with exit code 1$/m);
 });
 
@@ -144,8 +144,8 @@ test.serial('the nodes stop if start is killed', async (t) => {
   const { child, signal, waitForStdout } = await start(t, 1);
   await waitForStdout(/is ready/);
   child.kill('SIGKILL');
-  const boundMs = performance.now() + BOUND_MS;
-  while (signal(0) && performance.now() < boundMs) await wait(20);
+  const deadline = performance.now() + TIMEOUT_MS;
+  while (signal(0) && performance.now() < deadline) await wait(20);
   t.false(signal(0));
 });
 
@@ -159,6 +159,6 @@ test.serial('a second Ctrl-C makes start kill a hanging node and exit with 1', a
   child.kill('SIGINT');
   const { code, stdout } = await finish();
   t.is(code, 1);
-  t.regex(stdout, /^raftmq │ ends at once \(SIGINT again\)$/m);
+  t.regex(stdout, /^raftmq │ forcing an exit \(second SIGINT\)$/m);
   t.false(signal(0));
 });

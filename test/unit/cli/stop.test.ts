@@ -7,59 +7,59 @@ import { listenForStop, STOP_MESSAGE, type StopSignals } from '../../../lib/cli/
 import { InvariantViolation, StorageError } from '../../../lib/util/errors.ts';
 import type { LogFields, Logger } from '../../../lib/util/logger.ts';
 
-function telling(t: ExecutionContext, boundMs = 60_000) {
+function listen(t: ExecutionContext, timeoutMs = 60_000) {
   const source = new EventEmitter();
   const clock = { now: 0 };
-  const told = listenForStop(source, boundMs, () => clock.now);
-  t.teardown(told.close);
+  const signals = listenForStop(source, timeoutMs, () => clock.now);
+  t.teardown(signals.close);
   let ended = false;
-  void told.exitForced.then(() => {
+  void signals.exitForced.then(() => {
     ended = true;
   });
-  const hasEnded = async (): Promise<boolean> => {
+  const isExitForced = async (): Promise<boolean> => {
     await new Promise(setImmediate);
     return ended;
   };
-  return { source, clock, told, hasEnded };
+  return { source, clock, signals, isExitForced };
 }
 
 test('a second signal forces an exit', async (t) => {
-  const { source, clock, told } = telling(t);
+  const { source, clock, signals } = listen(t);
   source.emit('SIGINT', 'SIGINT');
   clock.now = 501;
   source.emit('SIGINT', 'SIGINT');
-  t.is(await told.exitForced, 'SIGINT again');
+  t.is(await signals.exitForced, 'second SIGINT');
 });
 
 test('a Ctrl-C that npm delivers twice counts as one signal', async (t) => {
-  const { source, clock, hasEnded } = telling(t);
+  const { source, clock, isExitForced } = listen(t);
   source.emit('SIGINT', 'SIGINT');
   clock.now = 100;
   source.emit('SIGINT', 'SIGINT');
-  t.false(await hasEnded());
+  t.false(await isExitForced());
 });
 
 test('a stop message or disconnect from the parent requests a stop but never forces an exit', async (t) => {
-  const { source, clock, told, hasEnded } = telling(t);
+  const { source, clock, signals, isExitForced } = listen(t);
   source.emit('message', { kind: 'something else' });
   source.emit('message', STOP_MESSAGE);
-  t.is(await told.stopRequested, 'its parent stops');
+  t.is(await signals.stopRequested, 'the parent process is stopping');
   clock.now = 9_000;
   source.emit('message', STOP_MESSAGE);
   source.emit('disconnect');
-  t.false(await hasEnded());
+  t.false(await isExitForced());
 });
 
 test('a shutdown that exceeds the timeout forces an exit', async (t) => {
-  const { source, told } = telling(t, 10);
+  const { source, signals } = listen(t, 10);
   source.emit('SIGTERM', 'SIGTERM');
-  t.is(await told.exitForced, 'not done after 0.01 s');
+  t.is(await signals.exitForced, 'shutdown timed out after 0.01 s');
 });
 
 test('the shutdown timeout does not start before a stop request', async (t) => {
-  const { hasEnded } = telling(t, 1);
+  const { isExitForced } = listen(t, 1);
   await new Promise((resolve) => setTimeout(resolve, 20));
-  t.false(await hasEnded());
+  t.false(await isExitForced());
 });
 
 test('close removes all listeners', (t) => {
@@ -70,62 +70,62 @@ test('close removes all listeners', (t) => {
 
 test('listenForStop detects a parent that exited before it was called', async (t) => {
   const source = Object.assign(new EventEmitter(), { connected: false });
-  const told = listenForStop(source, 60_000);
-  t.teardown(told.close);
-  t.is(await told.stopRequested, 'its parent is gone');
+  const signals = listenForStop(source, 60_000);
+  t.teardown(signals.close);
+  t.is(await signals.stopRequested, 'the parent process exited');
 });
 
-const FULL = new StorageError('FULL', 'the disk is full: make room');
+const FULL = new StorageError('FULL', 'the disk is full');
 const NEVER = new Promise<never>(() => {});
 
 function recorder() {
-  const said: [string, LogFields | undefined][] = [];
+  const logged: [string, LogFields | undefined][] = [];
   const at = (event: string, fields?: LogFields): void => {
-    said.push([event, fields]);
+    logged.push([event, fields]);
   };
   const logger: Logger = { debug: at, info: at, warn: at, error: at };
-  const onFault = (error: unknown): void => at('fatal', { error });
-  return { said, events: () => said.map(([event]) => event), logger, onFault };
+  const onError = (error: unknown): void => at('fatal', { error });
+  return { logged, events: () => logged.map(([event]) => event), logger, onError };
 }
 
-function toldThat(promises: Partial<StopSignals>): StopSignals {
+function fakeSignals(promises: Partial<StopSignals>): StopSignals {
   return { stopRequested: NEVER, exitForced: NEVER, close: () => {}, ...promises };
 }
 
 test('a stop request during startup is logged immediately, and the node stops after it has started', async (t) => {
-  const { events, logger, onFault } = recorder();
+  const { events, logger, onError } = recorder();
   const start = async () => {
     await new Promise(setImmediate);
     logger.info('node starts');
     return { ended: NEVER, stop: async () => logger.info('node stops') };
   };
   t.is(
-    await serve(start, logger, toldThat({ stopRequested: Promise.resolve('SIGINT') }), onFault),
+    await serve(start, logger, fakeSignals({ stopRequested: Promise.resolve('SIGINT') }), onError),
     0,
   );
   t.deepEqual(events(), ['stopping', 'node starts', 'node stops', 'stopped']);
 });
 
 test('serve returns 0 if a stop is requested while the node still waits for its port', async (t) => {
-  const { events, logger, onFault } = recorder();
-  const told = toldThat({ stopRequested: Promise.resolve('SIGTERM') });
-  t.is(await serve(() => NEVER, logger, told, onFault), 0);
+  const { events, logger, onError } = recorder();
+  const signals = fakeSignals({ stopRequested: Promise.resolve('SIGTERM') });
+  t.is(await serve(() => NEVER, logger, signals, onError), 0);
   t.deepEqual(events(), ['stopping', 'stopped']);
 });
 
 test('serve reports a node failure and returns 1', async (t) => {
-  const { said, logger, onFault } = recorder();
+  const { logged, logger, onError } = recorder();
   const ended = Promise.reject(FULL);
   t.is(
-    await serve(async () => ({ ended, stop: async () => {} }), logger, toldThat({}), onFault),
+    await serve(async () => ({ ended, stop: async () => {} }), logger, fakeSignals({}), onError),
     1,
   );
-  t.deepEqual(said, [['fatal', { error: FULL }]]);
+  t.deepEqual(logged, [['fatal', { error: FULL }]]);
 });
 
 test('toErrorReport includes a stack only for bugs, and each cause only once', (t) => {
   const bug = toErrorReport(new InvariantViolation('commit went back'));
-  t.regex(bug.reason, /^commit went back \(a bug in raftmq/);
+  t.regex(bug.reason, /^commit went back \(this is a bug in raftmq/);
   t.regex(bug.stack ?? '', /InvariantViolation: commit went back\n {4}at /);
   const cause = new Error('EIO: i/o error', { cause: new Error('sector 7') });
   const disk = toErrorReport(new StorageError('IO', 'cannot sync 1.wal', { cause }));
@@ -146,20 +146,20 @@ test('toErrorReport lists the system requirements if a native addon fails to loa
   ]) {
     const { reason, stack } = toErrorReport(new Error(message));
     t.true(reason.startsWith(`${message.split('\n')[0]}: this system`));
-    t.regex(reason, /needs Node .* glibc 2\.34/);
+    t.regex(reason, /requires Node.* glibc 2\.34/);
     t.is(stack, undefined);
   }
 });
 
 test('serve reports a failed shutdown and returns 1', async (t) => {
-  const { events, logger, onFault } = recorder();
+  const { events, logger, onError } = recorder();
   const node = { ended: NEVER, stop: () => Promise.reject(new StorageError('IO', 'sync failed')) };
   t.is(
     await serve(
       async () => node,
       logger,
-      toldThat({ stopRequested: Promise.resolve('SIGTERM') }),
-      onFault,
+      fakeSignals({ stopRequested: Promise.resolve('SIGTERM') }),
+      onError,
     ),
     1,
   );

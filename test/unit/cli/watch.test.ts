@@ -10,7 +10,7 @@ import { raftmq } from './process.ts';
 const packr = new Packr({ useRecords: false });
 
 /** Binds a fake event port and runs `raftmq events` against it. */
-async function listening(t: ExecutionContext, run: typeof command, ...argv: string[]) {
+async function startSubscriber(t: ExecutionContext, run: typeof command, ...argv: string[]) {
   const socket = new XPublisher();
   socket.linger = 0;
   await socket.bind('tcp://127.0.0.1:*');
@@ -26,7 +26,7 @@ async function listening(t: ExecutionContext, run: typeof command, ...argv: stri
 }
 
 test('events --json prints one object per event with its topic, and warns about invalid events', async (t) => {
-  const { script, publish, socket, subscriptions } = await listening(t, command, '--json');
+  const { script, publish, socket, subscriptions } = await startSubscriber(t, command, '--json');
   await publish('raft.role', { node: 1, at: 5, seq: 1, role: 'leader', term: 2 });
   await socket.send(['kv.a', Buffer.from([0xc1])]);
   await socket.send('alone');
@@ -42,12 +42,12 @@ test('events --json prints one object per event with its topic, and warns about 
       { topic: 'kv.a', node: 1, at: 6, seq: 2, rev: 1, key: 'a', value: { b: [1] } },
     ],
   );
-  t.is(stderr.match(/^what came is no event/gm)?.length, 2);
+  t.is(stderr.match(/^received an invalid event/gm)?.length, 2);
   t.is(code, 0);
 });
 
 test('events subscribes to topic prefixes and does not report gaps when filtering', async (t) => {
-  const { script, publish, subscriptions } = await listening(t, command, 'raft.', 'kv.a');
+  const { script, publish, subscriptions } = await startSubscriber(t, command, 'raft.', 'kv.a');
   await publish('peer.up', { node: 1, at: 0, seq: 1, peer: 2 });
   await publish('kv.a1', { node: 1, at: 0, seq: 5, rev: 1, key: 'a1', deleted: true });
   await publish('raft.leader', { node: 1, at: 0, seq: 9, leader: 1, term: 1 });
@@ -63,7 +63,7 @@ test('events subscribes to topic prefixes and does not report gaps when filterin
 });
 
 test('events reports missed events, but not the sequence reset of a restarted node', async (t) => {
-  const { script, publish } = await listening(t, command);
+  const { script, publish } = await startSubscriber(t, command);
   for (const [node, seq] of [
     [1, 7],
     [2, 1],
@@ -79,7 +79,7 @@ test('events reports missed events, but not the sequence reset of a restarted no
   await script.waitForStdout('node.stop');
   script.signal('SIGINT');
   const { stderr, lines } = await script.finish();
-  t.is(stderr, 'node 1: 3 events were missed (9 to 11)\n');
+  t.is(stderr, 'node 1: missed 3 events (9 to 11)\n');
   t.is(lines.length, 2, 'duplicate events are printed once');
 });
 
@@ -88,7 +88,7 @@ for (const name of ['events', 'watch']) {
     const endpoint = await unusedEndpoint();
     // Use a separate process, so that the wait does not block the in-process commands.
     const script = raftmq(t, name, '--endpoints', endpoint);
-    await script.waitForStderr(`no node could be reached yet at ${endpoint}; still trying`);
+    await script.waitForStderr(`cannot connection any node at ${endpoint}; still trying`);
     script.child.kill('SIGINT');
     t.is((await script.finish()).code, 0);
   });
@@ -98,18 +98,18 @@ const file = fileContext();
 const cluster = startInProcessCluster(file, 1, 20);
 
 /** Returns a client of the shared node, and the options that connect a command to it. */
-async function one() {
+async function connectToNode() {
   const node = await cluster;
-  return { client: node.client(), reach: ['--endpoints', node.config.nodes[0]?.client ?? ''] };
+  return { client: node.client(), connection: ['--endpoints', node.config.nodes[0]?.client ?? ''] };
 }
 
 test.serial(
   'watch prints one line per change, and the revision to resume from on exit',
   async (t) => {
-    const { client, reach } = await one();
+    const { client, connection } = await connectToNode();
     await client.put('orders/1', { apples: 3 });
     await client.put('other', 1);
-    const script = command('watch', 'orders/', '--since', '0', '--json', ...reach);
+    const script = command('watch', 'orders/', '--since', '0', '--json', ...connection);
     await script.waitForStdout('"rev":1');
     await client.delete('orders/1');
     await script.waitForStdout('"rev":3');
@@ -124,45 +124,45 @@ test.serial(
         { rev: 3, key: 'orders/1', deleted: true },
       ],
     );
-    t.deepEqual([code, stderr], [0, '--since 3 goes on from here\n']);
+    t.deepEqual([code, stderr], [0, 'to resume from here, use --since 3\n']);
 
-    const people = command('watch', 'orders/', '--since', '0', ...reach);
-    await people.waitForStdout('deleted');
-    people.signal('SIGTERM');
-    const shown = ['orders/1 = {"apples":3}  rev 1', 'orders/1 deleted  rev 3'];
-    t.deepEqual((await people.finish()).lines, shown);
+    const textWatch = command('watch', 'orders/', '--since', '0', ...connection);
+    await textWatch.waitForStdout('deleted');
+    textWatch.signal('SIGTERM');
+    const expected = ['orders/1 = {"apples":3}  rev 1', 'orders/1 deleted  rev 3'];
+    t.deepEqual((await textWatch.finish()).lines, expected);
   },
 );
 
 test.serial('watch in the shell runs until the input ends', async (t) => {
-  const { client, reach } = await one();
-  const shell = command('shell', ...reach);
+  const { client, connection } = await connectToNode();
+  const shell = command('shell', ...connection);
   shell.stdin.write(`watch ${'x'.repeat(1025)}\nwatch a b\nwatch ot 0\n`);
   await shell.waitForStdout('rev 2');
   await client.put('other', 2);
   await shell.waitForStdout('rev 4');
   const [tooLong, since, ...changes] = (await shell.finish()).lines;
   t.regex(tooLong ?? '', /prefix must be a string of at most 1024 bytes/);
-  t.is(since, 'watch: SINCE must be a whole number, found "b"; usage: watch [PREFIX] [SINCE]');
+  t.is(since, 'watch: SINCE must be a non-negative integer, found "b"; usage: watch [PREFIX] [SINCE]');
   t.deepEqual(changes, ['other = 1  rev 2', 'other = 2  rev 4']);
 });
 
 test.serial(
   'watch fails with a hint after compaction, or prints all keys with --reread',
   async (t) => {
-    const { client, reach } = await one();
+    const { client, connection } = await connectToNode();
     for (let i = 0; i < 2; i += 1) {
       await Promise.all(Array.from({ length: 500 }, () => client.put('a', 1)));
     }
-    const { code, stderr } = await command('watch', 'o', '--since', '0', ...reach).finish();
+    const { code, stderr } = await command('watch', 'o', '--since', '0', ...connection).finish();
     t.is(code, 1);
-    t.regex(stderr, /no longer kept.* --since \d+ is the oldest that is left, and --reread begins/);
+    t.regex(stderr, /no longer kept.* use --since \d+ for the oldest retained changes, or --reread/);
 
-    const script = command('watch', 'o', '--since', '0', '--reread', ...reach);
+    const script = command('watch', 'o', '--since', '0', '--reread', ...connection);
     await script.waitForStdout('changes after rev 1004:');
     script.signal('SIGINT');
     const [first, key] = (await script.finish()).lines;
-    t.regex(first ?? '', /changes up to rev \d+ are gone; all keys, as they are at rev 1004:/);
+    t.regex(first ?? '', /changes up to rev \d+ were compacted; all keys as of rev 1004:/);
     t.is(key, 'other = 2  rev 4');
   },
 );

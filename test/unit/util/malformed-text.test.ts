@@ -20,7 +20,7 @@ function nested(depth: number, inner: string): string {
 }
 
 test('readJson accepts 1,000 levels of nesting and rejects more, on both of its paths', (t) => {
-  const problem = 'column 1001: lists and maps are nested more than 1000 levels deep';
+  const problem = 'column 1001: arrays and objects are nested more than 1000 levels deep';
   for (const inner of ['1', '1e3']) {
     t.true('value' in readJson(nested(1000, inner)));
     for (const depth of [1001, 50_000]) t.deepEqual(readJson(nested(depth, inner)), { problem });

@@ -27,26 +27,26 @@ test('parseEndpoint returns the host and port of a valid endpoint', (t) => {
   }
 });
 
-const NO_ENDPOINTS: readonly (readonly [says: RegExp, ...endpoints: string[]])[] = [
+const INVALID_ENDPOINTS: readonly (readonly [message: RegExp, ...endpoints: string[]])[] = [
   [/tcp:\/\/HOST:PORT/, '', '127.0.0.1:7101', 'http://127.0.0.1:7101', 'tcp://127.0.0.1'],
   [/tcp:\/\/HOST:PORT/, 'tcp://127.0.0.1:', 'tcp://h:7101/', ' tcp://h:7101', 'tcp://h:7101\n'],
   [/tcp:\/\/HOST:PORT/, 'tcp://::1:7101', 'tcp://127.0.0.1:*'],
   [
-    /neither an address nor the name/,
+    /not a valid IP address or host name/,
     'tcp://eth0;10.0.0.1:1',
     'tcp://127.0.0.256:1',
     'tcp://127.1:1',
   ],
-  [/neither an address nor the name/, 'tcp://[127.0.0.1]:1', 'tcp://-host:1', 'tcp://a..b:1'],
+  [/not a valid IP address or host name/, 'tcp://[127.0.0.1]:1', 'tcp://-host:1', 'tcp://a..b:1'],
   [/from 1 to 65535/, 'tcp://127.0.0.1:0', 'tcp://127.0.0.1:99999'],
-  [/nobody can connect/, 'tcp://*:7101', 'tcp://0.0.0.0:7101', 'tcp://[::]:7101'],
+  [/is a wildcard address/, 'tcp://*:7101', 'tcp://0.0.0.0:7101', 'tcp://[::]:7101'],
 ];
 
 test('validateEndpoint quotes an invalid endpoint and explains the error', (t) => {
-  for (const [says, ...endpoints] of NO_ENDPOINTS) {
+  for (const [message, ...endpoints] of INVALID_ENDPOINTS) {
     for (const endpoint of endpoints) {
       const problem = validateEndpoint(endpoint) ?? '';
-      t.regex(problem, says);
+      t.regex(problem, message);
       t.true(problem.includes(JSON.stringify(endpoint)), problem);
     }
   }
@@ -105,17 +105,17 @@ test('rateLimited evicts the oldest kind when it tracks more than 1024', (t) => 
 });
 
 test('rateLimited limits each level separately, so a warning does not suppress an error', (t) => {
-  const said: string[] = [];
+  const logged: string[] = [];
   const logger: Logger = {
     ...SILENT,
-    warn: (e) => said.push(`warn ${e}`),
-    error: (e) => said.push(`error ${e}`),
+    warn: (e) => logged.push(`warn ${e}`),
+    error: (e) => logged.push(`error ${e}`),
   };
   const both = rateLimited(logger, { by: [], now: () => 0 });
   both.warn('disk');
   both.error('disk');
   both.error('disk');
-  t.deepEqual(said, ['warn disk', 'error disk']);
+  t.deepEqual(logged, ['warn disk', 'error disk']);
 });
 
 test('retryOnEintr repeats a call until it is not interrupted', (t) => {
@@ -179,12 +179,12 @@ test('findStrayCharacter describes accidental whitespace, quotes and invisible c
     ['data/kept', null],
     ["it's data", null],
     ['', null],
-    ['a ', 'ends with a blank'],
-    ['\u00a0a', 'begins with a no-break space (U+00A0)'],
-    ['a\u202eb', 'holds U+202E'],
-    ['donn\ufffdes', 'holds bytes that are not UTF-8, shown as \ufffd'],
-    ['“a”', 'begins with “ (U+201C)'],
-    ['"a"', 'is in quotes, which are taken as part of it: leave them out'],
+    ['a ', 'ends with a space'],
+    ['\u00a0a', 'starts with a no-break space (U+00A0)'],
+    ['a\u202eb', 'contains U+202E'],
+    ['donn\ufffdes', 'contains invalid UTF-8 (shown as \ufffd)'],
+    ['“a”', 'starts with “ (U+201C)'],
+    ['"a"', 'includes its surrounding quotes; remove them'],
   ] as const) {
     t.is(findStrayCharacter(value), stray);
   }
@@ -206,20 +206,20 @@ const SAVE = 'save it as UTF-8';
 test('decodeText reports the position or encoding of undecodable input', (t) => {
   const cut = Buffer.concat([Buffer.from('é\n😀é'), Buffer.from([0xe2, 0x82])]);
   for (const [bytes, problem] of [
-    [Buffer.from('put Müller 1', 'latin1'), 'line 1 is not UTF-8 (byte FC, column 6)'],
-    [cut, 'line 2 is not UTF-8 (byte E2, column 3)'],
-    [Buffer.from([0xff, 0xfe, 0, 0, 0x61, 0, 0, 0]), 'it begins as UTF-32, and cannot be read'],
-    [Buffer.from([0xff, 0xfe, 0, 0xd8, 0x61, 0]), 'it begins as UTF-16, and cannot be read'],
+    [Buffer.from('put Müller 1', 'latin1'), 'line 1 is not valid UTF-8 (byte FC, column 6)'],
+    [cut, 'line 2 is not valid UTF-8 (byte E2, column 3)'],
+    [Buffer.from([0xff, 0xfe, 0, 0, 0x61, 0, 0, 0]), 'the text looks like UTF-32 but cannot be decoded'],
+    [Buffer.from([0xff, 0xfe, 0, 0xd8, 0x61, 0]), 'the text looks like UTF-16 but cannot be decoded'],
   ] as const) {
-    t.deepEqual(decodeText(bytes), { problem: `${problem}: ${SAVE}` });
+    t.deepEqual(decodeText(bytes), { problem: `${problem}; ${SAVE}` });
   }
 });
 
-async function linesIn(bytes: Buffer, cuts: readonly number[] = []): Promise<unknown[]> {
-  const places = [...new Set([0, ...cuts, bytes.length])].sort((a, b) => a - b);
+async function readChunked(bytes: Buffer, cuts: readonly number[] = []): Promise<unknown[]> {
+  const offsets = [...new Set([0, ...cuts, bytes.length])].sort((a, b) => a - b);
   async function* chunks() {
-    for (const [i, from] of places.entries()) {
-      if (from < bytes.length) yield bytes.subarray(from, places[i + 1]);
+    for (const [i, from] of offsets.entries()) {
+      if (from < bytes.length) yield bytes.subarray(from, offsets[i + 1]);
     }
   }
   const lines: unknown[] = [];
@@ -232,28 +232,28 @@ test('readLines yields the same lines for any chunking of the input', async (t) 
   const lines = ['put é 1', '', 'put b\u2028c 😀', 'get a'];
   await fc.assert(
     fc.asyncProperty(fc.array(fc.integer({ min: 2, max: bytes.length })), async (cuts) => {
-      t.deepEqual(await linesIn(bytes, cuts), lines);
+      t.deepEqual(await readChunked(bytes, cuts), lines);
     }),
   );
-  t.deepEqual(await linesIn(Buffer.from('\ufeffput é 1\r\nget a\r\n', 'utf16le'), [2, 5]), [
+  t.deepEqual(await readChunked(Buffer.from('\ufeffput é 1\r\nget a\r\n', 'utf16le'), [2, 5]), [
     'put é 1',
     'get a',
   ]);
-  t.deepEqual(await linesIn(Buffer.alloc(0)), []);
+  t.deepEqual(await readChunked(Buffer.alloc(0)), []);
 });
 
 test('readLines continues after a line with invalid UTF-8', async (t) => {
   const bytes = Buffer.from('get a\nget ü\nget b', 'latin1');
-  const problem = `line 2 is not UTF-8 (byte FC, column 5): ${SAVE}`;
-  t.deepEqual(await linesIn(bytes), ['get a', { problem }, 'get b']);
-  t.deepEqual(await linesIn(bytes, [6]), ['get a', { problem }, 'get b']);
+  const problem = `line 2 is not valid UTF-8 (byte FC, column 5); ${SAVE}`;
+  t.deepEqual(await readChunked(bytes), ['get a', { problem }, 'get b']);
+  t.deepEqual(await readChunked(bytes, [6]), ['get a', { problem }, 'get b']);
 });
 
-const OR_END = 'where a name in double quotes or "}" is expected';
+const OR_END = 'where a double-quoted name or "}" is expected';
 const VALUE = 'where a value is expected';
 
 /** Invalid JSON texts, with the position and the message of the expected error. */
-const FAULTS: readonly (readonly [text: string, place: string, says: string])[] = [
+const SYNTAX_ERRORS: readonly (readonly [text: string, position: string, message: string])[] = [
   ['', '1:1', `found the end of the text ${VALUE}`],
   ['{', '1:2', `found the end of the text ${OR_END}`],
   ['{"a" 1}', '1:6', 'found 1 where ":" is expected'],
@@ -262,34 +262,34 @@ const FAULTS: readonly (readonly [text: string, place: string, says: string])[] 
   ['[1]]', '1:4', 'found ] where the end of the text is expected'],
   ['{\n  "a": 1\n  "b": 2\n}', '3:3', 'found "b" where "," or "}" is expected'],
   // Syntax from other languages
-  ['{"a":1,}', '1:8', 'leave out the comma before it'],
-  ['[1, ]', '1:5', `found ] ${VALUE}: leave out the comma before it`],
-  ['{"a":1},', '1:8', 'found , where the end of the text is expected: leave it out'],
-  ["{'a': 1}", '1:2', `found ' ${OR_END}: JSON has double quotes only`],
-  ['{a: 1}', '1:2', `found a ${OR_END}: write "a"`],
-  ['{"a": True}', '1:7', `found True ${VALUE}: write true`],
-  ['{\r\n\t"a": // why\r\n1}', '2:7', `found a comment ${VALUE}: JSON has none, leave it out`],
-  ['{\u201ca\u201d: 1}', '1:2', `found \u201c (U+201C) ${OR_END}: write "`],
+  ['{"a":1,}', '1:8', 'remove the trailing comma'],
+  ['[1, ]', '1:5', `found ] ${VALUE}; remove the trailing comma`],
+  ['{"a":1},', '1:8', 'found , where the end of the text is expected; remove it'],
+  ["{'a': 1}", '1:2', `found ' ${OR_END}; JSON requires double quotes`],
+  ['{a: 1}', '1:2', `found a ${OR_END}; use "a"`],
+  ['{"a": True}', '1:7', `found True ${VALUE}; use true`],
+  ['{\r\n\t"a": // why\r\n1}', '2:7', `found a comment ${VALUE}; JSON does not allow comments`],
+  ['{\u201ca\u201d: 1}', '1:2', `found \u201c (U+201C) ${OR_END}; use "`],
   ['[\u00a01]', '1:2', 'found a no-break space (U+00A0)'],
   // Strings
-  ['["a\tb"]', '1:4', 'found a tab (U+0009) inside of quotes: write \\t'],
-  ['{"a": "C:\\x"}', '1:10', 'means nothing in JSON: write \\\\, or / in a path'],
-  ['["a\nb"]', '1:2', 'a double quote is not closed on its line'],
+  ['["a\tb"]', '1:4', 'found a tab (U+0009) inside a string; use \\t'],
+  ['{"a": "C:\\x"}', '1:10', 'invalid escape: backslash before x; use \\\\, or / in a path'],
+  ['["a\nb"]', '1:2', 'unterminated string: the closing double quote is missing on this line'],
   // Input that JSON.parse accepts but changes
-  ['{"a": {"b": 1},\n "c": 2, "a": 3}', '2:10', '"a" is there twice (lines 1 and 2)'],
-  ['[{"a": 1, "\\u0061": 1}]', '1:11', '"a" is there twice (columns 3 and 11)'],
-  ['123456789012345678901', '1:1', 'has more than 64 bits: write it in double quotes'],
-  ['[1e999]', '1:2', '1e999 is too large for a number: write it in double quotes'],
+  ['{"a": {"b": 1},\n "c": 2, "a": 3}', '2:10', 'duplicate field "a" (lines 1 and 2)'],
+  ['[{"a": 1, "\\u0061": 1}]', '1:11', 'duplicate field "a" (columns 3 and 11)'],
+  ['123456789012345678901', '1:1', 'does not fit in 64 bits; quote it to use it as a string'],
+  ['[1e999]', '1:2', '1e999 is too large for a number; quote it to use it as a string'],
 ];
 
 test('readJson reports the position of a syntax error and suggests a fix', (t) => {
-  for (const [text, place, says] of FAULTS) {
+  for (const [text, position, message] of SYNTAX_ERRORS) {
     const read = readJson(text);
     if (!('problem' in read)) return t.fail(text);
-    const [line, column] = place.split(':');
+    const [line, column] = position.split(':');
     const where = `${text.includes('\n') ? `line ${line}, ` : ''}column ${column}: `;
     t.is(read.problem.slice(0, where.length), where, text);
-    t.true(read.problem.includes(says), read.problem);
+    t.true(read.problem.includes(message), read.problem);
   }
 });
 
@@ -325,7 +325,7 @@ test('readJson accepts the same texts as JSON.parse and returns the same values'
     fc.property(texts, (text) => {
       const read = readJson(text);
       if ('value' in read) t.is(rounded(read.value), JSON.stringify(JSON.parse(text)), text);
-      else if (!/is there twice|more than 64 bits|too large/.test(read.problem))
+      else if (!/duplicate field|does not fit in 64 bits|too large/.test(read.problem))
         t.throws(() => JSON.parse(text), undefined, text);
     }),
     { numRuns: 5000 },

@@ -132,7 +132,7 @@ const CUSTOM_COMMANDS: readonly LineCommand[] = [
     op: 'put',
     name: 'lease',
     parameters: toParameters({ LEASE: 'uint', KEY: 'key', VALUE: 'value' }),
-    help: 'write VALUE under KEY, and delete the key when LEASE expires',
+    help: 'set KEY to VALUE, and delete the key when LEASE expires',
     args: (lease, key, value) => ({ key, value, lease }),
   },
   {

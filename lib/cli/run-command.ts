@@ -5,11 +5,11 @@ import { version } from '../util/version.ts';
 import { parseCommandLine } from './arguments.ts';
 import {
   COMMANDS,
-  type Subcommand,
   formatHelp,
   formatSettingsHelp,
   REQUEST_COMMANDS,
   rawCommand,
+  type Subcommand,
 } from './commands.ts';
 import { printError, toErrorReport } from './errors.ts';
 import { formatInvocation } from './program.ts';

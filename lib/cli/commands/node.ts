@@ -20,6 +20,7 @@ import { listenForStop, type StopSignals } from '../processes.ts';
 /** A graceful shutdown normally takes far less time, so a node that exceeds this is stuck. */
 const SHUTDOWN_TIMEOUT_MS = 10_000;
 
+/** `raftmq node`: runs one node in this process until it is stopped or fails. */
 export async function run(args: ParsedArgs): Promise<number> {
   const config = resolveConfig(args);
   const id = parseNodeId(args, config);
@@ -118,7 +119,7 @@ function parseEndpointOptions({ options }: ParsedArgs) {
  */
 const STARTUP_GRACE_MS = 2000;
 
-type ServedNode = Pick<RunningNode, 'ended' | 'stop'>;
+type ServedNode = Pick<RunningNode, 'closed' | 'stop'>;
 
 /**
  * Starts a node and runs it until it stops, fails or is forced to exit.
@@ -157,7 +158,7 @@ async function runUntilStopped(
     logger.info('stopped');
     return 0;
   }
-  await Promise.race([stopping, node.ended]);
+  await Promise.race([stopping, node.closed]);
   await node.stop();
   logger.info('stopped');
   return 0;

@@ -5,6 +5,7 @@ import { parseAll, throwConfigError } from '../../util/config-errors.ts';
 import { type ParsedArgs, resolveConfig } from '../arguments.ts';
 import { printLine } from '../terminal.ts';
 
+/** `raftmq restore`: creates the data directories of a new cluster from a backup file. */
 export async function run(args: ParsedArgs): Promise<number> {
   const config = resolveConfig(args);
   const { id, json } = args.options;

@@ -18,6 +18,7 @@ import { type CliRequest, formatResult, sendRequest } from '../request-runner.ts
 import { formatTable, type Paint, paintFor, printLine, warn } from '../terminal.ts';
 import { complete, HISTORY_MAX, type LineReader, openHistory, pipedLines } from './lines.ts';
 
+/** `raftmq shell`: an interactive prompt for requests, with completion and history. */
 export async function run(args: ParsedArgs): Promise<number> {
   const endpoints = resolveEndpoints(args, 'client');
   const isTerminal = process.stdin.isTTY === true;

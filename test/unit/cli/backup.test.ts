@@ -133,7 +133,7 @@ test('restoring a backup gives every node of the new cluster the same state', as
   const restore = ['restore', '--in', out, '--config', file];
   const older = await command(...restore, '--clusterVersion', '1').finish();
   t.is(older.code, 1);
-  t.regex(older.stderr, /switched to version 2, and this program speaks version 1 at most/);
+  t.regex(older.stderr, /requires cluster version 2, but this node supports at most version 1/);
   t.false(existsSync(data));
 
   const { code, stderr, lines } = await command(...restore).finish();
@@ -167,7 +167,7 @@ test('recover creates a single-node cluster with --yes, and only prints the plan
   t.regex(doctor.stdout, /identity +node 1 of cluster "new", .*, cluster version 4/);
   const held = await command('doctor', join(data, '1'), '--clusterVersion', '1').finish();
   t.is(held.code, 1);
-  t.regex(held.stdout, /refuses +identity .*version 4, and this program speaks version 1/);
+  t.regex(held.stdout, /refuses +identity .*version 4, but this node supports at most version 1/);
   t.deepEqual(await recoverNode(data, 1, [1]), expectedState(LAST, [1]));
 });
 
@@ -182,7 +182,7 @@ for (const [what, damage] of [
     const recover = ['recover', root, '--yes', '--config', file];
     const older = await command(...recover, '--clusterVersion', '1').finish();
     t.is(older.code, 1);
-    t.regex(older.stderr, /switched to version 2, and this program speaks version 1 at most/);
+    t.regex(older.stderr, /requires cluster version 2, but this node supports at most version 1/);
     const done = await command(...recover).finish();
     t.deepEqual([done.code, done.stderr], [0, '']);
     t.regex(done.stdout, /the complete log, up to entry 100/);
@@ -217,15 +217,19 @@ test('backup, restore and recover report invalid input and change no files', asy
   const before = [dirname(root), folder, dirname(file), dirname(full.file)].map(fingerprint);
   const nowhere = join(folder, 'no', 'where');
   for (const [argv, code, message] of [
-    [['backup', root, '--out', out], 1, /exists already/],
+    [['backup', root, '--out', out], 1, /already exists/],
     [['backup', root, '--out', nowhere], 1, /no such file or directory.*; correct the path/],
     [['restore', '--in', nowhere, '--config', file], 1, /no such file.*; correct the path/],
     [['restore', '--in', damaged, '--config', file], 1, /rotten is damaged: use another copy/],
-    [['restore', '--in', file, '--config', file], 1, /does not end like a snapshot; name a file/],
-    [['restore', '--in', out, '--config', same.file], 1, /needs a name of its own/],
-    [['restore', '--in', out, '--config', full.file], 1, /only an empty directory is filled/],
+    [['restore', '--in', file, '--config', file], 1, /has no snapshot footer; specify a file/],
+    [['restore', '--in', out, '--config', same.file], 1, /needs a different name/],
+    [
+      ['restore', '--in', out, '--config', full.file],
+      1,
+      /is not empty .*: specify an empty directory/,
+    ],
     [['recover', root, '--config', other.file], 2, /node 1 is not in the configuration/],
-    [['recover', root, '--yes', '--config', same.file], 1, /needs a name of its own/],
+    [['recover', root, '--yes', '--config', same.file], 1, /needs a different name/],
   ] as const) {
     const result = await command(...argv).finish();
     t.is(result.code, code, argv.join(' '));
@@ -241,8 +245,8 @@ test('restore creates either all data directories or none', async (t) => {
   mkdirSync(join(data, '3'), { recursive: true });
   const obstacle = join(data, '2');
   for (const [make, message] of [
-    [() => writeFileSync(obstacle, ''), /2 is no directory/],
-    [() => symlinkSync(join(data, 'nowhere'), obstacle), /cannot make .*2/],
+    [() => writeFileSync(obstacle, ''), /2 is not a directory/],
+    [() => symlinkSync(join(data, 'nowhere'), obstacle), /cannot create .*2/],
   ] as const) {
     make();
     const before = readdirSync(data, { recursive: true });
@@ -267,7 +271,7 @@ test('recover rejects a running node, and backup needs its configuration or --as
 
   const backup = ['backup', root, '--out', join(temporaryDirectory(t), 'backup')];
   for (const [argv, code, message] of [
-    [recover, 1, /a node runs in/],
+    [recover, 1, /a node is running in/],
     [
       [...backup, '--config', newCluster(t, [7]).file],
       2,

@@ -166,8 +166,8 @@ test('shell reports a line with invalid UTF-8 and runs the remaining lines', asy
 test('shell help lists all commands or describes one', async (t) => {
   const { shell } = await start(t);
   const { stdout } = await shell('help\nhelp cas\n');
-  t.regex(stdout, /^put KEY VALUE {2,}write VALUE/);
-  t.regex(stdout, /\ncas KEY EXPECT VALUE: write VALUE under KEY if/);
+  t.regex(stdout, /^put KEY VALUE {2,}set KEY to VALUE/);
+  t.regex(stdout, /\ncas KEY EXPECT VALUE: set KEY to VALUE if/);
 });
 
 test('shell completes command names, and completes keys if the cluster is reachable', async (t) => {
@@ -194,7 +194,10 @@ test('shell history persists across sessions, is bounded and is readable only by
   t.is(readFileSync(file, 'utf8').split('\n').at(-2), 'get k0');
   t.is(statSync(file).mode & 0o777, 0o600);
 
-  t.regex(openHistory('/dev/null/x').save(['get a']) ?? '', /cannot save the shell history to \/dev\/null\/x/);
+  t.regex(
+    openHistory('/dev/null/x').save(['get a']) ?? '',
+    /cannot save the shell history to \/dev\/null\/x/,
+  );
   t.deepEqual(openHistory('/dev/null/x').lines, []);
   t.is(openHistory('none').save(['get a']), null);
 });

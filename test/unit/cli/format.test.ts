@@ -424,7 +424,11 @@ test('EventDeduplicator passes each cluster change once', (t) => {
   ] as const;
   for (const [topic, fields, expected] of cases) {
     const event = { node: 1, at: 0, seq: 1, ...fields };
-    t.is(deduplicator.isNew({ topic, event }), expected === 'new', `${topic} ${JSON.stringify(fields)}`);
+    t.is(
+      deduplicator.isNew({ topic, event }),
+      expected === 'new',
+      `${topic} ${JSON.stringify(fields)}`,
+    );
   }
 });
 

@@ -82,7 +82,7 @@ test('doctor compares the cluster name and node ID with the configuration', asyn
     [config('test', [1, 2, 3]), 0, /healthy/],
     [config('test', [1, 2]), 0, /healthy/], // The membership in the log takes precedence.
     [config('prod', [1, 2, 3]), 1, /refuses .* belongs to node 1 of cluster "test"/],
-    [config('test', [7, 8, 9]), 1, /warning .* names the nodes 7, 8, 9, and none of them is 1/],
+    [config('test', [7, 8, 9]), 1, /warning .* lists nodes 7, 8, 9 but not node 1/],
   ] as const) {
     const { code, stdout } = await inspect(t, 'doctor', root, '--config', file);
     t.is(code, expected);
@@ -101,7 +101,11 @@ test('doctor and log work on a running node and report its PID', async (t) => {
   const nameless = await inspect(t, 'log', root);
   await directory.close();
   t.deepEqual([doctor.code, log.code], [0, 0]);
-  t.true(doctor.stdout.includes(`note     lock        held by pid ${process.pid}: the node runs`));
+  t.true(
+    doctor.stdout.includes(
+      `note     lock        locked by pid ${process.pid}: the node is running`,
+    ),
+  );
   t.true(log.stdout.includes(`running   locked by pid ${process.pid}; the tail may still change`));
   t.regex(nameless.stdout, /running {3}locked by pid unknown; the tail may still change/);
 });
@@ -172,7 +176,7 @@ test('log --entries prints the command of every entry that was not overwritten',
       '3/1 command N bytes delete "a b"',
       '4/3 noop N bytes start of term',
       `5/3 command N bytes cas c {"rev":2} "\\u202e\\u0007${'y'.repeat(71)}…`,
-      '6/3 command N bytes invalid request: bytes follow the end of the value',
+      '6/3 command N bytes invalid request: unexpected bytes after the end of the value',
     ],
   );
 });
@@ -209,7 +213,9 @@ test('log --batches prints each batch and the entries that were overwritten', as
   );
   t.regex(printed[3] ?? '', /batch 4 .* term 3 vote none .* entries 4 to 6, replaces 4$/);
   t.regex(printed[4] ?? '', /batch 5 .* durability mark$/);
-  const json = (await inspect(t, 'log', root, '--batches', '--json', '--limit', '3')).lines.slice(1);
+  const json = (await inspect(t, 'log', root, '--batches', '--json', '--limit', '3')).lines.slice(
+    1,
+  );
   t.is(json.length, 3);
   t.like(JSON.parse(json[2] ?? ''), { sequence: 3, first: 2, entries: 3, kept: 2, replaces: null });
 });
@@ -225,7 +231,7 @@ test('log reports a torn tail and exits with 0', async (t) => {
   t.regex(stdout, /entries {3}1 to 15/);
   t.regex(
     stdout,
-    /end {7}torn: 1024 bytes of an incomplete batch \(it has no end\), which the next start discards/,
+    /end {7}torn: 1024 bytes of an incomplete batch \(it has no footer\), which the next start discards/,
   );
 });
 
@@ -341,9 +347,9 @@ test('replay selects turns by --from and --to, and lines by --find', async (t) =
   const file = await recording(t);
   const { lines } = await replay(file, '--from', '2', '--to', '4');
   t.deepEqual([...new Set(lines.map((line) => line.split(' ')[0]))], ['2', '3', '4']);
-  const found = await replay(file, '--find', '> sworn');
+  const found = await replay(file, '--find', '> messagesAfterSync');
   t.true(found.lines.length > 0);
-  t.true(found.lines.every((line) => line.includes('> sworn')));
+  t.true(found.lines.every((line) => line.includes('> messagesAfterSync')));
 });
 
 test('replay --at shows the last turn before an offset or a timestamp', async (t) => {
@@ -362,7 +368,7 @@ test('replay exits with 1 if the turn, text or recording is not found', async (t
     [[file, '--turn', '99999'], /turn 99999 not found/],
     [[file, '--find', 'no such words'], /no turn in .* contains "no such words"/],
     [['package.json'], /it is not a flight recording/],
-    [['docs'], /docs holds no flight recording/],
+    [['docs'], /docs contains no flight recording/],
   ] as const) {
     const { code, stdout, stderr } = await replay(...argv);
     t.deepEqual([code, stdout], [1, '']);
@@ -384,5 +390,5 @@ test('replay reports a diverging turn and the version that recorded it', async (
   writeFileSync(file, Buffer.concat([bytes.subarray(0, MAGIC_BYTES), ...blocks]));
   const { code, stdout, stderr } = await replay(file);
   t.deepEqual([code, stdout], [1, '']);
-  t.regex(stderr, /: turn 7 differs from what was recorded by raftmq 0: it now comes to n/);
+  t.regex(stderr, /: turn 7 differs from what was recorded by raftmq 0: the replay results in n/);
 });

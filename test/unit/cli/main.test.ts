@@ -80,7 +80,11 @@ test(rejects, 'node --id 1 --runtime green', /found "green", expected one of asy
 test(rejects, 'node --id 6 --join h:1', /found "h:1", expected tcp:\/\/HOST:PORT, such as/);
 test(rejects, 'node --id 6 --join tcp://h:1 --peer tcp://h:2', /missing --client and --events/);
 test(rejects, 'node --id six --join tcp://h:1', /--id six: expected an integer from 1 to/);
-test(rejects, 'node --id 1 --config /nowhere.json', /cannot read config file \/nowhere\.json: no such/);
+test(
+  rejects,
+  'node --id 1 --config /nowhere.json',
+  /cannot read config file \/nowhere\.json: no such/,
+);
 test(rejects, 'client --jsn', /unknown option --jsn; did you mean --json\?/);
 test(rejects, 'client put', /unexpected argument "put"/);
 test(rejects, 'client --endpoints nowhere', /endpoints: found "nowhere"/);
@@ -90,21 +94,35 @@ test(rejects, 'shell --json', /unknown option --json/);
 test(rejects, 'watch a b', /takes one prefix/);
 test(rejects, 'watch --since x', /--since x: expected a revision/);
 test(rejects, 'doctor', /no directory specified/);
-test(rejects, 'doctor docs', /no node data found in docs; specify a directory such as data or data\/1/);
+test(
+  rejects,
+  'doctor docs',
+  /no node data found in docs; specify a directory such as data or data\/1/,
+);
 test(rejects, 'doctor package.json', /not a directory/);
 test(rejects, 'doctor /no/where', /cannot read \/no\/where: no such file or directory/);
 test(rejects, 'doctor docs docs', /specify only one directory/);
 test(rejects, 'log', /no log specified/);
 test(rejects, 'log docs', /no node data found in docs/);
 test(rejects, 'log docs docs', /specify only one directory/);
-test(rejects, 'log docs --batches --entries', /no node data found in docs/, /--batches cannot be combined/);
+test(
+  rejects,
+  'log docs --batches --entries',
+  /no node data found in docs/,
+  /--batches cannot be combined/,
+);
 test(
   rejects,
   'log docs --from 0',
   /no node data found in docs/,
   /--from 0: expected an integer from 1 to/,
 );
-test(rejects, 'log docs --limit 5', /no node data found in docs/, /--limit requires --entries or --batches/);
+test(
+  rejects,
+  'log docs --limit 5',
+  /no node data found in docs/,
+  /--limit requires --entries or --batches/,
+);
 test(rejects, 'log docs --raft.heartbeat 3', /unknown option --raft.heartbeat/);
 test(rejects, 'replay', /no recording specified/);
 test(rejects, 'replay /no/where', /no such file/);
@@ -120,7 +138,11 @@ test(rejects, 'restore --in x --id 9', /unknown node/);
 test(rejects, 'recover', /no node specified; .* surviving node/);
 test(rejects, 'keys', /keys: no action specified; expected one of new, add/);
 test(rejects, 'keys add', /NAME is missing; usage: raftmq keys add NAME/);
-test(rejects, 'keys add bob --role boss', /unknown role "boss"; use --role read .*, write .* or admin/);
+test(
+  rejects,
+  'keys add bob --role boss',
+  /unknown role "boss"; use --role read .*, write .* or admin/,
+);
 test(rejects, 'client --plain', /--plain requires --keys FILE/);
 
 test.serial('a command that takes no settings ignores RAFTMQ_CONFIG', async (t) => {

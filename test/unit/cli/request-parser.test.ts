@@ -127,11 +127,7 @@ test(rejects, 'get "\\x"', /^get: column 6: invalid escape: backslash before x; 
 test(rejects, ' put "a\tb" 1', /^put: column 8: found a tab \(U\+0009\) .*; use \\t/);
 test(rejects, 'put “a b” 1', /^put: column 5: “ \(U\+201C\) is not a valid quote; use "/);
 test(rejects, 'put a “b”', /column 7: found “ \(U\+201C\)/);
-test(
-  rejects,
-  'put a {b: 1}',
-  /column 8: found b .*; use "b"; to store it as text, use "\{b: 1\}"/,
-);
+test(rejects, 'put a {b: 1}', /column 8: found b .*; use "b"; to store it as text, use "\{b: 1\}"/);
 test(rejects, "put a '{b: 1}'", /column 9: found b/);
 test(rejects, 'put a {"b": 1,}', /column 15: found } .*; remove the trailing comma/);
 test(rejects, 'put a {', /column 8: found the end/);
@@ -149,7 +145,11 @@ test(rejects, 'changes now', /SINCE must be a non-negative integer, found "now"/
 test(rejects, 'changes -1', /SINCE must be a non-negative integer/);
 test(rejects, 'remove 99999999999999999999', /ID must be a non-negative integer/);
 test(rejects, 'ptu a 1', /^unknown command "ptu"; did you mean put KEY VALUE\?$/);
-test(rejects, 'frobnicate', /unknown command "frobnicate"; the commands are put, get, delete, cas, /);
+test(
+  rejects,
+  'frobnicate',
+  /unknown command "frobnicate"; the commands are put, get, delete, cas, /,
+);
 test(rejects, '{"op":', /must be a JSON request/);
 test(rejects, '{"key":"a"}', /requires an "op"/);
 test(rejects, '{"op":"get","id":-1}', /"id" of a request must be a non-negative integer/);
@@ -188,7 +188,10 @@ test(parsesOptions, '--data /x --cluster y', { settings: { data: '/x', cluster: 
 test(parsesOptions, '--raft.heartbeat 40 --wal.segmentBytes=9', {
   settings: { 'raft.heartbeat': '40', 'wal.segmentBytes': '9' },
 });
-test(parsesOptions, '--record --id 3', { options: { id: '3' }, settings: { 'record.bytes': '64' } });
+test(parsesOptions, '--record --id 3', {
+  options: { id: '3' },
+  settings: { 'record.bytes': '64' },
+});
 test(parsesOptions, '--record=9', { settings: { 'record.bytes': '9' } });
 test(parsesOptions, '--record.bytes 9', { settings: { 'record.bytes': '9' } });
 test(parsesOptions, '--log debug', { settings: { 'log.level': 'debug' } });
@@ -236,13 +239,21 @@ test(
   'unexpected argument "x"',
   'unknown option -j; use --help to list the options',
 );
-test(rejectsOptions, '—json', '"—json" starts with — (U+2014); options start with two hyphens (--)');
+test(
+  rejectsOptions,
+  '—json',
+  '"—json" starts with — (U+2014); options start with two hyphens (--)',
+);
 test(
   rejectsOptions,
   '--id donn\ufffdes',
   '"donn\ufffdes" contains invalid UTF-8 (shown as \ufffd)',
 );
-test(rejectsOptions, '--constructor 1', 'unknown option --constructor; use --help to list the options');
+test(
+  rejectsOptions,
+  '--constructor 1',
+  'unknown option --constructor; use --help to list the options',
+);
 
 test('--nodes K selects the first K configured nodes', (t) => {
   const config = resolveConfig(parseCommandLine(['--nodes', '3'], {}));
@@ -264,10 +275,7 @@ for (const count of ['0', '6']) {
     const error = t.throws(() => resolveConfig(parseCommandLine(['--nodes', count], {})), {
       instanceOf: ConfigError,
     });
-    t.regex(
-      error?.message ?? '',
-      /^--nodes \d: the configuration has 5 nodes; expected .* 1 to 5/,
-    );
+    t.regex(error?.message ?? '', /^--nodes \d: the configuration has 5 nodes; expected .* 1 to 5/);
   });
 }
 

@@ -16,7 +16,7 @@ const TIMEOUT_MS = 90_000;
 async function start(t: ExecutionContext, nodes: number, ...argv: string[]) {
   const folder = temporaryDirectory(t);
   const ports = await freePorts(nodes * 3);
-  const endpoint = (index: number): string => `tcp://127.0.0.1:${ports[place]}`;
+  const endpoint = (index: number): string => `tcp://127.0.0.1:${ports[index]}`;
   const config = {
     cluster: 'start',
     data: join(folder, 'data'),
@@ -51,10 +51,7 @@ test.serial(
     t.teardown(() => client.close());
     const second = await again().finish();
     t.deepEqual([second.code, second.stdout], [1, '']);
-    t.regex(
-      second.stderr,
-      /^raftmq: .* already running \(nodes 1, 2, 3, 4\)\. .* kill \d+.*\n$/,
-    );
+    t.regex(second.stderr, /^raftmq: .* already running \(nodes 1, 2, 3, 4\)\. .* kill \d+.*\n$/);
     await client.removeMember(4);
     t.regex(
       await waitForStdout(/^raftmq │ node 4 has stopped/),
@@ -62,7 +59,9 @@ test.serial(
       'a removed node gets no restart hint',
     );
     process.kill(pidOf(2), 'SIGKILL');
-    const killed = await waitForStdout(/^raftmq │ node 2 was killed by SIGKILL; the cluster still has a quorum/);
+    const killed = await waitForStdout(
+      /^raftmq │ node 2 was killed by SIGKILL; the cluster still has a quorum/,
+    );
     t.regex(killed, /To restart it, run: .*node .*--id 2 --config=/);
 
     signal('SIGINT'); // A terminal signals the whole process group.

@@ -12,13 +12,13 @@ function listen(t: ExecutionContext, timeoutMs = 60_000) {
   const clock = { now: 0 };
   const signals = listenForStop(source, timeoutMs, () => clock.now);
   t.teardown(signals.close);
-  let ended = false;
+  let isForced = false;
   void signals.exitForced.then(() => {
-    ended = true;
+    isForced = true;
   });
   const isExitForced = async (): Promise<boolean> => {
     await new Promise(setImmediate);
-    return ended;
+    return isForced;
   };
   return { source, clock, signals, isExitForced };
 }
@@ -97,7 +97,7 @@ test('a stop request during startup is logged immediately, and the node stops af
   const start = async () => {
     await new Promise(setImmediate);
     logger.info('node starts');
-    return { ended: NEVER, stop: async () => logger.info('node stops') };
+    return { closed: NEVER, stop: async () => logger.info('node stops') };
   };
   t.is(
     await serve(start, logger, fakeSignals({ stopRequested: Promise.resolve('SIGINT') }), onError),
@@ -115,9 +115,9 @@ test('serve returns 0 if a stop is requested while the node still waits for its 
 
 test('serve reports a node failure and returns 1', async (t) => {
   const { logged, logger, onError } = recorder();
-  const ended = Promise.reject(FULL);
+  const closed = Promise.reject(FULL);
   t.is(
-    await serve(async () => ({ ended, stop: async () => {} }), logger, fakeSignals({}), onError),
+    await serve(async () => ({ closed, stop: async () => {} }), logger, fakeSignals({}), onError),
     1,
   );
   t.deepEqual(logged, [['fatal', { error: FULL }]]);
@@ -153,7 +153,7 @@ test('toErrorReport lists the system requirements if a native addon fails to loa
 
 test('serve reports a failed shutdown and returns 1', async (t) => {
   const { events, logger, onError } = recorder();
-  const node = { ended: NEVER, stop: () => Promise.reject(new StorageError('IO', 'sync failed')) };
+  const node = { closed: NEVER, stop: () => Promise.reject(new StorageError('IO', 'sync failed')) };
   t.is(
     await serve(
       async () => node,

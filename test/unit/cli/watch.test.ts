@@ -88,7 +88,7 @@ for (const name of ['events', 'watch']) {
     const endpoint = await unusedEndpoint();
     // Use a separate process, so that the wait does not block the in-process commands.
     const script = raftmq(t, name, '--endpoints', endpoint);
-    await script.waitForStderr(`cannot connection any node at ${endpoint}; still trying`);
+    await script.waitForStderr(`cannot reach any node at ${endpoint}; still trying`);
     script.child.kill('SIGINT');
     t.is((await script.finish()).code, 0);
   });
@@ -143,7 +143,10 @@ test.serial('watch in the shell runs until the input ends', async (t) => {
   await shell.waitForStdout('rev 4');
   const [tooLong, since, ...changes] = (await shell.finish()).lines;
   t.regex(tooLong ?? '', /prefix must be a string of at most 1024 bytes/);
-  t.is(since, 'watch: SINCE must be a non-negative integer, found "b"; usage: watch [PREFIX] [SINCE]');
+  t.is(
+    since,
+    'watch: SINCE must be a non-negative integer, found "b"; usage: watch [PREFIX] [SINCE]',
+  );
   t.deepEqual(changes, ['other = 1  rev 2', 'other = 2  rev 4']);
 });
 
@@ -156,7 +159,10 @@ test.serial(
     }
     const { code, stderr } = await command('watch', 'o', '--since', '0', ...connection).finish();
     t.is(code, 1);
-    t.regex(stderr, /no longer kept.* use --since \d+ for the oldest retained changes, or --reread/);
+    t.regex(
+      stderr,
+      /have been compacted.* use --since \d+ for the oldest retained changes, or --reread/,
+    );
 
     const script = command('watch', 'o', '--since', '0', '--reread', ...connection);
     await script.waitForStdout('changes after rev 1004:');

@@ -208,8 +208,14 @@ test('decodeText reports the position or encoding of undecodable input', (t) => 
   for (const [bytes, problem] of [
     [Buffer.from('put Müller 1', 'latin1'), 'line 1 is not valid UTF-8 (byte FC, column 6)'],
     [cut, 'line 2 is not valid UTF-8 (byte E2, column 3)'],
-    [Buffer.from([0xff, 0xfe, 0, 0, 0x61, 0, 0, 0]), 'the text looks like UTF-32 but cannot be decoded'],
-    [Buffer.from([0xff, 0xfe, 0, 0xd8, 0x61, 0]), 'the text looks like UTF-16 but cannot be decoded'],
+    [
+      Buffer.from([0xff, 0xfe, 0, 0, 0x61, 0, 0, 0]),
+      'the text looks like UTF-32 but cannot be decoded',
+    ],
+    [
+      Buffer.from([0xff, 0xfe, 0, 0xd8, 0x61, 0]),
+      'the text looks like UTF-16 but cannot be decoded',
+    ],
   ] as const) {
     t.deepEqual(decodeText(bytes), { problem: `${problem}; ${SAVE}` });
   }

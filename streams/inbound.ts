@@ -28,7 +28,8 @@ export function receiveFromPeers(
   const { clock, network } = context;
   const peerMessage$ = receivePeerMessages(context, addressBook).pipe(share());
   const anyLink$ = fromSocket(network.links, clock).pipe(share());
-  // Progress notifications are published during turns, so no heartbeat is skipped while watched.
+  // Progress notifications are published only during turns, so while a client is watching keys,
+  // every heartbeat must start a turn.
   const isWatched = (): boolean => network.listSubscriptions(PROGRESS_TOPIC_PREFIX).length > 0;
   const heartbeat$ = receiveHeartbeats(context, addressBook).pipe(
     filter((heartbeat) => turnFilter.acceptHeartbeat(heartbeat) || isWatched()),

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Config } from '../config/schema.ts';
 import { type Client, RaftmqError } from '../lib/client/client.ts';
 import { OLDEST_VERSION } from '../lib/raft/membership/cluster-version.ts';
@@ -57,11 +57,11 @@ export async function runJoiningNode(
     const node = await runNode(config, id, logger, undefined, joinOptions);
     if (!joinOptions.isJoining) return node;
     isJoinInProgress = true;
-    const failed = becomeMember(context, node)
+    const closedAfterJoin = becomeMember(context, node)
       .finally(() => client.close())
       .then(() => node.closed);
     // Settle as soon as the node stops or the join fails.
-    return withDeprecatedMembers({ ...node, closed: Promise.race([node.closed, failed]) });
+    return withDeprecatedMembers({ ...node, closed: Promise.race([node.closed, closedAfterJoin]) });
   } finally {
     if (!isJoinInProgress) await client.close();
   }
@@ -73,7 +73,8 @@ export async function runJoiningNode(
  * member, because nodes that all restart together must not wait for each other.
  *
  * @throws {ConfigError} if the cluster has a different name, or the node's endpoints are unknown.
- * @throws {IdentityError} if the cluster has a member with this ID but with different data.
+ * @throws {IdentityError} if the cluster version is unsupported, the cluster ID differs, or a
+ * member has this node ID but a different incarnation.
  */
 async function resolveJoinOptions(context: JoinContext): Promise<JoinOptions> {
   const { config, id, endpoints } = context;
@@ -107,8 +108,8 @@ async function resolveJoinOptions(context: JoinContext): Promise<JoinOptions> {
     );
   }
   const member = members.find((node) => node.id === id);
-  const pinned = member?.incarnation ?? null;
-  if (pinned !== null && pinned !== stored?.incarnation) {
+  const memberIncarnation = member?.incarnation ?? null;
+  if (memberIncarnation !== null && memberIncarnation !== stored?.incarnation) {
     throw new IdentityError(
       `node ${id} is already a member of the cluster, but its data is not in ${path}. If it runs ` +
         'elsewhere, stop it there or give this node a different ID. If its data is lost, remove ' +
@@ -138,7 +139,7 @@ async function queryCluster({ client, endpoints, logger }: JoinContext, timeoutM
     }
     retryLogger.warn('join.waiting', { endpoints, reason });
     if (performance.now() > deadline) return null;
-    await pause(RETRY_DELAY_MS);
+    await sleep(RETRY_DELAY_MS);
   }
 }
 
@@ -189,7 +190,7 @@ export async function becomeMember(context: JoinContext, node: RunningNode): Pro
       }
       if (!isKnown) rejectionLogger.warn('join.refused', { reason: reply.message });
     }
-    await pause(RETRY_DELAY_MS);
+    await sleep(RETRY_DELAY_MS);
   }
   if (!hasStopped && !wasVoter) logger.info('join.promoted');
 }
@@ -207,7 +208,7 @@ async function addToCluster(
   const self = { id, ...endpoints, incarnation };
   if (member === undefined) {
     const { clusterVersion = OLDEST_VERSION } = await client.status(REQUEST_OPTIONS);
-    // Nodes of the first version reject unknown fields.
+    // Nodes of cluster version 1 reject unknown fields.
     const acceptsVersion = clusterVersion > OLDEST_VERSION;
     await client.addMember(acceptsVersion ? { ...self, version: config.clusterVersion } : self);
   } else if (!isSameEndpoints(member, endpoints)) {

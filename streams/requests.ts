@@ -42,9 +42,10 @@ export function serveRequests(
     );
     let shutdownAt = Number.POSITIVE_INFINITY;
     let drainedAt = Number.POSITIVE_INFINITY;
+    /** True if no client message has arrived since the last tick or the start of the shutdown. */
     let isQuiet = true;
 
-    /** Ticks only while there is work to time, so that an idle node wakes up for Raft alone. */
+    /** Ticks only while requests are waiting or during a shutdown, to save idle CPU time. */
     const scheduleTick = (): void => {
       const isShuttingDown = shutdownAt < Number.POSITIVE_INFINITY;
       if (timer.isPending || (handler.isIdle && !handler.hasBacklog && !isShuttingDown)) return;

@@ -90,8 +90,8 @@ function createThreadedRuntime(setup: NodeSetup): Runtime {
         page: common.page,
       });
       const network = cleanup.add(await openRaftNetwork(createNetworkOptions(setup, common)));
-      // Both threads authenticate: clients connect to the worker, and peers and watchers connect
-      // here.
+      // Both threads authenticate: the worker owns the client socket, and this thread owns the
+      // peer and event sockets.
       const setKeyring: KeyringTarget['setKeyring'] = (keyring) => {
         proxy.channel.send({ name: 'setKeyring', payload: keyring });
         network.setKeyring(keyring);

@@ -70,7 +70,7 @@ export type ServiceContext = CommonContext & {
   /** The snapshot transfers in progress. Omitted if snapshots are unsupported. */
   readonly snapshots?: Pick<SnapshotOptions, 'traffic'>;
   /**
-   * The ID that stands for this node in the `quorum` argument of a read (see requests/reads.ts).
+   * The ID that identifies this node in the `quorum` argument of a read (see requests/reads.ts).
    * Omitted in the threaded runtime, where the service learns of a new term late, and for custom
    * state machines.
    */
@@ -91,6 +91,7 @@ type CommonContext = {
   readonly serviceMetrics?: ServiceMetrics | undefined;
   /** Counts authentication and authorization failures. Omitted if authentication is disabled. */
   readonly accessMetrics?: AuthMetrics | undefined;
+  /** The raftmq release, as opposed to the cluster version. */
   readonly version: string;
   /** The start time on the monotonic clock. */
   readonly startedAt: Millis;

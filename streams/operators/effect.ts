@@ -19,8 +19,8 @@ export function effect<T>(act: (value: T) => void): OperatorFunction<T, never> {
 }
 
 /**
- * RxJS 7 uses an observer that is also a `Subscription` as it is. It wraps any other observer in
- * two more objects, which adds calls to every value.
+ * The observer behind `effect`. It extends `Subscription` because RxJS 7 wraps any other observer
+ * in two more objects, which adds calls to every value.
  */
 class Effect<T> extends Subscription implements Observer<T> {
   readonly #act: (value: T) => void;

@@ -27,7 +27,7 @@ export function fromSocket<T, R = T>(
         const value = decode(message);
         if (value !== null) {
           subscriber.next(value);
-          // Receiving takes several system calls, so let the work for this message run first.
+          // The next receive takes several system calls, so let this message be handled first.
           await null;
         }
         burst += 1;

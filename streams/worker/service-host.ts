@@ -74,8 +74,8 @@ export class ServiceHost {
     },
     peerMessage: (message) => {
       this.#peerMessage$.next(deserializePeerMessage(message));
-      // The reply may reveal a digest mismatch. Report it now, since no further entry may be
-      // applied.
+      // The reply may reveal a digest mismatch. Report it now, because an idle node might never
+      // apply another entry.
       if (message.value.kind === 'Answer') this.#reportApplied([]);
     },
     copy: (write) => {
@@ -90,7 +90,7 @@ export class ServiceHost {
       const stateMachine = this.#stateMachine;
       assert(
         stateMachine.install !== undefined,
-        'a restore requires a state machine that implements `install`',
+        'installing a snapshot requires a state machine that implements `install`',
       );
       await stateMachine.install(readChunks(next));
       this.#reportApplied([]);

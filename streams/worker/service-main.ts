@@ -95,6 +95,6 @@ function parkIfProcessIsExiting(): void {
 
 function signalReady(): void {
   const flags = new Int32Array(workerOptions.exitFlags);
-  Atomics.store(flags, EXIT_FLAG.workerReady, 1);
-  Atomics.notify(flags, EXIT_FLAG.workerReady);
+  Atomics.store(flags, EXIT_FLAG.safeToTerminate, 1);
+  Atomics.notify(flags, EXIT_FLAG.safeToTerminate);
 }

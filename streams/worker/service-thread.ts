@@ -17,8 +17,8 @@ export async function openServiceThread(options: Omit<WorkerOptions, 'exitFlags'
   // The compiled entry point is next to this file.
   const entryPoint = new URL('./service-main.js', import.meta.url).href;
   // The worker evaluates a string because Node.js rejects a file under --input-type. Overriding
-  // `execArgv` is no alternative: a worker inherits all flags, but rejects process-wide ones that
-  // are passed explicitly.
+  // `execArgv` to drop that flag does not work: a worker can inherit process-wide flags, but
+  // rejects them if they are passed explicitly.
   const worker = new Worker(`import(${JSON.stringify(entryPoint)})`, {
     eval: true,
     workerData: { ...options, exitFlags } satisfies WorkerOptions,
@@ -29,7 +29,7 @@ export async function openServiceThread(options: Omit<WorkerOptions, 'exitFlags'
     const shared = new Int32Array(exitFlags);
     Atomics.store(shared, EXIT_FLAG.processExiting, 1);
     void service.close();
-    Atomics.wait(shared, EXIT_FLAG.workerReady, 0, EXIT_TIMEOUT_MS);
+    Atomics.wait(shared, EXIT_FLAG.safeToTerminate, 0, EXIT_TIMEOUT_MS);
   };
   process.on('exit', onExit);
   worker.on('error', (reason) => service.fail(reason));

@@ -1,10 +1,10 @@
 import test from 'ava';
 
 /** Stands in for `t` in setup that a whole file shares. Teardowns run after the last test. */
-export function fileContext(): { teardown(undo: () => unknown): void } {
-  const undos: (() => unknown)[] = [];
+export function fileContext(): { teardown(cleanup: () => unknown): void } {
+  const cleanups: (() => unknown)[] = [];
   test.after.always(async () => {
-    for (const undo of undos.reverse()) await undo();
+    for (const cleanup of cleanups.reverse()) await cleanup();
   });
-  return { teardown: (undo) => void undos.push(undo) };
+  return { teardown: (cleanup) => void cleanups.push(cleanup) };
 }

@@ -50,7 +50,7 @@ export class InProcessCluster {
 
 /** @param historyRevs the minimum number of revs that each node keeps in its change log. */
 export async function startInProcessCluster(
-  t: { teardown(undo: () => unknown): void },
+  t: { teardown(cleanup: () => unknown): void },
   count: number,
   historyRevs = 100_000,
 ): Promise<InProcessCluster> {

@@ -20,9 +20,9 @@ export class MemorySnapshots implements SnapshotStore {
   readonly contents = new Map<number, Buffer>();
   readonly parts = new Map<number, Buffer>();
   readonly taken: Snapshot[] = [];
-  /** Produces the result of the next call to `take`. */
-  next: () => Promise<Snapshot | null> = async () => null;
-  held = 0;
+  /** Produces the result of the next call to `create`. */
+  createNext: () => Promise<Snapshot | null> = async () => null;
+  pinCount = 0;
 
   add({ snapshot, content }: ReturnType<typeof createSnapshotFile>): Snapshot {
     this.contents.set(snapshot.checksum, content);
@@ -31,7 +31,7 @@ export class MemorySnapshots implements SnapshotStore {
   }
 
   async create(): Promise<Snapshot | null> {
-    const snapshot = await this.next();
+    const snapshot = await this.createNext();
     if (snapshot) {
       this.newest = snapshot;
       this.taken.push(snapshot);
@@ -44,9 +44,9 @@ export class MemorySnapshots implements SnapshotStore {
   }
 
   pin(): () => void {
-    this.held += 1;
+    this.pinCount += 1;
     return () => {
-      this.held -= 1;
+      this.pinCount -= 1;
     };
   }
 

@@ -19,6 +19,7 @@ type Batch<C> = { readonly prefix: string; readonly after: number; readonly chan
 
 type WatchedPrefix<C> = {
   readonly prefix: string;
+  /** The length of the prefix in UTF-8 bytes. */
   readonly bytes: number;
   /** No key with this prefix has changed after this rev, up to the current rev. */
   last: number;
@@ -31,7 +32,7 @@ type WatchedPrefix<C> = {
 /**
  * Lets a client that watches a prefix detect missed events.
  *
- * Such a client sees only some revs, so a gap in the revs proves nothing. This class therefore
+ * Such a client sees only some revs, so a gap does not imply a lost event. This class therefore
  * tracks the rev of the last change to each watched prefix. Each change event names the preceding
  * change, and each progress notification (topic `mark.PREFIX`) names the latest one. Both are facts
  * about the replicated change log, so they hold whichever node publishes them.

@@ -61,7 +61,7 @@ export class AddressBook {
   /**
    * The incarnations of nodes restored from the same backup as this one, by node ID. Until a
    * restored cluster has a cluster ID, only these nodes are trusted: logs restored from different
-   * backups can look alike, and a vote is granted quickly. Null at all other times.
+   * backups can look alike, so an unchecked node could win a vote. Null at all other times.
    */
   #sameOrigin: Map<NodeId, number> | null;
   #auxiliaryLinkCount = 0;
@@ -127,8 +127,8 @@ export class AddressBook {
     }
     for (const { id } of members) this.#removed.delete(id);
     // A rejected node may be a member now. Its next hello is checked against the new configuration.
-    for (const [name, { rejection }] of this.#nonMembers) {
-      if (rejection !== null) this.#nonMembers.delete(name);
+    for (const [key, { rejection }] of this.#nonMembers) {
+      if (rejection !== null) this.#nonMembers.delete(key);
     }
     for (const [id, endpoints] of this.#moved) {
       const member = this.#members.get(id);
@@ -137,8 +137,8 @@ export class AddressBook {
   }
 
   /**
-   * Returns the members, without the other nodes' incarnations until a configuration names this
-   * node's own incarnation.
+   * Returns the members. The other nodes' incarnations are omitted until a configuration lists this
+   * node with a matching incarnation.
    *
    * A newly added node replays configurations from long before it joined. A node named there may
    * since have lost its disk and been added again, so checking incarnations could reject the very
@@ -157,7 +157,10 @@ export class AddressBook {
     });
   }
 
-  /** Either the configuration file or the log may be outdated, so both addresses are dialed. */
+  /**
+   * Records the addresses in the configuration file that differ from the log's. Either may be
+   * outdated, so both are dialed.
+   */
   #loadHints(): void {
     for (const endpoints of this.#context.configuredNodes) {
       const member = this.#members.get(endpoints.id);
@@ -205,10 +208,10 @@ export class AddressBook {
         `that ID has ${member.incarnation}; its disk was wiped, or two processes use the same ID`
       );
     }
-    const isNonMember = this.nonMembers.some(({ link, hello }) => {
+    const hasSentHello = this.nonMembers.some(({ link, hello }) => {
       return link === from && hello.incarnation === incarnation;
     });
-    return isNonMember ? null : `node ${from} is not a member`;
+    return hasSentHello ? null : `node ${from} is not a member`;
   }
 
   /** Returns true if a member's hello names the endpoints at which it is currently dialed. */
@@ -231,8 +234,8 @@ export class AddressBook {
   recordNonMemberHello(hello: Hello, rejection: PeerRejectionReason | null): NonMemberPeer {
     const { cluster, from, incarnation, peer, events } = hello;
     const now = this.#context.clock.now();
-    const name = JSON.stringify([cluster, from, incarnation, peer, events]);
-    const known = this.#nonMembers.get(name);
+    const key = JSON.stringify([cluster, from, incarnation, peer, events]);
+    const known = this.#nonMembers.get(key);
     if (known) {
       known.lastContactAt = now;
       known.rejection = rejection;
@@ -243,7 +246,7 @@ export class AddressBook {
     const needsAuxiliaryLink = this.#members.has(from) || isOtherCluster;
     const link = needsAuxiliaryLink ? this.#allocateAuxiliaryLink() : from;
     const nonMember: NonMemberPeer = { hello, link, lastContactAt: now, rejection };
-    this.#nonMembers.set(name, nonMember);
+    this.#nonMembers.set(key, nonMember);
     this.dial();
     return nonMember;
   }
@@ -258,8 +261,8 @@ export class AddressBook {
   removeExpired(): void {
     const now = this.#context.clock.now();
     for (const [id, { until }] of this.#removed) if (until <= now) this.#removed.delete(id);
-    for (const [name, nonMember] of this.#nonMembers) {
-      if (nonMember.lastContactAt + NON_MEMBER_TTL_MS <= now) this.#nonMembers.delete(name);
+    for (const [key, nonMember] of this.#nonMembers) {
+      if (nonMember.lastContactAt + NON_MEMBER_TTL_MS <= now) this.#nonMembers.delete(key);
     }
     this.dial();
   }

@@ -7,7 +7,7 @@ import type { RaftContext } from '../context.ts';
 
 /** The first cluster version whose nodes send and understand cluster ID reports. */
 const CLUSTER_ID_VERSION = 3;
-/** An advertised version covers this many hellos, because the next advertisement may be lost. */
+/** A `VersionInfo` stays valid for this many hellos, because the next one may be lost. */
 const HELLOS_PER_ADVERTISEMENT = 3;
 
 type Advertisement = {
@@ -65,7 +65,7 @@ export class VersionNegotiation {
 
   /**
    * Returns the highest version that the sender of a hello supports. Call it once per hello. A
-   * sender without a recent advertisement runs the oldest version, which does not send any.
+   * sender without a recent `VersionInfo` is assumed to run version 1, which never sends one.
    */
   consumeAdvertisement({ from, incarnation }: Hello): number {
     const advertisement = this.#advertisements.get(from);

@@ -4,7 +4,10 @@ import type { Index, Millis, NodeId, Term } from '../../raft/types.ts';
 import type { NodeLimits } from '../context.ts';
 import type { Requester } from './reply-buffer.ts';
 
-/** Reads have no effect. For every other kind, the outcome is unknown if contact is lost. */
+/**
+ * The kind of a pending request; `change` is a membership change. Reads have no effect. For every
+ * other kind, the outcome is unknown if contact with the leader is lost.
+ */
 export type RequestKind = 'write' | 'read' | 'transfer' | 'change' | 'snapshot';
 
 /** Replaces the ID of a request once it has been replied to. */
@@ -100,7 +103,10 @@ export class PendingTable {
     this.#limits = limits;
   }
 
-  /** Returns true if `count` requests totaling `bytes` fit. A single request may have any size. */
+  /**
+   * Returns true if `count` requests totaling `bytes` fit. A single request of any size fits
+   * until the byte limit is reached.
+   */
   hasCapacity(count: number, bytes: number): boolean {
     const { pendingRequests, pendingBytes } = this.#limits;
     const needed = count === 1 ? 1 : bytes;

@@ -18,7 +18,7 @@ export class RequestExceptions {
   readonly #reply: ErrorReply;
 
   constructor(context: Pick<ServiceContext, 'logger' | 'clock' | 'serviceMetrics' | 'identity'>) {
-    // Clients choose the operation and can influence the message, so the limit ignores both.
+    // Clients choose the operation and can influence the message, so one rate limit covers all.
     this.#logger = rateLimited(context.logger, { by: [], burst: 5, now: context.clock.now });
     this.#metrics = context.serviceMetrics;
     this.#reply = errorReply(

@@ -74,7 +74,7 @@ export class Responder {
 
   /** Replies to `count` applied puts of a fast-path batch, starting at `position` and `rev`. */
   replyToPuts(pending: PendingRequest, position: number, count: number, rev: number): void {
-    const left = pending.remaining;
+    const { remaining } = pending;
     for (let i = 0; i < count; i += 1) {
       const id = pending.idAt(position + i);
       if (id === null) continue;
@@ -82,7 +82,7 @@ export class Responder {
       this.#finishFastReply(pending, position + i);
     }
     this.#flushFastReplies(pending.requester);
-    this.#recordMetrics(pending, OK, left - pending.remaining);
+    this.#recordMetrics(pending, OK, remaining - pending.remaining);
   }
 
   /**
@@ -91,7 +91,7 @@ export class Responder {
   replyToGets(
     pending: PendingRequest,
     batch: FastPathBatch,
-    keys: FastPath,
+    fastPath: FastPath,
     bytesMax: number,
   ): number {
     const { count } = pending;
@@ -102,9 +102,9 @@ export class Responder {
       if (id === null) continue;
       const before = this.#fastReplies.size;
       try {
-        if (keys.find(batch.key(position), this.#found)) {
-          this.#fastReplies.writeFound(id as number, this.#found, keys.rev);
-        } else this.#fastReplies.writeNotFound(id as number, keys.rev);
+        if (fastPath.find(batch.key(position), this.#found)) {
+          this.#fastReplies.writeFound(id as number, this.#found, fastPath.rev);
+        } else this.#fastReplies.writeNotFound(id as number, fastPath.rev);
       } catch (error) {
         bytes += this.reply(
           pending,
@@ -137,7 +137,10 @@ export class Responder {
     }
   }
 
-  /** Completes a request whose reply is in `#fastReplies`. Nodes need one item per reply. */
+  /**
+   * Completes a request whose reply is in `#fastReplies`. A reply to a forwarded request is flushed
+   * immediately, because a `ForwardReply` carries each reply as a separate item.
+   */
   #finishFastReply(pending: PendingRequest, position: number): void {
     const { requester } = pending;
     this.#pending.markReplied(pending, position);

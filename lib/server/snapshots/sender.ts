@@ -24,7 +24,7 @@ export class SnapshotSender {
   readonly action: SendAction;
   readonly #context: SnapshotContext;
   readonly #release: () => void;
-  /** `done` is the offset that the follower has acknowledged. */
+  /** The progress that `status` reports. `done` is the offset acknowledged by the follower. */
   readonly #progress: OutgoingSnapshot;
   #sent = 0;
   #granted = 0;

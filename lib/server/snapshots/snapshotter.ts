@@ -34,7 +34,7 @@ export class Snapshotter {
   /** The applied index at the last failed attempt. The thresholds are counted from there. */
   #failedAt: Index = 0;
   #cooldownUntil: Millis = Number.NEGATIVE_INFINITY;
-  /** Retries after the cooldown, because no further entry may be applied to trigger a snapshot. */
+  /** Retries after the cooldown, because an idle node applies no entry that would trigger that. */
   readonly #cooldownTimer: Timer;
 
   constructor(context: SnapshotContext) {
@@ -69,9 +69,9 @@ export class Snapshotter {
       LOG_GROWTH_FACTOR * (size - SMALL_BYTES),
       Math.max(LOG_GROWTH_CAP_BYTES, size / 4),
     );
-    const isFull = bytes >= everyBytes;
-    if (!isFull && (entries < everyEntries || bytes < requiredBytes)) return;
-    const cooldownMs = isFull ? 0 : this.#cooldownUntil - clock.now();
+    const isOverdue = bytes >= everyBytes;
+    if (!isOverdue && (entries < everyEntries || bytes < requiredBytes)) return;
+    const cooldownMs = isOverdue ? 0 : this.#cooldownUntil - clock.now();
     if (cooldownMs <= 0) this.take().catch(() => undefined);
     else if (!this.#cooldownTimer.isPending) this.#cooldownTimer.start(cooldownMs);
   }
@@ -111,8 +111,8 @@ export class Snapshotter {
       return snapshot;
     } catch (reason) {
       this.#failedAt = stateMachine.applied;
-      const isFull = reason instanceof StorageError && reason.code === 'FULL';
-      if (isFull) onEvent({ kind: 'failed', reason: reason.message, inputs: [] });
+      const isDiskFull = reason instanceof StorageError && reason.code === 'FULL';
+      if (isDiskFull) onEvent({ kind: 'failed', reason: reason.message, inputs: [] });
       else onError(reason);
       return null;
     }

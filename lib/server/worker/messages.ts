@@ -86,7 +86,7 @@ export type WorkerOptions = {
  */
 export const EXIT_FLAG = {
   /** Set by the service thread when it is safe to terminate. */
-  workerReady: 0,
+  safeToTerminate: 0,
   /** Set by the main thread when the process is exiting. */
   processExiting: 1,
 } as const;

@@ -37,124 +37,124 @@ function setUp(members: readonly Member[], configuredNodes: readonly (Member & o
   const clock = manualClock(0);
   const identity = { cluster: 'test', node: 1, incarnation: 11 };
   const context = { network, clock, identity, configuredNodes, logger: SILENT };
-  const peers = new AddressBook(context, statusWith(members));
+  const addressBook = new AddressBook(context, statusWith(members));
   const dials = (): unknown[] =>
     network.peers.map(({ id, peer }) => [isAuxiliaryLink(id) ? 0 : id, peer]);
-  return { peers, clock, dials };
+  return { addressBook, clock, dials };
 }
 
 test('the address book dials all other members and accepts their messages', (t) => {
-  const { peers, dials } = setUp([member(1), member(2), member(3)]);
+  const { addressBook, dials } = setUp([member(1), member(2), member(3)]);
   t.deepEqual(dials(), [
     [2, 'tcp://h:21'],
     [3, 'tcp://h:31'],
   ]);
-  t.is(peers.checkSender(2, 5), null);
-  t.is(peers.checkSender(4, 5), 'node 4 is not a member');
+  t.is(addressBook.checkSender(2, 5), null);
+  t.is(addressBook.checkSender(4, 5), 'node 4 is not a member');
 });
 
 test('a member with a pinned incarnation is accepted only with that incarnation', (t) => {
-  const { peers } = setUp([member(1), member(2, 22)]);
-  t.is(peers.checkSender(2, 22), null);
+  const { addressBook } = setUp([member(1), member(2, 22)]);
+  t.is(addressBook.checkSender(2, 22), null);
   t.regex(
-    peers.checkSender(2, 23) ?? '',
+    addressBook.checkSender(2, 23) ?? '',
     /incarnation mismatch: node 2 .*; its disk was wiped, or two/,
   );
 });
 
 test('a node ignores peer incarnations until its log names its own incarnation', (t) => {
-  const { peers } = setUp([member(1, 10), member(2, 22), member(3)]);
+  const { addressBook } = setUp([member(1, 10), member(2, 22), member(3)]);
   t.is(
-    peers.checkSender(2, 23),
+    addressBook.checkSender(2, 23),
     null,
     'the entry names an earlier node 1, so its node 2 may be outdated too',
   );
-  t.is(peers.member(1)?.incarnation, 10, 'the recorded incarnation of this node is kept');
-  peers.onStatus(statusWith([member(2, 22)], 4));
-  t.is(peers.checkSender(2, 23), null);
+  t.is(addressBook.member(1)?.incarnation, 10, 'the recorded incarnation of this node is kept');
+  addressBook.onStatus(statusWith([member(2, 22)], 4));
+  t.is(addressBook.checkSender(2, 23), null);
   const recorded = statusWith([member(1, 11), member(2, 23)], 5);
-  peers.onStatus(recorded);
-  t.is(peers.checkSender(2, 23), null);
-  t.regex(peers.checkSender(2, 22) ?? '', /incarnation mismatch: node 2/);
+  addressBook.onStatus(recorded);
+  t.is(addressBook.checkSender(2, 23), null);
+  t.regex(addressBook.checkSender(2, 22) ?? '', /incarnation mismatch: node 2/);
   const without = statusWith([member(2, 22)], 6);
-  peers.onStatus({
+  addressBook.onStatus({
     ...without,
     configurations: [...recorded.configurations, ...without.configurations],
   });
   t.regex(
-    peers.checkSender(2, 23) ?? '',
+    addressBook.checkSender(2, 23) ?? '',
     /incarnation mismatch: node 2/,
     'an earlier configuration named this node',
   );
 });
 
 test('a removed member stays connected for ten seconds', (t) => {
-  const { peers, clock, dials } = setUp([member(1), member(2), member(3)]);
-  peers.onStatus(statusWith([member(1), member(2)], 5));
+  const { addressBook, clock, dials } = setUp([member(1), member(2), member(3)]);
+  addressBook.onStatus(statusWith([member(1), member(2)], 5));
   t.deepEqual(dials().length, 2);
-  t.is(peers.checkSender(3, 5), null);
+  t.is(addressBook.checkSender(3, 5), null);
   clock.advance(10_000);
-  peers.removeExpired();
+  addressBook.removeExpired();
   t.deepEqual(dials(), [[2, 'tcp://h:21']]);
-  t.is(peers.checkSender(3, 5), 'node 3 is not a member');
+  t.is(addressBook.checkSender(3, 5), 'node 3 is not a member');
 });
 
 test('a node without a cluster dials and accepts any node that sends a hello', (t) => {
-  const { peers, dials } = setUp([]);
-  t.true(peers.hasNoMembers);
-  t.truthy(peers.checkSender(2, 22));
-  peers.recordNonMemberHello(hello(2, 22), null);
+  const { addressBook, dials } = setUp([]);
+  t.true(addressBook.hasNoMembers);
+  t.truthy(addressBook.checkSender(2, 22));
+  addressBook.recordNonMemberHello(hello(2, 22), null);
   t.deepEqual(dials(), [[2, 'tcp://h:21']]);
-  t.is(peers.checkSender(2, 22), null);
-  t.truthy(peers.checkSender(2, 23));
+  t.is(addressBook.checkSender(2, 22), null);
+  t.truthy(addressBook.checkSender(2, 23));
 });
 
 test('non-members are limited in number and expire when silent', (t) => {
-  const { peers, clock, dials } = setUp([member(1)]);
-  for (let id = 2; id < 40; id += 1) peers.recordNonMemberHello(hello(id, 1), null);
+  const { addressBook, clock, dials } = setUp([member(1)]);
+  for (let id = 2; id < 40; id += 1) addressBook.recordNonMemberHello(hello(id, 1), null);
   t.is(dials().length, 16);
   clock.advance(10_000);
-  peers.removeExpired();
+  addressBook.removeExpired();
   t.deepEqual(dials(), []);
 });
 
 test('a node with the wrong incarnation gets an auxiliary link, and the member keeps its own', (t) => {
-  const { peers, dials } = setUp([member(1), member(2, 22)]);
-  const nonMember = peers.recordNonMemberHello(hello(2, 23, 'elsewhere'), 'wiped');
+  const { addressBook, dials } = setUp([member(1), member(2, 22)]);
+  const nonMember = addressBook.recordNonMemberHello(hello(2, 23, 'elsewhere'), 'wiped');
   t.true(isAuxiliaryLink(nonMember.link));
-  t.is(peers.findRecipient(nonMember.link), null);
+  t.is(addressBook.findRecipient(nonMember.link), null);
   t.deepEqual(dials(), [
     [0, 'tcp://elsewhere:21'],
     [2, 'tcp://h:21'],
   ]);
-  t.truthy(peers.checkSender(2, 23));
-  t.is(peers.checkSender(2, 22), null);
+  t.truthy(addressBook.checkSender(2, 23));
+  t.is(addressBook.checkSender(2, 22), null);
 });
 
 test('rejected nodes are forgotten when the configuration changes', (t) => {
-  const { peers } = setUp([member(1), member(2, 22)]);
-  peers.recordNonMemberHello(hello(2, 23), 'wiped');
-  peers.onStatus(statusWith([member(1)], 4));
-  t.deepEqual(peers.nonMembers, []);
+  const { addressBook } = setUp([member(1), member(2, 22)]);
+  addressBook.recordNonMemberHello(hello(2, 23), 'wiped');
+  addressBook.onStatus(statusWith([member(1)], 4));
+  t.deepEqual(addressBook.nonMembers, []);
 });
 
 test('a member that has moved is dialed at its advertised address', (t) => {
-  const { peers, dials } = setUp([member(1), member(2)]);
-  peers.recordMemberHello(hello(2, 22, 'new'));
+  const { addressBook, dials } = setUp([member(1), member(2)]);
+  addressBook.recordMemberHello(hello(2, 22, 'new'));
   t.deepEqual(dials(), [[2, 'tcp://new:21']]);
-  peers.onStatus(statusWith([member(1), { ...member(2), ...endpointsOf(2, 'new') }], 4));
+  addressBook.onStatus(statusWith([member(1), { ...member(2), ...endpointsOf(2, 'new') }], 4));
   t.deepEqual(dials(), [[2, 'tcp://new:21']]);
-  peers.recordMemberHello(hello(2, 22));
+  addressBook.recordMemberHello(hello(2, 22));
   t.deepEqual(dials(), [[2, 'tcp://h:21']]);
 });
 
 test('the addresses in the log and the configuration file are both dialed until a hello arrives', (t) => {
   const configuredNodes = [member(1), { ...member(2), ...endpointsOf(2, 'file') }, member(7)];
-  const { peers, dials } = setUp([member(1), member(2)], configuredNodes);
+  const { addressBook, dials } = setUp([member(1), member(2)], configuredNodes);
   t.deepEqual(dials(), [
     [0, 'tcp://file:21'],
     [2, 'tcp://h:21'],
   ]);
-  peers.recordMemberHello(hello(2, 22, 'file'));
+  addressBook.recordMemberHello(hello(2, 22, 'file'));
   t.deepEqual(dials(), [[2, 'tcp://file:21']]);
 });

@@ -19,7 +19,7 @@ import {
 const SECOND = 1000;
 
 test('a node sends its cluster ID only to peers that advertise support for it', (t) => {
-  const { peerMessage$, link$, sent } = setUp({ belongs: { clusterId: 5 } });
+  const { peerMessage$, link$, sent } = setUp({ identity: { clusterId: 5 } });
   link$.next({ peer: 2, up: true });
   peerMessage$.next(versionInfo(2, 2));
   t.deepEqual(sent(), [
@@ -40,7 +40,7 @@ type Fixture = ReturnType<typeof setUp>;
  * Receives node 3's handshake. Returns whether node 3 gets a rejection, and whether it is trusted.
  */
 function runHandshake(
-  { peerMessage$, network, link$, sent, peers }: Fixture,
+  { peerMessage$, network, link$, sent, addressBook }: Fixture,
   report: Parameters<typeof clusterInfo>[1],
 ) {
   peerMessage$.next(clusterInfo(3, report));
@@ -49,7 +49,7 @@ function runHandshake(
   // A rejected node is reached over an auxiliary link.
   for (const { id } of network.peers) link$.next({ peer: id, up: true });
   const rejections = sent().filter((item) => Array.isArray(item) && item[1] === 'history');
-  return { isNotified: rejections.length > 0, isAccepted: peers.checkSender(3, 33) === null };
+  return { isNotified: rejections.length > 0, isAccepted: addressBook.checkSender(3, 33) === null };
 }
 
 const ACCEPTED = { isNotified: false, isAccepted: true };
@@ -58,22 +58,22 @@ const REJECTED = { isNotified: true, isAccepted: false };
 const CASES: readonly [string, Fixture, Parameters<typeof clusterInfo>[1], typeof REJECTED][] = [
   [
     'the same cluster ID',
-    setUp({ belongs: { clusterId: 5 } }),
+    setUp({ identity: { clusterId: 5 } }),
     { clusterId: 5, origin: 8 },
     ACCEPTED,
   ],
-  ['a different cluster ID', setUp({ belongs: { clusterId: 5 } }), { clusterId: 6 }, REJECTED],
-  ['no cluster ID yet', setUp({ belongs: { clusterId: 5 } }), {}, ACCEPTED],
+  ['a different cluster ID', setUp({ identity: { clusterId: 5 } }), { clusterId: 6 }, REJECTED],
+  ['no cluster ID yet', setUp({ identity: { clusterId: 5 } }), {}, ACCEPTED],
   ['a cluster ID that this follower may not have seen yet', setUp(), { clusterId: 6 }, ACCEPTED],
-  ['a different backup', setUp({ belongs: { origin: 7 } }), { origin: 8 }, REJECTED],
+  ['a different backup', setUp({ identity: { origin: 7 } }), { origin: 8 }, REJECTED],
   [
     'a different backup and no cluster ID yet',
-    setUp({ belongs: { clusterId: 5, origin: 7 } }),
+    setUp({ identity: { clusterId: 5, origin: 7 } }),
     { origin: 8 },
     REJECTED,
   ],
-  ['the same backup', setUp({ belongs: { origin: 7 } }), { origin: 7 }, ACCEPTED],
-  ['no backup', setUp({ belongs: { origin: 7 } }), {}, ACCEPTED],
+  ['the same backup', setUp({ identity: { origin: 7 } }), { origin: 7 }, ACCEPTED],
+  ['no backup', setUp({ identity: { origin: 7 } }), {}, ACCEPTED],
 ];
 
 for (const [what, fixture, report, expected] of CASES) {
@@ -83,28 +83,31 @@ for (const [what, fixture, report, expected] of CASES) {
 }
 
 test('a restored node drops messages from a peer until that peer reports its backup', (t) => {
-  const options = { switchedOn: 3, version: 3, belongs: { origin: 7 } };
-  const { peers, peerMessage$ } = setUp(options);
+  const options = { enabledVersion: 3, version: 3, identity: { origin: 7 } };
+  const { addressBook, peerMessage$ } = setUp(options);
   peerMessage$.next(versionInfo(2, 3));
   peerMessage$.next(hello(2));
-  t.regex(peers.checkSender(2, 22) ?? '', /has not yet reported which backup/);
+  t.regex(addressBook.checkSender(2, 22) ?? '', /has not yet reported which backup/);
   peerMessage$.next(clusterInfo(2, { origin: 7 }));
   peerMessage$.next(clusterInfo(3, { origin: 8 }));
-  t.deepEqual([peers.checkSender(2, 22), peers.checkSender(3, 33) === null], [null, false]);
-  const { peers: later, emitOutput: follow } = setUp(options);
+  t.deepEqual(
+    [addressBook.checkSender(2, 22), addressBook.checkSender(3, 33) === null],
+    [null, false],
+  );
+  const { addressBook: afterCommit, emitOutput } = setUp(options);
   const configuration = { ...bootstrapConfiguration([member(1), member(2)], 3), history: 5 };
-  follow({ configuration, configurationIndex: 5 });
+  emitOutput({ configuration, configurationIndex: 5 });
   t.is(
-    later.checkSender(2, 22),
+    afterCommit.checkSender(2, 22),
     null,
     'the backup no longer matters once the cluster ID is committed',
   );
 });
 
 test('a cluster ID report is received even from a peer marked as belonging to another cluster', async (t) => {
-  const { context, peers, network } = setUp({ belongs: { origin: 7 }, switchedOn: 3 });
-  peers.recordClusterCheck(2, 22, true);
-  const received = firstValueFrom(receivePeerMessages(context, peers));
+  const { context, addressBook, network } = setUp({ identity: { origin: 7 }, enabledVersion: 3 });
+  addressBook.recordClusterCheck(2, 22, true);
+  const received = firstValueFrom(receivePeerMessages(context, addressBook));
   const report = { clusterId: null, origin: 7, receiverIncarnation: null, hasLeader: false };
   const frames = encodePeerMessage('Belongs', report, 1, {
     cluster: 'test',
@@ -134,18 +137,18 @@ test('a new leader uses the cluster ID in its log before it has committed anythi
 });
 
 test('a node from another cluster stays rejected after the real member with its ID connects', (t) => {
-  const fixture = setUp({ belongs: { clusterId: 5 } });
+  const fixture = setUp({ identity: { clusterId: 5 } });
   t.deepEqual(runHandshake(fixture, { clusterId: 6 }), REJECTED);
   fixture.peerMessage$.next(clusterInfo(3, { incarnation: 34, clusterId: 5 }));
   fixture.peerMessage$.next(hello(3, { incarnation: 34 }));
   t.deepEqual(
-    [33, 34].map((incarnation) => fixture.peers.checkSender(3, incarnation) === null),
+    [33, 34].map((incarnation) => fixture.addressBook.checkSender(3, incarnation) === null),
     [false, true],
   );
 });
 
 test('a node without a leader does not send a rejection for a cluster ID mismatch', (t) => {
-  const fixture = setUp({ belongs: { clusterId: 5 } });
+  const fixture = setUp({ identity: { clusterId: 5 } });
   fixture.emitOutput({ leader: null });
   t.deepEqual(runHandshake(fixture, { clusterId: 6 }), { isNotified: false, isAccepted: false });
 });
@@ -168,7 +171,7 @@ test('a node rejected for its cluster ID exits after five seconds without a lead
 });
 
 test('a node does not exit while the members that have not rejected it form a quorum', (t) => {
-  const { peerMessage$, emitOutput, clock, errors } = setUp({ belongs: { clusterId: 5 } });
+  const { peerMessage$, emitOutput, clock, errors } = setUp({ identity: { clusterId: 5 } });
   peerMessage$.next(rejection('history', { from: 3 }));
   emitOutput({ leader: 2 });
   emitOutput({ leader: null });
@@ -183,21 +186,21 @@ test('a node does not exit while the members that have not rejected it form a qu
 test('a node rejected by an unknown peer exits if no quorum of its members starts in time', (t) => {
   for (const isRunning of [false, true]) {
     const members = [member(1, 11), member(4, 44), member(5, 55)];
-    const { peerMessage$, link$, emitOutput, clock, errors, peers } = setUp({
+    const { peerMessage$, link$, emitOutput, clock, errors, addressBook } = setUp({
       members,
-      belongs: { clusterId: 5 },
+      identity: { clusterId: 5 },
     });
     peerMessage$.next(clusterInfo(2));
     peerMessage$.next(hello(2));
     t.is(
-      peers.checkSender(2, 22),
+      addressBook.checkSender(2, 22),
       null,
       'the peer may be a member that this node does not know yet',
     );
     peerMessage$.next(rejection('history'));
     peerMessage$.next(clusterInfo(2));
     t.regex(
-      peers.checkSender(2, 22) ?? '',
+      addressBook.checkSender(2, 22) ?? '',
       /cluster ID mismatch/,
       'the peer must not be accepted as a leader',
     );
@@ -227,9 +230,12 @@ test('a committed member exits on an incarnation mismatch only after five leader
   assertExits(t, errors, /incarnation mismatch: .* member 1 /);
 });
 
-test('a leaderless member trusts an incarnation mismatch from a known member, not an unknown node', (t) => {
+test('a leaderless member exits on an incarnation mismatch only if a known member reports it', (t) => {
   const members = [member(1, 11), member(2, 22), member(3, 33)];
-  const { peerMessage$, emitOutput, clock, errors } = setUp({ members, belongs: { clusterId: 5 } });
+  const { peerMessage$, emitOutput, clock, errors } = setUp({
+    members,
+    identity: { clusterId: 5 },
+  });
   emitOutput({ leader: null });
   clock.advance(5 * SECOND);
   peerMessage$.next(rejection('wiped', { incarnation: 23 }));
@@ -239,7 +245,7 @@ test('a leaderless member trusts an incarnation mismatch from a known member, no
 });
 
 test('a node ignores a removal notice from a different cluster', (t) => {
-  const { peerMessage$, emitOutput, removed } = setUp({ belongs: { clusterId: 5 } });
+  const { peerMessage$, emitOutput, removed } = setUp({ identity: { clusterId: 5 } });
   emitOutput({ leader: 3 });
   peerMessage$.next(clusterInfo(2, { clusterId: 6 }));
   peerMessage$.next(rejection('removed'));
@@ -273,7 +279,10 @@ test('a node exits when a majority of its members run with different data and ha
 
 test('a node keeps running if a majority was replaced one member at a time while it was down', (t) => {
   const members = [member(1, 11), member(2, 22), member(3, 33)];
-  const { peerMessage$, emitOutput, clock, errors } = setUp({ members, belongs: { clusterId: 5 } });
+  const { peerMessage$, emitOutput, clock, errors } = setUp({
+    members,
+    identity: { clusterId: 5 },
+  });
   emitOutput({ leader: null });
   clock.advance(5 * SECOND);
   for (const id of [2, 3]) {
@@ -285,7 +294,7 @@ test('a node keeps running if a majority was replaced one member at a time while
 
 test('a leader waits for the cluster ID report of a member before pinning its incarnation', (t) => {
   const members = [member(1, 11, 3), member(2, 22, 3), member(3)];
-  for (const [version, written] of [
+  for (const [version, updateCounts] of [
     [2, [1, 1]],
     [3, [0, 1]],
   ] as const) {
@@ -296,7 +305,7 @@ test('a leader waits for the cluster ID report of a member before pinning its in
     peerMessage$.next(hello(3));
     const before = inputs.length;
     peerMessage$.next(clusterInfo(3));
-    t.deepEqual([before, inputs.length], written, `a leader that supports version ${version}`);
+    t.deepEqual([before, inputs.length], updateCounts, `a leader that supports version ${version}`);
   }
 });
 
@@ -359,8 +368,8 @@ test('duplicate detection ignores messages that were in flight when a process ex
 });
 
 test('duplicate detection ignores handshakes without a process ID', (t) => {
-  const silent = Array.from({ length: 10 }, (_, i) => [i % 2 ? 0 : OLDER, i] as const);
-  t.true(detect(silent).every((duplicate) => duplicate === null));
+  const withoutIds = Array.from({ length: 10 }, (_, i) => [i % 2 ? 0 : OLDER, i] as const);
+  t.true(detect(withoutIds).every((duplicate) => duplicate === null));
 });
 
 test('duplicate detection forgets an exited duplicate and detects the next one', (t) => {

@@ -48,12 +48,12 @@ function setUp(rev: number, ...subscriptions: readonly string[]) {
       });
       publisher.onApplied([{ index: 1, reply: null, changes } satisfies Applied]);
     },
-    published: (start: string) =>
+    published: (topicPrefix: string) =>
       network.published.splice(0).flatMap(({ topic, body }) => {
         const decoded = decodeEvent(Buffer.from(topic), body);
         if (typeof decoded === 'string') throw new Error(decoded);
         const { node: _, at: __, seq: ___, ...fields } = decoded.event;
-        return topic.startsWith(start) ? [{ topic, ...fields }] : [];
+        return topic.startsWith(topicPrefix) ? [{ topic, ...fields }] : [];
       }),
   };
 }
@@ -176,7 +176,7 @@ test('progress notifications rotate through many prefixes and report the longer 
     progress.nextNotifications(),
   ];
   t.deepEqual(
-    rounds.map((some) => some.length),
+    rounds.map((round) => round.length),
     [100, 100, 100],
   );
   t.is(new Set(rounds.flat().map(({ prefix }) => prefix)).size, 250);

@@ -7,11 +7,7 @@ import {
 import type { ClusterInfo, Hello, PeerRejection } from '../../../lib/protocol/peer/handshake.ts';
 import type { Input } from '../../../lib/raft/input.ts';
 import { bootstrapConfiguration } from '../../../lib/raft/membership/quorum.ts';
-import type {
-  LogRegression,
-  Output,
-  RejectedRequests as RefusedByCore,
-} from '../../../lib/raft/output.ts';
+import type { LogRegression, Output, RejectedRequests } from '../../../lib/raft/output.ts';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
 import type { Member } from '../../../lib/raft/types.ts';
 import type { NodeContext } from '../../../lib/server/context.ts';
@@ -74,8 +70,8 @@ export function setUp({
   members = [member(1), member(2), member(3)],
   isJoining = false,
   version = 2,
-  switchedOn: enabledVersion = 1,
-  belongs = {} as Pick<NodeIdentity, 'clusterId' | 'origin'>,
+  enabledVersion = 1,
+  identity = {} as Pick<NodeIdentity, 'clusterId' | 'origin'>,
   logger = SILENT,
 } = {}) {
   const network = new FakeNetwork();
@@ -85,7 +81,7 @@ export function setUp({
   const context = {
     network,
     clock,
-    identity: { cluster: 'test', node: 1, incarnation: 11, version, processId: 111, ...belongs },
+    identity: { cluster: 'test', node: 1, incarnation: 11, version, processId: 111, ...identity },
     endpoints: endpointsOf(1),
     configuredNodes: [],
     isJoining,
@@ -100,7 +96,7 @@ export function setUp({
   const configuration = bootstrapConfiguration(members, enabledVersion);
   const configurations = [{ index: 3, configuration }];
   status = { ...status, configuration, configurationIndex: 3, configurations };
-  const peers = new AddressBook(context, status);
+  const addressBook = new AddressBook(context, status);
   const [peerMessage$, link$, output$] = [
     new Subject<PeerMessage>(),
     new Subject<LinkEvent>(),
@@ -108,20 +104,20 @@ export function setUp({
   ];
   const inputs: Input[] = [];
   const errors: unknown[] = [];
-  runHandshake(context, peers, peerMessage$, link$, output$).subscribe({
+  runHandshake(context, addressBook, peerMessage$, link$, output$).subscribe({
     next: (input) => inputs.push(input),
     error: (reason: unknown) => errors.push(reason),
   });
   const emitOutput = (
     change: Partial<RaftStatus>,
-    rejected: readonly RefusedByCore[] = [],
+    rejected: readonly RejectedRequests[] = [],
     logRegressions: readonly LogRegression[] = [],
   ): void => {
     status = { ...status, ...change };
     const { configuration, configurationIndex: index } = status;
     const initial = { index: 0, configuration: bootstrapConfiguration(members) };
     status = { ...status, configurations: [initial, { index, configuration }] };
-    peers.onStatus(status);
+    addressBook.onStatus(status);
     output$.next({ status, rejected, logRegressions } as unknown as Output);
   };
   emitOutput({});
@@ -149,14 +145,14 @@ export function setUp({
     context,
     network,
     clock,
-    peers,
+    addressBook,
     peerMessage$,
     link$,
     emitOutput,
     inputs,
     errors,
     removed,
-    noted: persistedVersions,
+    persistedVersions,
     sent,
   };
 }

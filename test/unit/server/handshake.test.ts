@@ -82,23 +82,23 @@ test('a leader logs a warning when the core rejects an address update', (t) => {
 });
 
 test('a leader rejects a member with the wrong incarnation over an auxiliary link', (t) => {
-  const { peerMessage$, link$, emitOutput, peers, sent } = setUp({
+  const { peerMessage$, link$, emitOutput, addressBook, sent } = setUp({
     members: [member(1), member(2, 5)],
   });
   peerMessage$.next(hello(2));
-  t.is(peers.nonMembers[0]?.rejection, null, 'a follower may have an outdated member list');
+  t.is(addressBook.nonMembers[0]?.rejection, null, 'a follower may have an outdated member list');
   emitOutput({ role: 'leader', leader: 1 });
   peerMessage$.next(hello(2));
-  link$.next({ peer: peers.nonMembers[0]?.link ?? 0, up: true });
+  link$.next({ peer: addressBook.nonMembers[0]?.link ?? 0, up: true });
   t.deepEqual(sent(), [[2, 'wiped']]);
   peerMessage$.next(hello(2));
   t.deepEqual(sent(), [[2, 'wiped']]);
 });
 
 test('a node from another cluster gets a rejection that carries its own cluster name', (t) => {
-  const { peerMessage$, link$, peers, sent } = setUp();
+  const { peerMessage$, link$, addressBook, sent } = setUp();
   peerMessage$.next(hello(9, { cluster: 'other' }));
-  link$.next({ peer: peers.nonMembers[0]?.link ?? 0, up: true });
+  link$.next({ peer: addressBook.nonMembers[0]?.link ?? 0, up: true });
   t.deepEqual(sent(), [[9, 'foreign']]);
 });
 
@@ -272,12 +272,12 @@ test('a node rejected for its version exits only if it really lacks that version
 });
 
 test('a node persists the cluster version once committed, and exits on an unsupported one', (t) => {
-  const { emitOutput, noted, errors } = setUp();
+  const { emitOutput, persistedVersions, errors } = setUp();
   emitOutput({ ...enabled(2, member(1, 11, 2)), configurationIndex: 6 });
-  t.deepEqual(noted, []);
+  t.deepEqual(persistedVersions, []);
   emitOutput({ commit: 6 });
   emitOutput({ commit: 7 });
-  t.deepEqual([noted, errors], [[2], []]);
+  t.deepEqual([persistedVersions, errors], [[2], []]);
   emitOutput({ ...enabled(3, member(1, 11, 3)), configurationIndex: 9 });
   t.regex(String(errors[0]), /switched to version 3/);
 });

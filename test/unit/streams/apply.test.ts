@@ -52,8 +52,11 @@ function setUp(applied: number, onDisk: readonly Entry[] = []) {
     clock,
   };
   const applied$ = applyCommitted(context, output$);
-  const commit = (upTo: number, held: readonly Entry[], role = 'follower'): void =>
-    output$.next({ applyBatch: { upTo, entries: held }, status: { role } } as unknown as Output);
+  const commit = (upTo: number, inMemory: readonly Entry[], role = 'follower'): void =>
+    output$.next({
+      applyBatch: { upTo, entries: inMemory },
+      status: { role },
+    } as unknown as Output);
   return { stateMachine, clock, read, log, output$, applied$, commit };
 }
 
@@ -77,9 +80,9 @@ test('many committed entries are applied in batches, one per event loop iteratio
 test('a follower finishes its log write before applying, and a leader applies immediately', async (t) => {
   const { stateMachine, clock, log, applied$, commit } = setUp(0);
   applied$.subscribe();
-  let written = (): void => {};
+  let finishWrite = (): void => {};
   log.pendingCommit = new Promise((resolve) => {
-    written = resolve;
+    finishWrite = resolve;
   });
   commit(1, noops(1, 1), 'leader');
   t.is(stateMachine.applied, 1);
@@ -88,7 +91,7 @@ test('a follower finishes its log write before applying, and a leader applies im
   await nextTick();
   clock.runDeferred();
   t.is(stateMachine.applied, 1);
-  written();
+  finishWrite();
   await nextTick();
   while (clock.runDeferred() > 0);
   t.is(stateMachine.applied, 3);

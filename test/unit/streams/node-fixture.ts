@@ -47,13 +47,13 @@ export const member = (id: number) => ({
 });
 export const identityOf = (node: number) => ({ cluster: 'test', node, incarnation: node * 11 });
 
-/** A log that syncs immediately or, if `isStuck` is set, when the test calls `finishSync`. */
+/** A log that syncs immediately or, if `isSyncManual` is set, when the test calls `finishSync`. */
 class FakeLog implements Pick<LogStore, 'commit' | 'read'> {
   readonly #entries: Entry[] = [];
   readonly #trace: string[];
   /** The sync in progress. */
   #sync: { done: () => void; fail: (reason: Error) => void } | null = null;
-  isStuck = false;
+  isSyncManual = false;
 
   constructor(trace: string[]) {
     this.#trace = trace;
@@ -63,7 +63,7 @@ class FakeLog implements Pick<LogStore, 'commit' | 'read'> {
     const entries = writes.flatMap((write) => write.entries);
     for (const entry of entries) this.#entries.splice(entry.index - 1, Infinity, entry);
     this.#trace.push(`write ${entries.length} entries`);
-    if (!this.isStuck) return;
+    if (!this.isSyncManual) return;
     return new Promise((resolve, reject) => {
       this.#sync = { done: resolve, fail: reject };
     });
@@ -131,15 +131,15 @@ export function createNodeFixture({
     seed: 7,
     now: 1000,
   });
-  const ends: unknown[] = [];
+  const exitReasons: unknown[] = [];
   let status: RaftStatus | null = null;
   const peers = new FakePeers(network, trace);
   const listener: NodeListener = {
     onOutput: (output) => {
       status = output.status;
     },
-    onError: (reason) => ends.push(reason),
-    onComplete: () => ends.push('complete'),
+    onError: (reason) => exitReasons.push(reason),
+    onComplete: () => exitReasons.push('complete'),
   };
   const running = isThreaded
     ? startThreadedNode(initialState, context, { attach: () => {} }, listener)
@@ -160,13 +160,13 @@ export function createNodeFixture({
     }
   };
   return {
-    story: trace,
+    trace,
     network,
     clock,
     log,
     stateMachine,
     peers,
-    ends,
+    exitReasons,
     running,
     settle,
     advance,
@@ -253,10 +253,10 @@ class FakePeers {
   }
 
   #onHeartbeat(topic: Uint8Array, body: Uint8Array): void {
-    const sendHeartbeat = decodeHeartbeat(topic, body, identityOf(2));
-    if (typeof sendHeartbeat === 'string') throw new Error(sendHeartbeat);
+    const decoded = decodeHeartbeat(topic, body, identityOf(2));
+    if (typeof decoded === 'string') throw new Error(decoded);
     if (!this.isResponding) return;
-    const { term, round } = sendHeartbeat.heartbeat;
+    const { term, round } = decoded.heartbeat;
     for (const { id } of this.#network.peers.filter((peer) => !this.silent.has(peer.id))) {
       const last = this.#last.get(id) ?? { index: 0, term: 0 };
       this.send(id, { kind: 'HeartbeatReply', term, round, last });

@@ -2,14 +2,14 @@ import test from 'ava';
 import { StorageError } from '../../../lib/util/errors.ts';
 import { append, createNodeFixture, put } from './node-fixture.ts';
 
-const BEFORE = { index: 0, term: 0 };
-const FIRST = append(1, BEFORE, [put(0)], 0);
-const NEXT = [1, 2].map((index) => append(1, { index, term: 1 }, [put(index)], 0));
+const LOG_START = { index: 0, term: 0 };
+const FIRST_APPEND = append(1, LOG_START, [put(0)], 0);
+const LATER_APPENDS = [1, 2].map((index) => append(1, { index, term: 1 }, [put(index)], 0));
 
 /** Creates a node with silent peers and a log that syncs only when the test says so. */
 async function setUp() {
   const node = createNodeFixture();
-  node.log.isStuck = true;
+  node.log.isSyncManual = true;
   node.peers.isResponding = false;
   await node.settle();
   return {
@@ -20,15 +20,15 @@ async function setUp() {
         action();
         await node.settle();
       }
-      return node.story.splice(0);
+      return node.trace.splice(0);
     },
   };
 }
 
 test('a follower acknowledges entries only after the sync, and one sync covers all waiting entries', async (t) => {
   const { after, peers, log, running } = await setUp();
-  t.deepEqual(await after(() => peers.send(2, FIRST)), ['write 1 entries']);
-  t.deepEqual(await after(...NEXT.map((message) => () => peers.send(2, message))), []);
+  t.deepEqual(await after(() => peers.send(2, FIRST_APPEND)), ['write 1 entries']);
+  t.deepEqual(await after(...LATER_APPENDS.map((message) => () => peers.send(2, message))), []);
   t.deepEqual(await after(() => log.finishSync()), ['to 2: AppendEntriesReply', 'write 2 entries']);
   t.deepEqual(await after(() => log.finishSync()), [
     'to 2: AppendEntriesReply',
@@ -39,7 +39,7 @@ test('a follower acknowledges entries only after the sync, and one sync covers a
 
 test('the reply to a duplicate AppendEntries waits for the sync of the original', async (t) => {
   const { after, peers, log, running } = await setUp();
-  const again = () => peers.send(2, FIRST);
+  const again = () => peers.send(2, FIRST_APPEND);
   t.deepEqual(await after(again, again), ['write 1 entries']);
   t.deepEqual(await after(() => log.finishSync()), [
     'to 2: AppendEntriesReply',
@@ -50,10 +50,10 @@ test('the reply to a duplicate AppendEntries waits for the sync of the original'
 
 test('a follower replies to a heartbeat while a sync is in progress', async (t) => {
   const { after, peers, running } = await setUp();
-  const heartbeat = { kind: 'Heartbeat', term: 1, commit: BEFORE, round: 1 } as const;
+  const heartbeat = { kind: 'Heartbeat', term: 1, commit: LOG_START, round: 1 } as const;
   t.deepEqual(
     await after(
-      () => peers.send(2, FIRST),
+      () => peers.send(2, FIRST_APPEND),
       () => peers.send(2, heartbeat),
     ),
     ['write 1 entries', 'to 2: HeartbeatReply'],
@@ -79,25 +79,25 @@ test('a candidate syncs its vote before requesting votes, and a leader replicate
 });
 
 test('a failed sync stops the node, which sends nothing afterwards', async (t) => {
-  const { after, peers, log, ends } = await setUp();
-  await after(() => peers.send(2, FIRST));
+  const { after, peers, log, exitReasons } = await setUp();
+  await after(() => peers.send(2, FIRST_APPEND));
   const reason = new StorageError('IO', 'the disk is gone');
   t.deepEqual(
     await after(
       () => log.failSync(reason),
-      () => peers.send(2, FIRST),
+      () => peers.send(2, FIRST_APPEND),
     ),
     [],
   );
-  t.deepEqual(ends, [reason]);
+  t.deepEqual(exitReasons, [reason]);
 });
 
 test('a node ignores malformed messages and messages from unknown nodes', async (t) => {
-  const { after, peers, ends, running, network } = await setUp();
+  const { after, peers, exitReasons, running, network } = await setUp();
   network.fromPeers.push([]);
   network.fromPeers.push([Buffer.from('GET / HTTP/1.1')]);
   network.heartbeats.push([Buffer.from('raft.heartbeat')]);
-  t.deepEqual(await after(() => peers.send(9, FIRST)), []);
-  t.deepEqual(ends, []);
+  t.deepEqual(await after(() => peers.send(9, FIRST_APPEND)), []);
+  t.deepEqual(exitReasons, []);
   running.stop();
 });

@@ -553,10 +553,10 @@ async function completeTransfer(peer: number, { peers, getStatus, settle }: Node
 testBothRuntimes(
   'a transfer is replied to once the target is the leader, and writes are rejected until then',
   async (t, node) => {
-    const { becomeLeader, request, network, story } = node;
+    const { becomeLeader, request, network, trace } = node;
     await becomeLeader();
     assertReplies(t, await request(ALICE, encodeRequest(1, 'transfer', { to: 2 })), []);
-    t.true(story.includes('to 2: TimeoutNow'));
+    t.true(trace.includes('to 2: TimeoutNow'));
     assertReplies(t, await request(ALICE, put(2)), rejected('TRANSFERRING', 2));
     await completeTransfer(2, node);
     assertReplies(t, network.takeReplies(), [{ id: 1, ok: true, leader: 2 }]);
@@ -588,7 +588,17 @@ testBothRuntimes(
 testBothRuntimes(
   'a leader that shuts down transfers leadership, rejects new requests and drains pending ones',
   async (t, node) => {
-    const { becomeLeader, request, shutdown, peers, advance, network, ends, receive, story } = node;
+    const {
+      becomeLeader,
+      request,
+      shutdown,
+      peers,
+      advance,
+      network,
+      exitReasons,
+      receive,
+      trace,
+    } = node;
     await becomeLeader();
     peers.isResponding = false;
     await request(ALICE, put(1));
@@ -602,11 +612,11 @@ testBothRuntimes(
     peers.isResponding = true;
     await advance(100);
     assertReplies(t, network.takeReplies(), [{ id: 1, ok: true }]);
-    t.true(story.some((line) => /to \d: TimeoutNow/.test(line)));
-    t.deepEqual(ends, []);
+    t.true(trace.some((line) => /to \d: TimeoutNow/.test(line)));
+    t.deepEqual(exitReasons, []);
     await completeTransfer(2, node);
     await advance(500);
-    t.deepEqual(ends, ['complete']);
+    t.deepEqual(exitReasons, ['complete']);
   },
 );
 
@@ -614,17 +624,17 @@ testBothRuntimes(
   'a node that shuts down fails its pending requests and stops after the drain timeout',
   async (t, node) => {
     await follow(node);
-    const { request, shutdown, advance, network, ends } = node;
+    const { request, shutdown, advance, network, exitReasons } = node;
     await request(ALICE, put(1), get(2));
     shutdown();
     await advance(1000);
-    t.deepEqual([network.takeReplies(), ends], [[], []]);
+    t.deepEqual([network.takeReplies(), exitReasons], [[], []]);
     await advance(1500);
     assertReplies(t, network.takeReplies(), [
       { id: 1, outcome: 'unknown' },
       { id: 2, outcome: 'rejected' },
     ]);
-    t.deepEqual(ends, ['complete']);
+    t.deepEqual(exitReasons, ['complete']);
   },
 );
 
@@ -766,13 +776,13 @@ testBothRuntimes(
 
 testBothRuntimes(
   'a state machine error stops the node with that error',
-  async (t, { becomeLeader, request, ends, stateMachine }) => {
+  async (t, { becomeLeader, request, exitReasons, stateMachine }) => {
     await becomeLeader();
     stateMachine.apply = () => {
       throw new StorageError('FULL', 'the disk is full');
     };
     await request(ALICE, put(1));
-    const [reason] = ends;
+    const [reason] = exitReasons;
     t.true(reason instanceof StorageError);
     t.like(reason, { code: 'FULL', message: 'the disk is full' });
   },

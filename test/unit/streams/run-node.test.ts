@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { mkdirSync } from 'node:fs';
 import { type AddressInfo, createConnection, createServer } from 'node:net';
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { Dealer, Subscriber } from 'zeromq';
 import { loadConfig } from '../../../config/load.ts';
@@ -100,7 +100,7 @@ test('a recovering node reports over HTTP that it is live but not ready, with th
     ['/health', 503, false],
     ['/metrics', 200, true],
   ]);
-  while ((await fetch(`${page}/readyz`)).status !== 200) await pause(5);
+  while ((await fetch(`${page}/readyz`)).status !== 200) await sleep(5);
 });
 
 const MACHINE = new URL('../../support/counting-machine.js', import.meta.url);
@@ -238,7 +238,7 @@ test('process.exit keeps its exit code while the service thread waits to send it
   await client.send(new Array(50).fill(encodeRequest(2, 'get', { key: 'a', read: 'stale' })));
   await client.receive();
   child.stdin.write('stop');
-  while (await isListening(port)) await pause(10);
+  while (await isListening(port)) await sleep(10);
   child.stdin.write('exit');
   t.deepEqual(await once(child, 'close'), [7, null], stderr());
 });
@@ -290,7 +290,7 @@ for (const { name, lease, session, onceAt } of FIXTURES) {
       // Sessions and leases from before the cluster had an ID remain valid once it has one.
       for (let tries = 0; (await client.status()).history === undefined; tries += 1) {
         if (tries === 600) throw new Error('the cluster was never assigned an ID');
-        await pause(50);
+        await sleep(50);
       }
       const again = { key: 'once', value: 1, session, seq: 1 };
       t.like(

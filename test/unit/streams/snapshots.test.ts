@@ -45,7 +45,7 @@ const STATUS = { commit: 0, configurations: [{ index: 0, configuration: votersOn
 function createSender(store: MemorySnapshots, snapshot: Snapshot) {
   const network = new FakeNetwork();
   const clock = manualClock();
-  const ends: boolean[] = [];
+  const sendResults: boolean[] = [];
   const sender = new SnapshotSender({ kind: 'send', to: 2, term: TERM, snapshot, attempt: 1 }, {
     network,
     clock,
@@ -54,12 +54,12 @@ function createSender(store: MemorySnapshots, snapshot: Snapshot) {
     chunkBytes: CHUNK_BYTES,
     traffic: new SnapshotTransfers(),
     getStatus: () => STATUS,
-    onEvent: ({ kind }: SnapshotEvent) => ends.push(kind === 'sent'),
+    onEvent: ({ kind }: SnapshotEvent) => sendResults.push(kind === 'sent'),
   } as unknown as SnapshotContext);
   return {
     network,
     clock,
-    ends,
+    sendResults,
     sender,
     sent: () => drainSent<Message<'InstallSnapshot'>>(network, 2),
   };
@@ -99,7 +99,7 @@ async function exchange(
 ): Promise<readonly SnapshotEvent[]> {
   const all: SnapshotEvent[] = [];
   let i = 0;
-  for (let silent = 0; silent < 3 && from.ends.length === 0 && i < 2000; ) {
+  for (let silent = 0; silent < 3 && from.sendResults.length === 0 && i < 2000; ) {
     await nextTick();
     const sent = from.sent();
     silent = sent.length === 0 ? silent + 1 : 0;
@@ -208,13 +208,13 @@ test('a snapshot transfer fails and releases its hold when the file is gone', as
   const store = new MemorySnapshots();
   const { snapshot } = createSnapshotFile(9, 25);
   const from = createSender(store, snapshot);
-  t.is(store.held, 1);
+  t.is(store.pinCount, 1);
   const { index, checksum } = snapshot;
   const head = { kind: 'InstallSnapshotReply', term: TERM, index, checksum } as const;
   from.sender.onReply({ ...head, offset: 0, granted: 80, result: 'resume' });
   await nextTick();
-  t.deepEqual(from.ends, [false]);
-  t.is(store.held, 0);
+  t.deepEqual(from.sendResults, [false]);
+  t.is(store.pinCount, 0);
 });
 
 function probe(snapshot: Snapshot): Message<'InstallSnapshot'> {
@@ -321,7 +321,7 @@ test('no snapshot is taken while the state machine is behind a received snapshot
 
 test('a node that catches up from the log abandons an incoming snapshot and takes its own again', async (t) => {
   const store = new MemorySnapshots();
-  store.next = async () => createSnapshotFile(20, 10).snapshot;
+  store.createNext = async () => createSnapshotFile(20, 10).snapshot;
   const traffic = new SnapshotTransfers();
   const snapshots = { store, traffic, everyEntries: 10, everyBytes: 1e9, chunkBytes: 10 };
   const stateMachine = { applied: 0, copy: () => {} };

@@ -4,8 +4,9 @@ import { hasAckedEntries, trustedMatch } from './state/progress.ts';
 import type { Leader, RaftState } from './state/state.ts';
 
 /**
- * Returns true if `input` needs a turn of its own. An input that cannot produce any output by
- * itself waits for the next urgent one, which saves about every second turn under load.
+ * Returns true if `input` must be handled immediately. An input that cannot produce any output by
+ * itself is deferred until the next urgent one, which roughly halves the number of turns under
+ * load.
  *
  * Deferring is safe: the next heartbeat or timeout always causes a turn, and a turn handles the
  * deferred inputs before it checks any deadline.
@@ -60,6 +61,6 @@ function isActionableReply(
   }
   if (message.kind !== 'HeartbeatReply' || message.round > leader.round) return true;
   const hasPendingReads = leader.reads.inflight !== null || leader.reads.waiting.length > 0;
-  const hasAllSent = progress.match === progress.next - 1 && message.last.index >= progress.match;
-  return hasPendingReads || !hasAllSent || !hasAckedEntries(progress, message.last, log);
+  const isAllAcked = progress.match === progress.next - 1 && message.last.index >= progress.match;
+  return hasPendingReads || !isAllAcked || !hasAckedEntries(progress, message.last, log);
 }

@@ -14,7 +14,7 @@ type Inputs = {
   Proposed: { proposals: readonly Proposal[] };
   /**
    * Linearizable reads need a read index (thesis §6.4). With `byLease`, a leader that holds a lease
-   * skips the heartbeat round, which relies on bounded clock drift (thesis §6.4.1).
+   * skips the heartbeat round. Leases rely on bounded clock drift (thesis §6.4.1).
    */
   ReadIndexRequested: { requestIds: readonly number[]; byLease?: true };
   /** A TTL is about to expire, so the leader should advance log time (see log-clock.ts). */
@@ -26,12 +26,12 @@ type Inputs = {
   TransferRequested: { requestId: number; to: NodeId | null };
   /**
    * A write has become durable. This input is created together with the write
-   * (`LogWrite.onPersisted`), so it never describes a later state.
+   * (`LogWrite.onPersisted`), so its fields describe the state at that time.
    *
    * - `term` is the current term at the time of the write.
    * - `last` is the last index that the write covers.
-   * - `epoch` is the log's epoch at that time. If entries have been replaced since, `last` is
-   *   ignored.
+   * - `epoch` is `Log.epoch`, which counts log truncations. If it has changed since the write,
+   *   `last` is ignored.
    */
   LogPersisted: { term: Term; last: Index; epoch: number };
   /** Entries that were no longer cached have been read from disk for the follower `to`. */
@@ -39,8 +39,8 @@ type Inputs = {
   /** A message to `peer` could not be sent because its connection is down or its queue is full. */
   Unreachable: { peer: NodeId };
   /**
-   * This node has durably stored a snapshot of its own state machine. Entries up to
-   * `retentionIndex`, if given, exceed the size limit for the retained log and should be compacted.
+   * This node has durably stored a snapshot of its own state machine. If `retentionIndex` is given,
+   * the log must be compacted up to that index to stay within its size limit.
    */
   SnapshotCreated: { snapshot: Snapshot; retentionIndex?: Index };
   /** A complete snapshot has been received, verified and stored durably, but not yet installed. */

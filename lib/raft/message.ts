@@ -3,8 +3,8 @@ import type { Snapshot } from './log/snapshot.ts';
 import type { EntryId, Index, NodeId, Term } from './types.ts';
 
 /**
- * The Raft messages and their fields, by kind. Every message also carries a term. The names follow
- * the thesis (figure 3.1).
+ * The Raft messages and their fields, by kind. Every message also carries a term. RequestVote and
+ * AppendEntries are the RPCs of the thesis (figure 3.1), with each reply as a separate message.
  */
 type Messages = {
   /**
@@ -21,7 +21,10 @@ type Messages = {
   RequestVote: { last: EntryId; isTransfer?: true };
   RequestVoteReply: { granted: boolean };
 
-  /** `entries` directly follow `prev`. A message without entries is a probe or carries `commit`. */
+  /**
+   * `entries` directly follow `prev`. A message without entries checks whether the follower has
+   * `prev`, and passes on the commit index.
+   */
   AppendEntries: { prev: EntryId; entries: readonly Entry[]; commit: Index };
   /**
    * - `matched`: the follower has durably stored the leader's log up to `index`.

@@ -28,7 +28,7 @@ export class OutputBuilder {
   readonly messagesAfterSync: Envelope[] = [];
   /** Proposals appended in this turn. `requestIds[i]` became the entry at index `first + i`. */
   readonly accepted: AcceptedProposals[] = [];
-  /** Rejected requests. Except with the reason `TransferUnknown`, they will never take effect. */
+  /** Rejected requests. They will never take effect, unless the reason is `TransferUnknown`. */
   readonly rejected: RejectedRequests[] = [];
   /**
    * Completed membership changes: the configuration at `index` is committed and is not joint. A
@@ -210,8 +210,8 @@ export type ApplyBatch = {
 };
 
 /**
- * A step in a snapshot transfer. The core decides which peers take part, and the runtime moves the
- * bytes.
+ * A step in a snapshot transfer. The core chooses the sender and the receiver, and the runtime
+ * moves the bytes.
  */
 export type SnapshotAction =
   /**

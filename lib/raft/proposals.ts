@@ -5,7 +5,7 @@ import type { InputHandler } from './output.ts';
 
 /**
  * Appends client commands to the leader's log. They are persisted and replicated at the end of the
- * turn. They are rejected if this node is not the leader, is transferring leadership (thesis
+ * turn. A node rejects the commands if it is not the leader, is transferring leadership (thesis
  * §3.10), or has too many uncommitted bytes.
  *
  * The size limit applies only while another client command is uncommitted. Otherwise, a large

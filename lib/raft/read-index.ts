@@ -11,7 +11,10 @@ import {
 } from './state/state.ts';
 import type { NodeId } from './types.ts';
 
-/** The fast quorum has `heartbeatMs` divided by this value to reply before a round is broadcast. */
+/**
+ * The leader broadcasts a read round if the fast quorum has not replied within
+ * `heartbeatMs / FAST_REPLY_DIVISOR`.
+ */
 const FAST_REPLY_DIVISOR = 25;
 
 /**
@@ -25,8 +28,8 @@ const FAST_REPLY_DIVISOR = 25;
  * One round confirms all reads that were waiting when it started. A lease read skips the round
  * while the leader holds a lease (see leader-lease.ts), and otherwise takes the same path.
  *
- * To spare the other followers, a round first goes only to those that formed the previous quorum.
- * It is broadcast if they do not reply soon or have entries in flight.
+ * To save messages, a round first goes only to the fast quorum: the followers that confirmed the
+ * previous round. The leader broadcasts the round if they have entries in flight or reply late.
  */
 export const onReadIndexRequested: InputHandler<'ReadIndexRequested'> = (
   state,

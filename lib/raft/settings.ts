@@ -14,16 +14,24 @@ export type RaftSettings = {
   readonly electionMsMax: Millis;
   /**
    * How long a leader may serve lease reads after sending a heartbeat that a quorum acknowledged.
-   * It must be less than `electionMsMin` by the maximum clock drift (thesis §6.4.1).
+   * It must be shorter than `electionMsMin` by a margin that covers clock drift (thesis §6.4.1).
    */
   readonly leaseMs: Millis;
   /** A node whose disk has completed no write for this long steps down and does not campaign. */
   readonly diskStallMs: Millis;
+  /** The maximum number of unacknowledged AppendEntries messages per follower. */
   readonly inflightMessagesMax: number;
+  /** The size of unacknowledged entries at which the leader stops sending to a follower. */
   readonly inflightBytesMax: number;
+  /** The size limit for the entries in one AppendEntries. */
   readonly messageBytesMax: number;
+  /** The size limit of the entry cache (see log/entry-cache.ts). */
   readonly windowBytesMax: number;
+  /** The size of uncommitted entries above which the leader rejects proposals. */
   readonly uncommittedBytesMax: number;
-  /** The number of entries to keep before a snapshot, for followers that are slightly behind. */
+  /**
+   * The number of entries that stay in the log although a snapshot covers them, so that a follower
+   * that is slightly behind does not need the snapshot.
+   */
   readonly keepEntries: number;
 };

@@ -139,13 +139,13 @@ export class MessageQueue {
   }
 }
 
-const SETTLE_MAX = 200;
+const SETTLE_ROUNDS_MAX = 200;
 
 /** Delivers messages and syncs disks among the given nodes until they are idle. No time passes. */
 export function settle(cluster: ScenarioCluster, ids: readonly NodeId[]): void {
   for (let round = 0; ids.filter((id) => stepNode(cluster, id, ids)).length > 0; round += 1) {
-    if (round === SETTLE_MAX)
-      throw new Error(`the nodes did not settle within ${SETTLE_MAX} rounds`);
+    if (round === SETTLE_ROUNDS_MAX)
+      throw new Error(`the nodes did not settle within ${SETTLE_ROUNDS_MAX} rounds`);
   }
 }
 
@@ -186,14 +186,14 @@ function findNextToWake(cluster: ScenarioCluster, ids: readonly NodeId[]): NodeI
 
 /**
  * Has node `id` time out and campaign, exchanging election messages only with `voters`. Its
- * requests to other nodes are dropped. It retries, because the first attempt may only teach it a
+ * requests to other nodes are dropped. It retries, because the first attempt may only reveal a
  * higher term.
  *
  * @returns true if the node became leader.
  */
 export function elect(cluster: ScenarioCluster, id: NodeId, voters: readonly NodeId[]): boolean {
-  const leads = (): boolean => cluster.node(id).status.role === 'leader';
-  for (let tries = 0; tries < 3 && !leads(); tries += 1) {
+  const isLeader = (): boolean => cluster.node(id).status.role === 'leader';
+  for (let tries = 0; tries < 3 && !isLeader(); tries += 1) {
     cluster.timeout(id);
     for (const kind of ['PreVote', 'RequestVote']) {
       cluster.sync(id);
@@ -205,7 +205,7 @@ export function elect(cluster: ScenarioCluster, id: NodeId, voters: readonly Nod
       cluster.queue.take(({ from, message }) => from === id && message.kind === kind);
     }
   }
-  return leads();
+  return isLeader();
 }
 
 /** Delivers any queued messages of one kind on one link. */

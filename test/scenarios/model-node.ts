@@ -116,8 +116,8 @@ export class ModelNode implements ObservedNode {
     this.log.put(write?.entries ?? []);
     checkStep(before, output);
     this.#oracle.checkTurn(this, before, output);
-    for (const envelope of messages) this.#oracle.checkSend(this, this.#withProof(envelope));
-    const deferred = messagesAfterSync.map((envelope) => this.#withProof(envelope));
+    for (const envelope of messages) this.#oracle.checkSend(this, this.#withAckedHash(envelope));
+    const deferred = messagesAfterSync.map((envelope) => this.#withAckedHash(envelope));
     if (write || deferred.length > 0) this.#jobs.push({ write, deferred });
     this.#checkResults(output);
     if (applyBatch) this.#apply(applyBatch);
@@ -145,10 +145,11 @@ export class ModelNode implements ObservedNode {
   }
 
   /**
-   * Crashes the node. The first `survivors` pending jobs reach the disk without being acknowledged.
+   * Crashes the node. The first `durableJobs` pending jobs reach the disk without being
+   * acknowledged.
    */
-  crash(survivors: number): void {
-    for (const { write } of this.#jobs.splice(0).slice(0, survivors)) this.#write(write);
+  crash(durableJobs: number): void {
+    for (const { write } of this.#jobs.splice(0).slice(0, durableJobs)) this.#write(write);
     this.isUp = false;
   }
 
@@ -161,9 +162,9 @@ export class ModelNode implements ObservedNode {
 
   /**
    * Attaches the hash of the acknowledged log prefix, so that the oracle can compare it with the
-   * disk when the message is sent. Acknowledgements from an earlier term have no proof.
+   * disk when the message is sent. Acknowledgements from an earlier term get no hash.
    */
-  #withProof(envelope: Envelope): OutgoingMessage {
+  #withAckedHash(envelope: Envelope): OutgoingMessage {
     const { message: m } = envelope;
     const isAcknowledgement = m.kind === 'AppendEntriesReply' && m.result === 'matched';
     const isCurrent = m.term === this.status.term;

@@ -68,9 +68,9 @@ export class ScenarioRunner {
 
   /** Runs a script and returns it with the actual output of each block after a `----` line. */
   transcribe(script: string): string {
-    const printed = parse(script).map(({ written, lines }) => {
+    const printed = parse(script).map(({ source, lines }) => {
       const results = lines.flatMap((line) => this.#runLine(line));
-      return [...written, ...(results.length > 0 ? ['----', ...results] : [])].join('\n');
+      return [...source, ...(results.length > 0 ? ['----', ...results] : [])].join('\n');
     });
     return `${printed.join('\n\n')}\n`;
   }
@@ -117,9 +117,9 @@ export class ScenarioRunner {
       const term = Number(options.get(`n${id}.term`) ?? log.at(-1)?.term ?? 0);
       const vote = options.get(`n${id}.vote`);
       const hard = { term, vote: vote ? parseNodeId(vote) : null };
-      const known = id <= size ? configuration : votersOnly([]);
+      const initial = id <= size ? configuration : votersOnly([]);
       const disk = { hard, log: new HashedLog(configuration, log) };
-      const setup = { id, configuration: known, settings, disk };
+      const setup = { id, configuration: initial, settings, disk };
       this.cluster.nodes.set(id, new ModelNode(setup, oracle));
     }
   }
@@ -151,6 +151,7 @@ export class ScenarioRunner {
     });
   }
 
+  /** Removes and returns the queued messages that match, and throws if there are none. */
   take(args: readonly string[]): readonly Envelope[] {
     const matching = this.cluster.queue.take(createFilter(args));
     if (matching.length === 0) throw new Error(`no queued message matches ${args.join(' ')}`);

@@ -21,11 +21,11 @@ for (const name of readdirSync(FOLDER).filter((file) => file.endsWith('.txt'))) 
   }
 }
 
-/** A crash of node `id` before a step, in which `survivors` pending disk jobs reach the disk. */
+/** A crash of node `id` before a step, in which `durableJobs` pending disk jobs reach the disk. */
 type Crash = {
   readonly id: NodeId;
   readonly step: number;
-  readonly survivors: number;
+  readonly durableJobs: number;
   /** Whether the node restarts immediately or only after the others have continued without it. */
   readonly restartsImmediately: boolean;
 };
@@ -49,7 +49,7 @@ function runWithCrash(
     steps += 1;
     if (steps !== crash.step) return;
     ({ jobs } = cluster.node(crash.id));
-    cluster.node(crash.id).crash(crash.survivors);
+    cluster.node(crash.id).crash(crash.durableJobs);
     if (crash.restartsImmediately) cluster.nodes.get(crash.id)?.restart();
   };
   for (const line of scenario.split('\n')) {
@@ -126,10 +126,15 @@ for (const [title, ids, before, scenario, sizes] of [
     let crashes = 0;
     for (let step = 1, steps = 1; step <= Math.min(steps, 60); step += 1) {
       const id = ids[step % ids.length] as NodeId;
-      for (let survivors = 0, jobs = 0; survivors <= jobs; survivors += 1) {
+      for (let durableJobs = 0, jobs = 0; durableJobs <= jobs; durableJobs += 1) {
         const runner = new ScenarioRunner();
         runner.run(before);
-        const crash = { id, step, survivors, restartsImmediately: (step + survivors) % 2 === 0 };
+        const crash = {
+          id,
+          step,
+          durableJobs,
+          restartsImmediately: (step + durableJobs) % 2 === 0,
+        };
         ({ steps, jobs } = runWithCrash(runner, scenario, crash));
         const error = checkRecovery(runner, id, sizes);
         if (error !== null) return t.fail(`${JSON.stringify(crash)}: ${error}`);

@@ -12,11 +12,11 @@ export type ScriptCommand = {
 };
 
 /**
- * Consecutive lines whose output is printed together. `written` is their source text, with
+ * Consecutive lines whose output is printed together. `source` is their original text, including
  * comments.
  */
 export type ScriptBlock = {
-  readonly written: readonly string[];
+  readonly source: readonly string[];
   readonly lines: readonly ScriptLine[];
 };
 
@@ -28,8 +28,8 @@ export function parse(script: string): readonly ScriptBlock[] {
     .map((block) => {
       const all = block.split('\n');
       const end = all.indexOf('----');
-      const written = end === -1 ? all : all.slice(0, end);
-      return { written, lines: written.filter((line) => !line.startsWith('#')).map(toLine) };
+      const source = end === -1 ? all : all.slice(0, end);
+      return { source, lines: source.filter((line) => !line.startsWith('#')).map(toLine) };
     });
 }
 

@@ -25,11 +25,14 @@ const FEATURES = {
   /** The configuration carries a cluster ID (see cluster-id.ts). */
   clusterId: 3,
   /**
-   * A member that has lost acknowledged entries is notified. This feature depends on the version
-   * that the member supports, not on the enabled version.
+   * The leader notifies a member that has lost acknowledged entries. This feature depends on the
+   * version that the member supports, not on the enabled version.
    */
   logRegression: 3,
-  /** `cas` and `txn` ignore the order of map entries for keys of any type (same-value.ts). */
+  /**
+   * When `cas` and `txn` compare values, they ignore the order of map entries, whatever the type of
+   * the map's keys (see lib/kv/applied-version.ts).
+   */
   canonicalEquality: 4,
 } as const satisfies Record<string, number>;
 

@@ -121,7 +121,7 @@ export function advanceMembership(state: RaftState, leader: Leader, out: OutputB
   advanceCatchUps(state, leader);
   const { index } = latestConfiguration(state);
   if (!hasCommitted(state) || index > state.commit) return;
-  dropRemovedNodes(state, leader, out);
+  advanceRemovals(state, leader, out);
   if (leader.change !== null && state.configuration.outgoing.length === 0) {
     out.reconfigured.push({ requestId: leader.change.requestId, index });
     leader.change = null;
@@ -182,8 +182,8 @@ function promoteLearners(
 type Followers = Pick<Leader, 'progress' | 'catchUps' | 'departing'>;
 
 /**
- * Updates the leader's followers to match the current configuration. A removed node stays in
- * `departing` for a while, so that it can learn of its removal.
+ * Updates the leader's replication state to match the current configuration. A removed node stays
+ * in `departing` until `advanceRemovals` drops it, so that it can learn of its removal.
  */
 function syncProgress(state: RaftState, followers: Followers): void {
   const { configuration, id: self, log, now } = state;
@@ -206,7 +206,7 @@ function syncProgress(state: RaftState, followers: Followers): void {
  * Notifies removed nodes that their removal is committed. The leader stops replicating to them
  * after the maximum election timeout, whether or not they reply.
  */
-function dropRemovedNodes(state: RaftState, leader: Leader, out: OutputBuilder): void {
+function advanceRemovals(state: RaftState, leader: Leader, out: OutputBuilder): void {
   for (const [id, until] of leader.departing) {
     const progress = leader.progress.get(id);
     if (until === null && progress) {
@@ -220,8 +220,8 @@ function dropRemovedNodes(state: RaftState, leader: Leader, out: OutputBuilder):
 }
 
 /**
- * Creates the follower state of a new leader. It covers all members, as well as nodes that are
- * being removed by an uncommitted change from an earlier leader.
+ * Creates a new leader's replication state for its followers. It covers all other members, as well
+ * as nodes that are being removed by an uncommitted change from an earlier leader.
  */
 export function initFollowers(state: RaftState): Followers {
   const { id: self, log, now, configurations } = state;

@@ -33,7 +33,10 @@ export function refreshStatus(state: RaftState): RaftStatus {
   return isSameStatus(status, state.status) ? state.status : status;
 }
 
-/** Compares fields explicitly because it runs on every turn. The other fields derive from these. */
+/**
+ * Returns true if two statuses are equal. This runs on every turn, so it skips the fields that are
+ * constant or derived from the compared ones.
+ */
 function isSameStatus(a: RaftStatus, b: RaftStatus): boolean {
   return (
     a.commit === b.commit &&

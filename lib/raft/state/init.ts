@@ -20,7 +20,8 @@ export type InitialState = Readonly<
   readonly applied?: Index;
   /**
    * The latest time at which this node may have heard from a leader; by default, never. A
-   * restarting node must pass the current time, because a leader's lease may still depend on it.
+   * restarting node must pass the current time, because a leader may still hold a lease that this
+   * node acknowledged before the restart.
    */
   readonly lastContactAt?: Millis;
 };
@@ -51,7 +52,7 @@ export function createState(initial: InitialState): RaftState {
     transfer: null,
   });
   restartElectionTimer(state);
-  if (isSoleVoter(state)) state.electionDeadline = now + 1;
+  if (canCampaignImmediately(state)) state.electionDeadline = now + 1;
   return state;
 }
 
@@ -79,6 +80,6 @@ export function restoreState(saved: SavedState): RaftState {
  * Returns true if this node is the only voter and has voted for itself in the current term. No
  * other leader's lease can then depend on it, so it can campaign without waiting for a timeout.
  */
-function isSoleVoter({ id, configuration, hard }: RaftState): boolean {
+function canCampaignImmediately({ id, configuration, hard }: RaftState): boolean {
   return hard.vote === id && votersOf(configuration).every((voter) => voter === id);
 }

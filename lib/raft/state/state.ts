@@ -56,9 +56,12 @@ export type RaftState = {
   role: RaftRole;
   /** The time at which the election timeout expires. */
   electionDeadline: Millis;
-  /** The time since which the disk has had pending writes without completing one, or null. */
+  /**
+   * The start of the current wait for the disk, or null if no write is pending. Each completed
+   * write restarts the wait.
+   */
   unpersistedSince: Millis | null;
-  /** The local time from which the next clock entry measures (see log-clock.ts). */
+  /** The local time from which the next clock entry counts elapsed time (see log-clock.ts). */
   clockAt: Millis;
   /** The leadership transfer that this node started, kept until its result is known. */
   transfer: LeadershipTransfer | null;
@@ -216,9 +219,9 @@ export function leaderOf(state: Pick<RaftState, 'id' | 'role'>): NodeId | null {
  * date as this node's log (the election restriction, thesis §3.6.1), and as the newest entry that
  * this node knows to be committed.
  *
- * The second condition goes beyond the thesis. With reliable disks, such a candidate could never
- * win anyway (thesis §3.6.3). But if a node loses an entry that it acknowledged, the lagging voters
- * could otherwise elect a leader that lacks a committed entry.
+ * The second condition goes beyond the thesis. With reliable disks, a candidate that lacks a
+ * committed entry cannot win anyway (thesis §3.6.3). But if a node loses an entry that it
+ * acknowledged, that node and the lagging voters could otherwise elect such a candidate.
  */
 export function isElectable({ log, leaderCommit }: RaftState, last: EntryId): boolean {
   return isUpToDate(last, log.last) && isUpToDate(last, leaderCommit);

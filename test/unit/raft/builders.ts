@@ -90,6 +90,7 @@ export function entryId(text: string): EntryId {
   return { index, term };
 }
 
+/** The disk contents, membership and settings that a test node starts with. */
 export type Recovered = {
   readonly term?: Term;
   readonly vote?: NodeId | null;
@@ -134,11 +135,11 @@ export function createNode(id: NodeId, recovered: Recovered = {}): RaftState {
 export function step(state: RaftState, turn: Turn): Output {
   const before = summarizeState(state);
   const { status } = state;
-  const mayWait =
+  const isDeferrable =
     turn.now < nextDeadline(state) && !turn.inputs.some((item) => isUrgent(state, item));
   const output = plainStep(state, turn);
   checkStep(before, output);
-  if (turn.inputs.length === 1 && mayWait && hasEffects(output, status)) {
+  if (turn.inputs.length === 1 && isDeferrable && hasEffects(output, status)) {
     throw new Error(`a non-urgent input had effects: ${JSON.stringify(turn)}`);
   }
   freeze({ ...output, state: null });

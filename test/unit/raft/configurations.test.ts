@@ -31,7 +31,8 @@ const ids = fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { minLength: 1, maxLe
 const configuration = fc
   .record({ voters: ids, outgoing: fc.oneof(fc.constant([]), ids) })
   .map((sets): Configuration => ({ ...votersOnly([]), ...sets }));
-const set = fc.integer({ min: 0, max: 511 }).map((bits) => (id: NodeId): boolean => {
+/** A random subset of the nodes 1 to 9, as a predicate. */
+const subset = fc.integer({ min: 0, max: 511 }).map((bits) => (id: NodeId): boolean => {
   return (bits & (1 << (id - 1))) !== 0;
 });
 
@@ -43,7 +44,7 @@ function majority(members: readonly NodeId[], agrees: (id: NodeId) => boolean): 
 
 test('a quorum is a majority of the voters and, in a joint configuration, of the outgoing voters', (t) => {
   fc.assert(
-    fc.property(configuration, set, set, (config, agrees, others) => {
+    fc.property(configuration, subset, subset, (config, agrees, others) => {
       const { voters, outgoing } = config;
       t.is(isQuorum(config, agrees), majority(voters, agrees) && majority(outgoing, agrees));
       if (!isQuorum(config, agrees) || !isQuorum(config, others)) return;
@@ -70,7 +71,7 @@ test('quorumValue returns the highest value that a quorum has reached', (t) => {
 
 test('an election is decided as soon as the remaining votes cannot change it, ignoring non-voters', (t) => {
   fc.assert(
-    fc.property(configuration, set, set, (config, voted, granted) => {
+    fc.property(configuration, subset, subset, (config, voted, granted) => {
       const votes = new Map(
         [1, 2, 3, 4, 5, 6, 7, 8, 9].filter(voted).map((id) => [id, granted(id)]),
       );
@@ -89,7 +90,7 @@ const CURRENT: Configuration = {
   learners: [4, 5],
   promoting: [5],
 };
-const SAME = formatConfiguration(CURRENT);
+const UNCHANGED = formatConfiguration(CURRENT);
 
 const promote = (id: NodeId): MembershipChange => ({ kind: 'promote', id });
 const demote = (id: NodeId): MembershipChange => ({ kind: 'demote', id });
@@ -103,7 +104,11 @@ function resultOf(current: Configuration, changes: readonly MembershipChange[]):
 }
 
 const moved = { ...createMember(1), peer: 'tcp://elsewhere:1' };
-const RESULTS: readonly [what: string, changes: readonly MembershipChange[], result: string][] = [
+const RESULTS: readonly [
+  description: string,
+  changes: readonly MembershipChange[],
+  result: string,
+][] = [
   [
     'a new voter starts as a learner marked for promotion',
     [add(6, 'voter')],
@@ -129,10 +134,10 @@ const RESULTS: readonly [what: string, changes: readonly MembershipChange[], res
     [promote(4), remove(1)],
     'n2,n3,n4<n1,n2,n3+n5^',
   ],
-  ['adding an existing voter as a voter has no effect', [add(1, 'voter')], SAME],
-  ['adding an existing learner as a learner has no effect', [add(4, 'learner')], SAME],
-  ['promoting a voter or demoting a learner has no effect', [promote(1), demote(4)], SAME],
-  ['updating a member to its current values has no effect', [update(createMember(1))], SAME],
+  ['adding an existing voter as a voter has no effect', [add(1, 'voter')], UNCHANGED],
+  ['adding an existing learner as a learner has no effect', [add(4, 'learner')], UNCHANGED],
+  ['promoting a voter or demoting a learner has no effect', [promote(1), demote(4)], UNCHANGED],
+  ['updating a member to its current values has no effect', [update(createMember(1))], UNCHANGED],
   ['removing all voters is rejected', [remove(1), remove(2), remove(3)], 'BadChange'],
   ['demoting all voters is rejected', [demote(1), demote(2), demote(3)], 'BadChange'],
   ['removing a non-member is rejected', [remove(9)], 'NotAMember'],
@@ -152,15 +157,15 @@ const RESULTS: readonly [what: string, changes: readonly MembershipChange[], res
     'BadChange',
   ],
 ];
-for (const [what, changes, result] of RESULTS) {
-  test(what, (t) => t.is(resultOf(CURRENT, changes), result));
+for (const [description, changes, result] of RESULTS) {
+  test(description, (t) => t.is(resultOf(CURRENT, changes), result));
 }
 
 test('two members can swap addresses without a joint configuration', (t) => {
   const [one, two] = [createMember(1), createMember(2)];
   const next = applyChanges(CURRENT, [update({ ...two, id: 1 }), update({ ...one, id: 2 })]);
   if ('reason' in next) return t.fail(next.detail);
-  t.is(formatConfiguration(next), SAME);
+  t.is(formatConfiguration(next), UNCHANGED);
   t.deepEqual([next.members[0]?.peer, next.members[1]?.peer], [two.peer, one.peer]);
 });
 
@@ -190,7 +195,7 @@ test('a removed voter keeps its addresses until the joint configuration ends', (
 
 test('a joint quorum overlaps every quorum of the old and of the new configuration', (t) => {
   fc.assert(
-    fc.property(ids, ids, set, (old, next, agrees) => {
+    fc.property(ids, ids, subset, (old, next, agrees) => {
       const all = [...new Set([...old, ...next])];
       const learners = next.filter((id) => !old.includes(id));
       const current = { ...votersOnly(old), learners, members: all.map(createMember) };
@@ -217,32 +222,33 @@ function withVersions(version: number, ...supported: readonly number[]): Configu
   return { ...bootstrapConfiguration(members), ...(version > 1 && { version }) };
 }
 
-const UPGRADES: readonly [what: string, current: Configuration, more: number | null][] = [
-  ['all members support it', withVersions(1, 2, 2, 2), 2],
-  ['one member supports only an older version', withVersions(1, 2, 2, 1), null],
-  ['one member has not reported its version', withVersions(1, 2, 2, 0), null],
-  ['the highest common version is already enabled', withVersions(2, 2, 3, 3), null],
-  ['all members support at least that version', withVersions(2, 3, 3, 4), 3],
+const UPGRADES: readonly [description: string, current: Configuration, raisedTo: number | null][] =
   [
-    'a learner supports only an older version',
-    { ...withVersions(1, 2, 2, 1), voters: [1, 2], learners: [3] },
-    null,
-  ],
-  ['the configuration is joint', { ...withVersions(1, 2, 2, 2), outgoing: [1] }, null],
-  ['a voter has no member record', { ...withVersions(1, 2, 2), voters: [1, 2, 3] }, null],
-];
-for (const [what, current, more] of UPGRADES) {
-  test(`the cluster version ${more === null ? 'is not raised' : `is raised to ${more}`} if ${what}`, (t) => {
-    t.is(raiseClusterVersion(current)?.version ?? null, more);
+    ['all members support it', withVersions(1, 2, 2, 2), 2],
+    ['one member supports only an older version', withVersions(1, 2, 2, 1), null],
+    ['one member has not reported its version', withVersions(1, 2, 2, 0), null],
+    ['the highest common version is already enabled', withVersions(2, 2, 3, 3), null],
+    ['all members support at least that version', withVersions(2, 3, 3, 4), 3],
+    [
+      'a learner supports only an older version',
+      { ...withVersions(1, 2, 2, 1), voters: [1, 2], learners: [3] },
+      null,
+    ],
+    ['the configuration is joint', { ...withVersions(1, 2, 2, 2), outgoing: [1] }, null],
+    ['a voter has no member record', { ...withVersions(1, 2, 2), voters: [1, 2, 3] }, null],
+  ];
+for (const [description, current, raisedTo] of UPGRADES) {
+  test(`the cluster version ${raisedTo === null ? 'is not raised' : `is raised to ${raisedTo}`} if ${description}`, (t) => {
+    t.is(raiseClusterVersion(current)?.version ?? null, raisedTo);
   });
 }
 
 const VERSION_2 = withVersions(2, 2, 2, 2);
-const addFourth = (more: Partial<Member>): MembershipChange => {
-  return { kind: 'add', as: 'voter', member: { ...createMember(4), ...more } };
+const addFourth = (overrides: Partial<Member>): MembershipChange => {
+  return { kind: 'add', as: 'voter', member: { ...createMember(4), ...overrides } };
 };
 const VERSION_CHECKS: readonly [
-  what: string,
+  description: string,
   current: Configuration,
   change: MembershipChange,
   isAccepted: boolean,
@@ -269,8 +275,8 @@ const VERSION_CHECKS: readonly [
     true,
   ],
 ];
-for (const [what, current, change, isAccepted] of VERSION_CHECKS) {
-  test(`the version check ${isAccepted ? 'accepts' : 'rejects'} a change if ${what}`, (t) => {
+for (const [description, current, change, isAccepted] of VERSION_CHECKS) {
+  test(`the version check ${isAccepted ? 'accepts' : 'rejects'} a change if ${description}`, (t) => {
     const next = applyChanges(current, [change]);
     t.is(
       'reason' in next ? null : enabledVersion(next),
@@ -308,7 +314,7 @@ test('generated cluster IDs differ between states and are the same for the same 
 
 const ONE = { id: 1, peer: 'tcp://a:1', client: 'tcp://a:2', events: 'tcp://a:3', incarnation: 7 };
 const TWO = { ...ONE, id: 2, incarnation: null };
-const WRITTEN: Configuration = {
+const SAMPLE: Configuration = {
   voters: [1],
   outgoing: [2],
   learners: [2],
@@ -318,18 +324,18 @@ const WRITTEN: Configuration = {
 
 test('a configuration survives encoding and decoding, and unknown fields are dropped', (t) => {
   const known = {
-    ...WRITTEN,
+    ...SAMPLE,
     members: [{ ...ONE, version: 3 }, TWO],
     version: 3,
     history: 2 ** 48 - 1,
   };
-  for (const one of [WRITTEN, known])
+  for (const one of [SAMPLE, known])
     t.deepEqual(decodeConfiguration(encodeConfiguration(one)), one);
-  const more = { ...WRITTEN, other: 1, members: [{ ...ONE, other: 2 }, TWO] };
-  t.deepEqual(decodeConfiguration(Buffer.from(JSON.stringify(more))), WRITTEN);
+  const withUnknownFields = { ...SAMPLE, other: 1, members: [{ ...ONE, other: 2 }, TWO] };
+  t.deepEqual(decodeConfiguration(Buffer.from(JSON.stringify(withUnknownFields))), SAMPLE);
 });
 
-const INVALID: readonly [what: string, part: object][] = [
+const INVALID: readonly [description: string, overrides: object][] = [
   ['a duplicate ID', { voters: [1, 1] }],
   ['an invalid ID', { outgoing: [0] }],
   ['no learners field', { learners: undefined }],
@@ -342,10 +348,10 @@ const INVALID: readonly [what: string, part: object][] = [
   ['an invalid cluster version', { version: 0 }],
   ['an invalid cluster ID', { version: 3, history: 2 ** 48 }],
 ];
-for (const [what, part] of INVALID) {
-  test(`decoding rejects a configuration with ${what}`, (t) => {
+for (const [description, overrides] of INVALID) {
+  test(`decoding rejects a configuration with ${description}`, (t) => {
     t.is(
-      typeof decodeConfiguration(Buffer.from(JSON.stringify({ ...WRITTEN, ...part }))),
+      typeof decodeConfiguration(Buffer.from(JSON.stringify({ ...SAMPLE, ...overrides }))),
       'string',
     );
   });

@@ -154,10 +154,10 @@ test('election timeouts are spread evenly over their range, so nodes rarely time
   });
   const tenths = waits.map((ms) => Math.floor((ms - 300) / 30));
   for (let tenth = 0; tenth < 10; tenth += 1) {
-    const part = tenths.filter((one) => one === tenth).length;
+    const count = tenths.filter((one) => one === tenth).length;
     t.true(
-      part > 400 && part < 600,
-      `${part} of 5000 timeouts fall in tenth ${tenth} of the range`,
+      count > 400 && count < 600,
+      `${count} of 5000 timeouts fall in tenth ${tenth} of the range`,
     );
   }
   t.true(tenths.every((tenth) => tenth >= 0 && tenth < 10));

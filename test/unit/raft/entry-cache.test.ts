@@ -3,10 +3,9 @@ import { type Entry, makeEntries, recordBytes } from '../../../lib/raft/log/entr
 import { EntryCache } from '../../../lib/raft/log/entry-cache.ts';
 import { fraction, nextRandom } from '../../../lib/util/random.ts';
 
-/** Compares the entry cache with a plain array of the same entries. */
 test('the entry cache matches a plain array under random appends, truncations and evictions', (t) => {
   let random = 7;
-  const below = (limit: number): number => {
+  const randomBelow = (limit: number): number => {
     random = nextRandom(random);
     return Math.floor(fraction(random) * limit);
   };
@@ -15,35 +14,35 @@ test('the entry cache matches a plain array under random appends, truncations an
     let [first, next, packed] = [1, 1, 0];
     let list: Entry[] = [];
     for (let i = 0; i < 60; i += 1) {
-      const size = below(10) === 0 ? 20_000 : 50;
-      const payloads = Array.from({ length: 1 + below(9) }, () => {
-        return { payload: Buffer.alloc(below(size), i) };
+      const size = randomBelow(10) === 0 ? 20_000 : 50;
+      const payloads = Array.from({ length: 1 + randomBelow(9) }, () => {
+        return { payload: Buffer.alloc(randomBelow(size), i) };
       });
       const appended = makeEntries(next, 1, 'command', payloads);
       cache.push(appended);
       list.push(...appended);
       next += appended.length;
-      if (below(4) === 0) {
-        next = packed + 1 + below(next - packed);
+      if (randomBelow(4) === 0) {
+        next = packed + 1 + randomBelow(next - packed);
         cache.truncate(next);
         list = list.filter(({ index }) => index < next);
       }
-      packed += below(next - packed);
+      packed += randomBelow(next - packed);
       cache.pack(packed);
-      if (below(3) === 0) {
-        const bytesMax = below(100_000);
+      if (randomBelow(3) === 0) {
+        const bytesMax = randomBelow(100_000);
         cache.evict(packed, bytesMax);
         if (recordBytes(list) * 4 > bytesMax * 5) {
           while (recordBytes(list) > bytesMax && first <= packed)
             first = list.splice(0, 1).length + first;
         }
       }
-      const [from, to] = [below(next + 2), below(next + 2)];
-      const wanted = list.filter(({ index }) => index >= from && index <= to);
+      const [from, to] = [randomBelow(next + 2), randomBelow(next + 2)];
+      const expected = list.filter(({ index }) => index >= from && index <= to);
       const records = (entries: readonly Entry[]): unknown =>
         entries.map(({ index, term, kind, record }) => [index, term, kind, record.toString('hex')]);
-      t.deepEqual(records(cache.between(from, to)), records(wanted));
-      t.is(cache.bytesBetween(from, to), recordBytes(wanted));
+      t.deepEqual(records(cache.between(from, to)), records(expected));
+      t.is(cache.bytesBetween(from, to), recordBytes(expected));
       t.deepEqual([cache.first, cache.bytes], [first, recordBytes(list)]);
     }
   }

@@ -339,15 +339,15 @@ function ackedLeader(voters: readonly NodeId[] = [1, 2, 3]): TestNode {
   return n1;
 }
 
-const REPLIES: readonly [what: string, last: string, hasLost: boolean][] = [
+const REPLIES: readonly [description: string, last: string, hasLost: boolean][] = [
   ['all acknowledged entries', '5/2', false],
   ['additional entries', '6/2', false],
   ['fewer entries', '3/2', true],
   ['an empty log', '0/0', true],
   ['other entries from an earlier term', '9/1', true],
 ];
-for (const [what, last, hasLost] of REPLIES) {
-  test(`a leader ${hasLost ? 'reports a' : 'reports no'} log regression if heartbeat replies show ${what}`, (t) => {
+for (const [description, last, hasLost] of REPLIES) {
+  test(`a leader ${hasLost ? 'reports a' : 'reports no'} log regression if heartbeat replies show ${description}`, (t) => {
     const { logRegressions, protocolErrors } = replyWithLog(ackedLeader(), 2, last);
     t.deepEqual(logRegressions, hasLost ? [{ id: 2, ackedIndex: 5 }] : []);
     t.is(protocolErrors.length, hasLost ? 1 : 0);

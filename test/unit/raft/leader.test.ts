@@ -26,7 +26,7 @@ const COMMITS: readonly [log: string, acked: readonly number[], commit: number][
   ['1 2', [1, 2, 3, 3], 3],
 ];
 for (const [log, acked, commit] of COMMITS) {
-  test(`a leader of five with [${log}] commits ${commit} after acknowledgements of [${acked.join(' ')}]`, (t) => {
+  test(`a leader of five voters with log [${log}] has commit index ${commit} after acknowledgements of [${acked.join(' ')}]`, (t) => {
     const n1 = leader({ log, voters: FIVE });
     for (const [i, index] of acked.entries()) n1.receiveAck(i + 2, index);
     t.is(n1.status.commit, commit);
@@ -83,8 +83,8 @@ const PROPOSALS: readonly [uncommitted: number, sizes: readonly number[], isAcce
   [5000, [24], false],
 ];
 for (const [uncommitted, sizes, isAccepted] of PROPOSALS) {
-  const does = isAccepted ? 'accepts' : 'rejects';
-  test(`a leader with ${uncommitted} of 1000 uncommitted bytes ${does} proposals of ${sizes.join(' + ')} bytes`, (t) => {
+  const verb = isAccepted ? 'accepts' : 'rejects';
+  test(`a leader with ${uncommitted} of 1000 uncommitted bytes ${verb} proposals of ${sizes.join(' + ')} bytes`, (t) => {
     const n1 = stableLeader({ settings: { uncommittedBytesMax: 1000 } });
     if (uncommitted > 0) proposeBytes(n1, uncommitted);
     const { accepted, rejected, write } = proposeBytes(n1, ...sizes);
@@ -138,10 +138,10 @@ test('packed commands produce the same entries as separate proposals', (t) => {
   const texts = ['a', 'bc', '', 'x'.repeat(100), 'd'];
   const ends = texts.map((_, i) => texts.slice(0, i + 1).join('').length);
   const alone = { requestId: 3, payload: Buffer.from('alone') };
-  const run = { requestId: 7, payload: Buffer.from(texts.join('')), ends };
+  const packed = { requestId: 7, payload: Buffer.from(texts.join('')), ends };
   const singles = texts.map((text, i) => ({ requestId: 7 + i, payload: Buffer.from(text) }));
   const [together, apart] = [
-    [alone, run, alone],
+    [alone, packed, alone],
     [alone, ...singles, alone],
   ].map((proposals) => stableLeader().turn({ kind: 'Proposed', proposals }));
   t.deepEqual(together?.accepted, apart?.accepted);
@@ -316,7 +316,7 @@ function leaderWithClockEntry(): TestNode {
   return n1;
 }
 
-test('a leader appends a clock entry before timed proposals and reports their own indexes', (t) => {
+test('a leader appends a clock entry before timed proposals and reports the indexes of the commands', (t) => {
   const n1 = leaderWithClockEntry();
   t.deepEqual(appended(proposeTimed(n1, 150, false, true)), [150, 'command', 'command']);
   t.deepEqual(n1.output.accepted, [{ requestIds: [1, 2], first: 4, term: 1 }]);
@@ -380,7 +380,7 @@ function clockStart(n1: TestNode): number {
 }
 
 const CLOCK_STARTS: readonly [
-  what: string,
+  description: string,
   prev: number,
   kinds: readonly EntryKind[],
   since: number,
@@ -391,8 +391,8 @@ const CLOCK_STARTS: readonly [
   ['the last no-op entry, ignoring later commands', 1, ['command'], 400],
   ['the last no-op entry, ignoring a duplicate of it', 0, ['noop'], 400],
 ];
-for (const [what, prev, kinds, since] of CLOCK_STARTS) {
-  test(`a new leader measures log time from when it received ${what}`, (t) => {
+for (const [description, prev, kinds, since] of CLOCK_STARTS) {
+  test(`a new leader measures log time from when it received ${description}`, (t) => {
     const n1 = new TestNode(1);
     receiveEntries(n1, 400, 0, 'noop');
     receiveEntries(n1, 1000, prev, ...kinds);

@@ -17,10 +17,10 @@ import { leader, stableLeader, TestNode } from './test-node.ts';
 
 /**
  * Formats the current configuration. `n1,n2<n1,n2,n3+n4` lists the new voters, the outgoing voters
- * and the learners.
+ * and the learners. A `^` marks a learner that will be promoted.
  */
-function members(one: TestNode): string {
-  return formatConfiguration(one.status.configuration);
+function members(node: TestNode): string {
+  return formatConfiguration(node.status.configuration);
 }
 
 /** Requests a membership change and completes the resulting write. */
@@ -193,9 +193,9 @@ function followerWith(
   commit = 0,
   recovered: Recovered = {},
 ): TestNode {
-  const one = new TestNode(id, recovered);
-  one.receive(1, { ...append(1, '0/0', '', commit), entries: [configEntry(1, next)] });
-  return one;
+  const node = new TestNode(id, recovered);
+  node.receive(1, { ...append(1, '0/0', '', commit), entries: [configEntry(1, next)] });
+  return node;
 }
 
 test('a follower uses the latest configuration in its log and reverts if that entry is overwritten', (t) => {
@@ -260,10 +260,10 @@ function reportVersions(n1: TestNode, ...versions: readonly number[]): void {
   change(n1, 7, ...changes);
 }
 
-const KNOWN: Recovered = { members: [1, 2, 3].map(createMember) };
+const WITH_MEMBER_RECORDS: Recovered = { members: [1, 2, 3].map(createMember) };
 
 test('a leader raises the cluster version only after support by all members is committed', (t) => {
-  const n1 = stableLeader(KNOWN);
+  const n1 = stableLeader(WITH_MEMBER_RECORDS);
   reportVersions(n1, 2, 2);
   ackAll(n1, 2);
   t.is(members(n1), 'n1,n2,n3', 'n3 has not reported its version');
@@ -278,7 +278,7 @@ test('a leader raises the cluster version only after support by all members is c
 });
 
 test('removing an outdated member raises the version, and version 3 assigns a cluster ID', (t) => {
-  const n1 = stableLeader(KNOWN);
+  const n1 = stableLeader(WITH_MEMBER_RECORDS);
   reportVersions(n1, 3, 3, 1);
   ackAll(n1, 2);
   change(n1, 8, remove(3));

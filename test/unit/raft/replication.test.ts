@@ -61,12 +61,13 @@ function streaming(settings: Record<string, number>): {
 const [RECORD] = entries('1');
 const BYTES = RECORD?.record.length ?? 0;
 
-const LIMITS: readonly [what: string, settings: Record<string, number>, inFlight: number][] = [
-  ['message limit', { inflightMessagesMax: 2 }, 2],
-  ['byte limit', { inflightBytesMax: 3 * BYTES }, 3],
-];
-for (const [what, settings, inFlight] of LIMITS) {
-  test(`a leader pipelines entries until it reaches the in-flight ${what}`, (t) => {
+const LIMITS: readonly [description: string, settings: Record<string, number>, inFlight: number][] =
+  [
+    ['message limit', { inflightMessagesMax: 2 }, 2],
+    ['byte limit', { inflightBytesMax: 3 * BYTES }, 3],
+  ];
+for (const [description, settings, inFlight] of LIMITS) {
+  test(`a leader pipelines entries until it reaches the in-flight ${description}`, (t) => {
     t.deepEqual(
       streaming(settings).isSent,
       [0, 1, 2, 3, 4].map((i) => i < inFlight),
@@ -213,13 +214,13 @@ test('a leader loads uncached entries from disk once and then sends them', (t) =
   t.deepEqual(sent(n1), ['after 0: 1 2 3']);
 });
 
-const STALE_LOADS: readonly [what: string, all: readonly Entry[]][] = [
+const STALE_LOADS: readonly [description: string, all: readonly Entry[]][] = [
   ['starts at the wrong index', entries('1 1', 3)],
   ['has overwritten entries', entries('9 9')],
   ['is empty', []],
 ];
-for (const [what, all] of STALE_LOADS) {
-  test(`a leader discards and repeats a load that ${what}`, (t) => {
+for (const [description, all] of STALE_LOADS) {
+  test(`a leader discards and repeats a load that ${description}`, (t) => {
     const n1 = leaderWithUncachedLog();
     t.is(n1.turn(loaded(all)).loads.length, 1);
     t.deepEqual(sent(n1), []);

@@ -76,14 +76,14 @@ test('a leader sends TimeoutNow only after the target has caught up and the log 
   t.like(n1.sentTo(2), TIMEOUT_NOW);
 });
 
-const INVALID_TARGETS: readonly [what: string, recovered: Recovered, to: NodeId | null][] = [
+const INVALID_TARGETS: readonly [description: string, recovered: Recovered, to: NodeId | null][] = [
   ['to a non-member', {}, 9],
   ['to a learner', { learners: [4] }, 4],
   ['to an outgoing voter', { outgoing: [1, 2, 4] }, 4],
   ['to any voter in a single-voter cluster', { voters: [1] }, null],
 ];
-for (const [what, recovered, to] of INVALID_TARGETS) {
-  test(`a transfer ${what} is rejected, and the leader keeps accepting proposals`, (t) => {
+for (const [description, recovered, to] of INVALID_TARGETS) {
+  test(`a transfer ${description} is rejected, and the leader keeps accepting proposals`, (t) => {
     const n1 = stableLeader(recovered);
     const rejection = { requestIds: REQUEST_IDS, reason: 'NotAMember', leader: 1 };
     t.like(n1.transferTo(to).rejected, [rejection]);

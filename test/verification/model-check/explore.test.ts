@@ -28,8 +28,8 @@ for (const [name, some, committed] of EXHAUSTED) {
     const { found, isExhausted, states } = explore(space, LIMITS, timeless);
     t.is(found, null);
     t.true(isExhausted, `${states} states`);
-    const most = (what: 'committed' | 'leaders'): number =>
-      Math.max(...space.histories.all.map((past) => past[what].length));
+    const most = (field: 'committed' | 'leaders'): number =>
+      Math.max(...space.histories.all.map((history) => history[field].length));
     t.is(most('committed'), committed, 'the highest possible commit index is reached');
     t.is(most('leaders'), some.terms ?? 1, 'the last term has a leader');
   });

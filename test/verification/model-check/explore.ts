@@ -45,7 +45,7 @@ export function explore(
   // For each state, in order of discovery: its parent, and which of the parent's steps led to it.
   const parents = [-1];
   const choices = [-1];
-  let [transitions, depth, number] = [0, 0, 0];
+  let [transitions, depth, stateId] = [0, 0, 0];
   const report = (isExhausted: boolean, found: Counterexample | null): SearchResult => {
     return { states: seen.size, transitions, depth, isExhausted, found };
   };
@@ -53,7 +53,7 @@ export function explore(
     const next: GlobalState[] = [];
     for (const state of layer) {
       if (seen.size >= states) return report(false, null);
-      if (number % CLOCK_CHECK_INTERVAL === 0 && clock() > end) return report(false, null);
+      if (stateId % CLOCK_CHECK_INTERVAL === 0 && clock() > end) return report(false, null);
       for (const [choice, step] of space.steps(state).entries()) {
         let after = state;
         try {
@@ -61,18 +61,18 @@ export function explore(
         } catch (error) {
           return report(
             false,
-            buildCounterexample(space, pathTo(number, parents, choices), choice, error),
+            buildCounterexample(space, pathTo(stateId, parents, choices), choice, error),
           );
         }
         if (after === state) continue;
         transitions += 1;
         const known = seen.size;
         if (seen.add(hashState(after)).size === known) continue;
-        parents.push(number);
+        parents.push(stateId);
         choices.push(choice);
         next.push(after);
       }
-      number += 1;
+      stateId += 1;
     }
     layer = next;
   }
@@ -102,9 +102,9 @@ function buildCounterexample(
   for (const choice of [...path, last]) {
     const step = space.steps(state)[choice] as ReturnType<StateSpace['steps']>[number];
     const { node, action, budget } = step;
-    const copied = budget === 'duplicates' ? ', and a duplicate stays in flight' : '';
+    const duplicateNote = budget === 'duplicates' ? ', and a duplicate stays in flight' : '';
     const description = formatAction(space.actions.get(action));
-    lines.push(`${lines.length / 2 + 1}. n${node + 1} ${description}${copied}`);
+    lines.push(`${lines.length / 2 + 1}. n${node + 1} ${description}${duplicateNote}`);
     if (lines.length > 2 * path.length) break;
     state = space.apply(state, step);
     const restored = thaw(space.nodeState(state, node), space.configuration);
@@ -133,7 +133,7 @@ function formatAction(action: NodeAction): string {
       return `learns that its message to n${action.peer} was lost`;
     case 'crash': {
       const applied = action.isApplied ? ' with its state machine up to date' : '';
-      return `crashes with ${action.survivors} more writes on its disk, and restarts${applied}`;
+      return `crashes with ${action.durableJobs} more writes on its disk, and restarts${applied}`;
     }
   }
 }

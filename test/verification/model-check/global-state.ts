@@ -79,12 +79,12 @@ export class StateSpace {
     return this.nodeStates.get(state[node] as number);
   }
 
-  #spent(state: GlobalState, what: Budget): number {
-    return state[this.#historyOffset + 1 + BUDGETS.indexOf(what)] as number;
+  #spent(state: GlobalState, budget: Budget): number {
+    return state[this.#historyOffset + 1 + BUDGETS.indexOf(budget)] as number;
   }
 
-  #hasBudget(state: GlobalState, what: Budget): boolean {
-    return this.#spent(state, what) < this.bounds[what];
+  #hasBudget(state: GlobalState, budget: Budget): boolean {
+    return this.#spent(state, budget) < this.bounds[budget];
   }
 
   /** Returns all steps that are possible in a state, in a deterministic order. */
@@ -158,9 +158,9 @@ export class StateSpace {
       if (this.#hasBudget(state, 'resignations')) actions.push({ kind: 'stepDown' });
     } else if (hard.term < terms) actions.push({ kind: 'campaign' });
     if (crashes >= crashesMax) return actions;
-    for (let survivors = 0; survivors <= jobs.length; survivors += 1) {
-      actions.push({ kind: 'crash', survivors, isApplied: false });
-      if (applyingIndex > 0) actions.push({ kind: 'crash', survivors, isApplied: true });
+    for (let durableJobs = 0; durableJobs <= jobs.length; durableJobs += 1) {
+      actions.push({ kind: 'crash', durableJobs, isApplied: false });
+      if (applyingIndex > 0) actions.push({ kind: 'crash', durableJobs, isApplied: true });
     }
     return actions;
   }
@@ -174,7 +174,7 @@ export class StateSpace {
    */
   apply(state: GlobalState, { node, action, consumed, budget }: ModelStep): GlobalState {
     const before = state[node] as number;
-    const transition = this.#turn(before, action);
+    const transition = this.#transition(before, action);
     if (transition.next === before && transition.envelopes.length === 0) return state;
     const next = [...state];
     next[node] = transition.next;
@@ -184,8 +184,8 @@ export class StateSpace {
     if (transition.next !== before)
       next[this.#historyOffset] = this.#checkSafety(next, before, transition.next);
     for (const message of transition.envelopes) this.#send(next, message);
-    const isOver = budget === 'beats' && !this.#hasBudget(next, 'beats');
-    return isOver
+    const isOutOfHeartbeats = budget === 'beats' && !this.#hasBudget(next, 'beats');
+    return isOutOfHeartbeats
       ? next.filter((id, at) => at < this.#messagesOffset || !this.#isHeartbeat(id))
       : next;
   }
@@ -203,7 +203,7 @@ export class StateSpace {
     state.splice(at, 0, message);
   }
 
-  #turn(nodeState: number, action: number): Transition {
+  #transition(nodeState: number, action: number): Transition {
     this.#transitions[nodeState] ??= new Map();
     const known = this.#transitions[nodeState].get(action);
     if (known) return known;
@@ -222,34 +222,34 @@ export class StateSpace {
   }
 
   #checkSafety(state: GlobalState, before: number, after: number): number {
-    const number = state[this.#historyOffset] as number;
-    const history = this.histories.get(number);
+    const historyId = state[this.#historyOffset] as number;
+    const history = this.histories.get(historyId);
     const all = this.configuration.voters.map((_, i) => this.nodeState(state, i));
     const next = checkSafety(history, this.nodeStates.get(before), this.nodeStates.get(after), all);
-    return next === history ? number : this.histories.intern(next);
+    return next === history ? historyId : this.histories.intern(next);
   }
 }
 
 /** Assigns consecutive IDs to distinct values. */
 class Interner<T> {
   readonly all: T[] = [];
-  readonly #numbers = new Map<string, number>();
-  readonly #nameOf: (item: T) => string;
+  readonly #ids = new Map<string, number>();
+  readonly #toKey: (item: T) => string;
 
-  constructor(nameOf: (item: T) => string) {
-    this.#nameOf = nameOf;
+  constructor(toKey: (item: T) => string) {
+    this.#toKey = toKey;
   }
 
   /** Returns the ID of `item`. Items with the same key get the same ID. */
   intern(item: T): number {
-    const name = this.#nameOf(item);
-    const number = this.#numbers.get(name) ?? this.all.push(item) - 1;
-    this.#numbers.set(name, number);
-    return number;
+    const key = this.#toKey(item);
+    const id = this.#ids.get(key) ?? this.all.push(item) - 1;
+    this.#ids.set(key, id);
+    return id;
   }
 
-  get(number: number): T {
-    return this.all[number] as T;
+  get(id: number): T {
+    return this.all[id] as T;
   }
 }
 

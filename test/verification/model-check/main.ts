@@ -12,7 +12,7 @@ import { StateSpace } from './global-state.ts';
  */
 
 /** The numeric options, each with its default and maximum value. */
-const NUMBERS: Readonly<Record<string, readonly [fallback: number, max: number]>> = {
+const NUMERIC_OPTIONS: Readonly<Record<string, readonly [fallback: number, max: number]>> = {
   nodes: [BOUNDS.nodes, 5],
   terms: [BOUNDS.terms, 15],
   values: [BOUNDS.values, 15],
@@ -27,20 +27,22 @@ const NUMBERS: Readonly<Record<string, readonly [fallback: number, max: number]>
 
 const { values } = parseArgs({
   options: {
-    ...Object.fromEntries(Object.keys(NUMBERS).map((name) => [name, { type: 'string' } as const])),
+    ...Object.fromEntries(
+      Object.keys(NUMERIC_OPTIONS).map((name) => [name, { type: 'string' } as const]),
+    ),
     disks: { type: 'string' },
     json: { type: 'boolean', default: false },
   },
 });
 const { states, seconds, ...counts } = Object.fromEntries(
-  Object.keys(NUMBERS).map(parseNumberOption),
+  Object.keys(NUMERIC_OPTIONS).map(parseNumberOption),
 );
 const { disks } = values;
 if (disks !== undefined && !/^[\d ,]*$/.test(`${disks}`))
   throw new Error(`--disks must be comma-separated logs of space-separated terms, got '${disks}'`);
 const limits = { states: states ?? 0, seconds: seconds ?? 0 };
-const recovered = disks === undefined ? {} : { disks: `${disks}`.split(',') };
-const bounds = { ...BOUNDS, ...counts, ...recovered };
+const initialLogs = disks === undefined ? {} : { disks: `${disks}`.split(',') };
+const bounds = { ...BOUNDS, ...counts, ...initialLogs };
 
 const space = new StateSpace(bounds);
 const explored = explore(space, limits, () => performance.now() / 1000);
@@ -52,7 +54,7 @@ if (found) process.exitCode = 1;
 
 /** @throws {Error} If the value of the option is invalid. */
 function parseNumberOption(name: string): readonly [string, number] {
-  const [fallback, max] = NUMBERS[name] as readonly [number, number];
+  const [fallback, max] = NUMERIC_OPTIONS[name] as readonly [number, number];
   const text = `${(values as Readonly<Record<string, unknown>>)[name] ?? fallback}`;
   const min = name === 'nodes' ? 1 : 0;
   if (!/^\d+$/.test(text) || Number(text) > max || Number(text) < min)
@@ -62,11 +64,11 @@ function parseNumberOption(name: string): readonly [string, number] {
 
 function formatReport(bounds: Bounds, explored: SearchResult): readonly string[] {
   const { transitions, depth, isExhausted } = explored;
-  const part = isExhausted ? 'exhaustive within' : 'incomplete within';
+  const coverage = isExhausted ? 'exhaustive within' : 'incomplete within';
   const count = (number: number): string => Math.round(number).toLocaleString('en');
   return [
     `bounds       ${JSON.stringify(bounds).replaceAll(/[{}"]/g, '').replaceAll(',', ' ')}`,
-    `states       ${count(explored.states)} distinct states, ${explored.found ? 'violation found within' : part} these bounds`,
+    `states       ${count(explored.states)} distinct states, ${explored.found ? 'violation found within' : coverage} these bounds`,
     `transitions  ${count(transitions)}, to a depth of ${depth} steps`,
     `core         ${count(space.turns)} distinct turns from ${count(space.nodeStates.all.length)} node states`,
     `speed        ${count(explored.states / cpuSeconds)} states per CPU second, ${cpuSeconds.toFixed(1)} s in total`,

@@ -57,10 +57,10 @@ export type ModelDisk = { readonly hard: HardState; readonly log: readonly Entry
  */
 export type DiskJob = { readonly write: LogWrite; readonly deferred: readonly OutgoingMessage[] };
 
-/** A message to send. For an acknowledgement, `proof` is the term of the acknowledged entry. */
-export type OutgoingMessage = { readonly envelope: Envelope; readonly proof: Term | null };
+/** A message to send and, for an acknowledgement, the term of the acknowledged entry. */
+export type OutgoingMessage = { readonly envelope: Envelope; readonly ackedTerm: Term | null };
 
-/** The clock reading of every thawed state. */
+/** The clock reading of every state that `thaw` creates. */
 const NOW = 1000;
 /** Rounds matter only for reads, which are not modeled, so every heartbeat has the same round. */
 export const ROUND = 1;
@@ -70,10 +70,18 @@ const STALE_EPOCH = -1;
 /** Creates a mutable `RaftState` from a node state, for one action. */
 export function thaw(nodeState: NodeState, configuration: Configuration): RaftState {
   const { id, hard, log, persisted, applyingIndex, jobs } = nodeState;
-  const image = createLogState(log.slice(0, persisted));
+  const durableLog = createLogState(log.slice(0, persisted));
   const configurations = [{ index: 0, configuration }];
-  const boot = { id, configurations, settings: SETTINGS, seed: 1, hard, log: image, now: NOW };
-  const state = createState({ ...boot, applied: applyingIndex });
+  const initial = {
+    id,
+    configurations,
+    settings: SETTINGS,
+    seed: 1,
+    hard,
+    log: durableLog,
+    now: NOW,
+  };
+  const state = createState({ ...initial, applied: applyingIndex });
   state.log.splice(log.slice(persisted), 0);
   state.log.takeUnwritten();
   state.commit = nodeState.commit;
@@ -151,8 +159,8 @@ function freezeProgress(progress: Progress): NodeProgress {
 /**
  * Makes a job's epoch relative to the current one, because a thawed log starts again at epoch 0.
  */
-export function rebaseEpoch({ write, deferred }: DiskJob, epochs: number): DiskJob {
-  const epoch = Math.max(STALE_EPOCH, write.onPersisted.epoch - epochs);
+export function rebaseEpoch({ write, deferred }: DiskJob, currentEpoch: number): DiskJob {
+  const epoch = Math.max(STALE_EPOCH, write.onPersisted.epoch - currentEpoch);
   return { write: { ...write, onPersisted: { ...write.onPersisted, epoch } }, deferred };
 }
 

@@ -34,8 +34,8 @@ export type NodeAction =
   | { readonly kind: 'heartbeat' }
   | { readonly kind: 'propose'; readonly value: number }
   | { readonly kind: 'lose'; readonly peer: NodeId }
-  /** The node crashes and restarts. The first `survivors` pending writes reached the disk. */
-  | { readonly kind: 'crash'; readonly survivors: number; readonly isApplied: boolean };
+  /** The node crashes and restarts. The first `durableJobs` pending writes reached the disk. */
+  | { readonly kind: 'crash'; readonly durableJobs: number; readonly isApplied: boolean };
 
 export type ActionResult = {
   readonly nodeState: NodeState;
@@ -53,7 +53,7 @@ export function applyAction(
   action: NodeAction,
   configuration: Configuration,
 ): ActionResult {
-  if (action.kind === 'crash') return crash(nodeState, action.survivors, action.isApplied);
+  if (action.kind === 'crash') return crash(nodeState, action.durableJobs, action.isApplied);
   const node = new NodeRunner(nodeState, configuration);
   node.apply(action);
   return node.result();
@@ -63,9 +63,9 @@ export function applyAction(
  * Crashes and restarts a node. `isApplied` selects whether its state machine kept the applied
  * entries.
  */
-function crash(nodeState: NodeState, survivors: number, isApplied: boolean): ActionResult {
+function crash(nodeState: NodeState, durableJobs: number, isApplied: boolean): ActionResult {
   let { disk } = nodeState;
-  for (const { write } of nodeState.jobs.slice(0, survivors)) disk = applyWrite(disk, write);
+  for (const { write } of nodeState.jobs.slice(0, durableJobs)) disk = applyWrite(disk, write);
   const applied = isApplied ? nodeState.applyingIndex : 0;
   return { nodeState: bootNode(nodeState.id, disk, applied, nodeState.crashes + 1), envelopes: [] };
 }
@@ -179,12 +179,15 @@ class NodeRunner {
   }
 
   #handleOutput({ messages, messagesAfterSync, heartbeat, write }: Output): void {
-    const deferred = messagesAfterSync.map((envelope) => this.#withProof(envelope));
-    for (const envelope of messages) this.#send(this.#withProof(envelope));
+    const deferred = messagesAfterSync.map((envelope) => this.#withAckedTerm(envelope));
+    for (const envelope of messages) this.#send(this.#withAckedTerm(envelope));
     if (heartbeat) {
       for (const to of this.#configuration.voters) {
         if (to !== this.#state.id)
-          this.#send({ envelope: { from: this.#state.id, to, message: heartbeat }, proof: null });
+          this.#send({
+            envelope: { from: this.#state.id, to, message: heartbeat },
+            ackedTerm: null,
+          });
       }
     }
     if (write) {
@@ -198,18 +201,18 @@ class NodeRunner {
 
   /**
    * Attaches the term of the acknowledged entry, to be compared with the disk when the message is
-   * sent. Acknowledgements from an earlier term have no proof.
+   * sent. Acknowledgements from an earlier term get null.
    */
-  #withProof(envelope: Envelope): OutgoingMessage {
+  #withAckedTerm(envelope: Envelope): OutgoingMessage {
     const { message: m } = envelope;
     const { log, hard } = this.#state;
-    const isProof =
+    const isCurrentAck =
       m.kind === 'AppendEntriesReply' && m.result === 'matched' && m.term === hard.term;
-    return { envelope, proof: isProof ? log.termAt(m.index) : null };
+    return { envelope, ackedTerm: isCurrentAck ? log.termAt(m.index) : null };
   }
 
   /** Sends a message after checking that the term, vote or entries it relies on are durable. */
-  #send({ envelope, proof }: OutgoingMessage): void {
+  #send({ envelope, ackedTerm }: OutgoingMessage): void {
     const { from, to, message: m } = envelope;
     const { hard, log } = this.#disk;
     if (m.kind === 'PreVote' || m.kind === 'PreVoteReply') return;
@@ -217,7 +220,7 @@ class NodeRunner {
       this.#sent.push({ from, to, message: { ...m, round: ROUND } });
       return;
     }
-    const isOver = hard.term > m.term;
+    const isStaleTerm = hard.term > m.term;
     invariant(
       hard.term >= m.term,
       `n${from} sends a message in term ${m.term}, but its disk has term ${hard.term}`,
@@ -225,12 +228,12 @@ class NodeRunner {
     if (m.kind === 'RequestVote' || (m.kind === 'RequestVoteReply' && m.granted)) {
       const candidate = m.kind === 'RequestVote' ? from : to;
       invariant(
-        isOver || hard.vote === candidate,
+        isStaleTerm || hard.vote === candidate,
         `n${from} votes for n${candidate} without the vote on its disk`,
       );
     }
     if (m.kind === 'AppendEntriesReply' && m.result === 'matched') {
-      const isOnDisk = isOver || termAt(log, m.index) === proof;
+      const isOnDisk = isStaleTerm || termAt(log, m.index) === ackedTerm;
       invariant(isOnDisk, `n${from} acknowledges ${m.index}, which its disk lacks`);
     }
     if (m.kind === 'AppendEntries') {

@@ -250,10 +250,11 @@ function* explainReads({ turn, output, state }: TurnContext): Iterable<string> {
 }
 
 function* explainRejections({ output }: TurnContext): Iterable<string> {
-  for (const { requestIds, reason, leader, detail: why } of output.rejected) {
+  for (const { requestIds, reason, leader, detail } of output.rejected) {
     const leaderHint = leader === null ? 'no leader is known' : `the leader is n${leader}`;
-    const detail = reason === 'NotLeader' ? leaderHint : (why ?? REJECTION_MESSAGES[reason]);
-    yield `rejects ${requestIds.length} requests (${reason}): ${detail}`;
+    const explanation =
+      reason === 'NotLeader' ? leaderHint : (detail ?? REJECTION_MESSAGES[reason]);
+    yield `rejects ${requestIds.length} requests (${reason}): ${explanation}`;
   }
 }
 

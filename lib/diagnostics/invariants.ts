@@ -39,6 +39,7 @@ export function summarizeState(state: RaftState) {
     hard,
     now,
     commit,
+    /** The applying index: entries up to it have been handed to the state machine. */
     released: applyingIndex,
     electionDeadline,
     unpersistedSince,
@@ -94,7 +95,7 @@ function check<Args extends readonly unknown[]>(
   state: RaftState,
   prefix = '',
 ): void {
-  // Destructuring each pair would cost more than most of the checks.
+  // Index the pair instead of destructuring it, which would take longer than most of the checks.
   for (const invariant of invariants) {
     const holds = invariant[1];
     if (!holds(...args)) {
@@ -134,12 +135,13 @@ const STATE_INVARIANTS = Object.entries<Invariant<[RaftState]>>({
     configurations.at(-1)?.configuration === configuration,
   'configuration indexes increase and are within the log': ({ configurations: all, log }) =>
     all.every(({ index }, i) => index > (all[i - 1]?.index ?? -1) && index <= lastIndex(log)),
-  'only learners are promoted, and no node is both voter and learner': ({ configuration: now }) =>
-    now.promoting.every((id) => now.learners.includes(id)) &&
-    now.learners.every((id) => !now.voters.includes(id)),
-  'every member with a known version supports the enabled cluster version': ({
-    configuration: now,
-  }) => now.members.every(({ version = enabledVersion(now) }) => version >= enabledVersion(now)),
+  'only learners are promoted, and no node is both voter and learner': ({ configuration }) =>
+    configuration.promoting.every((id) => configuration.learners.includes(id)) &&
+    configuration.learners.every((id) => !configuration.voters.includes(id)),
+  'every member with a known version supports the enabled cluster version': ({ configuration }) =>
+    configuration.members.every(
+      ({ version = enabledVersion(configuration) }) => version >= enabledVersion(configuration),
+    ),
   // The first configuration is skipped: it may come from a snapshot and be newer than its index
   // suggests.
   'the cluster version never decreases': ({ configurations: [, ...all] }) =>
@@ -406,7 +408,7 @@ function lastIndex({ last }: Log): Index {
   return last.index;
 }
 
-// This duplicates a function of the core on purpose: a check must not rely on the code that it
+// This duplicates a function of the Raft core on purpose: a check must not rely on the code that it
 // checks.
 
 function hasCommittedInTerm({ log, commit, hard }: RaftState): boolean {

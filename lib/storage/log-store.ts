@@ -51,8 +51,8 @@ export interface LogStore {
 }
 
 /**
- * Returns the lowest index from `low` to `high` after which the log takes at most `bytesMax` on
- * disk.
+ * Returns the lowest index in the range `low` to `high` such that the entries after it take at most
+ * `bytesMax` on disk.
  */
 export function findTailBoundary(
   log: Pick<LogStore, 'bytesAfter'>,

@@ -100,7 +100,8 @@ export async function findNewestIntact(
 }
 
 /**
- * Returns an error if there is a gap between the applied index and a log that starts after `base`.
+ * Returns an error if entries are missing between the applied index and a log that starts after
+ * `base`. `newest` is the path of the newest snapshot, for the message.
  */
 export function checkGap(applied: Index, base: Index, newest: string | null): StorageError | null {
   if (applied >= base) return null;

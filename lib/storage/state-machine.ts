@@ -117,8 +117,8 @@ export type LogTime = {
   /** The number of clock entries applied since the state machine was opened. */
   readonly entries: number;
   /**
-   * The log time of the next possible expiry, when a clock entry is needed, or null if there is
-   * none.
+   * The earliest log time at which something may expire, or null if nothing has a TTL. The leader
+   * must append a clock entry at that time.
    */
   readonly next: number | null;
   /** Returns whether a write starts or renews a TTL. */

@@ -3,7 +3,7 @@ import { OPCODES } from '../../protocol/peer/envelope.ts';
 import {
   CONFIGURATION,
   createRaftMessageCodecs,
-  SNAPSHOT as UNNAMED,
+  SNAPSHOT as WIRE_SNAPSHOT,
   withConfigurationIndex,
 } from '../../protocol/peer/raft-messages.ts';
 import type { Input, Proposal, Turn } from '../../raft/input.ts';
@@ -24,13 +24,13 @@ import { CHANGES } from './membership-changes.ts';
 /** Codec for a stored snapshot. A snapshot inside a peer message uses the wire fields instead. */
 const SNAPSHOT: is.Codec<Snapshot> = {
   encode(fields, snapshot) {
-    UNNAMED.encode(fields, snapshot);
+    WIRE_SNAPSHOT.encode(fields, snapshot);
     const { configurationIndex } = snapshot;
     fields.push(configurationIndex !== undefined);
     if (configurationIndex !== undefined) fields.push(configurationIndex);
   },
   decode(fields) {
-    const snapshot = UNNAMED.decode(fields);
+    const snapshot = WIRE_SNAPSHOT.decode(fields);
     return is.boolean.decode(fields) ? withConfigurationIndex(snapshot, fields) : snapshot;
   },
 };
@@ -204,7 +204,7 @@ const REQUEST_IDS: is.Codec<number[]> = {
 };
 
 const NUMBERS = is.list(is.number);
-const PAYLOAD = is.integer(0, 1 << 28);
+const PAYLOAD_BYTES = is.integer(0, 1 << 28);
 
 /**
  * Stores the request IDs of all commands, then one number per command: twice its payload size, plus
@@ -223,7 +223,7 @@ const PROPOSALS: is.Codec<Proposal[]> = {
   },
   decode(fields) {
     return REQUEST_IDS.decode(fields).map((requestId) => {
-      const length = PAYLOAD.decode(fields);
+      const length = PAYLOAD_BYTES.decode(fields);
       const payload = zeroFilled(length >>> 1);
       return length % 2 === 0 ? { requestId, payload } : { requestId, payload, timed: true };
     });
@@ -241,7 +241,7 @@ const MESSAGE = is.variant<Message, 'kind'>(
     is.afterRemovedField(5, is.number, ENTRIES),
     {
       encode: (fields, chunk) => void fields.push(chunk.length),
-      decode: (fields) => zeroFilled(PAYLOAD.decode(fields)),
+      decode: (fields) => zeroFilled(PAYLOAD_BYTES.decode(fields)),
     },
   ),
   OPCODES,

@@ -44,7 +44,10 @@ export function computeDigest(output: Output): number {
   );
 }
 
-/** Upper bound on the length that a text had in the version that wrote a recording. */
+/**
+ * The assumed maximum length of an error, warning or rejection detail in any version that wrote a
+ * recording.
+ */
 const TEXT_LENGTH_MAX = 512;
 /** The search tries `TEXT_LENGTH_MAX ** n` digests for n distinct texts, so n must stay small. */
 const SEARCHED_TEXTS_MAX = 2;
@@ -52,9 +55,10 @@ const SEARCHED_TEXTS_MAX = 2;
 /**
  * Compares the digest of a replayed turn with the recorded one.
  *
- * The digest includes the length of each text for operators (errors, warnings and rejection details), and the
- * wording of these texts can change between versions. If the digests differ and the output has such texts, the turn
- * therefore still matches when other text lengths give the recorded digest.
+ * The digest includes the length of each human-readable text in the output: errors, warnings and
+ * rejection details. Their wording can change between versions, so if the digests differ, this
+ * function searches for text lengths that give the recorded digest. The turn matches if it finds
+ * them.
  *
  * @returns `unknown` if the digests differ and the output has too many distinct texts to search.
  */
@@ -301,7 +305,7 @@ function hashSentHeartbeat(heartbeat: LeaderLease['unconfirmed'][number]): numbe
   return (mix(5, heartbeat.round) + mix(6, heartbeat.sentAt)) | 0;
 }
 
-/** Hashes the fields of an output that have no texts. */
+/** Hashes the fields of an output that contain no human-readable text. */
 function hashOutput(output: Output): number {
   return (
     (object(5, output.write, hashWrite) +
@@ -322,7 +326,7 @@ function hashOutput(output: Output): number {
   );
 }
 
-/** Hashes the fields of an output that have texts for operators. */
+/** Hashes the fields of an output that contain human-readable text. */
 function hashTexts(
   { protocolErrors, warnings, rejected }: Output,
   lengthOf: (text: string) => number,

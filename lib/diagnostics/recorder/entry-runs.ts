@@ -22,7 +22,10 @@ import {
  * heartbeat interval.
  */
 
-/** The most entries accepted in one state or one turn. Runs are compressed, so the input size is no bound. */
+/**
+ * The maximum number of entries in one state or one turn. A few bytes can encode any number of
+ * entries, so the size of the input does not limit it.
+ */
 export const ENTRIES_MAX = 1 << 24;
 const RECORD_BYTES_MAX = 1 << 28;
 
@@ -70,7 +73,8 @@ function writeVarint(bytes: Buffer, offset: number, value: number): number {
 }
 
 /**
- * Decoded records have their original length, but only configuration entries have their content.
+ * Decodes entries with their original sizes. Only configuration entries have their payload; the
+ * others are filled with zeros.
  */
 function decodeEntries(fields: is.FieldReader): readonly Entry[] {
   let index = is.index.decode(fields);

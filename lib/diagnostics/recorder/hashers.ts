@@ -1,6 +1,7 @@
 /**
- * Building blocks of the turn digest (digest.ts). A function that takes a `weight` returns one field's term in
- * the sum that hashes an object. The arithmetic is part of recording format 7 and must not change.
+ * Building blocks of the turn digest (digest.ts). An object's hash is a sum, and each function that
+ * takes a `weight` returns one field's contribution to it. The arithmetic is part of recording
+ * format 7 and must not change.
  */
 
 type Hasher<T> = (value: T) => number;
@@ -12,7 +13,10 @@ const NULL = -1;
 const float = new Float64Array(1);
 const halves = new Int32Array(float.buffer);
 
-/** Mixes all 64 bits of `value` into a 32-bit hash. With a weight as `hash`, this is the term of a numeric field. */
+/**
+ * Mixes all 64 bits of `value` into a 32-bit hash. To hash a numeric field, pass its weight as
+ * `hash`.
+ */
 export function mix(hash: number, value: number): number {
   float[0] = value;
   const half = Math.imul(hash ^ (halves[0] as number), FACTOR);
@@ -56,7 +60,7 @@ export function map<T>(weight: number, values: ReadonlyMap<number, T>, hasher: H
   return Math.imul(weight, hash);
 }
 
-/** A list of numbers can be long, so only its length and its last item count. */
+/** Hashes only the length and the last item of a list of numbers, because the list can be long. */
 export function numbers(weight: number, values: readonly number[]): number {
   const { length } = values;
   return length === 0 ? 0 : Math.imul(weight, mix(length, values[length - 1] as number));

@@ -7,7 +7,10 @@ import {
   toStoredMember,
 } from '../../raft/membership/codec.ts';
 
-/** A membership change as JSON. Recordings store these names, so they must not be renamed with those of `Change`. */
+/**
+ * A membership change as JSON. Recordings store these field names, so keep them even if those of
+ * `MembershipChange` are renamed.
+ */
 type StoredChange =
   | { readonly kind: 'add'; readonly member: StoredMember; readonly as: 'voter' | 'learner' }
   | { readonly kind: 'update'; readonly member: StoredMember }

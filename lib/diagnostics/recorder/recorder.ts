@@ -109,8 +109,8 @@ export class FlightRecorder {
   }
 
   /**
-   * Writes the buffered turns without syncing. They survive a kill of the process in the page
-   * cache.
+   * Writes the buffered turns without syncing. Once they are in the page cache, they survive even
+   * if the process is killed.
    */
   flush(): void {
     this.#withSegment((segment) => this.#write(segment));

@@ -48,9 +48,9 @@ export function isContinuation(last: RecordingSegment, next: RecordingSegment): 
   return a.startedAt === b.startedAt && a.turnsBefore + last.turns.length === b.turnsBefore;
 }
 
-function restoreSegmentState({ image, name, format }: RecordingSegment): RaftState {
+function restoreSegmentState({ startState, name, format }: RecordingSegment): RaftState {
   try {
-    const state = restoreState(image);
+    const state = restoreState(startState);
     if (format < 4) state.clockAt = state.now;
     checkState(state);
     return state;
@@ -77,20 +77,20 @@ function replayTurn(
     state,
     hasDigest: digest !== null,
   };
-  let outcome: Output;
+  let output: Output;
   try {
-    outcome = segment.isOlder ? stepLegacy(state, turn, segment.format) : step(state, turn);
+    output = segment.isOlder ? stepLegacy(state, turn, segment.format) : step(state, turn);
   } catch (error) {
     const wasCompleted = digest !== null && !segment.isOlder;
     if (wasCompleted) throw mismatchError(segment, number, `the replay throws ${error}`);
     const thrown = error instanceof Error ? error : new Error(String(error));
     return { ...replayed, result: { thrown }, isVerified: false };
   }
-  if (segment.isOlder) return { ...replayed, result: { outcome }, isVerified: false };
-  const comparison = digest === null ? 'unknown' : compareDigest(outcome, digest);
+  if (segment.isOlder) return { ...replayed, result: { outcome: output }, isVerified: false };
+  const comparison = digest === null ? 'unknown' : compareDigest(output, digest);
   if (comparison === 'mismatch')
     throw mismatchError(segment, number, `the replay results in ${formatState(state)}`);
-  return { ...replayed, result: { outcome }, isVerified: comparison === 'match' };
+  return { ...replayed, result: { outcome: output }, isVerified: comparison === 'match' };
 }
 
 /**
@@ -118,14 +118,14 @@ function stepFormat3(state: RaftState, turn: Turn): Output {
   const { role, clockAt } = state;
   const hasTransferRequest = turn.inputs.some(({ kind }) => kind === 'TransferRequested');
   if (hasTransferRequest && role.name === 'leader') state.clockAt = role.lease.electedAt;
-  const outcome = step(state, turn);
+  const output = step(state, turn);
   if (hasTransferRequest) state.clockAt = clockAt;
   if (role.name !== 'leader' && state.role.name === 'leader') state.clockAt = state.now;
-  return outcome;
+  return output;
 }
 
 function assertSameState(state: RaftState, next: RecordingSegment, number: number): void {
-  if (pack(encodeFields(STATE, state)).equals(pack(encodeFields(STATE, next.image)))) return;
+  if (pack(encodeFields(STATE, state)).equals(pack(encodeFields(STATE, next.startState)))) return;
   throw mismatchError(next, number, `the state after it is ${formatState(state)}`);
 }
 

@@ -9,8 +9,8 @@ const SEGMENTS_MIN = 8;
 /** A replay holds a whole segment in memory. */
 const SEGMENT_BYTES_MAX = 16 << 20;
 /**
- * The lowest cap on the number of files. A cap is needed because a node in a crash loop leaves many
- * short segments, which would fill the directory long before the size limit is reached.
+ * The number of files is capped, and the cap is never lower than this. Without a cap, a node in a
+ * crash loop would fill the directory with short segments long before it reached the size limit.
  */
 const FILES_MIN = 64;
 
@@ -74,7 +74,10 @@ export class SegmentRing {
     return Math.max(this.#segmentBytes, startBytes + Math.floor(this.#segmentBytes / 2));
   }
 
-  /** Returns the next file, or null if it is not ready. The caller must then call `prepareNext`. */
+  /**
+   * Returns the next file, or null if it is not ready. A caller that gets a file must call
+   * `prepareNext` to create the one after it.
+   */
   takeNext(): DiskFile | null {
     const next = this.#next;
     this.#next = null;

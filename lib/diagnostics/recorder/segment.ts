@@ -23,8 +23,10 @@ import { STATE } from './codecs.ts';
  */
 export const FORMAT = 7;
 /**
- * The oldest readable format. Before format 7, a leader sent read heartbeats to all nodes sooner.
- * Before format 5, digests covered other fields. Before format 4, the state had fewer fields.
+ * The oldest readable format. The later formats differ as follows:
+ * - Format 4 added fields to the state.
+ * - Format 5 changed the fields that a digest covers.
+ * - In format 7, a leader waits longer before it sends the heartbeat of a read round to all nodes.
  */
 const FORMAT_MIN = 3;
 const MAGIC = 'raftmq flight ';
@@ -40,7 +42,8 @@ export type SegmentStart = Pick<NodeIdentity, 'cluster' | 'node' | 'incarnation'
   /** When the node started, in milliseconds since the epoch. It identifies the process. */
   readonly startedAt: number;
   /**
-   * The same instant on two clocks: `wall` is milliseconds since the epoch, and `now` is turn time.
+   * When the segment was started, on two clocks: `wall` is milliseconds since the epoch, and `now`
+   * is the monotonic clock that turns use.
    */
   readonly wall: number;
   readonly now: Millis;
@@ -103,17 +106,17 @@ export function readBlock(bytes: Buffer, offset: number): RecordingBlock | null 
   return { kind, body: bytes.subarray(offset + BLOCK_HEADER_BYTES, end), end };
 }
 
-export function encodeStart(start: SegmentStart, image: SavedState): Buffer {
+export function encodeStart(start: SegmentStart, startState: SavedState): Buffer {
   const values = is.encodeFields(START, start);
   const stored = Object.fromEntries(START_KEYS.map((key, i) => [key, values[i]]));
-  return pack({ ...stored, state: is.encodeFields(STATE, image) });
+  return pack({ ...stored, state: is.encodeFields(STATE, startState) });
 }
 
 /** @throws {TypeError} if `body` is not a valid start block. */
 export function decodeStart(
   body: Buffer,
   format: number,
-): { readonly start: SegmentStart; readonly image: SavedState } {
+): { readonly start: SegmentStart; readonly startState: SavedState } {
   const map = unpackMap(body);
   if (typeof map === 'string') throw new TypeError(map);
   const { state } = map;
@@ -121,7 +124,7 @@ export function decodeStart(
   const fields = START_KEYS.map((key) => map[key]);
   return {
     start: is.decodeFields(START, new is.FieldReader(fields)),
-    image: is.decodeFields(STATE, new is.FieldReader(state, format)),
+    startState: is.decodeFields(STATE, new is.FieldReader(state, format)),
   };
 }
 

@@ -34,6 +34,7 @@ export type Identity = LogOwner & {
   readonly removed: Index | null;
   /** The enabled cluster version. A binary that does not support it must not open the directory. */
   readonly version: number;
+  /** The cluster ID, or null if the cluster has none yet. */
   readonly history: number | null;
   /**
    * For a restored or recovered node, the checksum of the snapshot that it started from. It
@@ -71,8 +72,8 @@ export const IDENTITY_TEMP_FILE = 'identity.json.tmp';
 /** Format 1 stored only the voters' IDs, which did not allow for membership changes. */
 const FORMAT = 2;
 /**
- * Used above cluster version 1, so that binaries that predate cluster versions reject the
- * directory.
+ * The format that is written once a cluster version above 1 is enabled. It makes releases that know
+ * nothing of cluster versions reject the directory.
  */
 const FORMAT_WITH_VERSION = 3;
 

@@ -48,5 +48,6 @@ export interface DiskFile {
 export interface Timer {
   /** Returns monotonic time in milliseconds. */
   readonly now: () => Millis;
+  /** Runs `task` after `ms`, and returns a function that cancels it. */
   readonly after: (ms: Millis, task: () => void) => () => void;
 }

@@ -21,8 +21,8 @@ import {
 } from './format.ts';
 
 /**
- * The snapshots of one node. Every `Snapshot` that this class returns is complete and durable and
- * was checksummed when it was written, so the log may be compacted up to its index.
+ * The snapshots of one node. Every `Snapshot` that this class returns is complete, durable and
+ * checksummed, so the log may be compacted up to its index.
  *
  * The store keeps the newest snapshot, the previous one while the log still continues from it (see
  * `setLogBase`), snapshots that are waiting to be installed, and pinned snapshots.
@@ -110,8 +110,8 @@ export class DiskSnapshots {
   }
 
   /**
-   * Prevents a snapshot from being removed while it is sent. Call the result exactly once to unpin
-   * it.
+   * Prevents a snapshot from being removed while it is sent. Returns a function that unpins it,
+   * which must be called exactly once.
    */
   pin(snapshot: Snapshot): () => void {
     const file = this.#find(snapshot);

@@ -18,7 +18,9 @@ type SegmentIndex = {
   readonly segment: number;
   /** The last entry of the log when this segment was started. */
   readonly previous: EntryId;
-  /** The lowest index that any batch in this segment starts with. */
+  /**
+   * The lowest first index of any batch in this segment, even if its entries were later replaced.
+   */
   lowest: Index;
   first: Index;
   offsets: Uint32Array;
@@ -62,33 +64,33 @@ export class EntryIndex {
    */
   add(segment: number, offset: number, batch: Buffer, first: Index, count: number): void {
     const last = this.#segments.at(-1) as SegmentIndex;
-    const part = last.segment === segment ? last : this.#addSegment(segment);
+    const segmentIndex = last.segment === segment ? last : this.#addSegment(segment);
     if (count === 0) return;
-    part.lowest = Math.min(part.lowest, first);
+    segmentIndex.lowest = Math.min(segmentIndex.lowest, first);
     this.#truncate(first);
-    if (part.count === 0) part.first = first;
-    if (part.count + count > part.offsets.length) {
-      const grown = new Uint32Array(Math.max(64, (part.count + count) * 2));
-      grown.set(part.offsets);
-      part.offsets = grown;
+    if (segmentIndex.count === 0) segmentIndex.first = first;
+    if (segmentIndex.count + count > segmentIndex.offsets.length) {
+      const grown = new Uint32Array(Math.max(64, (segmentIndex.count + count) * 2));
+      grown.set(segmentIndex.offsets);
+      segmentIndex.offsets = grown;
     }
     let recordOffset = HEADER_BYTES;
     let currentTerm = this.#terms.at(-1)?.term;
     for (let i = 0; i < count; i += 1) {
       const { bytes, term } = peekRecord(batch, recordOffset);
-      part.offsets[part.count + i] = offset + recordOffset;
+      segmentIndex.offsets[segmentIndex.count + i] = offset + recordOffset;
       recordOffset += bytes;
       if (term === currentTerm) continue;
       currentTerm = term;
       this.#terms.push({ term, first: first + i });
     }
-    part.count += count;
-    part.end = offset + recordOffset;
+    segmentIndex.count += count;
+    segmentIndex.end = offset + recordOffset;
     this.#last = { index: first + count - 1, term: currentTerm as Term };
   }
 
   #addSegment(segment: number): SegmentIndex {
-    const part = {
+    const segmentIndex = {
       segment,
       previous: this.#last,
       lowest: Number.POSITIVE_INFINITY,
@@ -97,21 +99,21 @@ export class EntryIndex {
       count: 0,
       end: 0,
     };
-    this.#segments.push(part);
-    return part;
+    this.#segments.push(segmentIndex);
+    return segmentIndex;
   }
 
   #truncate(from: Index): void {
     if (from > this.#last.index) return;
     assert(from > this.#base.index, `cannot replace entry ${from}: it has been compacted`);
     for (let i = this.#segments.length - 1; i >= 0; i -= 1) {
-      const part = this.#segments[i] as SegmentIndex;
-      const count = Math.max(0, from - part.first);
-      if (count < part.count) {
-        part.end = part.offsets[count] as number;
-        part.count = count;
+      const segmentIndex = this.#segments[i] as SegmentIndex;
+      const count = Math.max(0, from - segmentIndex.first);
+      if (count < segmentIndex.count) {
+        segmentIndex.end = segmentIndex.offsets[count] as number;
+        segmentIndex.count = count;
       }
-      if (part.count > 0) break;
+      if (segmentIndex.count > 0) break;
     }
     while ((this.#terms.at(-1)?.first ?? 0) >= from) this.#terms.pop();
     this.#last = { index: from - 1, term: this.termBefore(from) };
@@ -161,14 +163,17 @@ export class EntryIndex {
    * The result is a copy, so it stays valid if the log is truncated during a read.
    */
   extent(from: Index, bytes: number): Extent {
-    const part = this.#segments.find(({ first, count }) => first <= from && from < first + count);
+    const segmentIndex = this.#segments.find(
+      ({ first, count }) => first <= from && from < first + count,
+    );
     assert(
-      part !== undefined,
+      segmentIndex !== undefined,
       `entry ${from} is not stored; the log holds ${this.#base.index + 1} to ${this.#last.index}`,
     );
-    const { segment, offsets, count } = part;
-    const endOf = (i: number): number => (i + 1 < count ? (offsets[i + 1] as number) : part.end);
-    const start = from - part.first;
+    const { segment, offsets, count } = segmentIndex;
+    const endOf = (i: number): number =>
+      i + 1 < count ? (offsets[i + 1] as number) : segmentIndex.end;
+    const start = from - segmentIndex.first;
     const limit = (offsets[start] as number) + bytes;
     let next = start + 1;
     while (next < count && endOf(next) <= limit) next += 1;

@@ -38,6 +38,7 @@ export class FillPattern {
     return flags;
   }
 
+  /** Returns whether any aligned 8-byte word of `bytes` still holds the fill pattern. */
   hasWord(bytes: Buffer, offset: number): boolean {
     for (let at = 0; at + 8 <= bytes.length; at += 8) {
       const sector = Math.floor((offset + at) / SECTOR_BYTES);

@@ -24,7 +24,10 @@ import { Wal, type WalOptions } from './wal.ts';
 
 export type RecoverOptions = WalOptions & {
   readonly owner: LogOwner;
-  /** The maximum size of the newest entries that are returned in memory. */
+  /**
+   * The maximum total size of `RecoveredLog.tail`, the newest entries that recovery loads into
+   * memory.
+   */
   readonly tailBytes: number;
   /** The node's snapshots, newest first. The log may start after one of them. */
   readonly snapshots?: readonly SnapshotPosition[];
@@ -48,8 +51,8 @@ export async function recoverLog(disk: Disk, options: RecoverOptions): Promise<R
     if (error !== null) throw error;
     assert(scan !== null, 'the inspection returned neither a scan nor an error');
     const notes = [...(await repair(scan, torn)), ...(await removeUnusedSegments(files, names))];
-    // Read before creating the Wal. If the read failed afterwards, its timer would still write a
-    // mark.
+    // Read the tail before creating the Wal. Its constructor starts the idle timer, which would
+    // write to the log even if this read failed.
     const tail = isReplaced ? [] : await readTail(scan, options.tailBytes);
     const store = new Wal(scan, options);
     if (snapshot !== null && isReplaced) notes.push(await resetToSnapshot(store, scan, snapshot));
@@ -190,8 +193,8 @@ export async function inspectWal(files: SegmentFiles, snapshots: readonly Snapsh
 
 /**
  * Finds the newest snapshot that the log continues from or that replaces the log. Throws if the log
- * has lost entries: either its start with no snapshot to cover it, or the entry of a local
- * snapshot.
+ * has lost entries: it starts after entries that no snapshot covers, or it lacks the last entry of
+ * a locally created snapshot.
  */
 function matchSnapshot(
   { entryIndex, files }: LogScan,
@@ -224,7 +227,8 @@ function lostEntriesError(path: string, last: EntryId, { index, term }: EntryId)
 }
 
 /**
- * Returns the ID of the last segment whose first batch starts the log, or else the oldest segment.
+ * Returns the ID of the segment at which the log begins: the newest one whose first batch has the
+ * `startsLog` flag, or the oldest one if none has it.
  */
 async function findFirstSegment(files: SegmentFiles, ids: readonly number[]): Promise<number> {
   for (const id of [...ids].reverse()) {

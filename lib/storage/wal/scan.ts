@@ -19,6 +19,7 @@ export type ReplayedBatch = {
   /** The whole batch. The buffer is reused for the next batch. */
   readonly bytes: Buffer;
   readonly segment: WalSegment;
+  /** True if the batch is a mark: it has no entries and does not change the hard state. */
   readonly isMark: boolean;
 };
 

@@ -24,7 +24,8 @@ export type WalSegment = {
 };
 
 /**
- * A new segment is filled and synced in steps of this size, so that commits never wait behind much.
+ * A new segment is filled and synced in steps of this size, so that a commit's sync never queues
+ * behind a large write.
  */
 const STEP_BYTES = 512 * 1024;
 
@@ -170,7 +171,7 @@ export class SegmentFiles {
   }
 
   async close(): Promise<void> {
-    // The caller of `removeBefore` gets any error.
+    // Ignore a failed removal here, because `removeBefore` has already reported it to its caller.
     await this.#removed.catch(() => {});
     for (const { file } of this.segments.splice(0)) await file.close();
   }

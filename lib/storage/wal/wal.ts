@@ -12,8 +12,8 @@ import type { EncodedBatch, SegmentWriter } from './segment-writer.ts';
 
 export type WalOptions = {
   /**
-   * The full size of a segment. The first segments are smaller, and one with a huge entry is
-   * larger.
+   * The size that segments grow to. The first few segments are smaller, and a segment is larger if
+   * one batch needs more space.
    */
   readonly segmentBytes: number;
   readonly timer: Timer;
@@ -24,7 +24,8 @@ export type WalOptions = {
    */
   readonly inThreadBytes?: number;
   /**
-   * A mark is written after the log has been idle for between one and two times this long.
+   * The log writes a mark (see `#onTimer`) after it has been idle for between `idleMs` and twice
+   * `idleMs`.
    *
    * @default 50
    */
@@ -110,7 +111,7 @@ export class Wal implements LogStore {
    */
   async close(): Promise<void> {
     this.#isClosing = true;
-    // The caller of `commit` gets any error, which is also stored in `#closeReason`.
+    // Ignore a failed commit here. Its caller receives the error, and `#closeReason` stores it.
     await this.pendingCommit?.catch(() => {});
     this.#stopTimer?.();
     await this.#pendingMark;
@@ -235,9 +236,9 @@ export class Wal implements LogStore {
   }
 
   /**
-   * Writes a mark once the log is idle: an empty batch which shows that all earlier batches are
-   * durable. Without it, recovery could not know that the last batch was acknowledged, however long
-   * ago.
+   * Writes a mark once the log is idle. A mark is an empty batch whose header shows that all
+   * earlier batches are durable. Without it, recovery could mistake a damaged last batch for a torn
+   * tail, even if that batch was acknowledged long ago.
    */
   #onTimer(commits: number): void {
     this.#stopTimer = null;

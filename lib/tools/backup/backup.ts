@@ -97,7 +97,8 @@ export function restoreNodes(
     for (const node of nodes) restored.push(await restoreNode(file, data, node, newCluster));
     return restored;
   };
-  // Nest the calls, so that any failure cleans up every directory.
+  // Nest one `inEmptyDirectory` call per node around `fill`, so that any failure cleans up every
+  // directory.
   const restoreAll = nodes.reduceRight(
     (work, node) => () => inEmptyDirectory(join(data, `${node}`), work),
     fill,
@@ -153,7 +154,12 @@ async function restoreNode(
   );
 }
 
-/** Creates the data directory of a node that starts a new cluster from a snapshot. */
+/**
+ * Creates the data directory of a node that starts a new cluster from a snapshot.
+ *
+ * @param origin the checksum of the backup, which is stored as `Identity.origin`. Defaults to the
+ * checksum of the new snapshot.
+ */
 export async function createNodeDirectory(
   root: string,
   node: NodeId,
@@ -165,8 +171,12 @@ export async function createNodeDirectory(
   await withStorageError('create', snapshotsPath, makeDirectory(snapshotsPath));
   // Write the snapshot before the identity, so that a crash cannot leave a valid but empty node.
   const metadata = await writeSnapshot(realDisk(snapshotsPath), null, source);
-  const origins = { origin: origin ?? metadata.snapshot.checksum };
-  const directory = await openDataDirectory(root, { cluster, node, members, ...origins });
+  const directory = await openDataDirectory(root, {
+    cluster,
+    node,
+    members,
+    origin: origin ?? metadata.snapshot.checksum,
+  });
   try {
     await directory.change({ version: enabledVersion(metadata.snapshot.configuration) });
   } finally {

@@ -33,10 +33,10 @@ export async function inspectRecoverySource(root: string) {
   const log = await openIntactLog(root);
   try {
     const snapshot = await findUsableSnapshot(root, log);
-    const positions = log.scan?.entryIndex;
+    const entryIndex = log.scan?.entryIndex;
     // A snapshot whose last entry is not in the log replaces the log, including any later entries.
-    const replacesLog = snapshot !== null && !positions?.contains(snapshot.position);
-    const { index, term } = replacesLog ? snapshot.position : (positions?.last ?? ORIGIN);
+    const replacesLog = snapshot !== null && !entryIndex?.contains(snapshot.position);
+    const { index, term } = replacesLog ? snapshot.position : (entryIndex?.last ?? ORIGIN);
     // The highest cluster version that this node knows to be enabled.
     const enabledVersion = Math.max(version, findClusterVersion(log));
     return { root, cluster, node, snapshot, last: { index, term }, version: enabledVersion };
@@ -63,19 +63,19 @@ export async function forceNewCluster(
   return await inEmptyDirectory(target, async () => {
     const directory = mkdtempSync(join(resolve(data), '.recovering-'));
     try {
-      const { machine } = await openDatabase({
+      const { machine: stateMachine } = await openDatabase({
         directory,
         lastLogIndex: source.last.index,
         limits,
       });
       try {
-        await rebuild(machine, source);
+        await rebuild(stateMachine, source);
         return await createNodeDirectory(target, node, newCluster, async (write) => {
-          const { applied, rev } = await machine.copy(write);
+          const { applied, rev } = await stateMachine.copy(write);
           return initialSnapshotInfo(newCluster, { ...applied, rev });
         });
       } finally {
-        await machine.close();
+        await stateMachine.close();
       }
     } finally {
       rmSync(directory, { recursive: true, force: true });

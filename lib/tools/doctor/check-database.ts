@@ -16,7 +16,8 @@ import { type CheckResult, fatal, isSystemError, note, ok, warning } from './fin
  * Checks whether a starting node would trust the database, and whether it is consistent with the
  * log.
  *
- * @returns the applied index, or null if it is unknown.
+ * @returns the applied index, 0 if the node would rebuild the database, or null if it could not be
+ * checked.
  */
 export async function* checkDatabase(
   root: string,

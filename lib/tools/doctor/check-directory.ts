@@ -58,7 +58,8 @@ function* checkLock(root: string): Generator<CheckResult> {
 }
 
 /**
- * A directory that was never used. A starting node creates an empty log, even if a database exists.
+ * The result of `checkIdentity` for a directory that was never used. A starting node creates an
+ * empty log there, even if a database exists.
  */
 const NEW = 'new';
 
@@ -79,7 +80,8 @@ async function* checkIdentity(root: string): AsyncGenerator<CheckResult, Identit
 }
 
 /**
- * Checks the directory against the configuration, as the node with the directory's number would.
+ * Checks the directory against the configuration. The directory's name is taken as the ID of the
+ * node that would start from it.
  */
 async function* checkAgainstConfig(
   root: string,
@@ -140,7 +142,7 @@ async function* checkLog(root: string) {
     .reduce((sum, bytes) => sum + bytes, 0);
   yield ok(describeLog(log, scan));
   const { last, base } = scan.entryIndex;
-  // The sizes are those of the active segment and of the preallocated segments.
+  // `checkSpace` needs the sizes to decide whether the next segment will fit.
   return { last: last.index, base: base.index, activeBytes: active.bytes, preallocatedBytes };
 }
 

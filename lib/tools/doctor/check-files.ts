@@ -82,7 +82,10 @@ export function* checkFileNames(root: string): Generator<CheckResult> {
   }
 }
 
-/** The free space that a starting node needs to replace a few small files, one block at a time. */
+/**
+ * The free space that a node needs to start: one block, because it rewrites a few small files one
+ * after another.
+ */
 const START_BYTES = 4096;
 
 /** Checks that the disk has space for a node to start, and then for the next WAL segment. */

@@ -1,21 +1,19 @@
 import { readdirSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
-import { segmentId as flightId } from '../../diagnostics/recorder/segment.ts';
+import { segmentId as recordingSegmentId } from '../../diagnostics/recorder/segment.ts';
 import { FILE_NAME } from '../../kv/lmdb/database-file.ts';
 import { MARKER_NAME, TEMPORARY_NAME } from '../../kv/lmdb/shutdown-marker.ts';
-import {
-  IDENTITY_FILE as IDENTITY,
-  IDENTITY_TEMP_FILE as NEW_IDENTITY,
-} from '../../storage/data-dir/identity.ts';
+import { IDENTITY_FILE, IDENTITY_TEMP_FILE } from '../../storage/data-dir/identity.ts';
 import { LOCK_FILE } from '../../storage/data-dir/lock.ts';
 import { isDirectory } from '../../storage/fs/files.ts';
 import { classifyFileName } from '../../storage/snapshot/format.ts';
 import { isTemporary, segmentId } from '../../storage/wal/segment.ts';
 
+/** The directories of a node, relative to its root. The empty string is the root itself. */
 export const SUBDIRECTORIES = ['', 'wal', 'snapshots', 'db', 'flight'] as const;
-const NODE_MARKERS = [IDENTITY, LOCK_FILE, 'wal'];
+const NODE_MARKERS = [IDENTITY_FILE, LOCK_FILE, 'wal'];
 const KNOWN_FILES: Readonly<Record<string, readonly string[]>> = {
-  '': [IDENTITY, NEW_IDENTITY, LOCK_FILE, 'wal', 'snapshots', 'db', 'flight'],
+  '': [IDENTITY_FILE, IDENTITY_TEMP_FILE, LOCK_FILE, 'wal', 'snapshots', 'db', 'flight'],
   db: [FILE_NAME, `${FILE_NAME}-lock`, MARKER_NAME, TEMPORARY_NAME],
 };
 
@@ -48,6 +46,6 @@ export function listNames(path: string): readonly string[] {
 export function isKnownFile(part: (typeof SUBDIRECTORIES)[number], name: string): boolean {
   if (part === 'snapshots') return classifyFileName(name) !== 'unknown';
   if (part === 'wal') return segmentId(name) !== null || isTemporary(name);
-  if (part === 'flight') return flightId(name) !== null;
+  if (part === 'flight') return recordingSegmentId(name) !== null;
   return KNOWN_FILES[part]?.includes(name) === true;
 }

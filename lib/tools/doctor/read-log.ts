@@ -75,7 +75,8 @@ function readSegmentOwner(disk: Disk, id: number): Promise<number> {
 }
 
 /**
- * A concurrent write can look like corruption once, but not this many times at the same position.
+ * How many consecutive inspections must fail with the same error before it is reported. A
+ * concurrent write can look like corruption, but not repeatedly at the same position.
  */
 const REPEATS_REQUIRED = 3;
 const ATTEMPTS = 10;

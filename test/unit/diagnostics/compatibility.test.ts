@@ -90,7 +90,7 @@ test('the start block of a format 7 recording is decoded and encoded with its st
   for (const { bytes, segment } of readFixtures(t, 7)) {
     const stored = readBlock(bytes, MAGIC_BYTES)?.body as Buffer;
     t.deepEqual(
-      fieldsOf(encodeStart(segment.start, segment.image)),
+      fieldsOf(encodeStart(segment.start, segment.startState)),
       fieldsOf(stored),
       segment.name,
     );

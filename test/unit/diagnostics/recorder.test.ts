@@ -16,7 +16,7 @@ import { manualClock } from '../../support/manual-clock.ts';
 import { findLongest, recordSeed } from './tape.ts';
 
 const RING_BYTES = 8 << 10;
-const { image, turns } = findLongest(await recordSeed(2)).segment;
+const { startState, turns } = findLongest(await recordSeed(2)).segment;
 
 /** Creates a recorder on an in-memory disk, and a node that runs the turns of a long recording. */
 async function setUp(
@@ -28,10 +28,10 @@ async function setUp(
   const warnings: { event: string; fields: LogFields }[] = [];
   const warn = (event: string, fields: LogFields = {}) => warnings.push({ event, fields });
   const logger: Logger = { ...SILENT, warn };
-  const owner = { cluster: 'test', node: image.id, incarnation: 1 };
+  const owner = { cluster: 'test', node: startState.id, incarnation: 1 };
   const ring = await SegmentRing.open(disk, ringBytes);
   const recorder = new FlightRecorder(ring, { owner, version: '0', clock, logger });
-  const state = restoreState(image);
+  const state = restoreState(startState);
   let next = 0;
   const runTurns = (count = 1): void => {
     for (const { turn } of turns.slice(next, next + count)) {

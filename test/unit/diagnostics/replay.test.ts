@@ -128,8 +128,13 @@ test('replay reports the exception of a last turn that crashed the node', (t) =>
 test('replay reports a segment that starts from a different state than the previous one ended in', (t) => {
   const { segment } = RECORDING;
   const start = { ...segment.start, turnsBefore: segment.turns.length };
-  const { image } = segment;
-  const next = { ...segment, name: 'next', start, image: { ...image, random: image.random + 1 } };
+  const { startState } = segment;
+  const next = {
+    ...segment,
+    name: 'next',
+    start,
+    startState: { ...startState, random: startState.random + 1 },
+  };
   const error = t.throws(() => [...replay([segment, next])], { instanceOf: RecordingError });
   t.regex(error.message, /^next: turn \d+ differs .* the state after it is n\d+ /);
 });
@@ -153,7 +158,7 @@ test('a flipped bit ends the recording before the affected block, or makes it un
     const corrupted = Buffer.from(bytes);
     corrupted[at] = (corrupted[at] as number) ^ 0x10;
     try {
-      const read = readSegment(corrupted, 'rotten');
+      const read = readSegment(corrupted, 'corrupted');
       t.true(read.turns.length < segment.turns.length);
       t.is([...replay([read])].length, read.turns.length);
     } catch (error) {
@@ -247,7 +252,7 @@ test('a recording preserves the enabled cluster version and the index of each co
       ),
     },
   ];
-  const fields = encodeFields(STATE, { ...RECORDING.segment.image, configurations });
+  const fields = encodeFields(STATE, { ...RECORDING.segment.startState, configurations });
   const again = decodeFields(STATE, new FieldReader(fields, FORMAT));
   t.deepEqual(again.configurations, configurations);
 });
@@ -287,9 +292,9 @@ for (const [name, format, committed] of [
 
 test('the state of a leader in format 5 is decoded although fields were added later', (t) => {
   const segment = olderSegment(t, 'recording-5.flight.gz');
-  const { format, image, turns } = segment ?? {};
-  t.deepEqual([format, image?.commit, image?.log.last, turns?.length], [5, 31, LAST, 60]);
-  t.is(image?.role.name === 'leader' && image.role.progress.get(2)?.inflightBytes, 370);
+  const { format, startState, turns } = segment ?? {};
+  t.deepEqual([format, startState?.commit, startState?.log.last, turns?.length], [5, 31, LAST, 60]);
+  t.is(startState?.role.name === 'leader' && startState.role.progress.get(2)?.inflightBytes, 370);
 });
 
 const LAST = { index: 34, term: 2 };

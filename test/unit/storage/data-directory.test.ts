@@ -232,7 +232,7 @@ async function failAtEach(
 }
 
 /** Resolves to true if `work` succeeds, or false if it fails with a StorageError. */
-function isDone(work: Promise<unknown>): Promise<boolean> {
+function succeeds(work: Promise<unknown>): Promise<boolean> {
   return work.then(
     () => true,
     (error: unknown) => {
@@ -247,7 +247,7 @@ test('a first start can be repeated after a crash at any operation, and a later 
   await failAtEach(2, async (failing, random) => {
     const [root, wal] = [failing.disk(), failing.disk()];
     failing.isArmed = true;
-    await isDone(ensureIdentity(root, wal, NODE, 1));
+    await succeeds(ensureIdentity(root, wal, NODE, 1));
     const crash = { kept: random(), torn: 0 };
     const [root2, wal2] = [root.crash(random, crash), wal.crash(random, crash)];
     const owner = await ensureIdentity(root2, wal2, NODE, 2);
@@ -311,7 +311,7 @@ test('the directory opens after a crash at any point of a format upgrade', async
     const [root, wal] = [failing.disk(), new MemoryDisk()];
     const file = new IdentityFile(root, await ensureIdentity(root, wal, NODE, 7));
     failing.isArmed = true;
-    const isChanged = await isDone(file.change({ version: 2 }));
+    const isChanged = await succeeds(file.change({ version: 2 }));
     const crashed = root.crash(random, { kept: random(), torn: 0 });
     const found = await ensureIdentity(crashed, wal, NODE, 8);
     t.is(found.incarnation, 7);

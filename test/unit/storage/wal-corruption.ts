@@ -14,8 +14,8 @@ export const THIRD = '000000000003.wal';
 export type LogFiles = Record<string, Buffer>;
 
 /**
- * Returns a log with two 600-byte entries and a 5-byte one. A mark covers the last only if `close`
- * is true.
+ * Returns a log with two 600-byte entries and a 5-byte one. If `close` is true, the log is closed,
+ * which writes a mark after the last entry.
  */
 export async function threeEntries(close: boolean): Promise<LogFiles> {
   const disk = new MemoryDisk();

@@ -265,7 +265,7 @@ test('the log is recovered after a crash between any two segment removals', asyn
   for (let index = 5; index <= 8; index += 1) {
     await log.store.commit([write(entries(index, 3, `${index}`), hard(3))]);
   }
-  // A leader that never saw term 3 replaces that term's entries.
+  // The leader of term 4, which has no entries of term 3, replaces them with its own from term 2.
   await log.store.commit([write(entries(5, 2, 'E', 'F', 'G', 'H'), hard(4))]);
   for (let index = 9; index <= 16; index += 1) {
     await log.store.commit([write(entries(index, 4, `${index}`))]);

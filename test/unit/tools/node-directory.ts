@@ -71,7 +71,7 @@ async function makeTemplates(): Promise<void> {
   for (const name of readdirSync(directory.walPath)) rmSync(join(directory.walPath, name));
   const owner = { ...NODE, incarnation: directory.incarnation };
   const { store } = await openLog(realDisk(directory.walPath), { ...OPTIONS, owner });
-  const { machine } = await openDatabase({
+  const { machine: stateMachine } = await openDatabase({
     directory: directory.dbPath,
     lastLogIndex: LAST,
     limits: LIMITS,
@@ -79,12 +79,12 @@ async function makeTemplates(): Promise<void> {
   for (let index = 1; index <= LAST; index += 1) {
     const stored = [entryAt(index)];
     await store.commit([write(stored, hard(1))]);
-    machine.apply(stored);
+    stateMachine.apply(stored);
   }
   // Taking a snapshot flushes the database to its file.
-  await machine.copy(async () => {});
+  await stateMachine.copy(async () => {});
   cpSync(root, join(templates, 'killed'), { recursive: true });
-  await machine.close();
+  await stateMachine.close();
   await store.close();
   await directory.close();
   await compact();
@@ -179,15 +179,15 @@ export async function tryStart(root: string, last?: number): Promise<StorageErro
 
 async function assertContents(
   log: RecoveredLog,
-  machine: StateMachine,
+  stateMachine: StateMachine,
   last: number,
 ): Promise<void> {
   if (log.last.index !== last) throw new Error(`the log ends at ${log.last.index}, not at ${last}`);
-  if (machine.applied < last) {
-    machine.apply(await readRange(log.store, machine.applied + 1, last));
+  if (stateMachine.applied < last) {
+    stateMachine.apply(await readRange(log.store, stateMachine.applied + 1, last));
   }
   const expected = createMemoryStateMachine();
   expected.apply(Array.from({ length: last }, (_, i) => entryAt(i + 1)));
   const all = { op: 'changes', since: 0 };
-  deepEqual(read(machine, all), read(expected, all));
+  deepEqual(read(stateMachine, all), read(expected, all));
 }

@@ -16,19 +16,20 @@ export type CrashState = {
 };
 
 /**
- * Up to this many sector combinations per file, all are tried. Beyond that, a systematic subset is.
+ * All combinations of a file's dirty sectors are tried if there are at most this many. Otherwise, a
+ * systematic subset is tried.
  */
 const CHOICES_MAX = 128;
-/** Up to this many combinations of file contents, all are tried. */
+/** All combinations of file contents are tried if there are at most this many. */
 const COMBINATIONS_MAX = 512;
 /**
- * Up to this many directory changes, every subset is tried. Beyond that, every prefix is, and every
- * subset that omits one change.
+ * All subsets of the unsynced directory changes are tried if there are at most this many changes.
+ * Otherwise, only prefixes and subsets that omit one change are tried.
  */
 const CHANGES_MAX = 4;
 /**
- * The offsets at which a sector is torn: twice in a batch header, after it, before the footer and
- * in it.
+ * The offsets at which a sector is torn: two inside a batch header, one at its end, one at the
+ * start of the footer and one inside the footer.
  */
 const CUTS = [8, 48, 96, 496, 504];
 /** This many dirty sectors at each end of a file are candidates for tearing. */
@@ -109,8 +110,8 @@ type Content = { readonly key: string; readonly bytes: Buffer; readonly describe
 type DirtySector = { readonly sector: number; readonly options: readonly Buffer[] };
 
 /**
- * Returns the possible contents of a file. The first has no unsynced writes, and the second has
- * all.
+ * Returns the possible contents of a file. The first contains none of the unsynced writes, and the
+ * second contains all of them.
  */
 function enumerateContents(file: MemoryFile): readonly Content[] {
   const dirty: DirtySector[] = [];

@@ -142,8 +142,8 @@ export class Exploration {
     };
     try {
       const logProcess = new LogProcess(start, expected, this.#setting, watch);
-      const image = await logProcess.recover();
-      const mismatch = depth === 0 ? null : compare(image, expected);
+      const recovered = await logProcess.recover();
+      const mismatch = depth === 0 ? null : compare(recovered, expected);
       if (mismatch !== null) return this.#fail(DURABILITY, [...describe(), mismatch]);
       for (const operation of operations) {
         number += 1;
@@ -174,11 +174,11 @@ export class Exploration {
       return;
     }
     const filesNow = () => ([...enumerateCrashStates(logProcess.disk)] as [CrashState])[0].files;
-    for (const rotten of bitFlips(filesNow()))
-      await this.#checkCorrupted(logProcess.expected, rotten);
+    for (const corrupted of bitFlips(filesNow()))
+      await this.#checkCorrupted(logProcess.expected, corrupted);
     await logProcess.do('mark', 0);
-    for (const rotten of sectorFaults(filesNow()))
-      await this.#checkCorrupted(logProcess.expected, rotten);
+    for (const corrupted of sectorFaults(filesNow()))
+      await this.#checkCorrupted(logProcess.expected, corrupted);
   }
 
   async #checkCorrupted(expected: ExpectedLog, { describe, files }: CorruptedLog): Promise<void> {

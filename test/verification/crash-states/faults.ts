@@ -36,9 +36,9 @@ export function* powerCuts(disk: MemoryDisk): Generator<Crash> {
 }
 
 /**
- * Yields a kill, after which the next process sees all writes, synced or not. If `operation` is a
- * sync, also yields crashes caused by that sync failing, after which the next process may see data
- * that is not on disk.
+ * Yields the crash in which the process is killed, so the next process sees all writes, synced or
+ * not. If `operation` is a sync, also yields the crashes in which that sync fails, so the next
+ * process may see data that is not on disk.
  */
 export function* kills(disk: MemoryDisk, operation: DiskOperation | null): Generator<Crash> {
   const state = stateKey(disk);
@@ -46,13 +46,13 @@ export function* kills(disk: MemoryDisk, operation: DiskOperation | null): Gener
   const start: Crash['start'] = (options) => copy.fork(options);
   yield { key: `killed ${state}`, describe: () => 'killed', start };
   if (operation?.kind !== 'sync') return;
-  for (const [number, lie] of FAILED_SYNC_PATTERNS.entries()) {
+  for (const [number, createRandom] of FAILED_SYNC_PATTERNS.entries()) {
     yield {
       key: `lie ${number} of ${operation.name} ${state}`,
       describe: () => `the sync fails and loses data (pattern ${number})`,
       start: (options) => {
         const dying = copy.fork();
-        dying.failSync(operation.name, lie());
+        dying.failSync(operation.name, createRandom());
         return dying.restart(options);
       },
     };
@@ -68,7 +68,10 @@ function everyOther(first: number): RandomSource {
   };
 }
 
-/** The bytes of a sector in which a bit is flipped: in a batch's header, middle and footer. */
+/**
+ * The offsets in a sector at which a bit is flipped: in a batch's header, in its middle and in its
+ * footer.
+ */
 const FLIPPED_BYTES = [20, 300, 498];
 
 type Files = CrashState['files'];

@@ -2,8 +2,8 @@ import { type CrashFailure, Exploration } from './exploration.ts';
 import { enumerateSequences, type LogOperation, type ProcessSetting } from './operations.ts';
 
 /**
- * Two settings with the smallest segments, which rotate within two operations, and one with larger
- * ones.
+ * The first two settings use the smallest segment size, so that the log rotates within two
+ * operations. The third uses larger segments.
  */
 export const SETTINGS: readonly ProcessSetting[] = [
   { segmentBytes: 2048, inThreadBytes: 0, spare: 'between' },
@@ -12,7 +12,10 @@ export const SETTINGS: readonly ProcessSetting[] = [
 ];
 
 export type SearchOptions = {
-  /** The maximum sequence length. Shorter sequences also write to the log after each recovery. */
+  /**
+   * The maximum sequence length. For sequences below this length, the search also writes to the log
+   * after each recovery.
+   */
   readonly operations: number;
   /** The limit on CPU time. */
   readonly seconds: number;

@@ -12,13 +12,13 @@ import type { Keyring } from './keyring.ts';
 /** The lifetime of a ticket, which is embedded in a dashboard link. */
 export const TICKET_TTL_MS = 60_000;
 const SESSION_TTL_MS = 7 * 24 * 3600_000;
-/** The length of the truncated HMAC. 128 bits are too many to guess. */
+/** The length of the truncated HMAC. 128 bits make forging a token infeasible. */
 const SIGNATURE_BYTES = 16;
 
 /** The content of a token. Only a node of the cluster can sign it. */
 type Claims = {
   readonly kind: 'ticket' | 'session';
-  /** The client's name in a ticket, its public key in a session, or null without authentication. */
+  /** The client's name in a ticket, its public key in a session; null if authentication is off. */
   readonly client: string | null;
   readonly expiresAt: number;
   /** Tickets only: the node that accepts the ticket, and a nonce that makes it single-use. */

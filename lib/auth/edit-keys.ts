@@ -98,7 +98,7 @@ function readClusterPublicKey(directory: string): string {
 
 /** Removes a client's key, or the `next` or `previous` cluster key. Returns the deleted paths. */
 export function removeKeys(directory: string, name: string): string[] {
-  const isRotationKey = ROTATION_KEY_NAMES.some((other) => other === name);
+  const isRotationKey = ROTATION_KEY_NAMES.some((rotationName) => rotationName === name);
   throwConfigErrorIf(!isRotationKey && validateKeyName(name));
   const paths = isRotationKey
     ? [join(directory, `${name}.key_secret`), join(directory, `${name}.key`)]

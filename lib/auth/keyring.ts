@@ -20,6 +20,7 @@ export type Keyring = {
   readonly cluster: KeyPair;
   /** The next and previous pairs during a key rotation. Nodes accept them and dial with them. */
   readonly rotationPairs: readonly KeyPair[];
+  /** The authorized clients, by public key. */
   readonly clients: ReadonlyMap<string, AuthorizedClient>;
 };
 
@@ -34,13 +35,13 @@ export function computeKeyringDigest({ cluster, rotationPairs, clients }: Keyrin
     ...[...clients].map(([key, { name, role }]) => `${key} ${role} ${name}`),
   ];
   const hash = createHash('sha256').update(lines.sort().join('\n')).digest('hex');
-  // The leading 1 gives the digest a fixed length, and its value stays below 2 ** 63.
+  // AuthMetrics stores the digest as an int64. The leading 1 preserves leading zeros in that form.
   return `1${hash.slice(0, 11)}`;
 }
 
 export type AuthorizedClient = { readonly name: string; readonly role: Role };
 
-/** Names in a key directory, without their extensions. */
+/** The names of the files and the subdirectory in a key directory, without extensions. */
 export const CLUSTER_KEY_NAME = 'cluster';
 export const ROTATION_KEY_NAMES = ['next', 'previous'] as const;
 export const CLIENTS_DIRECTORY = 'clients';
@@ -130,7 +131,7 @@ function listDirectory(path: string): readonly string[] {
   return readOrThrow(path, () => readdirSync(path));
 }
 
-/** Reports a system error as a ConfigError, which a running node logs instead of stopping. */
+/** Converts a system error to a ConfigError, so that a running node logs it and keeps running. */
 function readOrThrow<T>(path: string, read: () => T): T {
   try {
     return read();
@@ -167,8 +168,10 @@ export function readClientFile(path: string): { readonly publicKey: string; read
   if (role !== undefined) return { publicKey, role };
   const found =
     declaredRole === undefined ? 'no role' : `the invalid role ${JSON.stringify(declaredRole)}`;
-  const others = ROLES.slice(1).join(' or ');
-  return throwConfigError(`${path} has ${found}: under metadata, set role = "read" (or ${others})`);
+  const otherRoles = ROLES.slice(1).join(' or ');
+  return throwConfigError(
+    `${path} has ${found}: under metadata, set role = "read" (or ${otherRoles})`,
+  );
 }
 
 /**

@@ -62,8 +62,8 @@ export type KeyChange = {
 } & ({ readonly value: Raw } | { readonly deleted: true });
 
 /**
- * For each watched prefix, identified by its length in bytes: the revision since which no other key
- * with that prefix has changed.
+ * One pair for each watched prefix of a changed key: the length of the prefix in bytes, and a
+ * revision. No key with that prefix changed between that revision and this change.
  */
 export type PreviousRevs = readonly (readonly [prefixBytes: number, rev: number])[];
 

@@ -114,7 +114,10 @@ export class Authenticator {
     this.#byTag.set(tag.toString('latin1'), entry);
   }
 
-  /** Returns the routing ID for a new connection, or the principal if `key` may not use `port`. */
+  /**
+   * Returns the routing ID for a new connection. If `key` may not use `port`, it returns the
+   * rejected principal instead, for logging.
+   */
   authenticate(port: Port, key: string): Buffer | Principal {
     const entry = this.#byKey.get(key);
     if (!entry || entry.principal.role === null) return ANONYMOUS;

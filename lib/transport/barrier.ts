@@ -16,24 +16,26 @@ import { createSocket } from './sockets.ts';
 export class IoThreadBarrier {
   readonly #receiver: Pair;
   readonly #sender: Pair;
+  /** The tasks that run when the message in flight arrives. */
   #waiting: (() => void)[] = [];
+  /** The tasks that were added after that message was sent, and must wait for the next one. */
   #next: (() => void)[] = [];
 
   constructor(context: Context) {
-    const [listener, caller] = [generateKeyPair(), generateKeyPair()];
+    const [receiverKeys, senderKeys] = [generateKeyPair(), generateKeyPair()];
     // CURVE keeps out other processes that discover the endpoint.
     this.#receiver = createSocket(Pair, context, {
       linger: 0,
       curveServer: true,
-      curveSecretKey: listener.secretKey,
+      curveSecretKey: receiverKeys.secretKey,
       zapEnforceDomain: true,
     });
     this.#sender = createSocket(Pair, context, {
       linger: 0,
       sendTimeout: 0,
-      curveServerKey: listener.publicKey,
-      curvePublicKey: caller.publicKey,
-      curveSecretKey: caller.secretKey,
+      curveServerKey: receiverKeys.publicKey,
+      curvePublicKey: senderKeys.publicKey,
+      curveSecretKey: senderKeys.secretKey,
     });
     const isLinux = process.platform === 'linux';
     this.#receiver.bindSync(
@@ -44,7 +46,7 @@ export class IoThreadBarrier {
   }
 
   /** Calls `task` after the I/O thread has finished the work that is now in progress. */
-  afterPass(task: () => void): void {
+  runAfter(task: () => void): void {
     this.#next.push(task);
     if (this.#waiting.length === 0) this.#send();
   }

@@ -48,9 +48,9 @@ async function describeTransientError({ address, cause }: ListenError): Promise<
   const { hostname: host, port } = new URL(address.endpoint);
   const { code = '' } = cause as NodeJS.ErrnoException;
   if (code === 'EADDRINUSE') {
-    const isEphemeral = await isUsedByConnectionsOnly(Number(port));
+    const isUsedByConnection = await isUsedByConnectionsOnly(Number(port));
     const reason = `port ${port} has no listener, but an outgoing connection from this host is using it`;
-    return isEphemeral ? `${reason}; ${formatReserveHint([port])}` : null;
+    return isUsedByConnection ? `${reason}; ${formatReserveHint([port])}` : null;
   }
   if (isAddress(host) || !NAME_ERROR_CODES.includes(code)) return null;
   const remedy = 'correct the host name, or its entry in /etc/hosts or DNS';
@@ -76,7 +76,7 @@ function formatReserveHint(ports: readonly (number | string)[]): string {
  * Matches a line of /proc/self/net/tcp such as `0: 0100007F:9FC7 00000000:0000 0A`. Its columns are
  * the slot, the local address, the remote address and the state, in hexadecimal.
  */
-const CONNECTION = /^ *\d+: [\dA-F]+:([\dA-F]{4}) \S+ ([\dA-F]{2})/gm;
+const TCP_TABLE_ROW = /^ *\d+: [\dA-F]+:([\dA-F]{4}) \S+ ([\dA-F]{2})/gm;
 const LISTEN = '0A';
 const ESTABLISHED = '01';
 
@@ -85,7 +85,7 @@ async function readTcpStates(ports: readonly number[]): Promise<readonly (readon
   const tables = ['/proc/self/net/tcp', '/proc/self/net/tcp6'];
   const texts = await Promise.all(tables.map((path) => readFile(path, 'latin1').catch(() => '')));
   const states = new Map<number, string[]>(ports.map((port) => [port, []]));
-  for (const [, port = '', state = ''] of texts.join('\n').matchAll(CONNECTION)) {
+  for (const [, port = '', state = ''] of texts.join('\n').matchAll(TCP_TABLE_ROW)) {
     states.get(Number.parseInt(port, 16))?.push(state);
   }
   return texts.every((text) => text === '') ? [] : [...states.values()];
@@ -121,7 +121,7 @@ export async function warnAboutEndpoints(
     logger.warn('ports.outgoing', { ports: ports.join(', '), remedy: formatReserveHint(ports) });
   }
   const checkedHosts = new Set<string>();
-  let skipOpenWarning = isAuthenticated;
+  let skipAuthWarning = isAuthenticated;
   for (const { endpoint } of endpoints) {
     const host = new URL(endpoint).hostname;
     if (checkedHosts.has(host)) continue;
@@ -131,10 +131,10 @@ export async function warnAboutEndpoints(
     if (address?.startsWith('127.') && !isAddress(host) && !/^(.*\.)?localhost\.?$/i.test(host)) {
       logger.warn('listen.loopback', { host, address });
     }
-    if (skipOpenWarning || address === null || address.startsWith('127.') || address === '[::1]')
+    if (skipAuthWarning || address === null || address.startsWith('127.') || address === '[::1]')
       continue;
     logger.warn('access.open', { endpoint });
-    skipOpenWarning = true;
+    skipAuthWarning = true;
   }
 }
 

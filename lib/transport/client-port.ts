@@ -32,8 +32,8 @@ export function openClientPort(
     authenticator,
   );
   const limited = rateLimited(logger, { by: ['reason'] });
-  // A disconnected client does not miss its replies. A connected client that is not reading will
-  // wait for the dropped replies until it times out, so that case is a warning.
+  // Dropping replies to a disconnected client is harmless. A connected client that is not reading
+  // will wait for the dropped replies until it times out, so that case is a warning.
   const onSendError = ({ code }: NodeJS.ErrnoException): void => {
     if (code === 'EHOSTUNREACH') limited.debug('reply.undelivered', { reason: 'gone' });
     else limited.warn('reply.undelivered', { reason: 'full' });
@@ -58,11 +58,14 @@ export function openClientPort(
 
 /** Splits a message into its routing ID, optional envelope and request frames. */
 function readClientMessage(received: Buffer[]): ClientMessage | null {
-  const head = findFirstRequest(received);
-  if (received.length <= head) return null;
-  const kept = detachFrames(received);
-  const envelope = head === 1 ? NO_ENVELOPE : kept.slice(1, head);
-  return { client: { route: kept[0] as Buffer, envelope }, frames: kept.slice(head) };
+  const firstRequest = findFirstRequest(received);
+  if (received.length <= firstRequest) return null;
+  const detached = detachFrames(received);
+  const envelope = firstRequest === 1 ? NO_ENVELOPE : detached.slice(1, firstRequest);
+  return {
+    client: { route: detached[0] as Buffer, envelope },
+    frames: detached.slice(firstRequest),
+  };
 }
 
 const NO_ENVELOPE: readonly Buffer[] = [];

@@ -13,7 +13,7 @@ const AMPLE_FILE_LIMIT = 16_384;
 /**
  * Returns the number of file descriptors reserved for the log, snapshots, new peers and connections
  * that await rejection. It is an eighth of the limit or 64, whichever is larger, but at most three
- * eighths.
+ * eighths of the limit.
  */
 function computeReserve(filesMax: number): number {
   return Math.max(filesMax >> 3, Math.min(64, (filesMax * 3) >> 3));
@@ -50,7 +50,7 @@ export class ConnectionGate {
   readonly #countOpenFiles: () => number;
   readonly #logger: Logger;
   readonly #authenticator: Authenticator | null;
-  readonly #barrier: Pick<IoThreadBarrier, 'afterPass' | 'close'> | null;
+  readonly #barrier: Pick<IoThreadBarrier, 'runAfter' | 'close'> | null;
   #lastCount = { at: Number.NEGATIVE_INFINITY, files: 0 };
 
   /**
@@ -64,7 +64,7 @@ export class ConnectionGate {
     logger: Logger,
     countOpenFiles = countFiles,
     authenticator: Authenticator | null = null,
-    barrier: Pick<IoThreadBarrier, 'afterPass' | 'close'> | null = authenticator?.serverKeyPair
+    barrier: Pick<IoThreadBarrier, 'runAfter' | 'close'> | null = authenticator?.serverKeyPair
       ? new IoThreadBarrier(context)
       : null,
   ) {
@@ -106,7 +106,7 @@ export class ConnectionGate {
     const { port, address } = request;
     const result = authenticator.authenticate(port, key);
     if (Buffer.isBuffer(result)) {
-      this.#barrier?.afterPass(() => this.#reply(request, '200', result));
+      this.#barrier?.runAfter(() => this.#reply(request, '200', result));
       return;
     }
     if (result.role === null) authenticator.reportRejection(port, 'unknown-key', { address, key });

@@ -7,7 +7,7 @@ import { type MessageSource, receiveMessages } from './receive.ts';
 export const HANDSHAKE_TIMEOUT_MS = 3000;
 
 /**
- * How long to wait for the next socket event after each of these, before replacing the socket.
+ * By event type, how long Dial waits for the next socket event before it replaces the socket.
  *
  * After most failures ZeroMQ reconnects and reports that immediately. It never reconnects if the
  * other side does not speak ZMTP, has the wrong socket type, or sends invalid data. A real node may
@@ -80,7 +80,7 @@ export class Dial<S extends Dealer | Subscriber> {
   redial(afterMs = 0): void {
     if (this.#isClosed) return;
     this.#disconnect();
-    this.#setUp(false);
+    this.#setState(false);
     if (afterMs === 0) this.#open();
     else this.#timer = setTimeout(() => this.#open(), afterMs);
   }
@@ -91,7 +91,8 @@ export class Dial<S extends Dealer | Subscriber> {
   }
 
   /**
-   * Resolves when ZeroMQ has released the socket. A thread that exits earlier aborts the process.
+   * Resolves when ZeroMQ has released the socket. If a thread exits before that, the process
+   * aborts.
    */
   async close(): Promise<void> {
     this.#isClosed = true;
@@ -163,7 +164,7 @@ export class Dial<S extends Dealer | Subscriber> {
         break;
       case 'handshake':
         this.#options.strategy?.onAccepted();
-        this.#setUp(true);
+        this.#setState(true);
         break;
       case 'handshake:error:protocol':
       case 'handshake:error:auth':
@@ -171,13 +172,13 @@ export class Dial<S extends Dealer | Subscriber> {
         this.#onHandshakeError(event.error).catch(this.#options.onError);
         break;
       case 'disconnect':
-        this.#setUp(false);
+        this.#setState(false);
         break;
       default:
     }
   }
 
-  #setUp(up: boolean): void {
+  #setState(up: boolean): void {
     if (up === this.up) return;
     this.up = up;
     this.#options.onStateChange(up);

@@ -70,7 +70,7 @@ export class EventPort {
 
   publish(topic: string, body: Uint8Array): void {
     if (this.#socket.closed) return;
-    // An XPUB accepts every message, so sending can only fail while the process exits.
+    // An XPUB never rejects a message, so `send` can fail only while the process exits.
     this.#socket.send([topic, body]).catch(() => {});
   }
 

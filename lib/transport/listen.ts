@@ -89,7 +89,7 @@ export function listenAt<S extends Socket>(
   }
 }
 
-/** The libzmq error codes for a connection that has no key or expects another cluster key. */
+/** Maps libzmq's handshake error codes to failure reasons. Any other code means `protocol`. */
 const REASONS: Readonly<Record<string, AuthFailureReason>> = {
   ERR_ZMTP_MECHANISM_MISMATCH: 'no-key',
   ERR_ZMTP_CRYPTOGRAPHIC: 'other-cluster',
@@ -133,7 +133,8 @@ function describeBindError(
 /**
  * Closes `socket`, and resolves when ZeroMQ has released it and its port is free.
  *
- * @param ended required if the socket's events already have a reader; resolves when they end.
+ * @param ended a promise for the end of the socket's event stream. Pass it if that stream already
+ * has a reader, because a second reader is not allowed.
  */
 export async function closeSocket(socket: Socket, ended?: Promise<void>): Promise<void> {
   if (socket.closed) return ended;

@@ -5,7 +5,7 @@ import type { Principal } from './authenticator.ts';
  * The sockets of one node, exposed as functions and async iterables (docs/zeromq.md).
  *
  *     peer port       ROUTER  binds     receives peer messages; never sends
- *     peer link       DEALER  connects  sends to one peer; anonymous; never receives
+ *     peer link       DEALER  connects  sends to one peer; sets no routing ID; never receives
  *     client port     ROUTER  binds     receives requests and sends replies
  *     event port      XPUB    binds     publishes heartbeats and events; reports subscriptions
  *     heartbeat feed  SUB     connects  receives `raft.heartbeat` from one peer

@@ -111,7 +111,7 @@ export class PeerLinks {
   }
 
   #connect(peer: PeerEndpoints): PeerConnections {
-    const messages = this.#dial(peer.peer, (to) => createPeerSocket(to, this.#limits), {
+    const messages = this.#dial(peer.peer, (options) => createPeerSocket(options, this.#limits), {
       onStateChange: (up) => this.links.push({ peer: peer.id, up }),
     });
     if (!this.#receivesHeartbeats) return { peer, messages, heartbeats: null };

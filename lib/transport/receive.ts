@@ -35,19 +35,22 @@ export function receiveMessages<M, T>(
 const DONE: IteratorReturnResult<undefined> = { done: true, value: undefined };
 
 /** The size of ZeroMQ's receive buffer. A larger frame gets its own allocation. */
-const BATCH_BYTES = 8192;
-/** zeromq.js copies frames up to this size. Frames between the two sizes share a receive buffer. */
+const RECEIVE_BUFFER_BYTES = 8192;
+/**
+ * zeromq.js copies frames up to this size. Larger frames, up to RECEIVE_BUFFER_BYTES, are views of
+ * a shared receive buffer.
+ */
 const COPIED_BYTES_MAX = 128;
 
 /**
  * Returns frames that retain at most a few times their own size in memory. A small frame that
  * arrived alone would retain its whole receive buffer, so it is copied. Frames that together fill
- * at least half a buffer are not.
+ * at least half a buffer are returned without a copy.
  */
 export function detachFrames(frames: Buffer[]): Buffer[] {
   let shared = 0;
   for (const { length } of frames) if (isShared(length)) shared += length;
-  if (shared === 0 || shared >= BATCH_BYTES / 2) return frames;
+  if (shared === 0 || shared >= RECEIVE_BUFFER_BYTES / 2) return frames;
   const memory = Buffer.allocUnsafeSlow(shared);
   let at = 0;
   return frames.map((frame) => {
@@ -59,10 +62,10 @@ export function detachFrames(frames: Buffer[]): Buffer[] {
 }
 
 function isShared(length: number): boolean {
-  return length > COPIED_BYTES_MAX && length <= BATCH_BYTES;
+  return length > COPIED_BYTES_MAX && length <= RECEIVE_BUFFER_BYTES;
 }
 
-/** The most unread heartbeats to queue, for all peers together. */
+/** The maximum number of unread heartbeats, from all peers together. */
 export const HEARTBEAT_QUEUE_MAX = 64;
 
 /** An async queue with one consumer, whose producer never waits. */
@@ -77,6 +80,7 @@ export class AsyncQueue<T> implements AsyncIterable<T> {
     this.#max = max;
   }
 
+  /** @param onPulled called when the consumer takes the item, but not if the item is dropped. */
   push(value: T, onPulled = NOOP): void {
     if (this.#end) return;
     this.#items.push({ value, onPulled });

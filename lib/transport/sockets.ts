@@ -73,7 +73,7 @@ export function clientPortOptions({ clientFrameBytes }: NetworkLimits): Partial<
   return {
     ...SENDER_OPTIONS,
     linger: LINGER_MS,
-    // A client that leaves this many reply messages unread loses further ones.
+    // Once a client has this many unread reply messages, further replies to it are dropped.
     sendHighWaterMark: 1024,
     // This mark is high so that libzmq 4.3.5 rarely stops reading small requests. It aborts the
     // process (`!_io_error`) if a client that uses ZMTP heartbeats dies while reading is paused and
@@ -134,9 +134,9 @@ function dialerOptions({ ipv6, credentials }: ConnectOptions) {
  * Creates the socket that sends messages to one peer. It sets no routing ID, because a chosen ID
  * can be stolen, and can make libzmq abort the receiving process.
  */
-export function createPeerSocket(to: ConnectOptions, { peerMessages }: NetworkLimits): Dealer {
-  return createSocket(Dealer, to.context, {
-    ...dialerOptions(to),
+export function createPeerSocket(options: ConnectOptions, { peerMessages }: NetworkLimits): Dealer {
+  return createSocket(Dealer, options.context, {
+    ...dialerOptions(options),
     ...SENDER_OPTIONS,
     // TCP keepalive only covers idle connections. This covers those with unacknowledged data.
     tcpMaxRetransmitTimeout: 3000,
@@ -148,14 +148,14 @@ export function createPeerSocket(to: ConnectOptions, { peerMessages }: NetworkLi
     // Accept only ZeroMQ's handshake, which has 41 bytes, or more with CURVE. This also breaks a
     // TCP self-connection, which occurs if nothing listens yet and the kernel picks the peer's port
     // as the source port: the first message (with CURVE, the handshake) comes back and closes it.
-    maxMessageSize: to.credentials === null ? 64 : 1024,
+    maxMessageSize: options.credentials === null ? 64 : 1024,
   });
 }
 
 /** Creates the socket that receives one peer's heartbeats. Each supersedes the previous one. */
-export function createHeartbeatSocket(from: ConnectOptions): Subscriber {
-  const socket = createSocket(Subscriber, from.context, {
-    ...dialerOptions(from),
+export function createHeartbeatSocket(options: ConnectOptions): Subscriber {
+  const socket = createSocket(Subscriber, options.context, {
+    ...dialerOptions(options),
     receiveHighWaterMark: 16,
     maxMessageSize: 64 * 1024,
   });

@@ -9,7 +9,7 @@ const SUBSCRIBE = 1;
 const UNSUBSCRIBE = 0;
 const NON_ASCII = /[^\0-\x7f]/;
 
-type PrefixMatches = { readonly hasAny: boolean; readonly texts: readonly string[] };
+type PrefixMatches = { readonly hasAny: boolean; readonly utf8Prefixes: readonly string[] };
 
 /**
  * Tracks the subscriptions of an XPUB socket, so that the node can skip building events that have
@@ -66,7 +66,7 @@ export class Subscriptions {
    * not valid UTF-8. The same array is returned until the subscriptions change.
    */
   startingWith(start: string): readonly string[] {
-    return this.#find(start).texts;
+    return this.#find(start).utf8Prefixes;
   }
 
   #find(start: string): PrefixMatches {
@@ -74,8 +74,8 @@ export class Subscriptions {
     if (cached) return cached;
     const bytes = toByteString(start);
     const prefixes = [...this.#prefixes].filter((prefix) => prefix.startsWith(bytes)).sort();
-    const texts = prefixes.map((prefix) => Buffer.from(prefix, 'latin1')).filter(isUtf8);
-    const matches = { hasAny: prefixes.length > 0, texts: texts.map(String) };
+    const valid = prefixes.map((prefix) => Buffer.from(prefix, 'latin1')).filter(isUtf8);
+    const matches = { hasAny: prefixes.length > 0, utf8Prefixes: valid.map(String) };
     this.#matchCache.set(start, matches);
     return matches;
   }

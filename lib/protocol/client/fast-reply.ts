@@ -16,17 +16,18 @@ const CHUNK_BYTES = 32 * 1024;
 /** The maximum size of a fast-path reply, excluding the value. */
 export const REPLY_BYTES_MAX = 96;
 
-const ID = latin1('\x84\xa2id');
-const NO_ID = latin1('\x83');
-const REV = latin1('\xa2ok\xc3\xa3rev');
+// The constant parts of the encoded replies. Those named `…_START` begin with the map header.
+const SHORT_REPLY_START = latin1('\x84\xa2id');
+const CACHED_REPLY_START = latin1('\x83');
+const OK_AND_REV = latin1('\xa2ok\xc3\xa3rev');
 const INDEX = latin1('\xa5index');
-const FOUND_ID = latin1('\x88\xa2id');
-const VALUE = latin1('\xa2ok\xc3\xa5found\xc3\xa5value');
-const KEY_REV = latin1('\xa3rev');
+const FOUND_REPLY_START = latin1('\x88\xa2id');
+const FOUND_AND_VALUE = latin1('\xa2ok\xc3\xa5found\xc3\xa5value');
+const REV = latin1('\xa3rev');
 const CREATED = latin1('\xa7created');
 const VERSION = latin1('\xa7version');
 const AT = latin1('\xa2at');
-const MISSING = latin1('\xa2ok\xc3\xa5found\xc2\xa2at');
+const NOT_FOUND_AND_AT = latin1('\xa2ok\xc3\xa5found\xc2\xa2at');
 
 function latin1(text: string): Buffer {
   return Buffer.from(text, 'latin1');
@@ -41,7 +42,7 @@ export class FastReplyWriter {
   /** Appends the reply to a put that created revision `rev` at log index `index`. */
   writePut(id: number, rev: number, index: number): void {
     const chunk = this.#reserve(0);
-    const at = writeUint(chunk, writeBytes(chunk, this.#end, ID), id);
+    const at = writeUint(chunk, writeBytes(chunk, this.#end, SHORT_REPLY_START), id);
     this.#end = writePutFields(chunk, at, rev, index);
   }
 
@@ -52,10 +53,10 @@ export class FastReplyWriter {
     storeRev: number,
   ): void {
     const chunk = this.#reserve(bytes.length - valueStart);
-    let at = writeUint(chunk, writeBytes(chunk, this.#end, FOUND_ID), id);
-    at = writeBytes(chunk, at, VALUE);
+    let at = writeUint(chunk, writeBytes(chunk, this.#end, FOUND_REPLY_START), id);
+    at = writeBytes(chunk, at, FOUND_AND_VALUE);
     at += bytes.copy(chunk, at, valueStart);
-    at = writeUint(chunk, writeBytes(chunk, at, KEY_REV), rev);
+    at = writeUint(chunk, writeBytes(chunk, at, REV), rev);
     at = writeUint(chunk, writeBytes(chunk, at, CREATED), created);
     at = writeUint(chunk, writeBytes(chunk, at, VERSION), version);
     this.#end = writeUint(chunk, writeBytes(chunk, at, AT), storeRev);
@@ -63,8 +64,8 @@ export class FastReplyWriter {
 
   writeNotFound(id: number, storeRev: number): void {
     const chunk = this.#reserve(0);
-    const at = writeUint(chunk, writeBytes(chunk, this.#end, ID), id);
-    this.#end = writeUint(chunk, writeBytes(chunk, at, MISSING), storeRev);
+    const at = writeUint(chunk, writeBytes(chunk, this.#end, SHORT_REPLY_START), id);
+    this.#end = writeUint(chunk, writeBytes(chunk, at, NOT_FOUND_AND_AT), storeRev);
   }
 
   get size(): number {
@@ -101,7 +102,7 @@ export class FastReplyWriter {
 }
 
 function writePutFields(chunk: Buffer, at: number, rev: number, index: number): number {
-  const revEnd = writeUint(chunk, writeBytes(chunk, at, REV), rev);
+  const revEnd = writeUint(chunk, writeBytes(chunk, at, OK_AND_REV), rev);
   return writeUint(chunk, writeBytes(chunk, revEnd, INDEX), index);
 }
 
@@ -112,7 +113,7 @@ export function writeCachedPutReply(
   rev: number,
   index: number,
 ): number {
-  return writePutFields(target, writeBytes(target, at, NO_ID), rev, index);
+  return writePutFields(target, writeBytes(target, at, CACHED_REPLY_START), rev, index);
 }
 
 /** A decoded reply to a fast-path put. Instances are reused. */
@@ -124,9 +125,9 @@ export class FastPutReply {
 
 /** Parses the reply to a fast-path put. Returns its end offset, or -1 for any other reply. */
 export function readFastPutReply(bytes: Buffer, start: number, reply: FastPutReply): number {
-  cursor = skip(bytes, start, ID);
+  cursor = skip(bytes, start, SHORT_REPLY_START);
   reply.id = readUint(bytes);
-  cursor = skip(bytes, cursor, REV);
+  cursor = skip(bytes, cursor, OK_AND_REV);
   reply.rev = readUint(bytes);
   cursor = skip(bytes, cursor, INDEX);
   reply.index = readUint(bytes);

@@ -11,7 +11,7 @@ export class FastRequest {
   /** A get has no value, so `valueStart` and `valueEnd` do not apply to it. */
   isGet = false;
   id = 0;
-  /** This field and the next four are 0 if the request omits them. */
+  /** `timeoutMs`, `clusterId`, `session`, `seq` and `acked` are 0 if the request omits them. */
   timeoutMs = 0;
   clusterId = 0;
   session = 0;
@@ -23,7 +23,7 @@ export class FastRequest {
   valueEnd = 0;
 }
 
-/** One bit for each field of a fast-path request, in the order of NAMES. */
+/** One bit for each field, in the order of NAMES. The cluster ID is named `history` on the wire. */
 const ID = 1;
 const TIMEOUT = 2;
 const CLUSTER_ID = 4;
@@ -34,7 +34,7 @@ const OP = 64;
 const KEY = 128;
 const VALUE = 256;
 const REQUIRED = ID | OP | KEY;
-const IN_SESSION = SESSION | SEQ | ACKED;
+const SESSION_FIELDS = SESSION | SEQ | ACKED;
 
 const NAMES = ['id', 'timeout', 'history', 'session', 'seq', 'acked', 'op', 'key', 'value'];
 const NAME_LENGTH_MAX = 7;
@@ -94,7 +94,7 @@ export function readFastRequest(
   if ((seen & REQUIRED) !== REQUIRED || request.isGet === ((seen & VALUE) !== 0)) return -1;
   if (request.timeoutMs > TIMEOUT_MS_MAX) return -1;
   const isSessionValid =
-    (seen & IN_SESSION) === 0 || (request.session > 0 && request.seq > request.acked);
+    (seen & SESSION_FIELDS) === 0 || (request.session > 0 && request.seq > request.acked);
   return isSessionValid ? at : -1;
 }
 
@@ -107,7 +107,7 @@ function matchField(bytes: Buffer, at: number, length: number): number {
   return 1 << index;
 }
 
-function isNameAt(name: Buffer, bytes: Buffer, at: number): boolean {
+function matchesAt(name: Buffer, bytes: Buffer, at: number): boolean {
   for (let i = 0; i < name.length; i += 1) if (name[i] !== bytes[at + i]) return false;
   return true;
 }
@@ -156,8 +156,8 @@ function setNumber(request: FastRequest, bit: number, value: number): boolean {
 
 function readOp(bytes: Buffer, at: number, limit: number, request: FastRequest): number {
   if (at + GET.length > limit) return -1;
-  request.isGet = isNameAt(GET, bytes, at);
-  return request.isGet || isNameAt(PUT, bytes, at) ? at + GET.length : -1;
+  request.isGet = matchesAt(GET, bytes, at);
+  return request.isGet || matchesAt(PUT, bytes, at) ? at + GET.length : -1;
 }
 
 const GET = Buffer.from('\xa3get', 'latin1');
@@ -185,8 +185,8 @@ function readKey(bytes: Buffer, at: number, limit: number, request: FastRequest)
 const U32_MAX = 0xffff_ffff;
 /** The offset of the ID's four bytes in a template. */
 const ID_OFFSET = 5;
-/** The distance from the four bytes of `seq` to the end of a template. */
-const SEQ_TO_KEY = 8;
+/** The offset of the four bytes of `seq`, counted backward from the end of a template. */
+const SEQ_OFFSET_FROM_END = 8;
 
 /**
  * Encodes simple puts and gets in half the time of `encodeRequest`. It encodes the fields that a
@@ -217,7 +217,7 @@ export class FastRequestEncoder {
     }
     const template = isGet ? this.#getTemplate : this.#putTemplate;
     template.writeUInt32BE(id, ID_OFFSET);
-    if (seq !== undefined) template.writeUInt32BE(seq, template.length - SEQ_TO_KEY);
+    if (seq !== undefined) template.writeUInt32BE(seq, template.length - SEQ_OFFSET_FROM_END);
     try {
       return packAfter(template, isGet ? [key] : [key, 'value', value]);
     } catch {
@@ -229,9 +229,9 @@ export class FastRequestEncoder {
 
 /** Encodes a request up to the field name `key`, with 32-bit placeholders for `id` and `seq`. */
 function createTemplate(op: 'put' | 'get', routing: RequestRouting): Buffer {
-  const numbers = routing.seq === undefined ? routing : { ...routing, seq: U32_MAX };
-  const template = pack({ id: U32_MAX, op, ...numbers, key: '' }).subarray(0, -1);
-  // Count the value, which is appended as the last field.
+  const routingFields = routing.seq === undefined ? routing : { ...routing, seq: U32_MAX };
+  const template = pack({ id: U32_MAX, op, ...routingFields, key: '' }).subarray(0, -1);
+  // Add one to the field count in the map header, for the `value` field that `encode` appends.
   if (op === 'put') (template[0] as number) += 1;
   return template;
 }

@@ -2,7 +2,7 @@ import { MESSAGE_DEPTH_MAX, valueEnd } from '../msgpack/walk.ts';
 
 /**
  * Multi-request frames hold several requests or replies, one map after another. They exist because
- * each frame costs a socket about as much as a small request does.
+ * the overhead of a ZeroMQ frame is about as high as the cost of handling a small request.
  */
 
 /** Frames are filled up to this size. A larger request or reply is sent alone, without a copy. */

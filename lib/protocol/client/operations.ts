@@ -20,8 +20,8 @@ export type OperationSpec = {
    */
   readonly kind: 'write' | 'read' | 'change' | 'transfer' | 'snapshot' | 'local';
   /**
-   * The state that the operation accesses. `key` is the one key that it names; `keys` is any
-   * number.
+   * The state that the operation accesses. `key` means the single key in its arguments, and `keys`
+   * means any number of keys.
    */
   readonly touches: 'key' | 'keys' | 'leases' | 'sessions' | 'members' | 'node';
   /** Whether a client may safely retry the operation when its outcome is unknown. */
@@ -32,6 +32,7 @@ export type OperationSpec = {
   readonly role: Role;
   /** The cluster version that introduced the operation (lib/raft/membership/cluster-version.ts). */
   readonly since: number;
+  /** Set if the operation may be a step of a `txn`. */
   readonly isStep?: true;
   readonly args: ArgumentTable;
   /** One line of CLI help. An operation without it can only be sent from the CLI as JSON. */
@@ -68,8 +69,8 @@ const VALUE = { type: 'value' } as const;
 const EXPECT = { type: 'expect' } as const;
 const LEASE_OPTION = { type: 'leaseOption', optional: true } as const;
 const BOUND = { type: 'bound', optional: true } as const;
-const COUNT = { type: 'uint', min: 0, max: Number.MAX_SAFE_INTEGER } as const;
-const NUMBER = { ...COUNT, min: 1 } as const;
+const UINT = { type: 'uint', min: 0, max: Number.MAX_SAFE_INTEGER } as const;
+const POSITIVE_UINT = { ...UINT, min: 1 } as const;
 const TTL = { type: 'uint', min: 1, max: TTL_MS_MAX } as const;
 export const MEMBER = { type: 'member', min: 1, max: NODE_MAX } as const;
 const ADDRESS = { type: 'endpoint' } as const;
@@ -85,7 +86,7 @@ const LIMIT = { ...STEP_LIMIT, max: 10_000, defaultValue: 1_000, inStep: STEP_LI
  */
 export const READ_OPTIONS = {
   read: { type: 'mode', optional: true, defaultValue: 'linearizable' },
-  atLeast: { ...COUNT, optional: true, defaultValue: 0 },
+  atLeast: { ...UINT, optional: true, defaultValue: 0 },
   quorum: { type: 'quorum', optional: true },
 } as const satisfies ArgumentTable;
 
@@ -101,7 +102,7 @@ const NODE_FIELDS = {
   client: ADDRESS,
   events: ADDRESS,
   http: { type: 'value', optional: true },
-  incarnation: { ...COUNT, optional: true },
+  incarnation: { ...UINT, optional: true },
 } as const;
 const SUPPORTED_VERSION = {
   type: 'uint',
@@ -110,8 +111,8 @@ const SUPPORTED_VERSION = {
   max: VERSION_MAX,
 } as const;
 const NEW_NODE = { type: 'node', fields: { ...NODE_FIELDS, version: SUPPORTED_VERSION } } as const;
-/** Has no `version`, because an existing member reports its own. */
-const KNOWN_NODE = { type: 'node', fields: NODE_FIELDS } as const;
+/** An existing member has no `version` argument, because it reports its own version. */
+const EXISTING_NODE = { type: 'node', fields: NODE_FIELDS } as const;
 /** The member is named by `node`, because `id` is already the request ID. */
 const MEMBER_ARGS = { node: { ...MEMBER, optional: true, defaultFrom: 'id' } } as const;
 
@@ -162,7 +163,7 @@ export const OPERATIONS = {
   changes: {
     ...READ,
     touches: 'keys',
-    args: { since: COUNT, prefix: BOUND, limit: LIMIT, ...READ_OPTIONS },
+    args: { since: UINT, prefix: BOUND, limit: LIMIT, ...READ_OPTIONS },
     help: 'list the changes after revision SINCE',
   },
   'lease.grant': {
@@ -175,12 +176,12 @@ export const OPERATIONS = {
     ...LEASE,
     renewsTtl: true,
     isIdempotent: true,
-    args: { lease: NUMBER },
+    args: { lease: POSITIVE_UINT },
     help: 'renew a lease for its full TTL',
   },
   'lease.revoke': {
     ...LEASE,
-    args: { lease: NUMBER },
+    args: { lease: POSITIVE_UINT },
     help: 'revoke a lease and delete its keys',
   },
   'session.open': {
@@ -192,9 +193,9 @@ export const OPERATIONS = {
     ...SESSION,
     renewsTtl: true,
     isIdempotent: true,
-    args: { session: { ...NUMBER, defaultFrom: 'session' } },
+    args: { session: { ...POSITIVE_UINT, defaultFrom: 'session' } },
   },
-  'session.close': { ...SESSION, args: { session: { ...NUMBER, defaultFrom: 'session' } } },
+  'session.close': { ...SESSION, args: { session: { ...POSITIVE_UINT, defaultFrom: 'session' } } },
   status: { ...LOCAL_QUERY, help: 'show the status of one node' },
   members: { ...LOCAL_QUERY, help: 'list the members of the cluster' },
   digest: { ...LOCAL_QUERY, since: 3 },
@@ -214,7 +215,7 @@ export const OPERATIONS = {
     args: MEMBER_ARGS,
     help: 'remove node ID from the cluster; the node then exits',
   },
-  'member.update': { ...CHANGE, args: { node: KNOWN_NODE } },
+  'member.update': { ...CHANGE, args: { node: EXISTING_NODE } },
   'member.change': { ...CHANGE, args: { changes: { type: 'changes' } } },
   transfer: {
     ...CHANGE,

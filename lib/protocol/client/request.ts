@@ -102,7 +102,10 @@ export type RequestLimits = {
   readonly valueBytes: number;
 };
 
-/** The bytes allowed in a request beyond one maximum-size value: 4096 with the record header. */
+/**
+ * The bytes by which a request may exceed the value limit. Together with the header of its log
+ * record, the overhead is 4 KiB.
+ */
 export const REQUEST_OVERHEAD_BYTES = 4096 - RECORD_HEADER_BYTES;
 export const TIMEOUT_MS_DEFAULT = 5_000;
 export const TIMEOUT_MS_MAX = 600_000;
@@ -277,6 +280,7 @@ export function peekReply(frame: Uint8Array): Reply | ErrorReply {
   return typeof decoded === 'string' ? OK : decoded.reply;
 }
 
+/** The encoded size of the field names `id` and `ok`. */
 const SHORT_NAME_BYTES = 3;
 const TRUE = 0xc3;
 const OK: Reply = { ok: true };

@@ -3,8 +3,8 @@ import { MESSAGE_DEPTH_MAX, numberAt, u16, u32 } from './walk.ts';
 
 const PROTO = Buffer.from('__proto__');
 /** For each open container: the number of values left in its parent, and whether that is a map. */
-const LEFT = new Uint32Array(MESSAGE_DEPTH_MAX + 1);
-const IS_MAP = new Uint8Array(MESSAGE_DEPTH_MAX + 1);
+const PARENT_REMAINING = new Uint32Array(MESSAGE_DEPTH_MAX + 1);
+const PARENT_IS_MAP = new Uint8Array(MESSAGE_DEPTH_MAX + 1);
 
 /**
  * Whether msgpackr decodes the value at `start` exactly as `unpack` specifies. That excludes every
@@ -28,8 +28,8 @@ export function isDecodableByMsgpackr(source: Buffer, start: number): boolean {
     else if (tag >= 0xc0 && tag < 0xdc) at = scalarEnd(source, at);
     else {
       const width = tag < 0xa0 ? 0 : 2 << (tag & 1);
-      LEFT[depth] = left;
-      IS_MAP[depth++] = isMap;
+      PARENT_REMAINING[depth] = left;
+      PARENT_IS_MAP[depth++] = isMap;
       isMap = tag < 0x90 || tag >= 0xde ? 1 : 0;
       left = (width === 0 ? tag & 0x0f : lengthAt(source, at + 1, width)) * (1 + isMap);
       at += 1 + width;
@@ -37,8 +37,8 @@ export function isDecodableByMsgpackr(source: Buffer, start: number): boolean {
     if (at < 0) return false;
     while (left === 0) {
       if (depth === 0) return true;
-      left = LEFT[--depth] as number;
-      isMap = IS_MAP[depth] as number;
+      left = PARENT_REMAINING[--depth] as number;
+      isMap = PARENT_IS_MAP[depth] as number;
     }
   }
 }
@@ -58,9 +58,9 @@ function stringEnd(source: Buffer, at: number, isKey: boolean): number {
   const mayBeProto = isKey && length === PROTO.length && source[start] === PROTO[0];
   if (mayBeProto && PROTO.compare(source, start, end) === 0) return -1;
   // The native check has a fixed cost that only pays off for long strings.
-  let ascii = start;
-  if (length <= 128) while (ascii < end && (source[ascii] as number) < 0x80) ascii++;
-  if (ascii === end) return end;
+  let asciiEnd = start;
+  if (length <= 128) while (asciiEnd < end && (source[asciiEnd] as number) < 0x80) asciiEnd++;
+  if (asciiEnd === end) return end;
   const hasByteOrderMark = source[start] === 0xef && u16(source, start + 1) === 0xbbbf;
   return !hasByteOrderMark && isUtf8(source.subarray(start, end)) ? end : -1;
 }

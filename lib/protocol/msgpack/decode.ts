@@ -17,8 +17,11 @@ import {
 /**
  * Decodes exactly one msgpack value. Returns `{ value }`, or an error message for invalid input.
  */
-export function unpack(bytes: Uint8Array, dates = true): { readonly value: unknown } | string {
-  const unpacked = unpackAt(bytes, 0, dates);
+export function unpack(
+  bytes: Uint8Array,
+  decodeDates = true,
+): { readonly value: unknown } | string {
+  const unpacked = unpackAt(bytes, 0, decodeDates);
   if (typeof unpacked === 'string') return unpacked;
   const { value, end } = unpacked;
   return end === bytes.length ? { value } : 'unexpected bytes after the end of the value';
@@ -32,13 +35,13 @@ export function unpack(bytes: Uint8Array, dates = true): { readonly value: unkno
  * - Integers beyond 2^53 become bigints.
  * - A bin is copied into a Buffer.
  * - A map with a key that is not a string becomes a Map.
- * - A timestamp becomes a Date if `dates` is true.
+ * - A timestamp becomes a Date if `decodeDates` is true.
  * - Other extensions, and strings that are not UTF-8, become Raw.
  */
 export function unpackAt(
   bytes: Uint8Array,
   start: number,
-  dates = true,
+  decodeDates = true,
 ): { readonly value: unknown; readonly end: number } | string {
   const end = valueEnd(bytes, start, MESSAGE_DEPTH_MAX);
   if (end < 0) return describeScanError(end);
@@ -47,10 +50,10 @@ export function unpackAt(
     // msgpackr adds a property to its input, so it gets a view of its own.
     return { value: unpackr.unpack(buffer.subarray(start, end)), end };
   }
-  return { value: decodeWithoutMsgpackr(buffer, start, dates), end };
+  return { value: decodeWithoutMsgpackr(buffer, start, decodeDates), end };
 }
 
-/** Below this size, which covers typical put and get replies, msgpackr is measurably slower. */
+/** Below this size, which covers typical put and get replies, `decodeWithoutMsgpackr` is faster. */
 const MSGPACKR_BYTES_MIN = 4096;
 
 /** `int64AsType` is exact here, because values with unsafe integers are not given to msgpackr. */
@@ -62,10 +65,10 @@ const unpackr = new msgpackr.Unpackr({
 });
 
 /** Decodes any value that `valueEnd` has accepted, including those that msgpackr would alter. */
-export function decodeWithoutMsgpackr(bytes: Buffer, start: number, dates: boolean): unknown {
+export function decodeWithoutMsgpackr(bytes: Buffer, start: number, decodeDates: boolean): unknown {
   source = bytes;
   at = start;
-  reviveDates = dates;
+  reviveDates = decodeDates;
   const value = decodeNext();
   source = EMPTY;
   return value;
@@ -99,8 +102,9 @@ function decodeNext(): unknown {
   if (tag < 0xa0) return decodeArray(tag & 0x0f, 1);
   if (tag < 0xc0) return decodeShortString(tag & 0x1f);
   if (tag >= 0xdc) {
-    const [count, header] = (tag & 1) === 0 ? [u16(source, at + 1), 3] : [u32(source, at + 1), 5];
-    return tag < 0xde ? decodeArray(count, header) : decodeMap(count, header);
+    const [count, headerBytes] =
+      (tag & 1) === 0 ? [u16(source, at + 1), 3] : [u32(source, at + 1), 5];
+    return tag < 0xde ? decodeArray(count, headerBytes) : decodeMap(count, headerBytes);
   }
   if (tag >= 0xd9)
     return decodeStringOrBinary(lengthAt(at + 1, tag - 0xd9), 1 + (1 << (tag - 0xd9)));
@@ -112,10 +116,10 @@ function decodeNext(): unknown {
   return tag === 0xc0 ? null : tag === 0xc3;
 }
 
-/** Reads a length of 8, 16 or 32 bits, for a `width` of 0, 1 or 2. */
-function lengthAt(offset: number, width: number): number {
-  if (width === 0) return source[offset] as number;
-  return width === 1 ? u16(source, offset) : u32(source, offset);
+/** Reads a length of 8, 16 or 32 bits, for a `log2Bytes` of 0, 1 or 2. */
+function lengthAt(offset: number, log2Bytes: number): number {
+  if (log2Bytes === 0) return source[offset] as number;
+  return log2Bytes === 1 ? u16(source, offset) : u32(source, offset);
 }
 
 function decodeNumber(bytes: number): number | bigint {
@@ -124,11 +128,11 @@ function decodeNumber(bytes: number): number | bigint {
   return value;
 }
 
-function decodeStringOrBinary(bytes: number, header: number, isBin = false): unknown {
+function decodeStringOrBinary(bytes: number, headerBytes: number, isBin = false): unknown {
   const start = at;
-  at += header + bytes;
-  if (isBin) return Buffer.from(source.subarray(start + header, at));
-  return decodeUtf8(source, start + header, at) ?? copyRaw(start);
+  at += headerBytes + bytes;
+  if (isBin) return Buffer.from(source.subarray(start + headerBytes, at));
+  return decodeUtf8(source, start + headerBytes, at) ?? copyRaw(start);
 }
 
 /** Decodes a short string through the name cache, because field names repeat constantly. */
@@ -143,8 +147,8 @@ function copyRaw(start: number): Raw {
   return new Raw(Buffer.from(source.subarray(start, at)));
 }
 
-function decodeArray(count: number, header: number): unknown[] {
-  at += header;
+function decodeArray(count: number, headerBytes: number): unknown[] {
+  at += headerBytes;
   const items: unknown[] = [];
   for (let i = 0; i < count; i++) items.push(decodeNext());
   return items;
@@ -153,8 +157,8 @@ function decodeArray(count: number, header: number): unknown[] {
 /**
  * Decodes to an object while the keys are strings, and switches to a Map at the first other key.
  */
-function decodeMap(count: number, header: number): unknown {
-  at += header;
+function decodeMap(count: number, headerBytes: number): unknown {
+  at += headerBytes;
   const object: Record<string, unknown> = {};
   for (let i = 0; i < count; i++) {
     const key = decodeNext();

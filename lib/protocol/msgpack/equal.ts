@@ -7,15 +7,15 @@ import { asBuffer, u32 } from './walk.ts';
 export const COMPARED_BYTES_MAX = 64 * 1024;
 
 /**
- * The comparison rules. Each set adds to the one before it:
+ * The sets of comparison rules. Each set extends the previous one:
  *
- * - `basic`: numbers compare by value, and maps whose keys are all strings in any order.
+ * - `basic`: numbers compare by value. Entry order is ignored in maps whose keys are all strings.
  * - `timestamps` (cluster version 3): timestamps compare by instant, in their three standard formats.
- * - `canonical` (cluster version 4): all maps compare in any order. The header width of a timestamp,
- *   or of a string that is not UTF-8, does not matter.
+ * - `canonical` (cluster version 4): entry order is ignored in all maps. The header width of a
+ *   timestamp, or of a string that is not UTF-8, does not matter.
  *
- * `cas` and `txn` use these when they are applied, so a set must never change: a node that replays
- * an old entry has to reach the result that the entry had originally.
+ * `cas` and `txn` use these rules when they are applied, so a set must never change: a node that
+ * replays an old entry has to reach the result that the entry had originally.
  */
 export type Equality = 'basic' | 'timestamps' | 'canonical';
 

@@ -4,7 +4,10 @@ import { Raw } from './raw.ts';
 
 /** The msgpackr encoder, its options and its output memory. Input must come from `Validator`. */
 
-/** A safe integer above 32 bits. msgpackr would write a number as float64 and a bigint as int64. */
+/**
+ * A safe integer above 32 bits, to be written as uint64. msgpackr would write it as float64, or as
+ * int64 if it were a bigint.
+ */
 export class Uint64 {
   readonly value: number;
 
@@ -56,14 +59,15 @@ function newChunk(bytes: number): Buffer {
  * Encodes a validated value.
  * @param bytesMax an upper bound of the size. Left to itself, msgpackr allocates up to twelve times
  * the size of a large string and keeps that buffer for later messages.
- * @param head replaces the first byte of the encoding.
+ * @param head bytes to write in place of the first byte of the encoding (see `packAfter`).
  */
 export function encode(value: unknown, bytesMax: number, head?: Uint8Array): Buffer {
   const headBytes = head?.length ?? 0;
   const needed = headBytes + bytesMax + HEADROOM_BYTES;
   if (packr.position + needed > chunk.length) chunk = newChunk(Math.max(CHUNK_BYTES, needed));
   packr.position += headBytes;
-  // This mode only returns the whole buffer with the offsets; later calls still append to it.
+  // In this mode, `pack` returns the whole buffer with the offsets of the message. Despite the name
+  // of the mode, later calls append to the buffer and overwrite nothing.
   const target = packr.pack(value, msgpackr.REUSE_BUFFER_MODE) as Buffer & Offsets;
   const start = head === undefined ? target.start : target.start + 1 - headBytes;
   if (head !== undefined) target.set(head, start);

@@ -27,7 +27,8 @@ export function toText(value: unknown): string {
 }
 
 /**
- * Marks numbers that JSON lacks, so their quotes can be removed. User data cannot guess the UUID.
+ * Marks the numbers that JSON cannot represent, so that `toText` can remove their quotes. The UUID
+ * keeps user data from matching the marker.
  */
 const NUMBER_MARKER = `number ${randomUUID()} `;
 const MARKED_NUMBERS = new RegExp(`"${NUMBER_MARKER}([-\\w]+)"`, 'g');

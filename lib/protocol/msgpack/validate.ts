@@ -6,13 +6,16 @@ import { DEPTH_MAX, valueEnd } from './walk.ts';
 
 type Fields = Record<string, unknown>;
 
-/** The most that a value takes besides its content: a 96-bit timestamp. */
-const VALUE_BYTES_MAX = 15;
+/**
+ * The most bytes that a value needs besides its variable-length content. A 96-bit timestamp needs
+ * this many.
+ */
+const VALUE_OVERHEAD_BYTES = 15;
 /** msgpackr would write -0 as the integer 0. */
 const NEGATIVE_ZERO = new Raw(Buffer.from('cb8000000000000000', 'hex'));
 
 /**
- * The pass in front of msgpackr. It rejects what cannot be stored and copies the rest into plain
+ * Prepares a value for msgpackr. It rejects what cannot be stored and copies the rest into plain
  * data, so getters and `toJSON` run once and msgpackr runs no application code.
  *
  * The resulting bytes must never change: replicas store encoded replies and compare their digests.
@@ -20,11 +23,11 @@ const NEGATIVE_ZERO = new Raw(Buffer.from('cb8000000000000000', 'hex'));
 export class Validator {
   /** An upper bound of the encoded size of everything validated so far. */
   bytesMax = 0;
-  readonly #isReply: boolean;
+  readonly #isPortable: boolean;
 
-  /** @param isReply applies the rules of `packForAll`. */
-  constructor(isReply: boolean) {
-    this.#isReply = isReply;
+  /** @param isPortable whether to apply the rules of `packPortable` instead of those of `pack`. */
+  constructor(isPortable: boolean) {
+    this.#isPortable = isPortable;
   }
 
   /** Returns the copy to encode, or throws a RangeError with the path of an unsupported value. */
@@ -37,7 +40,7 @@ export class Validator {
   }
 
   #value(value: unknown, depth: number): unknown {
-    this.bytesMax += VALUE_BYTES_MAX;
+    this.bytesMax += VALUE_OVERHEAD_BYTES;
     if (typeof value === 'string') return this.#string(value);
     if (typeof value === 'number') return this.#number(value);
     if (typeof value === 'boolean') return value;
@@ -47,21 +50,21 @@ export class Validator {
   }
 
   #reject(description: string): null {
-    if (this.#isReply) return null;
+    if (this.#isPortable) return null;
     throw new UnsupportedValue(description);
   }
 
   #string(text: string): string {
     this.bytesMax += 3 * text.length;
-    // In a reply, msgpackr writes U+FFFD for a lone surrogate.
-    if (this.#isReply || text.isWellFormed()) return text;
+    // `packPortable` must not throw, so it lets msgpackr write U+FFFD for a lone surrogate.
+    if (this.#isPortable || text.isWellFormed()) return text;
     throw new UnsupportedValue('a string with a lone surrogate, which UTF-8 cannot encode');
   }
 
   #number(value: number): unknown {
     if (value === 0) return Object.is(value, -0) ? NEGATIVE_ZERO : 0;
     const isWide = value > 0xffff_ffff || value < -0x8000_0000;
-    if (!isWide || this.#isReply || !Number.isSafeInteger(value)) return value;
+    if (!isWide || this.#isPortable || !Number.isSafeInteger(value)) return value;
     return value < 0 ? BigInt(value) : new Uint64(value);
   }
 
@@ -124,7 +127,7 @@ export class Validator {
 
   #raw(bytes: Uint8Array): unknown {
     // Anything but exactly one value would corrupt the message around it.
-    if (!this.#isReply && valueEnd(bytes, 0) !== bytes.length) {
+    if (!this.#isPortable && valueEnd(bytes, 0) !== bytes.length) {
       return this.#reject('a Raw that does not contain exactly one msgpack value');
     }
     this.bytesMax += bytes.length;
@@ -186,7 +189,7 @@ export class Validator {
       for (name of names) {
         const value = record[name];
         if (value === undefined || (name === 'toJSON' && typeof value === 'function')) continue;
-        this.bytesMax += VALUE_BYTES_MAX;
+        this.bytesMax += VALUE_OVERHEAD_BYTES;
         this.#string(name);
         const valid = this.#value(value, depth + 1);
         if (name !== '__proto__') copy[name] = valid;
@@ -205,7 +208,10 @@ function mapHeaderBytes(count: number): number {
   return count < 16 ? 1 : count < 0x1_0000 ? 3 : 5;
 }
 
-/** Omitted fields count toward the width of a map header, as they do on nodes of every version. */
+/**
+ * Rewrites the header of `map` with the width that it would need if no field had been omitted.
+ * Nodes of every version encode maps this way, and their bytes must match.
+ */
 function withWideHeader(map: Buffer, count: number, countWithOmitted: number): Raw {
   const width = mapHeaderBytes(countWithOmitted);
   const header = Buffer.alloc(width, width === 3 ? 0xde : 0xdf);
@@ -218,7 +224,9 @@ function checkDepth(depth: number): void {
   throw new UnsupportedValue(`circular or nested deeper than ${DEPTH_MAX} levels`);
 }
 
-/** Collects the path of the value while the stack unwinds, so valid values pay nothing for it. */
+/**
+ * Collects the path of the value while the stack unwinds, so valid input has no path-tracking cost.
+ */
 class UnsupportedValue extends Error {
   readonly reversedPath: unknown[] = [];
 

@@ -47,8 +47,8 @@ export type NodeIdentity = {
   readonly origin?: number | null;
 };
 
-/** Creates a codec for items in the body frame. The header holds only their count. */
-function inBody<T extends { readonly length: number }>(
+/** Creates a codec for items that are sent in the body frame. The header holds only their count. */
+function createBodyCodec<T extends { readonly length: number }>(
   noun: string,
   read: (body: Buffer, count: number, fields: is.FieldReader) => T | string,
   length = is.index,
@@ -67,18 +67,18 @@ function inBody<T extends { readonly length: number }>(
 
 const NO_BYTES = Buffer.alloc(0);
 /** Log records, each with the checksum that the leader computed when it created the entry. */
-const ENTRIES = inBody('entries', (body, _, { recordBytesMax }) =>
+const ENTRIES = createBodyCodec('entries', (body, _, { recordBytesMax }) =>
   readRecords(body, recordBytesMax),
 );
-const CHUNK = inBody<Uint8Array>('bytes', (body) => body);
+const CHUNK = createBodyCodec<Uint8Array>('bytes', (body) => body);
 /** Forwarded requests or their replies. `internalId` is the follower's ID for each request. */
-const ITEMS = inBody<readonly ReceivedForwardedItem[]>(
+const ITEMS = createBodyCodec<readonly ReceivedForwardedItem[]>(
   'items',
   decodeItems,
   is.integer(1, BATCH_ITEMS_MAX),
 );
 
-const INDEX_IF_LEADER: is.Codec<Index | null> = {
+const OPTIONAL_INDEX: is.Codec<Index | null> = {
   encode: (fields, index) => void fields.push(index !== null, index ?? 0),
   decode(fields) {
     const hasIndex = is.boolean.decode(fields);
@@ -100,7 +100,7 @@ const CODECS = {
    */
   AskIndex: is.record({ internalId: is.safeUint, byLease: is.boolean }),
   /** Returns the read index, or null if the sender is not the leader (ReadIndexReply). */
-  Index: is.record({ internalId: is.safeUint, index: INDEX_IF_LEADER }),
+  Index: is.record({ internalId: is.safeUint, index: OPTIONAL_INDEX }),
 };
 
 type Kind = keyof typeof CODECS;
@@ -226,7 +226,10 @@ function createForwardEncoder(kind: 'Forward' | 'Answer') {
     });
 }
 
-/** Encodes the rejection of a node. The header uses that node's cluster name, so it is accepted. */
+/**
+ * Encodes the rejection of a node. The header has the rejected node's cluster name, because that
+ * node would otherwise discard the message.
+ */
 export function encodeRejection(
   { from, cluster, incarnation }: Pick<Hello, 'from' | 'cluster' | 'incarnation'>,
   reason: PeerRejection['reason'],
@@ -245,7 +248,7 @@ export function encodeRejection(
 /** The largest header to decode. InstallSnapshot needs up to 900 bytes for each member. */
 const HEADER_BYTES_MAX = 1 << 18;
 /** The size of the buffer into which ZeroMQ reads from a connection. */
-const BATCH_BYTES = 8192;
+const RECEIVE_BUFFER_BYTES = 8192;
 
 /**
  * Decodes and validates a peer message, or returns an error message. A short body is copied,
@@ -267,7 +270,7 @@ export function decodePeerMessage(
   const cluster = items[1] as string;
   const from = items[2] as NodeId;
   const incarnation = items[4] as number;
-  const isShared = received !== undefined && received.length <= BATCH_BYTES;
+  const isShared = received !== undefined && received.length <= RECEIVE_BUFFER_BYTES;
   const body = isShared ? Buffer.from(received) : received && asBuffer(received);
   const fields = new is.FieldReader(items, undefined, OPCODE_INDEX, body);
   fields.recordBytesMax = limits.recordBytes;
@@ -308,7 +311,8 @@ function decodeHeader(
 
 /**
  * Returns an error message if the header is not from a peer or not for this node, and otherwise
- * null. A Hello from another cluster passes, so that its sender can receive a rejection.
+ * null. A Hello (kind `Introduction`) from another cluster passes, so that its sender can receive
+ * a rejection.
  */
 function validateAddressing(
   items: readonly unknown[],

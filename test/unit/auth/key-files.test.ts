@@ -67,7 +67,7 @@ test('secret key files have mode 0600, and a client needs only its own file', (t
   t.deepEqual([...clients], [[pair.publicKey, { name: 'alice', role: 'write' }]]);
 });
 
-/** Edits by editors and people that must not change the meaning of a file. */
+/** Changes from text editors or manual editing, none of which may alter what a key file means. */
 const EDITS: Readonly<Record<string, (text: string) => string | Buffer>> = {
   'Windows line endings': (text) => text.replaceAll('\n', '\r\n'),
   'a byte-order mark': (text) => `\ufeff${text}`,
@@ -79,11 +79,11 @@ const EDITS: Readonly<Record<string, (text: string) => string | Buffer>> = {
   'no indentation or final newline': (text) => text.replace(/^ +/gm, '').trimEnd(),
   'no public key': (text) => text.replace(/^.*public-key.*$/m, ''),
 };
-for (const [how, save] of Object.entries(EDITS)) {
-  test(`a key file is read correctly with ${how}`, (t) => {
+for (const [description, edit] of Object.entries(EDITS)) {
+  test(`a key file is read correctly with ${description}`, (t) => {
     const { clientFile } = createKeys(t);
     const before = readClientCredentials(clientFile);
-    writeFileSync(clientFile, save(readFileSync(clientFile, 'utf8')));
+    writeFileSync(clientFile, edit(readFileSync(clientFile, 'utf8')));
     t.deepEqual(readClientCredentials(clientFile), before);
   });
 }
@@ -259,9 +259,9 @@ test('key files are interchangeable with those of pyzmq', (t) => {
   mkdirSync(join(outputDirectory, 'py'));
   const script = `
 import sys, zmq.auth
-here, own, cluster = sys.argv[1:]
-print(*[key.decode() for key in zmq.auth.load_certificate(own)], zmq.auth.load_certificate(cluster)[0].decode())
-zmq.auth.create_certificates(here + '/py', 'bob')`;
+directory, client, cluster = sys.argv[1:]
+print(*[key.decode() for key in zmq.auth.load_certificate(client)], zmq.auth.load_certificate(cluster)[0].decode())
+zmq.auth.create_certificates(directory + '/py', 'bob')`;
   const { stdout, stderr } = spawnSync(PYTHON, [
     '-c',
     script,

@@ -7,13 +7,13 @@ import {
 import { encodeRequest } from '../../../lib/protocol/client/request.ts';
 import { ALICE, createNodeFixture, get, put, REQ } from '../streams/node-fixture.ts';
 
-const bytes = (maps: readonly Uint8Array[]): readonly string[] =>
+const toHex = (maps: readonly Uint8Array[]): readonly string[] =>
   maps.map((map) => Buffer.from(map).toString('hex'));
 
 const SMALL = put(1);
 const LARGE = encodeRequest(2, 'put', { key: 'a', value: 'x'.repeat(MULTI_FRAME_BYTES_MAX) });
 
-const ROWS: readonly (readonly [string, readonly Buffer[], number])[] = [
+const CASES: readonly (readonly [string, readonly Buffer[], number])[] = [
   ['no maps', [], 0],
   ['a single map', [SMALL], 1],
   ['several maps', [SMALL, encodeRequest(70_000, 'get', { key: 'b' }), SMALL], 1],
@@ -21,11 +21,11 @@ const ROWS: readonly (readonly [string, readonly Buffer[], number])[] = [
   ['more maps than fit in a frame', Array.from({ length: 5000 }, () => SMALL), 2],
 ];
 
-for (const [what, maps, frames] of ROWS) {
+for (const [what, maps, frames] of CASES) {
   test(`packFrames and splitMaps round-trip ${what} in ${frames} frames`, (t) => {
-    const together = packFrames(maps);
-    t.is(together.length, frames);
-    t.deepEqual(bytes(together.flatMap(splitMaps)), bytes(maps));
+    const packed = packFrames(maps);
+    t.is(packed.length, frames);
+    t.deepEqual(toHex(packed.flatMap(splitMaps)), toHex(maps));
   });
 }
 

@@ -99,12 +99,15 @@ test('typed JSON round-trips the deepest and the largest values', (t) => {
 const toHex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 const digits = (number: number, bytes: number): string =>
   number.toString(16).padStart(2 * bytes, '0');
-/** Mostly the bytes that make limits, infinities, NaNs and small numbers. */
+/** A byte, biased toward those in boundary values, infinities, NaNs and small numbers. */
 const byte = fc.oneof(fc.constantFrom(0, 0, 0x7f, 0x80, 0xf0, 0xff), fc.nat(255));
 const payload = (minLength: number, maxLength = minLength) =>
   fc.array(byte, { minLength, maxLength }).map((bytes) => toHex(Uint8Array.from(bytes)));
 
-/** Each header as its first byte and the width of its length field; 0 for a length in that byte. */
+/**
+ * Generates a function that writes a header in one of `formats`. A format is a tag and the width of
+ * its length field, which is 0 if the tag itself holds the length.
+ */
 function header(...formats: readonly (readonly [tag: number, width: number])[]) {
   return fc.constantFrom(...formats).map(([tag, width]) => (length: number) => {
     return width === 0 ? digits(tag + length, 1) : digits(tag, 1) + digits(length, width);
@@ -162,7 +165,7 @@ const { value } = fc.letrec<{ value: string }>((tie) => {
   };
 });
 
-test('typed JSON reproduces random msgpack byte for byte, also through a tool that uses doubles', (t) => {
+test('typed JSON reproduces random msgpack byte for byte, even after JSON.parse and JSON.stringify', (t) => {
   const property = fc.property(value, (hex) => {
     const reformatted = JSON.stringify(
       JSON.parse(toJson(new StoredValue(Buffer.from(hex, 'hex')))),

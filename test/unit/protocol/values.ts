@@ -1,7 +1,17 @@
 import fc from 'fast-check';
 
 /** The boundaries between msgpack integer formats. */
-const EDGES = [0, 127, 128, 255, 256, 65_535, 65_536, 2 ** 32 - 1, 2 ** 32, 2 ** 60].concat([
+const INTEGER_BOUNDARIES = [
+  0,
+  127,
+  128,
+  255,
+  256,
+  65_535,
+  65_536,
+  2 ** 32 - 1,
+  2 ** 32,
+  2 ** 60,
   -1,
   -32,
   -33,
@@ -12,14 +22,14 @@ const EDGES = [0, 127, 128, 255, 256, 65_535, 65_536, 2 ** 32 - 1, 2 ** 32, 2 **
   -(2 ** 31),
   -(2 ** 31) - 1,
   Number.MAX_SAFE_INTEGER,
-]);
+];
 
-/** A number that every language encodes alike, which excludes -0 and NaN. */
+/** A number that is encoded the same way in every language. This excludes -0 and NaN. */
 const anyNumber = fc.oneof(
   fc.integer(),
   fc.maxSafeInteger(),
   fc.double({ noNaN: true }).map((number) => number + 0),
-  fc.constantFrom(...EDGES),
+  fc.constantFrom(...INTEGER_BOUNDARIES),
 );
 
 const anyText = fc.oneof(

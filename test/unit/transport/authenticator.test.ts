@@ -210,7 +210,7 @@ test('each ZAP request gets one reply: after the barrier if accepted, after a de
   );
   const context = new Context();
   const held: (() => void)[] = [];
-  const barrier = { afterPass: (task: () => void) => held.push(task), close: async () => {} };
+  const barrier = { runAfter: (task: () => void) => held.push(task), close: async () => {} };
   const gate = new ConnectionGate(context, null, SILENT, undefined, authenticator, barrier);
   const zap = new Dealer({ context, linger: 0 });
   t.teardown(async () => {

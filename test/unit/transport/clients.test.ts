@@ -4,7 +4,7 @@ import { encodeRequest } from '../../../lib/protocol/client/request.ts';
 import type { ClientMessage } from '../../../lib/transport/network.ts';
 import { type Logger, SILENT } from '../../../lib/util/logger.ts';
 import { addresses, eventually, open, reader, text, withTimeout } from './network-fixture.ts';
-import { shakeHands } from './zmtp.ts';
+import { dialAndHandshake } from './zmtp.ts';
 
 async function openNode(t: ExecutionContext, logger?: Logger) {
   const all = await addresses(1);
@@ -48,9 +48,9 @@ test('replies reach a REQ socket with correlation, and a client behind proxies',
 
   const proxy = dealer(t, endpoint);
   await proxy.send(['outer', 'inner', '', 'two', 'three']);
-  const passed = await requests.next();
-  t.deepEqual(text(passed.frames), ['two', 'three']);
-  network.toClient(passed.client, [Buffer.from('two!'), Buffer.from('three!')]);
+  const proxied = await requests.next();
+  t.deepEqual(text(proxied.frames), ['two', 'three']);
+  network.toClient(proxied.client, [Buffer.from('two!'), Buffer.from('three!')]);
   t.deepEqual(await receiveReply(proxy), ['outer', 'inner', '', 'two!', 'three!']);
 });
 
@@ -123,10 +123,10 @@ test('a reply to a disconnected client is dropped and logged at debug level', as
   const { network, endpoint, requests } = await openNode(t, log.logger);
   const client = dealer(t, endpoint);
   await client.send('?');
-  const { client: gone } = await requests.next();
+  const { client: closedRoute } = await requests.next();
   client.close();
   await eventually(() => {
-    network.toClient(gone, [Buffer.from('too late')]);
+    network.toClient(closedRoute, [Buffer.from('too late')]);
     return log.lines.length > 0;
   }, 'nothing was logged');
   t.deepEqual(log.lines, ['debug reply.undelivered gone']);
@@ -135,7 +135,7 @@ test('a reply to a disconnected client is dropped and logged at debug level', as
 test('a client that does not read loses replies with a warning, and others are still served', async (t) => {
   const log = new LogRecorder();
   const { network, endpoint, requests } = await openNode(t, log.logger);
-  const stuck = await shakeHands(t, endpoint, 'DEALER');
+  const stuck = await dialAndHandshake(t, endpoint, 'DEALER');
   stuck.pause();
   stuck.write(Buffer.from([0, 1, 0x3f]));
   const { client: full } = await requests.next();
@@ -157,10 +157,10 @@ test('a client that does not read loses replies with a warning, and others are s
 
 test('a client cannot take over the routing ID of another', async (t) => {
   const { network, endpoint, requests } = await openNode(t);
-  const victim = dealerNamed(t, endpoint, 'victim');
+  const victim = dealerWithRoutingId(t, endpoint, 'victim');
   await victim.send('mine');
   const { client } = await requests.next();
-  const thief = dealerNamed(t, endpoint, 'victim');
+  const thief = dealerWithRoutingId(t, endpoint, 'victim');
   await thief.send('give me that');
   network.toClient(client, [Buffer.from('for the victim')]);
   t.deepEqual(await receiveReply(victim), ['for the victim']);
@@ -168,7 +168,7 @@ test('a client cannot take over the routing ID of another', async (t) => {
   t.deepEqual(text((await requests.next()).frames), ['still mine'], 'the second client is ignored');
 });
 
-function dealerNamed(t: ExecutionContext, endpoint: string, routingId: string): Dealer {
+function dealerWithRoutingId(t: ExecutionContext, endpoint: string, routingId: string): Dealer {
   const socket = new Dealer({ linger: 0, routingId });
   t.teardown(() => socket.close());
   socket.connect(endpoint);
@@ -205,9 +205,9 @@ test('a node that does not read requests applies backpressure and loses none', a
   const sending = send();
   let before = -1;
   await eventually(() => {
-    const still = sent === before && sent > 0;
+    const isStalled = sent === before && sent > 0;
     before = sent;
-    return still;
+    return isStalled;
   }, 'the client was never slowed down');
   t.true(sent < COUNT, 'the client is blocked');
   const received = await requests.take(COUNT);

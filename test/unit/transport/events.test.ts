@@ -16,7 +16,7 @@ import {
   text,
   withTimeout,
 } from './network-fixture.ts';
-import { shakeHands } from './zmtp.ts';
+import { dialAndHandshake } from './zmtp.ts';
 
 const BODY = Buffer.from('body');
 
@@ -53,7 +53,7 @@ test('hasSubscriber follows the subscriptions, and is always true for heartbeats
 test('a subscriber that does not read does not block the others', async (t) => {
   const all = await addresses(1);
   const node = await open(t, all);
-  const stuck = await shakeHands(t, all[0]?.events ?? '', 'SUB');
+  const stuck = await dialAndHandshake(t, all[0]?.events ?? '', 'SUB');
   stuck.pause();
   stuck.write(Buffer.from([0, 4, 1, ...Buffer.from('kv.')]));
   const reading = createSubscriber(t, all[0]?.events ?? '', 'kv.', 'end');
@@ -125,17 +125,20 @@ function createSubscriber(
   return subscriber;
 }
 
-const LEADING = { node: 1, cluster: 'local', role: 'leader', term: 3, leader: 1, commit: 9 };
+const LEADER_STATUS = { node: 1, cluster: 'local', role: 'leader', term: 3, leader: 1, commit: 9 };
 
 const SOURCES: AdminSources = {
-  status: () => LEADING,
+  status: () => LEADER_STATUS,
   healthy: () => true,
   metrics: async () => ({}),
   live: () => [{ name: 'loop', failure: null }],
   ready: () => [],
 };
 
-async function endpoint(t: ExecutionContext, sources: Partial<AdminSources> = {}): Promise<string> {
+async function startHttpServer(
+  t: ExecutionContext,
+  sources: Partial<AdminSources> = {},
+): Promise<string> {
   const opened = await openHttp(
     'http://127.0.0.1:0',
     adminRoutes({ ...SOURCES, ...sources }),
@@ -147,7 +150,7 @@ async function endpoint(t: ExecutionContext, sources: Partial<AdminSources> = {}
 
 test('/health returns 200 while the node knows a leader, and 503 otherwise', async (t) => {
   let healthy = true;
-  const address = await endpoint(t, { healthy: () => healthy });
+  const address = await startHttpServer(t, { healthy: () => healthy });
   const okReply = await fetch(`${address}/health`);
   t.is(okReply.status, 200);
   t.deepEqual(await okReply.json(), { healthy: true, node: 1, role: 'leader', term: 3, leader: 1 });
@@ -158,10 +161,10 @@ test('/health returns 200 while the node knows a leader, and 503 otherwise', asy
 });
 
 test('/status returns the same fields as the status operation', async (t) => {
-  const address = await endpoint(t);
+  const address = await startHttpServer(t);
   const reply = await fetch(`${address}/status?pretty=1`);
   t.is(reply.headers.get('content-type'), 'application/json');
-  t.deepEqual(await reply.json(), LEADING);
+  t.deepEqual(await reply.json(), LEADER_STATUS);
 });
 
 test('/readyz and /livez report whether all checks pass, with the reason for a failure', async (t) => {
@@ -169,7 +172,7 @@ test('/readyz and /livez report whether all checks pass, with the reason for a f
     { name: 'disk', failure: null },
     { name: 'leader', failure: 'there is none' },
   ];
-  const address = await endpoint(t, { ready: () => ready });
+  const address = await startHttpServer(t, { ready: () => ready });
   const get = async (path: string) => {
     const reply = await fetch(address + path);
     return [reply.status, await reply.text()];
@@ -182,7 +185,7 @@ test('/readyz and /livez report whether all checks pass, with the reason for a f
 });
 
 test('the HTTP server returns 404 for other paths and 405 for other methods', async (t) => {
-  const address = await endpoint(t);
+  const address = await startHttpServer(t);
   t.is((await fetch(`${address}/`)).status, 404);
   const posted = await fetch(`${address}/status`, { method: 'POST', body: 'x' });
   t.is(posted.status, 405);
@@ -191,7 +194,7 @@ test('the HTTP server returns 404 for other paths and 405 for other methods', as
 });
 
 test('an HTTP port in use causes a TransportError with the address and the setting', async (t) => {
-  const address = await endpoint(t);
+  const address = await startHttpServer(t);
   const error = await t.throwsAsync(openHttp(address, adminRoutes(SOURCES), SILENT), {
     instanceOf: TransportError,
   });
@@ -219,8 +222,8 @@ test('the HTTP server closes a connection whose request never completes', async 
     client.resume();
     await once(client, 'close');
   });
-  const late = setTimeout(10_000, 'not closed', { ref: false });
-  t.is(await Promise.race([Promise.all(closed).then(() => 'closed'), late]), 'closed');
+  const timeout = setTimeout(10_000, 'not closed', { ref: false });
+  t.is(await Promise.race([Promise.all(closed).then(() => 'closed'), timeout]), 'closed');
 });
 
 test('closing the HTTP server does not wait for idle or incomplete connections', async (t) => {
@@ -230,9 +233,9 @@ test('closing the HTTP server does not wait for idle or incomplete connections',
   const connected = new Promise((resolve) => idle.once('connect', resolve));
   await connected;
   idle.write('GET /status HTTP/1.1\r\nHost: x\r\n');
-  const gone = new Promise((resolve) => idle.once('close', resolve));
+  const disconnected = new Promise((resolve) => idle.once('close', resolve));
   await fetch(`${opened.address}/status`);
   await opened.close();
-  await gone;
+  await disconnected;
   await t.throwsAsync(fetch(`${opened.address}/status`));
 });

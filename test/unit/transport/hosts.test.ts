@@ -6,9 +6,9 @@ import { HostResolver } from '../../../lib/util/hosts.ts';
 
 test('a hanging name lookup does not block others, and an address change is detected', async (t) => {
   const [port] = await freePorts(1);
-  const there = { gone: new Promise<never>(() => {}), here: ['127.0.0.2', '127.0.0.1'] };
-  const hosts = new HostResolver(2, async (name) => there[name as keyof typeof there], 1);
-  const endpoint = `tcp://here:${port}`;
+  const dnsRecords = { hanging: new Promise<never>(() => {}), moving: ['127.0.0.2', '127.0.0.1'] };
+  const hosts = new HostResolver(2, async (name) => dnsRecords[name as keyof typeof dnsRecords], 1);
+  const endpoint = `tcp://moving:${port}`;
   const router = new Router({ linger: 0 });
   await router.bind(`tcp://127.0.0.1:${port}`);
   const received = router.receive();
@@ -17,11 +17,11 @@ test('a hanging name lookup does not block others, and an address change is dete
     for (const socket of [router, stuck, first, second]) socket.close();
   });
 
-  hosts.connect(stuck, `tcp://gone:${port}`);
+  hosts.connect(stuck, `tcp://hanging:${port}`);
   hosts.connect(first, endpoint);
-  t.false(await hosts.hasMoved(stuck, `tcp://gone:${port}`), 'the name has not resolved');
+  t.false(await hosts.hasMoved(stuck, `tcp://hanging:${port}`), 'the name has not resolved');
   let hasMoved = false;
-  for (let asked = 0; asked < 3 && !hasMoved; asked++) {
+  for (let attempt = 0; attempt < 3 && !hasMoved; attempt++) {
     await setTimeout(1);
     hasMoved = await hosts.hasMoved(first, endpoint);
   }

@@ -16,7 +16,7 @@ import {
   withTimeout,
 } from './network-fixture.ts';
 import { PeerProcess } from './peer-processes.ts';
-import { dial, frame, GREETING, ready, shakeHands, startFakePeer } from './zmtp.ts';
+import { dial, dialAndHandshake, frame, GREETING, ready, startFakePeer } from './zmtp.ts';
 
 test('links reports when a peer connects and disconnects', async (t) => {
   const all = await addresses(3);
@@ -163,7 +163,7 @@ test(
 test('a socket of the wrong type', comesUpAfter, Buffer.concat([GREETING, ready('PAIR')]));
 test('a web server', comesUpAfter, Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n'.padEnd(100)));
 
-test('a link comes up after a server that never completes the handshake or closes', async (t) => {
+test('a link comes up even if an earlier server left the handshake unfinished', async (t) => {
   const all = await addresses(2);
   const node1 = await open(t, all);
   const { connected, close } = await startFakePeer(t, all[1]?.peer ?? '', (socket) =>
@@ -193,7 +193,7 @@ test('garbage on every port does not affect the peer links', async (t) => {
   for (const [socketType, endpoint] of Object.entries(ports)) {
     for (const bytes of garbage) {
       await sendAndClose(await dial(t, endpoint), bytes);
-      await sendAndClose(await shakeHands(t, endpoint, socketType), bytes);
+      await sendAndClose(await dialAndHandshake(t, endpoint, socketType), bytes);
     }
   }
   await assertSingleConnection(t, node1, node2);
@@ -202,9 +202,9 @@ test('garbage on every port does not affect the peer links', async (t) => {
 /** Sends `bytes`, and resolves when both sides have closed. */
 async function sendAndClose(socket: Socket, bytes: Buffer): Promise<void> {
   socket.resume();
-  const gone = new Promise<void>((resolve) => socket.once('close', () => resolve()));
+  const closed = new Promise<void>((resolve) => socket.once('close', () => resolve()));
   socket.end(bytes);
-  await gone;
+  await closed;
 }
 
 const KIB = Buffer.alloc(1024);
@@ -261,7 +261,7 @@ test('a peer that restarts after a kill receives no stale messages', async (t) =
   t.true((await links.next()).up);
   t.true(node1.toPeer(2, [Buffer.from('before')]));
   await eventually(() => before.received.length === 1, 'the message did not arrive');
-  before.stop();
+  before.pause();
   await fill(node1, 2);
   await before.kill();
   t.false((await links.next()).up);
@@ -280,7 +280,7 @@ test('a peer that is stopped or does not read does not block the others', async 
   const stopped = await PeerProcess.start(t, all, 3);
   const healthy = await open(t, all, 4);
   await waitForLinks(node1, 3);
-  stopped.stop();
+  stopped.pause();
   await Promise.all([fill(node1, 2), fill(node1, 3)]);
   const messages = reader(healthy.fromPeers);
   for (let i = 0; i < 200; i++) {

@@ -92,10 +92,10 @@ export function up(peer: number): LinkEvent {
 /** Rejects if `promise` does not settle within HANG_MS. */
 export async function withTimeout<T>(promise: Promise<T>, failure: string): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<never>((_, reject) => {
+  const expired = new Promise<never>((_, reject) => {
     timer = setTimeout(() => reject(new Error(`${failure} within ${HANG_MS} ms`)), HANG_MS);
   });
-  return Promise.race([promise, late]).finally(() => clearTimeout(timer));
+  return Promise.race([promise, expired]).finally(() => clearTimeout(timer));
 }
 
 /** Polls until `condition` holds, for changes that ZeroMQ's I/O thread does not report. */

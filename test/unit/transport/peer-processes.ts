@@ -25,9 +25,9 @@ export class PeerProcess {
     t: ExecutionContext,
     nodes: readonly NodeEndpoints[],
     id: number,
-    reads: 'reads' | 'ignores' = 'reads',
+    mode: 'reads' | 'ignores' = 'reads',
   ): Promise<PeerProcess> {
-    const child = fork(PROGRAM, [`${id}`, reads, JSON.stringify(nodes)]);
+    const child = fork(PROGRAM, [`${id}`, mode, JSON.stringify(nodes)]);
     t.teardown(() => child.kill('SIGKILL'));
     const peer = new PeerProcess(child);
     const exit = once(child, 'exit').then(([code]) => Promise.reject(new Error(`exit ${code}`)));
@@ -46,7 +46,7 @@ export class PeerProcess {
   }
 
   /** Pauses the process. Its connections stay open but are not read. */
-  stop(): void {
+  pause(): void {
     this.#child.kill('SIGSTOP');
   }
 

@@ -25,7 +25,7 @@ import { addresses, LIMITS, open, openAll, reader, withTimeout } from './network
 
 test('every socket limits its frame size and uses TCP keepalive instead of ZMTP heartbeats', async (t) => {
   const context = new Context({ blocky: false });
-  const to = { context, ipv6: false, credentials: null };
+  const options = { context, ipv6: false, credentials: null };
   const [node] = (await addresses(1)) as [NodeEndpoints];
   const [peerPort] = listenAt(Router, context, peerPortOptions(LIMITS), node, 'peer', null);
   const [clientPort] = listenAt(Router, context, clientPortOptions(LIMITS), node, 'client', null);
@@ -34,8 +34,8 @@ test('every socket limits its frame size and uses TCP keepalive instead of ZMTP 
     peerPort,
     clientPort,
     events,
-    link: createPeerSocket(to, LIMITS),
-    feed: createHeartbeatSocket(to),
+    link: createPeerSocket(options, LIMITS),
+    feed: createHeartbeatSocket(options),
   };
   t.teardown(() => {
     for (const socket of Object.values(sockets)) socket.close();
@@ -58,14 +58,14 @@ test('receiveMessages ends normally when the socket closes, whatever the error c
       },
     };
     const read: number[] = [];
-    for await (const message of receiveMessages(socket, (one) => one)) read.push(message);
+    for await (const message of receiveMessages(socket, (message) => message)) read.push(message);
     t.deepEqual(read, []);
   }
 });
 
 test('receiveMessages throws an error from an open socket', async (t) => {
   const socket = { closed: false, receive: () => Promise.reject(new Error('EFAULT')) };
-  const next = receiveMessages(socket, (one) => one)
+  const next = receiveMessages(socket, (message) => message)
     [Symbol.asyncIterator]()
     .next();
   await t.throwsAsync(next, { message: 'EFAULT' });
@@ -106,7 +106,7 @@ function cancel(prefix: string | Uint8Array): Buffer {
   return Buffer.concat([Buffer.from([0]), Buffer.from(prefix as string)]);
 }
 
-function table(...messages: readonly Buffer[]): Subscriptions {
+function createSubscriptions(...messages: readonly Buffer[]): Subscriptions {
   const subscriptions = new Subscriptions();
   for (const message of messages) subscriptions.handleMessage(message);
   return subscriptions;
@@ -125,11 +125,12 @@ test('Subscriptions agrees with a linear scan of all prefixes', (t) => {
         else prefixes.delete(prefix);
       }
       for (const topic of topics) {
-        const wanted = [...prefixes].some((prefix) => topic.startsWith(prefix));
-        t.is(subscriptions.hasSubscriber(topic), wanted, `${topic} of ${[...prefixes]}`);
+        const expected = [...prefixes].some((prefix) => topic.startsWith(prefix));
+        t.is(subscriptions.hasSubscriber(topic), expected, `${topic} of ${[...prefixes]}`);
         const start = topic.replaceAll('é', '');
-        const meets = (one: string): boolean => one.startsWith(start) || start.startsWith(one);
-        t.is(subscriptions.hasSubscriberUnder(start), [...prefixes].some(meets));
+        const overlaps = (prefix: string): boolean =>
+          prefix.startsWith(start) || start.startsWith(prefix);
+        t.is(subscriptions.hasSubscriberUnder(start), [...prefixes].some(overlaps));
       }
     }),
   );
@@ -137,7 +138,7 @@ test('Subscriptions agrees with a linear scan of all prefixes', (t) => {
 
 test('hasSubscriber is true for every topic while there are too many prefixes', (t) => {
   const many = Array.from({ length: PREFIXES_MAX }, (_, i) => `kv.${i}/`);
-  const subscriptions = table(...many.map(subscribe));
+  const subscriptions = createSubscriptions(...many.map(subscribe));
   t.false(subscriptions.hasSubscriber('raft.role'));
   subscriptions.handleMessage(subscribe('kv.one-more'));
   t.true(subscriptions.hasSubscriber('raft.role'));
@@ -148,9 +149,11 @@ test('hasSubscriber is true for every topic while there are too many prefixes', 
 
 test('startingWith returns the valid UTF-8 prefixes, and the same array until they change', (t) => {
   const [first = 0] = Buffer.from('é');
-  const within = Buffer.concat([Buffer.from('mark.'), Buffer.from([first])]);
-  const subscriptions = table(...['mark.é', 'kv.', 'mark.', 'mark', 'mark.a'].map(subscribe));
-  subscriptions.handleMessage(subscribe(within));
+  const partialCharacter = Buffer.concat([Buffer.from('mark.'), Buffer.from([first])]);
+  const subscriptions = createSubscriptions(
+    ...['mark.é', 'kv.', 'mark.', 'mark', 'mark.a'].map(subscribe),
+  );
+  subscriptions.handleMessage(subscribe(partialCharacter));
   const reported = subscriptions.startingWith('mark.');
   t.deepEqual([...reported], ['mark.', 'mark.a', 'mark.é']);
   t.is(subscriptions.startingWith('mark.'), reported);
@@ -213,7 +216,7 @@ test(failsToListen, 'udp://127.0.0.1:7101', /tcp:\/\/HOST:PORT/);
 (process.platform === 'linux' ? test : test.skip)(
   'openNetwork retries while an outgoing connection occupies its port, and then fails',
   async (t) => {
-    const server = createServer((taken) => taken.on('error', () => {})).listen(0, '127.0.0.1');
+    const server = createServer((socket) => socket.on('error', () => {})).listen(0, '127.0.0.1');
     await once(server, 'listening');
     const connection = connect((server.address() as AddressInfo).port, '127.0.0.1');
     await once(connection, 'connect');

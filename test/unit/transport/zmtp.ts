@@ -3,12 +3,13 @@ import { connect, createServer, type Socket } from 'node:net';
 import type { ExecutionContext } from 'ava';
 
 /** A hand-written ZMTP 3.0 client (ZeroMQ RFC 23), for input that no library would send. */
-const MECHANISM = 12;
+
+const MECHANISM_OFFSET = 12;
 
 /** The version 3.0 greeting with the NULL mechanism. */
 export const GREETING = Buffer.alloc(64);
 GREETING.set([0xff, 0, 0, 0, 0, 0, 0, 0, 1, 0x7f, 3, 0]);
-GREETING.write('NULL', MECHANISM);
+GREETING.write('NULL', MECHANISM_OFFSET);
 
 export function ready(socketType: string): Buffer {
   const name = Buffer.from('Socket-Type');
@@ -44,7 +45,7 @@ export async function dial(t: ExecutionContext, endpoint: string): Promise<Socke
 }
 
 /** Opens a connection and completes the handshake. Later data is left unread. */
-export async function shakeHands(
+export async function dialAndHandshake(
   t: ExecutionContext,
   endpoint: string,
   socketType: string,

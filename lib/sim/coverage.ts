@@ -152,15 +152,15 @@ export function countCoverage(
   counts: Record<CoveragePoint, number>,
   before: StateSummary,
   { inputs }: Turn,
-  outcome: Output,
+  output: Output,
 ): void {
-  const { role, configurations, configuration: now } = outcome.state;
+  const { role, configurations, configuration: now } = output.state;
   const isLeader = role.name === 'leader';
   const isChanged = isLeader && (configurations.at(-1)?.index ?? 0) > before.configurationIndex;
   const previous = configurations.at(-2)?.configuration ?? now;
   const change = isChanged ? { now, previous } : null;
   const observed = {
-    ...outcome,
+    ...output,
     before,
     inputs,
     lostLeadership: before.role === 'leader' && !isLeader,

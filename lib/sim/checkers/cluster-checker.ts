@@ -210,7 +210,7 @@ class NodeChecker implements ObservedNode {
   }
 
   /** Checks a turn before any of its output takes effect. */
-  checkTurn(turn: Turn, outcome: Output): void {
+  checkTurn(turn: Turn, output: Output): void {
     const { id } = this;
     const { coverage, oracle, rolledBack } = this.#checker;
     const {
@@ -221,7 +221,7 @@ class NodeChecker implements ObservedNode {
       messages,
       protocolErrors,
       logRegressions,
-    } = outcome;
+    } = output;
     // Invalid messages never reach the core, so only a disk rollback explains a protocol error.
     const isExplained = logRegressions.every((follower) => rolledBack.has(follower.id));
     const isExpected = isExplained && protocolErrors.length === logRegressions.length;
@@ -235,10 +235,10 @@ class NodeChecker implements ObservedNode {
     }
     this.log.put(write?.entries ?? []);
     const before = this.#facts as StateSummary;
-    checkStep(before, outcome);
-    this.#clock.checkTurn(id, outcome);
-    countCoverage(coverage, before, turn, outcome);
-    oracle.checkTurn(this, before, outcome);
+    checkStep(before, output);
+    this.#clock.checkTurn(id, output);
+    countCoverage(coverage, before, turn, output);
+    oracle.checkTurn(this, before, output);
     this.#facts = summarizeState(state);
     const version = committedVersion(state);
     oracle.versions.checkUse(id, version);

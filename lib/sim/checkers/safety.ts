@@ -58,8 +58,8 @@ export class Oracle {
   }
 
   /** Checks one turn of a node. The node's log must already include the entries of that turn. */
-  checkTurn(node: ObservedNode, before: StateSummary, outcome: Output): void {
-    const { state, status, write, messages, heartbeat, reconfigured } = outcome;
+  checkTurn(node: ObservedNode, before: StateSummary, output: Output): void {
+    const { state, status, write, messages, heartbeat, reconfigured } = output;
     const { id } = node;
     const { role } = state;
     const leader = role.name === 'follower' ? role.leader : role.name === 'leader' ? id : null;

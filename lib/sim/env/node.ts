@@ -155,7 +155,7 @@ export class SimNode {
     const identity = this.#createIdentity(version);
     this.#runningVersion = version;
     this.#sim.observe(() => checker.oracle.versions.recordSupport(this.id, version));
-    checkVersionSupported('its directory', this.#directory.switchedTo, version);
+    checkVersionSupported('the data directory', this.#directory.switchedTo, version);
     // As in a real data directory, files do not count as a log until the identity says so.
     if (!this.#directory.hasLog) this.storage.clear();
     const { disk: wal, snapshots } = this.storage;
@@ -179,7 +179,7 @@ export class SimNode {
     this.stateMachine = recovered.stateMachine;
     const boot = this.#createInitialState(recovered);
     this.#directory.hasLog = true;
-    checkVersionSupported('its log', enabledVersion(boot.configuration), version);
+    checkVersionSupported('the log', enabledVersion(boot.configuration), version);
     this.state = boot;
     this.#sim.observe(() => {
       checker.forNode(this.id)?.onStart(boot);
@@ -191,8 +191,8 @@ export class SimNode {
 
   #openStateMachine(): StateMachine {
     const { plan, system } = this.#sim;
-    const machine = system.openMachine(this.storage.openTables(), plan);
-    return instrumentStateMachine(this.#sim, this.id, machine);
+    const stateMachine = system.openMachine(this.storage.openTables(), plan);
+    return instrumentStateMachine(this.#sim, this.id, stateMachine);
   }
 
   async #checkRecovery({ log }: RecoveredNode): Promise<void> {
@@ -294,21 +294,21 @@ export class SimNode {
       before: (_, turn) => {
         currentTurn = turn;
       },
-      after: (outcome) => {
-        this.state = outcome.state;
-        this.#sim.observe(() => this.#observeTurn(currentTurn, outcome));
+      after: (output) => {
+        this.state = output.state;
+        this.#sim.observe(() => this.#observeTurn(currentTurn, output));
       },
     };
   }
 
-  #observeTurn(turn: Turn, outcome: Output): void {
+  #observeTurn(turn: Turn, output: Output): void {
     const { counters, checker, plan, nodes } = this.#sim;
     counters.turns += 1;
     counters.inputs += turn.inputs.length;
     if (this.isLeader && !this.#wasLeader) counters.elections += 1;
     this.#wasLeader = this.isLeader;
-    this.#sim.trace('onTurn', this.id, turn, outcome);
-    checker.forNode(this.id)?.checkTurn(turn, outcome);
+    this.#sim.trace('onTurn', this.id, turn, output);
+    checker.forNode(this.id)?.checkTurn(turn, output);
     this.#sim.checkLifetimes();
     // A clock jump can end a lease before its leader knows.
     if (!plan.clients.hasLeaseReads || checker.untrusted.has(this.id)) return;

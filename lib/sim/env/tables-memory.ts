@@ -170,10 +170,10 @@ const NO_PAUSE = async (): Promise<void> => {};
 /** Opens the key-value database in memory. `tables` lacks the latest writes until it is closed. */
 export function openInMemory(tables: MemoryTables, limits: KvLimits): SnapshottableKvStateMachine {
   let store = new WriteBackStore(tables, WRITE_BACK_LIMITS);
-  let machine = openKvStateMachine(store, limits);
+  let stateMachine = openKvStateMachine(store, limits);
   const image: DatabaseFile = {
     copy: async (write): Promise<SnapshotPoint> => {
-      const { applied: index, appliedTerm: term, rev } = machine;
+      const { applied: index, appliedTerm: term, rev } = stateMachine;
       await write(await store.checkpoint(() => tables.image(), NO_PAUSE));
       return { applied: { index, term }, rev };
     },
@@ -184,9 +184,9 @@ export function openInMemory(tables: MemoryTables, limits: KvLimits): Snapshotta
         throw new StorageError('CORRUPT', 'the snapshot does not contain serialized tables');
       }
       store = new WriteBackStore(tables, WRITE_BACK_LIMITS);
-      machine = openKvStateMachine(store, limits);
-      return machine;
+      stateMachine = openKvStateMachine(store, limits);
+      return stateMachine;
     },
   };
-  return new SnapshottableKvStateMachine(machine, image);
+  return new SnapshottableKvStateMachine(stateMachine, image);
 }

@@ -51,7 +51,7 @@ export class FaultInjector {
   start(): void {
     const { eventQueue, faults, plan } = this.#sim;
     if (plan.drift > 0) faults.drift += 1;
-    this.#sim.addTracer({ onTurn: (_at, id, _turn, outcome) => this.#cutOnCommit(id, outcome) });
+    this.#sim.addTracer({ onTurn: (_at, id, _turn, output) => this.#cutOnCommit(id, output) });
     for (const action of plan.actions) {
       eventQueue.after(action.at, () => {
         if (!this.#isStopped) this.#inject(action);
@@ -62,7 +62,7 @@ export class FaultInjector {
   /** Stops injecting faults and ends the active ones. Nodes that are down stay down. */
   stop(): void {
     this.#isStopped = true;
-    for (const stop of [...this.#activeFaults]) stop();
+    for (const end of [...this.#activeFaults]) end();
     this.#sim.network.heal();
     for (const node of this.#sim.nodes) {
       node.host.resume();
@@ -72,18 +72,18 @@ export class FaultInjector {
   }
 
   /** Calls `end` after `ms`, or when the fault phase ends, whichever comes first. */
-  #endAfter(ms: Millis, stop: () => void): void {
+  #endAfter(ms: Millis, end: () => void): void {
     const once = (): void => {
-      if (this.#activeFaults.delete(once)) stop();
+      if (this.#activeFaults.delete(once)) end();
     };
     this.#activeFaults.add(once);
     this.#sim.eventQueue.after(ms, once);
   }
 
   /** Like `#endAfter`, for a fault that excuses the node from replying to its clients. */
-  #endOutageAfter({ host }: SimNode, ms: Millis, stop: () => void): void {
+  #endOutageAfter({ host }: SimNode, ms: Millis, end: () => void): void {
     this.#endAfter(ms, host.startOutage());
-    this.#endAfter(ms, stop);
+    this.#endAfter(ms, end);
   }
 
   /** Restarts the node after `ms`, unless the fault phase has ended by then. */
@@ -225,19 +225,19 @@ export class FaultInjector {
    * Picks a node from the fixed minority that may lose its data. Damaging a majority would cause
    * data loss that Raft cannot prevent.
    */
-  #pickExpendableNode(place: number): SimNode | null {
+  #pickExpendableNode(position: number): SimNode | null {
     const count = maxFailures(this.#sim.plan.size);
-    return count === 0 ? null : this.#sim.node(1 + (Math.floor(place * 1000) % count));
+    return count === 0 ? null : this.#sim.node(1 + (Math.floor(position * 1000) % count));
   }
 
-  #injectBitRot(place: number, bit: number): boolean {
+  #injectBitRot(position: number, bit: number): boolean {
     const { plan, unrecoverable, leaders } = this.#sim;
     // Prefer to corrupt a leader's snapshot, because it may have to be sent.
     const leader = leaders.find(
       (candidate) => bit % 2 === 1 && candidate.id <= maxFailures(plan.size),
     );
-    const node = leader ?? this.#pickExpendableNode(place);
-    const location = node?.storage.flipRandomBit(place, bit);
+    const node = leader ?? this.#pickExpendableNode(position);
+    const location = node?.storage.flipRandomBit(position, bit);
     if (!node || !location) return false;
     unrecoverable.set(node.id, 'has a flipped bit on its disk');
     this.#sim.trace('onNote', node.id, `has a flipped bit in ${location}`);
@@ -248,15 +248,15 @@ export class FaultInjector {
    * Wipes a disk once all peers know the node's incarnation. A peer that did not would accept the
    * wiped node.
    */
-  #wipe(place: number, downMs: Millis): void {
+  #wipe(position: number, downMs: Millis): void {
     const { eventQueue, plan, unrecoverable, nodes, offline } = this.#sim;
-    const node = this.#pickExpendableNode(place);
+    const node = this.#pickExpendableNode(position);
     if (!node || unrecoverable.has(node.id) || this.#isStopped) return;
     const others = nodes.filter(
       (candidate) => candidate !== node && !(isSpare(candidate.id) && offline.has(candidate.id)),
     );
     if (!others.every((other) => other.knowsIncarnation(node))) {
-      eventQueue.after(plan.settings.electionMsMin / 2, () => this.#wipe(place, downMs));
+      eventQueue.after(plan.settings.electionMsMin / 2, () => this.#wipe(position, downMs));
       return;
     }
     wipeDisk(this.#sim, node);

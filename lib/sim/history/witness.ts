@@ -282,14 +282,14 @@ class Witness<A> {
     highest: ObservedIndex | undefined,
   ): void {
     const at = read.answer.kind === 'ok' ? Number(read.answer.reply['at']) : 0;
-    const saw = `read rev ${at}`;
+    const description = `read rev ${at}`;
     if (at < atLeast)
-      this.#reportOperation('fresh', read, `${saw}, but required at least rev ${atLeast}`);
+      this.#reportOperation('fresh', read, `${description}, but required at least rev ${atLeast}`);
     if (!isStale && highest && last < highest.index)
       this.#reportOperation(
         'real time',
         read,
-        `${saw}, which was current only up to entry ${last}`,
+        `${description}, which was current only up to entry ${last}`,
         highest,
       );
   }

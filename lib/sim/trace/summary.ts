@@ -71,22 +71,22 @@ export class RunSummary implements Tracer {
     this.#addLine(at, 'event', `n${id} ${line}`);
   }
 
-  onTurn(at: Millis, id: NodeId, turn: Turn, outcome: Output): void {
+  onTurn(at: Millis, id: NodeId, turn: Turn, output: Output): void {
     const before = this.#previous.get(id);
-    this.#previous.set(id, summarizeState(outcome.state));
+    this.#previous.set(id, summarizeState(output.state));
     if (!before) return;
-    const { status, state, protocolErrors } = outcome;
+    const { status, state, protocolErrors } = output;
     const { role, term, commit } = status;
     const isLeader = role === 'leader';
     const isNew = role !== before.role || term !== before.hard.term;
     const isEvent = isLeader !== (before.role === 'leader') || state.log.epoch > before.epoch;
     const label = isNew ? formatRoleChange({ at, id, role, term }) : `n${id}`;
-    const reasons = explainChanges(before, turn, outcome);
+    const reasons = explainChanges(before, turn, output);
     for (const reason of reasons)
       this.#addLine(at, isEvent ? 'event' : 'step', `${label}: ${reason}`);
     for (const error of protocolErrors)
       this.#addLine(at, 'event', `n${id} reports a protocol error: ${error}`);
-    for (const line of formatOutput(outcome)) {
+    for (const line of formatOutput(output)) {
       // Heartbeats only repeat what other lines say about the entries.
       if (!line.includes('Heartbeat')) this.#addLine(at, 'detail', `n${id} ${line}`);
     }

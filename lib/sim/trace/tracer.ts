@@ -12,7 +12,7 @@ export type Tracer = {
   readonly onStart?: (at: Millis, id: NodeId, state: RaftState) => void;
   readonly onStop?: (at: Millis, id: NodeId) => void;
   /** Called after a turn, before any of its output takes effect. */
-  readonly onTurn?: (at: Millis, id: NodeId, onTurn: Turn, outcome: Output) => void;
+  readonly onTurn?: (at: Millis, id: NodeId, turn: Turn, output: Output) => void;
   /** Called when a node sends a peer message or a heartbeat. */
   readonly onSend?: (at: Millis, from: NodeId, to: NodeId, frames: readonly Uint8Array[]) => void;
   /** Called when a peer message or a heartbeat reaches a node, even if it is corrupted. */
@@ -79,10 +79,10 @@ export class TranscriptTracer implements Tracer {
     this.onNote(at, id, `starts: ${formatState(state)}`);
   }
 
-  onTurn(at: Millis, id: NodeId, { inputs }: Turn, outcome: Output): void {
+  onTurn(at: Millis, id: NodeId, { inputs }: Turn, output: Output): void {
     for (const input of inputs) this.onNote(at, id, `< ${formatInput(input)}`);
-    for (const line of formatOutput(outcome)) this.onNote(at, id, `  ${line}`);
-    this.onNote(at, id, `= ${formatState(outcome.state)}`);
+    for (const line of formatOutput(output)) this.onNote(at, id, `  ${line}`);
+    this.onNote(at, id, `= ${formatState(output.state)}`);
   }
 
   onClient(at: Millis, client: number, node: NodeId, text: () => string): void {

@@ -58,14 +58,14 @@ type Client = {
 type PendingRequest = {
   readonly id: number;
   readonly client: Client;
-  readonly ask: unknown;
+  readonly request: unknown;
   readonly calledAt: number;
   readonly timeoutMs: Millis;
   attempts: number;
   node: NodeId;
   /** Identifies the process that the request was sent to. */
-  life: string;
-  askedMs: Millis;
+  servedBy: string;
+  sentMs: Millis;
 };
 
 /** The simulated clients of a run. They send the workload and record the history of operations. */
@@ -137,22 +137,22 @@ export class SimClients {
     eventQueue.after(prng.between(0, 2) * plan.clients.thinkMs * factor, () => {
       if (this.#isStopped) return;
       if (prng.happens(0.1)) client.node = this.#pickNode(client);
-      const ask = this.#sessionWorkload.draw(prng, this.#lastId + 1, number);
-      this.#startRequest(client, ask, plan.clients.timeoutMs);
+      const request = this.#sessionWorkload.draw(prng, this.#lastId + 1, number);
+      this.#startRequest(client, request, plan.clients.timeoutMs);
     });
   }
 
   /**
-   * Sends one request from a new client, and returns its ID. If `ask` is null, the workload
+   * Sends one request from a new client, and returns its ID. If `request` is null, the workload
    * generates the request.
    */
-  sendOnce(node: NodeId, ask: unknown, timeoutMs: Millis, onReply?: Client['onReply']): number {
+  sendOnce(node: NodeId, request: unknown, timeoutMs: Millis, onReply?: Client['onReply']): number {
     const { size, seed } = this.#sim.plan;
     const id = this.#lastId + 1;
     const prng = derivePrng(seed, 'client', id);
     this.#lastClient += 1;
     const client = { number: this.#lastClient, connection: size + 1, prng, isOnce: true };
-    const generated = ask ?? this.#workload.draw(prng, id, this.#lastClient);
+    const generated = request ?? this.#workload.draw(prng, id, this.#lastClient);
     return this.#startRequest({ ...client, onReply, node }, generated, timeoutMs);
   }
 
@@ -175,13 +175,13 @@ export class SimClients {
     }
   }
 
-  #startRequest(client: Client, ask: unknown, ms: Millis): number {
+  #startRequest(client: Client, request: unknown, ms: Millis): number {
     this.#lastId += 1;
     this.#logicalTime += 1;
     const id = this.#lastId;
     const timeoutMs = Math.max(1, Math.round(ms));
-    const sent = { attempts: 1, node: client.node, life: '', askedMs: 0 };
-    const pending = { id, client, ask, calledAt: this.#logicalTime, timeoutMs, ...sent };
+    const sent = { attempts: 1, node: client.node, servedBy: '', sentMs: 0 };
+    const pending = { id, client, request, calledAt: this.#logicalTime, timeoutMs, ...sent };
     this.#pending.set(id, pending);
     this.firstSentMs.set(id, this.#sim.eventQueue.now);
     this.#send(pending);
@@ -200,15 +200,15 @@ export class SimClients {
   }
 
   #send(pending: PendingRequest): void {
-    const { id, client, ask, timeoutMs, attempts } = pending;
+    const { id, client, request, timeoutMs, attempts } = pending;
     const { number, node } = client;
     const { eventQueue } = this.#sim;
-    this.#sim.trace('onClient', number, node, () => `sends ${id}: ${formatRequest(ask)}`);
+    this.#sim.trace('onClient', number, node, () => `sends ${id}: ${formatRequest(request)}`);
     pending.node = node;
-    pending.life = `n${node} (generation ${this.#sim.node(node).host.generation})`;
-    pending.askedMs = eventQueue.now;
+    pending.servedBy = `n${node} (generation ${this.#sim.node(node).host.generation})`;
+    pending.sentMs = eventQueue.now;
     eventQueue.after(clientTimeoutMs(timeoutMs), () => this.#onTimeout(id, attempts));
-    const isFresh = attempts === 1 && this.#workload.isFresh?.(ask) === true;
+    const isFresh = attempts === 1 && this.#workload.isFresh?.(request) === true;
     const isQuorumRead =
       isFresh && (client.usesFullQuorum || client.prng.happens(QUORUM_READ_PROBABILITY));
     this.#enqueue(
@@ -233,9 +233,9 @@ export class SimClients {
 
   /** Occasionally delivers a delayed duplicate of a completed write to a random node. */
   #maybeSendLateDuplicate(pending: PendingRequest): void {
-    const { id, client, ask } = pending;
+    const { id, client, request } = pending;
     const { eventQueue, plan, network } = this.#sim;
-    if (client.isOnce || this.#workload.sessions?.hasPlace(ask) !== true) return;
+    if (client.isOnce || this.#workload.sessions?.hasPlace(request) !== true) return;
     const { prng } = client;
     if (!prng.happens(LATE_DUPLICATE_PROBABILITY)) return;
     this.#retried.add(id);
@@ -264,11 +264,12 @@ export class SimClients {
    * earlier attempts, unless it is the cached reply to the first one.
    */
   #onAttemptFailed(pending: PendingRequest, error: ErrorReply | null): void {
-    const { client, ask, attempts } = pending;
+    const { client, request, attempts } = pending;
     const code = error?.outcome === 'rejected' ? error.code : null;
     if (code !== null && (attempts === 1 || code === 'LEASE_EXPIRED'))
       return this.#complete(pending, { kind: 'rejected', code }, error);
-    const canRetry = this.#workload.sessions?.hasPlace(ask) && !client.isOnce && !this.#isStopped;
+    const canRetry =
+      this.#workload.sessions?.hasPlace(request) && !client.isOnce && !this.#isStopped;
     if (canRetry && code !== 'SESSION_EXPIRED' && attempts < ATTEMPTS_MAX) this.#retry(pending);
     else this.#complete(pending, { kind: 'unknown' }, error);
   }
@@ -313,8 +314,8 @@ export class SimClients {
   #onReply(pending: PendingRequest, reply: ReceivedReply): void {
     if (reply === null) return this.#retry(pending);
     if (reply.ok) return this.#complete(pending, { kind: 'ok', reply }, reply);
-    const place = COVERAGE_POINT_BY_ERROR[reply.code];
-    if (place) this.#sim.checker.coverage[place] += 1;
+    const point = COVERAGE_POINT_BY_ERROR[reply.code];
+    if (point) this.#sim.checker.coverage[point] += 1;
     if (reply.code === 'UNAUTHORIZED')
       this.#reportViolation(
         `request ${pending.id} was rejected as unauthorized, but its client has permission`,
@@ -325,7 +326,7 @@ export class SimClients {
   /** Fails the attempts sent over a connection before it broke. Their outcome is unknown. */
   onDisconnect(connection: SimAddress, node: NodeId, disconnectedAt: Millis): void {
     for (const pending of [...this.#pending.values()]) {
-      const { client, askedMs: firstSentMs } = pending;
+      const { client, sentMs: firstSentMs } = pending;
       if (client.connection !== connection || pending.node !== node || firstSentMs > disconnectedAt)
         continue;
       client.node = this.#pickNode(client);
@@ -346,36 +347,43 @@ export class SimClients {
     this.#onAttemptFailed(pending, null);
   }
 
-  #complete(pending: PendingRequest, answer: OperationResult, received: ReceivedReply): void {
-    const { id, ask, calledAt, client, life, node } = pending;
+  #complete(pending: PendingRequest, result: OperationResult, received: ReceivedReply): void {
+    const { id, request, calledAt, client, servedBy, node } = pending;
     const { number, isOnce, onReply } = client;
     this.#pending.delete(id);
     this.#logicalTime += 1;
-    const operation = { id, client: number, ask, calledAt, returnedAt: this.#logicalTime, answer };
-    const isLocal = this.#workload.isLocal(ask);
-    this.operations.push(isLocal ? { ...operation, servedBy: life } : operation);
+    const operation = {
+      id,
+      client: number,
+      ask: request,
+      calledAt,
+      returnedAt: this.#logicalTime,
+      answer: result,
+    };
+    const isLocal = this.#workload.isLocal(request);
+    this.operations.push(isLocal ? { ...operation, servedBy } : operation);
     this.#sim.trace(
       'onClient',
       number,
       node,
-      () => `receives reply ${id}: ${JSON.stringify(answer)}`,
+      () => `receives reply ${id}: ${JSON.stringify(result)}`,
     );
     // Hide this result from the workload, so that other clients do not touch its keys and leases.
     if (onReply) onReply(received);
-    else this.#sessionWorkload.learn(number, ask, answer);
-    if (answer.kind === 'ok') this.#maybeSendLateDuplicate(pending);
-    const index = answer.kind === 'ok' ? answer.reply['index'] : undefined;
+    else this.#sessionWorkload.learn(number, request, result);
+    if (result.kind === 'ok') this.#maybeSendLateDuplicate(pending);
+    const index = result.kind === 'ok' ? result.reply['index'] : undefined;
     if (typeof index === 'number') this.acknowledgedIndex = Math.max(this.acknowledgedIndex, index);
     if (isOnce) return;
-    const isRejected = answer.kind === 'rejected';
+    const isRejected = result.kind === 'rejected';
     const leader = received?.ok === false ? received.leader?.id : undefined;
     if (isRejected) client.node = leader ?? this.#pickNode(client);
     this.#scheduleNext(client, isRejected ? BACKOFF_FACTOR : 1);
   }
 }
 
-function encodeFrame({ id, ask, timeoutMs }: PendingRequest, extra: object = {}): Buffer {
-  const { op, ...args } = ask as { op: string };
+function encodeFrame({ id, request, timeoutMs }: PendingRequest, extra: object = {}): Buffer {
+  const { op, ...args } = request as { op: string };
   return encodeRequest(id, op, { ...args, ...extra }, timeoutMs);
 }
 

@@ -12,7 +12,7 @@ const { signal } = new AbortController();
 /** For each of these detectors, a mutant that it kills quickly and the expected violation. */
 const QUICK: readonly (readonly [detector: string, name: string, rule: RegExp])[] = [
   ['explore', 'leader-counts-its-unpersisted-entries', /not on the disks of a quorum/],
-  ['crash-states', 'batches-are-not-synced', /after any crash the log opens/],
+  ['crash-states', 'batches-are-not-synced', /after any crash, the log opens/],
   ['watches', 'watch-ignores-gaps', /delivered rev \d+ after rev \d+, expected rev \d+/],
   ['sim', 'log-write-not-awaited', /, but its disk is in|which its disk lacks/],
 ];
@@ -63,7 +63,10 @@ test('mutants are selected by name or group, and all are selected by default', (
 
 test('the score counts kills by violation kind and detector, and lists the survivors', (t) => {
   const [mutant] = MUTANTS as [Mutant];
-  const finding = { kind: 'invariant', rule: 'InvariantViolation: commit falls; but n1' } as const;
+  const finding = {
+    kind: 'invariant',
+    rule: 'InvariantViolation: commit falls; state: n1',
+  } as const;
   const found: MutantResult = {
     mutant,
     detectors: ['explore'],

@@ -23,7 +23,7 @@ export function formatResult({
 /** Returns the first line of a violation, without the error name and the state dump. */
 function summarizeRule(message: string): string {
   const [first = ''] = message.split('\n');
-  return first.replace(/^\w+(?:Violation|Error): /, '').replace(/; but .*$/, '');
+  return first.replace(/^\w+(?:Violation|Error): /, '').replace(/; state: .*$/, '');
 }
 
 export function computeScore(results: readonly MutantResult[]) {

@@ -30,8 +30,8 @@ for (const [problem, bug, message] of [
   ],
   [
     'an export that the product does not import',
-    { load, replacements: { scoreOf: () => 0 } },
-    /no other module imports scoreOf from .*report\.js/,
+    { load, replacements: { computeScore: () => 0 } },
+    /no other module imports computeScore from .*report\.js/,
   ],
   ['no replacement', { load, replacements: {} }, /replaces no export of .*report\.js$/],
   [

@@ -106,7 +106,7 @@ test.serial(
     const { original, shrunk } = failed;
     t.true(failed.whole === original && failed.small === shrunk, 'the deprecated names still work');
     t.is(original.places, original.coverage);
-    t.regex(original.violation?.message ?? '', /the counter is wrong/);
+    t.regex(original.violation?.message ?? '', /the counter history is not linearizable/);
     const { turns } = shrunk.played.tally;
     t.true(turns < original.tally.turns / 4, `${turns} of ${original.tally.turns} turns`);
     t.is(shrunk.played.plan.size, 1, 'one node is enough');
@@ -149,26 +149,26 @@ test('--faults accepts the fault names of earlier versions', (t) => {
 });
 
 const INVALID_OPTIONS: readonly (readonly [line: string, problem: RegExp])[] = [
-  ['--bogus', /^--bogus is no option/],
-  ['--seed x', /^--seed x: allowed is an integer from 0/],
+  ['--bogus', /^unknown option --bogus/],
+  ['--seed x', /^--seed x: expected an integer from 0/],
   ['--seed -1', /--seed/],
-  ['--seeds 0', /^--seeds 0: allowed is an integer from 1/],
-  ['--seeds 1.5', /^--seeds 1.5: allowed is an integer/],
-  ['--seed 4294967295 --seeds 2', /^--seeds 2: the last seed is 4294967295/],
-  ['--nodes 10', /^--nodes 10: allowed is an integer from 1 to 9/],
+  ['--seeds 0', /^--seeds 0: expected an integer from 1/],
+  ['--seeds 1.5', /^--seeds 1.5: expected an integer/],
+  ['--seed 4294967295 --seeds 2', /^--seeds 2: the range exceeds the maximum seed, 4294967295/],
+  ['--nodes 10', /^--nodes 10: expected an integer from 1 to 9/],
   ['--faults dorp', /^--faults dorp: did you mean drop\?/],
-  ['--seed 1 --keep 1,x', /^--keep 1,x: allowed is none, or places/],
-  ['--seed 1 --keep 9999', /^--keep 9999: the script of seed 1 has places 0 to \d+$/],
-  ['--keep 1', /^--keep: .* --seed says which/],
-  ['--seed 1 --seeds 2 --keep 1', /^--keep: .* --seed says which, alone/],
-  ['--watch film', /^--watch film: allowed is one of diagram, svg, transcript, story/],
-  ['--seed 1 --watch story --seeds 2', /^--seeds: not with --watch/],
-  ['--seed 1 --watch story --seconds 2', /^--seconds: not with --watch/],
-  ['--seed 1 --watch story --json', /^--json: not with --watch/],
-  ['--seed 1 --watch story --twice', /^--twice: not with --watch/],
-  ['--seed 1 --watch story --from 5', /^--from: only with --watch diagram or svg/],
-  ['--seed 1 --to 5', /^--to: only with --watch diagram or svg/],
-  ['--seed 1 --watch svg --from 5 --to 5', /^--from 5: it has to be before --to 5/],
+  ['--seed 1 --keep 1,x', /^--keep 1,x: expected none, or indexes/],
+  ['--seed 1 --keep 9999', /^--keep 9999: the script of seed 1 has actions 0 to \d+$/],
+  ['--keep 1', /^--keep: requires --seed/],
+  ['--seed 1 --seeds 2 --keep 1', /^--keep: requires --seed without --seeds/],
+  ['--watch film', /^--watch film: expected one of diagram, svg, transcript, story/],
+  ['--seed 1 --watch story --seeds 2', /^--seeds: cannot be combined with --watch/],
+  ['--seed 1 --watch story --seconds 2', /^--seconds: cannot be combined with --watch/],
+  ['--seed 1 --watch story --json', /^--json: cannot be combined with --watch/],
+  ['--seed 1 --watch story --twice', /^--twice: cannot be combined with --watch/],
+  ['--seed 1 --watch story --from 5', /^--from: requires --watch diagram or --watch svg/],
+  ['--seed 1 --to 5', /^--to: requires --watch diagram or --watch svg/],
+  ['--seed 1 --watch svg --from 5 --to 5', /^--from 5 must be less than --to 5/],
 ];
 
 for (const [line, problem] of INVALID_OPTIONS) {

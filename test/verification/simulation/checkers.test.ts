@@ -126,7 +126,7 @@ test(rejects, 'a', '[4 5a=5', /read rev 5 in the state at rev 4/);
 test(rejects, 'a', '[5 3a=3 ]5', /read a at outdated rev 3/);
 test(rejects, 'a', '[6 6ab=6 ]6', /did not read a/);
 
-test('the watch checker reports condition a watch has not delivered yet', (t) => {
+test('the watch checker reports what a watch has not delivered yet', (t) => {
   t.regex(checkItems('a', '1a=1').missing ?? '', /has not delivered rev 3/);
   t.regex(checkItems('a', '[4').missing ?? '', /has not finished rereading/);
 });

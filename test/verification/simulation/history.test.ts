@@ -142,7 +142,7 @@ const HISTORIES: readonly (readonly [
     ({ operations }) => operations.push(createOperation(7, { ...STALE, atLeast: 2 }, X)),
   ],
   [
-    'non-monotonic reads at base node',
+    'non-monotonic reads at one node',
     'monotone',
     ({ operations }) => {
       const by = { servedBy: 'node 2' };

@@ -30,7 +30,7 @@ const SITUATIONS: readonly Situation[] = [
     title: 'a node that lost its disk is rejected, and the others continue',
     changes: {
       troubleMs: 3000,
-      actions: [faultAt(600, 1, { fault: 'wipe', point: 0, downMs: 50 })],
+      actions: [faultAt(600, 1, { fault: 'wipe', place: 0, downMs: 50 })],
     },
     reaches: ['refusedWiped'],
     seeds: [1, 9],
@@ -122,7 +122,7 @@ const SITUATIONS: readonly Situation[] = [
     title: 'a node with a corrupt log refuses to start, and the others continue',
     changes: {
       actions: [
-        faultAt(900, 1, { fault: 'rot', point: 0.1, bit: 0 }),
+        faultAt(900, 1, { fault: 'rot', place: 0.1, bit: 0 }),
         faultAt(901, 1, { fault: 'kill', downMs: 50 }),
       ],
     },

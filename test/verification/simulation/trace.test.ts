@@ -159,7 +159,7 @@ test('the SVG and the summary mention every elected leader', (t) => {
   t.true(facts.leaders.size > 1);
   for (const leader of facts.leaders) {
     t.true(svg.includes(leader), leader);
-    t.true(text.includes(`${leader}: a quorum voted for it`), leader);
+    t.true(text.includes(`${leader}: becomes leader: a quorum voted for it`), leader);
   }
 });
 
@@ -168,7 +168,7 @@ test('the summary mentions every scheduled fault, and votes, crashes and restart
   t.true(facts.faults.length > 3);
   for (const fault of facts.faults) t.true(text.includes(fault), fault);
   for (const pattern of [
-    /n\d gets its vote: its log, up to/,
+    /grants its vote to n\d: the candidate's last entry/,
     /n\d is down/,
     /n\d starts in term \d/,
     /meanwhile .*commits .* replies to clients/,
@@ -184,7 +184,7 @@ test('the summary respects its line limit', (t) => {
   }
 });
 
-test('the summary includes details summarize the entries and requests in a violation', (t) => {
+test('the summary includes details about the entries and requests in a violation', (t) => {
   const summarize = (violation: Violation | null) => summary.format(60, violation).join('\n');
   /** Tries several numbers, because the batch boundaries and the requests depend on the run. */
   const mentionsForSome = (
@@ -199,10 +199,10 @@ test('the summary includes details summarize the entries and requests in a viola
   t.true(
     mentionsForSome(
       'invariant',
-      'the log of n2 does not hold the entry N/1',
+      'the log of n2 lacks the committed entry N/1',
       'n\\d+ write .*entries=(\\d+\\.\\.)?N/',
-      'n\\d+ sworn .* index=N$',
-      'n\\d+ release .*upTo=N ',
+      'n\\d+ messagesAfterSync .* index=N$',
+      'n\\d+ applyBatch .*upTo=N ',
     ),
   );
   const sent = 'client \\d+ sends N: ';

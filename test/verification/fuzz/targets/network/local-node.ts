@@ -22,7 +22,7 @@ export async function startLocalNode(runtime: Config['runtime'], stateMachine?: 
   const error = (event: string, fields?: object) =>
     void errors.push(`${event} ${JSON.stringify(fields)}`);
   const node = await runNode(config, 1, { ...SILENT, error }, stateMachine);
-  node.ended.catch((reason: Error) => errors.push(`the node stopped: ${reason.stack}`));
+  node.closed.catch((reason: Error) => errors.push(`the node stopped: ${reason.stack}`));
   const client = connect({ endpoints: [endpoint as string], session: false });
   await client.get('ready', { timeoutMs: 30_000 });
   return {

@@ -10,12 +10,12 @@ import {
   type Applied,
   decodeRequest,
   type Entry,
+  type ErrorReply,
+  errorReply,
   payloadOf,
-  type Refusal,
   type Reply,
   type Request,
   readUint,
-  refuse,
   type StateMachine,
 } from 'raftmq/node';
 
@@ -29,9 +29,9 @@ export class Counter implements StateMachine {
   }
 
   /** Validates a request on the leader, before it is appended to the log. */
-  check(request: Request): Refusal | null {
+  check(request: Request): ErrorReply | null {
     if (request.op === 'sum' || by(request) !== null) return null;
-    return refuse('BAD_REQUEST', 'add requires `by`, a non-negative integer');
+    return errorReply('BAD_REQUEST', 'add requires `by`, a non-negative integer');
   }
 
   /** Applies committed entries. Every node receives the same entries in the same order. */

@@ -5,7 +5,7 @@
  *     node dist/examples/simulate.js
  */
 import { fileURLToPath } from 'node:url';
-import { checkLinearizable, type Model, type Subject, simulate } from 'raftmq/sim';
+import { checkLinearizable, type Model, type SystemUnderTest, simulate } from 'raftmq/sim';
 import { Counter } from './counter.ts';
 
 type CounterRequest = { readonly op: 'add'; readonly by: number } | { readonly op: 'sum' };
@@ -24,11 +24,11 @@ const MODEL: Model<number, CounterRequest, { readonly [field: string]: unknown }
 };
 
 /** @param open Creates the state machine of each node. Tests pass a faulty one here. */
-export function createCounterSystem(open = () => new Counter()): Subject<CounterRequest> {
+export function createCounterSystem(open = () => new Counter()): SystemUnderTest<CounterRequest> {
   return {
     openMachine: open,
     asking: () => ({
-      draw: (prng) => (prng.happens(0.5) ? { op: 'sum' } : { op: 'add', by: prng.whole(1, 9) }),
+      draw: (prng) => (prng.happens(0.5) ? { op: 'sum' } : { op: 'add', by: prng.integer(1, 9) }),
       learn: () => {},
       isLocal: () => false,
     }),
@@ -36,13 +36,13 @@ export function createCounterSystem(open = () => new Counter()): Subject<Counter
       const { result } = checkLinearizable(operations, MODEL, { committed });
       return result === 'violated' ? 'the counter history is not linearizable' : null;
     },
-    digest: (machine) => (machine instanceof Counter ? `${machine.sum}` : ''),
+    digest: (counter) => (counter instanceof Counter ? `${counter.sum}` : ''),
   };
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const { failed, summary } = await simulate(createCounterSystem(), { seeds: 5 });
   console.log(
-    failed?.whole.violation?.message ?? `${summary['operations']} requests, no violations`,
+    failed?.original.violation?.message ?? `${summary['operations']} requests, no violations`,
   );
 }

@@ -21,7 +21,7 @@ export async function probeMechanism(endpoint: string): Promise<MechanismProbe |
   const { from, to } = MECHANISM;
   const startMs = performance.now();
   // Send only as much of the greeting as the peer needs to reveal its mechanism.
-  const { said: received } = await exchange(
+  const { received } = await exchange(
     endpoint,
     ZMTP_GREETING.subarray(0, from),
     ({ length }) => length >= to,
@@ -38,7 +38,7 @@ export type UnreachableReason = { readonly reason: string; readonly isCertain: b
 
 /** Probes a client endpoint over plain TCP to find out why no node replies there. */
 export async function diagnoseEndpoint(endpoint: string): Promise<UnreachableReason> {
-  const { said: received, code } = await exchange(endpoint, ZMTP_GREETING, (chunk) =>
+  const { received, code } = await exchange(endpoint, ZMTP_GREETING, (chunk) =>
     SOCKET_TYPE.test(chunk),
   );
   const knownReason = CONNECT_ERRORS[code];
@@ -72,7 +72,7 @@ async function exchange(
   isComplete: (received: string) => boolean,
 ) {
   const parsed = parseEndpoint(endpoint);
-  if (typeof parsed === 'string') return { said: '', code: '' };
+  if (typeof parsed === 'string') return { received: '', code: '' };
   const { host, port } = parsed;
   // ZeroMQ resolves host names to IPv4 addresses.
   const socket = connect({ host, port, family: isIP(host) || 4 });
@@ -84,9 +84,9 @@ async function exchange(
       received += chunk;
       if (isComplete(received)) break;
     }
-    return { said: received, code: '' };
+    return { received, code: '' };
   } catch (reason) {
     const { syscall = 'read', code = '' } = reason as NodeJS.ErrnoException;
-    return { said: received, code: syscall === 'read' ? '' : code };
+    return { received, code: syscall === 'read' ? '' : code };
   }
 }

@@ -27,7 +27,7 @@ test.serial(
       cluster.join(id, 1);
       await untilVoters(client, [1, 2, 3, 4].slice(0, id));
     }
-    await cluster.waitForLog(4, /flags the cluster to add it.*has caught up, and votes/s);
+    await cluster.waitForLog(4, /requesting to join the cluster.*caught up and became a voter/s);
     await cluster.caughtUp(4, load.rev);
     const left = [1, 2, 3, 4];
     for (const id of [1, 4]) {
@@ -82,7 +82,7 @@ test.serial(
         t.regex(cluster.log(3), /remove 3/);
         cluster.join(3, 1);
         t.is(await cluster.waitForExit(3), 1, '--join must fail while the old member exists');
-        t.regex(cluster.log(3), /node 3 is a member of the cluster already/);
+        t.regex(cluster.log(3), /node 3 is already a member of the cluster/);
       }
       await untilChanged(() => client.removeMember(id));
       cluster.join(id, 1);
@@ -111,7 +111,7 @@ test.serial(
       join(cluster.directory, 'other'),
     );
     t.not(joining.code, 0);
-    t.regex(joining.output, /is called \\?"e2e\\?", and this node is configured for \\?"other/);
+    t.regex(joining.output, /is named \\?"e2e\\?", but this node is configured for \\?"other/);
     await cluster.client().put('a', 1);
   },
 );

@@ -52,7 +52,7 @@ test.serial(
     t.is(await cluster.waitForExit(1), 1);
     t.regex(
       cluster.log(1),
-      /switched to version 4, and this program speaks version 1 at most: start it without the setting clusterVersion/,
+      /requires cluster version 4, but this node supports at most version 1: remove the clusterVersion setting/,
     );
     // The failed start changed nothing, so the node runs again without the pin.
     cluster.boot(1, ...UNPINNED_FLAGS);

@@ -82,7 +82,7 @@ export class ActiveWatch implements Watch<AnyItem> {
         this.#items.push([item, bytes]);
         this.#wake();
       },
-      onFailure: (failure) => this.fail(new RaftmqError('watch', failure)),
+      onFailure: (errorReply) => this.fail(new RaftmqError('watch', errorReply)),
     });
     this.ready = new Promise((resolve, reject) => {
       this.#resolveReady = resolve;

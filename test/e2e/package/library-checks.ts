@@ -64,9 +64,9 @@ export async function checkTypes(project: Project): Promise<void> {
   writeFileSync(
     join(project.path, 'types.ts'),
     `import { connect } from 'raftmq';
-    import { configured } from 'raftmq/node';
+    import { createConfig } from 'raftmq/node';
     import * as sim from 'raftmq/sim';
-    export const used = [connect({ endpoints: [] }).get('a'), configured({}), sim];`,
+    export const used = [connect({ endpoints: [] }).get('a'), createConfig({}), sim];`,
   );
   const options = ['--noEmit', '--strict', '--target', 'es2022', '--types', 'node', 'types.ts'];
   const tsc = 'node_modules/typescript/bin/tsc';

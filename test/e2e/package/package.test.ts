@@ -92,10 +92,12 @@ test('raftmq/node exports what is needed to embed a node or write a state machin
   const node = await import('../../../streams/index.ts');
   const needed = [
     'runNode',
+    'createConfig',
     'configured',
     'SILENT',
     'decodeRequest',
     'payloadOf',
+    'errorReply',
     'refuse',
     'unpack',
   ];

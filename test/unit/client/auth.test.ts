@@ -201,10 +201,13 @@ test('connect rejects an unusable key file', (t) => {
   const endpoints = ['tcp://127.0.0.1:7201'];
   const problem = (options: Partial<ClientOptions>): string =>
     t.throws(() => connect({ endpoints, ...options }), { instanceOf: ConfigError })?.message ?? '';
-  t.regex(problem({ keys: join(root, 'nobody') }), /nobody cannot be read: there is no such file/);
+  t.regex(
+    problem({ keys: join(root, 'nobody') }),
+    /cannot read .*nobody: no such file or directory/,
+  );
   t.regex(
     problem({ keys: join(ours, 'clients/alice.key') }),
-    /public half of a key only: .*key_secret/,
+    /contains only a public key: .*key_secret/,
   );
   t.regex(problem({ plain: true }), /plain: requires keys/);
 });

@@ -4,6 +4,7 @@ import { loadConfig } from '../../config/load.ts';
 import { type Config, PATHS, valueAt } from '../../config/schema.ts';
 import { describeCharacter, findStrayCharacter, REPLACEMENT } from '../util/characters.ts';
 import { throwConfigError } from '../util/config-errors.ts';
+import { plural } from '../util/plural.ts';
 import { nearest } from '../util/suggest.ts';
 import { CONFIG_OPTIONS, type OptionSpec, type OptionTable } from './options.ts';
 
@@ -170,7 +171,7 @@ export function resolveConfig(args: ParsedArgs): Config {
     return { ...config, nodes: config.nodes.slice(0, count) };
   }
   throwConfigError(
-    `--nodes ${nodes}: the configuration has ${config.nodes.length} nodes; ` +
+    `--nodes ${nodes}: the configuration has ${plural(config.nodes.length, 'node')}; ` +
       `expected a count from 1 to ${config.nodes.length}, or a node list as JSON`,
   );
 }

@@ -114,8 +114,7 @@ const TABLE: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
   },
   events: {
     synopsis: '[TOPIC...]',
-    summary:
-      'stream leader, membership and key events, or the topics with these prefixes (raft. kv.a)',
+    summary: 'stream leader, membership and key events, or only the topics that start with TOPIC',
     options: { ...CONNECTION_OPTIONS, json: jsonOption('each event') },
     load: () => import('./commands/events.ts'),
   },
@@ -275,7 +274,9 @@ export function formatHelp(command: Subcommand | null): string {
 Usage: ${programName()} COMMAND [OPTIONS]
 
 ${formatCommandList(COMMANDS)}
-Requests to a running cluster (VALUE is JSON or plain text; - reads it from standard input):
+For doctor, log, backup and recover, DIR is the data directory and DIR/N is the directory of node N, such as data/1.
+
+Requests to a running cluster (VALUE is JSON or plain text; use - to read it from standard input):
 
 ${formatCommandList([...REQUEST_COMMANDS, rawCommand('')])}
 ${programName()} help COMMAND     show the options of a command

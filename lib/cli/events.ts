@@ -3,6 +3,7 @@ import { EventSource } from '../client/event-source.ts';
 import { type DecodedEvent, decodeEvent } from '../protocol/events.ts';
 import { toText } from '../protocol/msgpack/to-text.ts';
 import { printable, unambiguous } from '../util/characters.ts';
+import { plural } from '../util/plural.ts';
 import { onStopSignal } from './processes.ts';
 import { type Paint, type Style, timeOfDay, warn } from './terminal.ts';
 
@@ -51,7 +52,8 @@ export function subscribeToEvents(
       for (const source of sources) source.close();
       resolve(code);
     };
-    // If no node is connected, a rejection is fatal. Without one, the nodes may just be down.
+    // If no node is connected, an authentication failure is fatal. If there was no such failure,
+    // the nodes may just be down.
     const checkConnected = (): void => {
       const [rejection] = rejections.values();
       if (isUp) return;
@@ -76,7 +78,9 @@ function warnAboutGap({ node, seq }: Event, lastSeq: Map<number, number>): void 
   lastSeq.set(node, seq);
   // A restarted node starts counting at 1 again.
   if (previous === undefined || seq <= previous + 1) return;
-  warn(`node ${node}: missed ${seq - previous - 1} events (${previous + 1} to ${seq - 1})`);
+  const missed = seq - previous - 1;
+  const range = missed === 1 ? `${seq - 1}` : `${previous + 1} to ${seq - 1}`;
+  warn(`node ${node}: missed ${plural(missed, 'event')} (${range})`);
 }
 
 type Event = DecodedEvent['event'];

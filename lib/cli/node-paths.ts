@@ -7,7 +7,6 @@ import { throwConfigError, throwUnreadable } from '../util/config-errors.ts';
  *
  * @throws {ConfigError} if there are none.
  */
-
 export function resolveNodeDirectories(path: string): readonly string[] {
   const found = readListing(path, findNodeDirectories);
   if (found.length > 0) return found;

@@ -18,11 +18,13 @@ export function checksumRange(bytes: Uint8Array, start: number, end: number): nu
   for (const last = end - 8; at <= last; at += 8) {
     sum ^= (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
     sum ^= ((bytes[at + 2] as number) << 16) | ((bytes[at + 3] as number) << 24);
-    const four = (T7[sum & 0xff] as number) ^ (T6[(sum >>> 8) & 0xff] as number);
-    const more = (T5[(sum >>> 16) & 0xff] as number) ^ (T4[sum >>> 24] as number);
-    const low = (T3[bytes[at + 4] as number] as number) ^ (T2[bytes[at + 5] as number] as number);
-    const high = (T1[bytes[at + 6] as number] as number) ^ (T0[bytes[at + 7] as number] as number);
-    sum = four ^ more ^ low ^ high;
+    const bytes01 = (T7[sum & 0xff] as number) ^ (T6[(sum >>> 8) & 0xff] as number);
+    const bytes23 = (T5[(sum >>> 16) & 0xff] as number) ^ (T4[sum >>> 24] as number);
+    const bytes45 =
+      (T3[bytes[at + 4] as number] as number) ^ (T2[bytes[at + 5] as number] as number);
+    const bytes67 =
+      (T1[bytes[at + 6] as number] as number) ^ (T0[bytes[at + 7] as number] as number);
+    sum = bytes01 ^ bytes23 ^ bytes45 ^ bytes67;
   }
   for (; at < end; at += 1) {
     sum = (sum >>> 8) ^ (T0[(sum ^ (bytes[at] as number)) & 0xff] as number);

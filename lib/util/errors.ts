@@ -1,8 +1,7 @@
-/**
- * A bug in raftmq. Like the other errors in this file, it ends a stream or the process. A rejected
- * request is a value, not an exception.
- */
+// The errors in this file end a stream or the process. A rejected request is not one of them: it
+// is returned as a value.
 
+/** A bug in raftmq. */
 export class InvariantViolation extends Error {
   override readonly name = 'InvariantViolation';
 }

@@ -3,13 +3,13 @@ import type { Undecodable } from './decode.ts';
 
 /** Matches any token except a string, which `stringEnd` scans. */
 const TOKEN =
-  /(?<mark>[{}[\],:])|(?<number>-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?(?![\w.+-]))|(?<word>(?:true|false|null)(?!\w))/y;
+  /(?<punctuation>[{}[\],:])|(?<number>-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?(?![\w.+-]))|(?<word>(?:true|false|null)(?!\w))/y;
 const ESCAPE = /\\(?:["\\/bfnrt]|u[\da-fA-F]{4})/y;
 
 /** The deepest nesting accepted. It keeps this parser, and code that walks its result, within the stack. */
 const DEPTH_MAX = 1000;
 
-type Token = Partial<Record<'mark' | 'text' | 'number' | 'word', string>>;
+type Token = Partial<Record<'punctuation' | 'text' | 'number' | 'word', string>>;
 
 const VALUE = 'a value';
 const VALUE_OR_END = 'a value or "]"';
@@ -41,7 +41,7 @@ export function readJson(
   if (!LONG_NUMBER.test(text)) {
     try {
       const value: unknown = JSON.parse(text);
-      if (countNames(value) === (text.match(NAME_ENDS)?.length ?? 0)) return { value };
+      if (countFields(value) === (text.match(NAME_ENDS)?.length ?? 0)) return { value };
     } catch {
       // Parse it again below to locate the error.
     }
@@ -72,12 +72,12 @@ function locate(text: string, at: number, columnOffset: number) {
 }
 
 /** Counts the fields of all objects in a value. Returns NaN if the value is nested too deeply. */
-function countNames(value: unknown, depth = 1): number {
+function countFields(value: unknown, depth = 1): number {
   if (typeof value !== 'object' || value === null) return 0;
   if (depth > DEPTH_MAX) return Number.NaN;
   const parts = Object.values(value);
   let count = Array.isArray(value) ? 0 : parts.length;
-  for (const part of parts) count += countNames(part, depth + 1);
+  for (const part of parts) count += countFields(part, depth + 1);
   return count;
 }
 
@@ -96,11 +96,11 @@ class Reader {
 
   read(): unknown {
     const value = this.#value(VALUE);
-    this.#skip();
+    this.#skipWhitespace();
     return this.#start < this.#text.length ? this.#fail(END) : value;
   }
 
-  #skip(): void {
+  #skipWhitespace(): void {
     SPACE.lastIndex = this.#end;
     SPACE.exec(this.#text);
     this.#start = SPACE.lastIndex;
@@ -108,7 +108,7 @@ class Reader {
 
   /** @param expected describes the valid tokens, for the error message. */
   #next(expected: string): Token {
-    this.#skip();
+    this.#skipWhitespace();
     if (this.#text[this.#start] === '"') {
       const end = stringEnd(this.#text, this.#start);
       if (end instanceof JsonSyntaxError) throw end;
@@ -125,16 +125,16 @@ class Reader {
     throw diagnose(this.#text, this.#start, expected);
   }
 
-  #value(expected: string, { mark, text, number, word } = this.#next(expected)): unknown {
-    if (mark === '[' || mark === '{') return this.#nested(mark);
-    if (mark !== undefined) return this.#fail(expected);
+  #value(expected: string, { punctuation, text, number, word } = this.#next(expected)): unknown {
+    if (punctuation === '[' || punctuation === '{') return this.#nested(punctuation);
+    if (punctuation !== undefined) return this.#fail(expected);
     if (number === undefined) return JSON.parse(text ?? word ?? 'null');
     const value = parseNumber(number);
     if (typeof value === 'string') throw new JsonSyntaxError(this.#start, value);
     return value;
   }
 
-  #nested(mark: '[' | '{'): unknown {
+  #nested(punctuation: '[' | '{'): unknown {
     if (this.#depth === DEPTH_MAX) {
       throw new JsonSyntaxError(
         this.#start,
@@ -142,47 +142,47 @@ class Reader {
       );
     }
     this.#depth += 1;
-    const value = mark === '[' ? this.#list() : this.#map();
+    const value = punctuation === '[' ? this.#array() : this.#object();
     this.#depth -= 1;
     return value;
   }
 
-  #list(): unknown[] {
+  #array(): unknown[] {
     const items: unknown[] = [];
     let token = this.#next(VALUE_OR_END);
-    if (token.mark === ']') return items;
+    if (token.punctuation === ']') return items;
     for (let expected = VALUE_OR_END; ; expected = VALUE) {
       items.push(this.#value(expected, token));
-      if (this.#isClosed(']')) return items;
+      if (this.#readSeparator(']')) return items;
       token = this.#next(VALUE);
     }
   }
 
-  #map(): Record<string, unknown> {
+  #object(): Record<string, unknown> {
     const fields: Record<string, unknown> = {};
     /** The offset of each field name, for reporting duplicates. */
     const offsets = new Map<string, number>();
     let token = this.#next(NAME_OR_END);
-    if (token.mark === '}') return fields;
+    if (token.punctuation === '}') return fields;
     for (let expected = NAME_OR_END; ; expected = NAME) {
       const name = token.text === undefined ? this.#fail(expected) : JSON.parse(token.text);
       const first = offsets.get(name);
       if (first !== undefined) this.#failDuplicate(name, first);
       offsets.set(name, this.#start);
-      if (this.#next('":"').mark !== ':') this.#fail('":"');
+      if (this.#next('":"').punctuation !== ':') this.#fail('":"');
       const attributes = { writable: true, enumerable: true, configurable: true };
       // A plain assignment to `__proto__` would set the prototype.
       Object.defineProperty(fields, name, { value: this.#value(VALUE), ...attributes });
-      if (this.#isClosed('}')) return fields;
+      if (this.#readSeparator('}')) return fields;
       token = this.#next(NAME);
     }
   }
 
   /** Consumes the separator after a value, and returns whether it closed the array or object. */
-  #isClosed(end: string): boolean {
-    const { mark } = this.#next(`"," or "${end}"`);
-    if (mark !== end && mark !== ',') this.#fail(`"," or "${end}"`);
-    return mark === end;
+  #readSeparator(end: string): boolean {
+    const { punctuation } = this.#next(`"," or "${end}"`);
+    if (punctuation !== end && punctuation !== ',') this.#fail(`"," or "${end}"`);
+    return punctuation === end;
   }
 
   #failDuplicate(name: string, first: number): never {

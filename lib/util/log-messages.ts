@@ -28,7 +28,11 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   ended: 'exiting immediately ({reason}); all acknowledged votes and entries are on disk',
   stopped: 'stopped',
   fatal: 'fatal error: {reason}',
-  'log.lost': 'dropped {lines} log lines: {reason}',
+  'log.lost': {
+    by: 'lines',
+    1: 'dropped 1 log line: {reason}',
+    otherwise: 'dropped {lines} log lines: {reason}',
+  },
 
   // Raft
   role: {
@@ -160,7 +164,11 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
 
   // Flight recorder
   'record.start': 'flight recorder is writing to {path}',
-  'record.gap': 'flight recorder dropped {turns} turns because the disk could not keep up',
+  'record.gap': {
+    by: 'turns',
+    1: 'flight recorder dropped 1 turn because the disk could not keep up',
+    otherwise: 'flight recorder dropped {turns} turns because the disk could not keep up',
+  },
   'record.stopped': 'flight recorder stopped: {reason}',
 
   // Membership
@@ -233,10 +241,9 @@ const LEADER_LOST: Variants = {
 
 export const LOG_EVENTS: readonly string[] = Object.keys(TEMPLATES);
 
-const SUPPRESSED = ' ({suppressed} similar messages suppressed)';
-
 export type LogMessage = {
   readonly text: string;
+  /** The fields that `text` does not include. */
   readonly rest: readonly (readonly [name: string, value: unknown])[];
 };
 
@@ -246,7 +253,9 @@ export function formatLogMessage(event: string, fields: LogFields): LogMessage {
   const isPlain = typeof entry === 'string';
   const template = isPlain ? entry : (entry[String(fields[entry.by])] ?? entry.otherwise);
   const usedFields = new Set(isPlain ? [] : [entry.by]);
-  const suffix = fields['suppressed'] === undefined ? '' : SUPPRESSED;
+  const { suppressed } = fields;
+  const noun = suppressed === 1 ? 'message' : 'messages';
+  const suffix = suppressed === undefined ? '' : ` ({suppressed} similar ${noun} suppressed)`;
   const text = (template + suffix).replace(/\{(\w+)\}/g, (_, name: string) => {
     usedFields.add(name);
     return formatLogValue(fields[name]);

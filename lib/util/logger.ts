@@ -61,23 +61,23 @@ type RateLimitOptions = {
  */
 export function rateLimited(logger: Logger, options: RateLimitOptions): Logger {
   const { by, intervalMs = INTERVAL_MS, burst = 1, now = () => performance.now() } = options;
-  const kinds = new Map<string, { since: number; logged: number; suppressed: number }>();
+  const kinds = new Map<string, { since: number; seen: number; suppressed: number }>();
 
   return createLogger((level, event, fields) => {
     const kind = JSON.stringify([level, event, ...by.map((name) => fields[name])]);
-    const known = kinds.get(kind);
-    const since = now();
-    if (known !== undefined && since - known.since < intervalMs) {
-      if (known.logged < burst) logger[level](event, fields);
-      else known.suppressed += 1;
-      known.logged += 1;
+    const interval = kinds.get(kind);
+    const time = now();
+    if (interval !== undefined && time - interval.since < intervalMs) {
+      if (interval.seen < burst) logger[level](event, fields);
+      else interval.suppressed += 1;
+      interval.seen += 1;
       return;
     }
     // Delete before inserting, so that the map stays ordered by interval start.
     kinds.delete(kind);
     if (kinds.size === KINDS_MAX) kinds.delete(kinds.keys().next().value as string);
-    kinds.set(kind, { since, logged: 1, suppressed: 0 });
-    const suppressed = known?.suppressed ?? 0;
+    kinds.set(kind, { since: time, seen: 1, suppressed: 0 });
+    const suppressed = interval?.suppressed ?? 0;
     logger[level](event, suppressed === 0 ? fields : { ...fields, suppressed });
   });
 }

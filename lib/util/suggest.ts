@@ -33,20 +33,20 @@ export function suggestion(
  * `b`.
  */
 function editDistance(a: string, b: string): number {
-  let beforeLast: number[] = [];
-  let last = Array.from({ length: b.length + 1 }, (_, j) => j);
+  let twoRowsUp: number[] = [];
+  let previousRow = Array.from({ length: b.length + 1 }, (_, j) => j);
   for (let i = 1; i <= a.length; i++) {
     const row = [i];
     for (let j = 1; j <= b.length; j++) {
-      const change = at(last, j - 1) + (a[i - 1] === b[j - 1] ? 0 : 1);
+      const substitution = at(previousRow, j - 1) + (a[i - 1] === b[j - 1] ? 0 : 1);
       const swapped = i > 1 && j > 1 && a[i - 1] === b[j - 2] && a[i - 2] === b[j - 1];
-      const swap = swapped ? at(beforeLast, j - 2) + 1 : change;
-      row.push(Math.min(at(row, j - 1) + 1, at(last, j) + 1, change, swap));
+      const swap = swapped ? at(twoRowsUp, j - 2) + 1 : substitution;
+      row.push(Math.min(at(row, j - 1) + 1, at(previousRow, j) + 1, substitution, swap));
     }
-    beforeLast = last;
-    last = row;
+    twoRowsUp = previousRow;
+    previousRow = row;
   }
-  return at(last, b.length);
+  return at(previousRow, b.length);
 }
 
 const at = (row: readonly number[], index: number): number => row[index] ?? 0;

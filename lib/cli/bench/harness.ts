@@ -1,6 +1,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { CleanupStack } from '../../util/cleanup-stack.ts';
+import { plural } from '../../util/plural.ts';
 import { listenForStop } from '../processes.ts';
 import { type BenchCluster, RaftmqCluster, type RaftmqClusterOptions } from './cluster.ts';
 import { BenchError } from './errors.ts';
@@ -120,7 +121,7 @@ export class Harness {
     const concurrency = Math.min(PRELOAD_CONCURRENCY, keys);
     const { stats } = await this.runLoad(cluster, { ...overrides, concurrency, timing: null });
     const failures = formatFailures(stats.failures);
-    if (failures !== '') throw new BenchError(`cannot preload ${keys} keys: ${failures}`);
+    if (failures !== '') throw new BenchError(`cannot preload ${plural(keys, 'key')}: ${failures}`);
   }
 
   async close(): Promise<void> {

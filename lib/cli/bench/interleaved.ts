@@ -1,3 +1,4 @@
+import { plural } from '../../util/plural.ts';
 import type { RaftmqCluster } from './cluster.ts';
 import { BenchError } from './errors.ts';
 import type { Harness } from './harness.ts';
@@ -36,7 +37,7 @@ const TABLE = createTable(
   'load_us',
 );
 
-/** One measurement of one side. */
+/** One measurement of one side, which is one of the two clusters being compared. */
 type Sample = LevelResult & {
   readonly operations: number;
   readonly cpuMicros: Readonly<Record<'leader' | 'followers' | 'driver', number>>;
@@ -57,7 +58,7 @@ export async function compareInterleaved(
   const { rounds, seconds, size, outstanding: levels } = harness.options;
   const [first, second] = [sides[0].name, sides[1].name];
   harness.printInfo(
-    `${op}: ${first} and ${second} interleaved, ${rounds} pairs, ${seconds} s per sample`,
+    `${op}: ${first} and ${second} interleaved, ${plural(rounds, 'pair')}, ${seconds} s per sample`,
   );
   // Overwriting a key and inserting one differ in cost, so comparing key counts needs a preload too.
   if (op !== 'put' || sides.some(({ keys }) => keys !== undefined)) {

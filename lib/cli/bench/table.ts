@@ -5,7 +5,7 @@ export type ResultTable<Column extends string> = {
 };
 
 const MIN_WIDTH = 9;
-/** Fits "10000000 keys", the longest name of a side in a comparison. */
+/** Fits "10000000 keys", the longest name of a compared cluster in the `side` column. */
 const SIDE_WIDTH = 13;
 
 export function createTable<Column extends string>(

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { createClusterKeys } from '../../auth/edit-keys.ts';
+import { plural } from '../../util/plural.ts';
 import type { ParsedArgs } from '../arguments.ts';
 import { type Harness, withHarness } from '../bench/harness.ts';
 import { compareInterleaved, type Side } from '../bench/interleaved.ts';
@@ -46,5 +47,5 @@ async function startSide(harness: Harness, { name, runtime, keys, curve }: Varia
 function formatTitle({ op, nodes, size, keys, seconds, comparison }: BenchOptions): string {
   const counts = comparison?.variants.map((variant) => variant.keys ?? keys) ?? [keys];
   const keyCounts = [...new Set(counts)].map((count) => count.toLocaleString('en')).join(' or ');
-  return `${op}: ${nodes} nodes and the load driver on this host, ${size}-byte values, ${keyCounts} keys, fsync on, ${seconds} s per concurrency level`;
+  return `${op}: ${plural(nodes, 'node')} and the load driver on this host, ${size}-byte values, ${keyCounts} ${keyCounts === '1' ? 'key' : 'keys'}, fsync on, ${seconds} s per concurrency level`;
 }

@@ -11,6 +11,7 @@ import { countLiveEntries, type ReadableLog, readLog } from '../../tools/doctor/
 import { printable } from '../../util/characters.ts';
 import { parseAll, throwConfigError } from '../../util/config-errors.ts';
 import { StorageError } from '../../util/errors.ts';
+import { plural } from '../../util/plural.ts';
 import type { ParsedArgs } from '../arguments.ts';
 import { formatKey } from '../format/reply.ts';
 import { listDirectory, resolveNodeDirectories, singlePositional } from '../node-paths.ts';
@@ -41,7 +42,7 @@ export async function run(args: ParsedArgs): Promise<number> {
 
 /** Prints one log. Returns the reason why it could not be read to the end, or null. */
 async function printLog(path: string, options: LogOptions): Promise<string | null> {
-  const { json, lines } = options;
+  const { json, listing } = options;
   const log = await readLog(path);
   if (log === null) return `no log found in ${path}`;
   const { scan } = log;
@@ -52,7 +53,7 @@ async function printLog(path: string, options: LogOptions): Promise<string | nul
       json ? JSON.stringify(summary) : formatSummary(summary, paintFor(process.stdout)),
     );
     let remaining = options.limit;
-    if (scan !== null && lines === 'batches') {
+    if (scan !== null && listing === 'batches') {
       await log.batches(async (batch) => {
         const summary = summarizeBatch(batch, countLiveEntries(batch, scan));
         await out.line(json ? JSON.stringify(summary) : formatBatch(summary));
@@ -60,7 +61,7 @@ async function printLog(path: string, options: LogOptions): Promise<string | nul
         return remaining > 0;
       });
     }
-    if (scan !== null && lines === 'entries') {
+    if (scan !== null && listing === 'entries') {
       for await (const entries of readEntries(scan, ...selectRange(scan, options))) {
         for (const entry of entries)
           await out.line(json ? formatEntryJson(entry) : formatEntry(entry));
@@ -97,7 +98,7 @@ function parseOptions({ positionals, options }: ParsedArgs) {
           "no log specified; pass a node's data directory, such as data/1",
         ),
       ),
-    lines: () => parseListingMode(options),
+    listing: () => parseListingMode(options),
   });
   // Term 0 selects all terms.
   const { from = 1, to = Infinity, term = 0, limit = Infinity, json = false } = values;
@@ -145,7 +146,7 @@ function summarizeLog(path: string, log: ReadableLog) {
     bytes: segments.reduce((sum, { bytes }) => sum + bytes, 0),
     end: scan?.end ?? 0,
     batches: scan?.sequence ?? 0,
-    /** The number of batches without new data: marks, the first batch and segment terminators. */
+    /** The number of batches without new data: durability marks, the first batch and segment terminators. */
     empty: scan?.emptyBatches ?? 0,
     first: base.index + 1,
     last: last.index,
@@ -154,7 +155,7 @@ function summarizeLog(path: string, log: ReadableLog) {
     terms: terms.length,
     term: scan?.hard.term ?? 0,
     vote: scan?.hard.vote ?? null,
-    /** True if the last batch is a mark, which proves that all earlier batches are durable. */
+    /** True if the last batch is a durability mark, which proves that all earlier batches were synced. */
     marked: scan?.hasMark ?? false,
     snapshots: log.snapshotFiles.map(summarizeSnapshot),
     torn,
@@ -198,7 +199,7 @@ function formatSummary(summary: LogSummary, paint: Paint): string {
         ]),
     ...summary.snapshots.map(formatSnapshot),
     `  segments  ${segments}, ${bytes} bytes in total; the last segment is written up to offset ${summary.end}`,
-    `  batches   ${batches}, of which ${empty} are empty; ${mark}`,
+    `  batches   ${batches}, of which ${empty} ${empty === 1 ? 'is' : 'are'} empty; ${mark}`,
     `  entries   ${range}`,
     ...(last === 0 ? [] : [`  last      entry ${last} of term ${summary.last_term}`]),
     `  term      ${summary.term}, ${summary.vote === null ? 'no vote' : `voted for node ${summary.vote}`}`,
@@ -209,7 +210,7 @@ function formatSummary(summary: LogSummary, paint: Paint): string {
 function describeEnd({ torn, fault, held_by }: LogSummary): string {
   if (fault !== null) return 'damaged: the rest of the log cannot be read';
   if (torn !== null) {
-    return `torn: ${torn.bytes} bytes of an incomplete batch (${torn.why}), which the next start discards`;
+    return `torn: ${plural(torn.bytes, 'byte')} of an incomplete batch (${torn.why}), which the next start discards`;
   }
   return held_by === null ? 'clean' : 'still being written';
 }
@@ -282,7 +283,7 @@ function formatEntryJson(entry: Entry): string {
 function formatEntry(entry: Entry): string {
   const { index, term, kind, record } = entry;
   const bytes = record.length - RECORD_HEADER_BYTES;
-  return `${`${index}/${term}`.padEnd(12)}  ${kind.padEnd(7)}  ${`${bytes} bytes`.padStart(11)}  ${formatCommand(entry)}`;
+  return `${`${index}/${term}`.padEnd(12)}  ${kind.padEnd(7)}  ${plural(bytes, 'byte').padStart(11)}  ${formatCommand(entry)}`;
 }
 
 /** Longer commands are truncated. */

@@ -6,6 +6,7 @@ import {
 } from '../../diagnostics/recorder/read-recording.ts';
 import { type ReplayedTurn, replay } from '../../diagnostics/recorder/replay.ts';
 import { parseAll, throwConfigError } from '../../util/config-errors.ts';
+import { plural } from '../../util/plural.ts';
 import type { ParsedArgs } from '../arguments.ts';
 import {
   elapsed,
@@ -28,6 +29,8 @@ type QueryContext = { readonly path: string; readonly json: boolean; readonly ou
 /**
  * `raftmq replay`: replays a flight recording and prints a summary or the selected turns.
  *
+ * A turn is one step of the Raft core: a batch of inputs and the output that it produces.
+ *
  * @returns 1 if the recording cannot be read, the replay diverges, or no turn matches.
  */
 export async function run(args: ParsedArgs): Promise<number> {
@@ -46,15 +49,15 @@ export async function run(args: ParsedArgs): Promise<number> {
 async function printSummary({ path, json, out }: QueryContext): Promise<number> {
   const paint = paintFor(process.stdout);
   const summary = new RecordingSummary();
-  for (const moment of replay(recordSegments(summary, readRecording(path))))
-    summary.addTurn(moment);
+  for (const replayed of replay(addSegmentsTo(summary, readRecording(path))))
+    summary.addTurn(replayed);
   if (summary.runs.length === 0) return fail(`${path} is empty`);
   for (const run of summary.runs)
     await out.line(json ? JSON.stringify(run) : formatRun(run, paint));
   return 0;
 }
 
-function* recordSegments(
+function* addSegmentsTo(
   summary: RecordingSummary,
   segments: Iterable<RecordingSegment>,
 ): Generator<RecordingSegment> {
@@ -66,25 +69,25 @@ function* recordSegments(
 
 async function printTurn({ path, json, out }: QueryContext, turn: number): Promise<number> {
   let last = 0;
-  for (const { moment, since } of replayWithStartTime(path)) {
-    last = moment.number;
+  for (const { replayed, startTime } of replayWithStartTime(path)) {
+    last = replayed.number;
     if (last !== turn) continue;
-    const summary = summarizeTurn(moment, since);
+    const summary = summarizeTurn(replayed, startTime);
     await out.line(json ? JSON.stringify(summary) : formatTurn(summary, paintFor(process.stdout)));
     return 0;
   }
-  return fail(`turn ${turn} not found: ${path} has ${last} turns`);
+  return fail(`turn ${turn} not found: ${path} has ${plural(last, 'turn')}`);
 }
 
 /** Returns the last turn at or before the given time, or the first turn if all are later. */
-function findTurnAt(path: string, ms: number, isTime: boolean): number {
-  let since: number | null = null;
+function findTurnAt(path: string, ms: number, isWallTime: boolean): number {
+  let startTime: number | null = null;
   let turn = 0;
   for (const segment of readRecording(path)) {
     for (const { turn: recorded } of segment.turns) {
       const at = toWallTime(segment, recorded.now);
-      since ??= at;
-      if (turn > 0 && (isTime ? at : elapsed(at, since)) > ms) return turn;
+      startTime ??= at;
+      if (turn > 0 && (isWallTime ? at : elapsed(at, startTime)) > ms) return turn;
       turn += 1;
     }
   }
@@ -98,10 +101,10 @@ async function printTurns(
   text: string,
 ) {
   let printed = 0;
-  for (const { moment, since } of replayWithStartTime(path)) {
-    if (moment.number > to) break;
-    if (moment.number < from) continue;
-    const summary = summarizeTurn(moment, since);
+  for (const { replayed, startTime } of replayWithStartTime(path)) {
+    if (replayed.number > to) break;
+    if (replayed.number < from) continue;
+    const summary = summarizeTurn(replayed, startTime);
     const lines = formatTurnLines(summary).filter((line) => line.includes(text));
     if (lines.length === 0) continue;
     printed += 1;
@@ -115,11 +118,13 @@ async function printTurns(
   );
 }
 
-function* replayWithStartTime(path: string): Generator<{ moment: ReplayedTurn; since: number }> {
-  let since: number | null = null;
-  for (const moment of replay(readRecording(path))) {
-    since ??= toWallTime(moment.segment, moment.turn.now);
-    yield { moment, since };
+function* replayWithStartTime(
+  path: string,
+): Generator<{ replayed: ReplayedTurn; startTime: number }> {
+  let startTime: number | null = null;
+  for (const replayed of replay(readRecording(path))) {
+    startTime ??= toWallTime(replayed.segment, replayed.turn.now);
+    yield { replayed, startTime };
   }
 }
 
@@ -142,18 +147,18 @@ function parseOptions({ positionals, options }: ParsedArgs) {
 }
 
 function parseQuery({ at, turn, from, to, find }: OptionValues<typeof REPLAY>): Query {
-  const context = [at, turn, from ?? to, find].filter((option) => option !== undefined);
-  if (context.length > 1)
+  const selectors = [at, turn, from ?? to, find].filter((option) => option !== undefined);
+  if (selectors.length > 1)
     throwConfigError('only one of --at, --turn, --from/--to and --find can be used at a time');
   if (turn !== undefined) return (context) => printTurn(context, turn);
   if ((from ?? to ?? find) !== undefined) {
     return (context) => printTurns(context, from ?? 1, to ?? Infinity, find ?? '');
   }
   if (at === undefined) return printSummary;
-  const isTime = !/^\d+(\.\d+)?$/.test(at);
-  const ms = isTime ? Date.parse(at) : Number(at);
+  const isWallTime = !/^\d+(\.\d+)?$/.test(at);
+  const ms = isWallTime ? Date.parse(at) : Number(at);
   if (!Number.isNaN(ms))
-    return (context) => printTurn(context, findTurnAt(context.path, ms, isTime));
+    return (context) => printTurn(context, findTurnAt(context.path, ms, isWallTime));
   const allowed =
     'milliseconds since the start of the recording, or a time such as 2026-03-04T14:03:07.512Z';
   return throwConfigError(`--at ${at}: expected ${allowed}`);

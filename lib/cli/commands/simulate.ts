@@ -8,6 +8,7 @@ import { formatReplayFlags } from '../../sim/shrink.ts';
 import { renderRun, summarizeRun } from '../../sim/trace/trace-run.ts';
 import { TranscriptTracer } from '../../sim/trace/tracer.ts';
 import { parseAll, throwConfigError } from '../../util/config-errors.ts';
+import { plural } from '../../util/plural.ts';
 import { suggestion } from '../../util/suggest.ts';
 import type { ParsedArgs } from '../arguments.ts';
 import { parseOptionValues, SEED_MAX, SIMULATE } from '../options.ts';
@@ -77,7 +78,7 @@ async function describeFailure({ whole, small }: SimulationFailure, changes: Pla
     trace,
     text: `${trace.join('\n')}
 
-${turns} turns in total. To reproduce the shrunk run:
+${plural(turns, 'turn')} in total. To reproduce the shrunk run:
   ${replay}
 Add --watch transcript, story, diagram or svg to inspect it. To reproduce the original run:
   ${replay_whole}`,
@@ -87,7 +88,8 @@ Add --watch transcript, story, diagram or svg to inspect it. To reproduce the or
 function formatTotals({ total, seconds }: Campaign): string {
   const { seeds, events, operations, elections, simulatedMs } = total;
   const hours = (simulatedMs / 3_600_000).toFixed(2);
-  return `${seeds} runs, ${formatCount(events)} events, ${formatCount(operations)} requests, ${formatCount(elections)} leaders, ${hours} simulated hours in ${seconds.toFixed(1)} s`;
+  const counted = (count: number, noun: string): string => plural(count, noun, formatCount(count));
+  return `${plural(seeds, 'run')}, ${counted(events, 'event')}, ${counted(operations, 'request')}, ${counted(elections, 'leader')}, ${hours} simulated hours in ${seconds.toFixed(1)} s`;
 }
 
 function formatSummary(campaign: Campaign): string {
@@ -97,7 +99,7 @@ function formatSummary(campaign: Campaign): string {
     const share = `${Math.round(campaign.faultRate(name) * 100)} %`;
     return `  ${name.padEnd(10)} ${formatCount(campaign.faults[name]).padStart(10)}  in ${share.padStart(5)} of runs`;
   });
-  const places = COVERAGE_POINT_NAMES.map((name) => {
+  const coverage = COVERAGE_POINT_NAMES.map((name) => {
     return `  ${formatCount(campaign.coverage[name]).padStart(9)}  ${COVERAGE_POINTS[name]}`;
   });
   return `no invariant was violated: ${formatTotals(campaign)}
@@ -107,7 +109,7 @@ faults injected:
 ${faults.join('\n')}
 
 coverage:
-${places.join('\n')}`;
+${coverage.join('\n')}`;
 }
 
 function formatCount(count: number): string {

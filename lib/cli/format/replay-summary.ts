@@ -3,6 +3,7 @@ import { formatInput, formatOutput, formatState } from '../../diagnostics/format
 import type { RecordingSegment, SegmentEnd } from '../../diagnostics/recorder/read-recording.ts';
 import type { ReplayedTurn } from '../../diagnostics/recorder/replay.ts';
 import type { Input } from '../../raft/input.ts';
+import { plural } from '../../util/plural.ts';
 import type { Paint } from '../terminal.ts';
 
 /** The maximum number of role changes or alarms to list. The rest are only counted. */
@@ -24,7 +25,7 @@ const INPUT_LABELS: Readonly<Record<Exclude<Input['kind'], 'Received'>, string>>
   ExpiryDue: 'Elapsed',
 };
 
-/** A role change or an alarm, and the turn in which it occurred. */
+/** A role change or an alarm (a protocol error or a crash), and the turn in which it occurred. */
 type TurnEvent = { readonly turn: number; readonly ms: number; readonly what: string };
 
 type RunSummary = ReturnType<typeof createRunSummary>;
@@ -60,7 +61,7 @@ function createRunSummary({ start, turns, isOlder }: RecordingSegment, firstTurn
  */
 export class RecordingSummary {
   readonly runs: RunSummary[] = [];
-  #since: number | null = null;
+  #startTime: number | null = null;
   #segment: RecordingSegment | null = null;
   #turns = 0;
   #role = '';
@@ -89,8 +90,8 @@ export class RecordingSummary {
 
   addTurn({ segment, turn, number, state, result, hasDigest }: ReplayedTurn): void {
     const at = toWallTime(segment, turn.now);
-    this.#since ??= at;
-    const ms = Math.round(at - this.#since);
+    this.#startTime ??= at;
+    const ms = Math.round(at - this.#startTime);
     const run = this.#run;
     run.turns += 1;
     this.#turns = number;
@@ -116,7 +117,7 @@ function describeEnd(end: SegmentEnd): string {
     case 'closed':
       return 'the node closed the recording cleanly';
     case 'torn':
-      return `torn: the last ${end.bytes} bytes are an incomplete block, as after a power failure`;
+      return `torn: the last ${end.bytes === 1 ? 'byte is' : `${end.bytes} bytes are`} an incomplete block, as after a power failure`;
     case 'full':
       return 'the recording continues in a file that is missing';
     case 'open':
@@ -135,8 +136,8 @@ export function formatRun(run: RunSummary, paint: Paint): string {
       'bold',
       `node ${run.node} of cluster ${JSON.stringify(run.cluster)}, raftmq ${run.version}`,
     ),
-    `  ${run.from} to ${run.to} (${seconds} s), ${run.segments} files, ${run.bytes} bytes`,
-    `  turns ${run.first_turn} to ${last}, ${run.older ? OLDER_VERSION_NOTE : 'all match the recording'}${run.missing > 0 ? `; ${run.missing} turns in between were not recorded` : ''}`,
+    `  ${run.from} to ${run.to} (${seconds} s), ${plural(run.segments, 'file')}, ${plural(run.bytes, 'byte')}`,
+    `  turns ${run.first_turn} to ${last}, ${run.older ? OLDER_VERSION_NOTE : 'all match the recording'}${run.missing > 0 ? `; ${plural(run.missing, 'turn')} in between ${run.missing === 1 ? 'was' : 'were'} not recorded` : ''}`,
     `  end: ${run.end}`,
     paint('bold', 'inputs'),
     ...inputs,
@@ -158,15 +159,15 @@ function formatEvents(events: readonly TurnEvent[]): readonly string[] {
 /**
  * Describes a turn as text, which stays valid after the replay advances and mutates the state.
  *
- * @param since the wall-clock time at which the recording started.
+ * @param startTime the wall-clock time at which the recording started.
  */
-export function summarizeTurn(moment: ReplayedTurn, since: number) {
-  const { number, segment, turn, before, state, result, isVerified } = moment;
+export function summarizeTurn(replayed: ReplayedTurn, startTime: number) {
+  const { number, segment, turn, before, state, result, isVerified } = replayed;
   const at = toWallTime(segment, turn.now);
   const crash = 'thrown' in result ? `the node crashed in this turn: ${result.thrown}` : null;
   return {
     turn: number,
-    ms: elapsed(at, since),
+    ms: elapsed(at, startTime),
     time: formatTime(at),
     in: turn.inputs.map(formatInput),
     out: 'outcome' in result ? formatOutput(result.outcome) : [],
@@ -180,8 +181,8 @@ export function summarizeTurn(moment: ReplayedTurn, since: number) {
 
 type TurnSummary = ReturnType<typeof summarizeTurn>;
 
-export function elapsed(at: number, since: number): number {
-  return Math.round((at - since) * 1000) / 1000;
+export function elapsed(at: number, startTime: number): number {
+  return Math.round((at - startTime) * 1000) / 1000;
 }
 
 /** Converts a reading of the node's monotonic clock to milliseconds since the epoch. */

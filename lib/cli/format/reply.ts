@@ -5,6 +5,7 @@ import { findOperation, type OperationName } from '../../protocol/client/operati
 import { toText } from '../../protocol/msgpack/to-text.ts';
 import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import { printable, TYPOGRAPHIC_QUOTE, unambiguous } from '../../util/characters.ts';
+import { plural } from '../../util/plural.ts';
 import type { Paint } from '../terminal.ts';
 
 /**
@@ -119,7 +120,7 @@ function line(head: string): FormattedReply {
 }
 
 function list(items: readonly string[], noun: string, more: unknown): FormattedReply {
-  const count = `${items.length} ${noun}${items.length === 1 ? '' : 's'}`;
+  const count = plural(items.length, noun);
   return { head: more === true ? `${count}, and more` : count, items };
 }
 

@@ -22,10 +22,15 @@ import { complete, HISTORY_MAX, type LineReader, openHistory, pipedLines } from 
 export async function run(args: ParsedArgs): Promise<number> {
   const endpoints = resolveEndpoints(args, 'client');
   const isTerminal = process.stdin.isTTY === true;
-  const isTyped = args.options['typed'] !== undefined;
+  const hasTypedValues = args.options['typed'] !== undefined;
   const connection = { ...resolveCredentials(args), ...parseTimeout(args) };
   // A script may run before the cluster that it started is ready, so wait unless a user is typing.
-  const client = connect({ endpoints, ...connection, awaitStart: !isTerminal, rawValues: isTyped });
+  const client = connect({
+    endpoints,
+    ...connection,
+    awaitStart: !isTerminal,
+    rawValues: hasTypedValues,
+  });
   const history = openHistory(isTerminal ? args.options['history'] : 'none');
   let historyLines: readonly string[] = history.lines;
   const openTerminal = (): LineReader =>
@@ -49,7 +54,7 @@ export async function run(args: ParsedArgs): Promise<number> {
     isTerminal ? openTerminal() : pipedLines(process.stdin),
     client,
     isTerminal,
-    isTyped,
+    hasTypedValues,
   );
   if (isTerminal) printLine('');
   await client.close();
@@ -66,12 +71,13 @@ async function runRepl(
   lines: LineReader,
   client: Client,
   isTerminal: boolean,
-  isTyped: boolean,
+  hasTypedValues: boolean,
 ): Promise<void> {
   const paint = paintFor(process.stdout);
   let running: { readonly abort: AbortController; readonly isWatch: boolean } | null = null;
   let isClosed = false;
-  let [received, handled, dropped] = [0, 0, 0];
+  // Line counters. Lines up to `discardUpTo` were queued when the user pressed Ctrl-C.
+  let [received, handled, discardUpTo] = [0, 0, 0];
   lines.on('line', () => {
     received += 1;
   });
@@ -83,7 +89,7 @@ async function runRepl(
   // shell.
   lines.on('SIGINT', () => {
     printLine('^C');
-    dropped = received;
+    discardUpTo = received;
     if (running) return running.abort.abort();
     // Clear the input by sending Ctrl-E (end of line) and Ctrl-U (delete to the start).
     lines.write(null, { ctrl: true, name: 'e' });
@@ -93,10 +99,10 @@ async function runRepl(
   lines.prompt();
   for await (const [line] of on(lines, 'line', { close: ['close'] })) {
     handled += 1;
-    if (handled <= dropped) continue;
+    if (handled <= discardUpTo) continue;
     const [first = '', topic] = typeof line === 'string' ? line.trim().split(/\s+/) : [];
     if (first === 'exit' || first === 'quit') return lines.close();
-    const command = parseLine(line, isTyped);
+    const command = parseLine(line, hasTypedValues);
     if (first === 'help' || first === '?') printLine(formatHelp(topic));
     else if (command.kind === 'Invalid') printLine(paint('red', command.message));
     else if (command.kind === 'Request') {

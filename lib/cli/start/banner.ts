@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
+import { plural } from '../../util/plural.ts';
 import { type ParsedArgs, toClientArgv } from '../arguments.ts';
 import { formatInvocation } from '../program.ts';
 import { formatTable, type Paint } from '../terminal.ts';
@@ -10,7 +11,7 @@ import type { StartPlan } from './plan.ts';
 export function formatBanner(config: Config, plan: StartPlan, paint: Paint): string {
   const { cluster, nodes } = config;
   const { starting, joining, running, removed } = plan;
-  const count = `${starting.length} ${starting.length === 1 ? 'node' : 'nodes'}`;
+  const count = plural(starting.length, 'node');
   const title = nodes.some(({ http }) => http !== undefined) ? 'dashboard' : '';
   const [head = '', ...lines] = formatTable([
     ['node', 'client', 'events', title],

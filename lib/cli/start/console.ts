@@ -59,8 +59,8 @@ export function openConsole(
     printNodeLine: (id, line, isExpected) => {
       const record = parseLogRecord(line);
       logFile?.write(formatWithDate(record ?? `node ${id}  ${line}`));
-      const isWritable = record !== null && logFile?.isWritable === true;
-      if (isWritable && (isExpected || !isAtLeast(record, 'warn') || !isFirstReport(record)))
+      const isInLogFile = record !== null && logFile?.isWritable === true;
+      if (isInLogFile && (isExpected || !isAtLeast(record, 'warn') || !isFirstReport(record)))
         return;
       if (record !== null && !isAtLeast(record, log.level)) return;
       const style = NODE_STYLES[ids.indexOf(id) % NODE_STYLES.length] ?? 'cyan';
@@ -70,7 +70,7 @@ export function openConsole(
 }
 
 const DUPLICATE_WINDOW_MS = 2000;
-const TEXTS_MAX = 100;
+const RECENT_MESSAGES_MAX = 100;
 
 /**
  * Returns a filter that drops a message if another node has just logged the same text, such as the
@@ -84,15 +84,15 @@ function createDeduplicator(): (record: LogRecord) => boolean {
     const previous = seen.get(text);
     if (previous && previous.node !== node && atMs - previous.atMs < DUPLICATE_WINDOW_MS)
       return false;
-    if (seen.size >= TEXTS_MAX) seen.clear();
+    if (seen.size >= RECENT_MESSAGES_MAX) seen.clear();
     seen.set(text, { node, atMs });
     return true;
   };
 }
 
 /**
- * Checks a record's level. Nodes always log at least at `info`, so that this process can detect the
- * leader.
+ * Returns whether a record has at least the given level. Nodes always log `info` events, which this
+ * process needs to detect the leader, so the configured level is applied here.
  */
 function isAtLeast({ level }: LogRecord, minimum: string): boolean {
   return SEVERITY.indexOf(level) >= SEVERITY.indexOf(minimum);
@@ -120,13 +120,17 @@ function describeDropped(dropped: DroppedLines): string {
 const OWN_PREFIX = 'raftmq';
 
 /** The size at which the log file is rotated, replacing the previous `.old` file. */
-const BYTES_MAX = 16 << 20;
+const LOG_FILE_BYTES_MAX = 16 << 20;
 
 /**
  * Opens a log file that keeps up to twice `bytesMax` of the latest lines, in the file and one
  * rotated copy. After a write error it calls `onError` and discards further lines.
  */
-export function openLogFile(path: string, onError: (reason: string) => void, bytesMax = BYTES_MAX) {
+export function openLogFile(
+  path: string,
+  onError: (reason: string) => void,
+  bytesMax = LOG_FILE_BYTES_MAX,
+) {
   let bytes: number | null = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
   return {
     get isWritable() {

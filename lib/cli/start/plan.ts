@@ -40,11 +40,11 @@ export async function planStart(config: Config, includeJoined: boolean): Promise
   const data = resolve(config.data);
   const configured = config.nodes.map(({ id }) => id);
   const identities = await readIdentities(data, config.cluster);
-  const isPresent = (id: number): boolean => identities.get(id)?.removed === null;
-  const others = [...identities.keys()].filter((id) => !configured.includes(id) && isPresent(id));
+  const isMember = (id: number): boolean => identities.get(id)?.removed === null;
+  const others = [...identities.keys()].filter((id) => !configured.includes(id) && isMember(id));
   const wanted = includeJoined ? [...configured, ...others] : configured;
 
-  const removed = wanted.filter((id) => identities.has(id) && !isPresent(id));
+  const removed = wanted.filter((id) => identities.has(id) && !isMember(id));
   const running = await findRunningNodes(data, wanted);
   const starting = wanted.filter((id) => !running.has(id) && !removed.includes(id));
   return { starting, joining: findJoiningNodes(data, starting, identities), running, removed };
@@ -56,7 +56,7 @@ function findJoiningNodes(
   ids: readonly number[],
   identities: ReadonlyMap<number, Identity>,
 ) {
-  // A cluster gets its ID soon after the first election. Prefer the identities that have one,
+  // A cluster gets its ID (`history`) soon after the first election. Prefer the identities that have one,
   // because the others may never have been part of a working cluster.
   const stored = [...identities.values()];
   const bootstrapped = stored.filter(({ history }) => history !== null);

@@ -1,4 +1,5 @@
 import { majority } from '../../util/majority.ts';
+import { plural } from '../../util/plural.ts';
 import type { LogRecord } from '../format/log.ts';
 
 /**
@@ -42,7 +43,7 @@ export function trackProgress(
       const alive = voters.filter((id) => remaining.has(id)).length;
       const needed = majority(voters.length);
       if (alive >= needed) return 'the cluster still has a quorum';
-      return `only ${alive} of ${voters.length} voters are running, and writes require ${needed}`;
+      return `only ${alive} of ${plural(voters.length, 'voter')} ${alive === 1 ? 'is' : 'are'} running, and writes require ${needed}`;
     },
   };
 }
@@ -55,5 +56,5 @@ function describeMissing(members: number, absent: readonly number[]): string {
     spare < 0
       ? `Writes will fail until ${-spare} more ${spare === -1 ? 'is' : 'are'} running`
       : `${most} of the others can fail without losing the quorum`;
-  return `the cluster has ${members} members, but ${subject} not running here. ${effect}`;
+  return `the cluster has ${plural(members, 'member')}, but ${subject} not running here. ${effect}`;
 }

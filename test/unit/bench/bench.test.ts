@@ -73,8 +73,8 @@ test.serial('bench preloads the keys and prints one JSON line per concurrency le
   t.true(await runBenchmark(harness));
   const [line, ...others] = harness.printed.map((text) => JSON.parse(text));
   t.deepEqual(others, []);
-  const facts = { system: 'raftmq', op: 'mixed', outstanding: 16, nodes: 3, size: 100 };
-  t.like(line, { ...facts, keys: 50, library: false, fsync: true, failures: {} });
+  const expected = { system: 'raftmq', op: 'mixed', outstanding: 16, nodes: 3, size: 100 };
+  t.like(line, { ...expected, keys: 50, library: false, fsync: true, failures: {} });
   t.true(line.ops_per_s > 0);
   t.true(0 < line.p50_ms && line.p50_ms <= line.p99_ms && line.p99_ms <= line.max_ms);
   const [host = '', title = ''] = harness.warned;
@@ -107,9 +107,13 @@ test.serial('bench preloads both clusters before it compares two key counts', as
   t.true(await runBenchmark(harness), harness.warned.join('\n'));
   t.deepEqual(harness.started, [{ settings: {} }, { settings: {} }]);
   const requests = cluster.requests.flatMap(({ key }) => (key === 'ready' ? [] : String(key)));
-  const [few, many, later] = [requests.slice(0, 20), requests.slice(20, 70), requests.slice(70)];
-  t.deepEqual([new Set(few).size, new Set(many).size], [20, 50]);
-  t.true(later.length > 0 && later.every((key) => many.includes(key)));
+  const [firstPreload, secondPreload, measured] = [
+    requests.slice(0, 20),
+    requests.slice(20, 70),
+    requests.slice(70),
+  ];
+  t.deepEqual([new Set(firstPreload).size, new Set(secondPreload).size], [20, 50]);
+  t.true(measured.length > 0 && measured.every((key) => secondPreload.includes(key)));
   t.regex(harness.warned.join('\n'), /put: .* 20 or 50 keys, fsync on/);
   const [line] = harness.printed.map((text) => JSON.parse(text));
   t.like(line, { op: 'put', first: '20 keys', second: '50 keys', pairs: 1 });

@@ -105,14 +105,20 @@ async function recoverNode(data: string, node: number, voters: readonly number[]
   await opened.close();
   const { configuration, configurationIndex } = snapshot ?? {};
   const { voters: found, version } = configuration ?? {};
-  return { last: log.last.index, voters: found, version, named: configurationIndex, digest };
+  return { last: log.last.index, voters: found, version, configurationIndex, digest };
 }
 
 /** Returns the expected state: the keys as of entry `last`, and the newest cluster version. */
 function expectedState(last: number, voters: readonly number[]) {
   const machine = createMemoryStateMachine();
   machine.apply(committedEntries(1, last));
-  return { version: NEWEST_VERSION, last, named: last, digest: machine.digest(), voters };
+  return {
+    version: NEWEST_VERSION,
+    last,
+    configurationIndex: last,
+    digest: machine.digest(),
+    voters,
+  };
 }
 
 async function backUp(t: ExecutionContext, root: string): Promise<string> {
@@ -152,10 +158,10 @@ test('recover creates a single-node cluster with --yes, and only prints the plan
   const root = await oldNode(t);
   const before = fingerprint(root);
   const { file, data } = newCluster(t, [1]);
-  const dry = await command('recover', root, '--config', file).finish();
-  t.deepEqual([dry.code, dry.stderr], [0, '']);
-  t.regex(dry.stdout, /the snapshot at entry 60 and the log, up to entry 100 of term 1/);
-  t.regex(dry.stdout, /May be lost: .*\n.*\n.*\nNothing was changed/);
+  const dryRun = await command('recover', root, '--config', file).finish();
+  t.deepEqual([dryRun.code, dryRun.stderr], [0, '']);
+  t.regex(dryRun.stdout, /the snapshot at entry 60 and the log, up to entry 100 of term 1/);
+  t.regex(dryRun.stdout, /May be lost: .*\n.*\n.*\nNothing was changed/);
   t.false(existsSync(data));
 
   const done = await command('recover', root, '--config', file, '--yes').finish();
@@ -165,9 +171,9 @@ test('recover creates a single-node cluster with --yes, and only prints the plan
 
   const doctor = await command('doctor', join(data, '1')).finish();
   t.regex(doctor.stdout, /identity +node 1 of cluster "new", .*, cluster version 4/);
-  const held = await command('doctor', join(data, '1'), '--clusterVersion', '1').finish();
-  t.is(held.code, 1);
-  t.regex(held.stdout, /refuses +identity .*version 4, but this node supports at most version 1/);
+  const pinned = await command('doctor', join(data, '1'), '--clusterVersion', '1').finish();
+  t.is(pinned.code, 1);
+  t.regex(pinned.stdout, /refuses +identity .*version 4, but this node supports at most version 1/);
   t.deepEqual(await recoverNode(data, 1, [1]), expectedState(LAST, [1]));
 });
 
@@ -206,7 +212,7 @@ test('backup, restore and recover report invalid input and change no files', asy
   const root = await oldNode(t);
   const out = await backUp(t, root);
   const folder = dirname(out);
-  const damaged = join(folder, 'rotten');
+  const damaged = join(folder, 'corrupt');
   writeFileSync(damaged, readFileSync(out));
   flipBit(damaged, 100);
   const { file, data } = newCluster(t, [1, 2]);
@@ -220,7 +226,7 @@ test('backup, restore and recover report invalid input and change no files', asy
     [['backup', root, '--out', out], 1, /already exists/],
     [['backup', root, '--out', nowhere], 1, /no such file or directory.*; correct the path/],
     [['restore', '--in', nowhere, '--config', file], 1, /no such file.*; correct the path/],
-    [['restore', '--in', damaged, '--config', file], 1, /rotten is damaged: use another copy/],
+    [['restore', '--in', damaged, '--config', file], 1, /corrupt is damaged: use another copy/],
     [['restore', '--in', file, '--config', file], 1, /has no snapshot footer; specify a file/],
     [['restore', '--in', out, '--config', same.file], 1, /needs a different name/],
     [

@@ -76,8 +76,8 @@ function capture(output: Output, onOutput: (output: Output, text: string) => voi
 }
 
 /**
- * Returns a function that removes signal listeners added since, because commands rely on process
- * exit for that.
+ * Returns a function that removes the signal listeners added after this call. Commands do not remove
+ * their own, because they expect the process to exit.
  */
 function saveListeners(signal: 'SIGINT' | 'SIGTERM'): () => void {
   const own = process.listeners(signal);

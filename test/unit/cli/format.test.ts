@@ -270,6 +270,14 @@ test(
   { peer: 3, suppressed: 120 },
   'link to node 3 is down (120 similar messages suppressed)',
 );
+test(
+  logs,
+  'peer.down',
+  { peer: 3, suppressed: 1 },
+  'link to node 3 is down (1 similar message suppressed)',
+);
+test(logs, 'log.lost', { lines: 1, reason: 'EPIPE' }, 'dropped 1 log line: EPIPE');
+test(logs, 'log.lost', { lines: 2, reason: 'EPIPE' }, 'dropped 2 log lines: EPIPE');
 test(logs, 'something.new', { a: 1, b: 'x', c: undefined }, 'something.new', 'a=1 b=x');
 test(logs, 'alarm', { alarm: 'line\n\u001b[2J' }, 'line\\u000a\\u001b[2J');
 test(logs, 'alarm', { alarm: 'two leaders in term {term}' }, 'two leaders in term {term}');

@@ -343,6 +343,11 @@ async function recording(t: ExecutionContext): Promise<string> {
 
 const replay = (...argv: readonly string[]) => command('replay', ...argv).finish();
 
+test('replay uses the singular for a recording of one file', async (t) => {
+  const { stdout } = await replay(await recording(t));
+  t.regex(stdout, /, 1 file, \d+ bytes$/m);
+});
+
 test('replay selects turns by --from and --to, and lines by --find', async (t) => {
   const file = await recording(t);
   const { lines } = await replay(file, '--from', '2', '--to', '4');

@@ -75,16 +75,16 @@ test('listenForStop detects a parent that exited before it was called', async (t
   t.is(await signals.stopRequested, 'the parent process exited');
 });
 
-const FULL = new StorageError('FULL', 'the disk is full');
+const DISK_FULL = new StorageError('FULL', 'the disk is full');
 const NEVER = new Promise<never>(() => {});
 
-function recorder() {
+function recordingLogger() {
   const logged: [string, LogFields | undefined][] = [];
-  const at = (event: string, fields?: LogFields): void => {
+  const log = (event: string, fields?: LogFields): void => {
     logged.push([event, fields]);
   };
-  const logger: Logger = { debug: at, info: at, warn: at, error: at };
-  const onError = (error: unknown): void => at('fatal', { error });
+  const logger: Logger = { debug: log, info: log, warn: log, error: log };
+  const onError = (error: unknown): void => log('fatal', { error });
   return { logged, events: () => logged.map(([event]) => event), logger, onError };
 }
 
@@ -93,7 +93,7 @@ function fakeSignals(promises: Partial<StopSignals>): StopSignals {
 }
 
 test('a stop request during startup is logged immediately, and the node stops after it has started', async (t) => {
-  const { events, logger, onError } = recorder();
+  const { events, logger, onError } = recordingLogger();
   const start = async () => {
     await new Promise(setImmediate);
     logger.info('node starts');
@@ -107,20 +107,20 @@ test('a stop request during startup is logged immediately, and the node stops af
 });
 
 test('serve returns 0 if a stop is requested while the node still waits for its port', async (t) => {
-  const { events, logger, onError } = recorder();
+  const { events, logger, onError } = recordingLogger();
   const signals = fakeSignals({ stopRequested: Promise.resolve('SIGTERM') });
   t.is(await serve(() => NEVER, logger, signals, onError), 0);
   t.deepEqual(events(), ['stopping', 'stopped']);
 });
 
 test('serve reports a node failure and returns 1', async (t) => {
-  const { logged, logger, onError } = recorder();
-  const closed = Promise.reject(FULL);
+  const { logged, logger, onError } = recordingLogger();
+  const closed = Promise.reject(DISK_FULL);
   t.is(
     await serve(async () => ({ closed, stop: async () => {} }), logger, fakeSignals({}), onError),
     1,
   );
-  t.deepEqual(logged, [['fatal', { error: FULL }]]);
+  t.deepEqual(logged, [['fatal', { error: DISK_FULL }]]);
 });
 
 test('toErrorReport includes a stack only for bugs, and each cause only once', (t) => {
@@ -152,7 +152,7 @@ test('toErrorReport lists the system requirements if a native addon fails to loa
 });
 
 test('serve reports a failed shutdown and returns 1', async (t) => {
-  const { events, logger, onError } = recorder();
+  const { events, logger, onError } = recordingLogger();
   const node = { closed: NEVER, stop: () => Promise.reject(new StorageError('IO', 'sync failed')) };
   t.is(
     await serve(

@@ -3,7 +3,7 @@ rule_files: [../../monitoring/alerts.yaml]
 evaluation_interval: 1m
 
 tests:
-  # Each job is named after its one fault, and only that alert fires. A full disk also counts as filling.
+  # Each job has one fault and is named after the only alert that must fire. The job DiskFull also fires DiskFilling.
   - interval: 1m
     input_series:
       - { series: 'raftmq_voters{job="NoLeader"}', values: '3x60' }
@@ -101,7 +101,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="RaftmqUpgradeUnfinished", job="UpgradeUnfinished"}', value: 1 }
 
-  # No alert fires when three nodes are restarted in turn for two minutes, each while it is the leader.
+  # No alert fires when three nodes are each stopped for two minutes in turn while they are the leader.
   # No alert fires for a single-node cluster either, although it tolerates no failure.
   - interval: 1m
     input_series:

@@ -19,7 +19,7 @@ function nested(depth: number, inner: string): string {
   return `${'['.repeat(depth)}${inner}${']'.repeat(depth)}`;
 }
 
-test('readJson accepts 1,000 levels of nesting and rejects more, on both of its paths', (t) => {
+test('readJson accepts 1,000 levels of nesting and rejects more, on the fast and the slow path', (t) => {
   const problem = 'column 1001: arrays and objects are nested more than 1000 levels deep';
   for (const inner of ['1', '1e3']) {
     t.true('value' in readJson(nested(1000, inner)));

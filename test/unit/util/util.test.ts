@@ -70,7 +70,7 @@ test('nearest suggests a name only if it is similar', (t) => {
 /**
  * Logs the events through a rate limiter, and returns those that pass with their suppressed counts.
  */
-function limited(
+function runRateLimited(
   options: Omit<Parameters<typeof rateLimited>[1], 'by' | 'now'>,
   events: readonly (readonly [now: number, peer: number])[],
 ): readonly string[] {
@@ -89,18 +89,22 @@ function limited(
 
 test('rateLimited passes one event of a kind per interval and reports the suppressed count', (t) => {
   const events = [0, 5000, 9999, 10_000].map((at) => [at, 3] as const);
-  t.deepEqual(limited({}, [...events, [10_000, 4]]), ['0: 3', '10000: 3, and 2 more', '10000: 4']);
+  t.deepEqual(runRateLimited({}, [...events, [10_000, 4]]), [
+    '0: 3',
+    '10000: 3, and 2 more',
+    '10000: 4',
+  ]);
 });
 
 test('rateLimited passes a burst of events in each interval', (t) => {
   const events = [0, 1, 2, 3, 999, 1000, 1001, 1002, 1003].map((at) => [at, 3] as const);
   const passed = ['0: 3', '1: 3', '2: 3', '1000: 3, and 2 more', '1001: 3', '1002: 3'];
-  t.deepEqual(limited({ intervalMs: 1000, burst: 3 }, events), passed);
+  t.deepEqual(runRateLimited({ intervalMs: 1000, burst: 3 }, events), passed);
 });
 
 test('rateLimited evicts the oldest kind when it tracks more than 1024', (t) => {
   const events = Array.from({ length: 1025 }, (_, n) => [n, n] as const);
-  const lines = limited({ intervalMs: 1e9 }, [...events, [2000, 2], [2000, 0]]);
+  const lines = runRateLimited({ intervalMs: 1e9 }, [...events, [2000, 2], [2000, 0]]);
   t.deepEqual(lines.slice(1025), ['2000: 0'], 'an evicted kind passes as new');
 });
 
@@ -201,7 +205,7 @@ test('decodeText reads UTF-8 and UTF-16 with and without a byte-order mark', (t)
   }
 });
 
-const SAVE = 'save it as UTF-8';
+const SAVE_HINT = 'save it as UTF-8';
 
 test('decodeText reports the position or encoding of undecodable input', (t) => {
   const cut = Buffer.concat([Buffer.from('é\n😀é'), Buffer.from([0xe2, 0x82])]);
@@ -217,7 +221,7 @@ test('decodeText reports the position or encoding of undecodable input', (t) => 
       'the text looks like UTF-16 but cannot be decoded',
     ],
   ] as const) {
-    t.deepEqual(decodeText(bytes), { problem: `${problem}; ${SAVE}` });
+    t.deepEqual(decodeText(bytes), { problem: `${problem}; ${SAVE_HINT}` });
   }
 });
 
@@ -250,7 +254,7 @@ test('readLines yields the same lines for any chunking of the input', async (t) 
 
 test('readLines continues after a line with invalid UTF-8', async (t) => {
   const bytes = Buffer.from('get a\nget ü\nget b', 'latin1');
-  const problem = `line 2 is not valid UTF-8 (byte FC, column 5); ${SAVE}`;
+  const problem = `line 2 is not valid UTF-8 (byte FC, column 5); ${SAVE_HINT}`;
   t.deepEqual(await readChunked(bytes), ['get a', { problem }, 'get b']);
   t.deepEqual(await readChunked(bytes, [6]), ['get a', { problem }, 'get b']);
 });
@@ -313,16 +317,16 @@ test('readJson does not let a __proto__ field set the prototype', (t) => {
 });
 
 test('readJson accepts the same texts as JSON.parse and returns the same values', (t) => {
-  const bits = ['{', '}', '[', ']', ',', ':', '"a"', '"\\u00e9"', '1', '-0.5e+3', '01', 'true'];
+  const tokens = ['{', '}', '[', ']', ',', ':', '"a"', '"\\u00e9"', '1', '-0.5e+3', '01', 'true'];
   const garbage = ['null', ' ', '\n', '"', "'", '\\', '.', '-', 'nul', '\u0001', '\u0085', 'é'];
-  const pieces = fc.array(fc.constantFrom(...bits, ...garbage), { maxLength: 8 });
+  const pieces = fc.array(fc.constantFrom(...tokens, ...garbage), { maxLength: 8 });
   const texts = fc.oneof(
     pieces.map((parts) => parts.join('')),
     fc
       .json()
       .chain((text) =>
         fc
-          .tuple(fc.nat(text.length), fc.nat(2), fc.constantFrom('', ...bits, ...garbage))
+          .tuple(fc.nat(text.length), fc.nat(2), fc.constantFrom('', ...tokens, ...garbage))
           .map(([at, cut, insert]) => text.slice(0, at) + insert + text.slice(at + cut)),
       ),
     fc.json(),
@@ -344,7 +348,7 @@ function rounded(value: unknown): string {
 
 test('checksumRange matches zlib for short and long ranges', (t) => {
   const bytes = Buffer.from(Array.from({ length: 700 }, (_, i) => (i * 167) ^ (i >> 3)));
-  for (const length of [0, 1, 7, 8, 9, 16, 23, 511, 512, 513, 690]) {
+  for (const length of [0, 1, 7, 8, 9, 16, 23, 255, 256, 257, 511, 512, 513, 690]) {
     t.is(checksumRange(bytes, 3, 3 + length), checksum(bytes.subarray(3, 3 + length)), `${length}`);
   }
 });

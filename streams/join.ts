@@ -85,12 +85,17 @@ async function resolveJoinOptions(context: JoinContext): Promise<JoinOptions> {
   if (hasLocalData && stored.members.length === 0) {
     return { listens, isJoining: true, isKnown: true, wasRemoved: false };
   }
-  const found = await queryCluster(
+  const clusterStatus = await queryCluster(
     context,
     hasLocalData ? INITIAL_MEMBER_WAIT_MS : Number.POSITIVE_INFINITY,
   );
-  if (found === null) return { ...INITIAL_MEMBER, listens };
-  const { cluster, clusterVersion = OLDEST_VERSION, history: clusterId = null, members } = found;
+  if (clusterStatus === null) return { ...INITIAL_MEMBER, listens };
+  const {
+    cluster,
+    clusterVersion = OLDEST_VERSION,
+    history: clusterId = null,
+    members,
+  } = clusterStatus;
   if (cluster !== config.cluster) {
     throw new ConfigError([
       `--join: the cluster at ${endpoints.join(', ')} is named ${JSON.stringify(cluster)}, but ` +
@@ -168,13 +173,13 @@ export async function becomeMember(context: JoinContext, node: RunningNode): Pro
   };
   node.closed.then(onStopped, onStopped);
   const wasVoter = isLocalVoter();
-  let isKnown = !node.isJoining;
+  let isMember = !node.isJoining;
   let wasAdded = false;
-  if (!isKnown) logger.info('join.asking', { id });
-  while (!hasStopped && !(isKnown && isLocalVoter())) {
+  if (!isMember) logger.info('join.asking', { id });
+  while (!hasStopped && !(isMember && isLocalVoter())) {
     try {
-      if (!isKnown) await addToCluster(context, node);
-      isKnown = true;
+      if (!isMember) await addToCluster(context, node);
+      isMember = true;
       const status = node.status();
       const isLearner = status?.configuration.learners.includes(id) ?? false;
       if (isLearner && !wasAdded) logger.info('join.added');
@@ -188,7 +193,7 @@ export async function becomeMember(context: JoinContext, node: RunningNode): Pro
       if (code === 'BAD_REQUEST') {
         throw new IdentityError(`cannot join the cluster: ${reply.message}`);
       }
-      if (!isKnown) rejectionLogger.warn('join.refused', { reason: reply.message });
+      if (!isMember) rejectionLogger.warn('join.refused', { reason: reply.message });
     }
     await sleep(RETRY_DELAY_MS);
   }

@@ -68,7 +68,7 @@ export function raftLoop(
   service: ClientService,
 ): Observable<Output> {
   const { clock, log, recorder } = context;
-  // The fold takes ownership of `initialState`. All other stages get the state from its output.
+  // `scan` takes ownership of `initialState`. All other stages get the state from `output$`.
   const { status: initialStatus } = initialState;
   const addressBook = new AddressBook(context, initialStatus);
   const turnFilter = new TurnFilter(clock);
@@ -83,7 +83,8 @@ export function raftLoop(
   const output$ = merge(of(FIRST_TICK), raftMessages(peerMessage$), heartbeat$, feedback$).pipe(
     batchInputs(clock, TURN_INPUTS_MAX, turnFilter.isUrgent),
     scan<Turn, Output, FoldState>(withRecorder(step, recorder), { state: initialState }),
-    // These two run before the effects, which feed inputs back and may send to a new member.
+    // The turn filter and the address book are updated before the effects, which feed inputs back
+    // and may send to a new member.
     tap((output) => {
       turnFilter.onOutput(output);
       addressBook.onStatus(output.status);

@@ -12,7 +12,8 @@ declare const durable: unique symbol;
 export type Durable<T> = T & { readonly [durable]: true };
 
 /**
- * A safety limit on waiting outputs. The in-flight limits of peers and clients keep far below it.
+ * A safety limit on the outputs that wait for a sync. The in-flight limits of peers and clients
+ * keep the actual number far lower.
  */
 const PENDING_MAX = 65_536;
 /**
@@ -52,7 +53,10 @@ function writeBytes({ write }: Output): number {
   return write === null ? 0 : recordBytes(write.entries);
 }
 
-/** Emits `LogPersisted` for each durable write, from which the core tracks its own disk. */
+/**
+ * Emits `LogPersisted` for each durable write, so that the core knows how much of its log is on
+ * disk.
+ */
 export function acknowledgeWrites(
   durable$: Observable<readonly Durable<Output>[]>,
 ): Observable<Input> {

@@ -13,10 +13,12 @@ import { fromShutdown } from './operators/from-shutdown.ts';
 import { fromSocket, totalBytes } from './operators/from-socket.ts';
 
 /** The interval at which request deadlines are checked. */
-const CLOCK_TICK_MS = 50;
+const DEADLINE_CHECK_INTERVAL_MS = 50;
 /** During a shutdown, the node waits this long for pending requests to finish. */
 const DRAIN_TIMEOUT_MS = 2000;
-/** After that, it keeps rejecting late requests for up to this long, so that they get a reply. */
+/**
+ * After draining, the node keeps rejecting late requests for up to this long, so they get a reply.
+ */
 const LINGER_MS = 250;
 
 /**
@@ -49,7 +51,7 @@ export function serveRequests(
     const scheduleTick = (): void => {
       const isShuttingDown = shutdownAt < Number.POSITIVE_INFINITY;
       if (timer.isPending || (handler.isIdle && !handler.hasBacklog && !isShuttingDown)) return;
-      timer.start(CLOCK_TICK_MS);
+      timer.start(DEADLINE_CHECK_INTERVAL_MS);
     };
     const tick = (): void => {
       const now = clock.now();
@@ -64,25 +66,25 @@ export function serveRequests(
       scheduleTick();
     };
     const timer = new Timer(clock, tick);
-    const on = <T>(source$: Observable<T>, act: (value: T) => void): Observable<never> =>
+    const handle = <T>(source$: Observable<T>, action: (value: T) => void): Observable<never> =>
       source$.pipe(
         effect((value) => {
-          act(value);
+          action(value);
           handler.flush();
           scheduleTick();
         }),
       );
 
     return merge(
-      on(output$, (output) => handler.onOutput(output)),
-      on(applied$, (batch) => handler.onApplied(batch)),
-      on(clientMessage$, (message) => {
+      handle(output$, (output) => handler.onOutput(output)),
+      handle(applied$, (batch) => handler.onApplied(batch)),
+      handle(clientMessage$, (message) => {
         isQuiet = false;
         handler.onClientMessage(message);
       }),
-      on(peerMessage$, (message) => handler.onPeerMessage(message)),
-      on(link$, (link) => handler.onLink(link)),
-      on(fromShutdown(context.shutdown), () => {
+      handle(peerMessage$, (message) => handler.onPeerMessage(message)),
+      handle(link$, (link) => handler.onLink(link)),
+      handle(fromShutdown(context.shutdown), () => {
         handler.close();
         shutdownAt = clock.now();
         isQuiet = true;

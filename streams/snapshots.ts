@@ -22,8 +22,8 @@ import { compactLog } from './compaction.ts';
 import { effect } from './operators/effect.ts';
 
 /**
- * The snapshot stage of the pipeline. It is started separately from its creation because the apply
- * stage needs `install`, and this stage in turn needs the apply stage's output.
+ * The snapshot stage of the pipeline. Creating it and running it are separate steps, because the
+ * apply stage needs `install`, and `run` needs the apply stage's output.
  */
 export type SnapshotStage = {
   /** Takes a snapshot on request. Resolves to null if none can be taken. */

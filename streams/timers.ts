@@ -22,17 +22,17 @@ export function wakeUps(
     let dueAt = Number.POSITIVE_INFINITY;
     let firesAt = Number.POSITIVE_INFINITY;
 
-    const schedule = (at: Millis, now: Millis): void => {
-      firesAt = at;
-      timer.start(Math.max(0, at - now));
+    const schedule = (time: Millis, now: Millis): void => {
+      firesAt = time;
+      timer.start(Math.max(0, time - now));
     };
 
     const timer = new Timer(clock, () => {
       const now = clock.now();
       pauses.onTimerFired(now - firesAt, now);
       firesAt = Number.POSITIVE_INFINITY;
-      const at = dueAt + turnFilter.electionDelayMs;
-      if (at > now) schedule(at, now);
+      const deadline = dueAt + turnFilter.electionDelayMs;
+      if (deadline > now) schedule(deadline, now);
       else out.next({ kind: 'Tick' });
     });
 

@@ -14,7 +14,9 @@ import type { OutputSummary } from './output-summary.ts';
  * together send their next requests together, so a batch that is split once stays split.
  */
 const BATCH_ENTRIES_MAX = 1024;
-/** The maximum size of one batch. Its changes are held in memory several times until it ends. */
+/**
+ * The maximum size of one batch. Applying a batch holds several copies of its changes in memory.
+ */
 const BATCH_BYTES_MAX = 1 << 20;
 /** The size of one read from the log while a restarted node catches up. */
 const READ_BYTES = 1 << 20;
@@ -45,9 +47,10 @@ type ApplyListener = {
 export class Applier {
   readonly #context: ApplyContext;
   readonly #listener: ApplyListener;
-  readonly #install: SnapshotInstaller | undefined;
+  readonly #installer: SnapshotInstaller | undefined;
   readonly #queue: Entry[][] = [];
   #queuedBytes = 0;
+  /** The index up to which entries are committed and must be applied. */
   #targetIndex: Index;
   #isBusy = false;
   /** The newest snapshot that still has to be installed. */
@@ -56,7 +59,7 @@ export class Applier {
   constructor(context: ApplyContext, listener: ApplyListener, install?: SnapshotInstaller) {
     this.#context = context;
     this.#listener = listener;
-    this.#install = install;
+    this.#installer = install;
     this.#targetIndex = context.stateMachine.applied;
   }
 
@@ -108,7 +111,7 @@ export class Applier {
 
   #installSnapshot(target: Snapshot): void {
     assert(
-      this.#install !== undefined,
+      this.#installer !== undefined,
       'a node that receives snapshots must have a snapshot installer',
     );
     const onInstalled = (): void => {
@@ -116,16 +119,16 @@ export class Applier {
       if (!this.#listener.closed) this.#listener.next([]);
       this.#advance();
     };
-    this.#install(target).then(onInstalled).catch(this.fail);
+    this.#installer(target).then(onInstalled).catch(this.fail);
   }
 
   /** Applies one batch of entries in a single transaction. */
   #applyBatch(): void {
     const { stateMachine, clock, serviceMetrics } = this.#context;
-    const next = stateMachine.applied + 1;
+    const nextIndex = stateMachine.applied + 1;
     const [queued] = this.#queue;
     const firstQueued = queued?.[0]?.index ?? this.#targetIndex + 1;
-    if (!queued || firstQueued > next) return this.#loadFromLog(next, firstQueued);
+    if (!queued || firstQueued > nextIndex) return this.#loadFromLog(nextIndex, firstQueued);
     const count = countWithin(
       queued.slice(0, BATCH_ENTRIES_MAX),
       ({ bytes }) => bytes,
@@ -134,7 +137,10 @@ export class Applier {
     const batch = queued.splice(0, count);
     if (queued.length === 0) this.#queue.shift();
     this.#queuedBytes -= recordBytes(batch);
-    assert((batch[0] as Entry).index === next, 'entries must be applied in order and exactly once');
+    assert(
+      (batch[0] as Entry).index === nextIndex,
+      'entries must be applied in order and exactly once',
+    );
     const startedAt = clock.now();
     const applied = stateMachine.apply(batch);
     serviceMetrics?.recordApply(stateMachine, clock.now() - startedAt);
@@ -143,8 +149,8 @@ export class Applier {
     else this.#isBusy = false;
   }
 
-  /** Loads entries from the log, starting at `next` and stopping before `firstQueued`. */
-  #loadFromLog(next: Index, firstQueued: Index): void {
+  /** Loads entries from the log, starting at `nextIndex` and stopping before `firstQueued`. */
+  #loadFromLog(nextIndex: Index, firstQueued: Index): void {
     const resume = (entries: readonly Entry[]): void => {
       const missing = entries.filter(({ index }) => index < firstQueued);
       if (!this.#pendingSnapshot) {
@@ -156,6 +162,6 @@ export class Applier {
     // A pending snapshot replaces the log, so a failed read no longer matters.
     const onReadError = (reason: unknown): void =>
       this.#pendingSnapshot ? this.#advance() : this.fail(reason);
-    this.#context.log.read(next, READ_BYTES).then(resume, onReadError).catch(this.fail);
+    this.#context.log.read(nextIndex, READ_BYTES).then(resume, onReadError).catch(this.fail);
   }
 }

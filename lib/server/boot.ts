@@ -111,7 +111,8 @@ export function createInitialState(
  *
  * A compacted log starts from its snapshot's configuration, unless the log itself holds a
  * configuration entry between its base and the snapshot index. In that case the configuration at
- * the base is unknown. Nothing depends on it, so the first one in the log stands in for it.
+ * the base is unknown. Nothing depends on that configuration, so the first one in the log is used
+ * instead.
  */
 export function restoreConfigurations(
   initial: Configuration,

@@ -17,7 +17,8 @@ export const realClock: Clock = {
 };
 
 /**
- * The longest delay for one `setTimeout`, less the padding below. A longer one fires immediately.
+ * The longest delay for one `setTimeout`, minus the padding that `after` adds. Node.js fires a
+ * timer with a longer delay immediately.
  */
 const MAX_TIMEOUT_MS = 2 ** 31 - 3;
 

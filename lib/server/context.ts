@@ -40,7 +40,8 @@ export type RaftContext = CommonContext & {
   /** The endpoints on which this node listens, which it advertises to its peers. */
   readonly endpoints: Endpoints;
   /**
-   * The nodes in the configuration file. These addresses are also dialed, in case a node has moved.
+   * The nodes in the configuration file. Their addresses are dialed in addition to those in the
+   * log, in case a node has moved.
    */
   readonly configuredNodes: readonly (Endpoints & { readonly id: NodeId })[];
   /** True if the node has asked to join a cluster, so it expects not to be a member yet. */
@@ -75,7 +76,10 @@ export type ServiceContext = CommonContext & {
    * state machines.
    */
   readonly quorumId?: number | undefined;
-  /** The first internal request ID. It is chosen at random for each process, and is below 2^47. */
+  /**
+   * The first internal ID. A node numbers its pending requests with internal IDs, because the IDs
+   * that clients choose are not unique. It is random for each process, and below 2^47.
+   */
   readonly firstInternalId: number;
 };
 

@@ -7,7 +7,7 @@ import { Timer } from './timer.ts';
 
 /** A clock entry is due after this fraction of the time that remains until the next expiry. */
 const INTERVAL_FRACTION = 0.25;
-/** The bounds of that interval. An imminent expiry overrides the lower one. */
+/** The bounds of the interval between clock entries. An imminent expiry overrides the minimum. */
 const MIN_INTERVAL_MS = 1000;
 const MAX_INTERVAL_MS = 60_000;
 
@@ -27,17 +27,18 @@ export class ExpiryScheduler {
   readonly #timer: Timer;
   /** The term in which this node is the leader, or null. */
   #leaderTerm: Term | null = null;
-  /** The number of clock entries applied so far, and when the latest one was applied. */
-  #entryCount: number;
-  #advancedAt: Millis;
+  /** The number of clock entries applied so far. */
+  #clockEntryCount: number;
+  /** The time at which the latest clock entry was applied. */
+  #lastEntryAt: Millis;
   /** True from the request for a clock entry until one is applied. */
   #isRequested = false;
   #dueAt: Millis = Number.POSITIVE_INFINITY;
 
   constructor(context: ExpiryContext, requestClockEntry: () => void) {
     this.#context = context;
-    this.#entryCount = this.#logTime.entries;
-    this.#advancedAt = context.clock.now();
+    this.#clockEntryCount = this.#logTime.entries;
+    this.#lastEntryAt = context.clock.now();
     this.#timer = new Timer(context.clock, () => {
       this.#dueAt = Number.POSITIVE_INFINITY;
       this.#isRequested = true;
@@ -49,17 +50,18 @@ export class ExpiryScheduler {
     const leaderTerm = role === 'leader' ? term : null;
     if (leaderTerm === this.#leaderTerm) return;
     this.#leaderTerm = leaderTerm;
-    // Only the core knows how much time has passed since the last clock entry, so ask immediately.
-    this.#advancedAt = Number.NEGATIVE_INFINITY;
+    // Only the core knows how much time has passed since the last clock entry, so a new leader
+    // requests one immediately.
+    this.#lastEntryAt = Number.NEGATIVE_INFINITY;
     this.#isRequested = false;
     this.#reschedule();
   }
 
   onApplied(): void {
     const { entries } = this.#logTime;
-    if (entries !== this.#entryCount) {
-      this.#entryCount = entries;
-      this.#advancedAt = this.#context.clock.now();
+    if (entries !== this.#clockEntryCount) {
+      this.#clockEntryCount = entries;
+      this.#lastEntryAt = this.#context.clock.now();
       this.#isRequested = false;
     }
     this.#reschedule();
@@ -78,7 +80,7 @@ export class ExpiryScheduler {
     const { next, now } = this.#logTime;
     const isNeeded = this.#leaderTerm !== null && next !== null && !this.#isRequested;
     const dueAt = isNeeded
-      ? this.#advancedAt + entryInterval(next - now)
+      ? this.#lastEntryAt + entryInterval(next - now)
       : Number.POSITIVE_INFINITY;
     if (dueAt === this.#dueAt) return;
     this.#dueAt = dueAt;
@@ -90,9 +92,9 @@ export class ExpiryScheduler {
 
 /** Returns the time from one clock entry to the next, given the time from it to the next expiry. */
 function entryInterval(untilExpiryMs: Millis): Millis {
-  // More has expired than a single entry could remove.
+  // The last clock entry could not remove everything that had expired.
   if (untilExpiryMs <= 0) return 0;
-  // Under load, a clock entry that accompanies a write usually arrives within one step.
+  // Wait at least `CLOCK_STEP_MS`: under load, a write usually brings a clock entry by then.
   if (untilExpiryMs <= MIN_INTERVAL_MS) return Math.max(untilExpiryMs, CLOCK_STEP_MS);
   return Math.min(Math.max(untilExpiryMs * INTERVAL_FRACTION, MIN_INTERVAL_MS), MAX_INTERVAL_MS);
 }

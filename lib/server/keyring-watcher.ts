@@ -16,7 +16,7 @@ const POLL_INTERVAL_MS = 2000;
 /** Holds the node's keyring, and reloads it when the key directory changes. */
 export class KeyringWatcher {
   readonly access: AuthOptions;
-  readonly #poll: ReturnType<typeof createKeyringPoller>;
+  readonly #readIfChanged: ReturnType<typeof createKeyringPoller>;
   readonly #logger: Logger;
   /** The most recently loaded keyring. */
   keyring: Keyring;
@@ -34,7 +34,7 @@ export class KeyringWatcher {
   constructor(directory: string, plain: AuthOptions['plain'], logger: Logger) {
     this.#logger = logger;
     this.keyring = readKeyring(directory);
-    this.#poll = createKeyringPoller(directory, this.keyring);
+    this.#readIfChanged = createKeyringPoller(directory, this.keyring);
     this.access = { keyring: this.keyring, plain, counts: new AuthMetrics() };
     this.access.counts.keyringDigest = computeKeyringDigest(this.keyring);
     if (plain !== 'never') logger.warn('access.moving', { plain });
@@ -43,7 +43,7 @@ export class KeyringWatcher {
   /** Polls the key directory and passes each new keyring to `network`, until `close` is called. */
   watch(network: KeyringTarget): void {
     const poll = async (): Promise<void> => {
-      const result = await this.#poll();
+      const result = await this.#readIfChanged();
       if (this.#isClosed) return;
       if (result instanceof ConfigError) {
         this.#logger.error('access.fault', { problem: result.problems.join('; ') });

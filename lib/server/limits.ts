@@ -5,9 +5,12 @@ import type { NetworkLimits } from '../transport/sockets.ts';
 import type { NodeLimits } from './context.ts';
 
 /** The send queue limit per peer, in messages. It exceeds the leader's in-flight limit. */
-const PEER_MESSAGES = 1024;
-/** An oversized client frame up to this size gets an error reply. A larger one is disconnected. */
-const CLIENT_FRAME_BYTES = 16 << 20;
+const PEER_QUEUE_MESSAGES_MAX = 1024;
+/**
+ * An oversized client frame up to this size gets an error reply. A client that sends a larger frame
+ * is disconnected.
+ */
+const CLIENT_FRAME_BYTES_MAX = 16 << 20;
 /** The space that a reply may need in addition to one value. */
 const REPLY_OVERHEAD_BYTES = 1 << 20;
 
@@ -23,8 +26,8 @@ export function computeLimits({ client }: Config): NodeLimits & NetworkLimits {
     ...client,
     recordBytes: maxRecordBytes(VALUE_BYTES_MAX),
     peerFrameBytes: 2 * MESSAGE_BYTES_MAX,
-    clientFrameBytes: Math.max(CLIENT_FRAME_BYTES, 2 * maxRecordBytes(client.valueBytes)),
-    peerMessages: PEER_MESSAGES,
+    clientFrameBytes: Math.max(CLIENT_FRAME_BYTES_MAX, 2 * maxRecordBytes(client.valueBytes)),
+    peerMessages: PEER_QUEUE_MESSAGES_MAX,
   };
 }
 

@@ -41,7 +41,7 @@ function hasActivity(output: Output): boolean {
 }
 
 /**
- * Returns true if a client may be waiting for this output. That is not the case if the turn only
+ * Returns true if a client may be waiting for this output. No client waits for a turn that only
  * appended entries or advanced the commit index.
  */
 export function isUrgent(summary: OutputSummary, previous: OutputSummary | null): boolean {

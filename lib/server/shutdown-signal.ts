@@ -1,4 +1,4 @@
-/** The side of a `ShutdownSignal` that a node's components see. */
+/** The subscribe-only view of a `ShutdownSignal`, which a node's components receive. */
 export type ShutdownSource = Pick<ShutdownSignal, 'subscribe'>;
 
 /** Notifies a node's components that a graceful shutdown was requested. */

@@ -28,7 +28,7 @@ export class StateLogger {
     const { logger, clock } = context;
     this.#context = context;
     this.#pauses = pauses;
-    // Without a burst, the log could end with "down" for a link that reconnected immediately.
+    // The burst allowance ensures that a quick reconnect is logged, so "down" is not the last line.
     this.#linkLogger = rateLimited(logger, { by: ['peer'], burst: 5, now: clock.now });
     this.#alarmLogger = rateLimited(logger, { by: ['alarm', 'notice'], now: clock.now });
   }

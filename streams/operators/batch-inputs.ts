@@ -2,9 +2,12 @@ import { Observable, type OperatorFunction } from 'rxjs';
 import type { Input, Turn } from '../../lib/raft/input.ts';
 import type { Clock } from '../../lib/server/context.ts';
 
-/** The node is under load if, on average, more than this many further inputs join each turn. */
+/**
+ * The node is under load if, on average, more than this many inputs arrive while a turn is already
+ * scheduled.
+ */
 const LOAD_THRESHOLD = 0.5;
-/** The number of turns over which that moving average is taken. */
+/** The number of turns in the moving average that is compared with `LOAD_THRESHOLD`. */
 const TURNS_AVERAGED = 16;
 /** An input that arrives this soon after a turn is probably part of a burst. */
 const BURST_GAP_MS = 0.05;

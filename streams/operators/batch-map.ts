@@ -25,21 +25,21 @@ export function batchMap<T, R>(
     new Observable((subscriber) => {
       const pending: T[] = [];
       let isBusy = false;
-      let hasEnded = false;
+      let isSourceComplete = false;
 
       const fail = (reason: unknown): void => subscriber.error(reason);
 
       const finish = (result: R): void => {
         isBusy = false;
         subscriber.next(result);
-        pump();
+        startNextBatch();
       };
 
-      const pump = (): void => {
+      const startNextBatch = (): void => {
         // Start no work after unsubscription, because its resources may already be closed.
         if (isBusy || subscriber.closed) return;
         if (pending.length === 0) {
-          if (hasEnded) subscriber.complete();
+          if (isSourceComplete) subscriber.complete();
           return;
         }
         const batch = pending.splice(0, countWithin(pending, weightOf, weightMax));
@@ -61,12 +61,12 @@ export function batchMap<T, R>(
             return;
           }
           pending.push(value);
-          pump();
+          startNextBatch();
         },
         error: fail,
         complete: () => {
-          hasEnded = true;
-          pump();
+          isSourceComplete = true;
+          startNextBatch();
         },
       });
     });

@@ -8,14 +8,15 @@ import {
 } from 'rxjs';
 
 /**
- * Calls `act` with each value and emits nothing; use it where a pipeline ends. It is much cheaper
+ * Calls `action` with each value and emits nothing; use it where a pipeline ends. It is much cheaper
  * per value than `tap` followed by `ignoreElements`.
  *
- * An error thrown by `act` fails the stream, which stops the node. In a plain subscriber, the error
+ * An error thrown by `action` fails the stream, which stops the node. In a plain subscriber, the error
  * would only be reported.
  */
-export function effect<T>(act: (value: T) => void): OperatorFunction<T, never> {
-  return (source) => new Observable((subscriber) => source.subscribe(new Effect(act, subscriber)));
+export function effect<T>(action: (value: T) => void): OperatorFunction<T, never> {
+  return (source) =>
+    new Observable((subscriber) => source.subscribe(new Effect(action, subscriber)));
 }
 
 /**
@@ -23,13 +24,13 @@ export function effect<T>(act: (value: T) => void): OperatorFunction<T, never> {
  * in two more objects, which adds calls to every value.
  */
 class Effect<T> extends Subscription implements Observer<T> {
-  readonly #act: (value: T) => void;
+  readonly #action: (value: T) => void;
   readonly #downstream: Subscriber<never>;
   #isStopped = false;
 
-  constructor(act: (value: T) => void, downstream: Subscriber<never>) {
+  constructor(action: (value: T) => void, downstream: Subscriber<never>) {
     super();
-    this.#act = act;
+    this.#action = action;
     this.#downstream = downstream;
     downstream.add(this);
   }
@@ -37,7 +38,7 @@ class Effect<T> extends Subscription implements Observer<T> {
   next(value: T): void {
     if (this.#isStopped || this.closed) return;
     try {
-      this.#act(value);
+      this.#action(value);
     } catch (reason) {
       this.error(reason);
     }
@@ -63,8 +64,8 @@ class Effect<T> extends Subscription implements Observer<T> {
 }
 
 /**
- * Creates a pipeline stage. On subscription, `setUp` receives the subscriber to emit values to, and
- * returns the stage's effects. The stage ends when those effects complete or fail.
+ * Creates a pipeline stage. On subscription, `setUp` receives the subscriber to which the stage
+ * emits, and returns the stage's effects. The stage ends when those effects complete or fail.
  */
 export function stage<T>(setUp: (out: Subscriber<T>) => Observable<never>): Observable<T> {
   return new Observable((out) => setUp(out).subscribe(out));

@@ -2,7 +2,7 @@ import { Observable } from 'rxjs';
 import type { Clock } from '../../lib/server/context.ts';
 
 /** A burst from one socket ends once it reaches this many messages or this many bytes. */
-const BURST_MAX = 256;
+const BURST_MESSAGES_MAX = 256;
 const BURST_BYTES_MAX = 2 << 20;
 
 /**
@@ -20,7 +20,7 @@ export function fromSocket<T, R = T>(
 ): Observable<R> {
   return new Observable((subscriber) => {
     const loop = async (): Promise<void> => {
-      let burst = 0;
+      let burstMessages = 0;
       let bytes = 0;
       for await (const message of socket) {
         if (subscriber.closed) return;
@@ -30,10 +30,10 @@ export function fromSocket<T, R = T>(
           // The next receive takes several system calls, so let this message be handled first.
           await null;
         }
-        burst += 1;
+        burstMessages += 1;
         bytes += bytesOf(message);
-        if (burst < BURST_MAX && bytes < BURST_BYTES_MAX) continue;
-        burst = 0;
+        if (burstMessages < BURST_MESSAGES_MAX && bytes < BURST_BYTES_MAX) continue;
+        burstMessages = 0;
         bytes = 0;
         await new Promise<void>((resume) => clock.defer(resume));
       }

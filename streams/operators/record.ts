@@ -3,7 +3,7 @@ import type { Output } from '../../lib/raft/output.ts';
 import type { RaftState } from '../../lib/raft/state/state.ts';
 import type { TurnRecorder } from '../../lib/server/turn-recorder.ts';
 
-/** The accumulator of the fold over turns: all that one turn passes to the next. */
+/** The accumulator of `scan`: everything that one turn passes to the next. */
 export type FoldState = { readonly state: RaftState };
 
 /** Adapts `step` to `scan`, and reports each turn and its output to the recorder, if any. */

@@ -166,14 +166,14 @@ export class ServiceHost {
     const payload = { ...getProgress(this.#stateMachine), changes: changes.map(withCopiedBytes) };
     const message = { name: 'applied', payload } as const;
     if (changes.length > 0) return this.#channel.send(message);
-    // A report without changes supersedes an unsent one before it.
+    // A report without changes replaces the previous such report, if that has not been sent yet.
     if (this.#lastProgress) this.#channel.retract(this.#lastProgress);
     this.#lastProgress = message;
     this.#channel.sendLazily(message);
   }
 }
 
-/** Snapshots require both methods. */
+/** Returns true if the state machine has both methods that snapshots require. */
 function supportsSnapshots({ copy, install }: StateMachine): boolean {
   return copy !== undefined && install !== undefined;
 }

@@ -45,10 +45,12 @@ process.on('uncaughtException', (reason) => {
 
 async function serve(options: ServeOptions): Promise<void> {
   const { config, identity } = workerOptions;
-  const { endpoints, page, access: shared } = options;
+  const { endpoints, page, access: sharedAccess } = options;
   const limits = computeLimits(config);
   const self = { id: identity.node, ...endpoints };
-  const access = shared ? { ...shared, counts: new AuthMetrics(shared.counts) } : undefined;
+  const access = sharedAccess
+    ? { ...sharedAccess, counts: new AuthMetrics(sharedAccess.counts) }
+    : undefined;
   const serviceMetrics = options.serviceMetrics
     ? new ServiceMetrics(options.serviceMetrics)
     : undefined;
@@ -71,13 +73,13 @@ async function serve(options: ServeOptions): Promise<void> {
 }
 
 async function close(): Promise<void> {
-  // A second call must not signal readiness while the first is still closing sockets.
+  // A second call must not set `safeToTerminate` while the first is still closing sockets.
   if (isClosing) return;
   isClosing = true;
   try {
     await cleanup.close();
   } finally {
-    signalReady();
+    signalSafeToTerminate();
     port.close();
   }
 }
@@ -89,11 +91,11 @@ async function close(): Promise<void> {
 function parkIfProcessIsExiting(): void {
   const flags = new Int32Array(workerOptions.exitFlags);
   if (Atomics.load(flags, EXIT_FLAG.processExiting) === 0) return;
-  signalReady();
+  signalSafeToTerminate();
   Atomics.wait(flags, EXIT_FLAG.processExiting, 1);
 }
 
-function signalReady(): void {
+function signalSafeToTerminate(): void {
   const flags = new Int32Array(workerOptions.exitFlags);
   Atomics.store(flags, EXIT_FLAG.safeToTerminate, 1);
   Atomics.notify(flags, EXIT_FLAG.safeToTerminate);

@@ -64,7 +64,7 @@ export class ServiceProxy implements RecoverableStateMachine {
   /** Set by `service`, before any request is served. */
   #context!: ProxyContext;
   #snapshots: ServiceSnapshots | null = null;
-  #previous: OutputSummary | null = null;
+  #previousSummary: OutputSummary | null = null;
   /** The last output that was queued while the channel was full. */
   #coalesced: {
     readonly summary: OutputSummary;
@@ -86,7 +86,7 @@ export class ServiceProxy implements RecoverableStateMachine {
     },
     log: ({ level, event, fields }) => this.#logger[level](event, fields),
     drained: () => this.#input$.complete(),
-    failed: (fault) => this.fail(deserializeError(fault)),
+    failed: (error) => this.fail(deserializeError(error)),
     load: ({ from, bytesMax }) => this.#context.log.read(from, bytesMax).then(packEntries),
     takeSnapshot: async () => (await this.#snapshots?.take()) ?? null,
     installSnapshot: async (snapshot) => {
@@ -140,8 +140,8 @@ export class ServiceProxy implements RecoverableStateMachine {
 
   #onOutput(output: OutputSummary): void {
     const summary = summarizeOutput(output);
-    const previous = this.#previous;
-    this.#previous = summary;
+    const previous = this.#previousSummary;
+    this.#previousSummary = summary;
     if (this.channel.isFull) {
       return this.#coalesce({
         ...summary,

@@ -26,10 +26,10 @@ export async function openServiceThread(options: Omit<WorkerOptions, 'exitFlags'
   const exited = new Promise<void>((resolve) => worker.on('exit', () => resolve()));
   const service = new ServiceProxy(worker, realClock, logger, exited);
   const onExit = (): void => {
-    const shared = new Int32Array(exitFlags);
-    Atomics.store(shared, EXIT_FLAG.processExiting, 1);
+    const flags = new Int32Array(exitFlags);
+    Atomics.store(flags, EXIT_FLAG.processExiting, 1);
     void service.close();
-    Atomics.wait(shared, EXIT_FLAG.safeToTerminate, 0, EXIT_TIMEOUT_MS);
+    Atomics.wait(flags, EXIT_FLAG.safeToTerminate, 0, EXIT_TIMEOUT_MS);
   };
   process.on('exit', onExit);
   worker.on('error', (reason) => service.fail(reason));

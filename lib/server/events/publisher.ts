@@ -32,9 +32,9 @@ import { PROGRESS_INTERVAL_MS, WatchProgress } from './watch-progress.ts';
 /** The minimum interval between two `raft.commit` events. */
 const COMMIT_INTERVAL_MS = 10;
 /** `node.start` is published only if a subscriber connects within this time after startup. */
-const ANNOUNCE_MS = 5000;
+const ANNOUNCE_START_TIMEOUT_MS = 5000;
 /** The maximum size of the keys and values in one batch event. */
-const BATCH_BYTES = 64 << 10;
+const BATCH_BYTES_MAX = 64 << 10;
 
 /**
  * Publishes this node's events to its subscribers (see docs/events.md). The leader's heartbeat is
@@ -42,13 +42,14 @@ const BATCH_BYTES = 64 << 10;
  */
 export class EventPublisher {
   readonly #context: RaftContext;
+  /** The sequence number of the last published event. */
   #seq = 0;
-  #isAnnounced = false;
-  #previous: RaftStatus | null = null;
+  #isStartAnnounced = false;
+  #lastStatus: RaftStatus | null = null;
   readonly #findVersionChange = createVersionChangeDetector();
-  #commit = 0;
+  #publishedCommit = 0;
   #commitPublishedAt = Number.NEGATIVE_INFINITY;
-  #installing: Snapshot | null = null;
+  #pendingSnapshot: Snapshot | null = null;
   readonly #progress: WatchProgress<Change>;
   #progressPublishedAt = Number.NEGATIVE_INFINITY;
 
@@ -75,12 +76,12 @@ export class EventPublisher {
     const { status, applyBatch } = output;
     const { stateMachine, reporter } = this.#context;
     reporter?.onDecided(output, this.#context, this);
-    this.#installing = applyBatch?.install ?? this.#installing;
+    this.#pendingSnapshot = applyBatch?.install ?? this.#pendingSnapshot;
     const now = this.#context.clock.now();
-    if (!this.#isAnnounced) this.#announceStart(now);
-    const previous = this.#previous;
+    if (!this.#isStartAnnounced) this.#announceStart(now);
+    const previous = this.#lastStatus;
     if (status !== previous) {
-      this.#previous = status;
+      this.#lastStatus = status;
       const { role, term, leader } = status;
       if (role !== previous?.role) this.publish('raft.role', { role, term });
       if (leader !== previous?.leader) this.publish('raft.leader', { leader, term });
@@ -92,16 +93,19 @@ export class EventPublisher {
       if (version) this.publish('cluster.version', version);
     }
     if (now - this.#progressPublishedAt >= PROGRESS_INTERVAL_MS) this.#publishProgress(now);
-    if (status.commit === this.#commit || now - this.#commitPublishedAt < COMMIT_INTERVAL_MS) {
+    if (
+      status.commit === this.#publishedCommit ||
+      now - this.#commitPublishedAt < COMMIT_INTERVAL_MS
+    ) {
       return;
     }
-    this.#commit = status.commit;
+    this.#publishedCommit = status.commit;
     this.#commitPublishedAt = now;
     const { applied, rev } = stateMachine;
     this.publish('raft.commit', { commit: status.commit, applied, rev });
   }
 
-  /** Publishes watch progress. It needs no timer, because every heartbeat interval has a turn. */
+  /** Publishes watch progress. No timer is needed, because each heartbeat starts a Raft turn. */
   #publishProgress(now: number): void {
     const { network, stateMachine } = this.#context;
     this.#progressPublishedAt = now;
@@ -110,7 +114,7 @@ export class EventPublisher {
       network.listSubscriptions(BATCH_TOPIC_PREFIX),
     );
     this.#progress.skipTo(stateMachine.rev);
-    const clusterId = this.#previous && committedClusterId(this.#previous);
+    const clusterId = this.#lastStatus && committedClusterId(this.#lastStatus);
     const clusterIdField = clusterId === null ? {} : { history: clusterId };
     for (const { prefix, ...fields } of this.#progress.nextNotifications()) {
       this.publish(progressTopic(prefix), { ...fields, ...clusterIdField });
@@ -120,9 +124,9 @@ export class EventPublisher {
   /** Publishes `node.start` once there is a subscriber, since reconnecting takes a moment. */
   #announceStart(now: Millis): void {
     const { startedAt, network, version } = this.#context;
-    const isLate = now - startedAt >= ANNOUNCE_MS;
+    const isLate = now - startedAt >= ANNOUNCE_START_TIMEOUT_MS;
     if (!isLate && !network.hasSubscriber('node.start')) return;
-    this.#isAnnounced = true;
+    this.#isStartAnnounced = true;
     if (!isLate) this.publish('node.start', { version });
   }
 
@@ -130,7 +134,7 @@ export class EventPublisher {
     this.publish('node.stop', { version: this.#context.version });
   }
 
-  /** Publishes that a snapshot was taken, sent or received. `#onInstalled` reports installs. */
+  /** Publishes that a snapshot was taken, sent or received. `#publishIfInstalled` reports installs. */
   onSnapshot(event: SnapshotEvent): void {
     if (event.kind === 'failed' || event.kind === 'damaged' || event.kind === 'lost') return;
     const { kind, snapshot } = event;
@@ -138,16 +142,16 @@ export class EventPublisher {
     this.publish('raft.snapshot', { kind, index, bytes, ...transferPeer(event) });
   }
 
-  #onInstalled(): void {
+  #publishIfInstalled(): void {
     const { stateMachine } = this.#context;
-    if (!this.#installing || stateMachine.applied < this.#installing.index) return;
-    const { index, bytes } = this.#installing;
-    this.#installing = null;
+    if (!this.#pendingSnapshot || stateMachine.applied < this.#pendingSnapshot.index) return;
+    const { index, bytes } = this.#pendingSnapshot;
+    this.#pendingSnapshot = null;
     this.publish('raft.snapshot', { kind: 'installed', index, bytes });
   }
 
   onApplied(batch: readonly Applied[]): void {
-    this.#onInstalled();
+    this.#publishIfInstalled();
     const { network } = this.#context;
     const [progressTopics, batchTopics] = [
       network.listSubscriptions(PROGRESS_TOPIC_PREFIX),
@@ -180,7 +184,7 @@ export class EventPublisher {
   #publishBatch(topic: BatchTopic, since: number, changes: readonly Change[]): void {
     let after = since;
     const bytesOf = ({ key, value }: Change): number => key.length + (value?.length ?? 0);
-    for (const part of partitionBySize(changes, BATCH_BYTES, bytesOf)) {
+    for (const part of partitionBySize(changes, BATCH_BYTES_MAX, bytesOf)) {
       const { rev } = part.at(-1) as Change;
       this.publish(topic, { after, rev, changes: part.map(toKeyChange) });
       after = rev;

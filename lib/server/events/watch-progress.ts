@@ -20,9 +20,9 @@ type Batch<C> = { readonly prefix: string; readonly after: number; readonly chan
 type WatchedPrefix<C> = {
   readonly prefix: string;
   /** The length of the prefix in UTF-8 bytes. */
-  readonly bytes: number;
-  /** No key with this prefix has changed after this rev, up to the current rev. */
-  last: number;
+  readonly prefixBytes: number;
+  /** The rev of the last change to a key with this prefix, or a later rev if that is unknown. */
+  lastRev: number;
   /** True if a subscriber wants the changes in batches. */
   isBatched: boolean;
   /** The changes recorded since the last call to `drainBatches`. */
@@ -45,6 +45,7 @@ export class WatchProgress<C extends KeyRevision> {
   /** The watched prefixes, and the set of their string lengths. */
   #watched = new Map<string, WatchedPrefix<C>>();
   #prefixLengths = new Set<number>();
+  /** The watched prefixes, in the order in which their next notifications are due. */
   #rotation: WatchedPrefix<C>[] = [];
   #batches: Batch<C>[] = [];
 
@@ -71,7 +72,13 @@ export class WatchProgress<C extends KeyRevision> {
       const known = this.#watched.get(prefix);
       if (known) return Object.assign(known, { isBatched });
       // Nothing is known about the changes made before the prefix was watched.
-      return { prefix, bytes: Buffer.byteLength(prefix), last: this.#rev, isBatched, batch: null };
+      return {
+        prefix,
+        prefixBytes: Buffer.byteLength(prefix),
+        lastRev: this.#rev,
+        isBatched,
+        batch: null,
+      };
     });
     this.#watched = new Map(this.#rotation.map((watched) => [watched.prefix, watched]));
     this.#prefixLengths = new Set([...prefixes].map(({ length }) => length));
@@ -82,7 +89,7 @@ export class WatchProgress<C extends KeyRevision> {
     if (rev === this.#rev) return;
     this.#rev = rev;
     for (const watched of this.#rotation) {
-      watched.last = rev;
+      watched.lastRev = rev;
       watched.batch = null; // A batch must not span changes that were not seen.
     }
   }
@@ -96,16 +103,16 @@ export class WatchProgress<C extends KeyRevision> {
     for (const length of this.#prefixLengths) {
       const watched = length <= key.length && this.#watched.get(key.slice(0, length));
       if (!watched) continue;
-      after.push([watched.bytes, watched.last]);
+      after.push([watched.prefixBytes, watched.lastRev]);
       if (watched.isBatched) this.#addToBatch(watched, change);
-      watched.last = rev;
+      watched.lastRev = rev;
     }
     return after;
   }
 
   #addToBatch(watched: WatchedPrefix<C>, change: C): void {
     if (watched.batch === null) {
-      watched.batch = { prefix: watched.prefix, after: watched.last, changes: [] };
+      watched.batch = { prefix: watched.prefix, after: watched.lastRev, changes: [] };
       this.#batches.push(watched.batch);
     }
     watched.batch.changes.push(change);
@@ -120,11 +127,18 @@ export class WatchProgress<C extends KeyRevision> {
     return batches;
   }
 
+  /** Returns the notifications due now. `every` is the time in ms until a prefix is due again. */
   nextNotifications(): readonly ({ readonly prefix: string } & ProgressFields)[] {
     const intervals = Math.max(1, Math.ceil(this.#rotation.length / NOTIFICATIONS_MAX));
     const due = this.#rotation.splice(0, NOTIFICATIONS_MAX);
     this.#rotation.push(...due);
     const every = intervals * PROGRESS_INTERVAL_MS;
-    return due.map(({ prefix, last }) => ({ prefix, rev: this.#rev, last, every, batches: true }));
+    return due.map(({ prefix, lastRev: last }) => ({
+      prefix,
+      rev: this.#rev,
+      last,
+      every,
+      batches: true,
+    }));
   }
 }

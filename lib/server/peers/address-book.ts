@@ -21,7 +21,10 @@ type AddressBookContext = Pick<
 /** A node that has sent a hello but is not a member, as far as this node knows. */
 export type NonMemberPeer = {
   readonly hello: Hello;
-  /** The number of the link to the node: its node ID, or an auxiliary number if that is in use. */
+  /**
+   * The ID of the link to the node. It is the node ID, unless a member has that ID or the node
+   * belongs to another cluster; the link is then an auxiliary one.
+   */
   readonly link: number;
   lastContactAt: Millis;
   /** The rejection to send to the node, or null if it may still become a member. */
@@ -40,10 +43,10 @@ export function isAuxiliaryLink(link: number): boolean {
  * Tracks which peers this node dials, and from which it accepts messages. Like the Raft core, it
  * uses the latest configuration in the log, whether or not that is committed.
  *
- * Raft must respond to nodes outside its configuration, because theirs may be newer (thesis
- * §4.2.2). A non-member that has sent a hello is therefore dialed and trusted like a member. The
- * exception is a node with a member's ID but a different incarnation, since it has lost the votes
- * and entries that the member acknowledged.
+ * A node must respond to nodes outside its configuration, because their configuration may be newer
+ * (thesis §4.1). A non-member that has sent a hello (see handshake.ts) is therefore dialed and
+ * trusted like a member. The exception is a node with a member's ID but a different incarnation,
+ * since it has lost the votes and entries that the member acknowledged.
  */
 export class AddressBook {
   readonly #context: AddressBookContext;
@@ -54,17 +57,21 @@ export class AddressBook {
   /** Members whose actual endpoints differ from those in the Raft configuration. */
   readonly #moved = new Map<NodeId, Endpoints>();
   /** Alternative endpoints from the configuration file, for members that have not sent a hello. */
-  readonly #hints = new Map<NodeId, { readonly link: number; readonly endpoints: Endpoints }>();
+  readonly #configFileHints = new Map<
+    NodeId,
+    { readonly link: number; readonly endpoints: Endpoints }
+  >();
   readonly #nonMembers = new Map<string, NonMemberPeer>();
   /** The incarnations of nodes that belong to a different cluster, by node ID. */
-  readonly #otherCluster = new Map<NodeId, number>();
+  readonly #otherClusterNodes = new Map<NodeId, number>();
   /**
    * The incarnations of nodes restored from the same backup as this one, by node ID. Until a
    * restored cluster has a cluster ID, only these nodes are trusted: logs restored from different
    * backups can look alike, so an unchecked node could win a vote. Null at all other times.
    */
-  #sameOrigin: Map<NodeId, number> | null;
+  #sameBackupNodes: Map<NodeId, number> | null;
   #auxiliaryLinkCount = 0;
+  /** The last list passed to `setPeers`, as JSON, so that an unchanged list is skipped. */
   #dialedPeers = '';
 
   constructor(context: AddressBookContext, initialStatus: RaftStatus) {
@@ -75,13 +82,13 @@ export class AddressBook {
       origin !== null &&
       clusterId === null &&
       isFeatureEnabled(initialStatus.configuration, 'clusterId');
-    this.#sameOrigin = isRestored ? new Map() : null;
+    this.#sameBackupNodes = isRestored ? new Map() : null;
     this.#updateMembers(initialStatus);
     this.#loadHints();
     this.dial();
   }
 
-  /** True while this node knows no cluster, because it is waiting to be added to one. */
+  /** True while this node knows no members, because it is waiting to be added to a cluster. */
   get hasNoMembers(): boolean {
     return this.#members.size === 0;
   }
@@ -112,7 +119,7 @@ export class AddressBook {
    */
   findRecipient(link: number): NodeId | null {
     if (!isAuxiliaryLink(link)) return link;
-    for (const [id, hint] of this.#hints) if (hint.link === link) return id;
+    for (const [id, hint] of this.#configFileHints) if (hint.link === link) return id;
     return null;
   }
 
@@ -146,12 +153,12 @@ export class AddressBook {
    */
   #effectiveMembers({ configuration, configurations }: RaftStatus): readonly Member[] {
     const { node, incarnation } = this.#context.identity;
-    const isRecorded = configurations.some(({ configuration: { members } }) => {
+    const isSelfRecorded = configurations.some(({ configuration: { members } }) => {
       return members.some(
         (member) => member.id === node && matchesIncarnation(member, incarnation),
       );
     });
-    if (isRecorded) return configuration.members;
+    if (isSelfRecorded) return configuration.members;
     return configuration.members.map((member) => {
       return member.id === node ? member : { ...member, incarnation: null };
     });
@@ -170,34 +177,34 @@ export class AddressBook {
         isSameEndpoints(member, endpoints)
       )
         continue;
-      this.#hints.set(member.id, { link: this.#allocateAuxiliaryLink(), endpoints });
+      this.#configFileHints.set(member.id, { link: this.#allocateAuxiliaryLink(), endpoints });
     }
   }
 
   /** Records whether a node belongs to a different cluster. Such a node's messages are dropped. */
   recordClusterCheck(from: NodeId, incarnation: number, isMismatch: boolean): void {
     const [addTo, removeFrom] = isMismatch
-      ? [this.#otherCluster, this.#sameOrigin]
-      : [this.#sameOrigin, this.#otherCluster];
+      ? [this.#otherClusterNodes, this.#sameBackupNodes]
+      : [this.#sameBackupNodes, this.#otherClusterNodes];
     addTo?.set(from, incarnation);
-    // The other map may hold a different incarnation of this node ID, which must stay.
+    // Keep an entry in `removeFrom` that is for a different incarnation of this node ID.
     if (removeFrom?.get(from) === incarnation) removeFrom.delete(from);
   }
 
   /** Stops checking backup origins, because the cluster ID now identifies the cluster. */
   onClusterIdCommitted(): void {
-    this.#sameOrigin = null;
+    this.#sameBackupNodes = null;
   }
 
   /** Returns the reason to drop a node's messages, or null if they are accepted. */
   checkSender(from: NodeId, incarnation: number): string | null {
-    if (this.#otherCluster.size > 0 && this.#otherCluster.get(from) === incarnation) {
+    if (this.#otherClusterNodes.size > 0 && this.#otherClusterNodes.get(from) === incarnation) {
       return (
         `cluster ID mismatch: node ${from} belongs to a cluster that was created, restored or ` +
         'recovered separately from this one'
       );
     }
-    if (this.#sameOrigin !== null && this.#sameOrigin.get(from) !== incarnation) {
+    if (this.#sameBackupNodes !== null && this.#sameBackupNodes.get(from) !== incarnation) {
       return `node ${from} has not yet reported which backup it was restored from`;
     }
     const member = this.#members.get(from) ?? this.#removed.get(from)?.member;
@@ -224,7 +231,7 @@ export class AddressBook {
   recordMemberHello(hello: Hello): void {
     const { from } = hello;
     const member = this.#members.get(from);
-    this.#hints.delete(from);
+    this.#configFileHints.delete(from);
     if (member && isSameEndpoints(member, hello)) this.#moved.delete(from);
     else if (member) this.#moved.set(from, hello);
     this.dial();
@@ -271,15 +278,15 @@ export class AddressBook {
   dial(): void {
     const endpoints = new Map<number, Endpoints>();
     for (const { link, hello } of this.#nonMembers.values()) endpoints.set(link, hello);
-    for (const hint of this.#hints.values()) endpoints.set(hint.link, hint.endpoints);
+    for (const hint of this.#configFileHints.values()) endpoints.set(hint.link, hint.endpoints);
     for (const [id, { member }] of this.#removed) endpoints.set(id, member);
     for (const [id, member] of this.#members) endpoints.set(id, this.#moved.get(id) ?? member);
     endpoints.delete(this.#context.identity.node);
-    const all = [...endpoints].map(([id, { peer, events }]) => ({ id, peer, events }));
-    const serialized = JSON.stringify(all);
+    const peers = [...endpoints].map(([id, { peer, events }]) => ({ id, peer, events }));
+    const serialized = JSON.stringify(peers);
     if (serialized === this.#dialedPeers) return;
     this.#dialedPeers = serialized;
-    const problems = this.#context.network.setPeers(all);
+    const problems = this.#context.network.setPeers(peers);
     for (const problem of problems) this.#context.logger.error('peer.unusable', { problem });
   }
 }

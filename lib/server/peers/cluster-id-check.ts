@@ -60,7 +60,9 @@ export class ClusterIdCheck {
     this.checkMismatch(report);
   }
 
-  /** Trusts a peer that found a mismatch: a leader can detect one before this node can. */
+  /**
+   * Records a mismatch that a peer reported, since a leader can detect one before this node can.
+   */
   onRejectedBy({ from, incarnation }: Sender): void {
     this.#rejectedBy.set(from, incarnation);
     this.#addressBook.recordClusterCheck(from, incarnation, true);

@@ -1,9 +1,12 @@
 import type { VersionInfo } from '../../protocol/peer/handshake.ts';
 import type { Millis } from '../../raft/types.ts';
 
-/** A quicker switch does not count: the message may have been in flight when its sender exited. */
+/**
+ * A switch is a message from a different process than the previous message. A switch sooner than
+ * this after the last one does not count, because its sender may have exited since sending it.
+ */
 const MIN_SWITCH_INTERVAL_MS = 500;
-/** The number of switches between two processes that proves that both are running. */
+/** After this many switches, both processes are considered to be running. */
 const MIN_SWITCHES = 3;
 /** A duplicate process that has been silent for this long is assumed to have exited. */
 const DUPLICATE_TIMEOUT_MS = 10_000;
@@ -11,7 +14,8 @@ const DUPLICATE_TIMEOUT_MS = 10_000;
 type ProcessHistory = {
   readonly incarnation: number;
   /** The ID of the most recently started process. Process IDs increase with the start time. */
-  readonly newest: number;
+  readonly newestId: number;
+  /** The time of the last message from the newest process. */
   lastContactAt: Millis;
   /** True if the last message came from the newest process, false if it came from an older one. */
   isNewest: boolean;
@@ -34,18 +38,18 @@ export class DuplicateDetector {
   onVersionInfo({ incarnation, processId }: VersionInfo, now: Millis): void {
     if (processId === 0) return;
     const processes = this.#processes;
-    if (processes?.incarnation !== incarnation || processId > processes.newest) {
-      const first = {
+    if (processes?.incarnation !== incarnation || processId > processes.newestId) {
+      const initial = {
         incarnation,
-        newest: processId,
+        newestId: processId,
         lastContactAt: now,
         isNewest: true,
         switchedAt: now,
       };
-      this.#processes = { ...first, switchCount: 0 };
+      this.#processes = { ...initial, switchCount: 0 };
       return;
     }
-    const isNewest = processId === processes.newest;
+    const isNewest = processId === processes.newestId;
     if (isNewest) processes.lastContactAt = now;
     if (isNewest === processes.isNewest) return;
     if (now - processes.switchedAt >= MIN_SWITCH_INTERVAL_MS) processes.switchCount += 1;
@@ -62,6 +66,6 @@ export class DuplicateDetector {
       now - processes.lastContactAt >= DUPLICATE_TIMEOUT_MS
     )
       return null;
-    return processes.newest;
+    return processes.newestId;
   }
 }

@@ -42,9 +42,11 @@ export class ExitPolicy {
   readonly #context: ExitContext;
   /** Null while a leader is known. */
   #leaderlessSince: Millis | null;
-  /** The IDs under which another cluster has rejected this node since it lost its leader. */
+  /**
+   * The IDs of the nodes of another cluster that have rejected this node since it lost its leader.
+   */
   readonly #rejectingNodes = new Set<NodeId>();
-  /** The configuration index at startup while this node waits to be added; otherwise null. */
+  /** While this node waits to be added, its configuration index at startup; otherwise null. */
   #joiningFromIndex: Index | null;
   #isRemoved = false;
 
@@ -68,7 +70,10 @@ export class ExitPolicy {
     }
   }
 
-  /** @throws {IdentityError} if the latest configuration, committed or not, is too new. */
+  /**
+   * @throws {IdentityError} if the latest configuration, committed or not, enables a cluster
+   * version that this node does not support.
+   */
   exitIfVersionUnsupported({ configuration }: RaftStatus): void {
     const version = enabledVersion(configuration);
     const { maxSupported } = this.#context.versions;
@@ -118,7 +123,7 @@ export class ExitPolicy {
   #handleClusterNameMismatch({ from: id, cluster }: PeerRejection): boolean {
     const { logger, addressBook } = this.#context;
     if (addressBook.status.last === 0) return true;
-    // An established cluster must not stop because another one has taken over a member's address.
+    // A node that has data must not exit just because another cluster uses a member's address.
     logger.error('peer.foreign', { id, cluster });
     return false;
   }
@@ -134,7 +139,8 @@ export class ExitPolicy {
 
   #handleNotMember(rejection: PeerRejection): boolean {
     const { clusterIds, identity, addressBook } = this.#context;
-    // Another cluster sends this reason until it has received this node's cluster ID.
+    // A node of another cluster also sends this rejection, until it receives this node's cluster
+    // ID.
     if (clusterIds.checkMismatch(rejection)) return false;
     if (this.#joiningFromIndex !== null || addressBook.hasNoMembers) return false;
     const { configurationIndex, isRemoved, last } = addressBook.status;
@@ -166,7 +172,7 @@ export class ExitPolicy {
     return this.#isQuorumUnreachable(from);
   }
 
-  /** True if this node's cluster cannot form a quorum, because another one has taken its place. */
+  /** True if this node's cluster cannot form a quorum, because another cluster has replaced it. */
   #isQuorumUnreachable(rejectedBy: NodeId): boolean {
     const { clusterIds, duplicates, identity, addressBook } = this.#context;
     const { configuration } = addressBook.status;

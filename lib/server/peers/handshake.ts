@@ -144,7 +144,8 @@ export class Handshake {
   #onHello(hello: Hello): void {
     if (!this.#checkClusterAndNodeId(hello)) return;
     const member = this.#addressBook.member(hello.from);
-    // Accepting a member for the first time pins its incarnation, so wait for its cluster ID.
+    // Accepting a member for the first time records (pins) its incarnation in the configuration, so
+    // its cluster ID must be checked first.
     if (member?.incarnation === null && this.#expectsClusterIdReport(hello)) {
       this.#deferredHellos.set(hello.from, hello);
       return;

@@ -40,10 +40,10 @@ export const INITIAL_MEMBER: JoinOptions = {
 export async function resolveInitialMembers(
   { listens, isJoining, isKnown }: JoinOptions,
   directory: DataDirectory,
-  last: Index,
+  lastLogIndex: Index,
 ): Promise<readonly Member[]> {
   if (!isJoining || isKnown || directory.members.length === 0 || !listens) return directory.members;
-  if (last > 0) {
+  if (lastLogIndex > 0) {
     throw new IdentityError(
       `cannot join: ${directory.path} holds data from a cluster that this node bootstrapped ` +
         'itself; start it with an empty data directory or a different node ID',
@@ -77,8 +77,8 @@ export function logMemberDifference(
   members: readonly { readonly id: NodeId }[],
   logger: Logger,
 ): void {
-  const [configuredIds, memberIds] = [configured, members].map((all) =>
-    all.map(({ id }) => id).sort((a, b) => a - b),
+  const [configuredIds, memberIds] = [configured, members].map((nodes) =>
+    nodes.map(({ id }) => id).sort((a, b) => a - b),
   );
   if (members.length === 0 || `${configuredIds}` === `${memberIds}`) return;
   logger.info('members.differ', { configured: configuredIds, members: memberIds });

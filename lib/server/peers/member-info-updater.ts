@@ -26,9 +26,10 @@ export const MEMBER_UPDATE_ID = 2 ** 52;
 export class MemberInfoUpdater {
   readonly #submit: (input: Input) => void;
   readonly #logger: Logger;
+  /** The member record that each node reported in its latest hello. */
   readonly #reported = new Map<NodeId, Member>();
   /** The last configuration that was checked, which needs no further check. */
-  #upToDate: RaftStatus['configuration'] | null = null;
+  #checkedConfiguration: RaftStatus['configuration'] | null = null;
   #status: RaftStatus | null = null;
 
   constructor(context: RaftContext, submit: (input: Input) => void) {
@@ -47,7 +48,7 @@ export class MemberInfoUpdater {
   onHello(hello: Hello, version: number): void {
     const { from: id, incarnation, peer, client, events } = hello;
     this.#reported.set(id, { id, peer, client, events, incarnation, version });
-    this.#upToDate = null;
+    this.#checkedConfiguration = null;
     this.#updateIfNeeded();
   }
 
@@ -58,11 +59,12 @@ export class MemberInfoUpdater {
     if (rejection?.reason === 'BadChange') {
       this.#logger.warn('members.wrong', { reason: rejection.detail });
     }
-    if (isBlocked) this.#upToDate = null;
+    if (isBlocked) this.#checkedConfiguration = null;
     else if (status === this.#status) return;
     const hasCommitAdvanced = status.commit > (this.#status?.commit ?? -1);
     // The core rejects a change until the previous one is committed.
-    const needsCheck = configuration !== this.#upToDate && status.commit >= configurationIndex;
+    const needsCheck =
+      configuration !== this.#checkedConfiguration && status.commit >= configurationIndex;
     this.#status = status;
     // A blocked change would be blocked again, unless this turn advanced the commit index.
     if (needsCheck && (hasCommitAdvanced || !isBlocked)) this.#updateIfNeeded();
@@ -73,7 +75,7 @@ export class MemberInfoUpdater {
     if (status?.role !== 'leader' || status.commit < status.configurationIndex) return;
     const { configuration } = status;
     if (configuration.outgoing.length > 0) return;
-    this.#upToDate = configuration;
+    this.#checkedConfiguration = configuration;
     const members = configuration.members.flatMap((member) => {
       const reported = this.#reported.get(member.id);
       return reported && needsUpdate(member, reported, enabledVersion(configuration))

@@ -14,6 +14,7 @@ const SAMPLE_COUNT = 50;
 const MIN_ROUND_TRIPS = 6;
 /** The recommended election timeout range, in round trips (docs/deployment.md, "Slow links"). */
 const RECOMMENDED_ROUND_TRIPS = [10, 20] as const;
+/** Recommended settings are rounded to a multiple of this. */
 const ROUNDING_MS = 10;
 
 export type HeartbeatOutput = Pick<Output, 'heartbeat' | 'status' | 'state'>;
@@ -27,7 +28,7 @@ export class SlowLinkDetector {
   readonly #context: DetectorContext;
   readonly #heartbeats = new Map<number, { readonly round: number; readonly sentAt: Millis }>();
   readonly #samples = new Map<NodeId, { readonly minMs: Millis; readonly count: number }>();
-  #latest: HeartbeatOutput | null = null;
+  #latestOutput: HeartbeatOutput | null = null;
   #hasWarned = false;
 
   constructor(context: DetectorContext) {
@@ -35,8 +36,8 @@ export class SlowLinkDetector {
   }
 
   onOutput(output: HeartbeatOutput): void {
-    if (output.status.term !== this.#latest?.status.term) this.#samples.clear();
-    this.#latest = output;
+    if (output.status.term !== this.#latestOutput?.status.term) this.#samples.clear();
+    this.#latestOutput = output;
     if (!output.heartbeat) return;
     const { round } = output.heartbeat;
     this.#heartbeats.set(round % TRACKED_ROUNDS, { round, sentAt: this.#context.clock.now() });
@@ -45,11 +46,12 @@ export class SlowLinkDetector {
   onMessage(received: PeerMessage): void {
     if (this.#hasWarned || received.kind !== 'Received') return;
     const { from, message } = received;
-    const latest = this.#latest;
+    const latest = this.#latestOutput;
     if (message.kind !== 'HeartbeatReply' || latest?.status.role !== 'leader') return;
     if (message.term !== latest.status.term) return;
     const heartbeat = this.#heartbeats.get(message.round % TRACKED_ROUNDS);
-    // Rounds that confirm reads may be sent directly instead of being published, and are not timed.
+    // Heartbeat rounds that confirm reads may be sent directly instead of being published. Those
+    // rounds are not timed.
     if (heartbeat?.round !== message.round) return;
     const previous = this.#samples.get(from);
     const roundTripMs = this.#context.clock.now() - heartbeat.sentAt;

@@ -28,7 +28,7 @@ export class AdminRequests {
   readonly #context: RequestContext;
   /** The IDs of the membership changes that have been submitted to the core. */
   readonly #submittedChanges = new Set<number>();
-  /** Membership changes that are waiting for the cluster's own change to finish. */
+  /** Membership changes that are waiting for a change that the leader started itself. */
   readonly #deferredChanges: PendingRequest[] = [];
   /** True while this node is transferring leadership in order to shut down. */
   isTransferring = false;
@@ -57,13 +57,13 @@ export class AdminRequests {
   /** Takes a snapshot of this node, whether or not it is the leader. */
   takeSnapshot(pending: PendingRequest): void {
     const { responder, replies, snapshotter } = this.#context;
-    const done = (snapshot: Snapshot | null): void => {
+    const onTaken = (snapshot: Snapshot | null): void => {
       const reply = snapshot && { ok: true as const, index: snapshot.index, bytes: snapshot.bytes };
       responder.reply(pending, reply ?? NO_SNAPSHOT);
       replies.flush();
     };
     // The snapshotter reports errors itself, and they stop the node.
-    if (snapshotter) snapshotter.take().then(done, () => undefined);
+    if (snapshotter) snapshotter.take().then(onTaken, () => undefined);
     else responder.reply(pending, SNAPSHOTS_UNSUPPORTED);
   }
 

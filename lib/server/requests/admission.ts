@@ -65,13 +65,15 @@ export class Admission {
   /** Admits a fast-path batch as a unit if it passes every check, and otherwise one by one. */
   #admitAll(
     parts: readonly FramePart[],
-    first: Requester,
+    firstRequester: Requester,
     admitted: PendingRequest[],
   ): PendingRequest[] {
     let position = 0;
     for (const part of parts) {
       const requester =
-        first.kind === 'node' ? { ...first, internalId: first.internalId + position } : first;
+        firstRequester.kind === 'node'
+          ? { ...firstRequester, internalId: firstRequester.internalId + position }
+          : firstRequester;
       if (part instanceof Uint8Array) this.#admit(part, requester, admitted);
       else if (!(part instanceof FastPathBatch)) this.#reply(requester, part.id, '', part.refusal);
       else if (this.#canAdmitBatch(part, requester)) {
@@ -169,13 +171,14 @@ function countRequests(parts: readonly FramePart[]): number {
   return count;
 }
 
-/** Creates the requester for a client message that holds `remaining` requests. */
+/** Creates the requester for a client message that holds `requestCount` requests. */
 function createRequester(
   client: ClientRoute,
-  remaining: number,
+  requestCount: number,
   isMultiRequest: boolean,
 ): Requester {
   const key = client.route.toString('latin1') + (isMultiRequest ? '+' : '');
-  const reqSocketReplies = client.envelope.length > 0 ? { remaining, frames: [] } : null;
+  const reqSocketReplies =
+    client.envelope.length > 0 ? { remaining: requestCount, frames: [] } : null;
   return { kind: 'client', client, key, reqSocketReplies, isMultiRequest };
 }

@@ -9,7 +9,7 @@ import type { StateDigest } from '../../storage/state-machine.ts';
 import type { RequestContext } from './responder.ts';
 
 /** The minimum interval between two checks. */
-const INTERVAL_MS = 10_000;
+const CHECK_INTERVAL_MS = 10_000;
 
 /**
  * Detects databases that have diverged, which would otherwise go unnoticed.
@@ -33,12 +33,12 @@ export class ConsistencyCheck {
   /** Starts a check if there is a new digest and the interval has passed. */
   onApplied(): void {
     const status = this.#context.getStatus();
-    const newest = this.#context.stateMachine.digests?.recent.at(-1)?.index ?? 0;
-    if (newest === this.#checkedIndex || !status?.leader) return;
+    const newestIndex = this.#context.stateMachine.digests?.recent.at(-1)?.index ?? 0;
+    if (newestIndex === this.#checkedIndex || !status?.leader) return;
     const now = this.#context.clock.now();
     const clusterId = committedClusterId(status);
-    if (now - this.#requestedAt < INTERVAL_MS || clusterId === null) return;
-    this.#checkedIndex = newest;
+    if (now - this.#requestedAt < CHECK_INTERVAL_MS || clusterId === null) return;
+    this.#checkedIndex = newestIndex;
     this.#requestedAt = now;
     this.#outstanding.clear();
     const { network, identity } = this.#context;
@@ -66,10 +66,10 @@ export class ConsistencyCheck {
 
   #compare(node: NodeId, digests: readonly StateDigest[]): void {
     const { logger, stateMachine } = this.#context;
-    const isKnown = stateMachine.digests?.differing.includes(node);
-    const compared = stateMachine.digests?.compare(node, digests);
-    if (compared?.isSame === false && !isKnown) {
-      logger.error('database.differs', { node, index: compared.index });
+    const wasAlreadyDiffering = stateMachine.digests?.differing.includes(node);
+    const comparison = stateMachine.digests?.compare(node, digests);
+    if (comparison?.isSame === false && !wasAlreadyDiffering) {
+      logger.error('database.differs', { node, index: comparison.index });
     }
   }
 }

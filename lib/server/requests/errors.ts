@@ -12,10 +12,10 @@ export function toErrorReply(
   status: RaftStatus | null,
 ): ErrorReply {
   if (reason === 'NotLeader') return notLeader(status, leader);
-  return errorReply(CODES[reason], detail ?? REJECTION_MESSAGES[reason]);
+  return errorReply(ERROR_CODES[reason], detail ?? REJECTION_MESSAGES[reason]);
 }
 
-const CODES: Readonly<Record<Exclude<RaftRejectionReason, 'NotLeader'>, ErrorCode>> = {
+const ERROR_CODES: Readonly<Record<Exclude<RaftRejectionReason, 'NotLeader'>, ErrorCode>> = {
   Busy: 'BUSY',
   Transferring: 'TRANSFERRING',
   ConfigInProgress: 'CONFIG_IN_PROGRESS',

@@ -7,19 +7,19 @@ import type { PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
 
 /** After a leader change, forwarded requests wait this long for the old leader's reply. */
-const GRACE_MS = 150;
+const OLD_LEADER_GRACE_MS = 150;
 
 /**
  * Forwards requests to the leader; the `Responder` relays its replies. A request is forwarded at
  * most once, so one that came from another node gets `NOT_LEADER` instead.
  */
-export function forward(context: RequestContext, batches: readonly PendingRequest[]): void {
+export function forward(context: RequestContext, pendingRequests: readonly PendingRequest[]): void {
   const { responder, identity, network } = context;
   const status = context.getStatus();
   const leader = status?.leader ?? null;
   const sent: PendingRequest[] = [];
-  const requests: ForwardedItem[] = [];
-  for (const pending of batches) {
+  const items: ForwardedItem[] = [];
+  for (const pending of pendingRequests) {
     if (leader === null || pending.requester.kind === 'node') {
       responder.reply(pending, notLeader(status, leader));
       continue;
@@ -28,11 +28,11 @@ export function forward(context: RequestContext, batches: readonly PendingReques
     sent.push(pending);
     for (let position = 0; position < pending.count; position += 1) {
       if (pending.idAt(position) === null) continue;
-      requests.push({ internalId: pending.internalId + position, frame: pending.frame(position) });
+      items.push({ internalId: pending.internalId + position, frame: pending.frame(position) });
     }
   }
   if (leader === null || sent.length === 0) return;
-  const messages = encodeForward(requests, leader, identity);
+  const messages = encodeForward(items, leader, identity);
   const firstFailed = messages.findIndex((frames) => !network.toPeer(leader, frames));
   if (firstFailed === -1) return;
   // If an earlier message was sent, some requests may reach the leader, so the outcome is unknown.
@@ -57,7 +57,7 @@ export function sendFailed({ connectedPeers }: RequestContext, leader: NodeId): 
  * the old leader replies only after it has heard from the new one.
  */
 export function shortenForwardDeadlines({ clock, pending }: RequestContext, node: NodeId): void {
-  const deadline = clock.now() + GRACE_MS;
+  const deadline = clock.now() + OLD_LEADER_GRACE_MS;
   for (const forwarded of pending.filter(({ forwardedTo }) => forwardedTo === node)) {
     if (forwarded.kind !== 'transfer') forwarded.deadline = Math.min(forwarded.deadline, deadline);
   }

@@ -29,7 +29,7 @@ export function handleLocalQuery(
   op: string,
   context: ServiceContext,
   status: RaftStatus | null,
-  requester: Principal | null,
+  principal: Principal | null,
 ): Reply | ErrorReply | null {
   const { stateMachine } = context;
   // A custom state machine may define its own operation with one of these names.
@@ -42,7 +42,7 @@ export function handleLocalQuery(
     if (since <= version) return null;
     return errorReply('UNKNOWN_OP', formatVersionError(`the operation ${op}`, since, version));
   });
-  return error ?? HANDLERS[op](context, status, requester);
+  return error ?? HANDLERS[op](context, status, principal);
 }
 
 type LocalQuery = OperationsWith<{ kind: 'local' }>;
@@ -55,7 +55,7 @@ const HANDLERS: {
   readonly [Name in LocalQuery]: (
     context: ServiceContext,
     status: RaftStatus,
-    requester: Principal | null,
+    principal: Principal | null,
   ) => Reply | ErrorReply;
 } = {
   status: (context, status) => {
@@ -69,13 +69,13 @@ const HANDLERS: {
   members: (_, status) => ({ ok: true, ...buildMembersReply(status) }),
   digest: ({ stateMachine }) => ({ ok: true, digests: stateMachine.digests?.recent ?? [] }),
   // Any client with the read role may open the dashboard.
-  page: ({ page, identity: { node } }, _, requester) => {
+  page: ({ page, identity: { node } }, _, principal) => {
     if (!page)
       return errorReply(
         'BAD_REQUEST',
         `node ${node} has no dashboard; set an "http" address for it in the configuration`,
       );
-    const ticket = createTicket(page.secret, node, requester?.name ?? null);
+    const ticket = createTicket(page.secret, node, principal?.name ?? null);
     return { ok: true, link: `${page.http}/#${ticket}`, ttl: TICKET_TTL_MS };
   },
 };

@@ -29,12 +29,11 @@ export class PendingRequest {
   forwardedTo: NodeId | null = null;
   /** For a client-confirmed quorum read, the leader's term, which the reply must include. */
   term: Term | null = null;
-  /**
-   * The log index of the first request, or 0 if it has none. `end` is the exclusive end of the
-   * entries that may still belong to these requests.
-   */
+  /** The log index of the first request, or 0 if the requests are not in the log. */
   index: Index = 0;
+  /** The exclusive end of the log entries that may still belong to these requests. */
   end: Index = 0;
+  /** The number of requests: 1, or the size of the fast-path batch. */
   readonly count: number;
   readonly bytes: number;
   /** The number of requests that have no reply yet. */
@@ -89,8 +88,9 @@ export class PendingTable {
   #finishedCount = 0;
   /** The requests that are in the log, sorted by log index. */
   readonly #byIndex: PendingRequest[] = [];
-  /** The number of requests without a reply, and the total size of their frames. */
+  /** The number of requests without a reply. */
   size = 0;
+  /** The total size of the frames of unfinished requests. */
   bytes = 0;
   #nextId: number;
 
@@ -109,8 +109,8 @@ export class PendingTable {
    */
   hasCapacity(count: number, bytes: number): boolean {
     const { pendingRequests, pendingBytes } = this.#limits;
-    const needed = count === 1 ? 1 : bytes;
-    return this.size + count <= pendingRequests && this.bytes + needed <= pendingBytes;
+    const neededBytes = count === 1 ? 1 : bytes;
+    return this.size + count <= pendingRequests && this.bytes + neededBytes <= pendingBytes;
   }
 
   /** Reserves `count` consecutive internal IDs and returns the first. */

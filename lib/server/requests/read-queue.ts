@@ -6,8 +6,10 @@ import { assert } from '../../util/assert.ts';
 import type { PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
 
-/** The reply bytes per event loop iteration, so that large reads do not block other work. */
-const BYTES_MAX = 1 << 20;
+/**
+ * The limit on reply bytes per event loop iteration, so that large reads do not block other work.
+ */
+const REPLY_BYTES_MAX = 1 << 20;
 
 type WaitingRead = {
   readonly pending: PendingRequest;
@@ -24,9 +26,9 @@ export class ReadQueue {
   readonly #context: RequestContext;
   #waiting: WaitingRead[] = [];
   readonly #ready: PendingRequest[] = [];
-  #pausedUntil: Index = 0;
+  #pausedUntilIndex: Index = 0;
   /** The size of the replies produced since the queue last yielded to the event loop. */
-  #bytes = 0;
+  #replyBytes = 0;
 
   constructor(context: RequestContext) {
     this.#context = context;
@@ -42,7 +44,7 @@ export class ReadQueue {
 
   /** Suspends reads until `index` is applied, because a snapshot is replacing the state. */
   pause(index: Index): void {
-    this.#pausedUntil = index;
+    this.#pausedUntilIndex = index;
   }
 
   /**
@@ -61,12 +63,12 @@ export class ReadQueue {
     return delayed;
   }
 
-  /** Serves ready reads in arrival order, yielding to the event loop after `BYTES_MAX`. */
+  /** Serves ready reads in arrival order, yielding to the event loop after `REPLY_BYTES_MAX`. */
   serve(): void {
-    if (this.#context.stateMachine.applied < this.#pausedUntil) return;
+    if (this.#context.stateMachine.applied < this.#pausedUntilIndex) return;
     this.#promoteReady();
     let served = 0;
-    while (served < this.#ready.length && this.#bytes < BYTES_MAX) {
+    while (served < this.#ready.length && this.#replyBytes < REPLY_BYTES_MAX) {
       const pending = this.#ready[served] as PendingRequest;
       if (pending.remaining > 0) this.#serveOne(pending);
       if (pending.remaining === 0) served += 1;
@@ -82,16 +84,16 @@ export class ReadQueue {
         stateMachine.keys !== undefined,
         'fast-path reads require a state machine that implements `keys`',
       );
-      this.#bytes += responder.replyToGets(
+      this.#replyBytes += responder.replyToGets(
         pending,
         request,
         stateMachine.keys,
-        BYTES_MAX - this.#bytes,
+        REPLY_BYTES_MAX - this.#replyBytes,
       );
-    } else this.#bytes += this.#read(pending, request);
-    if (this.#bytes < BYTES_MAX) return;
+    } else this.#replyBytes += this.#read(pending, request);
+    if (this.#replyBytes < REPLY_BYTES_MAX) return;
     clock.defer(() => {
-      this.#bytes = 0;
+      this.#replyBytes = 0;
       this.serve();
       this.#context.replies.flush();
     });

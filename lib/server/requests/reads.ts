@@ -35,7 +35,7 @@ export class ReadCoordinator {
   readonly #context: RequestContext;
   readonly #queue: ReadQueue;
   /** The reads to be sent to the leader at the end of this event loop iteration. */
-  #batch: PendingRequest[] = [];
+  #readsToSend: PendingRequest[] = [];
   /** This node's outstanding requests for an index, by internal ID. */
   readonly #outgoing = new Map<number, OutgoingRequest>();
   /** Other nodes' requests, by the internal ID under which they were submitted to the core. */
@@ -50,31 +50,32 @@ export class ReadCoordinator {
   add(batch: readonly PendingRequest[]): void {
     const { clock, identity, replies } = this.#context;
     const status = this.#context.getStatus();
-    const needIndex: PendingRequest[] = [];
+    const readsNeedingIndex: PendingRequest[] = [];
     for (const pending of batch) {
       if (parseReadMode(pending) === 'stale' || this.#acceptQuorumRead(pending))
         this.#queue.add(pending, 0);
-      else needIndex.push(pending);
+      else readsNeedingIndex.push(pending);
     }
-    if (needIndex.length === 0) return;
-    if (!status?.leader || status.leader === identity.node) return this.#requestIndex(needIndex);
-    if (this.#batch.length === 0) {
+    if (readsNeedingIndex.length === 0) return;
+    if (!status?.leader || status.leader === identity.node)
+      return this.#requestIndex(readsNeedingIndex);
+    if (this.#readsToSend.length === 0) {
       clock.defer(() => {
-        this.#requestIndex(this.#batch.splice(0));
+        this.#requestIndex(this.#readsToSend.splice(0));
         replies.flush();
       });
     }
-    this.#batch.push(...needIndex);
+    this.#readsToSend.push(...readsNeedingIndex);
   }
 
   /**
    * Returns true if this leader can serve a read without confirming its leadership, because the
-   * client does that itself.
+   * client confirms it instead.
    *
-   * The reply names the leader's term, and the client asks the nodes in the read's `quorum`
-   * argument for their terms after it has started the read. If a quorum knows no later term, no
-   * other leader can have been elected before the read, since that requires a vote from one of them
-   * (thesis §6.4).
+   * The reply names the leader's term. After starting the read, the client asks the nodes in the
+   * read's `quorum` argument for their terms. If a quorum knows no later term, no other leader was
+   * elected before the read, since an election needs a vote from a node in that quorum (thesis
+   * §6.4).
    */
   #acceptQuorumRead(pending: PendingRequest): boolean {
     const { identity, stateMachine, quorumId } = this.#context;
@@ -163,7 +164,7 @@ export class ReadCoordinator {
     else for (const read of outgoing.reads.filter(isUnanswered)) this.#queue.add(read, index);
   }
 
-  /** Fails the requests sent to nodes for which `isLost` is true: no valid reply will come. */
+  /** Fails the read index requests sent to leaders for which `isLost` returns true. */
   failRequests(isLost: (leader: NodeId) => boolean): void {
     for (const [internalId, { leader, reads }] of this.#outgoing) {
       // Also drop requests whose reads have all timed out.
@@ -173,11 +174,11 @@ export class ReadCoordinator {
     }
   }
 
-  /** Rejects reads with a hint at the current leader, if one is known. They are safe to retry. */
-  #reject(reads: readonly PendingRequest[], queried: NodeId | null): void {
+  /** Rejects reads, naming the current leader if one is known. The reads are safe to retry. */
+  #reject(reads: readonly PendingRequest[], queriedNode: NodeId | null): void {
     const { responder } = this.#context;
     const status = this.#context.getStatus();
-    const leader = status?.leader === queried ? null : (status?.leader ?? null);
+    const leader = status?.leader === queriedNode ? null : (status?.leader ?? null);
     for (const read of reads) responder.reply(read, notLeader(status, leader));
   }
 }

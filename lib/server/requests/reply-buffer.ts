@@ -19,7 +19,10 @@ export type ClientRequester = {
   readonly client: ClientRoute;
   /** Replies with the same key share a message. Multi-request frames have a separate key. */
   readonly key: string;
-  /** A REQ socket expects one message per message sent, so its replies are held until complete. */
+  /**
+   * The replies held for a REQ socket, which expects exactly one reply message per request message.
+   * Null for other socket types.
+   */
   readonly reqSocketReplies: { remaining: number; readonly frames: Uint8Array[] } | null;
   /** True if the client sent a multi-request frame, and so gets multi-reply frames. */
   readonly isMultiRequest: boolean;
@@ -130,12 +133,15 @@ export class ReplyBuffer {
   #resend(node: NodeId): void {
     const queue = this.#retryQueues.get(node);
     if (!queue) return;
-    const first = queue.findIndex((frames) => !this.#context.network.toPeer(node, frames));
-    if (first === -1) this.#retryQueues.delete(node);
-    else queue.splice(0, first);
+    const firstFailed = queue.findIndex((frames) => !this.#context.network.toPeer(node, frames));
+    if (firstFailed === -1) this.#retryQueues.delete(node);
+    else queue.splice(0, firstFailed);
   }
 
-  /** Sends a message or queues it for a retry. A request can arrive before the link back is up. */
+  /**
+   * Sends a message to a node, or queues it for a retry. A node's request can arrive before this
+   * node's link to it is up.
+   */
   send(node: NodeId, frames: readonly Uint8Array[]): void {
     if (this.#context.network.toPeer(node, frames)) return;
     const queue = this.#retryQueues.get(node) ?? [];

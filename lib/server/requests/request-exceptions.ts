@@ -18,7 +18,8 @@ export class RequestExceptions {
   readonly #reply: ErrorReply;
 
   constructor(context: Pick<ServiceContext, 'logger' | 'clock' | 'serviceMetrics' | 'identity'>) {
-    // Clients choose the operation and can influence the message, so one rate limit covers all.
+    // Clients control the operation name and parts of the error message, so all log lines share one
+    // rate limit.
     this.#logger = rateLimited(context.logger, { by: [], burst: 5, now: context.clock.now });
     this.#metrics = context.serviceMetrics;
     this.#reply = errorReply(

@@ -49,7 +49,7 @@ const DELAYED_READ_MS = 250;
 export class RequestHandler {
   readonly #context: RequestContext;
   readonly #admission: Admission;
-  readonly #queue: ReadQueue;
+  readonly #readQueue: ReadQueue;
   readonly #reads: ReadCoordinator;
   readonly #admin: AdminRequests;
   readonly #consistencyCheck: ConsistencyCheck;
@@ -73,8 +73,8 @@ export class RequestHandler {
       getStatus,
     };
     this.#context = context;
-    this.#queue = new ReadQueue(context);
-    this.#reads = new ReadCoordinator(context, this.#queue);
+    this.#readQueue = new ReadQueue(context);
+    this.#reads = new ReadCoordinator(context, this.#readQueue);
     this.#admin = new AdminRequests(context);
     this.#admission = new Admission(context, this.#admin);
     this.#consistencyCheck = new ConsistencyCheck(context);
@@ -109,7 +109,7 @@ export class RequestHandler {
     if (message.kind === 'AskIndex') this.#reads.onReadIndex(message.from, message);
     if (message.kind === 'Index') {
       this.#reads.onReadIndexReply(message.from, message);
-      this.#queue.serve();
+      this.#readQueue.serve();
     }
   }
 
@@ -129,7 +129,7 @@ export class RequestHandler {
     if (writes.length > 0) propose(this.#context, writes);
     if (toForward.length > 0) forward(this.#context, toForward);
     if (reads.length > 0) this.#reads.add(reads);
-    this.#queue.serve();
+    this.#readQueue.serve();
   }
 
   onOutput(output: OutputSummary): void {
@@ -137,7 +137,7 @@ export class RequestHandler {
     const previous = this.#status;
     this.#status = status;
     if (applyBatch?.install) {
-      this.#queue.pause(applyBatch.install.index);
+      this.#readQueue.pause(applyBatch.install.index);
       failWritesInSnapshot(this.#context, applyBatch.install.index);
     }
     this.#admin.onOutput(output);
@@ -154,7 +154,7 @@ export class RequestHandler {
     if (previous?.leader !== status.leader) {
       this.#reads.failRequests((leader) => leader !== status.leader);
     }
-    if (readable.length > 0) this.#queue.serve();
+    if (readable.length > 0) this.#readQueue.serve();
   }
 
   #onRejected(rejection: RejectedRequests): void {
@@ -171,7 +171,7 @@ export class RequestHandler {
   onApplied(batch: readonly Applied[]): void {
     replyToWrites(this.#context, batch);
     this.#consistencyCheck.onApplied();
-    this.#queue.serve();
+    this.#readQueue.serve();
   }
 
   onLink({ peer, up }: LinkEvent): void {
@@ -196,7 +196,7 @@ export class RequestHandler {
     // Reads do not have to wait for this node's disk if the leader can serve them.
     const canForward = leader !== null && leader !== this.#context.identity.node;
     const maxWaitMs = canForward ? DELAYED_READ_MS : Number.POSITIVE_INFINITY;
-    forward(this.#context, this.#queue.removeDelayed(maxWaitMs));
+    forward(this.#context, this.#readQueue.removeDelayed(maxWaitMs));
   }
 
   /** Stops accepting requests. A leader also starts a leadership transfer. */
@@ -208,16 +208,19 @@ export class RequestHandler {
   /** Fails all pending requests. Reads are rejected; other requests may still take effect. */
   failAll(): void {
     this.#admin.isTransferring = false;
-    const unknown = errorReply(
+    const unknownOutcome = errorReply(
       'LEADERSHIP_LOST',
       'this node shut down before the outcome was known; the request may still take effect',
     );
-    const rejected = errorReply(
+    const shuttingDown = errorReply(
       'SHUTTING_DOWN',
       'this node is shutting down; retry on another node',
     );
     for (const pending of this.#context.pending.filter(() => true)) {
-      this.#context.responder.reply(pending, pending.kind === 'read' ? rejected : unknown);
+      this.#context.responder.reply(
+        pending,
+        pending.kind === 'read' ? shuttingDown : unknownOutcome,
+      );
     }
   }
 }

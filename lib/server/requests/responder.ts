@@ -30,16 +30,17 @@ export type RequestContext = ServiceContext & {
 
 const OK: Reply = { ok: true };
 /** Fast-path replies are flushed at about this size, to stay within the frame size limit. */
-const CHUNK_BYTES = MULTI_FRAME_BYTES_MAX / 2;
+const FLUSH_THRESHOLD_BYTES = MULTI_FRAME_BYTES_MAX / 2;
 
 /** Replies to pending requests, each at most once. The first reply to a request wins. */
 export class Responder {
   readonly #context: Pick<RequestContext, 'clock' | 'serviceMetrics' | 'exceptions'>;
-  // These two are accessed for every request, where going through the context is measurably slower.
+  // `#pending` and `#replies` are used for every request, and reading them through the context is
+  // measurably slower.
   readonly #pending: PendingTable;
   readonly #replies: ReplyBuffer;
   readonly #fastReplies = new FastReplyWriter();
-  readonly #found = new FastGetResult();
+  readonly #getResult = new FastGetResult();
   /** The number of replies in `#fastReplies`. */
   #fastReplyCount = 0;
 
@@ -100,10 +101,10 @@ export class Responder {
     for (let position = 0; position < count && bytes < bytesMax; position += 1) {
       const id = pending.idAt(position);
       if (id === null) continue;
-      const before = this.#fastReplies.size;
+      const sizeBefore = this.#fastReplies.size;
       try {
-        if (fastPath.find(batch.key(position), this.#found)) {
-          this.#fastReplies.writeFound(id as number, this.#found, fastPath.rev);
+        if (fastPath.find(batch.key(position), this.#getResult)) {
+          this.#fastReplies.writeFound(id as number, this.#getResult, fastPath.rev);
         } else this.#fastReplies.writeNotFound(id as number, fastPath.rev);
       } catch (error) {
         bytes += this.reply(
@@ -114,7 +115,7 @@ export class Responder {
         );
         continue;
       }
-      bytes += this.#fastReplies.size - before;
+      bytes += this.#fastReplies.size - sizeBefore;
       served += 1;
       this.#finishFastReply(pending, position);
     }
@@ -145,7 +146,7 @@ export class Responder {
     const { requester } = pending;
     this.#pending.markReplied(pending, position);
     this.#fastReplyCount += 1;
-    if (requester.kind === 'node' || this.#fastReplies.size >= CHUNK_BYTES) {
+    if (requester.kind === 'node' || this.#fastReplies.size >= FLUSH_THRESHOLD_BYTES) {
       this.#flushFastReplies(requester, position);
     }
   }

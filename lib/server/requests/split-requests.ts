@@ -14,7 +14,7 @@ export type FramePart = FastPathBatch | Uint8Array | InvalidRequest;
 
 type Context = Pick<RequestContext, 'limits' | 'exceptions'>;
 
-const TOO_MANY: InvalidRequest = {
+const TOO_MANY_REQUESTS: InvalidRequest = {
   id: null,
   refusal: errorReply(
     'TOO_LARGE',
@@ -25,7 +25,7 @@ const TOO_MANY: InvalidRequest = {
 
 /** Splits a frame from a client into its requests. */
 export function splitFrame(context: Context, frame: Buffer): readonly FramePart[] {
-  if (hasTooManyMaps(frame)) return [TOO_MANY];
+  if (hasTooManyMaps(frame)) return [TOO_MANY_REQUESTS];
   try {
     return splitRequests(frame, context.limits.valueBytes);
   } catch {
@@ -50,7 +50,8 @@ export function splitForwarded(
 
 function parseAlone({ limits, exceptions }: Context, request: Uint8Array): FramePart {
   try {
-    // The fast path runs again in apply, so a request that makes it throw must not reach the log.
+    // The state machine runs this parser again when it applies the entry, so a request that makes
+    // the parser throw must not reach the log.
     if (!hasTooManyMaps(request)) splitRequests(asBuffer(request), limits.valueBytes);
     return request;
   } catch (error) {
@@ -58,20 +59,23 @@ function parseAlone({ limits, exceptions }: Context, request: Uint8Array): Frame
   }
 }
 
-/** A truncated item must not be completed by the bytes of the next one. */
+/**
+ * Returns true if each parsed request is exactly one item. Otherwise a truncated item could be
+ * completed by the bytes of the next one.
+ */
 function hasSameBoundaries(
   parts: readonly (FastPathBatch | Uint8Array)[],
   items: readonly Uint8Array[],
 ): boolean {
-  let next = 0;
+  let itemIndex = 0;
   for (const part of parts) {
     let start = 0;
     for (const end of part instanceof FastPathBatch ? part.ends : [part.length]) {
-      if (items[next++]?.length !== end - start) return false;
+      if (items[itemIndex++]?.length !== end - start) return false;
       start = end;
     }
   }
-  return next === items.length;
+  return itemIndex === items.length;
 }
 
 /** Returns the ID of a request that made a parser throw, or null if reading the ID throws too. */

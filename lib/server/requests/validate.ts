@@ -102,14 +102,16 @@ export function checkVersion(
   const version = status ? committedVersion(status) : OLDEST_VERSION;
   const error = check(version);
   if (error === null || !status) return error;
-  let needed = version + 1;
-  while (needed <= NEWEST_VERSION && check(needed) !== null) needed += 1;
-  if (needed > NEWEST_VERSION) return error;
+  let requiredVersion = version + 1;
+  while (requiredVersion <= NEWEST_VERSION && check(requiredVersion) !== null) requiredVersion += 1;
+  if (requiredVersion > NEWEST_VERSION) return error;
   const { members } = status.configuration;
-  const older = members.find((member) => (member.version ?? needed) < needed);
-  if (older) {
+  const olderMember = members.find(
+    (member) => (member.version ?? requiredVersion) < requiredVersion,
+  );
+  if (olderMember) {
     const hint =
-      `Node ${older.id} supports at most version ${older.version}; upgrade it, or restart it ` +
+      `Node ${olderMember.id} supports at most version ${olderMember.version}; upgrade it, or restart it ` +
       'without the clusterVersion setting';
     return { ...error, message: `${error.message}. ${hint}` };
   }
@@ -158,9 +160,14 @@ export class Authorizer {
     return ROLES.indexOf(role) >= ROLES.indexOf(this.#requiredRole(op));
   }
 
-  /** Also asks the state machine: a custom one may use a built-in read's name for a write. */
+  /**
+   * Returns the role that `op` requires. The state machine is consulted too, because a custom one
+   * may use the name of a built-in read for a write.
+   */
   #requiredRole(op: string): Role {
-    const known = findOperation(op)?.role ?? 'read';
-    return known !== 'admin' && this.#context.stateMachine.route(op) === 'write' ? 'write' : known;
+    const builtInRole = findOperation(op)?.role ?? 'read';
+    return builtInRole !== 'admin' && this.#context.stateMachine.route(op) === 'write'
+      ? 'write'
+      : builtInRole;
   }
 }

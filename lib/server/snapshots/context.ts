@@ -21,7 +21,9 @@ export type SnapshotContext = Omit<RaftContext, 'snapshots'> &
     readonly getStatus: () => RaftStatus;
   };
 
-/** Returns false if the message was not queued, for example because the link is down. */
+/**
+ * Sends a Raft message. Returns false if it was not queued, for example because the link is down.
+ */
 export function sendToPeer(
   { network, identity, getStatus }: SnapshotContext,
   to: NodeId,

@@ -18,13 +18,16 @@ export type SnapshotChunk = { readonly from: NodeId; readonly message: Message<'
  */
 export class SnapshotReceiver {
   readonly #context: SnapshotContext;
-  #current: { readonly snapshot: Snapshot; readonly receiving: SnapshotDownload } | null = null;
+  #current: { readonly snapshot: Snapshot; readonly download: SnapshotDownload } | null = null;
 
   constructor(context: SnapshotContext) {
     this.#context = context;
   }
 
-  /** True if this node has committed past the incoming snapshot, so the rest may never arrive. */
+  /**
+   * True if this node has already committed the incoming snapshot's index. The remaining chunks may
+   * then never arrive.
+   */
   get isObsolete(): boolean {
     return (
       this.#current !== null && this.#current.snapshot.index <= this.#context.getStatus().commit
@@ -49,35 +52,35 @@ export class SnapshotReceiver {
       this.#reply(from, snapshot, snapshot.bytes, 'complete');
       return null;
     }
-    const receiving = await this.#open(snapshot, from);
-    const isNext = chunk.length > 0 && offset === receiving.offset;
-    if (isNext) await receiving.write(chunk);
-    const done = receiving.offset;
+    const download = await this.#open(snapshot, from);
+    const isNext = chunk.length > 0 && offset === download.offset;
+    if (isNext) await download.write(chunk);
+    const receivedBytes = download.offset;
     const { incoming } = this.#context.traffic;
-    if (incoming) incoming.done = done;
-    if (done === snapshot.bytes) return this.#finish(receiving, snapshot, from);
-    this.#reply(from, snapshot, done, isNext ? 'continue' : 'resume');
+    if (incoming) incoming.done = receivedBytes;
+    if (receivedBytes === snapshot.bytes) return this.#finish(download, snapshot, from);
+    this.#reply(from, snapshot, receivedBytes, isNext ? 'continue' : 'resume');
     return null;
   }
 
   async #open(snapshot: Snapshot, from: NodeId): Promise<SnapshotDownload> {
     const previous = this.#current;
-    if (previous && isSameSnapshot(previous.snapshot, snapshot)) return previous.receiving;
+    if (previous && isSameSnapshot(previous.snapshot, snapshot)) return previous.download;
     await this.#abandon();
-    const receiving = await this.#context.store.receive(snapshot);
+    const download = await this.#context.store.receive(snapshot);
     const { index, bytes } = snapshot;
-    this.#context.traffic.incoming = { from, index, bytes, done: receiving.offset };
-    this.#current = { snapshot, receiving };
-    return receiving;
+    this.#context.traffic.incoming = { from, index, bytes, done: download.offset };
+    this.#current = { snapshot, download };
+    return download;
   }
 
   async #finish(
-    receiving: SnapshotDownload,
+    download: SnapshotDownload,
     snapshot: Snapshot,
     from: NodeId,
   ): Promise<SnapshotEvent> {
     this.#clear();
-    const isIntact = (await receiving.finish()) === 'complete';
+    const isIntact = (await download.finish()) === 'complete';
     if (isIntact) this.#reply(from, snapshot, snapshot.bytes, 'complete');
     else this.#reply(from, snapshot, 0, 'resume');
     const inputs = isIntact ? [{ kind: 'SnapshotReceived', snapshot } as const] : [];
@@ -88,7 +91,7 @@ export class SnapshotReceiver {
   async #abandon(): Promise<void> {
     const previous = this.#current;
     this.#clear();
-    await previous?.receiving.suspend();
+    await previous?.download.suspend();
   }
 
   #clear(): void {

@@ -23,13 +23,13 @@ export type SendAction = SnapshotAction & { readonly kind: 'send' };
 export class SnapshotSender {
   readonly action: SendAction;
   readonly #context: SnapshotContext;
-  readonly #release: () => void;
+  readonly #unpinSnapshot: () => void;
   /** The progress that `status` reports. `done` is the offset acknowledged by the follower. */
   readonly #progress: OutgoingSnapshot;
-  #sent = 0;
-  #granted = 0;
+  #sentOffset = 0;
+  #grantedOffset = 0;
   /** The last resume offset. Every chunk after a gap reports it, but only the first one counts. */
-  #resumedAt: number | null = null;
+  #resumeOffset: number | null = null;
   #isReading = false;
   #isStopped = false;
   readonly #retryTimer: Timer;
@@ -39,7 +39,7 @@ export class SnapshotSender {
     this.action = action;
     this.#context = context;
     this.#retryTimer = new Timer(context.clock, () => this.#probe());
-    this.#release = context.store.pin(snapshot);
+    this.#unpinSnapshot = context.store.pin(snapshot);
     this.#progress = { to, index: snapshot.index, bytes: snapshot.bytes, done: 0, attempt };
     context.traffic.outgoing.set(to, this.#progress);
     this.#probe();
@@ -49,7 +49,7 @@ export class SnapshotSender {
     if (this.#isStopped) return;
     this.#isStopped = true;
     this.#retryTimer.stop();
-    this.#release();
+    this.#unpinSnapshot();
     this.#context.traffic.outgoing.delete(this.action.to);
   }
 
@@ -58,32 +58,32 @@ export class SnapshotSender {
     if (this.#isStopped || index !== snapshot.index || checksum !== snapshot.checksum) return;
     if (result === 'complete') return this.#finish(true);
     const hasAdvanced = offset > this.#progress.done;
-    if (result === 'resume' && offset !== this.#resumedAt) {
-      this.#resumedAt = offset;
+    if (result === 'resume' && offset !== this.#resumeOffset) {
+      this.#resumeOffset = offset;
       this.#progress.done = offset;
-      this.#sent = offset;
+      this.#sentOffset = offset;
     }
     if (hasAdvanced) {
       this.#progress.done = offset;
-      this.#sent = Math.max(this.#sent, offset);
+      this.#sentOffset = Math.max(this.#sentOffset, offset);
     }
-    this.#granted = granted;
+    this.#grantedOffset = granted;
     this.#retryTimer.start(RETRY_MS);
     this.#sendNextChunk();
   }
 
   /** Asks for the follower's offset with an empty chunk, and forgets unacknowledged chunks. */
   #probe(): void {
-    this.#resumedAt = null;
-    this.#granted = 0;
+    this.#resumeOffset = null;
+    this.#grantedOffset = 0;
     this.#send(this.#progress.done, EMPTY_CHUNK);
     this.#retryTimer.start(RETRY_MS);
   }
 
   #sendNextChunk(): void {
     const { snapshot } = this.action;
-    const offset = this.#sent;
-    const upTo = Math.min(this.#granted, snapshot.bytes);
+    const offset = this.#sentOffset;
+    const upTo = Math.min(this.#grantedOffset, snapshot.bytes);
     if (this.#isReading || this.#isStopped || offset >= upTo) return;
     this.#isReading = true;
     const { store, chunkBytes, onError } = this.#context;
@@ -98,10 +98,10 @@ export class SnapshotSender {
     if (this.#isStopped) return;
     if (chunk === null) return this.#finish(false);
     // The follower may have asked for a different offset during the read.
-    if (offset === this.#sent) {
+    if (offset === this.#sentOffset) {
       // If the chunk cannot be queued, the retry timer probes again.
       if (!this.#send(offset, chunk)) return;
-      this.#sent = offset + chunk.length;
+      this.#sentOffset = offset + chunk.length;
     }
     this.#sendNextChunk();
   }

@@ -8,9 +8,9 @@ import type { SnapshotContext } from './context.ts';
 import { computeRetentionIndex } from './retention.ts';
 
 /** A snapshot up to this size is cheap enough to take every `everyEntries` entries. */
-const SMALL_BYTES = 4 << 20;
+const SMALL_SNAPSHOT_BYTES = 4 << 20;
 /**
- * The log must grow by this many bytes for each byte of the snapshot above `SMALL_BYTES`, so that
+ * The log must grow by this many bytes for each byte of the snapshot above `SMALL_SNAPSHOT_BYTES`, so that
  * snapshots remain a small share of the total work.
  */
 const LOG_GROWTH_FACTOR = 4;
@@ -32,9 +32,11 @@ export class Snapshotter {
   readonly #queue = new SerialQueue();
   #inProgress: Promise<Snapshot | null> | null = null;
   /** The applied index at the last failed attempt. The thresholds are counted from there. */
-  #failedAt: Index = 0;
+  #failedAtIndex: Index = 0;
   #cooldownUntil: Millis = Number.NEGATIVE_INFINITY;
-  /** Retries after the cooldown, because an idle node applies no entry that would trigger that. */
+  /**
+   * Calls `takeIfDue` after the cooldown, since an idle node applies no entry that would call it.
+   */
   readonly #cooldownTimer: Timer;
 
   constructor(context: SnapshotContext) {
@@ -60,17 +62,17 @@ export class Snapshotter {
   takeIfDue(): void {
     const { clock, stateMachine, log, store, traffic, everyEntries, everyBytes } = this.#context;
     if (this.#inProgress || traffic.incoming) return;
-    const previous = Math.max(store.newest?.index ?? 0, this.#failedAt);
-    const entries = stateMachine.applied - previous;
-    if (entries <= 0) return;
-    const bytes = log.bytesAfter(previous);
-    const size = store.newest?.bytes ?? 0;
+    const previousIndex = Math.max(store.newest?.index ?? 0, this.#failedAtIndex);
+    const newEntries = stateMachine.applied - previousIndex;
+    if (newEntries <= 0) return;
+    const newBytes = log.bytesAfter(previousIndex);
+    const snapshotBytes = store.newest?.bytes ?? 0;
     const requiredBytes = Math.min(
-      LOG_GROWTH_FACTOR * (size - SMALL_BYTES),
-      Math.max(LOG_GROWTH_CAP_BYTES, size / 4),
+      LOG_GROWTH_FACTOR * (snapshotBytes - SMALL_SNAPSHOT_BYTES),
+      Math.max(LOG_GROWTH_CAP_BYTES, snapshotBytes / 4),
     );
-    const isOverdue = bytes >= everyBytes;
-    if (!isOverdue && (entries < everyEntries || bytes < requiredBytes)) return;
+    const isOverdue = newBytes >= everyBytes;
+    if (!isOverdue && (newEntries < everyEntries || newBytes < requiredBytes)) return;
     const cooldownMs = isOverdue ? 0 : this.#cooldownUntil - clock.now();
     if (cooldownMs <= 0) this.take().catch(() => undefined);
     else if (!this.#cooldownTimer.isPending) this.#cooldownTimer.start(cooldownMs);
@@ -102,7 +104,7 @@ export class Snapshotter {
     try {
       const snapshot = await store.create((index) => configurationAt(getStatus(), index));
       this.#startCooldown(snapshot, startedAt);
-      if (snapshot === null) this.#failedAt = stateMachine.applied;
+      if (snapshot === null) this.#failedAtIndex = stateMachine.applied;
       else if (snapshot !== previous) {
         const retentionIndex = computeRetentionIndex(snapshot.index, log, keepBytes);
         const inputs = [{ kind: 'SnapshotCreated', snapshot, retentionIndex } as const];
@@ -110,7 +112,7 @@ export class Snapshotter {
       }
       return snapshot;
     } catch (reason) {
-      this.#failedAt = stateMachine.applied;
+      this.#failedAtIndex = stateMachine.applied;
       const isDiskFull = reason instanceof StorageError && reason.code === 'FULL';
       if (isDiskFull) onEvent({ kind: 'failed', reason: reason.message, inputs: [] });
       else onError(reason);
@@ -121,7 +123,7 @@ export class Snapshotter {
   #startCooldown(snapshot: Snapshot | null, startedAt: Millis): void {
     this.stop();
     const now = this.#context.clock.now();
-    const isLarge = snapshot !== null && snapshot.bytes > SMALL_BYTES;
+    const isLarge = snapshot !== null && snapshot.bytes > SMALL_SNAPSHOT_BYTES;
     this.#cooldownUntil = isLarge ? now + COOLDOWN_FACTOR * (now - startedAt) : now;
   }
 }

@@ -13,7 +13,9 @@ export type OutgoingSnapshot = {
 /** A snapshot being received by this node. */
 export type IncomingSnapshot = Omit<OutgoingSnapshot, 'to' | 'attempt'> & { readonly from: NodeId };
 
-/** A warning is logged from this attempt on, since the follower is failing to catch up. */
+/**
+ * Sending a snapshot logs a warning from this attempt on, since the follower is not catching up.
+ */
 export const WARN_AFTER_ATTEMPTS = 3;
 
 /** The snapshot transfers in progress, as reported by `status`. */

@@ -17,11 +17,15 @@ export type ChannelPort = {
 export const BATCHES_IN_FLIGHT_MAX = 64;
 /** The longest time that a lazily sent message waits to share a batch with another. */
 const LAZY_DELAY_MS = 10;
-/** Acknowledgements normally ride on the next batch. At this count, they are sent on their own. */
+/**
+ * Acknowledgements are normally sent with the next batch. Once this many are due, they are sent on
+ * their own.
+ */
 const ACK_THRESHOLD = BATCHES_IN_FLIGHT_MAX / 4;
 
 export type ChannelClock = Pick<Clock, 'defer' | 'after'>;
 
+/** One `postMessage` call. `acked` is the number of received batches that it acknowledges. */
 type Batch<Message> = { readonly messages: readonly Message[]; readonly acked: number };
 
 /**
@@ -43,7 +47,7 @@ export class WorkerChannel<Message> {
   #unacknowledged = 0;
   #isFlushScheduled = false;
   #isTimerPending = false;
-  #resume: (() => void)[] = [];
+  #capacityWaiters: (() => void)[] = [];
 
   /** @param onMessage called with each message from the other side, in order. */
   constructor(port: ChannelPort, clock: ChannelClock, onMessage: (message: never) => void) {
@@ -113,13 +117,13 @@ export class WorkerChannel<Message> {
   #post(messages: readonly Message[]): void {
     const batch: Batch<Message> = { messages, acked: this.#unacknowledged };
     this.#unacknowledged = 0;
-    const memory = messages.flatMap((message) => findTransferable(message)?.buffer ?? []);
-    this.#port.postMessage(batch, memory);
+    const transferList = messages.flatMap((message) => findTransferable(message)?.buffer ?? []);
+    this.#port.postMessage(batch, transferList);
   }
 
   /** Resolves when a full channel has capacity again. */
   waitForCapacity(): Promise<void> {
-    return new Promise((resolve) => void this.#resume.push(resolve));
+    return new Promise((resolve) => void this.#capacityWaiters.push(resolve));
   }
 
   /** Wraps `source` so that it is not read while the channel is full. */
@@ -138,7 +142,7 @@ export class WorkerChannel<Message> {
     this.#inFlight -= acked;
     if (messages.length > 0) this.#unacknowledged += 1;
     for (const message of messages) onMessage(message);
-    if (!this.isFull) for (const resume of this.#resume.splice(0)) resume();
+    if (!this.isFull) for (const resume of this.#capacityWaiters.splice(0)) resume();
     if (this.#outbox.length > 0 || this.#unacknowledged >= ACK_THRESHOLD) this.#flushLater();
   }
 

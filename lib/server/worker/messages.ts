@@ -45,7 +45,9 @@ export type ServiceMethods = {
   peerMessage(peerMessage: Serialized<PeerMessage>): void;
   setPeers(peers: readonly PeerEndpoints[]): void;
   setKeyring(keyring: Keyring): void;
-  /** These two call the state machine's methods of the same names, one chunk at a time. */
+  /**
+   * `copy` and `install` call the state machine's methods of the same names, one chunk at a time.
+   */
   copy(write: (bytes: Uint8Array) => Promise<void>): Promise<SnapshotPoint>;
   install(next: () => Promise<Uint8Array | null>): Promise<void>;
   shutdown(): void;
@@ -63,7 +65,7 @@ export type RaftMethods = {
   failed(error: SerializedError): void;
   /** Reads log entries, like `LogStore.read`. */
   load(range: { readonly from: Index; readonly bytesMax: number }): Promise<TransferableBytes>;
-  /** These two call `take` and `install` of the `SnapshotStage`. */
+  /** `takeSnapshot` and `installSnapshot` call `take` and `install` of the `SnapshotStage`. */
   takeSnapshot(): Promise<Snapshot | null>;
   installSnapshot(snapshot: Snapshot): Promise<void>;
 };
@@ -92,7 +94,10 @@ export const EXIT_FLAG = {
 } as const;
 
 export type ServeOptions = {
-  /** In milliseconds since the epoch, because each thread has its own monotonic time origin. */
+  /**
+   * The node's start time, in milliseconds since the epoch because each thread has its own
+   * monotonic time origin.
+   */
   readonly startedAt: number;
   readonly endpoints: Endpoints;
   readonly serviceMetrics: SharedArrayBuffer | null;
@@ -101,7 +106,7 @@ export type ServeOptions = {
   readonly page: DashboardAuth | undefined;
 };
 
-/** The state machine's progress, and the nodes whose database differs from it. */
+/** The state machine's progress, and the nodes whose database differs from this node's. */
 export type ApplyProgress = Pick<StateMachine, 'applied' | 'rev'> & {
   readonly digests: Pick<DigestTracker, 'differing'>;
 };
@@ -137,8 +142,8 @@ export function packEntries(entries: readonly Entry[]): TransferableBytes {
 export function unpackEntries(packed: Uint8Array): readonly Entry[] {
   const bytes = asBuffer(packed);
   const entries: Entry[] = [];
-  for (let at = 0; at < bytes.length; at = (entries.at(-1) as Entry).end) {
-    entries.push(decodeEntry(bytes, at));
+  for (let offset = 0; offset < bytes.length; offset = (entries.at(-1) as Entry).end) {
+    entries.push(decodeEntry(bytes, offset));
   }
   return entries;
 }

@@ -31,7 +31,7 @@ export const member = (id: number, incarnation: number | null = null, version?: 
 export const versionInfo = (from: number, version: number, processId = 0): PeerMessage => {
   return { kind: 'Speaks', from, incarnation: from * 11, version, processId };
 };
-export const clusterInfo = (from: number, change: Partial<ClusterInfo> = {}): ClusterInfo => ({
+export const clusterInfo = (from: number, overrides: Partial<ClusterInfo> = {}): ClusterInfo => ({
   kind: 'Belongs',
   from,
   incarnation: from * 11,
@@ -39,19 +39,19 @@ export const clusterInfo = (from: number, change: Partial<ClusterInfo> = {}): Cl
   origin: null,
   receiverIncarnation: null,
   hasLeader: true,
-  ...change,
+  ...overrides,
 });
-export const hello = (from: number, change: Partial<Hello> = {}): Hello => ({
+export const hello = (from: number, overrides: Partial<Hello> = {}): Hello => ({
   kind: 'Introduction',
   cluster: 'test',
   from,
   incarnation: from * 11,
   ...endpointsOf(from),
-  ...change,
+  ...overrides,
 });
 export const rejection = (
   reason: PeerRejection['reason'],
-  change: Partial<PeerRejection> = {},
+  overrides: Partial<PeerRejection> = {},
 ): PeerRejection => ({
   kind: 'Refused',
   from: 2,
@@ -62,7 +62,7 @@ export const rejection = (
   cluster: 'test',
   version: 1,
   processId: 0,
-  ...change,
+  ...overrides,
 });
 
 /** Runs the handshake stage of node 1 on a fake network. */
@@ -109,11 +109,11 @@ export function setUp({
     error: (reason: unknown) => errors.push(reason),
   });
   const emitOutput = (
-    change: Partial<RaftStatus>,
+    overrides: Partial<RaftStatus>,
     rejected: readonly RejectedRequests[] = [],
     logRegressions: readonly LogRegression[] = [],
   ): void => {
-    status = { ...status, ...change };
+    status = { ...status, ...overrides };
     const { configuration, configurationIndex: index } = status;
     const initial = { index: 0, configuration: bootstrapConfiguration(members) };
     status = { ...status, configurations: [initial, { index, configuration }] };
@@ -157,6 +157,7 @@ export function setUp({
   };
 }
 
+/** Returns the input with which the leader updates these member records. */
 export const update = (...members: readonly Member[]): Input => ({
   kind: 'ReconfigureRequested',
   requestId: MEMBER_UPDATE_ID,

@@ -52,7 +52,7 @@ class FakeLog implements Pick<LogStore, 'commit' | 'read'> {
   readonly #entries: Entry[] = [];
   readonly #trace: string[];
   /** The sync in progress. */
-  #sync: { done: () => void; fail: (reason: Error) => void } | null = null;
+  #pendingSync: { done: () => void; fail: (reason: Error) => void } | null = null;
   isSyncManual = false;
 
   constructor(trace: string[]) {
@@ -65,16 +65,16 @@ class FakeLog implements Pick<LogStore, 'commit' | 'read'> {
     this.#trace.push(`write ${entries.length} entries`);
     if (!this.isSyncManual) return;
     return new Promise((resolve, reject) => {
-      this.#sync = { done: resolve, fail: reject };
+      this.#pendingSync = { done: resolve, fail: reject };
     });
   }
 
   finishSync(): void {
-    this.#sync?.done();
+    this.#pendingSync?.done();
   }
 
   failSync(reason: Error): void {
-    this.#sync?.fail(reason);
+    this.#pendingSync?.fail(reason);
   }
 
   async read(from: number): Promise<readonly Entry[]> {
@@ -122,8 +122,11 @@ export function createNodeFixture({
     startedAt: 0,
     shutdown: shutdownSignal,
   } satisfies NodeContext;
-  const initial = { ...bootstrapConfiguration([1, 2, 3].map(member)), ...configuration };
-  const configurations = [{ index: 0, configuration: initial }];
+  const initialConfiguration = {
+    ...bootstrapConfiguration([1, 2, 3].map(member)),
+    ...configuration,
+  };
+  const configurations = [{ index: 0, configuration: initialConfiguration }];
   const initialState = createState({
     id: 1,
     configurations,
@@ -153,8 +156,8 @@ export function createNodeFixture({
     }
   };
   const advance = async (ms: number): Promise<void> => {
-    for (let left = ms; left > 0; left -= 25) {
-      clock.advance(Math.min(left, 25));
+    for (let remainingMs = ms; remainingMs > 0; remainingMs -= 25) {
+      clock.advance(Math.min(remainingMs, 25));
       peers.sendHeartbeat();
       await settle();
     }
@@ -207,7 +210,7 @@ class FakePeers {
   /** The messages received other than Raft messages: forwarded requests, replies and handshakes. */
   readonly #received: { readonly to: number; readonly peerMessage: PeerMessage }[] = [];
   readonly #network: FakeNetwork;
-  readonly #last = new Map<number, EntryId>();
+  readonly #lastEntryByPeer = new Map<number, EntryId>();
 
   constructor(network: FakeNetwork, trace: string[]) {
     this.#network = network;
@@ -258,7 +261,7 @@ class FakePeers {
     if (!this.isResponding) return;
     const { term, round } = decoded.heartbeat;
     for (const { id } of this.#network.peers.filter((peer) => !this.silent.has(peer.id))) {
-      const last = this.#last.get(id) ?? { index: 0, term: 0 };
+      const last = this.#lastEntryByPeer.get(id) ?? { index: 0, term: 0 };
       this.send(id, { kind: 'HeartbeatReply', term, round, last });
     }
   }
@@ -271,13 +274,13 @@ class FakePeers {
       this.send(from, { kind: 'RequestVoteReply', term, granted: true });
     }
     if (message.kind === 'Heartbeat') {
-      const last = this.#last.get(from) ?? { index: 0, term: 0 };
+      const last = this.#lastEntryByPeer.get(from) ?? { index: 0, term: 0 };
       this.send(from, { kind: 'HeartbeatReply', term, round: message.round, last });
     }
     if (message.kind !== 'AppendEntries' || !this.isWriting) return;
     const { prev, entries } = message;
     const last = entries.at(-1) ?? prev;
-    this.#last.set(from, { index: last.index, term: last.term });
+    this.#lastEntryByPeer.set(from, { index: last.index, term: last.term });
     this.send(from, { kind: 'AppendEntriesReply', term, result: 'matched', index: last.index });
   }
 }

@@ -158,7 +158,7 @@ function* explainLeader({ before, state }: TurnContext): Iterable<string> {
 
 function* explainLog({ before, output, state }: TurnContext): Iterable<string> {
   if (output.write?.base) {
-    yield `resets the log to start after ${formatEntryId(output.write.base)}: the leader's snapshot ends with that entry, which is not in this log (§5.3)`;
+    yield `resets the log to start after ${formatEntryId(output.write.base)}: the leader's snapshot ends with that entry, which is not in this log (§5.1)`;
   } else if (state.log.epoch !== before.epoch) {
     yield `replaces conflicting entries with the leader's (§3.5)`;
   }
@@ -186,8 +186,8 @@ function* explainMembership({ before, output, state }: TurnContext): Iterable<st
       yield `all members support cluster version ${version}, which is enabled once this entry is committed`;
     }
   }
-  for (const { requestId, index: at } of output.reconfigured) {
-    yield `membership change ${requestId} is complete: the configuration at ${at} is committed (§4.3)`;
+  for (const { requestId, index: committedIndex } of output.reconfigured) {
+    yield `membership change ${requestId} is complete: the configuration at ${committedIndex} is committed (§4.3)`;
   }
   if (state.status.isRemoved && committedConfiguration(state).index > before.commit) {
     yield 'is no longer a member: its removal is committed (§4.2.2)';
@@ -208,7 +208,7 @@ function* explainSnapshots({ output, state }: TurnContext): Iterable<string> {
     if (action.kind !== 'send') continue;
     const { to, snapshot, attempt } = action;
     const retry = attempt > 1 ? `; attempt ${attempt} since the follower was last caught up` : '';
-    yield `sends snapshot ${formatEntryId(snapshot)} to n${to}, which needs entries before the start of the log at ${state.log.first} (§5.3)${retry}`;
+    yield `sends snapshot ${formatEntryId(snapshot)} to n${to}, which needs entries before the start of the log at ${state.log.first} (§5.1)${retry}`;
   }
 }
 
@@ -220,7 +220,7 @@ function* explainCommit({ before, output, state }: TurnContext): Iterable<string
     yield `committed up to ${commit}: the entry is from this term and durable on a quorum (n${state.id}=${log.persisted}${matches.join('')}; §3.6.2)`;
   } else if (commit !== before.commit) {
     yield snapshot?.index === commit
-      ? `committed up to ${commit}: the leader's snapshot ends there (§5.3)`
+      ? `committed up to ${commit}: the leader's snapshot ends there (§5.1)`
       : `committed up to ${commit}: the leader's commit index covers these entries (§3.5)`;
   }
   const { applyBatch, loads, compact } = output;
@@ -237,8 +237,8 @@ function* explainCommit({ before, output, state }: TurnContext): Iterable<string
 
 function* explainReads({ turn, output, state }: TurnContext): Iterable<string> {
   for (const { requestIds, index } of output.readable) {
-    // Only a lease read is ready in the turn that requested it. A heartbeat round takes another
-    // turn.
+    // Only a lease read is ready in the turn that requested it. A read that needs a heartbeat round
+    // is ready in a later turn.
     const isByLease = turn.inputs.some(
       (input) => input.kind === 'ReadIndexRequested' && input.requestIds === requestIds,
     );
@@ -254,7 +254,8 @@ function* explainRejections({ output }: TurnContext): Iterable<string> {
     const leaderHint = leader === null ? 'no leader is known' : `the leader is n${leader}`;
     const explanation =
       reason === 'NotLeader' ? leaderHint : (detail ?? REJECTION_MESSAGES[reason]);
-    yield `rejects ${requestIds.length} requests (${reason}): ${explanation}`;
+    const noun = requestIds.length === 1 ? 'request' : 'requests';
+    yield `rejects ${requestIds.length} ${noun} (${reason}): ${explanation}`;
   }
 }
 

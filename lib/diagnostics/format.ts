@@ -150,7 +150,10 @@ export function formatNodeList(ids: readonly NodeId[]): string {
   return ids.map(formatNode).join(' ');
 }
 
-/** Returns an empty string while the configuration is still the one that the log starts with. */
+/**
+ * Formats the active configuration and its index. Returns an empty string if it is still the
+ * configuration that the log starts with.
+ */
 function formatMembership(state: RaftState): string {
   const { index, configuration } = latestConfiguration(state);
   const isFirst = state.configurations.length === 1;

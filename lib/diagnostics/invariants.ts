@@ -18,9 +18,9 @@ import { InvariantViolation } from '../util/errors.ts';
 import { formatState } from './format.ts';
 
 /**
- * A property that must hold on a single node. Its name is the message shown when it fails.
- * Properties that span nodes, such as election safety and log matching, are checked by the
- * simulator.
+ * A property that must hold on a single node. Its key in the tables below is the message shown when
+ * it fails. Properties that span nodes, such as election safety and log matching, are checked by
+ * the simulator.
  */
 type Invariant<Args extends readonly unknown[]> = (...args: Args) => boolean;
 
@@ -58,6 +58,7 @@ export function summarizeState(state: RaftState) {
     /** The log index of the active configuration. */
     configurationIndex: latestConfiguration(state).index,
     isRemoved: state.status.isRemoved,
+    /** On a leader: each follower's match index. */
     matches: new Map(progress.map(([peer, { match }]) => [peer, match])),
   };
 }
@@ -95,7 +96,8 @@ function check<Args extends readonly unknown[]>(
   state: RaftState,
   prefix = '',
 ): void {
-  // Index the pair instead of destructuring it, which would take longer than most of the checks.
+  // Each invariant is a [name, predicate] pair. Destructuring the pair would take longer than most
+  // of the checks, so it is indexed instead.
   for (const invariant of invariants) {
     const holds = invariant[1];
     if (!holds(...args)) {
@@ -133,8 +135,10 @@ const STATE_INVARIANTS = Object.entries<Invariant<[RaftState]>>({
   // Membership.
   'the latest configuration is the active one': ({ configuration, configurations }) =>
     configurations.at(-1)?.configuration === configuration,
-  'configuration indexes increase and are within the log': ({ configurations: all, log }) =>
-    all.every(({ index }, i) => index > (all[i - 1]?.index ?? -1) && index <= lastIndex(log)),
+  'configuration indexes increase and are within the log': ({ configurations, log }) =>
+    configurations.every(
+      ({ index }, i) => index > (configurations[i - 1]?.index ?? -1) && index <= lastIndex(log),
+    ),
   'only learners are promoted, and no node is both voter and learner': ({ configuration }) =>
     configuration.promoting.every((id) => configuration.learners.includes(id)) &&
     configuration.learners.every((id) => !configuration.voters.includes(id)),
@@ -144,9 +148,9 @@ const STATE_INVARIANTS = Object.entries<Invariant<[RaftState]>>({
     ),
   // The first configuration is skipped: it may come from a snapshot and be newer than its index
   // suggests.
-  'the cluster version never decreases': ({ configurations: [, ...all] }) =>
-    all.every((current, i) => {
-      const before = all[i - 1] ?? current;
+  'the cluster version never decreases': ({ configurations: [, ...later] }) =>
+    later.every((current, i) => {
+      const before = later[i - 1] ?? current;
       return enabledVersion(current.configuration) >= enabledVersion(before.configuration);
     }),
   // Leadership transfer.
@@ -176,11 +180,11 @@ const LEADER_INVARIANTS = Object.entries<Invariant<[state: RaftState, role: Lead
     { progress, departing },
   ) => {
     const peers = peersOf(configuration, id);
-    const all = new Set([...peers, ...departing.keys()]);
+    const recipients = new Set([...peers, ...departing.keys()]);
     return (
-      all.size === peers.length + departing.size &&
-      all.size === progress.size &&
-      [...all].every((peer) => progress.has(peer))
+      recipients.size === peers.length + departing.size &&
+      recipients.size === progress.size &&
+      [...recipients].every((peer) => progress.has(peer))
     );
   },
   'only learners are catching up, and none is listed twice': ({ configuration }, { catchUps }) =>
@@ -208,7 +212,7 @@ const LEADER_INVARIANTS = Object.entries<Invariant<[state: RaftState, role: Lead
 });
 
 const PROGRESS_INVARIANTS = Object.entries<
-  Invariant<[of: Progress, state: RaftState, role: Leader]>
+  Invariant<[progress: Progress, state: RaftState, role: Leader]>
 >({
   'match is less than next': ({ match, next }) => match < next,
   'next is at most one past the last index': ({ next }, { log }) => next <= lastIndex(log) + 1,
@@ -353,6 +357,7 @@ function coversWholeLog({ base, entries }: LogWrite, last: Index): boolean {
   return from + entries.length === last && entries.every(({ index }, i) => index === from + 1 + i);
 }
 
+/** Checks that new entries neither replace a committed entry nor leave a gap in the log. */
 function startsAtValidIndex(
   before: StateSummary,
   entries: readonly { readonly index: Index }[],
@@ -361,6 +366,7 @@ function startsAtValidIndex(
   return from > before.commit && from <= before.last.index + 1;
 }
 
+/** Invariants for a turn in which the node was, and remains, leader of the same term. */
 const LEADERSHIP_INVARIANTS = Object.entries<
   Invariant<[Output, before: StateSummary, role: Leader]>
 >({
@@ -384,7 +390,8 @@ const LEADERSHIP_INVARIANTS = Object.entries<
 });
 
 /**
- * A leader accepts no proposals during a leadership transfer, except in the turn that starts it.
+ * Checks that a leader accepts no proposals during a leadership transfer, except in the turn that
+ * starts the transfer.
  */
 function rejectsProposalsDuringTransfer({ accepted, state }: Output): boolean {
   const { transfer, settings, now } = state;
@@ -393,8 +400,8 @@ function rejectsProposalsDuringTransfer({ accepted, state }: Output): boolean {
 }
 
 /**
- * A node that is still leader sends TimeoutNow only when the target has the whole log and all of it
- * is committed.
+ * Checks that a node that is still leader sends TimeoutNow only when the target has the whole log
+ * and every entry is committed.
  */
 function isTransferTargetCaughtUp({ messages, state }: Output): boolean {
   const { role, log, commit } = state;

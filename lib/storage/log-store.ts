@@ -20,7 +20,7 @@ export interface LogStore {
    */
   commit(writes: readonly LogWrite[]): Promise<void> | void;
 
-  /** The commit in progress, or null if there is none. Implementations may omit this. */
+  /** The `commit` call in progress, or null if there is none. Implementations may omit this. */
   readonly pendingCommit?: Promise<void> | null;
 
   /**

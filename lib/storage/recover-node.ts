@@ -12,7 +12,10 @@ import { type RecoverOptions, recoverLog } from './wal/recover.ts';
 export type NodeFiles<Machine extends RecoverableStateMachine> = {
   readonly wal: Disk;
   readonly snapshots: Disk;
-  /** Opens the state machine. It starts empty if its files cannot be trusted. */
+  /**
+   * Opens the state machine, given the log's last index. The state machine starts empty if its
+   * files cannot be trusted.
+   */
   readonly openStateMachine: (logLast: Index) => Promise<Machine>;
 };
 
@@ -25,6 +28,7 @@ export type RecoveredNode<Machine extends RecoverableStateMachine = StateMachine
    */
   readonly snapshot: Snapshot | null;
   readonly stateMachine: Machine;
+  /** Messages that describe what recovery repaired or ignored. */
   readonly notes: readonly string[];
 };
 
@@ -53,10 +57,16 @@ export async function recoverNode<Machine extends RecoverableStateMachine>(
   try {
     const stateMachine = cleanup.add(await files.openStateMachine(log.last.index));
     snapshots.attach(stateMachine);
-    const restored = await restoreStateMachine(log, snapshots, stateMachine);
+    const restoreNotes = await restoreStateMachine(log, snapshots, stateMachine);
     await snapshots.setLogBase(log.base.index);
     const snapshot = snapshots.at(log.snapshot);
-    return { log, snapshots, snapshot, stateMachine, notes: [...notes, ...log.notes, ...restored] };
+    return {
+      log,
+      snapshots,
+      snapshot,
+      stateMachine,
+      notes: [...notes, ...log.notes, ...restoreNotes],
+    };
   } catch (error) {
     return await cleanup.closeAfter(error);
   }
@@ -69,14 +79,14 @@ async function restoreStateMachine(
 ): Promise<string[]> {
   const { applied } = stateMachine;
   const { files } = snapshots;
-  const next = stateMachine.install
+  const intact = stateMachine.install
     ? await findNewestIntact(files, Math.max(applied + 1, base.index))
     : null;
   const damaged = files.filter(({ isDamaged }) => isDamaged);
   const notes = damaged.map(({ path }) => `${path}: its content is damaged`);
-  if (next !== null) {
-    await snapshots.install(next.metadata.snapshot);
-    const { index } = next.position;
+  if (intact !== null) {
+    await snapshots.install(intact.metadata.snapshot);
+    const { index } = intact.position;
     return [
       ...notes,
       `restored the database from the snapshot at entry ${index}; it had applied up to entry ${applied}`,
@@ -101,11 +111,16 @@ export async function findNewestIntact(
 
 /**
  * Returns an error if entries are missing between the applied index and a log that starts after
- * `base`. `newest` is the path of the newest snapshot, for the message.
+ * `base`. `newestPath` is the path of the newest snapshot, for the error message.
  */
-export function checkGap(applied: Index, base: Index, newest: string | null): StorageError | null {
+export function checkGap(
+  applied: Index,
+  base: Index,
+  newestPath: string | null,
+): StorageError | null {
   if (applied >= base) return null;
-  const reason = newest === null ? 'there is no snapshot' : `the snapshot ${newest} is damaged`;
+  const reason =
+    newestPath === null ? 'there is no snapshot' : `the snapshot ${newestPath} is damaged`;
   return new StorageError(
     'CORRUPT',
     `cannot rebuild the database: it has applied entry ${applied}, the log starts after entry ` +

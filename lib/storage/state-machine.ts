@@ -14,8 +14,8 @@ export interface StateMachine {
    */
   readonly applied: Index;
   /**
-   * The number of writes that have changed the state. It is the same on every node at a given
-   * `applied`.
+   * The revision: the number of writes that have changed the state. It is the same on every node at
+   * a given applied index.
    */
   readonly rev: number;
 
@@ -33,9 +33,8 @@ export interface StateMachine {
   check(request: Request, version?: number): ErrorReply | null;
 
   /**
-   * Applies committed entries in order, in one transaction. For an entry that is not a command, a
-   * state machine without `logTime` only advances `applied`.
-   *
+   * Applies committed entries in order, in one transaction. If the state machine has no `logTime`,
+   * an entry that is not a command only advances `applied`.
    * This must not throw for any payload that a leader accepted. A command that fails returns an
    * error reply, which must be the same on every node.
    */
@@ -57,8 +56,8 @@ export interface StateMachine {
 
   /**
    * The fast path for simple puts and gets, which bypasses `check` and request decoding. Provide it
-   * only if the state machine accepts such requests with any key and value. A state machine with
-   * its own operations omits it.
+   * only if the state machine accepts such requests with any key and value. Omit it if the state
+   * machine defines its own operations.
    */
   readonly keys?: FastPath | undefined;
 
@@ -125,6 +124,7 @@ export type LogTime = {
   isTimed(request: Request): boolean;
 };
 
+/** The checksum (`sum`) of the state after the entry at `index` was applied. */
 export type StateDigest = { readonly index: Index; readonly sum: number };
 
 /** The result of comparing the newest digest that two nodes have in common. */
@@ -148,6 +148,7 @@ export type RecoverableStateMachine = Pick<
 /** The position of a snapshot: its last applied entry and its revision. */
 export type SnapshotPoint = { readonly applied: EntryId; readonly rev: number };
 
+/** The result of applying the entry at `index`, or `count` consecutive entries from there. */
 export type Applied = {
   readonly index: Index;
   readonly reply: Reply | ErrorReply | null;

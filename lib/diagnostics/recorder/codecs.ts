@@ -17,11 +17,14 @@ import { ENTRIES, ENTRIES_MAX, zeroFilled } from './entry-runs.ts';
 import { CHANGES } from './membership-changes.ts';
 
 /*
- * These codecs store fields and tags by position, not by name. Renaming an entry is safe; reordering or removing
- * one changes the format.
+ * Codecs for the states and turns in a flight recording. They store fields and tags by position,
+ * not by name. Renaming a field or a tag is safe; reordering or removing one changes the format.
  */
 
-/** Codec for a stored snapshot. A snapshot inside a peer message uses the wire fields instead. */
+/**
+ * Codec for snapshot metadata: the wire fields, followed by the optional configuration index. A
+ * snapshot inside a peer message has only the wire fields.
+ */
 const SNAPSHOT: is.Codec<Snapshot> = {
   encode(fields, snapshot) {
     WIRE_SNAPSHOT.encode(fields, snapshot);
@@ -94,8 +97,8 @@ const LEADER = is.record<Omit<Leader, 'name'>>({
 const CANDIDATE = is.record({ votes: is.map(is.number, is.boolean) });
 
 /**
- * Codec for the Raft state. Add a new field at the end of its record, wrapped in `since` with the
- * format that introduces it (segment.ts).
+ * Codec for the Raft state. Add a new field at the end of its record, wrapped in `is.since` with
+ * the number of the recording format that introduces the field (see segment.ts).
  */
 export const STATE = is.record<SavedState>({
   id: is.number,
@@ -165,12 +168,13 @@ export function encodeTurn({ now, inputs }: Turn): readonly unknown[] {
 export function decodeTurn(value: unknown, format: number): Turn {
   const [now, ...items] = Array.isArray(value) ? value : [];
   if (!Number.isFinite(now)) throw new TypeError('a turn does not begin with its time');
-  let entries = 0;
+  let entryCount = 0;
   const inputs = items.map((item) => {
     if (!Array.isArray(item)) throw new TypeError('an input of a turn is not a list');
     const input = is.decodeFields(INPUT, new is.FieldReader(item, format));
-    entries += countEntries(input);
-    if (entries > ENTRIES_MAX) throw new TypeError(`a turn has more than ${ENTRIES_MAX} entries`);
+    entryCount += countEntries(input);
+    if (entryCount > ENTRIES_MAX)
+      throw new TypeError(`a turn has more than ${ENTRIES_MAX} entries`);
     return input;
   });
   return { now, inputs };
@@ -188,10 +192,10 @@ export function countEntries(input: Input): number {
 const REQUEST_IDS: is.Codec<number[]> = {
   encode(fields, requestIds) {
     fields.push(requestIds.length);
-    let before = 0;
+    let previousId = 0;
     for (const requestId of requestIds) {
-      fields.push(requestId - before);
-      before = requestId;
+      fields.push(requestId - previousId);
+      previousId = requestId;
     }
   },
   decode(fields) {
@@ -208,7 +212,7 @@ const PAYLOAD_BYTES = is.integer(0, 1 << 28);
 
 /**
  * Stores the request IDs of all commands, then one number per command: twice its payload size, plus
- * one if the command is timed.
+ * one if the command starts or renews a TTL (`timed`).
  */
 const PROPOSALS: is.Codec<Proposal[]> = {
   encode(fields, proposals) {
@@ -223,9 +227,9 @@ const PROPOSALS: is.Codec<Proposal[]> = {
   },
   decode(fields) {
     return REQUEST_IDS.decode(fields).map((requestId) => {
-      const length = PAYLOAD_BYTES.decode(fields);
-      const payload = zeroFilled(length >>> 1);
-      return length % 2 === 0 ? { requestId, payload } : { requestId, payload, timed: true };
+      const sizeAndFlag = PAYLOAD_BYTES.decode(fields);
+      const payload = zeroFilled(sizeAndFlag >>> 1);
+      return sizeAndFlag % 2 === 0 ? { requestId, payload } : { requestId, payload, timed: true };
     });
   },
 };

@@ -37,10 +37,10 @@ const { imul } = Math;
  */
 export function computeDigest(output: Output): number {
   const { base, last, persisted, epoch, firstCached } = output.state.log;
-  const ends = mix(mix(mix(base.index, base.term), last.index), last.term);
-  const log = mix(mix(mix(ends, persisted), epoch), firstCached);
+  const boundsHash = mix(mix(mix(base.index, base.term), last.index), last.term);
+  const log = mix(mix(mix(boundsHash, persisted), epoch), firstCached);
   return (
-    (mix(log, hashState(output.state)) + hashOutput(output) + hashTexts(output, ownLength)) >>> 0
+    (mix(log, hashState(output.state)) + hashOutput(output) + hashTexts(output, actualLength)) >>> 0
   );
 }
 
@@ -49,7 +49,10 @@ export function computeDigest(output: Output): number {
  * recording.
  */
 const TEXT_LENGTH_MAX = 512;
-/** The search tries `TEXT_LENGTH_MAX ** n` digests for n distinct texts, so n must stay small. */
+/**
+ * The maximum number of distinct texts whose lengths `compareDigest` searches for. It tries
+ * `TEXT_LENGTH_MAX ** n` digests for n texts, so this must stay small.
+ */
 const SEARCHED_TEXTS_MAX = 2;
 
 /**
@@ -84,16 +87,20 @@ export function compareDigest(output: Output, recorded: number): 'match' | 'mism
   return search(0) ? 'match' : 'mismatch';
 }
 
-const ROLES: Readonly<Record<RaftRole['name'], number>> = {
+const ROLE_WEIGHTS: Readonly<Record<RaftRole['name'], number>> = {
   follower: 8,
   precandidate: 12,
   candidate: 9,
   leader: 6,
 };
 
-const MODES: Readonly<Record<Progress['mode'], number>> = { probe: 5, replicate: 9, snapshot: 8 };
+const MODE_WEIGHTS: Readonly<Record<Progress['mode'], number>> = {
+  probe: 5,
+  replicate: 9,
+  snapshot: 8,
+};
 
-const MESSAGES: Readonly<Record<Message['kind'], number>> = {
+const MESSAGE_WEIGHTS: Readonly<Record<Message['kind'], number>> = {
   PreVote: 7,
   PreVoteReply: 12,
   RequestVote: 11,
@@ -107,19 +114,21 @@ const MESSAGES: Readonly<Record<Message['kind'], number>> = {
   TimeoutNow: 10,
 };
 
-const RESULTS: Readonly<
+const RESULT_WEIGHTS: Readonly<
   Record<Message<'AppendEntriesReply' | 'InstallSnapshotReply'>['result'], number>
 > = { matched: 7, conflict: 8, continue: 8, resume: 6, complete: 8 };
 
-const SNAPSHOT_ACTIONS: Readonly<Record<SnapshotAction['kind'], number>> = {
+const SNAPSHOT_ACTION_WEIGHTS: Readonly<Record<SnapshotAction['kind'], number>> = {
   send: 4,
   chunk: 5,
   reply: 5,
 };
 
-const PERSIST_ACKS: Readonly<Record<LogWrite['onPersisted']['kind'], number>> = { LogPersisted: 6 };
+const PERSIST_ACK_WEIGHTS: Readonly<Record<LogWrite['onPersisted']['kind'], number>> = {
+  LogPersisted: 6,
+};
 
-const REJECTIONS: Readonly<Record<RaftRejectionReason, number>> = {
+const REJECTION_WEIGHTS: Readonly<Record<RaftRejectionReason, number>> = {
   NotLeader: 9,
   Busy: 4,
   Transferring: 12,
@@ -206,7 +215,7 @@ function hashTransfer(transfer: LeadershipTransfer): number {
 }
 
 function hashRole(role: RaftRole): number {
-  const common = tag(4, ROLES[role.name]);
+  const common = tag(4, ROLE_WEIGHTS[role.name]);
   switch (role.name) {
     case 'follower':
       return (common + scalar(6, role.leader) + mix(7, role.lastContactAt)) | 0;
@@ -238,7 +247,7 @@ function hashLeader(leader: Leader): number {
 
 function hashProgress(progress: Progress): number {
   return (
-    (tag(4, MODES[progress.mode]) +
+    (tag(4, MODE_WEIGHTS[progress.mode]) +
       mix(5, progress.match) +
       mix(4, progress.next) +
       scalar(7, progress.probeSent) +
@@ -335,7 +344,7 @@ function hashTexts(
   const hashText = (text: string): number => hashString(lengthOf(text));
   const hashRejection = (rejection: RejectedRequests): number =>
     (numbers(6, rejection.requestIds) +
-      tag(6, REJECTIONS[rejection.reason]) +
+      tag(6, REJECTION_WEIGHTS[rejection.reason]) +
       scalar(6, rejection.leader) +
       object(3, rejection.detail, hashText)) |
     0;
@@ -347,7 +356,7 @@ function hashTexts(
   );
 }
 
-function ownLength(text: string): number {
+function actualLength(text: string): number {
   return text.length;
 }
 
@@ -363,7 +372,11 @@ function hashWrite(write: LogWrite): number {
 
 function hashPersistAck(ack: Input<'LogPersisted'>): number {
   return (
-    (tag(4, PERSIST_ACKS[ack.kind]) + mix(4, ack.term) + mix(4, ack.last) + mix(5, ack.epoch)) | 0
+    (tag(4, PERSIST_ACK_WEIGHTS[ack.kind]) +
+      mix(4, ack.term) +
+      mix(4, ack.last) +
+      mix(5, ack.epoch)) |
+    0
   );
 }
 
@@ -374,7 +387,7 @@ function hashEnvelope(envelope: Envelope): number {
 }
 
 function hashMessage(m: Message): number {
-  const common = tag(4, MESSAGES[m.kind]) + mix(4, m.term);
+  const common = tag(4, MESSAGE_WEIGHTS[m.kind]) + mix(4, m.term);
   switch (m.kind) {
     case 'PreVote':
       return (common + object(4, m.last, hashEntryId)) | 0;
@@ -408,7 +421,7 @@ function hashMessage(m: Message): number {
           mix(8, m.checksum) +
           mix(6, m.offset) +
           mix(7, m.granted) +
-          tag(6, RESULTS[m.result])) |
+          tag(6, RESULT_WEIGHTS[m.result])) |
         0
       );
     case 'TimeoutNow':
@@ -417,7 +430,7 @@ function hashMessage(m: Message): number {
 }
 
 function hashAppendResult(m: Message<'AppendEntriesReply'>): number {
-  const common = tag(6, RESULTS[m.result]);
+  const common = tag(6, RESULT_WEIGHTS[m.result]);
   switch (m.result) {
     case 'matched':
       return (common + mix(5, m.index)) | 0;
@@ -454,7 +467,7 @@ function hashLoad(load: Output['loads'][number]): number {
 }
 
 function hashSnapshotAction(action: SnapshotAction): number {
-  const common = tag(4, SNAPSHOT_ACTIONS[action.kind]);
+  const common = tag(4, SNAPSHOT_ACTION_WEIGHTS[action.kind]);
   switch (action.kind) {
     case 'send':
       return (

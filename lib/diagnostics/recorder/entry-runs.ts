@@ -23,8 +23,8 @@ import {
  */
 
 /**
- * The maximum number of entries in one state or one turn. A few bytes can encode any number of
- * entries, so the size of the input does not limit it.
+ * The maximum number of entries in one state or one turn. A run of a few bytes can stand for any
+ * number of entries, so the file size alone does not bound the decoder's memory.
  */
 export const ENTRIES_MAX = 1 << 24;
 const RECORD_BYTES_MAX = 1 << 28;

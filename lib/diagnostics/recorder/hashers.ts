@@ -8,8 +8,8 @@ type Hasher<T> = (value: T) => number;
 type Scalar = number | boolean | null | undefined;
 
 const FACTOR = 0x9e3779b1;
-const TRUE = 0x5bd1e995;
-const NULL = -1;
+const TRUE_HASH = 0x5bd1e995;
+const NULL_HASH = -1;
 const float = new Float64Array(1);
 const halves = new Int32Array(float.buffer);
 
@@ -26,11 +26,14 @@ export function mix(hash: number, value: number): number {
 
 export function hashScalar(value: Scalar): number {
   if (typeof value === 'number') return value;
-  if (value === null) return NULL;
-  return value === true ? TRUE : 0;
+  if (value === null) return NULL_HASH;
+  return value === true ? TRUE_HASH : 0;
 }
 
-/** Hashes a string by a number that stands for it: the length of a text, or the weight of a tag. */
+/**
+ * Hashes a string, given a number that stands for it: the length of a human-readable text, or the
+ * weight of a tag such as a message kind.
+ */
 export function hashString(code: number): number {
   return Math.imul(code, FACTOR);
 }
@@ -45,7 +48,7 @@ export function tag(weight: number, tagWeight: number): number {
 
 export function object<T>(weight: number, value: T | null | undefined, hasher: Hasher<T>): number {
   if (value === undefined) return 0;
-  return Math.imul(weight, value === null ? NULL : hasher(value));
+  return Math.imul(weight, value === null ? NULL_HASH : hasher(value));
 }
 
 export function list<T>(weight: number, values: readonly T[], hasher: Hasher<T>): number {

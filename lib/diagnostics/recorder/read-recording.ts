@@ -94,7 +94,7 @@ function readTurns(bytes: Buffer, start: RecordingBlock, format: number) {
   let end: SegmentEnd = { kind: 'open' };
   let offset = start.end;
   for (let block = readBlock(bytes, offset); block; block = readBlock(bytes, offset)) {
-    if (block.kind === 'E') end = { kind: block.body[0] === FULL ? 'full' : 'closed' };
+    if (block.kind === 'E') end = { kind: block.body[0] === END_REASON_FULL ? 'full' : 'closed' };
     else if (block.kind === 'T') decodeTurns(block.body, format, turns);
     else throw new TypeError(`the block at offset ${offset} has an unexpected kind`);
     offset = block.end;
@@ -103,34 +103,38 @@ function readTurns(bytes: Buffer, start: RecordingBlock, format: number) {
   return { turns, end };
 }
 
-const FULL = 'f'.charCodeAt(0);
+const END_REASON_FULL = 'f'.charCodeAt(0);
 
-/** Adds the turns of a block to `into`. A digest belongs to the turn before it. */
-function decodeTurns(body: Buffer, format: number, into: OpenTurn[]): void {
+/**
+ * Appends the turns of a block to `turns`. A number in the block is the digest of the preceding
+ * turn.
+ */
+function decodeTurns(body: Buffer, format: number, turns: PendingTurn[]): void {
   for (let offset = 0; offset < body.length; ) {
     const unpacked = unpackAt(body, offset);
     if (typeof unpacked === 'string')
-      throw new TypeError(`turn ${into.length + 1} is malformed: ${unpacked}`);
+      throw new TypeError(`turn ${turns.length + 1} is malformed: ${unpacked}`);
     const { value, end } = unpacked;
-    const last = into.at(-1);
-    if (typeof value !== 'number') into.push(toRecordedTurn(value, format, end - offset));
+    const last = turns.at(-1);
+    if (typeof value !== 'number') turns.push(toRecordedTurn(value, format, end - offset));
     else if (last?.digest === null) last.digest = value;
-    else throw new TypeError(`the digest after turn ${into.length} belongs to no turn`);
+    else throw new TypeError(`the digest after turn ${turns.length} belongs to no turn`);
     offset = end;
   }
 }
 
 /** A turn whose digest may still follow. */
-type OpenTurn = { readonly turn: Turn; digest: number | null };
+type PendingTurn = { readonly turn: Turn; digest: number | null };
 
 /**
- * Validates a turn that takes `bytes` in the file. A few bytes can stand for millions of entries, so
- * such a turn is decoded again on each use. That keeps the memory of a segment proportional to its size.
+ * Decodes and validates a turn that occupies `bytes` in the file. A few bytes can stand for
+ * millions of entries, so a turn with more entries than bytes is not cached, but decoded again on
+ * each use. That keeps a segment's memory use proportional to its file size.
  */
-function toRecordedTurn(value: unknown, format: number, bytes: number): OpenTurn {
+function toRecordedTurn(value: unknown, format: number, bytes: number): PendingTurn {
   const turn = decodeTurn(value, format);
-  const entries = turn.inputs.reduce((sum, input) => sum + countEntries(input), 0);
-  if (entries <= bytes) return { turn, digest: null };
+  const entryCount = turn.inputs.reduce((sum, input) => sum + countEntries(input), 0);
+  if (entryCount <= bytes) return { turn, digest: null };
   return {
     get turn(): Turn {
       return decodeTurn(value, format);

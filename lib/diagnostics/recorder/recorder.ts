@@ -18,7 +18,10 @@ import {
   TurnsBlock,
 } from './segment.ts';
 
-/** The longest time a turn stays in memory, and therefore the most that `kill -9` can lose. */
+/**
+ * The longest time that a turn is buffered in memory, and therefore the most recording time that
+ * `kill -9` can lose.
+ */
 const FLUSH_MS = 50;
 
 export type RecorderOptions = {
@@ -29,16 +32,16 @@ export type RecorderOptions = {
   readonly logger: Logger;
 };
 
+/** The segment being written. `bytes` is its current size, and it is closed at size `fullAt`. */
 type OpenSegment = { readonly file: DiskFile; fullAt: number; bytes: number };
 
 /**
  * Records the inputs of a node's Raft core: a starting state per segment, and every turn after it.
  * That is enough to replay each step (replay.ts).
- *
  * The recorder must never harm the node. It encodes turns immediately and buffers them for at most
  * `FLUSH_MS`. Like the WAL, it writes from the calling thread, which is cheaper than waking another
- * one. If the next file is not ready in time, it skips turns and resumes with a new state. Any
- * error stops the recording but not the node.
+ * thread. If the next file is not ready in time, the recorder skips turns and resumes with a new
+ * starting state. Any error stops the recording but not the node.
  */
 export class FlightRecorder {
   readonly #ring: SegmentRing;
@@ -80,6 +83,7 @@ export class FlightRecorder {
     }
   }
 
+  /** Records the digest of the turn that was passed to `before`. */
   after(output: Output): void {
     this.#withSegment((segment) => {
       this.#buffer.add(pack(computeDigest(output)));
@@ -99,11 +103,11 @@ export class FlightRecorder {
     const times = { startedAt: this.#startedAt, wall: clock.wall(), now: clock.now() };
     const start = { ...owner, version, ...times, turnsBefore: this.#turns, skippedTurns };
     const block = encodeBlock('S', encodeStart(start, state));
-    const head = encodeMagic();
-    file.write(0, [head, block]);
+    const magic = encodeMagic();
+    file.write(0, [magic, block]);
     if (skippedTurns > 0) logger.warn('record.gap', { turns: skippedTurns });
     this.#skippedTurns = 0;
-    segment.bytes = head.length + block.length;
+    segment.bytes = magic.length + block.length;
     segment.fullAt = this.#ring.fullAt(segment.bytes);
     this.#preparing = this.#ring.prepareNext(segment.bytes).catch((error) => this.#stop(error));
   }

@@ -12,24 +12,25 @@ import { compareDigest } from './digest.ts';
 import { type RecordedTurn, RecordingError, type RecordingSegment } from './read-recording.ts';
 
 /**
- * One replayed turn. It is valid only until the next turn is replayed, which modifies its state.
+ * One replayed turn. It is valid only until the next turn is replayed, because all turns of a
+ * segment modify the same state object.
  */
 export type ReplayedTurn = ReturnType<typeof replayTurn>;
 
 /**
  * Replays every turn of a recording. Each output is compared with the recorded digest, and the
- * state at the end of a segment is compared byte for byte with the start of the next. Recordings in
- * an older format are replayed but not verified, because that version may have made different
- * decisions.
- *
+ * state at the end of a segment is compared byte for byte with the start of the next. A recording
+ * in an older format is replayed but not verified, because the release that wrote it may have made
+ * different decisions.
  * @throws {RecordingError} naming the first turn that differs.
  */
 export function* replay(segments: Iterable<RecordingSegment>): Generator<ReplayedTurn> {
   let last: { segment: RecordingSegment; state: RaftState; isVerified: boolean } | null = null;
   let number = 0;
   for (const segment of segments) {
-    const isNext = last?.isVerified && isContinuation(last.segment, segment) && !segment.isOlder;
-    if (last && isNext) assertSameState(last.state, segment, number);
+    const shouldCompareState =
+      last?.isVerified && isContinuation(last.segment, segment) && !segment.isOlder;
+    if (last && shouldCompareState) assertSameState(last.state, segment, number);
     const state = restoreSegmentState(segment);
     let isVerified = true;
     for (const recorded of segment.turns) {
@@ -43,9 +44,10 @@ export function* replay(segments: Iterable<RecordingSegment>): Generator<Replaye
   }
 }
 
+/** Returns whether `next` directly follows `last`, with no restart or skipped turn in between. */
 export function isContinuation(last: RecordingSegment, next: RecordingSegment): boolean {
-  const [a, b] = [last.start, next.start];
-  return a.startedAt === b.startedAt && a.turnsBefore + last.turns.length === b.turnsBefore;
+  const isSameProcess = last.start.startedAt === next.start.startedAt;
+  return isSameProcess && last.start.turnsBefore + last.turns.length === next.start.turnsBefore;
 }
 
 function restoreSegmentState({ startState, name, format }: RecordingSegment): RaftState {
@@ -94,8 +96,8 @@ function replayTurn(
 }
 
 /**
- * Runs a turn from an older recording format, compensating for differences in that version's
- * behavior that show up in the replies of its peers.
+ * Runs a turn from an older recording format. The recorded peer replies answer what the older
+ * release sent, so the state is first adjusted to match them.
  */
 function stepLegacy(state: RaftState, turn: Turn, format: number): Output {
   const { role, hard } = state;

@@ -3,20 +3,22 @@ import { withFile } from '../../storage/fs/files.ts';
 import { segmentId, segmentName } from './segment.ts';
 
 /**
- * The minimum number of segments, so that removing one loses only a small part of the recording.
+ * The size limit is divided into at least this many segments, so that removing one loses only a
+ * small part of the recording.
  */
 const SEGMENTS_MIN = 8;
-/** A replay holds a whole segment in memory. */
+/** The maximum segment size. It is limited because a replay holds a whole segment in memory. */
 const SEGMENT_BYTES_MAX = 16 << 20;
 /**
- * The number of files is capped, and the cap is never lower than this. Without a cap, a node in a
- * crash loop would fill the directory with short segments long before it reached the size limit.
+ * The lowest value of the limit on the number of files. Without that limit, a node in a crash loop
+ * would fill the directory with short segments long before it reached the size limit.
  */
 const FILES_MIN = 64;
 
 /**
- * The segment files of a recording. The oldest are removed to keep space for two more within the
- * size limit. The next file is always created in advance, so that it is ready when it is needed.
+ * The segment files of a recording. The oldest are removed so that the current segment and the next
+ * one fit within the size limit. The next file is created in advance, so the recorder does not have
+ * to wait for it.
  */
 export class SegmentRing {
   readonly #segmentBytes: number;
@@ -25,14 +27,14 @@ export class SegmentRing {
   readonly #filesMax: number;
   readonly #retained: { readonly name: string; readonly bytes: number }[] = [];
   #next: DiskFile | null = null;
-  #id: number;
+  #lastId: number;
 
   private constructor(disk: Disk, bytesMax: number, id: number) {
     this.#disk = disk;
     this.#bytesMax = bytesMax;
     this.#segmentBytes = Math.min(Math.floor(bytesMax / SEGMENTS_MIN), SEGMENT_BYTES_MAX);
     this.#filesMax = Math.max(FILES_MIN, 2 * Math.ceil(bytesMax / this.#segmentBytes));
-    this.#id = id;
+    this.#lastId = id;
   }
 
   static async open(disk: Disk, bytesMax: number): Promise<SegmentRing> {
@@ -56,19 +58,20 @@ export class SegmentRing {
    */
   async prepareNext(startBytes: number): Promise<void> {
     const budget = this.#bytesMax - 2 * this.fullAt(startBytes);
-    const bytes = (): number => this.#retained.reduce((sum, segment) => sum + segment.bytes, 0);
-    while (bytes() > budget || this.#retained.length + 2 > this.#filesMax) {
+    const retainedBytes = (): number =>
+      this.#retained.reduce((sum, segment) => sum + segment.bytes, 0);
+    while (retainedBytes() > budget || this.#retained.length + 2 > this.#filesMax) {
       const oldest = this.#retained.shift();
       if (!oldest) break;
       await this.#disk.remove(oldest.name);
     }
-    this.#id += 1;
-    this.#next = await this.#disk.create(segmentName(this.#id));
+    this.#lastId += 1;
+    this.#next = await this.#disk.create(segmentName(this.#lastId));
   }
 
   /**
-   * Returns the size at which a segment is full. After a large starting state, the segment still
-   * gets enough turns to justify storing that state.
+   * Returns the size at which a segment is full. A segment with a large starting state may exceed
+   * the normal size, so that it holds enough turns to justify storing that state.
    */
   fullAt(startBytes: number): number {
     return Math.max(this.#segmentBytes, startBytes + Math.floor(this.#segmentBytes / 2));
@@ -84,6 +87,7 @@ export class SegmentRing {
     return next;
   }
 
+  /** Registers a finished segment, so that it counts toward the limits. */
   retain(name: string, bytes: number): void {
     this.#retained.push({ name, bytes });
   }

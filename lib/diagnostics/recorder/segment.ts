@@ -34,6 +34,7 @@ export const MAGIC_BYTES = 16;
 const BLOCK_HEADER_BYTES = 9;
 
 export type BlockKind = 'S' | 'T' | 'E';
+/** Why a segment ended: 'f' if it is full, 'c' if the node closed the recording. */
 export type EndReason = 'f' | 'c';
 
 export type SegmentStart = Pick<NodeIdentity, 'cluster' | 'node' | 'incarnation'> & {
@@ -47,6 +48,7 @@ export type SegmentStart = Pick<NodeIdentity, 'cluster' | 'node' | 'incarnation'
    */
   readonly wall: number;
   readonly now: Millis;
+  /** The number of turns that the process ran before this segment. */
   readonly turnsBefore: number;
   /**
    * The number of turns just before this segment that were skipped because the disk was too slow.
@@ -54,14 +56,14 @@ export type SegmentStart = Pick<NodeIdentity, 'cluster' | 'node' | 'incarnation'
   readonly skippedTurns: number;
 };
 
-const NAME = /^(\d{10})\.flight$/;
+const FILE_NAME_PATTERN = /^(\d{10})\.flight$/;
 
 export function segmentName(id: number): string {
   return `${String(id).padStart(10, '0')}.flight`;
 }
 
 export function segmentId(name: string): number | null {
-  const digits = NAME.exec(name)?.[1];
+  const digits = FILE_NAME_PATTERN.exec(name)?.[1];
   return digits === undefined ? null : Number(digits);
 }
 
@@ -140,7 +142,10 @@ const START = is.record<SegmentStart>({
   turnsBefore: is.number,
   skippedTurns: is.number,
 });
-/** The keys under which the start block stores the fields of `START`, in the same order. Never rename them. */
+/**
+ * The keys under which the start block stores the fields of `START`, in the same order. They are
+ * part of the file format, so do not rename them.
+ */
 const START_KEYS = [
   'cluster',
   'node',

@@ -39,7 +39,7 @@ export function nodePaths(directory: string) {
  */
 export type DataDirectory = Awaited<ReturnType<typeof openDataDirectory>>;
 
-/** `randomInt` requires a range below 2^48. */
+/** The exclusive upper bound of a random incarnation. `randomInt` requires a range below 2^48. */
 const INCARNATION_MAX = 2 ** 48 - 1;
 
 /**
@@ -99,8 +99,8 @@ export function readIdentity(directory: string, expected: ExpectedIdentity | nul
 async function createDirectories(root: string, walPath: string): Promise<void> {
   const created = await withStorageError('create', walPath, makeDirectory(walPath));
   const grandparent = dirname(dirname(root));
-  const top = created === undefined ? grandparent : dirname(created);
-  const highest = top.length < grandparent.length ? top : grandparent;
+  const parentOfCreated = created === undefined ? grandparent : dirname(created);
+  const highest = parentOfCreated.length < grandparent.length ? parentOfCreated : grandparent;
   for (let path = root; ; path = dirname(path)) {
     await syncIfReadable(path);
     if (path === highest) return;

@@ -28,9 +28,15 @@ export type Identity = LogOwner & {
   readonly format: number;
   /** The voters before the first log entry. Empty if the node joined an existing cluster. */
   readonly members: readonly Member[];
-  /** The endpoints of a node that joined, for use until they appear in its log. */
+  /**
+   * The endpoints of a node that joined an existing cluster, used until a configuration in its log
+   * lists them. Null for an initial member.
+   */
   readonly listens: Endpoints | null;
-  /** The index of the configuration entry that removed the node from the cluster. */
+  /**
+   * The index of the configuration entry that removed the node from the cluster, or null if it has
+   * not been removed.
+   */
   readonly removed: Index | null;
   /** The enabled cluster version. A binary that does not support it must not open the directory. */
   readonly version: number;
@@ -41,6 +47,7 @@ export type Identity = LogOwner & {
    * distinguishes clusters that were restored from different backups.
    */
   readonly origin: number | null;
+  /** True once the initial empty log is durable. */
   readonly hasLog: boolean;
 };
 
@@ -56,6 +63,7 @@ export type ExpectedIdentity = {
   readonly joinEndpoints?: Endpoints | null;
   /** The highest cluster version that the node supports. Defaults to the newest one. */
   readonly version?: number;
+  /** The `Identity.origin` to store if the directory is new. */
   readonly origin?: number;
 };
 
@@ -69,7 +77,10 @@ export function toInitialMembers(
 
 export const IDENTITY_FILE = 'identity.json';
 export const IDENTITY_TEMP_FILE = 'identity.json.tmp';
-/** Format 1 stored only the voters' IDs, which did not allow for membership changes. */
+/**
+ * The format for cluster version 1. It stores each member's endpoints, whereas format 1 stored only
+ * the voters' IDs and so did not allow for membership changes.
+ */
 const FORMAT = 2;
 /**
  * The format that is written once a cluster version above 1 is enabled. It makes releases that know
@@ -146,9 +157,9 @@ export async function findIdentity(
 export function parseIdentity(bytes: Uint8Array, path: string): Identity {
   const decoded = decodeText(bytes);
   if ('problem' in decoded) throw unreadableError(path, decoded.problem);
-  const read = readJson(decoded.text);
-  if ('problem' in read) throw unreadableError(path, `it is not valid JSON: ${read.problem}`);
-  const identity = validateIdentity(read.value);
+  const parsed = readJson(decoded.text);
+  if ('problem' in parsed) throw unreadableError(path, `it is not valid JSON: ${parsed.problem}`);
+  const identity = validateIdentity(parsed.value);
   if (identity === null) throw unreadableError(path, 'it has missing or invalid fields');
   return identity;
 }
@@ -268,7 +279,10 @@ function unreadableError(path: string, reason: string): StorageError {
   return identityError(path, `${IDENTITY_FILE} cannot be read: ${reason}`);
 }
 
-/** The identity file holds no votes or entries, so it is safe to repair or re-create. */
+/**
+ * Returns the error for a missing or invalid identity file. The file holds no votes or entries, so
+ * it is safe to repair or re-create.
+ */
 function identityError(path: string, detail: string): StorageError {
   return new StorageError(
     'CORRUPT',

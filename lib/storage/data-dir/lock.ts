@@ -7,8 +7,8 @@ import { storageError } from '../fs/node-disk.ts';
 export const LOCK_FILE = 'lock';
 
 /**
- * The part of the addon that is used. A `length` of 0 locks the whole file. `tryLock` throws EAGAIN
- * if another process holds the lock.
+ * The part of the fs-native-extensions addon that this file uses. A `length` of 0 locks the whole
+ * file. `tryLock` throws EAGAIN if another process holds the lock.
  */
 type Addon = { tryLock(fd: number, offset: number, length: number, exclusive: boolean): void };
 
@@ -81,7 +81,8 @@ export function releaseLock(fd: number): void {
     // Clear the pid, or an operator might kill an unrelated process that has reused it.
     ftruncateSync(fd);
   } catch {
-    // A disk that rejects writes keeps the stale pid. Nothing depends on it.
+    // If the disk rejects writes, the stale pid remains. It is used only in messages, not for
+    // locking.
   } finally {
     closeSync(fd);
   }

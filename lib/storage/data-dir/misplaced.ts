@@ -36,8 +36,12 @@ export function checkNotMisplaced(root: string): void {
  * moved aside on purpose, or copied one level too deep.
  */
 export function findMisplacedData(root: string, name: NodeName): string | null {
-  const folders = listChildren(dirname(root)).map((folder) => join(folder, basename(root)));
-  return folders.find((folder) => isNodeDirectory(folder) && belongsTo(folder, name)) ?? null;
+  const candidates = listChildren(dirname(root)).map((directory) =>
+    join(directory, basename(root)),
+  );
+  return (
+    candidates.find((directory) => isNodeDirectory(directory) && belongsTo(directory, name)) ?? null
+  );
 }
 
 function isNodeDirectory(path: string): boolean {
@@ -52,7 +56,10 @@ function listChildren(path: string): readonly string[] {
   }
 }
 
-/** Compares the identity, because several clusters may keep their data side by side. */
+/**
+ * Returns whether the directory at `path` belongs to the given node. The cluster name must match
+ * too, because several clusters may keep their data side by side.
+ */
 function belongsTo(path: string, { cluster, node }: NodeName): boolean {
   try {
     const identity = parseIdentity(readFileSync(join(path, IDENTITY_FILE)), path);

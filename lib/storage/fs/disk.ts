@@ -12,7 +12,7 @@ export interface Disk {
   list(): Promise<readonly string[]>;
   open(name: string): Promise<DiskFile>;
   /**
-   * Creates a file, and fails if it exists. It is durable only after `file.sync` and
+   * Creates a file, and fails if it exists. The new file is durable only after `file.sync` and
    * `syncDirectory`.
    */
   create(name: string): Promise<DiskFile>;

@@ -98,7 +98,7 @@ const openFd = promisify<string, string, number>(fs.open);
 
 async function openFile(path: string, name: string, flags: string): Promise<DiskFile> {
   const fd = await retryOnFdLimit('open', path, () => openFd(path, flags));
-  const guard = <T>(action: string, work: () => T): T => {
+  const wrapErrors = <T>(action: string, work: () => T): T => {
     try {
       return work();
     } catch (error) {
@@ -107,7 +107,7 @@ async function openFile(path: string, name: string, flags: string): Promise<Disk
   };
   return {
     name,
-    size: async () => guard('inspect', () => fs.fstatSync(fd).size),
+    size: async () => wrapErrors('inspect', () => fs.fstatSync(fd).size),
     read: (position, length, scratch) =>
       withStorageError('read', path, readAll(fd, position, length, scratch)),
     write(position, bytes) {
@@ -115,7 +115,7 @@ async function openFile(path: string, name: string, flags: string): Promise<Disk
         let written = 0;
         // A write can be partial, for example when the disk is almost full.
         while (written < part.length) {
-          written += guard('write', () =>
+          written += wrapErrors('write', () =>
             fs.writeSync(fd, part, written, part.length - written, position + written),
           );
         }
@@ -128,8 +128,8 @@ async function openFile(path: string, name: string, flags: string): Promise<Disk
       });
       return withStorageError('sync', path, synced);
     },
-    syncBlocking: () => guard('sync', () => fs.fdatasyncSync(fd)),
-    close: async () => guard('close', () => fs.closeSync(fd)),
+    syncBlocking: () => wrapErrors('sync', () => fs.fdatasyncSync(fd)),
+    close: async () => wrapErrors('close', () => fs.closeSync(fd)),
   };
 }
 
@@ -143,13 +143,13 @@ async function readAll(
   const buffer = scratch?.subarray(0, length) ?? Buffer.allocUnsafeSlow(length);
   let filled = 0;
   while (filled < length) {
-    const bytes = await new Promise<number>((resolve, reject) => {
+    const bytesRead = await new Promise<number>((resolve, reject) => {
       fs.read(fd, buffer, filled, length - filled, position + filled, (error, count) =>
         error ? reject(error) : resolve(count),
       );
     });
-    if (bytes === 0) break;
-    filled += bytes;
+    if (bytesRead === 0) break;
+    filled += bytesRead;
   }
   return buffer.subarray(0, filled);
 }
@@ -166,6 +166,7 @@ export async function withStorageError<T>(
   }
 }
 
+/** Converts a system error into a StorageError that names the action, the path and a remedy. */
 export function storageError(action: string, path: string, error: unknown): StorageError {
   if (error instanceof StorageError) return error;
   const { code = '', message } = error as NodeJS.ErrnoException;

@@ -15,11 +15,12 @@ import {
   TEMP_SNAPSHOT_FILE,
 } from './format.ts';
 
+/** Appends a snapshot's content to a file, and computes the checksum of each chunk. */
 class ContentWriter {
   bytes = 0;
   readonly chunkChecksums: number[] = [];
   readonly #file: DiskFile;
-  #unsynced = 0;
+  #unsyncedBytes = 0;
 
   constructor(file: DiskFile) {
     this.#file = file;
@@ -34,9 +35,9 @@ class ContentWriter {
       this.bytes += part.length;
       offset += part.length;
     }
-    this.#unsynced += bytes.length;
-    if (this.#unsynced < SYNC_BYTES) return;
-    this.#unsynced = 0;
+    this.#unsyncedBytes += bytes.length;
+    if (this.#unsyncedBytes < SYNC_BYTES) return;
+    this.#unsyncedBytes = 0;
     await this.#file.sync();
   }
 }
@@ -192,12 +193,13 @@ export function completedDownload({ bytes }: Snapshot): SnapshotDownload {
   };
 }
 
+/** A complete snapshot on disk whose metadata has been read. */
 export class SnapshotFile {
   readonly metadata: SnapshotMetadata;
   readonly name: string;
   /**
-   * The number of readers and senders that use the file. It is not removed while this is above
-   * zero.
+   * The number of readers and senders that use the file. The file is not removed while the count is
+   * above zero.
    */
   pinCount = 0;
   /** True once the content has failed a checksum. The metadata is still valid. */
@@ -267,6 +269,7 @@ export class SnapshotFile {
     };
   }
 
+  /** Checks every chunk against its checksum, and returns whether the content is intact. */
   async verify(): Promise<boolean> {
     const { snapshot, chunkChecksums } = this.metadata;
     const actual = await withFile(this.#disk, this.name, (file) =>

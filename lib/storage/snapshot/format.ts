@@ -32,10 +32,11 @@ export type SnapshotMetadata = {
   readonly cluster: string;
   readonly snapshot: Snapshot;
   readonly chunkChecksums: readonly number[];
+  /** True if the snapshot came from another node or a backup, and false if this node created it. */
   readonly isReceived: boolean;
 };
 
-type UnsealedMetadata = Omit<SnapshotMetadata, 'snapshot'> & {
+type MetadataWithoutChecksum = Omit<SnapshotMetadata, 'snapshot'> & {
   readonly snapshot: Omit<Snapshot, 'checksum'>;
 };
 
@@ -45,7 +46,7 @@ export function encodeTrailer({
   snapshot,
   chunkChecksums,
   isReceived,
-}: UnsealedMetadata): {
+}: MetadataWithoutChecksum): {
   readonly metadata: SnapshotMetadata;
   readonly bytes: Buffer;
 } {
@@ -109,24 +110,24 @@ export async function readMetadata(file: DiskFile): Promise<SnapshotMetadata | s
   const sum = checksum(bytes);
   if (sum !== footer.readUInt32LE(12)) return 'its description is damaged';
   const chunkChecksums = Array.from({ length: chunks }, (_, i) => bytes.readUInt32LE(4 * i));
-  const described = parseDescription(bytes.toString('utf8', 4 * chunks), contentBytes);
-  if (typeof described === 'string') return described;
-  const snapshot = { ...described.snapshot, checksum: sum };
-  return { cluster: described.cluster, snapshot, chunkChecksums, isReceived: footer[26] === 1 };
+  const parsed = parseDescription(bytes.toString('utf8', 4 * chunks), contentBytes);
+  if (typeof parsed === 'string') return parsed;
+  const snapshot = { ...parsed.snapshot, checksum: sum };
+  return { cluster: parsed.cluster, snapshot, chunkChecksums, isReceived: footer[26] === 1 };
 }
 
 /** Validates the description. A matching checksum does not prove that this program wrote it. */
 function parseDescription(
   text: string,
   contentBytes: number,
-): Pick<UnsealedMetadata, 'cluster' | 'snapshot'> | string {
-  let described: Record<string, unknown>;
+): Pick<MetadataWithoutChecksum, 'cluster' | 'snapshot'> | string {
+  let parsed: Record<string, unknown>;
   try {
-    described = Object(JSON.parse(text));
+    parsed = Object(JSON.parse(text));
   } catch {
     return 'its description is not valid JSON';
   }
-  const { cluster, index, term, rev, bytes, configurationIndex } = described;
+  const { cluster, index, term, rev, bytes, configurationIndex } = parsed;
   if (typeof cluster !== 'string') return 'its description has no cluster name';
   if (!isU48(index) || !isU48(term) || !isU48(rev)) {
     return 'its description has an invalid index, term or rev';
@@ -137,7 +138,7 @@ function parseDescription(
   if (configurationIndex !== undefined && !isU48(configurationIndex)) {
     return 'its description has an invalid configuration index';
   }
-  const configuration = toConfiguration(described['configuration']);
+  const configuration = toConfiguration(parsed['configuration']);
   if (typeof configuration === 'string') return `its description is invalid: ${configuration}`;
   const optional = configurationIndex === undefined ? {} : { configurationIndex };
   return { cluster, snapshot: { index, term, rev, bytes, ...optional, configuration } };
@@ -153,21 +154,21 @@ type SnapshotId = Pick<Snapshot, 'index' | 'term' | 'checksum'>;
 
 /** Returns `INDEX-TERM-CHECKSUM.snapshot` in fixed-width hexadecimal, so names sort by index. */
 export function snapshotName({ index, term, checksum }: SnapshotId): string {
-  const digits = (count: number, length: number) => count.toString(16).padStart(length, '0');
-  return `${digits(index, 12)}-${digits(term, 12)}-${digits(checksum, 8)}.snapshot`;
+  const toHex = (count: number, length: number) => count.toString(16).padStart(length, '0');
+  return `${toHex(index, 12)}-${toHex(term, 12)}-${toHex(checksum, 8)}.snapshot`;
 }
 
 export function partialName(snapshot: SnapshotId): string {
   return `${snapshotName(snapshot)}.part`;
 }
 
-const NAME = /^([0-9a-f]{12})-([0-9a-f]{12})-([0-9a-f]{8})\.snapshot(\.part)?$/;
+const FILE_NAME_PATTERN = /^([0-9a-f]{12})-([0-9a-f]{12})-([0-9a-f]{8})\.snapshot(\.part)?$/;
 
 /** Classifies a file in the snapshot directory. An `unknown` file was not created by raftmq. */
 export function classifyFileName(name: string): 'snapshot' | 'part' | 'temporary' | 'unknown' {
   // Match by prefix, because the database creates a lock file next to a copy that it inspects.
   if (name.startsWith(TEMP_SNAPSHOT_FILE)) return 'temporary';
-  const match = NAME.exec(name);
+  const match = FILE_NAME_PATTERN.exec(name);
   if (match === null) return 'unknown';
   return match[4] === undefined ? 'snapshot' : 'part';
 }

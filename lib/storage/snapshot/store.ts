@@ -31,7 +31,10 @@ export class DiskSnapshots {
   readonly #disk: Disk;
   readonly #cluster: string;
   #files: SnapshotFile[];
-  /** Files with unusable metadata, by name. They are removed when the next snapshot is added. */
+  /**
+   * Maps the name of each file with unusable metadata to a description of the problem. These files
+   * are removed when the next snapshot is added.
+   */
   #unusable: ReadonlyMap<string, string>;
   /** The last known base of the log. The log holds the entries after this index. */
   #logBase: Index = 0;
@@ -53,12 +56,14 @@ export class DiskSnapshots {
     return this.#files.find(({ isDamaged }) => !isDamaged)?.metadata.snapshot ?? null;
   }
 
+  /** Returns the snapshot whose last entry is `id`, or null if there is none. */
   at(id: EntryId | null): Snapshot | null {
     const matches = ({ position }: SnapshotFile) =>
       position.index === id?.index && position.term === id.term;
     return this.#files.find(matches)?.metadata.snapshot ?? null;
   }
 
+  /** Sets the state machine that `create` copies and `install` restores. */
   attach(stateMachine: RecoverableStateMachine): void {
     this.#stateMachine = stateMachine;
   }
@@ -216,14 +221,14 @@ function newestFirst(a: SnapshotFile, b: SnapshotFile): number {
 export async function openSnapshots(disk: Disk, cluster: string) {
   const listing = await listSnapshots(disk, cluster);
   for (const name of listing.temporary) await disk.remove(name);
-  // Sync even if nothing was removed: the previous process may have exited before syncing its
-  // files.
+  // Sync even if nothing was removed, because the previous process may have exited before it synced
+  // the directory.
   await disk.syncDirectory();
   for (const file of listing.snapshotFiles) if (file.metadata.isReceived) await file.verify();
-  const others = listing.unknown.map((name) => {
+  const ignoredNotes = listing.unknown.map((name) => {
     return `${disk.path}/${name}: ignored because it is not a raftmq file`;
   });
-  const notes = [...others, ...listing.unusable.values()];
+  const notes = [...ignoredNotes, ...listing.unusable.values()];
   return { snapshots: new DiskSnapshots(disk, cluster, listing), notes };
 }
 

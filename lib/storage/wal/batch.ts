@@ -38,20 +38,25 @@ import { corruptLogError, type LogPosition, SECTOR_BYTES } from './segment.ts';
  * header therefore shows that everything before its mark may have been acknowledged.
  */
 export type BatchHeader = {
+  /** The result of `ownerChecksum` for the node that owns the log. */
   readonly owner: number;
   readonly position: LogPosition;
   readonly bytes: number;
   readonly sequence: number;
   readonly previousChecksum: number;
+  /** The number of entries. */
   readonly count: number;
+  /** The index of the first entry, or the next unused index if the batch is empty. */
   readonly first: Index;
   readonly hard: HardState;
+  /** The ID of the next segment if this batch ends its segment, otherwise 0. */
   readonly nextSegment: number;
   /**
-   * Everything before this position is durable. A batch is written only after all earlier batches
-   * are durable, so this equals `position`.
+   * Everything before this position was durable when the batch was written. A batch is written only
+   * after all earlier batches are durable, so `mark` equals `position`.
    */
   readonly mark: LogPosition;
+  /** The last entry of the log before this batch was written. */
   readonly previous: EntryId;
   readonly startsLog: boolean;
 };

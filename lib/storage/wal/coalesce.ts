@@ -3,21 +3,24 @@ import type { LogWrite } from '../../raft/output.ts';
 import type { EntryId, HardState } from '../../raft/types.ts';
 import { assert } from '../../util/assert.ts';
 
-/** A write without its persist acknowledgement. */
+/**
+ * A `LogWrite` without `onPersisted`, the input that tells the Raft core that the write is durable.
+ */
 export type WalWrite = Omit<LogWrite, 'onPersisted'>;
 
 /** The content of a batch: the current hard state and a list of consecutive entries. */
 export type BatchContent = { readonly hard: HardState; readonly entries: readonly Entry[] };
 
 /**
- * Several writes merged into one. If `base` is set, the log restarts after it with these entries.
+ * Several writes merged into one. If `base` is set, the old log is discarded and `entries` follow
+ * `base`.
  */
 export type CoalescedWrite = BatchContent & { readonly base: EntryId | null };
 
 /**
  * Merges writes that will be synced together, or returns null if there is nothing to store. A later
- * write replaces earlier entries from its first index on, and a write with a `base` replaces all of
- * them.
+ * write replaces earlier entries from its first index on, and a write with a `base` replaces all
+ * earlier entries. `hard` and `last` describe the log before these writes.
  */
 export function coalesce(
   writes: readonly WalWrite[],
@@ -26,7 +29,7 @@ export function coalesce(
 ): CoalescedWrite | null {
   let entries: readonly Entry[] = [];
   let base: EntryId | null = null;
-  let changed = false;
+  let hasHardState = false;
   for (const write of writes) {
     if (write.hard !== null) {
       assert(
@@ -34,7 +37,7 @@ export function coalesce(
         `the write would revert the term or vote of term ${hard.term}`,
       );
       hard = write.hard;
-      changed = true;
+      hasHardState = true;
     }
     if (write.base) {
       base = write.base;
@@ -42,22 +45,26 @@ export function coalesce(
     }
     entries = splice(entries, write.entries);
   }
-  if (!changed && entries.length === 0 && base === null) return null;
+  if (!hasHardState && entries.length === 0 && base === null) return null;
   checkEntries(entries, hard, base ?? last);
   return { hard, entries, base };
 }
 
-/** Writes `added` over the end of `entries`. Usually one list is empty, and nothing is copied. */
+/**
+ * Appends `added` to `entries`, replacing any entries from the first added index on. Usually one
+ * list is empty, and nothing is copied.
+ */
 function splice(entries: readonly Entry[], added: readonly Entry[]): readonly Entry[] {
   const [first] = added;
   const [oldest] = entries;
   if (first === undefined) return entries;
   if (oldest === undefined) return added;
-  const kept = first.index - oldest.index;
-  assert(kept <= entries.length, `entry ${first.index} does not follow the previous write`);
-  return kept <= 0 ? added : [...entries.slice(0, kept), ...added];
+  const keptCount = first.index - oldest.index;
+  assert(keptCount <= entries.length, `entry ${first.index} does not follow the previous write`);
+  return keptCount <= 0 ? added : [...entries.slice(0, keptCount), ...added];
 }
 
+/** Returns whether `next` lowers the term, or changes a vote within the same term. */
 export function regresses(previous: HardState, next: HardState): boolean {
   if (next.term !== previous.term) return next.term < previous.term;
   return previous.vote !== null && next.vote !== previous.vote;

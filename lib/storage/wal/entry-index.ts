@@ -12,7 +12,8 @@ export type Extent = {
 };
 
 /**
- * The live entries of one segment. They are consecutive, and entry `first + i` is at `offsets[i]`.
+ * The entries of one segment that have not been replaced. They are consecutive, and entry `first +
+ * i` is at `offsets[i]`.
  */
 type SegmentIndex = {
   readonly segment: number;
@@ -121,16 +122,15 @@ export class EntryIndex {
 
   /**
    * Drops as many leading segments as possible without dropping an entry after `upTo`. A segment
-   * can become the first only if no batch in it or after it replaces an entry from before it,
-   * because recovery could not replay that batch without the earlier segments.
-   *
+   * can become the first only if neither it nor a later segment has a batch that replaces an entry
+   * of a dropped segment, because recovery could not replay such a batch.
    * @returns the ID of the new first segment, or null if nothing was dropped.
    */
   compact(upTo: Index): number | null {
     let lowest = Number.POSITIVE_INFINITY;
     for (let i = this.#segments.length - 1; i > 0; i -= 1) {
-      const { segment, previous, lowest: own } = this.#segments[i] as SegmentIndex;
-      lowest = Math.min(lowest, own);
+      const { segment, previous, lowest: segmentLowest } = this.#segments[i] as SegmentIndex;
+      lowest = Math.min(lowest, segmentLowest);
       if (previous.index > upTo || lowest <= previous.index) continue;
       this.#segments.splice(0, i);
       this.#base = previous;
@@ -154,6 +154,7 @@ export class EntryIndex {
     return isInRange && this.termBefore(index + 1) === term;
   }
 
+  /** Returns the term of the entry at `index - 1`. */
   termBefore(index: Index): Term {
     return this.#terms.findLast(({ first }) => first < index)?.term ?? this.#base.term;
   }

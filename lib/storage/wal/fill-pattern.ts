@@ -15,6 +15,7 @@ export class FillPattern {
     this.#seed = mix(owner ^ mix(segment)) ^ Math.floor(segment / 2 ** 32);
   }
 
+  /** Returns the pattern for `length` bytes at the sector-aligned `offset` of the segment. */
   bytes(offset: number, length: number, scratch = new ArrayBuffer(length)): Buffer {
     const words = new BigUint64Array(scratch, 0, length / 8);
     const halves = new Uint32Array(2);
@@ -29,6 +30,7 @@ export class FillPattern {
     return Buffer.from(scratch, 0, length);
   }
 
+  /** Returns one flag per sector of `bytes`: true if the sector still holds only the pattern. */
   findUnwrittenSectors(bytes: Buffer, offset: number): boolean[] {
     const pattern = this.bytes(offset, bytes.length);
     const flags: boolean[] = [];

@@ -19,6 +19,7 @@ export class PreallocatedSegment {
     this.#timer = timer;
   }
 
+  /** Starts preallocating segment `id`, unless a preallocation has already been started. */
   start(id: number, bytes: number): void {
     if (this.#segment !== null) return;
     this.#isUrgent = false;
@@ -27,7 +28,7 @@ export class PreallocatedSegment {
       if (error instanceof StorageError) return null;
       throw error;
     });
-    this.#segment.catch(() => {}); // `take` rethrows unexpected errors.
+    this.#segment.catch(() => {}); // Avoid an unhandled rejection. `take` rethrows the error.
   }
 
   /**
@@ -51,7 +52,7 @@ export class PreallocatedSegment {
   /** Closes the preallocated segment. The next start removes the file. */
   async close(): Promise<void> {
     const segment = await this.#finishNow();
-    await segment?.file.close().catch(() => {}); // It holds no data.
+    await segment?.file.close().catch(() => {}); // The file holds no data.
   }
 
   /**

@@ -35,11 +35,10 @@ export type RecoverOptions = WalOptions & {
 
 /**
  * Opens a node's log and repairs the effects of a crash.
- *
  * Recovery drops only data that provably was never acknowledged: one unfinished batch at the end.
  * On any other damage it fails without changing anything. That includes a last batch that is
- * complete but corrupt, even if no mark covers it, because it may have been acknowledged.
- *
+ * complete but corrupt, because it may have been acknowledged even if no later batch shows that it
+ * was durable.
  * @throws {StorageError} CORRUPT, FOREIGN, TOO_NEW, FULL or IO.
  * @see docs/durability.md for each case, the action taken and why it is safe.
  */
@@ -107,11 +106,11 @@ async function removeUnusedSegments(
   { disk, segments }: SegmentFiles,
   { ids, temporary, unknown }: LogListing,
 ): Promise<string[]> {
-  // These were preallocated, or made obsolete by a log reset.
+  // A segment that the scan did not open was either preallocated or made obsolete by a log reset.
   const unused = ids.filter((id) => segments.every((segment) => segment.id !== id));
   for (const name of [...temporary, ...unused.map(segmentName)]) await disk.remove(name);
-  // Sync even if nothing was removed: the previous process may have exited before syncing its
-  // files.
+  // Sync even if nothing was removed, because the previous process may have exited before it synced
+  // the directory.
   await disk.syncDirectory();
   return unknown.map((name) => `${disk.path}/${name}: ignored because it is not a raftmq file`);
 }
@@ -119,9 +118,9 @@ async function removeUnusedSegments(
 async function readTail(scan: LogScan, bytesMax: number): Promise<Entry[]> {
   const { entryIndex } = scan;
   const { index } = entryIndex.last;
-  const before = findTailBoundary(entryIndex, bytesMax, entryIndex.base.index, index);
+  const boundary = findTailBoundary(entryIndex, bytesMax, entryIndex.base.index, index);
   const tail: Entry[] = [];
-  for await (const entries of readEntries(scan, before + 1, index)) {
+  for await (const entries of readEntries(scan, boundary + 1, index)) {
     for (const entry of copyCompactly(entries)) tail.push(entry);
   }
   return tail;
@@ -179,8 +178,8 @@ export async function inspectWal(files: SegmentFiles, snapshots: readonly Snapsh
   try {
     ({ scan, error } = await scanLog(files, await findFirstSegment(files, names.ids)));
     if (scan !== null && error === null) {
-      const later = names.ids.filter((id) => id > files.last.id);
-      const tail = await findTornTail(scan, later);
+      const laterIds = names.ids.filter((id) => id > files.last.id);
+      const tail = await findTornTail(scan, laterIds);
       match = matchSnapshot(scan, snapshots);
       torn = tail;
     }
@@ -205,7 +204,8 @@ function matchSnapshot(
     if (index < base.index) break;
     const snapshot = { index, term };
     if (entryIndex.contains(snapshot)) return { snapshot, isReplaced: false };
-    // A local snapshot was taken from entries in this log, so the log has lost them.
+    // A locally created snapshot covers only entries that were in this log, so the log has lost
+    // them.
     if (!isReceived) throw lostEntriesError(files.last.path, last, snapshot);
     // A received snapshot may cover entries that this log never had. Ignore it if it is damaged.
     if (!isDamaged) return { snapshot, isReplaced: true };

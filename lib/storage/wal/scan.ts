@@ -51,10 +51,10 @@ export async function scanLog(
     error = cause;
   }
   if (scan.sequence > 0) return { scan, error };
-  const damaged = 'the first batch of the log is damaged';
+  const detail = 'the first batch of the log is damaged';
   return {
     scan: null,
-    error: error ?? corruptLogError(files.pathOf(first), FIRST_BATCH_OFFSET, damaged),
+    error: error ?? corruptLogError(files.pathOf(first), FIRST_BATCH_OFFSET, detail),
   };
 }
 
@@ -101,10 +101,10 @@ class ReadBuffer {
 
   /** Returns a slice that is valid until the next `read`, or null if the bytes are not buffered. */
   at(offset: number, length: number): Buffer | null {
-    const inside = offset - this.#start;
-    return inside + length > this.#bytes.length
+    const relativeOffset = offset - this.#start;
+    return relativeOffset + length > this.#bytes.length
       ? null
-      : this.#bytes.subarray(inside, inside + length);
+      : this.#bytes.subarray(relativeOffset, relativeOffset + length);
   }
 
   /** Refills the buffer from `offset`. Returns fewer than `length` bytes at the end of the file. */
@@ -173,18 +173,18 @@ export class LogScan extends SegmentWriter {
 
   /**
    * Replays an intact batch.
-   *
-   * Compaction removes segments one at a time, oldest first. After a crash in the middle, the first
-   * remaining segment may replace entries of a removed one (see `EntryIndex.compact`). That segment
-   * was about to be removed too, and a snapshot covers it, so the log starts after such a batch.
+   * Compaction removes segments one at a time, oldest first. If a crash interrupts it, a batch in
+   * the first remaining segment may replace entries of a removed segment (see
+   * `EntryIndex.compact`). The segment with that batch was about to be removed too, and a snapshot
+   * covers its entries, so the log is taken to start after the batch.
    */
   add(header: BatchHeader, bytes: Buffer, checksum: number): void {
     const { segment } = this;
     const { position, previous, first, count, hard, sequence } = header;
     if (this.sequence === 0) this.entryIndex = new EntryIndex(previous, segment.id);
     const { last, base } = this.entryIndex;
-    const isNext = previous.index === last.index && previous.term === last.term;
-    if (!isNext || first > last.index + 1 || regresses(this.hard, hard)) {
+    const continuesLog = previous.index === last.index && previous.term === last.term;
+    if (!continuesLog || first > last.index + 1 || regresses(this.hard, hard)) {
       const end = `ends with entry ${last.index} in term ${this.hard.term}`;
       const detail = `batch ${sequence} does not continue the log, which ${end}`;
       throw corruptLogError(segment.path, position.offset, detail);

@@ -32,7 +32,7 @@ const STEP_BYTES = 512 * 1024;
 export type CreateSegmentOptions = {
   /** The first batch, if the log starts with this segment. */
   readonly firstBatch?: Buffer;
-  /** Awaited between steps. By default there is no pause. */
+  /** Awaited after each `STEP_BYTES` of the file is filled. By default there is no pause. */
   readonly pause?: () => Promise<void>;
 };
 
@@ -43,8 +43,8 @@ export class SegmentFiles {
   readonly owner: number;
   /** The open segments, oldest first. */
   readonly segments: WalSegment[] = [];
-  readonly #reads = new Set<Promise<unknown>>();
-  #removed: Promise<void> = Promise.resolve();
+  readonly #pendingReads = new Set<Promise<unknown>>();
+  #pendingRemoval: Promise<void> = Promise.resolve();
 
   constructor(disk: Disk, owner: number) {
     this.disk = disk;
@@ -138,11 +138,11 @@ export class SegmentFiles {
     const extent = entryIndex.extent(from, bytes);
     const segment = this.segments.find(({ id }) => id === extent.segment) as WalSegment;
     const read = readExtent(segment, from, extent);
-    this.#reads.add(read);
+    this.#pendingReads.add(read);
     try {
       return await read;
     } finally {
-      this.#reads.delete(read);
+      this.#pendingReads.delete(read);
     }
   }
 
@@ -151,13 +151,13 @@ export class SegmentFiles {
    * synced before the next one, so that a crash cannot leave a gap in the log.
    */
   removeBefore(id: number): Promise<void> {
-    const previous = this.#removed.catch(() => {});
-    this.#removed = previous.then(() => this.#removeBefore(id));
-    return this.#removed;
+    const previous = this.#pendingRemoval.catch(() => {});
+    this.#pendingRemoval = previous.then(() => this.#removeBefore(id));
+    return this.#pendingRemoval;
   }
 
   async #removeBefore(id: number): Promise<void> {
-    await Promise.allSettled([...this.#reads]);
+    await Promise.allSettled([...this.#pendingReads]);
     for (let [oldest] = this.segments; oldest && oldest.id < id; [oldest] = this.segments) {
       this.segments.shift();
       await this.remove(oldest);
@@ -172,7 +172,7 @@ export class SegmentFiles {
 
   async close(): Promise<void> {
     // Ignore a failed removal here, because `removeBefore` has already reported it to its caller.
-    await this.#removed.catch(() => {});
+    await this.#pendingRemoval.catch(() => {});
     for (const { file } of this.segments.splice(0)) await file.close();
   }
 }

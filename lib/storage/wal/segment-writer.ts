@@ -30,7 +30,8 @@ export type EncodedBatch = {
 
 /**
  * Appends batches to the log and tracks the resulting state. Recovery builds the same state from
- * the batches that it reads (`LogScan`). A batch counts only once it is durable.
+ * the batches that it reads (`LogScan`). The state includes a batch only once that batch is
+ * durable.
  */
 export class SegmentWriter {
   readonly files: SegmentFiles;
@@ -41,8 +42,8 @@ export class SegmentWriter {
   /** The checksum of the last batch. */
   checksum = 0;
   /**
-   * True if the last batch is only a mark: it has no data, and shows that all earlier ones are
-   * durable.
+   * True if the last batch is a mark: an empty batch whose only purpose is to show that all earlier
+   * batches are durable.
    */
   hasMark = false;
   /** The offset of the next batch in the active segment. */
@@ -59,7 +60,8 @@ export class SegmentWriter {
   }
 
   /**
-   * Returns whether the batch fits in the active segment, leaving a sector for the closing batch.
+   * Returns whether the batch fits in the active segment, leaving a sector for the empty batch that
+   * closes the segment.
    */
   fits({ entries }: BatchContent): boolean {
     return this.end + batchBytes(entries) + SECTOR_BYTES <= this.segment.bytes;

@@ -27,10 +27,10 @@ export const SEGMENT_BYTES_MIN = 4 * SECTOR_BYTES;
 export const SEGMENT_BYTES_MAX = 2 ** 32 - SECTOR_BYTES;
 
 /** Each segment is this many times larger than the previous one, up to the configured size. */
-const GROWTH = 4;
+const GROWTH_FACTOR = 4;
 
-export function nextSegmentBytes(bytes: number, full: number): number {
-  return Math.min(full, bytes * GROWTH);
+export function nextSegmentBytes(currentBytes: number, bytesMax: number): number {
+  return Math.min(bytesMax, currentBytes * GROWTH_FACTOR);
 }
 
 /** A position in the log on disk. Segment IDs increase, so positions are ordered. */
@@ -55,14 +55,14 @@ export function ownerChecksum({ cluster, node, incarnation }: LogOwner): number 
   return checksum(Buffer.from(JSON.stringify([cluster, node, incarnation])));
 }
 
-const NAME = /^([0-9a-f]{12})\.wal$/;
+const FILE_NAME_PATTERN = /^([0-9a-f]{12})\.wal$/;
 
 export function segmentName(id: number): string {
   return `${id.toString(16).padStart(12, '0')}.wal`;
 }
 
 export function segmentId(name: string): number | null {
-  const digits = NAME.exec(name)?.[1];
+  const digits = FILE_NAME_PATTERN.exec(name)?.[1];
   return digits === undefined ? null : Number.parseInt(digits, 16);
 }
 

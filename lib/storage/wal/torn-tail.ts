@@ -79,7 +79,7 @@ function findProofOfTear(
 
   const header = decodeHeader(tail, 0, owner, position);
   if (header !== null) {
-    // Data after this batch means that another one was started, so this one was durable.
+    // Data after this batch means that a later batch was started, so this batch had become durable.
     if (header.bytes < tail.length) return null;
     if (header.bytes > tail.length) return 'its last sectors were never written';
     if (pattern.hasWord(tail, position.offset)) return 'part of it was never written';
@@ -95,7 +95,8 @@ function findProofOfTear(
 }
 
 /**
- * Finds the end of the last written sector, and any batch that was written after `from` became
+ * Scans a segment for written sectors. Returns `writtenTo`, the end of the last written sector that
+ * it saw, and `later`, the position of the first batch that was written after `from` became
  * durable.
  */
 async function searchSegment(file: DiskFile, owner: number, segment: number, from: LogPosition) {

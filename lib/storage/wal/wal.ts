@@ -18,15 +18,14 @@ export type WalOptions = {
   readonly segmentBytes: number;
   readonly timer: Timer;
   /**
-   * The size of the largest batch that may be synced in this thread, or 0 to never do so.
-   *
+   * The size of the largest batch that may be synced in the calling thread instead of the thread
+   * pool, or 0 to always use the pool.
    * @default 4096
    */
   readonly inThreadBytes?: number;
   /**
-   * The log writes a mark (see `#onTimer`) after it has been idle for between `idleMs` and twice
-   * `idleMs`.
-   *
+   * The log writes a mark, an empty batch that shows that all earlier batches are durable, after it
+   * has been idle for between `idleMs` and twice `idleMs`.
    * @default 50
    */
   readonly idleMs?: Millis;
@@ -51,11 +50,14 @@ export class Wal implements LogStore {
   /** True once `close` has been called. No commit may start before the final mark is written. */
   #isClosing = false;
   pendingCommit: Promise<void> | null = null;
-  /** The mark that is being written. It never rejects; a failure is stored in `#closeReason`. */
+  /**
+   * The write of a mark, if one is in progress. The promise never rejects; a failure is stored in
+   * `#closeReason`.
+   */
   #pendingMark: Promise<void> | null = null;
-  #commits = 0;
+  #commitCount = 0;
   #stopTimer: (() => void) | null = null;
-  #syncMs = 0;
+  #averageSyncMs = 0;
   #reportFailure: (error: unknown) => void = () => {};
   readonly failed: Promise<never> = new Promise((_, reject) => {
     this.#reportFailure = reject;
@@ -76,7 +78,7 @@ export class Wal implements LogStore {
     assert(this.pendingCommit === null, 'another commit is already in progress');
     const content = coalesce(writes, this.#writer.hard, this.#writer.entryIndex.last);
     if (content === null) return;
-    this.#commits += 1;
+    this.#commitCount += 1;
     this.#startTimer();
     if (this.#canSyncInThread(content)) {
       this.#storeInThread(content);
@@ -160,8 +162,8 @@ export class Wal implements LogStore {
 
   /**
    * Replaces all segments with a new one that starts the log after `base`. The new segment is
-   * durable before the old ones are removed, so a crash leaves either log, and recovery uses the
-   * snapshot to finish the reset.
+   * durable before the old ones are removed, so a crash leaves either the old log or the new one.
+   * If the old log remains, recovery uses the snapshot to finish the reset.
    */
   async #reset(hard: HardState, base: EntryId): Promise<void> {
     this.#assertOpen();
@@ -174,22 +176,22 @@ export class Wal implements LogStore {
     }
   }
 
-  async #append(content: BatchContent, next?: number): Promise<void> {
+  async #append(content: BatchContent, nextSegment?: number): Promise<void> {
     const startedAt = this.#options.timer.now();
-    const batch = this.#writer.write(content, next);
+    const batch = this.#writer.write(content, nextSegment);
     await this.#writer.segment.file.sync();
     this.#recordSync(batch, startedAt);
   }
 
   /**
-   * Closes the active segment with a batch that names the next one, and switches to it. The next
-   * segment is durable before it is named, and named before it is used, so recovery detects a
-   * missing file.
+   * Closes the active segment with a batch that records the next segment's ID, and switches to that
+   * segment. The next segment is durable before its ID is recorded, and gets no batches until
+   * afterwards, so recovery can detect a missing file.
    */
   async #rotate({ entries }: BatchContent): Promise<void> {
     const id = this.#writer.segment.id + 1;
     const bytesMin = FIRST_BATCH_OFFSET + batchBytes(entries) + SECTOR_BYTES;
-    const next = await this.#preallocated.take(id, bytesMin, this.#nextBytes());
+    const next = await this.#preallocated.take(id, bytesMin, this.#nextSegmentBytes());
     try {
       await this.#append(this.#emptyContent(), id);
     } finally {
@@ -201,19 +203,20 @@ export class Wal implements LogStore {
 
   #recordSync(batch: EncodedBatch, startedAt: Millis): void {
     this.#writer.recordDurable(batch);
-    this.#syncMs += (this.#options.timer.now() - startedAt - this.#syncMs) / SYNCS_AVERAGED;
+    this.#averageSyncMs +=
+      (this.#options.timer.now() - startedAt - this.#averageSyncMs) / SYNCS_AVERAGED;
   }
 
   #preallocateIfDue(): void {
     const { end, segment } = this.#writer;
-    if (end * 2 > segment.bytes) this.#preallocated.start(segment.id + 1, this.#nextBytes());
+    if (end * 2 > segment.bytes) this.#preallocated.start(segment.id + 1, this.#nextSegmentBytes());
   }
 
   #emptyContent(): BatchContent {
     return { hard: this.#writer.hard, entries: [] };
   }
 
-  #nextBytes(): number {
+  #nextSegmentBytes(): number {
     return nextSegmentBytes(this.#writer.segment.bytes, this.#options.segmentBytes);
   }
 
@@ -222,7 +225,7 @@ export class Wal implements LogStore {
     return (
       content.base === null &&
       this.#pendingMark === null &&
-      this.#syncMs <= IN_THREAD_MS_MAX &&
+      this.#averageSyncMs <= IN_THREAD_MS_MAX &&
       content.entries.length <= IN_THREAD_ENTRIES_MAX &&
       batchBytes(content.entries) <= this.#options.inThreadBytes &&
       this.#writer.fits(content)
@@ -231,8 +234,10 @@ export class Wal implements LogStore {
 
   #startTimer(): void {
     if (this.#stopTimer !== null) return;
-    const commits = this.#commits;
-    this.#stopTimer = this.#options.timer.after(this.#options.idleMs, () => this.#onTimer(commits));
+    const commitCountAtStart = this.#commitCount;
+    this.#stopTimer = this.#options.timer.after(this.#options.idleMs, () =>
+      this.#onTimer(commitCountAtStart),
+    );
   }
 
   /**
@@ -240,10 +245,10 @@ export class Wal implements LogStore {
    * earlier batches are durable. Without it, recovery could mistake a damaged last batch for a torn
    * tail, even if that batch was acknowledged long ago.
    */
-  #onTimer(commits: number): void {
+  #onTimer(commitCountAtStart: number): void {
     this.#stopTimer = null;
     if (this.#closeReason !== null) return;
-    if (this.pendingCommit !== null || this.#commits !== commits) {
+    if (this.pendingCommit !== null || this.#commitCount !== commitCountAtStart) {
       this.#startTimer();
       return;
     }
@@ -251,8 +256,8 @@ export class Wal implements LogStore {
       () => {
         this.#pendingMark = null;
       },
-      // No caller awaits a mark, so report the failure or the node would keep running with a dead
-      // log.
+      // No caller awaits a mark, so report the failure. Otherwise the node would keep running with
+      // a failed log.
       (error: unknown) => this.#reportFailure(error),
     );
   }

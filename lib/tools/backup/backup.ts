@@ -69,9 +69,10 @@ export type NewCluster = {
 };
 
 /**
- * Returns the metadata of a new cluster's first snapshot. It enables the highest supported version
- * right away, so that the cluster has its own cluster ID before it serves any client. That matters
- * because the session and lease IDs in the data were issued by the old cluster.
+ * Returns the metadata of a new cluster's first snapshot. Its configuration enables the highest
+ * supported cluster version immediately, so that the cluster has its own cluster ID before it
+ * serves any client. That matters because the session and lease IDs in the data were issued by the
+ * old cluster.
  */
 export function initialSnapshotInfo(
   { cluster, members, maxSupportedVersion = NEWEST_VERSION }: NewCluster,
@@ -113,12 +114,12 @@ export function restoreNodes(
 export async function inEmptyDirectory<T>(directory: string, work: () => Promise<T>): Promise<T> {
   const path = resolve(directory);
   checkEmpty(path);
-  const top = await withStorageError('create', path, makeDirectory(path));
+  const topmostCreated = await withStorageError('create', path, makeDirectory(path));
   try {
     return await work();
   } catch (error) {
     for (const name of readdirSync(path)) rmSync(join(path, name), { recursive: true });
-    if (top !== undefined) rmSync(top, { recursive: true, force: true });
+    if (topmostCreated !== undefined) rmSync(topmostCreated, { recursive: true, force: true });
     throw error;
   }
 }

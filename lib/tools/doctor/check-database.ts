@@ -32,9 +32,9 @@ export async function* checkDatabase(
     }
     return 0;
   }
-  const rebuildCause = await findRebuildReason(directory, readPageCacheId(directory));
-  if (rebuildCause !== null) {
-    yield note(describeRebuild(directory, rebuildCause));
+  const rebuildReason = await findRebuildReason(directory, readPageCacheId(directory));
+  if (rebuildReason !== null) {
+    yield note(describeRebuild(directory, rebuildReason));
     return 0;
   }
   try {
@@ -49,7 +49,8 @@ export async function* checkDatabase(
       return 0;
     }
     if (thrown instanceof StorageError || isSystemError(thrown)) {
-      // For example, there is no space for temporary files, which a starting node does not need.
+      // The check can fail for reasons that do not affect a starting node, such as a full temporary
+      // directory.
       yield warning(`${directory}: not checked: ${thrown.message}`);
       return null;
     }

@@ -19,6 +19,7 @@ export type DoctorOptions = {
   /** The configured cluster to compare the directory with, or null to skip the comparison. */
   readonly cluster: { readonly name: string; readonly nodes: readonly Member[] } | null;
   readonly maxSupportedVersion?: number;
+  /** The configured size of a WAL segment, for the free space check. */
   readonly segmentBytes: number;
 };
 
@@ -34,7 +35,7 @@ export async function* checkDirectory(
   yield* runCheck('rights', checkPermissions(root));
   yield* runCheck('lock', checkLock(root));
   const found = yield* runCheck('identity', checkIdentity(root));
-  const identity = found === NEW ? null : found;
+  const identity = found === NEVER_USED ? null : found;
   if (identity) yield* runCheck('identity', checkAgainstConfig(root, identity, options));
   if (found === null) yield* runCheck('identity', checkLostIdentity(root, options));
   const snapshots =
@@ -44,7 +45,7 @@ export async function* checkDirectory(
   yield* runCheck('files', checkFileNames(root));
   yield* runCheck('recordings', checkRecordings(root));
   // Check the database last, so that all other findings are reported even if LMDB crashes.
-  const last = found === NEW ? 0 : (log?.last ?? null);
+  const last = found === NEVER_USED ? 0 : (log?.last ?? null);
   yield* runCheck('database', checkRecoverable(root, last, log?.base ?? 0, snapshots ?? []));
 }
 
@@ -61,15 +62,17 @@ function* checkLock(root: string): Generator<CheckResult> {
  * The result of `checkIdentity` for a directory that was never used. A starting node creates an
  * empty log there, even if a database exists.
  */
-const NEW = 'new';
+const NEVER_USED = 'new';
 
-async function* checkIdentity(root: string): AsyncGenerator<CheckResult, Identity | typeof NEW> {
+async function* checkIdentity(
+  root: string,
+): AsyncGenerator<CheckResult, Identity | typeof NEVER_USED> {
   const found = await readIdentity(root);
   if (!found?.hasLog) {
     checkNotMisplaced(root);
     const message = `${root}: this directory has never been used, so the node will start empty; if node ${basename(root)} has run elsewhere, move its directory here first`;
     yield note(message);
-    return NEW;
+    return NEVER_USED;
   }
   const { node, cluster, incarnation, members, version, history } = found;
   const voters = members.map(({ id }) => id).join(', ');
@@ -154,9 +157,9 @@ function describeLog(
   const count = last.index - base.index;
   const range = count === 0 ? 'no entries' : `entries ${base.index + 1} to ${last.index}`;
   const vote = hard.vote === null ? 'no vote' : `voted for node ${hard.vote}`;
-  const running =
+  const runningNote =
     holder !== null ? '; the end of the log is not checked because the node is running' : '';
-  return `segments: ${segments.length}, batches: ${sequence}, all intact: ${range}, term ${hard.term}, ${vote}${running}`;
+  return `segments: ${segments.length}, batches: ${sequence}, all intact: ${range}, term ${hard.term}, ${vote}${runningNote}`;
 }
 
 /** Checks that the database is consistent with the log, or can be rebuilt from a snapshot. */

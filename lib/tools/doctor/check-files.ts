@@ -46,9 +46,11 @@ export function* checkPermissions(root: string, access = accessSync): Generator<
 
 /** Returns the directory itself and every file or subdirectory in it that a node would create. */
 function listNodeFiles(root: string): readonly string[] {
-  const files = SUBDIRECTORIES.flatMap((part) => {
-    const known = listNames(join(root, part)).filter((name) => isKnownFile(part, name));
-    return known.map((name) => join(root, part, name));
+  const files = SUBDIRECTORIES.flatMap((subdirectory) => {
+    const known = listNames(join(root, subdirectory)).filter((name) =>
+      isKnownFile(subdirectory, name),
+    );
+    return known.map((name) => join(root, subdirectory, name));
   });
   return [root, ...files];
 }
@@ -66,15 +68,15 @@ function findAccessError(path: string, stats: Stats | undefined, access: typeof 
 }
 
 export function* checkFileNames(root: string): Generator<CheckResult> {
-  for (const part of SUBDIRECTORIES) {
-    for (const name of listNames(join(root, part))) {
-      const path = join(root, part, name);
-      if (!isKnownFile(part, name)) {
+  for (const subdirectory of SUBDIRECTORIES) {
+    for (const name of listNames(join(root, subdirectory))) {
+      const path = join(root, subdirectory, name);
+      if (!isKnownFile(subdirectory, name)) {
         yield note(`${path}: ignored because it is not a raftmq file`);
-      } else if (part === 'wal' && isTemporary(name)) {
+      } else if (subdirectory === 'wal' && isTemporary(name)) {
         const message = `${path}: temporary file of an unfinished segment; it holds no data, and the node will remove it at startup`;
         yield note(message);
-      } else if (part === 'snapshots' && classifyFileName(name) === 'temporary') {
+      } else if (subdirectory === 'snapshots' && classifyFileName(name) === 'temporary') {
         const message = `${path}: temporary file of an unfinished snapshot; the node will remove it at startup`;
         yield note(message);
       }
@@ -97,23 +99,24 @@ export function* checkSpace(
 ): Generator<CheckResult> {
   const { bavail, bfree, bsize, files, ffree } = stat(path);
   // A node that runs as root can also use the reserved blocks.
-  const usable = (process.getuid?.() === 0 ? bfree : bavail) * bsize;
-  if (usable < START_BYTES || (files > 0 && ffree === 0)) {
-    const amount = usable < START_BYTES ? `${usable} bytes` : 'no inodes';
+  const usableBytes = (process.getuid?.() === 0 ? bfree : bavail) * bsize;
+  if (usableBytes < START_BYTES || (files > 0 && ffree === 0)) {
+    const amount = usableBytes < START_BYTES ? `${usableBytes} bytes` : 'no inodes';
     const message = `${amount} free on the disk of ${path}: the node cannot start without writing a few small files; free up space on this disk, or move the directory to a larger one`;
     yield fatal(new StorageError('FULL', message));
     return;
   }
   const free = bavail * bsize;
   const message = `${free} bytes free on the disk of ${path}`;
-  const next = log ? nextSegmentBytes(log.activeBytes, segmentBytes) : 0;
+  const nextBytes = log ? nextSegmentBytes(log.activeBytes, segmentBytes) : 0;
   if (log === null) yield ok(message);
-  // A preallocated segment counts as free space, because it is either used or removed first.
-  else if (free + log.preallocatedBytes >= next) {
-    yield ok(`${message}; the next log segment needs ${next}`);
+  // A preallocated segment counts as free space, because the node either uses it as the next
+  // segment or removes it before creating that segment.
+  else if (free + log.preallocatedBytes >= nextBytes) {
+    yield ok(`${message}; the next log segment needs ${nextBytes}`);
   } else {
     yield warning(
-      `${message}, but the next log segment needs ${next}: the node will exit when the current segment is full; free up space before then`,
+      `${message}, but the next log segment needs ${nextBytes}: the node will exit when the current segment is full; free up space before then`,
     );
   }
 }
@@ -133,5 +136,7 @@ export function* checkRecordings(root: string): Generator<CheckResult> {
     }
   }
   const readable = names.length - unreadable;
-  if (readable > 0) yield ok(`${readable} files with ${turns} turns`);
+  if (readable === 0) return;
+  const fileNoun = readable === 1 ? 'file' : 'files';
+  yield ok(`${readable} ${fileNoun} with ${turns} ${turns === 1 ? 'turn' : 'turns'}`);
 }

@@ -61,7 +61,7 @@ function describeConfiguration(configuration: Configuration): string {
   if (learners.length > 0) parts.push(`learners ${learners.join(', ')}`);
   const version = enabledVersion(configuration);
   if (version > OLDEST_VERSION) parts.push(`cluster version ${version}`);
-  if (configuration.history !== undefined) parts.push(`history ${configuration.history}`);
+  if (configuration.history !== undefined) parts.push(`cluster ID ${configuration.history}`);
   return parts.join('; ');
 }
 

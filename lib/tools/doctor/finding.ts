@@ -6,7 +6,8 @@ export type Finding = {
   /** The part of the directory that was checked, such as `log`. */
   readonly part: string;
   /**
-   * The message: what was found, where, and what to do. `doctor --json` prints these field names.
+   * The message: what was found, where, and what to do. Do not rename the fields of `Finding`,
+   * because `doctor --json` prints them.
    */
   readonly says: string;
   readonly code: StorageCode | null;

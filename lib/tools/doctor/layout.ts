@@ -43,9 +43,9 @@ export function listNames(path: string): readonly string[] {
   }
 }
 
-export function isKnownFile(part: (typeof SUBDIRECTORIES)[number], name: string): boolean {
-  if (part === 'snapshots') return classifyFileName(name) !== 'unknown';
-  if (part === 'wal') return segmentId(name) !== null || isTemporary(name);
-  if (part === 'flight') return recordingSegmentId(name) !== null;
-  return KNOWN_FILES[part]?.includes(name) === true;
+export function isKnownFile(subdirectory: (typeof SUBDIRECTORIES)[number], name: string): boolean {
+  if (subdirectory === 'snapshots') return classifyFileName(name) !== 'unknown';
+  if (subdirectory === 'wal') return segmentId(name) !== null || isTemporary(name);
+  if (subdirectory === 'flight') return recordingSegmentId(name) !== null;
+  return KNOWN_FILES[subdirectory]?.includes(name) === true;
 }

@@ -44,7 +44,8 @@ export async function readLog(walPath: string, disk: Disk = readOnlyDisk(walPath
   const { scan } = inspection;
   const segments = scan === null ? [] : [...files.segments];
   /**
-   * Visits in order each batch that existed when the log was opened, until `visit` returns false.
+   * Calls `visit` for each batch that existed when the log was opened, in order, until it returns
+   * false.
    */
   const batches = async (visit: (batch: ReplayedBatch) => Promise<boolean>): Promise<void> => {
     const [first] = segments;
@@ -79,7 +80,7 @@ function readSegmentOwner(disk: Disk, id: number): Promise<number> {
  * concurrent write can look like corruption, but not repeatedly at the same position.
  */
 const REPEATS_REQUIRED = 3;
-const ATTEMPTS = 10;
+const ATTEMPTS_MAX = 10;
 
 /**
  * Inspects a log that a running node may be writing to. A write in progress can look like
@@ -101,7 +102,7 @@ async function inspectUntilStable(root: string, disk: Disk, owner: number, clust
     if (error !== null) errors.push(error.message);
     const isPersistent =
       errors.length >= REPEATS_REQUIRED && new Set(errors.slice(-REPEATS_REQUIRED)).size === 1;
-    if (error === null || isPersistent || errors.length === ATTEMPTS) {
+    if (error === null || isPersistent || errors.length === ATTEMPTS_MAX) {
       return { ...inspection, holder, torn: null, error: isPersistent ? error : null };
     }
     await files.close();
@@ -109,8 +110,8 @@ async function inspectUntilStable(root: string, disk: Disk, owner: number, clust
 }
 
 /**
- * Returns how many entries of a batch no later batch has replaced. They are always a prefix of the
- * batch.
+ * Returns the number of entries in a batch that are still in the log, because no later batch
+ * replaced them. These entries are always a prefix of the batch.
  */
 export function countLiveEntries(
   { header, segment, bytes }: ReplayedBatch,
@@ -119,8 +120,8 @@ export function countLiveEntries(
   const isLive = (index: Index): boolean => {
     if (index <= entryIndex.base.index || index > entryIndex.last.index) return false;
     const { segment: id, offsets } = entryIndex.extent(index, 1);
-    const inside = (offsets[0] as number) - header.position.offset;
-    return id === segment.id && inside >= 0 && inside < bytes.length;
+    const offsetInBatch = (offsets[0] as number) - header.position.offset;
+    return id === segment.id && offsetInBatch >= 0 && offsetInBatch < bytes.length;
   };
   let live = header.count;
   while (live > 0 && !isLive(header.first + live - 1)) live -= 1;
@@ -142,23 +143,28 @@ export async function findLostIdentity(
   const log = await readLog(nodePaths(root).walPath);
   if (log === null) return null;
   await log.close();
-  const logged = (log.scan?.configurations ?? []).map(({ configuration }) => configuration);
+  const logConfigurations = (log.scan?.configurations ?? []).map(
+    ({ configuration }) => configuration,
+  );
   const snapshots = log.snapshotFiles.map(({ metadata }) => metadata).reverse();
-  const configurations = [...logged, ...snapshots.map(({ snapshot }) => snapshot.configuration)];
-  const names = new Set([...clusters, ...snapshots.map(({ cluster }) => cluster)]);
-  const owner = listCandidateOwners(configurations, names).find(
+  const configurations = [
+    ...logConfigurations,
+    ...snapshots.map(({ snapshot }) => snapshot.configuration),
+  ];
+  const clusterNames = new Set([...clusters, ...snapshots.map(({ cluster }) => cluster)]);
+  const owner = listCandidateOwners(configurations, clusterNames).find(
     (candidate) => ownerChecksum(candidate) === log.check,
   );
   const [first] = configurations;
-  const last = logged.at(-1) ?? configurations.at(-1);
+  const last = logConfigurations.at(-1) ?? configurations.at(-1);
   if (!owner || !first || !last) return null;
   const members = first.members
     .filter(({ id }) => first.voters.includes(id))
     .map(({ id, peer, client, events }) => ({ id, peer, client, events, incarnation: null }));
   const version = enabledVersion(last);
   const cluster = { version, history: last.history ?? null, origin: null };
-  const found = { ...owner, members, listens: null, removed: null, ...cluster, hasLog: true };
-  return JSON.stringify(toStoredIdentity(found));
+  const identity = { ...owner, members, listens: null, removed: null, ...cluster, hasLog: true };
+  return JSON.stringify(toStoredIdentity(identity));
 }
 
 function listCandidateOwners(

@@ -29,6 +29,7 @@ import {
   scanArray,
   scanMap,
 } from '../../../lib/protocol/msgpack/scan.ts';
+import { DEPTH_MAX } from '../../../lib/protocol/msgpack/walk.ts';
 import {
   decodePeerMessage,
   encodeForward,
@@ -39,7 +40,7 @@ import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import { Prng } from '../../../lib/sim/prng.ts';
 import { assert } from '../../../lib/util/assert.ts';
 import { leader, TestNode } from '../raft/test-node.ts';
-import { MALFORMED, toBytes } from './corpus.ts';
+import { MALFORMED, nestedPutHex, toBytes } from './corpus.ts';
 import { framesWithChecksum } from './peer-frames.ts';
 
 const node1: NodeIdentity = { cluster: 'local', node: 1, incarnation: 5 };
@@ -56,8 +57,8 @@ function decodeAll(bytes: Buffer): void {
   readUint(raw);
   readBytes(raw);
   unpack(bytes);
-  sameValue(raw, ONE);
-  sameValue(raw, ONE, 'canonical');
+  sameValue(raw, ENCODED_ONE);
+  sameValue(raw, ENCODED_ONE, 'canonical');
   const request = decodeRequest(bytes, limits);
   if (!('refusal' in request)) {
     parseCommand(request, limits);
@@ -68,11 +69,13 @@ function decodeAll(bytes: Buffer): void {
   if (first instanceof FastPathBatch && first.ids.length === 1 && parts.length === 1) {
     assertSame(first, request);
   }
-  const all = parts.flatMap((part) => (part instanceof FastPathBatch ? part.requests : [part]));
-  assert(isDeepStrictEqual(all, splitMaps(bytes)), 'splitRequests and splitMaps disagree');
+  const requests = parts.flatMap((part) =>
+    part instanceof FastPathBatch ? part.requests : [part],
+  );
+  assert(isDeepStrictEqual(requests, splitMaps(bytes)), 'splitRequests and splitMaps disagree');
   decodeReply(bytes);
   decodePeerMessage([bytes], node2, limits);
-  decodePeerMessage([HEADER, bytes], node2, limits);
+  decodePeerMessage([APPEND_HEADER, bytes], node2, limits);
   decodePeerMessage([FORWARD_HEADER, bytes], node2, limits);
   decodeHeartbeat(topic, bytes, node2);
   decodeEvent(topic, bytes);
@@ -92,7 +95,7 @@ function assertSame(batch: FastPathBatch, request: Request | InvalidRequest): vo
   );
 }
 
-const ONE = new Raw(Buffer.from([1]));
+const ENCODED_ONE = new Raw(Buffer.from([1]));
 const appendEntries = encodeRaftMessage(
   {
     from: 1,
@@ -107,7 +110,7 @@ const appendEntries = encodeRaftMessage(
   },
   node1,
 );
-const [HEADER = Buffer.alloc(0)] = appendEntries;
+const [APPEND_HEADER = Buffer.alloc(0)] = appendEntries;
 const forward =
   encodeForward([{ internalId: 1, frame: Buffer.from('request') }], 2, node1)[0] ?? [];
 const [FORWARD_HEADER = Buffer.alloc(0)] = forward;
@@ -122,10 +125,18 @@ const isRejected = test.macro({
     t.is(typeof decodeHeartbeat(topic, bytes, node2), 'string');
     t.is(typeof decodeEvent(topic, bytes), 'string');
   },
-  title: (what) => `every decoder rejects ${what}`,
+  title: (label) => `every decoder rejects ${label}`,
 });
 
-for (const malformed of MALFORMED) test(malformed.what, isRejected, toBytes(malformed));
+for (const malformed of MALFORMED) test(malformed.label, isRejected, toBytes(malformed));
+
+test('a put is accepted at the nesting limit and rejected one level deeper', (t) => {
+  const decodeNestedPut = (depth: number): Request | InvalidRequest =>
+    decodeRequest(toBytes({ label: 'nested put', hex: nestedPutHex(depth) }), limits);
+  t.like(parseCommand(decodeNestedPut(DEPTH_MAX) as Request, limits), { op: 'put' });
+  const { refusal } = decodeNestedPut(DEPTH_MAX + 1) as InvalidRequest;
+  t.regex(refusal.message, /nested too deeply/);
+});
 
 test.serial('decoding the malformed corpus uses bounded resources and corrupts no state', (t) => {
   const corpus = MALFORMED.map(toBytes);
@@ -134,8 +145,8 @@ test.serial('decoding the malformed corpus uses bounded resources and corrupts n
   for (const bytes of corpus) decodeAll(bytes);
   const { user, system } = process.cpuUsage(cpu);
   t.true((user + system) / 1e6 < 2, `${(user + system) / 1e6} s of CPU time`);
-  const grown = (process.memoryUsage().rss - rss) / (1 << 20);
-  t.true(grown < 200, `${grown} MiB more memory`);
+  const growthMiB = (process.memoryUsage().rss - rss) / (1 << 20);
+  t.true(growthMiB < 200, `${growthMiB} MiB more memory`);
 
   t.deepEqual(Object.keys(Object.prototype), []);
   t.false('polluted' in {});
@@ -146,7 +157,7 @@ test.serial('decoding the malformed corpus uses bounded resources and corrupts n
 
 test.serial('no decoder throws on random or mutated input', (t) => {
   const prng = new Prng(15);
-  const below = (limit: number): number => prng.whole(0, limit - 1);
+  const randomBelow = (limit: number): number => prng.whole(0, limit - 1);
   const wellFormed = [
     encodeRequest(7, 'put', { key: 'a/b', value: 'x', session: 9, seq: 4, acked: 2 }, 900),
     encodeRequest(1, 'put', { key: 'orders/1', value: { a: [1, 'x', null], b: Buffer.alloc(9) } }),
@@ -171,26 +182,45 @@ test.serial('no decoder throws on random or mutated input', (t) => {
     ...forward,
   ].map((frame) => Buffer.from(frame));
 
-  const noise = (): Buffer => {
-    const bytes = Buffer.alloc(below(60));
-    for (let at = 0; at < bytes.length; at += 1) bytes[at] = below(256);
+  const randomBytes = (): Buffer => {
+    const bytes = Buffer.alloc(randomBelow(60));
+    for (let at = 0; at < bytes.length; at += 1) bytes[at] = randomBelow(256);
     return bytes;
   };
-  const mutation = (): Buffer => {
-    const bytes = Buffer.from(wellFormed[below(wellFormed.length)] as Buffer);
-    for (let i = below(4); i >= 0; i -= 1) bytes[below(bytes.length)] = below(256);
-    return below(4) === 0 ? bytes.subarray(0, below(bytes.length)) : bytes;
+  const mutatedFrame = (): Buffer => {
+    const bytes = Buffer.from(wellFormed[randomBelow(wellFormed.length)] as Buffer);
+    for (let i = randomBelow(4); i >= 0; i -= 1)
+      bytes[randomBelow(bytes.length)] = randomBelow(256);
+    return randomBelow(4) === 0 ? bytes.subarray(0, randomBelow(bytes.length)) : bytes;
   };
-  const odd = [0, 1, 2, 3, -1, 1.5, Number.NaN, 2 ** 48, 2n ** 63n, true, null, 'x', [], {}];
+  const unusualValues = [
+    0,
+    1,
+    2,
+    3,
+    -1,
+    1.5,
+    Number.NaN,
+    2 ** 48,
+    2n ** 63n,
+    true,
+    null,
+    'x',
+    [],
+    {},
+  ];
   const randomMessage = (): readonly Uint8Array[] => {
-    const fields = Array.from({ length: below(6) }, () => odd[below(odd.length)]);
+    const fields = Array.from(
+      { length: randomBelow(6) },
+      () => unusualValues[randomBelow(unusualValues.length)],
+    );
     return framesWithChecksum(
-      [1, 'local', 1, 2, 5, 1 + below(18), ...fields],
-      below(2) ? noise() : undefined,
+      [1, 'local', 1, 2, 5, 1 + randomBelow(18), ...fields],
+      randomBelow(2) ? randomBytes() : undefined,
     );
   };
-  for (let tried = 0; tried < 20_000; tried += 1) {
-    const bytes = tried % 2 === 0 ? noise() : mutation();
+  for (let attempt = 0; attempt < 20_000; attempt += 1) {
+    const bytes = attempt % 2 === 0 ? randomBytes() : mutatedFrame();
     try {
       decodeAll(bytes);
       decodePeerMessage(randomMessage(), node2, limits);
@@ -202,15 +232,31 @@ test.serial('no decoder throws on random or mutated input', (t) => {
   t.pass();
 });
 
-const OPCODES = 8;
+const OPCODE_COUNT = 8;
 
 /** Field values, mostly small numbers so that many random messages are valid. */
-const FIELDS: readonly unknown[] = [0, 1, 2, 3, 4, 1, 2, 3, 4, 9, true, false, -1, 1.5, 2 ** 40];
+const FIELD_VALUES: readonly unknown[] = [
+  0,
+  1,
+  2,
+  3,
+  4,
+  1,
+  2,
+  3,
+  4,
+  9,
+  true,
+  false,
+  -1,
+  1.5,
+  2 ** 40,
+];
 
 /** Generates a peer message with random fields and a valid checksum. */
 function generateMessage(prng: Prng): readonly Uint8Array[] {
-  const opcode = prng.whole(1, OPCODES);
-  const fields = Array.from({ length: prng.whole(1, 5) }, () => prng.pick(FIELDS));
+  const opcode = prng.whole(1, OPCODE_COUNT);
+  const fields = Array.from({ length: prng.whole(1, 5) }, () => prng.pick(FIELD_VALUES));
   const head = [1, 'local', prng.whole(2, 4), 1, 7, opcode, ...fields];
   if (opcode !== 5 || prng.happens(0.3)) return framesWithChecksum(head);
   const { index, term } = { index: prng.whole(0, 4), term: prng.whole(0, 3) };
@@ -250,6 +296,6 @@ test('a random peer message with a valid checksum is rejected or violates no nod
       }
     }
   }
-  t.is(accepted.size, OPCODES, 'messages of every kind were accepted');
+  t.is(accepted.size, OPCODE_COUNT, 'messages of every kind were accepted');
   t.true(rejected > 1000);
 });

@@ -24,8 +24,9 @@ export function derivePublicKey(secretKey: string): string {
 /** The PKCS #8 header that precedes the 32 bytes of an X25519 private key. */
 const PKCS8_X25519_PREFIX = Buffer.from('302e020100300506032b656e04220420', 'hex');
 
-function exportZ85(key: KeyObject, part: 'x' | 'd'): string {
-  return encodeZ85(Buffer.from(key.export({ format: 'jwk' })[part] ?? '', 'base64url'));
+/** Exports a key as Z85. In a JWK, `x` is the public key and `d` is the secret key. */
+function exportZ85(key: KeyObject, jwkField: 'x' | 'd'): string {
+  return encodeZ85(Buffer.from(key.export({ format: 'jwk' })[jwkField] ?? '', 'base64url'));
 }
 
 const Z85_ALPHABET =

@@ -18,7 +18,10 @@ const SIGNATURE_BYTES = 16;
 /** The content of a token. Only a node of the cluster can sign it. */
 type Claims = {
   readonly kind: 'ticket' | 'session';
-  /** The client's name in a ticket, its public key in a session; null if authentication is off. */
+  /**
+   * The client's name in a ticket, or its public key in a session token. Null if authentication is
+   * disabled.
+   */
   readonly client: string | null;
   readonly expiresAt: number;
   /** Tickets only: the node that accepts the ticket, and a nonce that makes it single-use. */
@@ -46,13 +49,14 @@ export function createTicket(secret: Uint8Array, node: number, client: string | 
  * ticket is invalid, expired, already used or issued for another node.
  */
 export function createTicketRedeemer(secret: Uint8Array, node: number) {
-  const redeemed = new Map<string, number>();
+  const expiryByUsedNonce = new Map<string, number>();
   return (ticket: string, keyring: Keyring | null): string | null => {
     const claims = verify(secret, ticket, 'ticket');
     const now = Date.now();
-    for (const [nonce, expiresAt] of redeemed) if (expiresAt < now) redeemed.delete(nonce);
-    if (!claims?.nonce || claims.node !== node || redeemed.has(claims.nonce)) return null;
-    redeemed.set(claims.nonce, claims.expiresAt);
+    for (const [nonce, expiresAt] of expiryByUsedNonce)
+      if (expiresAt < now) expiryByUsedNonce.delete(nonce);
+    if (!claims?.nonce || claims.node !== node || expiryByUsedNonce.has(claims.nonce)) return null;
+    expiryByUsedNonce.set(claims.nonce, claims.expiresAt);
     const client = keyring && findPublicKey(keyring, claims.client);
     if (client === undefined) return null;
     return sign(secret, { kind: 'session', client, expiresAt: now + SESSION_TTL_MS });

@@ -38,9 +38,8 @@ export function createClusterKeys(
 }
 
 /**
- * Authorizes a client, and returns the paths of the files written. It uses the public key in
- * `publicFile` if there is one. Otherwise it generates a key pair and writes it to
- * `outputDirectory`.
+ * Authorizes a client, and returns the paths of the files written. If `publicFile` is given, the
+ * client's public key is read from it. Otherwise a new key pair is written to `outputDirectory`.
  */
 export function addClient(
   directory: string,
@@ -62,27 +61,28 @@ export function addClient(
         `or first run raftmq keys remove ${name}`,
     );
   }
-  const generated: KeyPair | null = publicFile === null ? generateKeyPair() : null;
-  const publicKey = generated?.publicKey ?? readKeyFile(publicFile as string).publicKey;
-  for (const other of listClientNames(directory)) {
-    const isSame =
-      readClientFile(join(directory, CLIENTS_DIRECTORY, `${other}.key`)).publicKey === publicKey;
+  const generatedPair: KeyPair | null = publicFile === null ? generateKeyPair() : null;
+  const publicKey = generatedPair?.publicKey ?? readKeyFile(publicFile as string).publicKey;
+  for (const otherName of listClientNames(directory)) {
+    const isDuplicate =
+      readClientFile(join(directory, CLIENTS_DIRECTORY, `${otherName}.key`)).publicKey ===
+      publicKey;
     throwConfigErrorIf(
-      isSame && `${publicFile} contains the key of ${other}, which is already authorized`,
+      isDuplicate && `${publicFile} contains the key of ${otherName}, which is already authorized`,
     );
   }
   const metadata = { name, role };
-  if (generated !== null) {
+  if (generatedPair !== null) {
     const comment = `This file authenticates the client ${name}. server-key is the cluster's public key.`;
     writeKeyFile(
       secretPath,
-      { ...generated, metadata: { ...metadata, 'server-key': serverKey } },
+      { ...generatedPair, metadata: { ...metadata, 'server-key': serverKey } },
       comment,
     );
   }
   mkdirSync(join(directory, CLIENTS_DIRECTORY), { recursive: true, mode: 0o700 });
   writeKeyFile(publicPath, { publicKey, secretKey: null, metadata });
-  return generated === null ? [publicPath] : [publicPath, secretPath];
+  return generatedPair === null ? [publicPath] : [publicPath, secretPath];
 }
 
 function readClusterPublicKey(directory: string): string {
@@ -104,8 +104,8 @@ export function removeKeys(directory: string, name: string): string[] {
     ? [join(directory, `${name}.key_secret`), join(directory, `${name}.key`)]
     : [join(directory, CLIENTS_DIRECTORY, `${name}.key`)];
   const existing = paths.filter((path) => existsSync(path));
-  const missing = `no key named ${name} in ${directory}: run raftmq keys list to see the keys`;
-  throwConfigErrorIf(existing.length === 0 && missing);
+  const notFoundMessage = `no key named ${name} in ${directory}: run raftmq keys list to see the keys`;
+  throwConfigErrorIf(existing.length === 0 && notFoundMessage);
   for (const path of existing) rmSync(path);
   return existing;
 }
@@ -117,8 +117,8 @@ export function removeKeys(directory: string, name: string): string[] {
  */
 export function switchClusterKeys(directory: string): void {
   const path = (name: string, extension: string): string => join(directory, `${name}.${extension}`);
-  const missing = `no next key found in ${directory}: run raftmq keys new --next to create one`;
-  throwConfigErrorIf(!existsSync(path('next', 'key_secret')) && missing);
+  const notFoundMessage = `no next key found in ${directory}: run raftmq keys new --next to create one`;
+  throwConfigErrorIf(!existsSync(path('next', 'key_secret')) && notFoundMessage);
   const previous = path('previous', 'key_secret');
   const remedy = 'when no node needs it any longer, run raftmq keys remove previous';
   throwConfigErrorIf(existsSync(previous) && `${previous} still exists: ${remedy}`);

@@ -59,8 +59,8 @@ function readBoundedFile(path: string): Buffer {
   try {
     file = openSync(path, 'r');
     const stats = fstatSync(file);
-    const isLarge = stats.isFile() && stats.size > FILE_BYTES_MAX;
-    throwConfigErrorIf(isLarge && `${path} is not a key file: it has ${stats.size} bytes`);
+    const isTooLarge = stats.isFile() && stats.size > FILE_BYTES_MAX;
+    throwConfigErrorIf(isTooLarge && `${path} is not a key file: it has ${stats.size} bytes`);
     const bytes = readAtMost(file, FILE_BYTES_MAX + 1);
     // A pipe or a device does not report its size.
     throwConfigErrorIf(
@@ -117,18 +117,18 @@ export function shellQuote(path: string): string {
 
 /** Matches any quotation mark. Keys, names and roles never contain one. */
 const QUOTE = /["'`\u2018-\u201f\u00ab\u00bb]/;
-const NAME = /^\s*([\w-]+)\s*=/;
-const QUOTED = /^"([^"]*)"\s*(?:#|$)/;
+const ENTRY_NAME = /^\s*([\w-]+)\s*=/;
+const QUOTED_VALUE = /^"([^"]*)"\s*(?:#|$)/;
 
 /**
  * Parses `name = "value"`, or returns null for any other line. The steps are separate because one
  * pattern for the whole line backtracks for minutes on long runs of blanks or quotes.
  */
 function parseEntry(line: string): { readonly name: string; readonly value: string } | null {
-  const [prefix = '', name] = NAME.exec(line) ?? [];
+  const [prefix = '', name] = ENTRY_NAME.exec(line) ?? [];
   if (name === undefined) return null;
   const rawValue = line.slice(prefix.length).trim();
-  const value = QUOTED.exec(rawValue)?.[1] ?? rawValue;
+  const value = QUOTED_VALUE.exec(rawValue)?.[1] ?? rawValue;
   let [start, end] = [0, value.length];
   while (start < end && QUOTE.test(value.charAt(start))) start += 1;
   while (start < end && QUOTE.test(value.charAt(end - 1))) end -= 1;

@@ -14,7 +14,7 @@ import { ConfigError } from '../util/errors.ts';
 import type { KeyPair } from './curve.ts';
 import { checkPermissions, readKeyFile, readSecretFile } from './key-file.ts';
 
-/** The authorized keys, read from the `access.keys` directory. Every node has the same ones. */
+/** The authorized keys, read from the `access.keys` directory. All nodes need the same keys. */
 export type Keyring = {
   /** The key pair that identifies nodes. A node listens with the pair that it read at startup. */
   readonly cluster: KeyPair;
@@ -29,13 +29,13 @@ export type Keyring = {
  * reveals nothing about secret keys.
  */
 export function computeKeyringDigest({ cluster, rotationPairs, clients }: Keyring): string {
-  const nodes = [cluster, ...rotationPairs].map(({ publicKey }) => `${publicKey} node`);
+  const clusterKeyLines = [cluster, ...rotationPairs].map(({ publicKey }) => `${publicKey} node`);
   const lines = [
-    ...nodes,
+    ...clusterKeyLines,
     ...[...clients].map(([key, { name, role }]) => `${key} ${role} ${name}`),
   ];
   const hash = createHash('sha256').update(lines.sort().join('\n')).digest('hex');
-  // AuthMetrics stores the digest as an int64. The leading 1 preserves leading zeros in that form.
+  // AuthMetrics stores the digest as an int64, which would lose leading zeros without the prefix 1.
   return `1${hash.slice(0, 11)}`;
 }
 
@@ -46,10 +46,10 @@ export const CLUSTER_KEY_NAME = 'cluster';
 export const ROTATION_KEY_NAMES = ['next', 'previous'] as const;
 export const CLIENTS_DIRECTORY = 'clients';
 
-const NAME = /^[A-Za-z\d][\w.-]{0,63}$/;
+const KEY_NAME_PATTERN = /^[A-Za-z\d][\w.-]{0,63}$/;
 
 export function validateKeyName(name: string): string | null {
-  if (!NAME.test(name)) {
+  if (!KEY_NAME_PATTERN.test(name)) {
     return (
       `invalid key name ${JSON.stringify(name)}: use 1 to 64 letters, digits, ".", "_" or "-", ` +
       'starting with a letter or a digit'
@@ -166,11 +166,11 @@ export function readClientFile(path: string): { readonly publicKey: string; read
   const { role: declaredRole } = metadata;
   const role = ROLES.find((known) => known === declaredRole?.toLowerCase());
   if (role !== undefined) return { publicKey, role };
-  const found =
+  const roleProblem =
     declaredRole === undefined ? 'no role' : `the invalid role ${JSON.stringify(declaredRole)}`;
   const otherRoles = ROLES.slice(1).join(' or ');
   return throwConfigError(
-    `${path} has ${found}: under metadata, set role = "read" (or ${otherRoles})`,
+    `${path} has ${roleProblem}: under metadata, set role = "read" (or ${otherRoles})`,
   );
 }
 

@@ -41,11 +41,11 @@ export class FieldReader {
   constructor(
     items: readonly unknown[],
     format = Number.POSITIVE_INFINITY,
-    from = 0,
+    startIndex = 0,
     body?: Buffer,
   ) {
     this.#items = items;
-    this.#next = from;
+    this.#next = startIndex;
     this.body = body;
     this.format = format;
   }
@@ -158,6 +158,7 @@ export function nullAs(codec: Codec<number>, sentinel: number): Codec<number | n
 export const nodeOrNull = nullAs(number, 0);
 export const millisOrNull = nullAs(number, Number.POSITIVE_INFINITY);
 
+/** One of a fixed list of strings, encoded as its position in the list. */
 export function oneOf<T extends string>(...values: readonly T[]): Codec<T> {
   const position = integer(0, values.length - 1);
   return {
@@ -278,7 +279,7 @@ export function variant<T extends Record<Key, string>, Key extends string>(
   };
 }
 
-/** A field that was added in recording format `format`. Older ones decode to `defaultValue`. */
+/** A field that was added in recording format `format`. Older recordings yield `defaultValue`. */
 export function since<T>(format: number, codec: Codec<T>, defaultValue: T): Codec<T> {
   return {
     ...codec,
@@ -286,7 +287,7 @@ export function since<T>(format: number, codec: Codec<T>, defaultValue: T): Code
   };
 }
 
-/** Skips the field `removed`, which preceded this one in recordings older than `format`. */
+/** Decodes with `codec`. In recordings older than `format`, it first skips the field `removed`. */
 export function afterRemovedField<T>(
   format: number,
   removed: Codec<unknown>,

@@ -20,6 +20,7 @@ export type NodeReport = {
   readonly role: 'follower' | 'precandidate' | 'candidate' | 'leader';
   readonly term: Term;
   readonly leader: NodeId | null;
+  /** The first index in the log. `last` is the last one. */
   readonly first: Index;
   readonly commit: Index;
   readonly applied: Index;
@@ -27,6 +28,7 @@ export type NodeReport = {
   readonly members: Pick<Configuration, 'voters' | 'outgoing' | 'learners'> & {
     readonly index: Index;
   };
+  /** The peers to which the node is connected. */
   readonly links: readonly NodeId[];
   /** On a leader: the replication state of each other node. */
   readonly others: readonly FollowerReport[];
@@ -44,8 +46,8 @@ export type LatencyHistograms = Readonly<
 export type FollowerReport = readonly [id: NodeId, lag: number | null, delayMs: number | null];
 
 /**
- * A node's log events (`happenings`) and traced peer messages (`letters`): either those since its
- * last update, or its whole backlog.
+ * A node's log events (`happenings`) and traced peer messages (`letters`). An update has either the
+ * items since the previous update, or the backlog: all recent items that the node has kept.
  */
 export type TimelineUpdate = {
   readonly happenings: readonly LogEvent[];
@@ -58,28 +60,28 @@ export type NodeTimeline = {
   readonly letters: Map<string, TracedMessage>;
 };
 
-/** Merges an update into a timeline, keeping the newest `max` events and `max` messages. */
+/** Merges an update into a timeline, keeping the newest `itemsMax` events and `itemsMax` messages. */
 export function addToTimeline(
   timeline: NodeTimeline,
   { happenings, letters }: TimelineUpdate,
-  max: number,
+  itemsMax: number,
 ): void {
   for (const event of happenings) timeline.happenings.set(event[0], event);
   for (const message of letters) timeline.letters.set(message.join(), message);
-  evictOldest(timeline.happenings, max);
-  evictOldest(timeline.letters, max);
+  evictOldest(timeline.happenings, itemsMax);
+  evictOldest(timeline.letters, itemsMax);
 }
 
-function evictOldest(entries: Map<unknown, unknown>, max: number): void {
+function evictOldest(entries: Map<unknown, unknown>, itemsMax: number): void {
   for (const name of entries.keys()) {
-    if (entries.size <= max) return;
+    if (entries.size <= itemsMax) return;
     entries.delete(name);
   }
 }
 
 /**
- * One diagnostic log event of a node. Its number is never reused. The message texts are in
- * lib/util/log-messages.ts.
+ * One diagnostic log event of a node. `number` is a sequence number that the node never reuses. The
+ * message texts are in lib/util/log-messages.ts.
  */
 export type LogEvent = readonly [
   number: number,
@@ -117,7 +119,9 @@ export type KeyListing =
   | {
       readonly prefix: string;
       readonly keys: readonly (readonly [key: string, rev: number, value: string])[];
+      /** Whether more keys have the prefix than are listed. */
       readonly more: boolean;
+      /** The details of `KeyQuery.key`, or null if the query names no key. */
       readonly chosen: KeyDetails | null;
       /** The retained versions of the chosen key, oldest first. */
       readonly versions: readonly KeyVersion[];
@@ -135,6 +139,7 @@ export type KeyDetails =
       readonly version: number;
     };
 
+/** One version of a key. `value` is null for a deletion. */
 export type KeyVersion = readonly [rev: number, value: string | null];
 
 export type DashboardMessage =

@@ -11,7 +11,7 @@ import { HEARTBEAT_CODEC } from './peer/raft-messages.ts';
 import { quote } from './quote.ts';
 
 /**
- * The topic of heartbeats. It is the only event that peers act on, and clients may subscribe too.
+ * The topic of heartbeats, which are the only events that peers act on. Clients may also subscribe.
  */
 export const HEARTBEAT_TOPIC = 'raft.heartbeat';
 
@@ -106,6 +106,7 @@ export function batchTopic(prefix: string): BatchTopic {
   return `${BATCH_TOPIC_PREFIX}${Buffer.byteLength(prefix)}.${prefix}`;
 }
 
+/** Returns the key prefix in a batch topic, or null if `topic` is not a valid batch topic. */
 export function parseBatchTopic(topic: string): string | null {
   const prefix = topic.slice(topic.indexOf('.', BATCH_TOPIC_PREFIX.length) + 1);
   return batchTopic(prefix) === topic ? prefix : null;

@@ -23,6 +23,7 @@ export type AuthFailureReason = (typeof REASONS)[number];
 const HANDSHAKE_LABELS = PORTS.flatMap((port) => REASONS.map((reason) => ({ port, reason })));
 /** The role `none` stands for a revoked key. */
 const DENIAL_LABELS = (['read', 'write', 'none'] as const).map((role) => ({ role }));
+/** The slot of the keyring digest, which follows all counters in shared memory. */
 const DIGEST_INDEX = HANDSHAKE_LABELS.length + DENIAL_LABELS.length;
 
 /**
@@ -61,9 +62,9 @@ export class AuthMetrics {
   }
 
   get metrics() {
-    const readCounters = <L>(labelSets: readonly L[], from: number) =>
+    const readCounters = <L>(labelSets: readonly L[], firstIndex: number) =>
       labelSets.map(
-        (labels, i) => [labels, Number(Atomics.load(this.#counters, from + i))] as const,
+        (labels, i) => [labels, Number(Atomics.load(this.#counters, firstIndex + i))] as const,
       );
     return {
       raftmq_handshakes_refused_total: readCounters(HANDSHAKE_LABELS, 0),

@@ -26,8 +26,8 @@ export type Credentials = KeyPair | null;
 export type AuthOptions = {
   readonly keyring: Keyring;
   /**
-   * Controls plaintext connections while a cluster migrates to keys: `listen` accepts and dials
-   * them, `dial` only dials them, and `never` does neither.
+   * Controls plaintext connections while a cluster migrates to authentication. With `listen`, the
+   * node accepts and dials them; with `dial`, it only dials them; with `never`, it does neither.
    */
   readonly plain: 'listen' | 'dial' | 'never';
   readonly counts: AuthMetrics;
@@ -39,7 +39,7 @@ export type AuthOptions = {
 type KeyEntry = { principal: Principal; readonly tag: Buffer };
 
 const TAG_BYTES = 16;
-const NODE: Principal = { name: NODE_PRINCIPAL_NAME, role: 'admin' };
+const NODE_PRINCIPAL: Principal = { name: NODE_PRINCIPAL_NAME, role: 'admin' };
 const ANONYMOUS: Principal = { name: null, role: null };
 
 /**
@@ -51,7 +51,7 @@ const ANONYMOUS: Principal = { name: null, role: null };
  */
 export class Authenticator {
   readonly plain: AuthOptions['plain'];
-  readonly #counts: AuthMetrics;
+  readonly #metrics: AuthMetrics;
   readonly #logger: Logger;
   /** The key pair that this node listens with until it exits, or null if it accepts plaintext. */
   readonly serverKeyPair: KeyPair | null;
@@ -59,7 +59,7 @@ export class Authenticator {
   dialCredentials: readonly Credentials[] = [];
   readonly #byKey = new Map<string, KeyEntry>();
   readonly #byTag = new Map<string, KeyEntry>();
-  #connections = 0;
+  #connectionCounter = 0;
 
   /** @throws {ConfigError} if this build of ZeroMQ does not support CURVE. */
   constructor(
@@ -74,9 +74,8 @@ export class Authenticator {
       ]);
     }
     this.plain = plain;
-    this.#counts = counts;
-    const by = ['port', 'address', 'reason', 'endpoint'];
-    this.#logger = rateLimited(logger, { by });
+    this.#metrics = counts;
+    this.#logger = rateLimited(logger, { by: ['port', 'address', 'reason', 'endpoint'] });
     this.serverKeyPair = plain === 'listen' ? null : keyring.cluster;
     this.setKeyring(keyring);
   }
@@ -89,7 +88,7 @@ export class Authenticator {
     const pairs = [cluster, ...rotationPairs];
     this.dialCredentials = this.plain === 'never' ? pairs : [...pairs, null];
     const principals = new Map<string, Principal>(clients);
-    for (const { publicKey } of pairs) principals.set(publicKey, NODE);
+    for (const { publicKey } of pairs) principals.set(publicKey, NODE_PRINCIPAL);
     let hasRevoked = false;
     for (const [key, entry] of this.#byKey) {
       if (principals.has(key) || entry.principal.role === null) continue;
@@ -121,11 +120,11 @@ export class Authenticator {
   authenticate(port: Port, key: string): Buffer | Principal {
     const entry = this.#byKey.get(key);
     if (!entry || entry.principal.role === null) return ANONYMOUS;
-    if (port === 'peer' && entry.principal !== NODE) return entry.principal;
+    if (port === 'peer' && entry.principal !== NODE_PRINCIPAL) return entry.principal;
     const routingId = Buffer.allocUnsafe(TAG_BYTES + 4);
     routingId.set(entry.tag);
-    this.#connections = (this.#connections + 1) >>> 0;
-    routingId.writeUInt32BE(this.#connections, TAG_BYTES);
+    this.#connectionCounter = (this.#connectionCounter + 1) >>> 0;
+    routingId.writeUInt32BE(this.#connectionCounter, TAG_BYTES);
     return routingId;
   }
 
@@ -134,12 +133,12 @@ export class Authenticator {
   }
 
   isNode(routingId: Buffer): boolean {
-    return this.findPrincipal(routingId) === NODE;
+    return this.findPrincipal(routingId) === NODE_PRINCIPAL;
   }
 
   /** Counts and logs a rejected incoming connection. */
   reportRejection(port: Port, reason: AuthFailureReason, fields: LogFields = {}): void {
-    this.#counts.countRejectedHandshake(port, reason);
+    this.#metrics.countRejectedHandshake(port, reason);
     const level = reason === 'broken-off' ? 'debug' : 'warn';
     this.#logger[level]('access.refused', { port, reason, ...fields });
   }

@@ -17,9 +17,9 @@ export class IoThreadBarrier {
   readonly #receiver: Pair;
   readonly #sender: Pair;
   /** The tasks that run when the message in flight arrives. */
-  #waiting: (() => void)[] = [];
-  /** The tasks that were added after that message was sent, and must wait for the next one. */
-  #next: (() => void)[] = [];
+  #currentTasks: (() => void)[] = [];
+  /** The tasks that were added after the message in flight was sent. They wait for the next one. */
+  #nextTasks: (() => void)[] = [];
 
   constructor(context: Context) {
     const [receiverKeys, senderKeys] = [generateKeyPair(), generateKeyPair()];
@@ -47,8 +47,8 @@ export class IoThreadBarrier {
 
   /** Calls `task` after the I/O thread has finished the work that is now in progress. */
   runAfter(task: () => void): void {
-    this.#next.push(task);
-    if (this.#waiting.length === 0) this.#send();
+    this.#nextTasks.push(task);
+    if (this.#currentTasks.length === 0) this.#send();
   }
 
   async close(): Promise<void> {
@@ -56,15 +56,15 @@ export class IoThreadBarrier {
   }
 
   #send(): void {
-    this.#waiting = this.#next;
-    this.#next = [];
+    this.#currentTasks = this.#nextTasks;
+    this.#nextTasks = [];
     if (!this.#sender.closed) this.#sender.send('').catch(() => {});
   }
 
   async #serve(): Promise<void> {
     for await (const _ of receiveMessages(this.#receiver, (message) => message)) {
-      for (const task of this.#waiting.splice(0)) task();
-      if (this.#next.length > 0) this.#send();
+      for (const task of this.#currentTasks.splice(0)) task();
+      if (this.#nextTasks.length > 0) this.#send();
     }
   }
 }

@@ -23,7 +23,7 @@ export async function bindWithRetry<T>(
   logger: Logger,
   timeoutMs = BIND_TIMEOUT_MS,
 ): Promise<T> {
-  const limited = rateLimited(logger, { by: ['endpoint'] });
+  const rateLimitedLogger = rateLimited(logger, { by: ['endpoint'] });
   const deadline = performance.now() + timeoutMs;
   for (;;) {
     try {
@@ -37,7 +37,7 @@ export async function bindWithRetry<T>(
         const message = `cannot listen on ${endpoint} (${setting}): ${reason}`;
         throw new TransportError(message, { cause: error.cause });
       }
-      limited.warn('listen.waiting', { endpoint, reason });
+      rateLimitedLogger.warn('listen.waiting', { endpoint, reason });
       await setTimeout(RETRY_MS);
     }
   }
@@ -77,8 +77,8 @@ function formatReserveHint(ports: readonly (number | string)[]): string {
  * the slot, the local address, the remote address and the state, in hexadecimal.
  */
 const TCP_TABLE_ROW = /^ *\d+: [\dA-F]+:([\dA-F]{4}) \S+ ([\dA-F]{2})/gm;
-const LISTEN = '0A';
-const ESTABLISHED = '01';
+const TCP_LISTEN = '0A';
+const TCP_ESTABLISHED = '01';
 
 /** Returns the TCP states of the sockets on each local port, or an empty list without /proc. */
 async function readTcpStates(ports: readonly number[]): Promise<readonly (readonly string[])[]> {
@@ -94,13 +94,13 @@ async function readTcpStates(ports: readonly number[]): Promise<readonly (readon
 /** Returns whether connections occupy the port although nothing listens on it. False if unknown. */
 export async function isUsedByConnectionsOnly(port: number): Promise<boolean> {
   const [states = []] = await readTcpStates([port]);
-  return states.length > 0 && !states.includes(LISTEN);
+  return states.length > 0 && !states.includes(TCP_LISTEN);
 }
 
 /** Counts the established connections on each port. Returns an empty list without /proc. */
 export async function countConnections(ports: readonly number[]): Promise<readonly number[]> {
   const statesByPort = await readTcpStates(ports);
-  return statesByPort.map((states) => states.filter((state) => state === ESTABLISHED).length);
+  return statesByPort.map((states) => states.filter((state) => state === TCP_ESTABLISHED).length);
 }
 
 /**

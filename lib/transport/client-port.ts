@@ -31,12 +31,12 @@ export function openClientPort(
     'client',
     authenticator,
   );
-  const limited = rateLimited(logger, { by: ['reason'] });
+  const rateLimitedLogger = rateLimited(logger, { by: ['reason'] });
   // Dropping replies to a disconnected client is harmless. A connected client that is not reading
   // will wait for the dropped replies until it times out, so that case is a warning.
   const onSendError = ({ code }: NodeJS.ErrnoException): void => {
-    if (code === 'EHOSTUNREACH') limited.debug('reply.undelivered', { reason: 'gone' });
-    else limited.warn('reply.undelivered', { reason: 'full' });
+    if (code === 'EHOSTUNREACH') rateLimitedLogger.debug('reply.undelivered', { reason: 'gone' });
+    else rateLimitedLogger.warn('reply.undelivered', { reason: 'full' });
   };
   return {
     fromClients: receiveMessages(socket, (frames) => {
@@ -71,14 +71,14 @@ function readClientMessage(received: Buffer[]): ClientMessage | null {
 const NO_ENVELOPE: readonly Buffer[] = [];
 
 /**
- * Returns the index of the first request frame, which follows the first empty frame. An empty frame
- * is not a delimiter if it comes last or follows a request. It is then rejected as a malformed
- * request.
+ * Returns the index of the first request frame, which follows the empty delimiter frame if there is
+ * one. An empty frame that comes last or follows a request is not a delimiter, and is later
+ * rejected as a malformed request.
  */
 function findFirstRequest(received: readonly Buffer[]): number {
-  const empty = received.findIndex((frame, index) => index > 0 && frame.length === 0);
-  if (empty === -1 || empty === received.length - 1) return 1;
-  return received.slice(1, empty).some(isRequest) ? 1 : empty + 1;
+  const emptyIndex = received.findIndex((frame, index) => index > 0 && frame.length === 0);
+  if (emptyIndex === -1 || emptyIndex === received.length - 1) return 1;
+  return received.slice(1, emptyIndex).some(isRequest) ? 1 : emptyIndex + 1;
 }
 
 function isRequest(frame: Buffer): boolean {

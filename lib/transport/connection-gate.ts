@@ -21,10 +21,10 @@ function computeReserve(filesMax: number): number {
 
 const COUNT_CACHE_MS = 20;
 /**
- * The delay before rejecting a connection for lack of file descriptors. It is normally long,
- * because the client reconnects immediately, and short when the waiting connections themselves use
- * up the reserve. It is never zero: libzmq 4.3.5 leaves the connection open if the reply arrives
- * while it is still sending the ZAP request.
+ * The delay before rejecting a connection for lack of file descriptors. `normal` is long, because a
+ * rejected client reconnects immediately. `critical` applies when the waiting connections
+ * themselves use up the reserved descriptors. Neither may be zero: libzmq 4.3.5 leaves the
+ * connection open if the reply arrives while libzmq is still sending the ZAP request.
  */
 const REJECT_DELAY_MS = { normal: 500, critical: 30 };
 /** The endpoint to which libzmq sends authentication requests (ZAP, ZeroMQ RFC 27). */
@@ -85,10 +85,10 @@ export class ConnectionGate {
 
   async #serve(): Promise<void> {
     for await (const request of receiveMessages(this.#socket, parseZapRequest)) {
-      const waitMs = this.#rejectionDelayMs(request.port);
-      // A regular error status would make ZeroMQ clients stop reconnecting. An invalid status
-      // closes the connection, and the client tries again.
-      if (waitMs !== null) this.#replyLater(waitMs, request, '0');
+      const delayMs = this.#rejectionDelayMs(request.port);
+      // The invalid status 0 closes the connection, and the client tries again. A regular error
+      // status would make ZeroMQ clients stop reconnecting.
+      if (delayMs !== null) this.#replyLater(delayMs, request, '0');
       else if (this.#authenticator === null) this.#reply(request, '200');
       else if (request.key === null) this.#acceptPlaintext(request);
       else this.#authenticate(request, request.key, this.#authenticator);
@@ -115,15 +115,15 @@ export class ConnectionGate {
     this.#replyLater(isCritical ? REJECT_DELAY_MS.critical : AUTH_FAILURE_DELAY_MS, request, '400');
   }
 
-  #replyLater(waitMs: number, request: ZapRequest, status: string): void {
-    setTimeout(() => this.#reply(request, status), waitMs).unref();
+  #replyLater(delayMs: number, request: ZapRequest, status: string): void {
+    setTimeout(() => this.#reply(request, status), delayMs).unref();
   }
 
   /** Call this once per request. A second reply fails an assertion in libzmq. */
-  #reply({ head }: ZapRequest, status: string, routingId?: Buffer): void {
+  #reply({ replyPrefix }: ZapRequest, status: string, routingId?: Buffer): void {
     if (this.#socket.closed) return;
     const properties = routingId ? encodeIdentityProperty(routingId) : '';
-    this.#socket.send([...head, status, '', '', properties]).catch(() => {});
+    this.#socket.send([...replyPrefix, status, '', '', properties]).catch(() => {});
   }
 
   /**
@@ -159,7 +159,7 @@ function parseZapRequest(frames: readonly Buffer[]) {
   const [port, address, , , key] = frames.slice(4);
   return {
     /** The frames with which the reply must start. */
-    head: frames.slice(0, 4),
+    replyPrefix: frames.slice(0, 4),
     port: String(port) as Port,
     address: String(address),
     /** The client's public key, or null for a plaintext connection. */

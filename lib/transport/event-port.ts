@@ -18,7 +18,7 @@ export class EventPort {
   #closeSocket!: () => Promise<void>;
   subscriptions!: Subscriptions;
   #isClosed = false;
-  #restarting = Promise.resolve();
+  #reopening = Promise.resolve();
 
   /**
    * @param onError called if reading the socket fails, which indicates a bug.
@@ -52,7 +52,7 @@ export class EventPort {
    * one. Subscribers that are still authorized reconnect immediately and catch up.
    */
   disconnectAll(): void {
-    this.#restarting = this.#restarting.then(() => this.#reopen()).catch(this.#onError);
+    this.#reopening = this.#reopening.then(() => this.#reopen()).catch(this.#onError);
   }
 
   async #reopen(): Promise<void> {
@@ -77,15 +77,15 @@ export class EventPort {
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#closeSocket();
-    await this.#restarting;
+    await this.#reopening;
   }
 
   /**
    * Reads subscriptions, which have one frame. Other messages come from an XSUB and are ignored.
    */
   async #read(socket: XPublisher): Promise<void> {
-    const received = receiveMessages(socket, ([message, ...more]) =>
-      message && more.length === 0 ? message : null,
+    const received = receiveMessages(socket, ([message, ...extraFrames]) =>
+      message && extraFrames.length === 0 ? message : null,
     );
     for await (const message of received) this.subscriptions.handleMessage(message);
   }

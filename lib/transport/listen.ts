@@ -79,10 +79,10 @@ export function listenAt<S extends Socket>(
   try {
     // Bind synchronously, because every other call throws EBUSY while `bind` is pending.
     socket.bindSync(address.endpoint);
-    const ended = authenticator?.serverKeyPair
+    const eventsEnded = authenticator?.serverKeyPair
       ? reportFailedHandshakes(socket, port, authenticator)
       : undefined;
-    return [socket, () => closeSocket(socket, ended)];
+    return [socket, () => closeSocket(socket, eventsEnded)];
   } catch (cause) {
     socket.close();
     throw new ListenError(address, cause);
@@ -90,7 +90,7 @@ export function listenAt<S extends Socket>(
 }
 
 /** Maps libzmq's handshake error codes to failure reasons. Any other code means `protocol`. */
-const REASONS: Readonly<Record<string, AuthFailureReason>> = {
+const REASONS_BY_ERROR_CODE: Readonly<Record<string, AuthFailureReason>> = {
   ERR_ZMTP_MECHANISM_MISMATCH: 'no-key',
   ERR_ZMTP_CRYPTOGRAPHIC: 'other-cluster',
 };
@@ -106,7 +106,7 @@ async function reportFailedHandshakes(
     if (event.type === 'handshake:error:other') authenticator.reportRejection(port, 'broken-off');
     if (event.type !== 'handshake:error:protocol') continue;
     const { error } = event as EventOfType<'handshake:error:protocol'>;
-    authenticator.reportRejection(port, REASONS[error.code ?? ''] ?? 'protocol');
+    authenticator.reportRejection(port, REASONS_BY_ERROR_CODE[error.code ?? ''] ?? 'protocol');
   }
 }
 
@@ -136,9 +136,9 @@ function describeBindError(
  * @param ended a promise for the end of the socket's event stream. Pass it if that stream already
  * has a reader, because a second reader is not allowed.
  */
-export async function closeSocket(socket: Socket, ended?: Promise<void>): Promise<void> {
-  if (socket.closed) return ended;
-  const end = ended ?? drainEvents(retryOnEintr(() => socket.events));
+export async function closeSocket(socket: Socket, eventsEnded?: Promise<void>): Promise<void> {
+  if (socket.closed) return eventsEnded;
+  const end = eventsEnded ?? drainEvents(retryOnEintr(() => socket.events));
   // A closed socket no longer references its context. If the context were garbage collected, the
   // socket's event stream would never end.
   const reference = { context: socket.context };

@@ -75,6 +75,7 @@ export type NodeEndpoints = PeerEndpoints & { readonly client: string };
 
 /** The return address of a client message. */
 export type ClientRoute = {
+  /** The ZeroMQ routing ID of the client's connection. */
   readonly route: Buffer;
   /**
    * The frames that preceded the requests, including the empty delimiter. They are sent back before

@@ -32,7 +32,7 @@ export type NetworkOptions = {
 };
 
 /** The options and state of one attempt to open a network. */
-type OpenContext = NetworkOptions & {
+type OpenAttempt = NetworkOptions & {
   readonly authenticator: Authenticator | null;
   readonly resources: Resources;
 };
@@ -45,19 +45,20 @@ type OpenContext = NetworkOptions & {
  * open.
  */
 export function openNetwork(options: NetworkOptions): Promise<Network & KeyringTarget> {
-  return openAndWarn(options, (setup) => {
-    const context = createContext(setup);
-    const raft = openRaftSockets(setup, context);
-    // A flood of rejected clients must not delay heartbeats, so they get their own I/O thread.
-    const needsOwnContext = readLowFileLimit() !== null || setup.authenticator !== null;
-    const clients = openClientPort(needsOwnContext ? createContext(setup) : context, setup);
-    return { ...setup.resources.add(clients), ...raft };
+  return openAndWarn(options, (attempt) => {
+    const context = createContext(attempt);
+    const raftSockets = openRaftSockets(attempt, context);
+    // The client port gets its own I/O thread, so that rejecting many clients cannot delay
+    // heartbeats.
+    const needsOwnContext = readLowFileLimit() !== null || attempt.authenticator !== null;
+    const clientPort = openClientPort(needsOwnContext ? createContext(attempt) : context, attempt);
+    return { ...attempt.resources.add(clientPort), ...raftSockets };
   });
 }
 
 /** Like `openNetwork`, but without the client port, for a thread that only runs Raft. */
 export function openRaftNetwork(options: NetworkOptions): Promise<RaftNetwork & KeyringTarget> {
-  return openAndWarn(options, (setup) => openRaftSockets(setup, createContext(setup)));
+  return openAndWarn(options, (attempt) => openRaftSockets(attempt, createContext(attempt)));
 }
 
 /**
@@ -65,13 +66,13 @@ export function openRaftNetwork(options: NetworkOptions): Promise<RaftNetwork & 
  * messages are not ordered relative to those of the Raft thread.
  */
 export function openServiceNetwork(options: NetworkOptions): Promise<ServiceThreadNetwork> {
-  return open(options, (setup) => {
-    const { limits, authenticator, resources } = setup;
-    const context = createContext(setup);
-    const clients = resources.add(openClientPort(context, setup));
+  return open(options, (attempt) => {
+    const { limits, authenticator, resources } = attempt;
+    const context = createContext(attempt);
+    const clientPort = resources.add(openClientPort(context, attempt));
     const links = resources.add(new PeerLinks(context, limits, authenticator, false));
     return {
-      ...clients,
+      ...clientPort,
       links: links.links,
       setPeers: (peers) => void links.set(peers),
       setKeyring: (keyring) => {
@@ -84,10 +85,10 @@ export function openServiceNetwork(options: NetworkOptions): Promise<ServiceThre
   });
 }
 
-function open<T>(options: NetworkOptions, create: (setup: OpenContext) => T): Promise<T> {
+function open<T>(options: NetworkOptions, create: (attempt: OpenAttempt) => T): Promise<T> {
   const { access, logger, bindTimeoutMs } = options;
   const authenticator = access ? new Authenticator(access, logger) : null;
-  const attempt = async (): Promise<T> => {
+  const tryOpen = async (): Promise<T> => {
     const resources = new Resources();
     try {
       return create({ ...options, authenticator, resources });
@@ -96,10 +97,10 @@ function open<T>(options: NetworkOptions, create: (setup: OpenContext) => T): Pr
       throw error;
     }
   };
-  return bindWithRetry(attempt, logger, bindTimeoutMs);
+  return bindWithRetry(tryOpen, logger, bindTimeoutMs);
 }
 
-async function openAndWarn<T>(options: NetworkOptions, create: (setup: OpenContext) => T) {
+async function openAndWarn<T>(options: NetworkOptions, create: (attempt: OpenAttempt) => T) {
   const network = await open(options, create);
   const endpoints = PORTS.map((port) => namedEndpoint(options.self, port));
   void warnAboutEndpoints(endpoints, options.access !== undefined, options.logger);
@@ -107,7 +108,7 @@ async function openAndWarn<T>(options: NetworkOptions, create: (setup: OpenConte
 }
 
 /** Each node and thread has its own context, so nodes in one process do not affect each other. */
-function createContext({ logger, authenticator, resources }: OpenContext): Context {
+function createContext({ logger, authenticator, resources }: OpenAttempt): Context {
   const context = new Context();
   context.blocky = false;
   const filesMax = readLowFileLimit();
@@ -118,7 +119,7 @@ function createContext({ logger, authenticator, resources }: OpenContext): Conte
 }
 
 function openRaftSockets(
-  { self, limits, authenticator, resources }: OpenContext,
+  { self, limits, authenticator, resources }: OpenAttempt,
   context: Context,
 ): RaftNetwork & KeyringTarget {
   const [peerSocket, close] = listenAt(

@@ -13,7 +13,7 @@ import {
 } from './sockets.ts';
 
 /** Resolves one name at a time, which leaves the rest of libuv's thread pool for disk I/O. */
-const HOSTS = new HostResolver(1);
+const HOST_RESOLVER = new HostResolver(1);
 
 type PeerConnections = {
   readonly peer: PeerEndpoints;
@@ -49,18 +49,19 @@ export class PeerLinks {
   /** See `Network.setPeers`. */
   set(peers: readonly PeerEndpoints[]): readonly string[] {
     const problems: string[] = [];
-    const wanted = new Map<number, PeerEndpoints>();
+    const validPeers = new Map<number, PeerEndpoints>();
     for (const peer of peers) {
       const problem =
         validateNamedEndpoint(namedEndpoint(peer, 'peer')) ??
         validateNamedEndpoint(namedEndpoint(peer, 'events'));
-      if (problem === null) wanted.set(peer.id, peer);
+      if (problem === null) validPeers.set(peer.id, peer);
       else problems.push(problem);
     }
-    for (const [id, links] of this.#connections) {
-      if (!hasSameEndpoints(wanted.get(id), links.peer)) this.#disconnect(id, links);
+    for (const [id, connections] of this.#connections) {
+      if (!hasSameEndpoints(validPeers.get(id), connections.peer))
+        this.#disconnect(id, connections);
     }
-    for (const [id, peer] of wanted) {
+    for (const [id, peer] of validPeers) {
       if (!this.#connections.has(id)) this.#connections.set(id, this.#connect(peer));
     }
     return problems;
@@ -125,15 +126,15 @@ export class PeerLinks {
   #dial<S extends Dealer | Subscriber>(
     endpoint: string,
     createSocket: (options: ConnectOptions) => S,
-    events: Pick<DialOptions<S>, 'onStateChange' | 'onMessage'>,
+    handlers: Pick<DialOptions<S>, 'onStateChange' | 'onMessage'>,
   ): Dial<S> {
     const [context, ipv6] = [this.#context, isIpv6(endpoint)];
     const strategy = this.#authenticator && new PeerDialStrategy(this.#authenticator, endpoint);
     return new Dial<S>({
-      ...events,
+      ...handlers,
       endpoint,
       strategy,
-      hosts: HOSTS,
+      hosts: HOST_RESOLVER,
       onError: this.fail,
       createSocket: () =>
         createSocket({ context, ipv6, credentials: strategy?.credentials ?? null }),

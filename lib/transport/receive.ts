@@ -48,19 +48,20 @@ const COPIED_BYTES_MAX = 128;
  * at least half a buffer are returned without a copy.
  */
 export function detachFrames(frames: Buffer[]): Buffer[] {
-  let shared = 0;
-  for (const { length } of frames) if (isShared(length)) shared += length;
-  if (shared === 0 || shared >= RECEIVE_BUFFER_BYTES / 2) return frames;
-  const memory = Buffer.allocUnsafeSlow(shared);
+  let sharedBytes = 0;
+  for (const { length } of frames) if (isShared(length)) sharedBytes += length;
+  if (sharedBytes === 0 || sharedBytes >= RECEIVE_BUFFER_BYTES / 2) return frames;
+  const copy = Buffer.allocUnsafeSlow(sharedBytes);
   let at = 0;
   return frames.map((frame) => {
     if (!isShared(frame.length)) return frame;
-    memory.set(frame, at);
+    copy.set(frame, at);
     at += frame.length;
-    return memory.subarray(at - frame.length, at);
+    return copy.subarray(at - frame.length, at);
   });
 }
 
+/** Returns whether a frame of this length is a view of ZeroMQ's shared receive buffer. */
 function isShared(length: number): boolean {
   return length > COPIED_BYTES_MAX && length <= RECEIVE_BUFFER_BYTES;
 }
@@ -70,21 +71,21 @@ export const HEARTBEAT_QUEUE_MAX = 64;
 
 /** An async queue with one consumer, whose producer never waits. */
 export class AsyncQueue<T> implements AsyncIterable<T> {
-  readonly #max: number;
+  readonly #capacity: number;
   readonly #items: { readonly value: T; readonly onPulled: () => void }[] = [];
   #end: { readonly reason: unknown } | null = null;
   #wake = NOOP;
 
-  /** @param max the capacity. When the queue is full, the oldest item is dropped. */
-  constructor(max = Number.POSITIVE_INFINITY) {
-    this.#max = max;
+  /** @param capacity the most items to hold. When the queue is full, the oldest item is dropped. */
+  constructor(capacity = Number.POSITIVE_INFINITY) {
+    this.#capacity = capacity;
   }
 
   /** @param onPulled called when the consumer takes the item, but not if the item is dropped. */
   push(value: T, onPulled = NOOP): void {
     if (this.#end) return;
     this.#items.push({ value, onPulled });
-    if (this.#items.length > this.#max) this.#items.shift();
+    if (this.#items.length > this.#capacity) this.#items.shift();
     this.#wake();
   }
 

@@ -75,12 +75,13 @@ export function clientPortOptions({ clientFrameBytes }: NetworkLimits): Partial<
     linger: LINGER_MS,
     // Once a client has this many unread reply messages, further replies to it are dropped.
     sendHighWaterMark: 1024,
-    // This mark is high so that libzmq 4.3.5 rarely stops reading small requests. It aborts the
-    // process (`!_io_error`) if a client that uses ZMTP heartbeats dies while reading is paused and
-    // one of its heartbeats follows the blocked message in the same 8 KiB buffer.
+    // This high-water mark is large so that libzmq 4.3.5 rarely pauses reading small requests.
+    // libzmq aborts the process (`!_io_error`) if a client that uses ZMTP heartbeats dies while
+    // reading is paused and one of its heartbeats follows the blocked message in the same 8 KiB
+    // buffer.
     //
-    // The mark must never change. ZeroMQ reports progress after every half mark of messages, so
-    // lowering it can stall a connection permanently.
+    // Never change the mark on an open socket. ZeroMQ reports read progress each time half that
+    // many messages have been read, so lowering the mark can stall a connection permanently.
     receiveHighWaterMark: 16_384,
     maxMessageSize: clientFrameBytes,
     // Make `send` fail if the client is gone or its queue is full, instead of dropping silently.

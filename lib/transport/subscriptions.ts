@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 
-/** No topic (`kv.` and a key) is longer than this, so a longer prefix cannot match. */
+/** The longest topic is `kv.` followed by a key, so a prefix above this size cannot match. */
 const PREFIX_BYTES_MAX = 1100;
 /** The most prefixes to track. Beyond this, every topic is assumed to have a subscriber. */
 export const PREFIXES_MAX = 10_000;

@@ -37,10 +37,12 @@ export const KEY_BYTES_MAX = 1024;
 const BOUND_BYTES_MAX = KEY_BYTES_MAX + 1;
 /** The maximum number of conditions in a txn, and of steps in each branch. */
 const TXN_ITEMS_MAX = 128;
+/** The maximum number of changes in one `member.change` request. */
 export const CHANGES_MAX = 64;
 /** The cluster version that introduced `lease: "keep"`. */
 const KEEP_LEASE_VERSION = 3;
 const READ_MODES = ['linearizable', 'lease', 'stale'];
+/** The maximum number of nodes in the `quorum` argument of a read. */
 const QUORUM_MAX = 64;
 
 /** The request whose arguments are being parsed, and the limits that apply to them. */
@@ -48,6 +50,7 @@ type ParseContext = Pick<Request, 'id' | 'session'> & {
   /** The prefix of error messages, such as `txn: then[2]`. */
   readonly location: string;
   readonly valueBytesMax: number;
+  /** The enabled cluster version, which determines the features that a request may use. */
   readonly version: number;
 };
 
@@ -129,7 +132,7 @@ const ARGUMENT_TYPES: {
   steps: listType(
     0,
     TXN_ITEMS_MAX,
-    (item, context) => readListItem(item, context, STEPS) as TxnStep,
+    (item, context) => readListItem(item, context, TXN_OPERATIONS) as TxnStep,
   ),
   changes: listType(1, CHANGES_MAX, readChange),
 };
@@ -202,10 +205,15 @@ function readExpectation(input: Raw, context: ParseContext): Expectation | null 
 }
 
 /** Parses a node and its endpoints, each of which other nodes must be able to dial. */
-function readNode(raw: Raw, outer: ParseContext, name: string, argument: Argument): Member | null {
+function readNode(
+  raw: Raw,
+  parentContext: ParseContext,
+  name: string,
+  argument: Argument,
+): Member | null {
   const fields = scanMap(raw.bytes);
   if (typeof fields === 'string') return null;
-  const context = nestContext(outer, name);
+  const context = nestContext(parentContext, name);
   const table = argument.fields as (typeof OPERATIONS)['member.add']['args']['node']['fields'];
   const { http: _, version, ...node } = parseArguments(context, fields, table);
   if (new Set([node.peer, node.client, node.events]).size < 3) {
@@ -214,25 +222,25 @@ function readNode(raw: Raw, outer: ParseContext, name: string, argument: Argumen
   return version ? { ...node, version } : node;
 }
 
-/** The operations that are allowed in a list, by the name that they have there. */
+/** The operations allowed in a `txn` branch or in `member.change`, by the `op` of the list item. */
 type OperationLookup = ReadonlyMap<string, OperationSpec & { readonly op: string }>;
-const ALL_OPERATIONS = Object.entries<OperationSpec>(OPERATIONS).map(([op, row]) => ({
+const ALL_OPERATIONS = Object.entries<OperationSpec>(OPERATIONS).map(([op, definition]) => ({
   op,
-  ...row,
+  ...definition,
 }));
 
-const STEPS: OperationLookup = new Map(
+const TXN_OPERATIONS: OperationLookup = new Map(
   ALL_OPERATIONS.filter(({ isStep }) => isStep).map((operation) => {
-    const own = Object.entries(operation.args).filter(
+    const stepArguments = Object.entries(operation.args).filter(
       ([name]) => !Object.hasOwn(READ_OPTIONS, name),
     );
-    const args = Object.fromEntries(own.map(([name, arg]) => [name, arg.inStep ?? arg]));
+    const args = Object.fromEntries(stepArguments.map(([name, arg]) => [name, arg.inStep ?? arg]));
     return [operation.op, { ...operation, args }];
   }),
 );
 
 /** In `member.change`, `id` names the member, because a list item has no request ID. */
-const CHANGES: OperationLookup = new Map(
+const CHANGE_OPERATIONS: OperationLookup = new Map(
   ALL_OPERATIONS.filter(({ kind, args }) => kind === 'change' && !args['changes']).map(
     (operation) => {
       const args = takesMemberIdOnly(operation.op) ? { id: MEMBER } : operation.args;
@@ -241,26 +249,28 @@ const CHANGES: OperationLookup = new Map(
   ),
 );
 
-/** Parses a list item whose `op` is in `known` and whose other fields are the arguments. */
+/** Parses a list item whose `op` is in `allowed` and whose other fields are the arguments. */
 function readListItem(
   item: Map<string, Raw>,
   context: ParseContext,
-  known: OperationLookup,
+  allowed: OperationLookup,
 ): object {
   const raw = item.get('op');
   item.delete('op');
   const name = raw ? readString(raw) : null;
-  const row = known.get(name ?? '');
-  if (row === undefined) {
+  const definition = allowed.get(name ?? '');
+  if (definition === undefined) {
     const found = name === null ? '' : `, not ${quote(name)}`;
-    return throwInvalid(context, `op must be one of ${[...known.keys()].join(', ')}${found}`);
+    return throwInvalid(context, `op must be one of ${[...allowed.keys()].join(', ')}${found}`);
   }
-  requireVersion(context, row.since, `op ${name}`);
-  return parseArguments(context, item, row.args, row.op);
+  requireVersion(context, definition.since, `op ${name}`);
+  return parseArguments(context, item, definition.args, definition.op);
 }
 
 function readChange(item: Map<string, Raw>, context: ParseContext): MemberChange {
-  const { id, ...change } = readListItem(item, context, CHANGES) as { readonly id?: number };
+  const { id, ...change } = readListItem(item, context, CHANGE_OPERATIONS) as {
+    readonly id?: number;
+  };
   return (id === undefined ? change : { ...change, node: id }) as MemberChange;
 }
 
@@ -295,13 +305,14 @@ export function parseArguments<Table extends ArgumentTable>(
   table: Table,
   op?: string,
 ): ParsedArguments<Table> {
-  const rows = compileTable(table);
+  const definitions = compileTable(table);
   let knownCount = 0;
-  for (const { name } of rows) if (input.has(name)) knownCount += 1;
+  for (const { name } of definitions) if (input.has(name)) knownCount += 1;
   // Unknown names are reported first, because a misspelled argument would also be missing.
   if (knownCount < input.size) rejectUnknownArguments(context, input, Object.keys(table));
   const parsed: Record<string, unknown> = op === undefined ? {} : { op };
-  for (const row of rows) parsed[row.name] = parseArgument(context, row, input.get(row.name));
+  for (const definition of definitions)
+    parsed[definition.name] = parseArgument(context, definition, input.get(definition.name));
   return parsed as ParsedArguments<Table>;
 }
 
@@ -321,10 +332,10 @@ function rejectUnknownArguments(
 /** Treats nil as an omitted optional argument, because many encoders write it that way. */
 function parseArgument(
   context: ParseContext,
-  row: CompiledArgument,
+  definition: CompiledArgument,
   raw: Raw | undefined,
 ): unknown {
-  const { name, argument, isOptional, defaultValue, defaultFrom, since, typeError } = row;
+  const { name, argument, isOptional, defaultValue, defaultFrom, since, typeError } = definition;
   if (raw === undefined || (isOptional && isNil(raw))) {
     const fallback = defaultFrom && context[defaultFrom];
     if (typeof fallback === 'number' && isInRange(fallback, argument)) return fallback;
@@ -332,11 +343,12 @@ function parseArgument(
     return throwInvalid(context, `argument ${name} is missing; ${typeError}`);
   }
   if (since !== undefined) requireVersion(context, since, `argument ${name}`);
-  return row.read(raw, context, name, argument) ?? throwInvalid(context, typeError);
+  return definition.read(raw, context, name, argument) ?? throwInvalid(context, typeError);
 }
 
 /**
- * Combines an argument with its type's parser. All results have one shape, which V8 reads faster.
+ * Combines an argument's definition with the parser for its type. Every returned object has the
+ * same properties, which lets V8 optimize access to them.
  */
 function compileArgument([name, argument]: readonly [string, Argument]) {
   const { optional: isOptional = false, defaultValue = null, defaultFrom, since, type } = argument;
@@ -350,10 +362,10 @@ type CompiledArgument = ReturnType<typeof compileArgument>;
 const COMPILED_TABLES = new WeakMap<ArgumentTable, readonly CompiledArgument[]>();
 
 function compileTable(table: ArgumentTable): readonly CompiledArgument[] {
-  let rows = COMPILED_TABLES.get(table);
-  if (rows === undefined) {
-    rows = Object.entries(table).map(compileArgument);
-    COMPILED_TABLES.set(table, rows);
+  let definitions = COMPILED_TABLES.get(table);
+  if (definitions === undefined) {
+    definitions = Object.entries(table).map(compileArgument);
+    COMPILED_TABLES.set(table, definitions);
   }
-  return rows;
+  return definitions;
 }

@@ -13,7 +13,7 @@ import {
 } from './operations.ts';
 import { type ErrorReply, errorReply, type Request, type RequestLimits } from './request.ts';
 
-/** A parsed database command. Validation before the log and apply after it use the same parser. */
+/** A parsed database command. The same parser validates a request and applies its log entry. */
 export type Command = WriteCommand | ReadCommand;
 export type WriteCommand = ParsedOperation<OperationsWith<{ kind: 'write' }>>;
 export type ReadCommand = ParsedOperation<OperationsWith<{ kind: 'read' }>>;

@@ -5,8 +5,8 @@ import { isMap, MULTI_FRAME_BYTES_MAX } from './multi-request.ts';
 import { TIMEOUT_MS_DEFAULT } from './request.ts';
 
 /**
- * Consecutive fast-path requests from one frame that share their operation, timeout, cluster ID and
- * use of a session. The node handles them as one unit until it replies.
+ * Consecutive fast-path requests (see `FastRequest`) from one frame that share their operation,
+ * timeout, cluster ID and use of a session. The node handles them as one unit until it replies.
  */
 export class FastPathBatch {
   readonly op: 'put' | 'get';
@@ -19,7 +19,7 @@ export class FastPathBatch {
   readonly #start: number;
   readonly #ends: number[] = [];
   /** The start and end offset of each get's key. */
-  readonly #keys: number[];
+  readonly #keyOffsets: number[];
 
   constructor(frame: Buffer, start: number, first: FastRequest) {
     this.op = first.isGet ? 'get' : 'put';
@@ -28,9 +28,10 @@ export class FastPathBatch {
     this.isInSession = first.session !== 0;
     this.#frame = frame;
     this.#start = start;
-    this.#keys = first.isGet ? [] : NO_KEYS;
+    this.#keyOffsets = first.isGet ? [] : NO_KEY_OFFSETS;
   }
 
+  /** The total size of the requests. */
   get bytes(): number {
     return this.#ends.at(-1) ?? 0;
   }
@@ -58,7 +59,7 @@ export class FastPathBatch {
 
   /** Returns a view of the key of the get at `index`. */
   key(index: number): Buffer {
-    return this.#frame.subarray(this.#keys[2 * index], this.#keys[2 * index + 1]);
+    return this.#frame.subarray(this.#keyOffsets[2 * index], this.#keyOffsets[2 * index + 1]);
   }
 
   /** Returns whether a request can join this batch. */
@@ -79,12 +80,12 @@ export class FastPathBatch {
   add({ isGet, id, keyStart, keyEnd }: FastRequest, end: number, offset = 0): void {
     this.ids.push(id);
     this.#ends.push(end - offset - this.#start);
-    if (isGet) this.#keys.push(keyStart - offset, keyEnd - offset);
+    if (isGet) this.#keyOffsets.push(keyStart - offset, keyEnd - offset);
   }
 }
 
-const NO_KEYS: number[] = [];
-const SCRATCH = new FastRequest();
+const NO_KEY_OFFSETS: number[] = [];
+const SCRATCH_REQUEST = new FastRequest();
 
 function isValueTooLarge(
   { isGet, valueStart, valueEnd: end }: FastRequest,
@@ -110,14 +111,14 @@ export function splitRequests(
   let offset = 0;
   let batch: FastPathBatch | null = null;
   for (let at = 0, end = 0; at < frame.length; at = end) {
-    end = readFastRequest(frame, at, frame.length, SCRATCH);
-    const isFastPath = end > 0 && !isValueTooLarge(SCRATCH, valueBytes);
+    end = readFastRequest(frame, at, frame.length, SCRATCH_REQUEST);
+    const isFastPath = end > 0 && !isValueTooLarge(SCRATCH_REQUEST, valueBytes);
     if (!isFastPath) end = isMap(frame[at]) ? valueEnd(frame, at, MESSAGE_DEPTH_MAX) : -1;
     if (end < 0) return [frame];
     if (end - offset > buffer.length) {
-      const isAlone = at === 0 && end === frame.length;
+      const isOnlyRequest = at === 0 && end === frame.length;
       const part = frame.subarray(at, Math.max(end, at + MULTI_FRAME_BYTES_MAX));
-      buffer = isAlone ? frame : Buffer.from(part);
+      buffer = isOnlyRequest ? frame : Buffer.from(part);
       offset = at;
       batch = null;
     }
@@ -126,11 +127,11 @@ export function splitRequests(
       batch = null;
       continue;
     }
-    if (batch === null || !batch.isCompatible(SCRATCH)) {
-      batch = new FastPathBatch(buffer, at - offset, SCRATCH);
+    if (batch === null || !batch.isCompatible(SCRATCH_REQUEST)) {
+      batch = new FastPathBatch(buffer, at - offset, SCRATCH_REQUEST);
       parts.push(batch);
     }
-    batch.add(SCRATCH, end, offset);
+    batch.add(SCRATCH_REQUEST, end, offset);
   }
   return parts.length === 0 ? [frame] : parts;
 }

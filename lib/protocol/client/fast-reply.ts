@@ -2,6 +2,7 @@ import { numberAt } from '../msgpack/walk.ts';
 
 /** The result of a fast-path get: the msgpack value and its metadata. Instances are reused. */
 export class FastGetResult {
+  /** A buffer whose bytes from `valueStart` to the end are the value. */
   bytes: Buffer = EMPTY;
   valueStart = 0;
   rev = 0;
@@ -68,6 +69,7 @@ export class FastReplyWriter {
     this.#end = writeUint(chunk, writeBytes(chunk, at, NOT_FOUND_AND_AT), storeRev);
   }
 
+  /** The number of bytes written since the last `flush`. */
   get size(): number {
     return this.#end - this.#start;
   }
@@ -91,13 +93,13 @@ export class FastReplyWriter {
   #reserve(valueBytes: number): Buffer {
     const bytes = REPLY_BYTES_MAX + valueBytes;
     if (this.#end + bytes <= this.#chunk.length) return this.#chunk;
-    const used = this.size;
-    const larger = Buffer.allocUnsafeSlow(Math.max(CHUNK_BYTES, (used + bytes) * 2));
-    this.#chunk.copy(larger, 0, this.#start, this.#end);
-    this.#chunk = larger;
+    const unflushedBytes = this.size;
+    const newChunk = Buffer.allocUnsafeSlow(Math.max(CHUNK_BYTES, (unflushedBytes + bytes) * 2));
+    this.#chunk.copy(newChunk, 0, this.#start, this.#end);
+    this.#chunk = newChunk;
     this.#start = 0;
-    this.#end = used;
-    return larger;
+    this.#end = unflushedBytes;
+    return newChunk;
   }
 }
 

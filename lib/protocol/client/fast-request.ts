@@ -4,8 +4,8 @@ import { KEY_BYTES_MAX } from './arguments.ts';
 import { NO_ROUTING, type RequestRouting, STORED_NUMBER_MAX, TIMEOUT_MS_MAX } from './request.ts';
 
 /**
- * A put or get that qualifies for the fast path, parsed into numbers and offsets without
- * allocating. Instances are reused.
+ * A put or get that qualifies for the fast path: it has an ASCII key and only the fields in
+ * FIELD_NAMES. It is parsed into numbers and offsets without allocating. Instances are reused.
  */
 export class FastRequest {
   /** A get has no value, so `valueStart` and `valueEnd` do not apply to it. */
@@ -23,7 +23,7 @@ export class FastRequest {
   valueEnd = 0;
 }
 
-/** One bit for each field, in the order of NAMES. The cluster ID is named `history` on the wire. */
+/** One bit for each field, in the order of FIELD_NAMES. The cluster ID is named `history` on the wire. */
 const ID = 1;
 const TIMEOUT = 2;
 const CLUSTER_ID = 4;
@@ -33,20 +33,20 @@ const ACKED = 32;
 const OP = 64;
 const KEY = 128;
 const VALUE = 256;
-const REQUIRED = ID | OP | KEY;
+const REQUIRED_FIELDS = ID | OP | KEY;
 const SESSION_FIELDS = SESSION | SEQ | ACKED;
 
-const NAMES = ['id', 'timeout', 'history', 'session', 'seq', 'acked', 'op', 'key', 'value'];
+const FIELD_NAMES = ['id', 'timeout', 'history', 'session', 'seq', 'acked', 'op', 'key', 'value'];
 const NAME_LENGTH_MAX = 7;
 /** The field names, each padded with zeros to eight bytes. */
-const PADDED_NAMES = Buffer.from(NAMES.map((name) => name.padEnd(8, '\0')).join(''));
-/** Maps the result of `hashName` to the index in NAMES plus one. 0 means an unknown name. */
+const PADDED_NAMES = Buffer.from(FIELD_NAMES.map((name) => name.padEnd(8, '\0')).join(''));
+/** Maps the result of `hashName` to the index in FIELD_NAMES plus one. 0 means an unknown name. */
 const NAME_INDEXES = new Uint8Array(256);
-for (const [index, { length }] of NAMES.entries()) {
+for (const [index, { length }] of FIELD_NAMES.entries()) {
   NAME_INDEXES[hashName(PADDED_NAMES, 8 * index, length)] = index + 1;
 }
 
-/** A perfect hash for NAMES: no two of them share both their length and their first letter. */
+/** A perfect hash for FIELD_NAMES: no two of them share both their length and their first letter. */
 function hashName(bytes: Buffer, at: number, length: number): number {
   return ((length & 7) << 5) | ((bytes[at] as number) & 31);
 }
@@ -78,23 +78,27 @@ export function readFastRequest(
   const tag = bytes[start] as number;
   if (limit > bytes.length || limit - start < 2 || (tag & 0xf0) !== 0x80) return -1;
   request.timeoutMs = request.clusterId = request.session = request.seq = request.acked = 0;
-  let seen = 0;
+  let seenFields = 0;
   let at = start + 1;
-  for (let left = tag & 0x0f; left > 0; left -= 1) {
+  for (let remainingFields = tag & 0x0f; remainingFields > 0; remainingFields -= 1) {
     if (at >= limit) return -1;
     const length = (bytes[at] as number) - 0xa0;
     // The name must be a short string, and at least one byte of the value must follow it.
     if (length < 1 || length > NAME_LENGTH_MAX || at + 1 + length >= limit) return -1;
-    const bit = matchField(bytes, at + 1, length);
-    if (bit === 0 || (seen & bit) !== 0) return -1;
-    seen |= bit;
-    at = readField(bytes, at + 1 + length, limit, bit, request);
+    const fieldBit = matchField(bytes, at + 1, length);
+    if (fieldBit === 0 || (seenFields & fieldBit) !== 0) return -1;
+    seenFields |= fieldBit;
+    at = readField(bytes, at + 1 + length, limit, fieldBit, request);
     if (at < 0) return -1;
   }
-  if ((seen & REQUIRED) !== REQUIRED || request.isGet === ((seen & VALUE) !== 0)) return -1;
+  if (
+    (seenFields & REQUIRED_FIELDS) !== REQUIRED_FIELDS ||
+    request.isGet === ((seenFields & VALUE) !== 0)
+  )
+    return -1;
   if (request.timeoutMs > TIMEOUT_MS_MAX) return -1;
   const isSessionValid =
-    (seen & SESSION_FIELDS) === 0 || (request.session > 0 && request.seq > request.acked);
+    (seenFields & SESSION_FIELDS) === 0 || (request.session > 0 && request.seq > request.acked);
   return isSessionValid ? at : -1;
 }
 
@@ -117,41 +121,41 @@ function readField(
   bytes: Buffer,
   at: number,
   limit: number,
-  bit: number,
+  fieldBit: number,
   request: FastRequest,
 ): number {
-  if (bit === VALUE) {
+  if (fieldBit === VALUE) {
     request.valueStart = at;
     request.valueEnd = valueEnd(bytes, at, DEPTH_MAX, limit);
     return request.valueEnd;
   }
-  if (bit === KEY) return readKey(bytes, at, limit, request);
-  if (bit === OP) return readOp(bytes, at, limit, request);
+  if (fieldBit === KEY) return readKey(bytes, at, limit, request);
+  if (fieldBit === OP) return readOp(bytes, at, limit, request);
   const tag = bytes[at] as number;
-  const isSmall = tag < 0x80;
-  if (!isSmall && (tag < 0xcb || tag > 0xcf)) return -1;
-  const next = isSmall ? at + 1 : at + 1 + (tag === 0xcb ? 8 : 1 << (tag - 0xcc));
+  const isFixint = tag < 0x80;
+  if (!isFixint && (tag < 0xcb || tag > 0xcf)) return -1;
+  const next = isFixint ? at + 1 : at + 1 + (tag === 0xcb ? 8 : 1 << (tag - 0xcc));
   if (next > limit) return -1;
-  const value = isSmall ? tag : numberAt(bytes, at);
+  const value = isFixint ? tag : numberAt(bytes, at);
   if (!Number.isSafeInteger(value)) return -1;
   // Adding 0 turns the float -0 into 0, as the general parser does.
-  return setNumber(request, bit, (value as number) + 0) ? next : -1;
+  return setNumber(request, fieldBit, (value as number) + 0) ? next : -1;
 }
 
-function setNumber(request: FastRequest, bit: number, value: number): boolean {
-  if (bit === ID) {
+function setNumber(request: FastRequest, fieldBit: number, value: number): boolean {
+  if (fieldBit === ID) {
     request.id = value;
     return value >= 0 && value <= 0xffff_ffff;
   }
-  if (bit === ACKED) {
+  if (fieldBit === ACKED) {
     request.acked = value;
     return value >= 0;
   }
-  if (bit === TIMEOUT) request.timeoutMs = value;
-  else if (bit === CLUSTER_ID) request.clusterId = value;
-  else if (bit === SESSION) request.session = value;
+  if (fieldBit === TIMEOUT) request.timeoutMs = value;
+  else if (fieldBit === CLUSTER_ID) request.clusterId = value;
+  else if (fieldBit === SESSION) request.session = value;
   else request.seq = value;
-  return value > 0 && (bit === CLUSTER_ID || value <= STORED_NUMBER_MAX);
+  return value > 0 && (fieldBit === CLUSTER_ID || value <= STORED_NUMBER_MAX);
 }
 
 function readOp(bytes: Buffer, at: number, limit: number, request: FastRequest): number {
@@ -165,11 +169,11 @@ const PUT = Buffer.from('\xa3put', 'latin1');
 
 function readKey(bytes: Buffer, at: number, limit: number, request: FastRequest): number {
   const tag = bytes[at] as number;
-  const isShort = tag >= 0xa0 && tag < 0xc0;
-  if (!isShort && tag !== 0xd9 && tag !== 0xda) return -1;
-  const start = isShort ? at + 1 : tag === 0xd9 ? at + 2 : at + 3;
+  const isFixstr = tag >= 0xa0 && tag < 0xc0;
+  if (!isFixstr && tag !== 0xd9 && tag !== 0xda) return -1;
+  const start = isFixstr ? at + 1 : tag === 0xd9 ? at + 2 : at + 3;
   if (start > limit) return -1;
-  const length = isShort
+  const length = isFixstr
     ? tag & 0x1f
     : tag === 0xd9
       ? (bytes[at + 1] as number)

@@ -60,6 +60,7 @@ export type Argument = {
   readonly max?: number;
   /** Replaces this definition inside a `txn` step. */
   readonly inStep?: Argument;
+  /** The nested arguments of an argument of type `node`. */
   readonly fields?: ArgumentTable;
 };
 
@@ -73,9 +74,10 @@ const UINT = { type: 'uint', min: 0, max: Number.MAX_SAFE_INTEGER } as const;
 const POSITIVE_UINT = { ...UINT, min: 1 } as const;
 const TTL = { type: 'uint', min: 1, max: TTL_MS_MAX } as const;
 export const MEMBER = { type: 'member', min: 1, max: NODE_MAX } as const;
-const ADDRESS = { type: 'endpoint' } as const;
+const ENDPOINT = { type: 'endpoint' } as const;
 /**
- * Limits the entries or changes in a reply. The limit is lower in a `txn`, which every node runs.
+ * The `limit` argument, which caps the entries or changes in a reply. Its maximum is lower in a
+ * `txn` step, because every node executes the step.
  */
 const STEP_LIMIT = { type: 'uint', optional: true, min: 1, max: 100, defaultValue: 100 } as const;
 const LIMIT = { ...STEP_LIMIT, max: 10_000, defaultValue: 1_000, inStep: STEP_LIMIT } as const;
@@ -98,9 +100,9 @@ export const CONDITION = { key: KEY, expect: EXPECT } as const;
  */
 const NODE_FIELDS = {
   id: MEMBER,
-  peer: ADDRESS,
-  client: ADDRESS,
-  events: ADDRESS,
+  peer: ENDPOINT,
+  client: ENDPOINT,
+  events: ENDPOINT,
   http: { type: 'value', optional: true },
   incarnation: { ...UINT, optional: true },
 } as const;
@@ -252,7 +254,7 @@ export type ParsedOperation<Name extends OperationName> = {
   [Op in Name]: { readonly op: Op } & ParsedArguments<OperationTable[Op]['args']>;
 }[Name];
 
-const BY_NAME: ReadonlyMap<string, OperationSpec> = new Map(Object.entries(OPERATIONS));
+const OPERATIONS_BY_NAME: ReadonlyMap<string, OperationSpec> = new Map(Object.entries(OPERATIONS));
 
 /** Formats the error for a feature that needs a higher cluster version than is enabled. */
 export function formatVersionError(feature: string, since: number, version: number): string {
@@ -264,29 +266,29 @@ export function formatVersionError(feature: string, since: number, version: numb
 
 /** Returns undefined for an unknown operation, which a custom state machine may still support. */
 export function findOperation(op: string): OperationSpec | undefined {
-  return BY_NAME.get(op);
+  return OPERATIONS_BY_NAME.get(op);
 }
 
 /** Returns whether `op` takes a `seq` in a session. All writes do, except `session.*`. */
 export function takesSessionSeq(op: string): boolean {
-  const operation = BY_NAME.get(op);
+  const operation = OPERATIONS_BY_NAME.get(op);
   return operation?.kind === 'write' && operation.touches !== 'sessions';
 }
 
 /** Returns whether `op` may be retried when the outcome of an earlier attempt is unknown. */
 export function isIdempotentOperation(op: string): boolean {
-  return BY_NAME.get(op)?.isIdempotent ?? false;
+  return OPERATIONS_BY_NAME.get(op)?.isIdempotent ?? false;
 }
 
 /** Returns whether `op` changes no replicated state. An unknown operation counts as a write. */
 export function isReadOnly(op: string): boolean {
-  const kind = BY_NAME.get(op)?.kind;
+  const kind = OPERATIONS_BY_NAME.get(op)?.kind;
   return kind === 'read' || kind === 'local' || kind === 'snapshot';
 }
 
 /** Returns whether `op` is a membership change whose only argument is an optional member ID. */
 export function takesMemberIdOnly(op: string): boolean {
-  return BY_NAME.get(op)?.args['node']?.defaultFrom === 'id';
+  return OPERATIONS_BY_NAME.get(op)?.args['node']?.defaultFrom === 'id';
 }
 
 export type ArgumentValues = {

@@ -24,9 +24,11 @@ export type Request = {
   readonly history: number | null;
   /** The session that a write belongs to, or the one to renew or close. Reads ignore it. */
   readonly session: number | null;
+  /** The sequence number of a write in its session, which is used to detect retries. */
   readonly seq: number | null;
   /**
-   * The client will not retry any write up to this `seq`, so their cached replies can be dropped.
+   * The highest `seq` that the client will no longer retry. The session can drop its cached replies
+   * up to this number.
    */
   readonly acked: number;
   /** The request as the client sent it. For a write, these bytes become the log entry's payload. */
@@ -253,9 +255,9 @@ export function decodeReplies(frame: Buffer): readonly (DecodedReply | string)[]
   const replies: (DecodedReply | string)[] = [];
   // The loop runs at least once, so an empty frame is reported as an error.
   for (let at = 0, end = 0; at < frame.length || replies.length === 0; at = end) {
-    end = readFastPutReply(frame, at, PUT_REPLY);
-    if (end > 0 && Number.isSafeInteger(PUT_REPLY.id)) {
-      const { id, rev, index } = PUT_REPLY;
+    end = readFastPutReply(frame, at, SCRATCH_PUT_REPLY);
+    if (end > 0 && Number.isSafeInteger(SCRATCH_PUT_REPLY.id)) {
+      const { id, rev, index } = SCRATCH_PUT_REPLY;
       replies.push({ id, reply: { ok: true, rev, index } });
       continue;
     }
@@ -266,7 +268,7 @@ export function decodeReplies(frame: Buffer): readonly (DecodedReply | string)[]
   return replies;
 }
 
-const PUT_REPLY = new FastPutReply();
+const SCRATCH_PUT_REPLY = new FastPutReply();
 
 /**
  * Returns the error in a reply that a node encoded, or `{ ok: true }` without decoding the result.
@@ -275,15 +277,15 @@ export function peekReply(frame: Uint8Array): Reply | ErrorReply {
   const source = asBuffer(frame);
   // A node's reply is a short map whose first two fields are `id` and `ok`.
   const okAt = valueEnd(source, 1 + SHORT_NAME_BYTES) + SHORT_NAME_BYTES;
-  if (source[okAt] === TRUE) return OK;
+  if (source[okAt] === TRUE_TAG) return OK_REPLY;
   const decoded = decodeReply(frame);
-  return typeof decoded === 'string' ? OK : decoded.reply;
+  return typeof decoded === 'string' ? OK_REPLY : decoded.reply;
 }
 
 /** The encoded size of the field names `id` and `ok`. */
 const SHORT_NAME_BYTES = 3;
-const TRUE = 0xc3;
-const OK: Reply = { ok: true };
+const TRUE_TAG = 0xc3;
+const OK_REPLY: Reply = { ok: true };
 
 function isErrorReply({ ok, code, message, outcome, leader }: Record<string, unknown>): boolean {
   if (ok !== false || typeof code !== 'string' || typeof message !== 'string') return false;

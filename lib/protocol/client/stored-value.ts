@@ -7,8 +7,9 @@ import { type DecodedReply, decodeReplies } from './request.ts';
 /** The value of a key in its stored encoding, as a client with the option `rawValues` returns it. */
 export class StoredValue extends Raw {}
 
-/** The fields of replies and events that hold a stored value, and those that list more such maps. */
+/** The fields of replies and events that hold a stored value. */
 const VALUE_FIELDS: readonly unknown[] = ['value', 'current'];
+/** The fields that hold a list of maps, each of which may contain stored values. */
 const LIST_FIELDS: readonly unknown[] = ['entries', 'changes', 'results'];
 
 /** Decodes a frame like `decodeReplies`, but returns the values of keys as `StoredValue`. */

@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { MESSAGE_DEPTH_MAX, numberAt, u16, u32 } from './walk.ts';
 
-const PROTO = Buffer.from('__proto__');
+const PROTO_KEY = Buffer.from('__proto__');
 /** For each open container: the number of values left in its parent, and whether that is a map. */
 const PARENT_REMAINING = new Uint32Array(MESSAGE_DEPTH_MAX + 1);
 const PARENT_IS_MAP = new Uint8Array(MESSAGE_DEPTH_MAX + 1);
@@ -15,12 +15,12 @@ const PARENT_IS_MAP = new Uint8Array(MESSAGE_DEPTH_MAX + 1);
 export function isDecodableByMsgpackr(source: Buffer, start: number): boolean {
   let at = start;
   let depth = 0;
-  let left = 1;
+  let remaining = 1;
   let isMap = 0;
   for (;;) {
     const tag = source[at] as number;
-    const isKey = isMap === 1 && (left & 1) === 0;
-    left--;
+    const isKey = isMap === 1 && (remaining & 1) === 0;
+    remaining--;
     if ((tag >= 0xa0 && tag < 0xc0) || (tag >= 0xd9 && tag <= 0xdb)) {
       at = stringEnd(source, at, isKey);
     } else if (isKey) return false;
@@ -28,16 +28,16 @@ export function isDecodableByMsgpackr(source: Buffer, start: number): boolean {
     else if (tag >= 0xc0 && tag < 0xdc) at = scalarEnd(source, at);
     else {
       const width = tag < 0xa0 ? 0 : 2 << (tag & 1);
-      PARENT_REMAINING[depth] = left;
+      PARENT_REMAINING[depth] = remaining;
       PARENT_IS_MAP[depth++] = isMap;
       isMap = tag < 0x90 || tag >= 0xde ? 1 : 0;
-      left = (width === 0 ? tag & 0x0f : lengthAt(source, at + 1, width)) * (1 + isMap);
+      remaining = (width === 0 ? tag & 0x0f : lengthAt(source, at + 1, width)) * (1 + isMap);
       at += 1 + width;
     }
     if (at < 0) return false;
-    while (left === 0) {
+    while (remaining === 0) {
       if (depth === 0) return true;
-      left = PARENT_REMAINING[--depth] as number;
+      remaining = PARENT_REMAINING[--depth] as number;
       isMap = PARENT_IS_MAP[depth] as number;
     }
   }
@@ -55,8 +55,8 @@ function stringEnd(source: Buffer, at: number, isKey: boolean): number {
   const start = at + 1 + width;
   const length = width === 0 ? tag & 0x1f : lengthAt(source, at + 1, width);
   const end = start + length;
-  const mayBeProto = isKey && length === PROTO.length && source[start] === PROTO[0];
-  if (mayBeProto && PROTO.compare(source, start, end) === 0) return -1;
+  const mayBeProto = isKey && length === PROTO_KEY.length && source[start] === PROTO_KEY[0];
+  if (mayBeProto && PROTO_KEY.compare(source, start, end) === 0) return -1;
   // The native check has a fixed cost that only pays off for long strings.
   let asciiEnd = start;
   if (length <= 128) while (asciiEnd < end && (source[asciiEnd] as number) < 0x80) asciiEnd++;

@@ -122,23 +122,23 @@ function lengthAt(offset: number, log2Bytes: number): number {
   return log2Bytes === 1 ? u16(source, offset) : u32(source, offset);
 }
 
-function decodeNumber(bytes: number): number | bigint {
+function decodeNumber(byteCount: number): number | bigint {
   const value = numberAt(source, at);
-  at += bytes;
+  at += byteCount;
   return value;
 }
 
-function decodeStringOrBinary(bytes: number, headerBytes: number, isBin = false): unknown {
+function decodeStringOrBinary(length: number, headerBytes: number, isBin = false): unknown {
   const start = at;
-  at += headerBytes + bytes;
+  at += headerBytes + length;
   if (isBin) return Buffer.from(source.subarray(start + headerBytes, at));
   return decodeUtf8(source, start + headerBytes, at) ?? copyRaw(start);
 }
 
 /** Decodes a short string through the name cache, because field names repeat constantly. */
-function decodeShortString(bytes: number): unknown {
+function decodeShortString(length: number): unknown {
   const start = at;
-  at += 1 + bytes;
+  at += 1 + length;
   return decodeName(source, start + 1, at) ?? copyRaw(start);
 }
 
@@ -172,10 +172,10 @@ function decodeMap(count: number, headerBytes: number): unknown {
 
 function decodeRemainingEntries(
   map: Map<unknown, unknown>,
-  first: unknown,
+  firstKey: unknown,
   count: number,
 ): unknown {
-  map.set(first, decodeNext());
+  map.set(firstKey, decodeNext());
   for (let i = 1; i < count; i++) map.set(decodeNext(), decodeNext());
   return map;
 }

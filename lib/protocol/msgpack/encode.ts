@@ -15,11 +15,11 @@ export function pack(value: unknown): Buffer {
 
 /** Appends up to 15 keys and values to `head`, which is the encoded beginning of a map. */
 export function packAfter(head: Uint8Array, rest: readonly unknown[]): Buffer {
-  const fast = appendFast(head, rest);
-  if (fast !== null) return fast;
+  const fastResult = appendFast(head, rest);
+  if (fastResult !== null) return fastResult;
   const validator = new Validator(false);
   const items = rest.map((item) => validator.validate(item, 1));
-  // A short array is a one-byte header followed by its items.
+  // An array of up to 15 items has a one-byte header, which `encode` replaces with `head`.
   return encode(items, validator.bytesMax, head);
 }
 

@@ -62,18 +62,18 @@ function isSameRaw(a: Raw, b: Raw): boolean {
 function readNanoseconds({ bytes }: Raw): bigint | null {
   const source = asBuffer(bytes);
   const prefix = source.toString('hex', 0, 3);
-  if (prefix.startsWith('d6ff')) return BigInt(u32(source, 2)) * SECOND;
+  if (prefix.startsWith('d6ff')) return BigInt(u32(source, 2)) * NANOSECONDS_PER_SECOND;
   if (prefix.startsWith('d7ff')) {
     const bits = source.readBigUInt64BE(2);
-    return (bits & 0x3_ffff_ffffn) * SECOND + (bits >> 34n);
+    return (bits & 0x3_ffff_ffffn) * NANOSECONDS_PER_SECOND + (bits >> 34n);
   }
   if (prefix !== 'c70cff') return null;
-  return source.readBigInt64BE(7) * SECOND + BigInt(u32(source, 3));
+  return source.readBigInt64BE(7) * NANOSECONDS_PER_SECOND + BigInt(u32(source, 3));
 }
 
-const SECOND = 1_000_000_000n;
+const NANOSECONDS_PER_SECOND = 1_000_000_000n;
 
-/** A decoded bigint is never a safe integer, but it may still equal a float. */
+/** Compares numbers by value. A bigint may equal a float that is outside the safe integer range. */
 function isSameNumber(a: number | bigint, b: unknown): boolean {
   if (typeof b !== 'number' && typeof b !== 'bigint') return false;
   // biome-ignore lint/suspicious/noDoubleEquals: `==` compares a bigint and a number exactly

@@ -10,7 +10,7 @@ const HEADER_BYTES_MAX = 3;
 
 /** Requests are appended to a chunk, and no part of a chunk is returned twice. */
 let chunk = Buffer.allocUnsafeSlow(CHUNK_BYTES);
-let used = 0;
+let usedBytes = 0;
 
 /** Returns `head` followed by `items`, or null unless all are small valid strings or Buffers. */
 export function appendFast(head: Uint8Array, items: readonly unknown[]): Buffer | null {
@@ -21,18 +21,18 @@ export function appendFast(head: Uint8Array, items: readonly unknown[]): Buffer 
     else return null;
   }
   if (bytesMax > REQUEST_BYTES_MAX) return null;
-  if (used + bytesMax > chunk.length) {
+  if (usedBytes + bytesMax > chunk.length) {
     chunk = Buffer.allocUnsafeSlow(CHUNK_BYTES);
-    used = 0;
+    usedBytes = 0;
   }
-  const start = used;
+  const start = usedBytes;
   chunk.set(head, start);
   let at = start + head.length;
   for (const item of items) {
     at = typeof item === 'string' ? writeString(item, at) : writeBinary(item as Uint8Array, at);
     if (at < 0) return null;
   }
-  used = at;
+  usedBytes = at;
   return chunk.subarray(start, at);
 }
 

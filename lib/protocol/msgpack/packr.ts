@@ -63,8 +63,9 @@ function newChunk(bytes: number): Buffer {
  */
 export function encode(value: unknown, bytesMax: number, head?: Uint8Array): Buffer {
   const headBytes = head?.length ?? 0;
-  const needed = headBytes + bytesMax + HEADROOM_BYTES;
-  if (packr.position + needed > chunk.length) chunk = newChunk(Math.max(CHUNK_BYTES, needed));
+  const neededBytes = headBytes + bytesMax + HEADROOM_BYTES;
+  if (packr.position + neededBytes > chunk.length)
+    chunk = newChunk(Math.max(CHUNK_BYTES, neededBytes));
   packr.position += headBytes;
   // In this mode, `pack` returns the whole buffer with the offsets of the message. Despite the name
   // of the mode, later calls append to the buffer and overwrite nothing.

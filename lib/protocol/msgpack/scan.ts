@@ -117,15 +117,18 @@ export function isNil({ bytes }: Raw): boolean {
   return bytes.length === 3 && bytes[1] === 0 && bytes[2] === 0;
 }
 
-/** Returns the size of the array (`fix` is 0x90) or map (0x80) in `source`, or an error message. */
-function readItemCount(source: Buffer, fix: number): number | string {
+/**
+ * Returns the item count of the array or map in `source`, or an error message. `fixTag` selects the
+ * expected type: 0x90 (fixarray) or 0x80 (fixmap).
+ */
+function readItemCount(source: Buffer, fixTag: number): number | string {
   const tag = source[0];
   if (tag === undefined) return 'the input is empty';
-  if (tag >> 4 === fix >> 4) return tag & 0x0f;
-  const isExpectedType = tag >> 1 === (fix === 0x80 ? 0xde : 0xdc) >> 1;
+  if (tag >> 4 === fixTag >> 4) return tag & 0x0f;
+  const isExpectedType = tag >> 1 === (fixTag === 0x80 ? 0xde : 0xdc) >> 1;
   if (isExpectedType && source.length < headerBytes(source)) return describeScanError(TRUNCATED);
   if (isExpectedType) return tag & 1 ? u32(source, 1) : u16(source, 1);
-  if (fix === 0x90) return 'not an array';
+  if (fixTag === 0x90) return 'not an array';
   // By default, msgpackr's Packr encodes objects in its own record format.
   const isRecord = tag === 0xd4 && source[1] === 0x72;
   return isRecord

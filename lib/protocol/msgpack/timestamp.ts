@@ -10,7 +10,7 @@ import { u32 } from './walk.ts';
 export type ExactTime = { readonly seconds: number; readonly nanoseconds: number };
 
 const TIMESTAMP_TYPE = 0xff;
-const TWO_32 = 0x1_0000_0000;
+const TWO_POW_32 = 0x1_0000_0000;
 
 /** Decodes one complete extension. Returns null unless it is a timestamp that a Date can hold. */
 export function decodeTimestamp(extension: Buffer): Date | null {
@@ -26,7 +26,8 @@ export function decodeTimestamp(extension: Buffer): Date | null {
 export function timestampOverride(date: Date): Buffer | null {
   const original = DecodedDate.bytesOf(date);
   const millis = date.getTime();
-  if (original !== null || millis < TWO_32 * 1000 || millis >= 4 * TWO_32 * 1000) return original;
+  if (original !== null || millis < TWO_POW_32 * 1000 || millis >= 4 * TWO_POW_32 * 1000)
+    return original;
   // Nodes of every version write the years 2106 to 2514 in 96 bits; msgpackr would use 64.
   const { seconds, nanoseconds } = exactTime(date);
   const bytes = Buffer.alloc(15, Uint8Array.of(0xc7, 12, TIMESTAMP_TYPE));
@@ -52,14 +53,17 @@ function readTime(extension: Buffer): ExactTime | null {
   const tag = extension[0] as number;
   const at = tag >= 0xd4 ? 2 : 2 + (1 << (tag - 0xc7));
   if (extension[at - 1] !== TIMESTAMP_TYPE) return null;
-  const first = u32(extension, at);
+  const firstWord = u32(extension, at);
   switch (extension.length - at) {
     case 4:
-      return { seconds: first, nanoseconds: 0 };
+      return { seconds: firstWord, nanoseconds: 0 };
     case 8:
-      return { seconds: (first & 3) * TWO_32 + u32(extension, at + 4), nanoseconds: first >>> 2 };
+      return {
+        seconds: (firstWord & 3) * TWO_POW_32 + u32(extension, at + 4),
+        nanoseconds: firstWord >>> 2,
+      };
     case 12:
-      return { seconds: Number(extension.readBigInt64BE(at + 4)), nanoseconds: first };
+      return { seconds: Number(extension.readBigInt64BE(at + 4)), nanoseconds: firstWord };
     default:
       return null;
   }
@@ -68,7 +72,7 @@ function readTime(extension: Buffer): ExactTime | null {
 /** Whether `pack` writes these same bytes for a new Date of this time. */
 function isDefaultEncoding(extension: Buffer, { seconds, nanoseconds }: ExactTime): boolean {
   if (nanoseconds % 1e6 !== 0 || nanoseconds >= 1e9) return false;
-  if (seconds < 0 || seconds >= TWO_32) return extension[0] === 0xc7 && extension[1] === 12;
+  if (seconds < 0 || seconds >= TWO_POW_32) return extension[0] === 0xc7 && extension[1] === 12;
   return extension[0] === (nanoseconds === 0 ? 0xd6 : 0xd7);
 }
 
@@ -86,7 +90,9 @@ class ExistingObject {
  */
 class DecodedDate extends ExistingObject {
   readonly #millis: number;
-  /** Latin-1 text, because a small Buffer would keep a whole allocation pool alive. */
+  /**
+   * The original encoding, as Latin-1 text. A small Buffer would retain its whole allocation pool.
+   */
   readonly #bytes: string;
 
   private constructor(date: Date, extension: Buffer) {

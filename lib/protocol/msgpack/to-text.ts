@@ -10,19 +10,19 @@ import { Raw } from './raw.ts';
  * is written as typed JSON, which is lossless.
  */
 export function toJson(value: unknown): string {
-  return printable(JSON.stringify(value, replace) ?? 'null');
+  return printable(JSON.stringify(value, jsonReplacer) ?? 'null');
 }
 
 /** Formats a value for display. It is like `toJson`, but never puts a number in quotes. */
 export function toText(value: unknown): string {
-  let isMarked = false;
+  let hasMarkedNumber = false;
   const json = JSON.stringify(value, function (this: unknown, name, part) {
-    const text = Object.is(part, -0) ? '-0' : replace.call(this, name, part);
+    const text = Object.is(part, -0) ? '-0' : jsonReplacer.call(this, name, part);
     if (text === part || typeof part === 'object') return text;
-    isMarked = true;
+    hasMarkedNumber = true;
     return NUMBER_MARKER + text;
   });
-  const unmarked = isMarked ? json.replace(MARKED_NUMBERS, '$1') : json;
+  const unmarked = hasMarkedNumber ? json.replace(MARKED_NUMBERS, '$1') : json;
   return printable(unmarked ?? 'null');
 }
 
@@ -33,7 +33,7 @@ export function toText(value: unknown): string {
 const NUMBER_MARKER = `number ${randomUUID()} `;
 const MARKED_NUMBERS = new RegExp(`"${NUMBER_MARKER}([-\\w]+)"`, 'g');
 
-function replace(this: unknown, name: string, value: unknown): unknown {
+function jsonReplacer(this: unknown, name: string, value: unknown): unknown {
   // JSON.stringify has already called `toJSON` on a Buffer or Date, so fetch the original.
   const original = (this as Record<string, unknown>)[name];
   if (typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value)))

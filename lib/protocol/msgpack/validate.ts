@@ -7,8 +7,8 @@ import { DEPTH_MAX, valueEnd } from './walk.ts';
 type Fields = Record<string, unknown>;
 
 /**
- * The most bytes that a value needs besides its variable-length content. A 96-bit timestamp needs
- * this many.
+ * The most bytes that a value needs besides its variable-length content. The worst case is a 96-bit
+ * timestamp.
  */
 const VALUE_OVERHEAD_BYTES = 15;
 /** msgpackr would write -0 as the integer 0. */
@@ -166,11 +166,13 @@ export class Validator {
     const copy = new Map<unknown, unknown>();
     for (const [key, value] of [...map]) {
       try {
-        const before = this.bytesMax;
-        const valid = this.#value(key, depth + 1);
+        const bytesMaxBefore = this.bytesMax;
+        const validated = this.#value(key, depth + 1);
         // Distinct keys such as 1 and 1n can become equal here, and neither entry may be dropped.
-        const unique = copy.has(valid) ? new Raw(encode(valid, this.bytesMax - before)) : valid;
-        copy.set(unique, this.#value(value, depth + 1));
+        const uniqueKey = copy.has(validated)
+          ? new Raw(encode(validated, this.bytesMax - bytesMaxBefore))
+          : validated;
+        copy.set(uniqueKey, this.#value(value, depth + 1));
       } catch (error) {
         throw addToPath(key, error);
       }
@@ -180,7 +182,7 @@ export class Validator {
 
   #record(record: Fields, depth: number): unknown {
     checkDepth(depth);
-    const before = this.bytesMax;
+    const bytesMaxBefore = this.bytesMax;
     const names = Object.keys(record);
     const copy: Fields = {};
     let count = 0;
@@ -191,16 +193,16 @@ export class Validator {
         if (value === undefined || (name === 'toJSON' && typeof value === 'function')) continue;
         this.bytesMax += VALUE_OVERHEAD_BYTES;
         this.#string(name);
-        const valid = this.#value(value, depth + 1);
-        if (name !== '__proto__') copy[name] = valid;
-        else Object.defineProperty(copy, name, { value: valid, enumerable: true });
+        const validated = this.#value(value, depth + 1);
+        if (name !== '__proto__') copy[name] = validated;
+        else Object.defineProperty(copy, name, { value: validated, enumerable: true });
         count++;
       }
     } catch (error) {
       throw addToPath(name, error);
     }
     if (mapHeaderBytes(count) === mapHeaderBytes(names.length)) return copy;
-    return withWideHeader(encode(copy, this.bytesMax - before), count, names.length);
+    return withWideHeader(encode(copy, this.bytesMax - bytesMaxBefore), count, names.length);
   }
 }
 

@@ -23,8 +23,8 @@ export class ValueInterner {
 
   #internNext(): number {
     const description = this.#describeNext();
-    const known = this.#ids.get(description);
-    if (known !== undefined) return known;
+    const existingId = this.#ids.get(description);
+    if (existingId !== undefined) return existingId;
     this.#ids.set(description, this.#ids.size);
     return this.#ids.size - 1;
   }

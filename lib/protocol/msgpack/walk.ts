@@ -27,42 +27,42 @@ export function valueEnd(
 ): number {
   let at = start;
   let depth = 0;
-  let left = 1;
+  let remaining = 1;
   for (;;) {
     if (at >= size) return TRUNCATED;
     const tag = bytes[at++] as number;
-    left--;
-    let items = 0;
+    remaining--;
+    let itemCount = 0;
     if (tag < 0x80 || tag >= 0xe0) {
       // A fixint has no bytes after its tag.
-    } else if (tag < 0x90) items = (tag & 0x0f) * 2;
-    else if (tag < 0xa0) items = tag & 0x0f;
+    } else if (tag < 0x90) itemCount = (tag & 0x0f) * 2;
+    else if (tag < 0xa0) itemCount = tag & 0x0f;
     else if (tag < 0xc0) at += tag & 0x1f;
     else if (tag >= 0xdc) {
-      const wide = tag & 1;
-      if (at + (wide ? 4 : 2) > size) return TRUNCATED;
-      items = (wide ? u32(bytes, at) : u16(bytes, at)) * (tag >= 0xde ? 2 : 1);
-      at += wide ? 4 : 2;
+      const has32BitCount = tag & 1;
+      if (at + (has32BitCount ? 4 : 2) > size) return TRUNCATED;
+      itemCount = (has32BitCount ? u32(bytes, at) : u16(bytes, at)) * (tag >= 0xde ? 2 : 1);
+      at += has32BitCount ? 4 : 2;
     } else {
       const lengthBytes = LENGTH_BYTES[tag - 0xc0] as number;
-      const fixed = FIXED_BYTES[tag - 0xc0] as number;
-      if (fixed < 0) return RESERVED;
+      const fixedBytes = FIXED_BYTES[tag - 0xc0] as number;
+      if (fixedBytes < 0) return RESERVED;
       if (at + lengthBytes > size) return TRUNCATED;
       if (lengthBytes === 1) at += bytes[at] as number;
       else if (lengthBytes === 2) at += u16(bytes, at);
       else if (lengthBytes === 4) at += u32(bytes, at);
-      at += lengthBytes + fixed;
+      at += lengthBytes + fixedBytes;
     }
-    if (items > 0) {
+    if (itemCount > 0) {
       // Every item takes at least one byte, so a larger count cannot be satisfied.
-      if (items > size - at) return TRUNCATED;
+      if (itemCount > size - at) return TRUNCATED;
       if (depth === depthMax) return TOO_DEEP;
-      REMAINING_BY_DEPTH[depth++] = left;
-      left = items;
+      REMAINING_BY_DEPTH[depth++] = remaining;
+      remaining = itemCount;
     }
-    while (left === 0) {
+    while (remaining === 0) {
       if (depth === 0) return at > size ? TRUNCATED : at;
-      left = REMAINING_BY_DEPTH[--depth] as number;
+      remaining = REMAINING_BY_DEPTH[--depth] as number;
     }
   }
 }

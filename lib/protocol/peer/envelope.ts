@@ -51,12 +51,12 @@ export type NodeIdentity = {
 function createBodyCodec<T extends { readonly length: number }>(
   noun: string,
   read: (body: Buffer, count: number, fields: is.FieldReader) => T | string,
-  length = is.index,
+  countCodec = is.index,
 ): is.Codec<T> {
   return {
     encode: (fields, items) => void fields.push(items.length),
     decode(fields) {
-      const count = length.decode(fields);
+      const count = countCodec.decode(fields);
       const items = read(fields.takeBody() ?? NO_BYTES, count, fields);
       if (typeof items === 'string') throw new is.FieldError(items);
       if (items.length === count) return items;
@@ -70,9 +70,9 @@ const NO_BYTES = Buffer.alloc(0);
 const ENTRIES = createBodyCodec('entries', (body, _, { recordBytesMax }) =>
   readRecords(body, recordBytesMax),
 );
-const CHUNK = createBodyCodec<Uint8Array>('bytes', (body) => body);
+const SNAPSHOT_CHUNK = createBodyCodec<Uint8Array>('bytes', (body) => body);
 /** Forwarded requests or their replies. `internalId` is the follower's ID for each request. */
-const ITEMS = createBodyCodec<readonly ReceivedForwardedItem[]>(
+const FORWARDED_ITEMS = createBodyCodec<readonly ReceivedForwardedItem[]>(
   'items',
   decodeItems,
   is.integer(1, BATCH_ITEMS_MAX),
@@ -89,12 +89,12 @@ const OPTIONAL_INDEX: is.Codec<Index | null> = {
 
 /** The codec of every kind of peer message. */
 const CODECS = {
-  ...createRaftMessageCodecs(ENTRIES, CHUNK),
+  ...createRaftMessageCodecs(ENTRIES, SNAPSHOT_CHUNK),
   ...HANDSHAKE_CODECS,
   /** Client requests that a follower forwards to the leader unchanged. */
-  Forward: is.record({ items: ITEMS }),
+  Forward: is.record({ items: FORWARDED_ITEMS }),
   /** The leader's replies to forwarded requests. Each already contains the client's request ID. */
-  Answer: is.record({ items: ITEMS }),
+  Answer: is.record({ items: FORWARDED_ITEMS }),
   /**
    * Requests the leader's read index (ReadIndex). With `byLease`, the leader may rely on its lease.
    */
@@ -193,8 +193,8 @@ export function encodePeerMessage<Name extends Kind>(
 }
 
 function computeChecksum(header: Buffer, opcode: unknown, body?: Uint8Array | null): number {
-  const sum = checksumRange(header, 0, header.length - CHECKSUM_BYTES);
-  return body && CHECKSUM_COVERS_BODY.has(opcode) ? checksum(body, sum) : sum;
+  const headerChecksum = checksumRange(header, 0, header.length - CHECKSUM_BYTES);
+  return body && CHECKSUM_COVERS_BODY.has(opcode) ? checksum(body, headerChecksum) : headerChecksum;
 }
 
 /** Encodes a Raft message. `version` is the cluster version that the sender knows to be enabled. */
@@ -221,8 +221,8 @@ export const encodeForwardReply = createForwardEncoder('Answer');
 
 function createForwardEncoder(kind: 'Forward' | 'Answer') {
   return (items: readonly ForwardedItem[], to: NodeId, identity: NodeIdentity): Uint8Array[][] =>
-    splitIntoBatches(items).map((part) => {
-      return encodePeerMessage(kind, { items: part } as never, to, identity, encodeItems(part));
+    splitIntoBatches(items).map((batch) => {
+      return encodePeerMessage(kind, { items: batch } as never, to, identity, encodeItems(batch));
     });
 }
 
@@ -259,19 +259,19 @@ export function decodePeerMessage(
   identity: NodeIdentity,
   limits: { readonly recordBytes: number },
 ): PeerMessage | string {
-  const [header, received] = frames;
+  const [header, bodyFrame] = frames;
   if (!header || frames.length > 2)
     return `a peer message must have 1 or 2 frames, not ${frames.length}`;
   if (header.length > HEADER_BYTES_MAX) return `header is too large: ${header.length} bytes`;
-  const items = decodeHeader(asBuffer(header), received, identity.version ?? NEWEST_VERSION);
+  const items = decodeHeader(asBuffer(header), bodyFrame, identity.version ?? NEWEST_VERSION);
   if (typeof items === 'string') return items;
   const addressError = validateAddressing(items, identity);
   if (addressError !== null) return addressError;
   const cluster = items[1] as string;
   const from = items[2] as NodeId;
   const incarnation = items[4] as number;
-  const isShared = received !== undefined && received.length <= RECEIVE_BUFFER_BYTES;
-  const body = isShared ? Buffer.from(received) : received && asBuffer(received);
+  const sharesReceiveBuffer = bodyFrame !== undefined && bodyFrame.length <= RECEIVE_BUFFER_BYTES;
+  const body = sharesReceiveBuffer ? Buffer.from(bodyFrame) : bodyFrame && asBuffer(bodyFrame);
   const fields = new is.FieldReader(items, undefined, OPCODE_INDEX, body);
   fields.recordBytesMax = limits.recordBytes;
   const payload = is.tryDecodeFields(PAYLOAD, fields);

@@ -13,7 +13,7 @@ export type ReceivedForwardedItem = { readonly internalId: number; readonly fram
 
 /** The most items that a batch may have. Small items take far more memory once they are decoded. */
 export const BATCH_ITEMS_MAX = 65_536;
-/** The size at which a batch is split, to stay below the socket's limit. One item always fits. */
+/** Batches are split at this size to stay below the socket's limit. A larger item is sent alone. */
 export const BATCH_BYTES_MAX = 1024 * 1024;
 const HEADER_BYTES = 10;
 

@@ -2,10 +2,11 @@ import { OLDEST_VERSION } from '../../raft/membership/cluster-version.ts';
 import type { NodeId } from '../../raft/types.ts';
 import * as is from '../codec.ts';
 
+/** The maximum length of a cluster name. */
 export const CLUSTER_LENGTH_MAX = 64;
 /** The limit allows for a host name of 253 bytes, a port, and `tcp://[]:`. */
 const ENDPOINT = is.string(272);
-const CLUSTER = is.string(CLUSTER_LENGTH_MAX);
+const CLUSTER_NAME = is.string(CLUSTER_LENGTH_MAX);
 export const VERSION_MAX = 0xffff;
 const VERSION = is.integer(OLDEST_VERSION, VERSION_MAX);
 const OPTIONAL_NUMBER = is.nullAs(is.safeUint, 0);
@@ -42,7 +43,8 @@ const REJECTION = is.record({
    * index that the node had acknowledged.
    */
   index: is.index,
-  cluster: CLUSTER,
+  /** The cluster name of the node that sends the rejection. */
+  cluster: CLUSTER_NAME,
 });
 /** The enabled cluster version if the reason is `outdated`, and otherwise 1. */
 type RequiredVersion = { readonly version: number };

@@ -34,7 +34,10 @@ export function withConfigurationIndex(snapshot: Snapshot, fields: is.FieldReade
   throw new is.FieldError('the configuration index is greater than the snapshot index');
 }
 
-const RESULT = is.variant<is.Without<Message<'AppendEntriesReply'>, 'kind' | 'term'>, 'result'>(
+const APPEND_RESULT = is.variant<
+  is.Without<Message<'AppendEntriesReply'>, 'kind' | 'term'>,
+  'result'
+>(
   'result',
   {
     matched: is.record({ index: is.index }),
@@ -65,7 +68,12 @@ export function createRaftMessageCodecs(
   entries: is.Codec<readonly Entry[]>,
   chunk: is.Codec<Uint8Array>,
 ): is.Variants<Message, 'kind'> {
-  const part = is.record({ term: is.term, snapshot: SNAPSHOT, offset: is.index, chunk });
+  const installSnapshotFields = is.record({
+    term: is.term,
+    snapshot: SNAPSHOT,
+    offset: is.index,
+    chunk,
+  });
   return {
     PreVote: is.checked(is.record({ term: is.term, last: is.entryId }), ({ term, last }) =>
       checkEntryTerm(term - 1, last),
@@ -83,22 +91,25 @@ export function createRaftMessageCodecs(
     AppendEntriesReply: {
       encode(fields, reply) {
         fields.push(reply.term);
-        RESULT.encode(fields, reply);
+        APPEND_RESULT.encode(fields, reply);
       },
       decode: (fields, into) =>
-        RESULT.decode(fields, TERM.decode(fields, into)) as Message<'AppendEntriesReply'>,
+        APPEND_RESULT.decode(fields, TERM.decode(fields, into)) as Message<'AppendEntriesReply'>,
     },
     Heartbeat: HEARTBEAT_CODEC,
     HeartbeatReply: is.record({ term: is.term, round: is.index, last: is.entryId }),
     InstallSnapshot: is.checked(
       {
-        encode(fields, m) {
-          part.encode(fields, m);
-          const { configurationIndex } = m.snapshot;
+        encode(fields, message) {
+          installSnapshotFields.encode(fields, message);
+          const { configurationIndex } = message.snapshot;
           if (configurationIndex !== undefined) fields.push(configurationIndex);
         },
         decode(fields, into) {
-          const decoded: Omit<Message<'InstallSnapshot'>, 'kind'> = part.decode(fields, into);
+          const decoded: Omit<Message<'InstallSnapshot'>, 'kind'> = installSnapshotFields.decode(
+            fields,
+            into,
+          );
           if (fields.remaining === 0) return decoded;
           return { ...decoded, snapshot: withConfigurationIndex(decoded.snapshot, fields) };
         },
@@ -124,8 +135,8 @@ export function createRaftMessageCodecs(
 function validateAppendEntries(message: Omit<Message<'AppendEntries'>, 'kind'>): string | null {
   const { term, prev, entries } = message;
   const [first = prev] = entries;
-  const follows = first.index === prev.index + 1 && first.term >= Math.max(prev.term, 1);
-  if (first === prev || follows) return checkEntryTerm(term, entries.at(-1) ?? prev);
+  const followsPrev = first.index === prev.index + 1 && first.term >= Math.max(prev.term, 1);
+  if (first === prev || followsPrev) return checkEntryTerm(term, entries.at(-1) ?? prev);
   return `entry ${first.index} of term ${first.term} does not follow entry ${prev.index} of term ${prev.term}`;
 }
 
@@ -134,10 +145,10 @@ let lastEntries: readonly Entry[] = [];
 let lastBody: Uint8Array = Buffer.alloc(0);
 
 /** Returns a message's body (its log records or its snapshot chunk), or null if it has none. */
-export function encodeBody(m: Message): Uint8Array | null {
-  if (m.kind === 'InstallSnapshot') return m.chunk.length > 0 ? m.chunk : null;
-  if (m.kind !== 'AppendEntries' || m.entries.length === 0) return null;
-  const { entries } = m;
+export function encodeBody(message: Message): Uint8Array | null {
+  if (message.kind === 'InstallSnapshot') return message.chunk.length > 0 ? message.chunk : null;
+  if (message.kind !== 'AppendEntries' || message.entries.length === 0) return null;
+  const { entries } = message;
   if (entries !== lastEntries) {
     lastBody = concatRecords(entries);
     lastEntries = entries;

@@ -30,7 +30,10 @@ export function splitFormat(format: string): readonly [family: string, bits: num
   return [format.slice(0, at), Number(format.slice(at))];
 }
 
-/** Returns the first byte of a format followed by an integer or a length, or null if that does not fit. */
+/**
+ * Writes the format's first byte and then `number` (a value or a length). Returns null if `number`
+ * does not fit in the format.
+ */
 export function writeFormat(format: Format, number: bigint): Buffer | null {
   const [family, bits] = splitFormat(format);
   const truncated = family === 'int' ? BigInt.asIntN(bits, number) : BigInt.asUintN(bits, number);
@@ -65,13 +68,13 @@ export function writeFloat(bits: number, number: number): Buffer {
   return bytes;
 }
 
-/** Writes the shortest header for a length. That of an extension does not include its type. */
+/** Writes the shortest header for a length. An extension's header excludes its type byte. */
 export function writeHeader(type: SizedType, length: number): Buffer {
   if (type === 'str' && length < 32) return Buffer.of(0xa0 + length);
   if (type === 'array' && length < 16) return Buffer.of(0x90 + length);
   if (type === 'map' && length < 16) return Buffer.of(0x80 + length);
-  const fixed = type === 'ext' ? [1, 2, 4, 8, 16].indexOf(length) : -1;
-  return fixed < 0 ? writeShortest(type, BigInt(length)) : Buffer.of(0xd4 + fixed);
+  const fixextIndex = type === 'ext' ? [1, 2, 4, 8, 16].indexOf(length) : -1;
+  return fixextIndex < 0 ? writeShortest(type, BigInt(length)) : Buffer.of(0xd4 + fixextIndex);
 }
 
 export function writeExtension(type: number, payload: Uint8Array): Buffer {

@@ -27,10 +27,14 @@ export function fromTypedJson(json: unknown, path = 'value'): Buffer {
   return valueEnd(bytes, 0) === TOO_DEEP ? throwTooDeep(path) : bytes;
 }
 
-/** Where a part of the JSON is. `depth` counts the arrays, maps and tags around it. */
+/**
+ * The position of a value in the JSON input. `depth` counts the arrays, maps and tags around it.
+ */
 type Location = { readonly path: string; readonly depth: number };
 
-/** One level of msgpack takes up to three here: a format tag, `$map` and the entry. */
+/**
+ * One msgpack level takes up to three `Location` levels: a format tag, `$map` and the map entry.
+ */
 const JSON_DEPTH_MAX = 3 * (DEPTH_MAX + 1);
 
 function enter({ path, depth }: Location, step: string): Location {
@@ -53,16 +57,16 @@ function encode(json: unknown, location: Location): Buffer {
     return Buffer.concat([writeHeader('array', items.length), ...items]);
   }
   const entries = Object.entries(json as object);
-  const tagged = entries.find(([name]) => name.startsWith('$'));
-  if (tagged === undefined) return encodeMap(entries, location, (i) => `.${entries[i]?.[0]}`);
-  if (entries.length === 1) return encodeTag(...tagged, location);
-  const tag = JSON.stringify(tagged[0]);
+  const taggedEntry = entries.find(([name]) => name.startsWith('$'));
+  if (taggedEntry === undefined) return encodeMap(entries, location, (i) => `.${entries[i]?.[0]}`);
+  if (entries.length === 1) return encodeTag(...taggedEntry, location);
+  const tag = JSON.stringify(taggedEntry[0]);
   return throwConfigError(
-    `${location.path}: the tag ${tag} must be the only key of its object. ${ESCAPE}`,
+    `${location.path}: the tag ${tag} must be the only key of its object. ${ESCAPE_HINT}`,
   );
 }
 
-const ESCAPE = 'Write a map with a key that starts with $ as {"$map": [[KEY, VALUE], …]}';
+const ESCAPE_HINT = 'Write a map with a key that starts with $ as {"$map": [[KEY, VALUE], …]}';
 
 function encodeNumber(number: number): Buffer {
   const fits = Number.isInteger(number) && number >= -(2 ** 63) && number < 2 ** 64;
@@ -82,8 +86,14 @@ function withHeader(type: 'str' | 'bin', payload: Buffer): Buffer {
 
 type Pair = readonly [unknown, unknown];
 
-function encodeMap(pairs: readonly Pair[], at: Location, stepTo: (i: number) => string): Buffer {
-  const items = pairs.flatMap((pair, i) => pair.map((part) => encode(part, enter(at, stepTo(i)))));
+function encodeMap(
+  pairs: readonly Pair[],
+  location: Location,
+  pathSegment: (i: number) => string,
+): Buffer {
+  const items = pairs.flatMap((pair, i) =>
+    pair.map((part) => encode(part, enter(location, pathSegment(i)))),
+  );
   return Buffer.concat([writeHeader('map', pairs.length), ...items]);
 }
 
@@ -99,7 +109,7 @@ function encodeTag(name: string, content: unknown, location: Location): Buffer {
   if (tag === undefined) {
     const hint = suggestion(name, [...TAGS.keys()], 'docs/commands.md lists the tags.');
     return throwConfigError(
-      `${location.path}: unknown tag ${JSON.stringify(name)}; ${hint} ${ESCAPE}`,
+      `${location.path}: unknown tag ${JSON.stringify(name)}; ${hint} ${ESCAPE_HINT}`,
     );
   }
   const bytes = tag.encode(content, enter(location, `.${name}`));
@@ -143,7 +153,7 @@ function validateMsgpack(bytes: Buffer, { path }: Location): Buffer {
   return throwConfigError(`${path} must hold exactly one msgpack value: ${reason}`);
 }
 
-const MAP: Tag = {
+const MAP_TAG: Tag = {
   expected: 'an array of [KEY, VALUE] pairs',
   encode(content, location) {
     const isValid = Array.isArray(content) && content.every(isPair);
@@ -151,13 +161,13 @@ const MAP: Tag = {
   },
 };
 
-const EXTENSION: Tag = {
+const EXTENSION_TAG: Tag = {
   expected: '[TYPE, BASE64] with a type from -128 to 127',
   encode(content) {
     const [type, base64] = isPair(content) ? content : [];
     const payload = decodeBase64(base64);
-    const isType = typeof type === 'number' && (type << 24) >> 24 === type;
-    return isType && payload ? writeExtension(type, payload) : null;
+    const isValidType = typeof type === 'number' && (type << 24) >> 24 === type;
+    return isValidType && payload ? writeExtension(type, payload) : null;
   },
 };
 
@@ -222,8 +232,8 @@ function formatTag(format: Format): Tag {
 const TAGS: ReadonlyMap<string, Tag> = new Map([
   ['$bytes', base64Tag((bytes) => withHeader('bin', bytes))],
   ['$str', base64Tag((bytes) => withHeader('str', bytes))],
-  ['$map', MAP],
-  ['$ext', EXTENSION],
+  ['$map', MAP_TAG],
+  ['$ext', EXTENSION_TAG],
   ['$timestamp', timestampTag([32, 64, 96])],
   ['$timestamp64', timestampTag([64], ' from 1970 to 2514')],
   ['$timestamp96', timestampTag([96])],

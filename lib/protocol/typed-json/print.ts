@@ -20,8 +20,8 @@ const TAGS_BY_BYTE: ReadonlyMap<number | undefined, string> = new Map(
 );
 
 /**
- * Parts nested deeper than this are printed as `$msgpack`. One level of msgpack takes up to four of
- * JSON, and JSON parsers, including ours, limit the depth.
+ * Values nested deeper than this are printed as `$msgpack`. One msgpack level takes up to four JSON
+ * levels, and JSON parsers, including `readJson`, limit the depth.
  */
 const PRINTED_DEPTH_MAX = 50;
 
@@ -47,7 +47,10 @@ function convertNext(cursor: Cursor, depth: number): unknown {
   return withFormat(json, source[at], writeHeader(type, length));
 }
 
-/** Wraps `json` in the tag of the format that starts with `byte`, unless that is the shortest one. */
+/**
+ * Wraps `json` in the tag of the format whose first byte is `byte`. The tag is omitted if
+ * `shortest`, the default encoding of the value, has the same format.
+ */
 function withFormat(json: unknown, byte: number | undefined, shortest: Buffer | null): unknown {
   return byte === shortest?.[0] ? json : { [TAGS_BY_BYTE.get(byte) as string]: json };
 }

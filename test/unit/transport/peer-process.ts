@@ -9,13 +9,13 @@ import { openNetwork } from '../../../lib/transport/open-network.ts';
 import { SILENT } from '../../../lib/util/logger.ts';
 import { LIMITS } from './network-fixture.ts';
 
-const [id, reads, json = '[]'] = process.argv.slice(2);
+const [id, mode, json = '[]'] = process.argv.slice(2);
 const nodes: readonly NodeEndpoints[] = JSON.parse(json);
 const self = nodes.find((node) => node.id === Number(id)) as NodeEndpoints;
 const network = await openNetwork({ self, limits: LIMITS, logger: SILENT });
 network.setPeers(nodes.filter((node) => node !== self));
 process.on('disconnect', () => process.exit());
 process.send?.('open');
-if (reads === 'reads') {
+if (mode === 'reads') {
   for await (const frames of network.fromPeers) process.send?.(String(frames[0]));
 }

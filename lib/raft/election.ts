@@ -62,8 +62,9 @@ export const onPreVote: MessageHandler<'PreVote'> = (state, from, m, out) => {
   const { term } = state.hard;
   const granted = m.term > term && isElectable(state, m.last) && !hasRecentLeader(state, from);
   out.send(from, { kind: 'PreVoteReply', term: granted ? m.term : term, granted });
-  const isRival = state.role.name === 'precandidate' && isVoter(state.configuration, from);
-  if (granted && isRival && from < state.id) becomeFollower(state, term, null, out);
+  const isRivalPrecandidate =
+    state.role.name === 'precandidate' && isVoter(state.configuration, from);
+  if (granted && isRivalPrecandidate && from < state.id) becomeFollower(state, term, null, out);
 };
 
 export const onPreVoteReply: MessageHandler<'PreVoteReply'> = (state, from, m, out) => {

@@ -20,37 +20,45 @@ import type { NodeId } from './types.ts';
 export const onAppendEntries: MessageHandler<'AppendEntries'> = (state, from, m, out) => {
   if (!acceptLeader(state, from, out)) return;
   const { term } = state.hard;
-  const rejected = m.prev.index;
+  const prevIndex = m.prev.index;
 
   // The message starts in the compacted part of the log, so `prev` cannot be checked, and a
   // rejection would make the leader back up forever. Acknowledge the commit index instead: the
   // leader is guaranteed to have every committed entry.
-  if (rejected < state.log.base.index) {
+  if (prevIndex < state.log.base.index) {
     out.send(from, { kind: 'AppendEntriesReply', term, result: 'matched', index: state.commit });
     return;
   }
   if (!state.log.has(m.prev)) {
     const hint = state.log.lastNotAfter(m.prev.index, m.prev.term);
-    out.send(from, { kind: 'AppendEntriesReply', term, result: 'conflict', rejected, hint });
+    out.send(from, {
+      kind: 'AppendEntriesReply',
+      term,
+      result: 'conflict',
+      rejected: prevIndex,
+      hint,
+    });
     return;
   }
   const configurations = extractConfigurations(m.entries);
   if (typeof configurations === 'string')
     return out.reportProtocolError(`node ${from} sent an invalid entry: ${configurations}`);
-  const downgrade = checkVersionDowngrade(state, rejected, configurations);
-  if (downgrade !== null)
-    return out.reportProtocolError(`rejected entries from node ${from}: ${downgrade}`);
-  const { epoch, last } = state.log;
+  const downgradeError = checkVersionDowngrade(state, prevIndex, configurations);
+  if (downgradeError !== null)
+    return out.reportProtocolError(`rejected entries from node ${from}: ${downgradeError}`);
+  const { epoch: previousEpoch, last: previousLast } = state.log;
   if (!state.log.splice(m.entries, state.commit)) {
     out.reportProtocolError(
       `node ${from} tried to overwrite committed entries after index ${m.prev.index}`,
     );
     return;
   }
-  const isReplaced = state.log.epoch !== epoch;
-  spliceConfigurations(state, configurations, isReplaced ? rejected + 1 : Number.POSITIVE_INFINITY);
+  const wasTruncated = state.log.epoch !== previousEpoch;
+  const overwrittenFrom = wasTruncated ? prevIndex + 1 : Number.POSITIVE_INFINITY;
+  spliceConfigurations(state, configurations, overwrittenFrom);
   const index = m.prev.index + m.entries.length;
-  trackLeaderClock(state, m.entries, isReplaced ? m.entries.length : index - last.index);
+  const newEntryCount = wasTruncated ? m.entries.length : index - previousLast.index;
+  trackLeaderClock(state, m.entries, newEntryCount);
   state.commit = Math.max(state.commit, Math.min(m.commit, index));
   out.send(from, { kind: 'AppendEntriesReply', term, result: 'matched', index });
 };

@@ -11,13 +11,15 @@ import type { Millis } from './types.ts';
  */
 const MISSED_HEARTBEATS_MAX = 3;
 /**
- * A new commit index is announced after `heartbeatMs` divided by this value, unless an
- * AppendEntries carries it first. Under light load the wait after the last AppendEntries is divided
- * by this value again, so that followers learn of an isolated write promptly.
+ * Sets how soon an early heartbeat announces a new commit index. The leader waits `heartbeatMs /
+ * COMMIT_NOTIFY_DIVISOR` after its last heartbeat and after its last AppendEntries, because the
+ * next AppendEntries may carry the index anyway. Under light load, the wait after an AppendEntries
+ * is divided by this value again, so that followers learn of an isolated write promptly.
  */
 const COMMIT_NOTIFY_DIVISOR = 5;
 /**
- * More unannounced commits than this indicate load, so another AppendEntries is likely to follow.
+ * The load counts as light while at most this many committed entries are unannounced. Above that,
+ * another AppendEntries is likely to follow.
  */
 const LIGHT_LOAD_ENTRIES_MAX = 16;
 /** The fraction of the heartbeat interval that is allowed for a reply to arrive. */
@@ -86,21 +88,28 @@ function hasFreshLease({ now, settings }: RaftState, { lease }: Leader): boolean
   return now - lease.confirmedAt < Math.max(leaseMs - renewalMs, renewalMs);
 }
 
+/**
+ * Returns the time of the next heartbeat: the regular one, or an earlier one that confirms reads or
+ * announces a new commit index.
+ */
 export function heartbeatDueAt(state: RaftState, leader: Leader): Millis {
   const { nextHeartbeatAt, lastHeartbeatAt, reads, announcedCommit } = leader;
   const dueAt =
     reads.inflight === null ? nextHeartbeatAt : Math.min(nextHeartbeatAt, reads.broadcastAt);
-  const unannounced = durableCommitIndex(state) - announcedCommit;
-  if (unannounced === 0) return dueAt;
+  const unannouncedEntries = durableCommitIndex(state) - announcedCommit;
+  if (unannouncedEntries === 0) return dueAt;
   const notifyMs = state.settings.heartbeatMs / COMMIT_NOTIFY_DIVISOR;
-  const quietMs =
-    unannounced <= LIGHT_LOAD_ENTRIES_MAX ? notifyMs / COMMIT_NOTIFY_DIVISOR : notifyMs;
-  return Math.min(dueAt, Math.max(lastHeartbeatAt + notifyMs, lastSentAt(leader) + quietMs));
+  const waitAfterAppendMs =
+    unannouncedEntries <= LIGHT_LOAD_ENTRIES_MAX ? notifyMs / COMMIT_NOTIFY_DIVISOR : notifyMs;
+  return Math.min(
+    dueAt,
+    Math.max(lastHeartbeatAt + notifyMs, lastAppendSentAt(leader) + waitAfterAppendMs),
+  );
 }
 
 /** Returns the time at which the leader last sent an AppendEntries to any follower. */
-function lastSentAt({ progress }: Leader): Millis {
-  let at = Number.NEGATIVE_INFINITY;
-  for (const { sentAt } of progress.values()) at = Math.max(at, sentAt);
-  return at;
+function lastAppendSentAt({ progress }: Leader): Millis {
+  let latest = Number.NEGATIVE_INFINITY;
+  for (const { sentAt } of progress.values()) latest = Math.max(latest, sentAt);
+  return latest;
 }

@@ -6,7 +6,10 @@ import type { Index, Millis, NodeId, Term } from './types.ts';
 
 /** The events that drive the Raft state machine, with their fields, by kind. */
 type Inputs = {
-  /** Time has passed. Every turn checks the timeouts, so this input only causes a turn. */
+  /**
+   * Time has passed. Every turn (call of `step`) checks the timeouts, so this input only needs to
+   * cause one.
+   */
   Tick: unknown;
   /** A message arrived from a peer. The runtime has already verified its sender and recipient. */
   Received: { from: NodeId; message: Message };
@@ -46,7 +49,8 @@ type Inputs = {
   /** A complete snapshot has been received, verified and stored durably, but not yet installed. */
   SnapshotReceived: { snapshot: Snapshot };
   /**
-   * A snapshot send that started in `term` has finished. `ok` is true if `to` received all of it.
+   * The runtime has stopped sending the snapshot at `index`, which it started to send in `term`.
+   * `ok` is true if the follower `to` received the whole snapshot.
    */
   SnapshotSendFinished: { to: NodeId; term: Term; index: Index; ok: boolean };
   /**

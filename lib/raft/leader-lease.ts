@@ -25,10 +25,10 @@ export function recordHeartbeatSent(state: RaftState, { lease, round }: Leader):
  * acknowledged.
  */
 export function renewLease(state: RaftState, leader: Leader): void {
-  const confirmed = confirmedRound(state, leader);
+  const quorumRound = confirmedRound(state, leader);
   const { lease } = leader;
   const { unconfirmed } = lease;
-  while ((unconfirmed[0]?.round ?? Number.POSITIVE_INFINITY) <= confirmed) {
+  while ((unconfirmed[0]?.round ?? Number.POSITIVE_INFINITY) <= quorumRound) {
     lease.confirmedAt = unconfirmed.shift()?.sentAt ?? lease.confirmedAt;
   }
 }

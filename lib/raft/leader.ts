@@ -98,11 +98,11 @@ export const onHeartbeatReply: MessageHandler<'HeartbeatReply'> = (state, from, 
   // On a high-latency link, replies to earlier heartbeats may still be arriving.
   if (m.round <= progress.sentAtRound) return;
   if (state.now - progress.sentAt < state.settings.heartbeatMs) return;
-  const sent = progress.next - 1;
+  const lastSentIndex = progress.next - 1;
   if (progress.mode === 'snapshot') return;
   if (progress.mode === 'probe') progress.probeSent = false;
-  else if (m.last.index < sent) recordMessageLoss(progress);
-  else if (progress.match < sent) sendEmptyAppend(state, from, progress, out);
+  else if (m.last.index < lastSentIndex) recordMessageLoss(progress);
+  else if (progress.match < lastSentIndex) sendEmptyAppend(state, from, progress, out);
 };
 
 /**
@@ -130,9 +130,9 @@ function checkLogRegression(
     return;
   }
   progress.regressedSince = Math.min(progress.regressedSince, state.now);
-  // Report the regression before the restarted follower may vote, which takes `electionMsMin`.
-  const isCertain = state.now - progress.regressedSince >= state.settings.electionMsMin / 2;
-  if (!isCertain) return;
+  // A restarted follower does not vote for `electionMsMin`, so report the regression before then.
+  const isConfirmed = state.now - progress.regressedSince >= state.settings.electionMsMin / 2;
+  if (!isConfirmed) return;
   out.logRegressions.push({ id: from, ackedIndex });
   out.reportProtocolError(
     `node ${from} has lost acknowledged entries: its log ends at index ${last.index}, but it ` +

@@ -20,7 +20,7 @@ import type { Millis } from './types.ts';
  * the time that such an entry spent in transit, and the time between the last entry and the start
  * of the next leader's process. Leaders that run older releases count from their election.
  *
- * For a `timed` proposal, log time lags by less than `CLOCK_STEP_MS`.
+ * When a proposal starts or renews a TTL, log time lags real time by less than `CLOCK_STEP_MS`.
  */
 export const CLOCK_STEP_MS: Millis = 100;
 
@@ -72,10 +72,14 @@ export function appendClockBeforeTransfer(state: RaftState, leader: Leader): voi
 /**
  * Restarts a follower's measurement of elapsed time if it has just appended a clock or no-op entry.
  *
- * @param count The number of entries at the end of `entries` that are new to this node.
+ * @param newEntryCount The number of entries at the end of `entries` that are new to this node.
  */
-export function trackLeaderClock(state: RaftState, entries: readonly Entry[], count: number): void {
-  for (let i = entries.length - count; i < entries.length; i += 1) {
+export function trackLeaderClock(
+  state: RaftState,
+  entries: readonly Entry[],
+  newEntryCount: number,
+): void {
+  for (let i = entries.length - newEntryCount; i < entries.length; i += 1) {
     const { kind } = entries[i] as Entry;
     if (kind === 'command' || kind === 'config') continue;
     state.clockAt = state.now;

@@ -55,7 +55,7 @@ type Messages = {
   InstallSnapshot: { snapshot: Snapshot; offset: number; chunk: Uint8Array };
   /**
    * Reports that the follower has `offset` bytes of the snapshot with this `index` and `checksum`,
-   * and that the leader may send up to offset `granted`.
+   * and that the leader may send up to byte offset `granted` (flow control).
    *
    * - `continue`: the leader should keep sending.
    * - `resume`: a chunk was out of order, so the leader must go back to `offset`.

@@ -42,7 +42,10 @@ export class OutputBuilder {
   readonly readable: (RequestIds & { readonly index: Index })[] = [];
   /** Entries that have become ready to apply, or null if there are none. */
   applyBatch: ApplyBatch | null = null;
-  /** Entries to read from disk for a follower. The runtime responds with `EntriesLoaded`. */
+  /**
+   * Entries to read from disk for the follower `to`, starting at index `from`. The runtime responds
+   * with `EntriesLoaded`.
+   */
   readonly loads: { readonly to: NodeId; readonly from: Index; readonly bytesMax: number }[] = [];
   /** Snapshot transfer work for the runtime, in order. */
   readonly snapshotActions: SnapshotAction[] = [];
@@ -57,7 +60,7 @@ export class OutputBuilder {
   /** The time of the next deadline. The runtime must run a turn then, even without other input. */
   wakeAt: Millis = 0;
   readonly #previousHardState: HardState;
-  #installed: Snapshot | null = null;
+  #installedSnapshot: Snapshot | null = null;
 
   constructor(state: RaftState) {
     this.state = state;
@@ -82,9 +85,10 @@ export class OutputBuilder {
 
   /** Records that `snapshot` replaces the log and the state machine. */
   install(snapshot: Snapshot): void {
-    this.#installed = snapshot;
+    this.#installedSnapshot = snapshot;
   }
 
+  /** Completes the output at the end of the turn. */
   build(wakeAt: Millis): Output {
     const { state } = this;
     this.write = this.#buildWrite();
@@ -102,7 +106,7 @@ export class OutputBuilder {
     const { last, epoch } = log;
     const hardStateChanged = hard !== this.#previousHardState;
     const entries = log.takeUnwritten();
-    const base = this.#installed && log.base;
+    const base = this.#installedSnapshot && log.base;
     if (!hardStateChanged && !base && entries.length === 0) return null;
     state.unpersistedSince ??= state.now;
     const onPersisted = { kind: 'LogPersisted', term: hard.term, last: last.index, epoch } as const;
@@ -114,7 +118,7 @@ export class OutputBuilder {
     const { state } = this;
     const upTo = durableCommitIndex(state);
     if (upTo <= state.applyingIndex) return null;
-    const install = this.#installed;
+    const install = this.#installedSnapshot;
     const entries = state.log.cached(Math.max(state.applyingIndex, install?.index ?? 0) + 1, upTo);
     state.applyingIndex = upTo;
     state.log.trimCache(upTo, state.settings.windowBytesMax);
@@ -156,11 +160,12 @@ export type Output = {
  */
 export type LogWrite = {
   readonly base?: EntryId;
+  /** The new term and vote, or null if neither has changed. */
   readonly hard: HardState | null;
   readonly entries: readonly Entry[];
   /**
-   * The input to submit once this write is durable. It is created now, because the state will have
-   * changed by then.
+   * The input to submit once this write is durable. It is created together with the write, because
+   * the state will have changed by the time the write finishes.
    */
   readonly onPersisted: Input<'LogPersisted'>;
 };
@@ -168,12 +173,15 @@ export type LogWrite = {
 /** The requests that a result applies to, identified by the IDs that the runtime assigned. */
 type RequestIds = { readonly requestIds: readonly number[] };
 
+/** Proposals that were appended in `term`, at consecutive indexes starting at `first`. */
 export type AcceptedProposals = RequestIds & { readonly first: Index; readonly term: Term };
 
+/** A follower whose log no longer contains `ackedIndex`, which it had acknowledged. */
 export type LogRegression = { readonly id: NodeId; readonly ackedIndex: Index };
 
 export type RejectedRequests = RequestIds & {
   readonly reason: RaftRejectionReason;
+  /** The leader that this node knew when it rejected the requests, or null. */
   readonly leader: NodeId | null;
   /** A more specific explanation than the default message for `reason`. */
   readonly detail?: string;

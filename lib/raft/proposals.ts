@@ -18,9 +18,9 @@ export const onProposed: InputHandler<'Proposed'> = (state, { proposals }, out) 
 
   if (state.transfer !== null) return out.reject(requestIds, 'Transferring');
 
-  let bytes = role.uncommittedBytes;
-  for (const proposal of proposals) bytes += encodedBytes(proposal);
-  if (bytes > settings.uncommittedBytesMax && log.hasCommandAfter(state.commit)) {
+  let uncommittedBytesAfter = role.uncommittedBytes;
+  for (const proposal of proposals) uncommittedBytesAfter += encodedBytes(proposal);
+  if (uncommittedBytesAfter > settings.uncommittedBytesMax && log.hasCommandAfter(state.commit)) {
     return out.reject(requestIds, 'Busy');
   }
   appendClockBeforeProposals(state, role, proposals);

@@ -12,7 +12,8 @@ import {
 import type { NodeId } from './types.ts';
 
 /**
- * The leader broadcasts a read round if the fast quorum has not replied within
+ * A heartbeat round that confirms reads first goes only to the followers that confirmed the
+ * previous round (the fast quorum). The leader broadcasts the round if they have not replied within
  * `heartbeatMs / FAST_REPLY_DIVISOR`.
  */
 const FAST_REPLY_DIVISOR = 25;
@@ -86,12 +87,13 @@ export function startReadRound(state: RaftState, leader: Leader, out: OutputBuil
   };
   reads.waiting = [];
   reads.broadcastAt = state.now;
-  const isIdle = (id: NodeId): boolean => leader.progress.get(id)?.inflight.length === 0;
+  const hasNoInflightEntries = (id: NodeId): boolean =>
+    leader.progress.get(id)?.inflight.length === 0;
   const isHeartbeatDue = state.now >= leader.nextHeartbeatAt;
   if (
     isHeartbeatDue ||
     !formsQuorumWith(state, reads.fastQuorum) ||
-    !reads.fastQuorum.every(isIdle)
+    !reads.fastQuorum.every(hasNoInflightEntries)
   )
     return;
   reads.broadcastAt += state.settings.heartbeatMs / FAST_REPLY_DIVISOR;

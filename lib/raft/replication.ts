@@ -71,10 +71,10 @@ export const onEntriesLoaded: InputHandler<'EntriesLoaded'> = (state, { to, entr
   const progress = state.role.name === 'leader' ? state.role.progress.get(to) : undefined;
   if (!progress) return;
   progress.loading = false;
-  const isWanted = entries[0]?.index === progress.next && canSend(progress, state.settings);
+  const canSendNow = entries[0]?.index === progress.next && canSend(progress, state.settings);
   // The entries may also have been compacted during the read.
   const isStillInLog = entries.every((entry) => state.log.has(entry));
-  if (isWanted && isStillInLog) sendAppendEntries(state, to, progress, entries, out);
+  if (canSendNow && isStillInLog) sendAppendEntries(state, to, progress, entries, out);
 };
 
 /**

@@ -93,8 +93,8 @@ export function recordSnapshot(
 export function compactLog(state: RaftState, out: OutputBuilder): void {
   const { snapshot, log, applyingIndex, settings, retentionIndex } = state;
   if (snapshot === null) return;
-  const discardable = Math.max(snapshot.index - settings.keepEntries, retentionIndex);
-  const index = Math.min(discardable, applyingIndex, compactionLimit(state));
+  const discardableUpTo = Math.max(snapshot.index - settings.keepEntries, retentionIndex);
+  const index = Math.min(discardableUpTo, applyingIndex, compactionLimit(state));
   if (index < log.first) return;
   log.compact(index);
   compactConfigurations(state, index);
@@ -106,9 +106,9 @@ export function compactLog(state: RaftState, out: OutputBuilder): void {
  * snapshot, or has just received one.
  *
  * Such a follower needs the entries after the snapshot. If they were compacted, it would need
- * another snapshot, possibly forever. The leader therefore keeps them until the log has grown by as
- * many entries again as it held when the snapshot arrived; a slower follower would never catch up.
- * An unresponsive follower does not delay compaction.
+ * another snapshot, possibly forever. The leader therefore keeps them until the log is twice as
+ * long as it was when the snapshot arrived. A follower that needs longer would never catch up. An
+ * unresponsive follower does not delay compaction.
  */
 function compactionLimit({ role, now, settings, log }: RaftState): Index {
   if (role.name !== 'leader') return Number.POSITIVE_INFINITY;

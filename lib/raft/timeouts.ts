@@ -66,6 +66,7 @@ function stepDownDeadline(state: RaftState, leader: Leader): Millis {
   );
 }
 
+/** Returns the time at which the disk counts as stalled, or Infinity if no write is pending. */
 function diskStallDeadline(state: RaftState): Millis {
   if (state.unpersistedSince === null) return Number.POSITIVE_INFINITY;
   return state.unpersistedSince + state.settings.diskStallMs;

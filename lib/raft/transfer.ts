@@ -25,7 +25,7 @@ export const onTransferRequested: InputHandler<'TransferRequested'> = (
     transfer.requestIds.push(requestId);
     return;
   }
-  // A leader that has lost its vote must step down, so new requests may not replace its transfer.
+  // A removed or demoted leader must step down, so new requests may not replace its transfer.
   if (hasLostVote(state)) return out.reject([requestId], 'Transferring');
   if (transfer) abortTransfer(state, transfer, 'TransferReplaced', out);
   if (to === id) {
@@ -37,7 +37,9 @@ export const onTransferRequested: InputHandler<'TransferRequested'> = (
 };
 
 /**
- * @param requestIds Empty if the leader starts the transfer itself because it has lost its vote.
+ * Records a new transfer and schedules an immediate heartbeat, which the target must acknowledge.
+ *
+ * @param requestIds Empty if the leader starts the transfer itself because it is no longer a voter.
  */
 function startTransfer(
   state: RaftState,
@@ -137,8 +139,8 @@ function abortTransfer(
 }
 
 /**
- * Returns true if `to` is a voter in the new configuration or, if `to` is null, if any other node
- * is. Learners and outgoing voters are not valid targets.
+ * Returns true if `to` is in `configuration.voters`, which excludes learners and outgoing voters.
+ * If `to` is null, returns true if that list contains any node other than this one.
  */
 function isValidTarget({ configuration, id }: RaftState, to: NodeId | null): boolean {
   return configuration.voters.some((voter) => (to === null ? voter !== id : voter === to));
@@ -161,7 +163,7 @@ export function transferIfNotVoter(state: RaftState, leader: Leader, out: Output
 }
 
 /**
- * Makes a leader that has lost its vote step down once it has sent TimeoutNow or its transfer has
+ * Makes a removed or demoted leader step down once it has sent TimeoutNow or its transfer has
  * failed.
  */
 export function stepDownIfNotVoter(state: RaftState, out: OutputBuilder): void {

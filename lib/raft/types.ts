@@ -30,8 +30,11 @@ export type HardState = {
 /** A cluster member and its endpoints, each in the form `tcp://HOST:PORT`. */
 export type Member = {
   readonly id: NodeId;
+  /** The endpoint for messages from other nodes. */
   readonly peer: string;
+  /** The endpoint for client requests. */
   readonly client: string;
+  /** The endpoint on which the node publishes events to clients. */
   readonly events: string;
   /**
    * Identifies the member's data directory. A node that returns with the same ID but a different

@@ -10,23 +10,30 @@ import {
 
 /** A sequence of consecutive entries, usually ones that were appended together. */
 type Chunk = {
+  /** The log index of the first entry. */
   readonly first: Index;
+  /** The number of entries. */
   count: number;
+  /** The total size of the records. */
   bytes: number;
   /**
-   * The records, stored contiguously from `start`. Null if they are not contiguous, or are
-   * placeholders in a replay.
+   * The buffer that holds the records contiguously. Null if they are not contiguous, or if they are
+   * the placeholders that a replay uses instead of real records.
    */
   readonly buffer: Buffer | null;
+  /** The byte offset of the first record in `buffer`. */
   readonly start: number;
   /** The unused bytes of `buffer` after the records, or -1 if the cache does not own the buffer. */
   freeBytes: number;
-  /** The entry objects. Null once the chunk is packed; they are then decoded on demand. */
+  /**
+   * The entry objects, or null once `EntryCache.pack` has dropped them. They are then decoded on
+   * demand.
+   */
   entries: readonly Entry[] | null;
 };
 
 /** The maximum size of a block of packed records. Blocks start small and double up to this size. */
-const BLOCK_BYTES = 1 << 20;
+const BLOCK_BYTES_MAX = 1 << 20;
 const BLOCK_BYTES_MIN = 1 << 13;
 
 /**
@@ -77,10 +84,10 @@ export class EntryCache {
   *[Symbol.iterator](): Generator<Entry> {
     for (const { entries, buffer, start, count } of this.#chunks) {
       if (entries !== null) yield* entries;
-      for (let i = 0, at = start; entries === null && i < count; i += 1) {
-        const entry = decodeEntry(buffer as Buffer, at);
+      for (let i = 0, offset = start; entries === null && i < count; i += 1) {
+        const entry = decodeEntry(buffer as Buffer, offset);
         yield entry;
-        at = entry.end;
+        offset = entry.end;
       }
     }
   }
@@ -90,14 +97,14 @@ export class EntryCache {
     const start = Math.max(from, this.first);
     const end = Math.min(to + 1, this.#next);
     if (end <= start) return [];
-    const at = this.#findChunk(start);
-    const chunk = this.#chunks[at] as Chunk;
+    const chunkIndex = this.#findChunk(start);
+    const chunk = this.#chunks[chunkIndex] as Chunk;
     if (end <= chunk.first + chunk.count) return sliceChunk(chunk, start, end);
     const entries: Entry[] = [];
-    for (let i = at; i < this.#chunks.length; i += 1) {
-      const next = this.#chunks[i] as Chunk;
-      if (next.first >= end) break;
-      for (const entry of sliceChunk(next, start, end)) entries.push(entry);
+    for (let i = chunkIndex; i < this.#chunks.length; i += 1) {
+      const laterChunk = this.#chunks[i] as Chunk;
+      if (laterChunk.first >= end) break;
+      for (const entry of sliceChunk(laterChunk, start, end)) entries.push(entry);
     }
     return entries;
   }
@@ -105,10 +112,10 @@ export class EntryCache {
   /** Returns the size of the cached records from `from` to `to`, inclusive. */
   bytesBetween(from: Index, to: Index): number {
     let bytes = 0;
-    for (let next = Math.max(from, this.first); next <= to && next < this.#next; ) {
-      const chunk = this.#chunks[this.#findChunk(next)] as Chunk;
-      bytes += bytesBefore(chunk, to + 1) - bytesBefore(chunk, next);
-      next = chunk.first + chunk.count;
+    for (let index = Math.max(from, this.first); index <= to && index < this.#next; ) {
+      const chunk = this.#chunks[this.#findChunk(index)] as Chunk;
+      bytes += bytesBefore(chunk, to + 1) - bytesBefore(chunk, index);
+      index = chunk.first + chunk.count;
     }
     return bytes;
   }
@@ -119,8 +126,12 @@ export class EntryCache {
    */
   lastIndexWithin(from: Index, bytesMax: number): Index {
     let bytes = 0;
-    for (let at = this.#findChunk(from); at < this.#chunks.length; at += 1) {
-      const chunk = this.#chunks[at] as Chunk;
+    for (
+      let chunkIndex = this.#findChunk(from);
+      chunkIndex < this.#chunks.length;
+      chunkIndex += 1
+    ) {
+      const chunk = this.#chunks[chunkIndex] as Chunk;
       if (chunk.first >= from && bytes + chunk.bytes <= bytesMax) {
         bytes += chunk.bytes;
         continue;
@@ -149,15 +160,15 @@ export class EntryCache {
   /** Removes all entries before `first`. */
   dropBefore(first: Index): void {
     if (first <= this.first) return;
-    let dropped = 0;
-    for (; dropped < this.#chunks.length; dropped += 1) {
-      const { first: from, count, bytes, buffer, freeBytes } = this.#chunks[dropped] as Chunk;
+    let droppedChunks = 0;
+    for (; droppedChunks < this.#chunks.length; droppedChunks += 1) {
+      const { first: from, count, bytes, buffer, freeBytes } = this.#chunks[droppedChunks] as Chunk;
       if (from + count > first) break;
       this.bytes -= bytes;
-      if (freeBytes >= 0 && buffer?.length === BLOCK_BYTES) this.#freeBlocks.push(buffer);
+      if (freeBytes >= 0 && buffer?.length === BLOCK_BYTES_MAX) this.#freeBlocks.push(buffer);
     }
-    this.#chunks.splice(0, dropped);
-    this.#packedCount = Math.max(0, this.#packedCount - dropped);
+    this.#chunks.splice(0, droppedChunks);
+    this.#packedCount = Math.max(0, this.#packedCount - droppedChunks);
     const [oldest] = this.#chunks;
     if (oldest && oldest.first < first) {
       this.bytes -= bytesBefore(oldest, first);
@@ -174,19 +185,19 @@ export class EntryCache {
    */
   evict(upTo: Index, bytesMax: number): void {
     if (this.bytes * 4 <= bytesMax * 5) return;
-    let surplus = this.bytes - bytesMax;
+    let excessBytes = this.bytes - bytesMax;
     let first = this.first;
     for (const chunk of this.#chunks) {
       const end = chunk.first + chunk.count;
-      if (chunk.bytes > surplus || end > upTo + 1) {
+      if (chunk.bytes > excessBytes || end > upTo + 1) {
         for (const { index, bytes } of sliceChunk(chunk, first, upTo + 1)) {
-          if (surplus <= 0) break;
-          surplus -= bytes;
+          if (excessBytes <= 0) break;
+          excessBytes -= bytes;
           first = index + 1;
         }
         break;
       }
-      surplus -= chunk.bytes;
+      excessBytes -= chunk.bytes;
       first = end;
     }
     this.dropBefore(first);
@@ -195,16 +206,17 @@ export class EntryCache {
   /** Packs the chunks that end at or before `index` into blocks and drops their entry objects. */
   pack(index: Index): void {
     const chunks = this.#chunks;
-    let at = this.#packedCount;
-    for (; at < chunks.length; at += 1) {
-      const chunk = chunks[at] as Chunk;
+    let chunkIndex = this.#packedCount;
+    for (; chunkIndex < chunks.length; chunkIndex += 1) {
+      const chunk = chunks[chunkIndex] as Chunk;
       if (chunk.first + chunk.count > index + 1) break;
       const block = chunks[this.#packedCount - 1];
       const fits = block !== undefined && block.freeBytes >= chunk.bytes && chunk.buffer !== null;
       if (fits) appendToBlock(block, chunk);
       else chunks[this.#packedCount++] = this.#packIntoNewBlock(chunk, block?.buffer?.length ?? 0);
     }
-    if (at > this.#packedCount) chunks.splice(this.#packedCount, at - this.#packedCount);
+    if (chunkIndex > this.#packedCount)
+      chunks.splice(this.#packedCount, chunkIndex - this.#packedCount);
   }
 
   /**
@@ -213,10 +225,10 @@ export class EntryCache {
    */
   #packIntoNewBlock(chunk: Chunk, previousBlockBytes: number): Chunk {
     if (chunk.buffer === null) return chunk;
-    if (chunk.bytes > BLOCK_BYTES) return { ...chunk, entries: null };
-    const wanted = Math.max(BLOCK_BYTES_MIN, chunk.bytes, 2 * previousBlockBytes);
-    const size = Math.min(BLOCK_BYTES, wanted);
-    const freeBlock = size === BLOCK_BYTES ? this.#freeBlocks.pop() : undefined;
+    if (chunk.bytes > BLOCK_BYTES_MAX) return { ...chunk, entries: null };
+    const wantedBytes = Math.max(BLOCK_BYTES_MIN, chunk.bytes, 2 * previousBlockBytes);
+    const size = Math.min(BLOCK_BYTES_MAX, wantedBytes);
+    const freeBlock = size === BLOCK_BYTES_MAX ? this.#freeBlocks.pop() : undefined;
     const buffer = freeBlock ?? Buffer.allocUnsafeSlow(size);
     const { first } = chunk;
     const block = { first, count: 0, bytes: 0, buffer, start: 0, freeBytes: size, entries: null };
@@ -224,7 +236,10 @@ export class EntryCache {
     return block;
   }
 
-  /** Returns the position of the chunk that contains `index`. Most lookups hit the newest chunk. */
+  /**
+   * Returns the position in `#chunks` of the chunk that contains the log index `index`. Most
+   * lookups hit the newest chunk.
+   */
   #findChunk(index: Index): number {
     let low = 0;
     let high = Math.max(0, this.#chunks.length - 1);
@@ -259,22 +274,22 @@ function appendToBlock(block: Chunk, { buffer, start, bytes, count }: Chunk): vo
 function bytesBefore({ first, count, bytes, buffer, start, entries }: Chunk, index: Index): number {
   if (index >= first + count) return bytes;
   if (entries !== null) return recordBytes(entries.slice(0, index - first));
-  let at = start;
-  for (let i = first; i < index; i += 1) at += peekRecord(buffer as Buffer, at).bytes;
-  return at - start;
+  let offset = start;
+  for (let i = first; i < index; i += 1) offset += peekRecord(buffer as Buffer, offset).bytes;
+  return offset - start;
 }
 
 /** Returns `chunk` without the entries before `first`. */
 function trimBefore(chunk: Chunk, first: Index): Chunk {
-  const dropped = bytesBefore(chunk, first);
-  const skipped = first - chunk.first;
+  const droppedBytes = bytesBefore(chunk, first);
+  const droppedEntries = first - chunk.first;
   return {
     ...chunk,
     first,
-    count: chunk.count - skipped,
-    bytes: chunk.bytes - dropped,
-    start: chunk.start + dropped,
-    entries: chunk.entries?.slice(skipped) ?? null,
+    count: chunk.count - droppedEntries,
+    bytes: chunk.bytes - droppedBytes,
+    start: chunk.start + droppedBytes,
+    entries: chunk.entries?.slice(droppedEntries) ?? null,
   };
 }
 
@@ -287,8 +302,11 @@ function sliceChunk(chunk: Chunk, from: Index, to: Index): readonly Entry[] {
   const end = Math.max(start, Math.min(to, chunk.first + chunk.count));
   const { entries, first, count } = chunk;
   if (entries === null) {
-    const at = chunk.start + bytesBefore(chunk, start);
-    const records = (chunk.buffer as Buffer).subarray(at, chunk.start + bytesBefore(chunk, end));
+    const offset = chunk.start + bytesBefore(chunk, start);
+    const records = (chunk.buffer as Buffer).subarray(
+      offset,
+      chunk.start + bytesBefore(chunk, end),
+    );
     return decodeEntries(Buffer.from(records), 0, end - start);
   }
   return end - start === count ? entries : entries.slice(start - first, end - first);

@@ -99,12 +99,12 @@ export function makeEntries(
   let start = 0;
   for (const { payload, ends = [payload.length] } of payloadGroups) {
     // Copy all payloads with one call, leaving space for all their headers in front. Each payload
-    // then moves forward to its final offset.
+    // then moves down to its final offset, directly after its header.
     const stagedAt = start + ends.length * RECORD_HEADER_BYTES;
     run.set(payload, stagedAt);
     let from = stagedAt;
-    for (const last of ends) {
-      const to = stagedAt + last;
+    for (const payloadEnd of ends) {
+      const to = stagedAt + payloadEnd;
       const payloadAt = start + RECORD_HEADER_BYTES;
       if (payloadAt !== from) run.copyWithin(payloadAt, from, to);
       const entry = new Entry(
@@ -227,27 +227,27 @@ export function concatRecords(entries: readonly Entry[]): Buffer {
   return records;
 }
 
-/** Copies the records of `entries` into `target` at offset `at`, and returns the end offset. */
-export function copyRecords(entries: readonly Entry[], target: Uint8Array, at: number): number {
+/** Copies the records of `entries` into `target` at `offset`, and returns the end offset. */
+export function copyRecords(entries: readonly Entry[], target: Uint8Array, offset: number): number {
   for (let from = 0; from < entries.length; ) {
     const { run, start } = entries[from] as Entry;
     const to = endOfContiguous(entries, from);
     const { end } = entries[to - 1] as Entry;
-    target.set(run.subarray(start, end), at);
-    at += end - start;
+    target.set(run.subarray(start, end), offset);
+    offset += end - start;
     from = to;
   }
-  return at;
+  return offset;
 }
 
 /** Returns the array index after the last entry whose record is contiguous with `entries[from]`. */
 export function endOfContiguous(entries: readonly Entry[], from: number): number {
-  let last = entries[from] as Entry;
+  let previous = entries[from] as Entry;
   let to = from + 1;
   for (; to < entries.length; to += 1) {
     const next = entries[to] as Entry;
-    if (next.run !== last.run || next.start !== last.end) break;
-    last = next;
+    if (next.run !== previous.run || next.start !== previous.end) break;
+    previous = next;
   }
   return to;
 }

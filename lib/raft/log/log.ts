@@ -47,6 +47,7 @@ export class Log {
    */
   epoch: number;
   #cache: EntryCache;
+  /** The first index that has not been submitted to the disk yet (see `takeUnwritten`). */
   #firstUnwritten: Index;
   /** The last result of `slice`, kept for reuse. */
   #lastSlice: { entries: readonly Entry[]; last: EntryId; bytesMax: number } | null = null;
@@ -62,6 +63,7 @@ export class Log {
     this.epoch = initial.epoch ?? 0;
   }
 
+  /** The first index that has not been compacted. */
   get first(): Index {
     return this.base.index + 1;
   }
@@ -87,6 +89,7 @@ export class Log {
     return (this.terms[this.#termStartAt(index)] as TermStart).term;
   }
 
+  /** Returns the position in `terms` of the term that contains `index`. */
   #termStartAt(index: Index): number {
     let low = 0;
     let high = this.terms.length - 1;
@@ -111,20 +114,20 @@ export class Log {
    */
   lastNotAfter(index: Index, term: Term): EntryId {
     if (index <= this.base.index || this.terms.length === 0) return this.base;
-    let at = Math.min(index, this.last.index);
-    for (let i = this.#termStartAt(at); i >= 0; i -= 1) {
+    let candidate = Math.min(index, this.last.index);
+    for (let i = this.#termStartAt(candidate); i >= 0; i -= 1) {
       const start = this.terms[i] as TermStart;
-      if (start.term <= term) return { index: at, term: start.term };
-      at = start.first - 1;
+      if (start.term <= term) return { index: candidate, term: start.term };
+      candidate = start.first - 1;
     }
     return this.base;
   }
 
   /** Appends new entries on the leader and returns the size of their records. */
   append(term: Term, kind: EntryKind, payloads: readonly Payloads[]): number {
-    const before = this.#cache.bytes;
+    const bytesBefore = this.#cache.bytes;
     this.#push(makeEntries(this.last.index + 1, term, kind, payloads));
-    return this.#cache.bytes - before;
+    return this.#cache.bytes - bytesBefore;
   }
 
   /**
@@ -183,8 +186,8 @@ export class Log {
   slice(from: Index, bytesMax: number): readonly Entry[] | null {
     if (from < this.#cache.first) return null;
     const lastSlice = this.#lastSlice;
-    const isSame = lastSlice?.last === this.last && lastSlice.bytesMax === bytesMax;
-    if (isSame && lastSlice.entries[0]?.index === from) return lastSlice.entries;
+    const isReusable = lastSlice?.last === this.last && lastSlice.bytesMax === bytesMax;
+    if (isReusable && lastSlice.entries[0]?.index === from) return lastSlice.entries;
     const entries = this.#cache.between(from, this.#cache.lastIndexWithin(from, bytesMax));
     this.#lastSlice = { entries, last: this.last, bytesMax };
     return entries;

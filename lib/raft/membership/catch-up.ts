@@ -5,6 +5,7 @@ import type { Index, NodeId } from '../types.ts';
 /** A learner that has not caught up after this many rounds is not promoted (thesis §4.2.1). */
 export const CATCH_UP_ROUNDS_MAX = 10;
 
+/** Starts a catch-up round, which ends when the learner reaches the leader's current last index. */
 export function startCatchUp(state: RaftState, id: NodeId, match: Index, round = 1): CatchUp {
   return { id, round, match, target: state.log.last.index, startedAt: state.now };
 }

@@ -59,11 +59,11 @@ export function applyChanges(
   // Check addresses only after applying all changes, so that two members can swap theirs.
   const remaining = next.members.filter(({ id }) => isMember(next, id));
   for (const member of remaining) {
-    const other = current.members.includes(member)
+    const conflicting = current.members.includes(member)
       ? undefined
       : remaining.find(sharesEndpointWith(member));
-    if (other)
-      return invalidChange(`node ${other.id} already uses an address of node ${member.id}`);
+    if (conflicting)
+      return invalidChange(`node ${conflicting.id} already uses an address of node ${member.id}`);
   }
   return pruneMembers({ ...next, outgoing: next.voters === current.voters ? [] : current.voters });
 }
@@ -108,8 +108,8 @@ function validateChange(
         'update it, or remove it first',
     );
   }
-  const isAlreadyVoter = change.as === 'learner' && current.voters.includes(id);
-  return isAlreadyVoter
+  const addsVoterAsLearner = change.as === 'learner' && current.voters.includes(id);
+  return addsVoterAsLearner
     ? invalidChange(`node ${id} is already a voter; demote it to make it a learner`)
     : null;
 }
@@ -158,7 +158,7 @@ function applyChange(
 ): Configuration {
   const id = changedNodeId(change);
   const { voters, learners, promoting, members } = current;
-  const others = { learners: without(learners, id), promoting: without(promoting, id) };
+  const withoutNode = { learners: without(learners, id), promoting: without(promoting, id) };
   const isLearner = learners.includes(id);
   const isVoter = voters.includes(id);
   switch (change.kind) {
@@ -171,24 +171,24 @@ function applyChange(
       return { ...current, ...added, promoting: shouldPromote ? [...promoting, id] : promoting };
     }
     case 'promote':
-      return isVoter ? current : { ...current, ...others, voters: [...voters, id] };
+      return isVoter ? current : { ...current, ...withoutNode, voters: [...voters, id] };
     case 'demote':
       if (isLearner)
-        return promoting.includes(id) ? { ...current, promoting: others.promoting } : current;
+        return promoting.includes(id) ? { ...current, promoting: withoutNode.promoting } : current;
       return { ...current, voters: without(voters, id), learners: [...learners, id] };
     case 'remove':
-      return { ...current, ...others, voters: isVoter ? without(voters, id) : voters };
+      return { ...current, ...withoutNode, voters: isVoter ? without(voters, id) : voters };
     case 'update': {
       const { member } = change;
-      const next = {
+      const updatedMember = {
         ...existing,
         ...member,
         incarnation: member.incarnation ?? existing?.incarnation ?? null,
       };
-      if (existing && matchesMember(existing, member) && existing.version === next.version)
+      if (existing && matchesMember(existing, member) && existing.version === updatedMember.version)
         return current;
-      const updated = members.map((other) => (other === existing ? next : other));
-      return { ...current, members: existing ? updated : [...members, next] };
+      const updatedMembers = members.map((other) => (other === existing ? updatedMember : other));
+      return { ...current, members: existing ? updatedMembers : [...members, updatedMember] };
     }
   }
 }

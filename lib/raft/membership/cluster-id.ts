@@ -4,7 +4,7 @@ import { isFeatureEnabled } from './cluster-version.ts';
 
 /**
  * The largest cluster ID. A cluster ID is a random number that the first leader generates and that
- * every later configuration carries, in the field `history`.
+ * every later configuration carries in `Configuration.history`.
  *
  * Names, addresses, log indexes, session IDs and lease IDs are all reused when a cluster is
  * re-created, restored or recovered. Each of those operations starts from a configuration without a

@@ -65,9 +65,9 @@ export function maxSupportedVersion({ version }: Pick<Member, 'version'>): numbe
 /** Returns the highest version that all voters and learners support. */
 export function maxCommonVersion(configuration: Configuration): number {
   const { members, voters, learners } = configuration;
-  const isKnown = (id: NodeId): boolean => members.some((member) => member.id === id);
-  const areAllKnown = voters.every(isKnown) && learners.every(isKnown);
-  if (members.length === 0 || !areAllKnown) return OLDEST_VERSION;
+  const hasMemberRecord = (id: NodeId): boolean => members.some((member) => member.id === id);
+  const allHaveRecords = voters.every(hasMemberRecord) && learners.every(hasMemberRecord);
+  if (members.length === 0 || !allHaveRecords) return OLDEST_VERSION;
   return Math.min(...members.map(maxSupportedVersion));
 }
 

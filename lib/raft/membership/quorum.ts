@@ -2,11 +2,10 @@ import type { Configuration, Member, NodeId } from '../types.ts';
 import { OLDEST_VERSION } from './cluster-version.ts';
 
 /**
- * The state of a vote. Like every quorum decision in this file, it needs a majority of `voters` and
- * a majority of `outgoing`. An empty set always agrees, so the same code handles simple and joint
- * configurations (thesis §4.3).
+ * The result of an election. Like every quorum decision in this file, a win needs a majority of
+ * `voters` and a majority of `outgoing`. An empty set always agrees, so the same code handles
+ * simple and joint configurations (thesis §4.3).
  */
-
 export type VoteResult = 'won' | 'lost' | 'pending';
 
 /** Counts votes. An election is lost once the remaining voters can no longer form a quorum. */
@@ -53,11 +52,11 @@ function majorityValue(members: readonly NodeId[], valueFor: (id: NodeId) => num
   const values: number[] = [];
   for (const id of members) {
     const value = valueFor(id);
-    let at = values.length;
-    for (; at > 0 && (values[at - 1] as number) < value; at -= 1) {
-      values[at] = values[at - 1] as number;
+    let slot = values.length;
+    for (; slot > 0 && (values[slot - 1] as number) < value; slot -= 1) {
+      values[slot] = values[slot - 1] as number;
     }
-    values[at] = value;
+    values[slot] = value;
   }
   return values[Math.floor(members.length / 2)] as number;
 }

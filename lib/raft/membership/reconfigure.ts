@@ -32,8 +32,8 @@ export const onReconfigureRequested: InputHandler<'ReconfigureRequested'> = (
   const leader = state.role;
   if (leader.name !== 'leader') return out.reject([requestId], 'NotLeader');
   if (state.transfer !== null) return out.reject([requestId], 'Transferring');
-  const busy = checkNoChangeInProgress(state, leader, changes);
-  if (busy !== null) return out.reject([requestId], 'ConfigInProgress', busy);
+  const inProgressError = checkNoChangeInProgress(state, leader, changes);
+  if (inProgressError !== null) return out.reject([requestId], 'ConfigInProgress', inProgressError);
   const current = state.configuration;
   for (const change of changes) {
     if (change.kind !== 'promote' || !current.learners.includes(change.id)) continue;
@@ -45,8 +45,8 @@ export const onReconfigureRequested: InputHandler<'ReconfigureRequested'> = (
   }
   const next = applyChanges(current, changes);
   if ('reason' in next) return out.reject([requestId], next.reason, next.detail);
-  const unreachable = checkQuorumReachable(state, leader, next);
-  if (unreachable !== null) return out.reject([requestId], 'NotReady', unreachable);
+  const quorumError = checkQuorumReachable(state, leader, next);
+  if (quorumError !== null) return out.reject([requestId], 'NotReady', quorumError);
   if (next !== current) appendConfiguration(state, leader, next);
   const { index } = latestConfiguration(state);
   if (next === current) out.reconfigured.push({ requestId, index });
@@ -71,8 +71,8 @@ function checkNoChangeInProgress(
   if (configuration.outgoing.length > 0 || index > state.commit) {
     return `the membership change at index ${index} is still in progress; retry when it completes`;
   }
-  const added = changes.flatMap((change) => (change.kind === 'add' ? [change.member.id] : []));
-  const departingId = added.find((id) => leader.departing.has(id));
+  const addedIds = changes.flatMap((change) => (change.kind === 'add' ? [change.member.id] : []));
+  const departingId = addedIds.find((id) => leader.departing.has(id));
   if (departingId === undefined) return null;
   return `the removal of node ${departingId} is still in progress; retry shortly`;
 }
@@ -88,14 +88,13 @@ function checkQuorumReachable(
   next: Configuration,
 ): string | null {
   if (next.outgoing.length === 0) return null;
-  const since = state.now - state.settings.electionMsMax;
+  const contactCutoff = state.now - state.settings.electionMsMax;
   const isResponsive = (id: NodeId): boolean => {
     const progress = leader.progress.get(id);
     if (!progress) return id === state.id;
-    // `lastContactAt` is initialized when replication starts, so it does not prove a reply by
-    // itself.
+    // `lastContactAt` is initialized when replication starts, so it alone does not prove a reply.
     const hasReplied = progress.match > 0 || progress.round > 0;
-    return hasReplied && progress.lastContactAt > since;
+    return hasReplied && progress.lastContactAt > contactCutoff;
   };
   if (isQuorum(next, isResponsive)) return null;
   const unresponsive = votersOf(next).filter((id) => !isResponsive(id));
@@ -160,20 +159,20 @@ function promoteLearners(
   out: OutputBuilder,
 ): Configuration | null {
   const { configuration: current } = state;
-  const slow = leader.catchUps
+  const slowLearners = leader.catchUps
     .filter(({ id, round }) => round > CATCH_UP_ROUNDS_MAX && current.promoting.includes(id))
     .map(({ id }) => id);
-  if (slow.length > 0) {
+  if (slowLearners.length > 0) {
     out.warnings.push(
-      `node ${slow.join()} did not catch up within ${CATCH_UP_ROUNDS_MAX} rounds ` +
+      `node ${slowLearners.join()} did not catch up within ${CATCH_UP_ROUNDS_MAX} rounds ` +
         'and remains a non-voting learner',
     );
-    return { ...current, promoting: current.promoting.filter((id) => !slow.includes(id)) };
+    return { ...current, promoting: current.promoting.filter((id) => !slowLearners.includes(id)) };
   }
-  const ready = current.promoting.filter((id) => isCaughtUp(state, leader, id));
+  const caughtUpLearners = current.promoting.filter((id) => isCaughtUp(state, leader, id));
   const next = applyChanges(
     current,
-    ready.map((id) => ({ kind: 'promote', id })),
+    caughtUpLearners.map((id) => ({ kind: 'promote', id })),
   );
   assert(!('reason' in next), 'promoting a learner must be a valid change');
   return next === current ? null : next;
@@ -207,12 +206,12 @@ function syncProgress(state: RaftState, followers: Followers): void {
  * after the maximum election timeout, whether or not they reply.
  */
 function advanceRemovals(state: RaftState, leader: Leader, out: OutputBuilder): void {
-  for (const [id, until] of leader.departing) {
+  for (const [id, replicateUntil] of leader.departing) {
     const progress = leader.progress.get(id);
-    if (until === null && progress) {
+    if (replicateUntil === null && progress) {
       leader.departing.set(id, state.now + state.settings.electionMsMax);
       sendEmptyAppend(state, id, progress, out);
-    } else if (until !== null && until <= state.now) {
+    } else if (replicateUntil !== null && replicateUntil <= state.now) {
       leader.departing.delete(id);
       leader.progress.delete(id);
     }

@@ -97,7 +97,7 @@ function setConfigurations(state: RaftState, configurations: readonly Configurat
 export function extractConfigurations(
   entries: readonly Entry[],
 ): readonly ConfigurationAt[] | string {
-  const found: ConfigurationAt[] = [];
+  const configurations: ConfigurationAt[] = [];
   for (const entry of entries) {
     if (entry.kind !== 'config') continue;
     const configuration = decodeConfiguration(payloadOf(entry));
@@ -105,58 +105,58 @@ export function extractConfigurations(
     if (configuration.voters.length === 0) {
       return `entry ${entry.index} is a configuration without voters`;
     }
-    found.push({ index: entry.index, configuration });
+    configurations.push({ index: entry.index, configuration });
   }
-  return found;
+  return configurations;
 }
 
 /**
  * Checks that a leader's configurations do not lower the cluster version. Only a leader that runs a
  * version 1 release, which drops the version field, would do that.
  *
- * @param after The index of the entry that precedes the leader's entries.
+ * @param prevIndex The index of the entry that precedes the leader's entries.
  * @returns An error message, or null if the version does not decrease.
  */
 export function checkVersionDowngrade(
   state: WithCommit,
-  after: Index,
-  found: readonly ConfigurationAt[],
+  prevIndex: Index,
+  received: readonly ConfigurationAt[],
 ): string | null {
-  if (found.length === 0) return null;
-  // Skip committed entries: this node already has them, and the base configuration may be newer
-  // than its index suggests.
-  let previous = enabledVersion(
-    configurationAt(state, Math.max(after, state.commit)).configuration,
+  if (received.length === 0) return null;
+  // Skip committed entries: this node already has them, and the configuration at the base of the
+  // log may have superseded them.
+  let previousVersion = enabledVersion(
+    configurationAt(state, Math.max(prevIndex, state.commit)).configuration,
   );
-  for (const { index, configuration } of found) {
+  for (const { index, configuration } of received) {
     if (index <= state.commit) continue;
     const version = enabledVersion(configuration);
-    if (version < previous) {
+    if (version < previousVersion) {
       return (
-        `entry ${index} lowers the cluster version from ${previous} to ${version}; ` +
+        `entry ${index} lowers the cluster version from ${previousVersion} to ${version}; ` +
         'the leader is running an older release of raftmq'
       );
     }
-    previous = version;
+    previousVersion = version;
   }
   return null;
 }
 
 /**
  * Updates the configurations after a leader's entries were merged into the log: drops the
- * overwritten ones and adds those in `found` that are new.
+ * overwritten ones and adds those in `received` that are new.
  *
- * @param from The first overwritten index, or Infinity if nothing was overwritten.
+ * @param overwrittenFrom The first overwritten index, or Infinity if nothing was overwritten.
  */
 export function spliceConfigurations(
   state: RaftState,
-  found: readonly ConfigurationAt[],
-  from: Index,
+  received: readonly ConfigurationAt[],
+  overwrittenFrom: Index,
 ): void {
-  if (found.length === 0 && from === Number.POSITIVE_INFINITY) return;
-  const kept = state.configurations.filter(({ index }, i) => i === 0 || index < from);
-  const { index: newest } = kept.at(-1) as ConfigurationAt;
-  setConfigurations(state, [...kept, ...found.filter(({ index }) => index > newest)]);
+  if (received.length === 0 && overwrittenFrom === Number.POSITIVE_INFINITY) return;
+  const kept = state.configurations.filter(({ index }, i) => i === 0 || index < overwrittenFrom);
+  const { index: lastKeptIndex } = kept.at(-1) as ConfigurationAt;
+  setConfigurations(state, [...kept, ...received.filter(({ index }) => index > lastKeptIndex)]);
 }
 
 /**

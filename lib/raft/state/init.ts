@@ -14,6 +14,7 @@ export type InitialState = Readonly<
   Pick<RaftState, 'id' | 'configurations' | 'settings'> &
     Partial<Pick<RaftState, 'wasMember' | 'hard' | 'snapshot' | 'retentionIndex' | 'now'>>
 > & {
+  /** The seed of the PRNG that randomizes election timeouts. */
   readonly seed: number;
   readonly log?: LogState;
   /** The last index that the state machine has applied, which is therefore committed. */

@@ -47,6 +47,7 @@ export function createProgress(next: Index, now: Millis) {
     snapshotAttempts: 0,
     /** The unacknowledged AppendEntries messages, oldest first. */
     inflight: [] as { readonly last: Index; readonly bytes: number }[],
+    /** The total size of the entries in `inflight`. */
     inflightBytes: 0,
     /** The time at which the last AppendEntries was sent. */
     sentAt: now,
@@ -143,8 +144,9 @@ export function recordMatch(progress: Progress, index: Index, log: Log): void {
 }
 
 /**
- * Moves `next` back after the follower rejected the entry at index `rejected`. Stale rejections are
- * ignored: those at or below `match`, and in probe mode those that do not answer the current probe.
+ * Moves `next` back after the follower rejected an AppendEntries whose `prev` has the index
+ * `rejected`. Stale rejections are ignored: those at or below `match`, and in probe mode those that
+ * do not answer the current probe.
  */
 export function recordConflict(progress: Progress, log: Log, rejected: Index, hint: EntryId): void {
   if (rejected <= progress.match) return;
@@ -153,8 +155,10 @@ export function recordConflict(progress: Progress, log: Log, rejected: Index, hi
   // If the hint is in the compacted part of the log, a probe at the base would only be rejected
   // again. Move `next` below the base, which triggers a snapshot.
   const isCompacted = hint.index < log.base.index;
-  const common = isCompacted ? hint : log.lastNotAfter(Math.min(hint.index, rejected), hint.term);
-  startProbing(progress, Math.min(rejected, common.index + 1));
+  const lastCommonEntry = isCompacted
+    ? hint
+    : log.lastNotAfter(Math.min(hint.index, rejected), hint.term);
+  startProbing(progress, Math.min(rejected, lastCommonEntry.index + 1));
 }
 
 /**

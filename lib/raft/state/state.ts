@@ -32,12 +32,15 @@ export type RaftState = {
   configuration: Configuration;
   /** True if this node was in a committed configuration, which may since have been compacted. */
   wasMember: boolean;
+  /** The time of the current turn. It never decreases. */
   now: Millis;
   /** The state of the seeded PRNG. It is kept here so that random timeouts can be replayed. */
   random: number;
 
+  /** The current term and vote. */
   hard: HardState;
   readonly log: Log;
+  /** The highest index known to be committed (`commitIndex` in the thesis). */
   commit: Index;
   /**
    * The newest entry that a heartbeat has announced as committed, even if it is not in this node's
@@ -65,6 +68,7 @@ export type RaftState = {
   clockAt: Millis;
   /** The leadership transfer that this node started, kept until its result is known. */
   transfer: LeadershipTransfer | null;
+  /** The status at the end of the last turn. */
   status: RaftStatus;
 };
 
@@ -91,6 +95,7 @@ type Campaigning<Name extends string> = {
 
 export type Leader = {
   readonly name: 'leader';
+  /** The replication state of each follower, including learners and `departing` nodes. */
   readonly progress: Map<NodeId, Progress>;
   /** The current heartbeat round. Rounds start at 1 in each term. */
   round: number;
@@ -204,10 +209,11 @@ export function restartElectionTimer(state: RaftState): void {
   const { electionMsMin, electionMsMax } = settings;
   const backoff = Math.min(Math.max(1, hard.term - log.last.term), ELECTION_BACKOFF_MAX);
   state.random = nextRandom(state.random);
-  const ms = electionMsMin + fraction(state.random) * (electionMsMax - electionMsMin);
-  state.electionDeadline = state.now + ms * backoff;
+  const timeoutMs = electionMsMin + fraction(state.random) * (electionMsMax - electionMsMin);
+  state.electionDeadline = state.now + timeoutMs * backoff;
 }
 
+/** Returns the leader of the current term, or null if this node does not know one. */
 export function leaderOf(state: Pick<RaftState, 'id' | 'role'>): NodeId | null {
   const { role } = state;
   if (role.name === 'leader') return state.id;

@@ -15,7 +15,9 @@ export type RaftStatus = {
   readonly commit: Index;
   /** True on a leader that has committed an entry of its term, so `commit` covers earlier terms. */
   readonly hasCommitted: boolean;
+  /** The first log index that has not been compacted. */
   readonly first: Index;
+  /** The index of the last log entry. */
   readonly last: Index;
   /** The last index of the newest durable snapshot, or 0 if there is none. */
   readonly snapshot: Index;

@@ -51,13 +51,13 @@ export class ScenarioCluster {
   turn(id: NodeId, inputs: readonly Input[]): void {
     const node = this.node(id);
     const { status, now } = node;
-    const doneBefore = node.done.length;
+    const acknowledgedCount = node.done.length;
     const output = node.runTurn({ now, inputs });
     const { heartbeat, messages } = output;
     this.queue.send(messages);
     if (heartbeat)
       this.queue.send(this.#others(id).map((to) => ({ from: id, to, message: heartbeat })));
-    const events = describeTurn(status, output, node.done.slice(doneBefore));
+    const events = describeTurn(status, output, node.done.slice(acknowledgedCount));
     this.events.push(...events.map((line) => `  ${line}`));
     const change = describeLeadershipChange(status, output.status);
     if (change !== null) this.leadershipChanges.push(change);
@@ -166,12 +166,13 @@ function stepNode(cluster: ScenarioCluster, id: NodeId, ids: readonly NodeId[]):
 /** Runs the given nodes for `ms`, with instantaneous messages and disks. */
 export function run(cluster: ScenarioCluster, ms: number, ids: readonly NodeId[]): void {
   settle(cluster, ids);
-  for (let left = ms; ; ) {
+  for (let remainingMs = ms; ; ) {
     const next = findNextToWake(cluster, ids);
-    const delay = next === null ? left : Math.min(left, cluster.msUntilDeadline(next));
+    const delay =
+      next === null ? remainingMs : Math.min(remainingMs, cluster.msUntilDeadline(next));
     cluster.wait(delay, ids);
-    left -= delay;
-    if (next === null || left === 0) return;
+    remainingMs -= delay;
+    if (next === null || remainingMs === 0) return;
     cluster.timeout(next);
     settle(cluster, ids);
   }
@@ -193,7 +194,7 @@ function findNextToWake(cluster: ScenarioCluster, ids: readonly NodeId[]): NodeI
  */
 export function elect(cluster: ScenarioCluster, id: NodeId, voters: readonly NodeId[]): boolean {
   const isLeader = (): boolean => cluster.node(id).status.role === 'leader';
-  for (let tries = 0; tries < 3 && !isLeader(); tries += 1) {
+  for (let attempt = 0; attempt < 3 && !isLeader(); attempt += 1) {
     cluster.timeout(id);
     for (const kind of ['PreVote', 'RequestVote']) {
       cluster.sync(id);

@@ -39,8 +39,8 @@ function formatRange(from: Index, to: Index, termAt: (index: Index) => number): 
  */
 function formatMembers({ voters, outgoing, learners }: Configuration): string {
   const joint = outgoing.length > 0 ? ` and ${formatNodeList(outgoing)}` : '';
-  const learning = learners.length > 0 ? `, learners ${formatNodeList(learners)}` : '';
-  return `voters ${formatNodeList(voters)}${joint}${learning}`;
+  const learnerList = learners.length > 0 ? `, learners ${formatNodeList(learners)}` : '';
+  return `voters ${formatNodeList(voters)}${joint}${learnerList}`;
 }
 
 export function formatEnvelope({ from, to, message }: Envelope): string {
@@ -66,14 +66,14 @@ function formatContent(m: Message): string {
 }
 
 /**
- * Describes line a node did in a turn.
+ * Describes what a node did in a turn.
  *
- * @param done The request IDs of the commands that were acknowledged to clients.
+ * @param acknowledged The request IDs of the commands that were acknowledged to clients.
  */
 export function describeTurn(
   before: RaftStatus,
   output: Output,
-  done: readonly number[],
+  acknowledged: readonly number[],
 ): readonly string[] {
   const { status } = output;
   const name = `n${status.id}`;
@@ -85,7 +85,7 @@ export function describeTurn(
   return [
     ...events,
     ...describeResults(output),
-    ...done.map((requestId) => `request ${requestId} is acknowledged`),
+    ...acknowledged.map((requestId) => `request ${requestId} is acknowledged`),
   ];
 }
 
@@ -117,10 +117,11 @@ function describeRoleChange(before: RaftStatus, status: RaftStatus): readonly st
   const { id, role, term, leader } = status;
   const change = describeLeadershipChange(before, status);
   const events = change === null ? [] : [change];
-  const isNew = role !== before.role || term !== before.term;
-  if (role === 'candidate' && isNew) events.push(`n${id} starts an election in term ${term}`);
+  const isNewRoleOrTerm = role !== before.role || term !== before.term;
+  if (role === 'candidate' && isNewRoleOrTerm)
+    events.push(`n${id} starts an election in term ${term}`);
   const follows = role === 'follower' && leader !== null;
-  if (follows && (isNew || leader !== before.leader)) {
+  if (follows && (isNewRoleOrTerm || leader !== before.leader)) {
     events.push(`n${id} follows n${leader} in term ${term}`);
   }
   return events;

@@ -49,9 +49,12 @@ export class ModelNode implements ObservedNode {
   /** The pending disk jobs, which complete strictly in order. */
   #jobs: Job[] = [];
   /** The accepted proposals that have not been applied yet, by log index. */
-  readonly #pending = new Map<Index, { readonly requestId: number; readonly term: Term }>();
+  readonly #unappliedProposals = new Map<
+    Index,
+    { readonly requestId: number; readonly term: Term }
+  >();
   /** The requests that have no result yet, each with the lowest index that a read may return. */
-  readonly #open = new Map<number, { readonly floor: Index }>();
+  readonly #openRequests = new Map<number, { readonly minReadIndex: Index }>();
   /** The IDs of the commands that this node has acknowledged to clients. */
   readonly done: number[] = [];
 
@@ -79,8 +82,8 @@ export class ModelNode implements ObservedNode {
     const { hard, log } = this.disk;
     this.log = log.upTo(log.last);
     this.applied = 0;
-    this.#pending.clear();
-    this.#open.clear();
+    this.#unappliedProposals.clear();
+    this.#openRequests.clear();
     const { entries } = this.log;
     return createState({
       id,
@@ -132,11 +135,14 @@ export class ModelNode implements ObservedNode {
     readonly acks: readonly Input<'LogPersisted'>[];
     readonly deferred: readonly OutgoingMessage[];
   } {
-    const done = this.#jobs.splice(0, count);
-    for (const { write } of done) this.#write(write);
-    const deferred = done.flatMap((job) => job.deferred);
+    const completedJobs = this.#jobs.splice(0, count);
+    for (const { write } of completedJobs) this.#write(write);
+    const deferred = completedJobs.flatMap((job) => job.deferred);
     for (const outgoing of deferred) this.#oracle.checkSend(this, outgoing);
-    return { acks: done.flatMap(({ write }) => (write ? [write.onPersisted] : [])), deferred };
+    return {
+      acks: completedJobs.flatMap(({ write }) => (write ? [write.onPersisted] : [])),
+      deferred,
+    };
   }
 
   #write(write: LogWrite | null): void {
@@ -178,42 +184,42 @@ export class ModelNode implements ObservedNode {
     for (const { requestIds, first, term } of accepted) {
       requestIds.forEach((requestId, i) => {
         this.#closeRequest(requestId);
-        this.#pending.set(first + i, { requestId, term });
+        this.#unappliedProposals.set(first + i, { requestId, term });
       });
     }
     for (const { requestIds } of [...rejected, ...transferred])
-      for (const one of requestIds) this.#closeRequest(one);
+      for (const requestId of requestIds) this.#closeRequest(requestId);
     for (const { requestId } of reconfigured) this.#closeRequest(requestId);
     for (const { requestIds, index } of readable) {
       for (const requestId of requestIds) {
-        const floor = this.#closeRequest(requestId);
+        const minReadIndex = this.#closeRequest(requestId);
         assert(
-          index >= floor,
-          `n${this.id} serves a read at index ${index}, but ${floor} was already committed`,
+          index >= minReadIndex,
+          `n${this.id} serves a read at index ${index}, but ${minReadIndex} was already committed`,
         );
       }
     }
   }
 
   #openRequest(requestId: number): void {
-    this.#open.set(requestId, { floor: this.#oracle.committed });
+    this.#openRequests.set(requestId, { minReadIndex: this.#oracle.committed });
   }
 
   #closeRequest(requestId: number): Index {
-    const opened = this.#open.get(requestId);
+    const request = this.#openRequests.get(requestId);
     assert(
-      opened !== undefined,
+      request !== undefined,
       `n${this.id} returned a duplicate or unexpected result for request ${requestId}`,
     );
-    this.#open.delete(requestId);
-    return opened.floor;
+    this.#openRequests.delete(requestId);
+    return request.minReadIndex;
   }
 
   #apply({ upTo }: ApplyBatch): void {
     for (let index = this.applied + 1; index <= upTo; index += 1) {
       this.#oracle.checkApply(this, index);
-      const pending = this.#pending.get(index);
-      this.#pending.delete(index);
+      const pending = this.#unappliedProposals.get(index);
+      this.#unappliedProposals.delete(index);
       if (pending?.term === this.log.termAt(index)) this.done.push(pending.requestId);
     }
     this.applied = upTo;

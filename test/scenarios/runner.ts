@@ -117,9 +117,9 @@ export class ScenarioRunner {
       const term = Number(options.get(`n${id}.term`) ?? log.at(-1)?.term ?? 0);
       const vote = options.get(`n${id}.vote`);
       const hard = { term, vote: vote ? parseNodeId(vote) : null };
-      const initial = id <= size ? configuration : votersOnly([]);
+      const nodeConfiguration = id <= size ? configuration : votersOnly([]);
       const disk = { hard, log: new HashedLog(configuration, log) };
-      const setup = { id, configuration: initial, settings, disk };
+      const setup = { id, configuration: nodeConfiguration, settings, disk };
       this.cluster.nodes.set(id, new ModelNode(setup, oracle));
     }
   }
@@ -145,9 +145,9 @@ export class ScenarioRunner {
   links(args: readonly string[]): readonly ScriptLink[] {
     return args.flatMap((arg) => {
       if (arg.includes('->')) return [parseLink(arg)];
-      const [one, other] = arg.split('-').map(parseNodeId) as [NodeId, NodeId?];
-      const others = other === undefined ? this.cluster.ids.filter((id) => id !== one) : [other];
-      return linksBetween(one, others);
+      const [node, other] = arg.split('-').map(parseNodeId) as [NodeId, NodeId?];
+      const others = other === undefined ? this.cluster.ids.filter((id) => id !== node) : [other];
+      return linksBetween(node, others);
     });
   }
 
@@ -239,9 +239,10 @@ const COMMANDS: Readonly<Record<string, CommandHandler>> = {
 };
 
 function parseSettings(options: ReadonlyMap<string, string>): Partial<RaftSettings> {
-  const named = [...options].filter(([name]) => !/^(n\d|spares$)/.test(name));
-  for (const [name] of named) if (!(name in SETTINGS)) throw new Error(`unknown setting: ${name}`);
-  return Object.fromEntries(named.map(([name, value]) => [name, Number(value)]));
+  const settings = [...options].filter(([name]) => !/^(n\d|spares$)/.test(name));
+  for (const [name] of settings)
+    if (!(name in SETTINGS)) throw new Error(`unknown setting: ${name}`);
+  return Object.fromEntries(settings.map(([name, value]) => [name, Number(value)]));
 }
 
 /**

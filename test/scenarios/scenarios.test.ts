@@ -5,13 +5,13 @@ import type { NodeId } from '../../lib/raft/types.ts';
 import { ScenarioRunner } from './runner.ts';
 
 /** The scripts are next to the source of this file, which runs from dist/. */
-const FOLDER = join(import.meta.dirname, '../../../test/scenarios');
+const SCENARIO_DIRECTORY = join(import.meta.dirname, '../../../test/scenarios');
 /** Each scenario starts with a `# Scenario:` comment, which becomes the title of its test. */
 const TITLE = /^# Scenario: (.*(?:\n# .*)*)/;
 
 // Run with `ACCEPT=1` to rewrite the expected output, and then review the diff.
-for (const name of readdirSync(FOLDER).filter((file) => file.endsWith('.txt'))) {
-  const path = join(FOLDER, name);
+for (const name of readdirSync(SCENARIO_DIRECTORY).filter((file) => file.endsWith('.txt'))) {
+  const path = join(SCENARIO_DIRECTORY, name);
   const scenarios = readFileSync(path, 'utf8').split(/\n(?=# Scenario: )/);
   const transcribe = (scenario: string): string => new ScenarioRunner().transcribe(scenario);
   if (process.env['ACCEPT']) writeFileSync(path, scenarios.map(transcribe).join('\n'));
@@ -65,13 +65,13 @@ function runWithCrash(
  * Checks that the cluster recovers. After the crashed node has restarted and a client has written
  * again, there must be one leader, and all members must have applied its whole log.
  *
- * @param sizes The acceptable numbers of members.
+ * @param memberCounts The acceptable numbers of members.
  * @returns A description of the failure, or null.
  */
 function checkRecovery(
   runner: ScenarioRunner,
   id: NodeId,
-  sizes: readonly number[],
+  memberCounts: readonly number[],
 ): string | null {
   const { cluster } = runner;
   runner.run('run 1500');
@@ -82,14 +82,16 @@ function checkRecovery(
   runner.run(`propose n${leader} 9\nrun 100`);
   const { voters, learners } = cluster.node(leader).status.configuration;
   const ids = [...voters, ...learners];
-  if (!sizes.includes(ids.length)) return `members: ${ids}`;
+  if (!memberCounts.includes(ids.length)) return `members: ${ids}`;
   runner.checkCommittedEntries(ids);
   const nodes = ids.map((member) => cluster.node(member));
   if (new Set(nodes.map(({ log }) => log.hashAt(log.last))).size !== 1) return 'logs differ';
   if (nodes.some(({ log, applied }) => applied !== log.last)) return 'some entries are not applied';
-  const done = cluster.ids.flatMap((member) => cluster.node(member).done);
-  if (!done.includes(9)) return 'the last command has not taken effect';
-  return new Set(done).size === done.length ? null : `a command took effect twice: ${done}`;
+  const acknowledged = cluster.ids.flatMap((member) => cluster.node(member).done);
+  if (!acknowledged.includes(9)) return 'the last command has not taken effect';
+  return new Set(acknowledged).size === acknowledged.length
+    ? null
+    : `a command took effect twice: ${acknowledged}`;
 }
 
 /** An election followed by commands and a read, a few milliseconds apart. n3 times out first. */
@@ -106,7 +108,7 @@ settle
 const REPLACE_VOTERS =
   'change n1 7 promote:n4 promote:n5 promote:n6 promote:n7 promote:n8 remove:n1 remove:n2 remove:n3\nrun 300';
 
-for (const [title, ids, before, scenario, sizes] of [
+for (const [title, ids, setup, scenario, memberCounts] of [
   [
     'a cluster recovers without losing acknowledged data after a crash at any step',
     [1, 3],
@@ -128,7 +130,7 @@ for (const [title, ids, before, scenario, sizes] of [
       const id = ids[step % ids.length] as NodeId;
       for (let durableJobs = 0, jobs = 0; durableJobs <= jobs; durableJobs += 1) {
         const runner = new ScenarioRunner();
-        runner.run(before);
+        runner.run(setup);
         const crash = {
           id,
           step,
@@ -136,7 +138,7 @@ for (const [title, ids, before, scenario, sizes] of [
           restartsImmediately: (step + durableJobs) % 2 === 0,
         };
         ({ steps, jobs } = runWithCrash(runner, scenario, crash));
-        const error = checkRecovery(runner, id, sizes);
+        const error = checkRecovery(runner, id, memberCounts);
         if (error !== null) return t.fail(`${JSON.stringify(crash)}: ${error}`);
         crashes += 1;
       }

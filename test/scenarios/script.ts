@@ -26,9 +26,9 @@ export function parse(script: string): readonly ScriptBlock[] {
     .trim()
     .split(/\n{2,}/)
     .map((block) => {
-      const all = block.split('\n');
-      const end = all.indexOf('----');
-      const source = end === -1 ? all : all.slice(0, end);
+      const blockLines = block.split('\n');
+      const separatorIndex = blockLines.indexOf('----');
+      const source = separatorIndex === -1 ? blockLines : blockLines.slice(0, separatorIndex);
       return { source, lines: source.filter((line) => !line.startsWith('#')).map(toLine) };
     });
 }
@@ -80,11 +80,11 @@ export function createFilter([arg = '', kind]: readonly string[]): (envelope: En
     isOnLink(envelope, link) && (kind === undefined || envelope.message.kind === kind);
 }
 
-/** Returns the links between `one` and each of `others`, in both directions. */
-export function linksBetween(one: NodeId, others: readonly NodeId[]): readonly ScriptLink[] {
+/** Returns the links between `node` and each of `others`, in both directions. */
+export function linksBetween(node: NodeId, others: readonly NodeId[]): readonly ScriptLink[] {
   return others.flatMap((other) => [
-    { from: one, to: other },
-    { from: other, to: one },
+    { from: node, to: other },
+    { from: other, to: node },
   ]);
 }
 

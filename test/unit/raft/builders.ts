@@ -10,7 +10,7 @@ import { extractConfigurations } from '../../../lib/raft/state/configurations.ts
 import { createState } from '../../../lib/raft/state/init.ts';
 import type { RaftState } from '../../../lib/raft/state/state.ts';
 import type { RaftStatus } from '../../../lib/raft/state/status.ts';
-import { step as plainStep } from '../../../lib/raft/step.ts';
+import { step as uncheckedStep } from '../../../lib/raft/step.ts';
 import { nextDeadline } from '../../../lib/raft/timeouts.ts';
 import {
   type ConfigurationAt,
@@ -54,34 +54,34 @@ export function parseTerms(log: string): readonly Term[] {
 }
 
 /** Formats entry IDs as `index/term`, such as `2/1 3/1`. */
-export function formatEntryIds(items: readonly EntryId[] = []): string {
-  return items.map(({ index, term }) => `${index}/${term}`).join(' ');
+export function formatEntryIds(ids: readonly EntryId[] = []): string {
+  return ids.map(({ index, term }) => `${index}/${term}`).join(' ');
 }
 
 /** Creates the recovered state of a log with these entries, of which the last `tail` are cached. */
 export function createLogState(
-  items: readonly Entry[],
-  tail = items.length,
+  logEntries: readonly Entry[],
+  tail = logEntries.length,
   base = ORIGIN,
 ): LogState {
   const terms: TermStart[] = [];
-  for (const { index, term } of items) {
+  for (const { index, term } of logEntries) {
     if (terms.at(-1)?.term !== term) terms.push({ term, first: index });
   }
-  const last = items.at(-1);
+  const last = logEntries.at(-1);
   return {
     base,
     last: last ? { index: last.index, term: last.term } : base,
     terms,
-    tail: items.slice(items.length - tail),
+    tail: logEntries.slice(logEntries.length - tail),
   };
 }
 
 /** Returns the configurations in these entries, and throws if one is invalid. */
-export function findConfigurations(items: readonly Entry[]): readonly ConfigurationAt[] {
-  const found = extractConfigurations(items);
-  if (typeof found === 'string') throw new Error(found);
-  return found;
+export function findConfigurations(logEntries: readonly Entry[]): readonly ConfigurationAt[] {
+  const configurations = extractConfigurations(logEntries);
+  if (typeof configurations === 'string') throw new Error(configurations);
+  return configurations;
 }
 
 /** Parses an entry ID: `'3/2'` is index 3, term 2. */
@@ -94,6 +94,7 @@ export function entryId(text: string): EntryId {
 export type Recovered = {
   readonly term?: Term;
   readonly vote?: NodeId | null;
+  /** The terms of the log entries, such as `'1 1 2'`. */
   readonly log?: string;
   /** The number of cached entries. Defaults to all of them. */
   readonly tail?: number;
@@ -113,7 +114,7 @@ export type Recovered = {
 export function createNode(id: NodeId, recovered: Recovered = {}): RaftState {
   const { log = '', vote = null, voters = [1, 2, 3], outgoing = [], learners = [] } = recovered;
   const { members = [], promoting = [] } = recovered;
-  const items = entries(log);
+  const logEntries = entries(log);
   return createState({
     id,
     configurations: [
@@ -121,8 +122,8 @@ export function createNode(id: NodeId, recovered: Recovered = {}): RaftState {
     ],
     settings: { ...SETTINGS, ...recovered.settings },
     seed: recovered.seed ?? id,
-    hard: { term: recovered.term ?? items.at(-1)?.term ?? 0, vote },
-    log: createLogState(items, recovered.tail),
+    hard: { term: recovered.term ?? logEntries.at(-1)?.term ?? 0, vote },
+    log: createLogState(logEntries, recovered.tail),
     applied: recovered.applied ?? 0,
     ...(recovered.lastContactAt !== undefined && { lastContactAt: recovered.lastContactAt }),
   });
@@ -136,8 +137,8 @@ export function step(state: RaftState, turn: Turn): Output {
   const before = summarizeState(state);
   const { status } = state;
   const isDeferrable =
-    turn.now < nextDeadline(state) && !turn.inputs.some((item) => isUrgent(state, item));
-  const output = plainStep(state, turn);
+    turn.now < nextDeadline(state) && !turn.inputs.some((input) => isUrgent(state, input));
+  const output = uncheckedStep(state, turn);
   checkStep(before, output);
   if (turn.inputs.length === 1 && isDeferrable && hasEffects(output, status)) {
     throw new Error(`a non-urgent input had effects: ${JSON.stringify(turn)}`);
@@ -146,9 +147,12 @@ export function step(state: RaftState, turn: Turn): Output {
   return output;
 }
 
-function hasEffects({ state, wakeAt, status, ...decisions }: Output, before: RaftStatus): boolean {
-  const isPresent = (item: unknown) => (Array.isArray(item) ? item.length > 0 : item !== null);
-  return status !== before || Object.values(decisions).some(isPresent);
+function hasEffects(
+  { state, wakeAt, status, ...decisions }: Output,
+  previousStatus: RaftStatus,
+): boolean {
+  const isPresent = (field: unknown) => (Array.isArray(field) ? field.length > 0 : field !== null);
+  return status !== previousStatus || Object.values(decisions).some(isPresent);
 }
 
 /** Deeply freezes a value, except for byte arrays. */
@@ -164,18 +168,19 @@ export function turn(...inputs: readonly Input[]): Turn {
   return { now: 0, inputs };
 }
 
+/** Creates the input for a message received from node `id`. */
 export function from(id: NodeId, message: Message): Input<'Received'> {
   return { kind: 'Received', from: id, message };
 }
 
 /** Creates an AppendEntries: `append(3, '3/1', '3 3')` sends entries 4/3 and 5/3 in term 3. */
 export function append(term: Term, prev: string, log = '', commit = 0): Message<'AppendEntries'> {
-  const before = entryId(prev);
+  const prevId = entryId(prev);
   return {
     kind: 'AppendEntries',
     term,
-    prev: before,
-    entries: entries(log, before.index + 1),
+    prev: prevId,
+    entries: entries(log, prevId.index + 1),
     commit,
   };
 }

@@ -38,8 +38,8 @@ const subset = fc.integer({ min: 0, max: 511 }).map((bits) => (id: NodeId): bool
 
 /** A simple reference implementation of a majority. */
 function majority(members: readonly NodeId[], agrees: (id: NodeId) => boolean): boolean {
-  const yes = members.filter(agrees).length;
-  return members.length === 0 || yes > members.length - yes;
+  const agreeing = members.filter(agrees).length;
+  return members.length === 0 || agreeing > members.length - agreeing;
 }
 
 test('a quorum is a majority of the voters and, in a joint configuration, of the outgoing voters', (t) => {
@@ -61,9 +61,11 @@ test('quorumValue returns the highest value that a quorum has reached', (t) => {
   const values = fc.array(fc.integer({ min: 0, max: 6 }), { minLength: 10, maxLength: 10 });
   fc.assert(
     fc.property(configuration, values, (config, reached) => {
-      const at = (id: NodeId): number => reached[id] as number;
-      const candidates = [0, 1, 2, 3, 4, 5, 6].filter((n) => isQuorum(config, (id) => at(id) >= n));
-      t.is(quorumValue(config, at), Math.max(...candidates));
+      const valueFor = (id: NodeId): number => reached[id] as number;
+      const candidates = [0, 1, 2, 3, 4, 5, 6].filter((n) =>
+        isQuorum(config, (id) => valueFor(id) >= n),
+      );
+      t.is(quorumValue(config, valueFor), Math.max(...candidates));
     }),
     { numRuns: 500 },
   );
@@ -76,8 +78,8 @@ test('an election is decided as soon as the remaining votes cannot change it, ig
         [1, 2, 3, 4, 5, 6, 7, 8, 9].filter(voted).map((id) => [id, granted(id)]),
       );
       const isWon = isQuorum(config, (id) => votes.get(id) === true);
-      const isOpen = isQuorum(config, (id) => votes.get(id) !== false);
-      t.is(tally(config, votes), isWon ? 'won' : isOpen ? 'pending' : 'lost');
+      const canStillWin = isQuorum(config, (id) => votes.get(id) !== false);
+      t.is(tally(config, votes), isWon ? 'won' : canStillWin ? 'pending' : 'lost');
     }),
     { numRuns: 500 },
   );
@@ -103,7 +105,7 @@ function resultOf(current: Configuration, changes: readonly MembershipChange[]):
   return 'reason' in next ? next.reason : formatConfiguration(next);
 }
 
-const moved = { ...createMember(1), peer: 'tcp://elsewhere:1' };
+const movedMember = { ...createMember(1), peer: 'tcp://elsewhere:1' };
 const RESULTS: readonly [
   description: string,
   changes: readonly MembershipChange[],
@@ -148,7 +150,7 @@ const RESULTS: readonly [
   ['adding an existing voter as a learner is rejected', [add(1, 'learner')], 'BadChange'],
   [
     'adding an existing member with a different address is rejected',
-    [{ kind: 'add', member: moved, as: 'voter' }],
+    [{ kind: 'add', member: movedMember, as: 'voter' }],
     'BadChange',
   ],
   [
@@ -162,46 +164,46 @@ for (const [description, changes, result] of RESULTS) {
 }
 
 test('two members can swap addresses without a joint configuration', (t) => {
-  const [one, two] = [createMember(1), createMember(2)];
-  const next = applyChanges(CURRENT, [update({ ...two, id: 1 }), update({ ...one, id: 2 })]);
+  const [first, second] = [createMember(1), createMember(2)];
+  const next = applyChanges(CURRENT, [update({ ...second, id: 1 }), update({ ...first, id: 2 })]);
   if ('reason' in next) return t.fail(next.detail);
   t.is(formatConfiguration(next), UNCHANGED);
-  t.deepEqual([next.members[0]?.peer, next.members[1]?.peer], [two.peer, one.peer]);
+  t.deepEqual([next.members[0]?.peer, next.members[1]?.peer], [second.peer, first.peer]);
 });
 
 test('an update cannot change or clear a recorded incarnation', (t) => {
-  const next = applyChanges(CURRENT, [update({ ...moved, incarnation: 7 })]);
+  const next = applyChanges(CURRENT, [update({ ...movedMember, incarnation: 7 })]);
   if ('reason' in next) return t.fail(next.detail);
-  const again = applyChanges(next, [update(createMember(1))]);
+  const afterSecondUpdate = applyChanges(next, [update(createMember(1))]);
   t.is(
-    'reason' in again ? null : again.members[0]?.incarnation,
+    'reason' in afterSecondUpdate ? null : afterSecondUpdate.members[0]?.incarnation,
     7,
     'a null incarnation keeps the recorded one',
   );
-  t.is(resultOf(next, [update({ ...moved, incarnation: 8 })]), 'BadChange');
+  t.is(resultOf(next, [update({ ...movedMember, incarnation: 8 })]), 'BadChange');
 });
 
 test('a removed voter keeps its addresses until the joint configuration ends', (t) => {
   const joint = applyChanges(CURRENT, [remove(3), demote(2)]);
   if ('reason' in joint) return t.fail(joint.detail);
   t.is(joint.members.length, 5);
-  const after = leaveJoint(joint);
-  t.is(formatConfiguration(after), 'n1+n4,n5^,n2');
+  const finalConfiguration = leaveJoint(joint);
+  t.is(formatConfiguration(finalConfiguration), 'n1+n4,n5^,n2');
   t.deepEqual(
-    after.members.map(({ id }) => id),
+    finalConfiguration.members.map(({ id }) => id),
     [1, 2, 4, 5],
   );
 });
 
 test('a joint quorum overlaps every quorum of the old and of the new configuration', (t) => {
   fc.assert(
-    fc.property(ids, ids, subset, (old, next, agrees) => {
-      const all = [...new Set([...old, ...next])];
-      const learners = next.filter((id) => !old.includes(id));
-      const current = { ...votersOnly(old), learners, members: all.map(createMember) };
+    fc.property(ids, ids, subset, (oldVoters, newVoters, agrees) => {
+      const all = [...new Set([...oldVoters, ...newVoters])];
+      const learners = newVoters.filter((id) => !oldVoters.includes(id));
+      const current = { ...votersOnly(oldVoters), learners, members: all.map(createMember) };
       const changes = [
         ...learners.map(promote),
-        ...old.filter((id) => !next.includes(id)).map(remove),
+        ...oldVoters.filter((id) => !newVoters.includes(id)).map(remove),
       ];
       const joint = applyChanges(current, changes);
       if ('reason' in joint) return t.fail(joint.detail);
@@ -213,11 +215,14 @@ test('a joint quorum overlaps every quorum of the old and of the new configurati
   );
 });
 
-/** Creates voters that support the given versions. 0 means that a voter has not reported one. */
+/**
+ * Creates a configuration that enables `version`, with one voter for each `supported` version. 0
+ * means that the voter has not reported its version.
+ */
 function withVersions(version: number, ...supported: readonly number[]): Configuration {
-  const members = supported.map((one, i) => ({
+  const members = supported.map((memberVersion, i) => ({
     ...createMember(i + 1),
-    ...(one > 0 && { version: one }),
+    ...(memberVersion > 0 && { version: memberVersion }),
   }));
   return { ...bootstrapConfiguration(members), ...(version > 1 && { version }) };
 }
@@ -287,8 +292,8 @@ for (const [description, current, change, isAccepted] of VERSION_CHECKS) {
 
 test('features are enabled by version, and snapshots omit member versions before version 2', (t) => {
   t.deepEqual(
-    [{}, { version: 1 }, { version: 2 }, { version: 3 }].map((one) =>
-      isFeatureEnabled(one, 'configurationIndex'),
+    [{}, { version: 1 }, { version: 2 }, { version: 3 }].map((config) =>
+      isFeatureEnabled(config, 'configurationIndex'),
     ),
     [false, false, true, true],
   );
@@ -305,33 +310,39 @@ test('generated cluster IDs differ between states and are the same for the same 
   ];
   const generated = seeds.map((seed) => generateClusterId({ ...seed }));
   t.is(new Set(generated).size, seeds.length);
-  t.true(generated.every((one) => isClusterId(one)));
+  t.true(generated.every((clusterId) => isClusterId(clusterId)));
   t.deepEqual(
     seeds.map((seed) => generateClusterId({ ...seed })),
     generated,
   );
 });
 
-const ONE = { id: 1, peer: 'tcp://a:1', client: 'tcp://a:2', events: 'tcp://a:3', incarnation: 7 };
-const TWO = { ...ONE, id: 2, incarnation: null };
+const MEMBER_1 = {
+  id: 1,
+  peer: 'tcp://a:1',
+  client: 'tcp://a:2',
+  events: 'tcp://a:3',
+  incarnation: 7,
+};
+const MEMBER_2 = { ...MEMBER_1, id: 2, incarnation: null };
 const SAMPLE: Configuration = {
   voters: [1],
   outgoing: [2],
   learners: [2],
   promoting: [2],
-  members: [ONE, TWO],
+  members: [MEMBER_1, MEMBER_2],
 };
 
 test('a configuration survives encoding and decoding, and unknown fields are dropped', (t) => {
-  const known = {
+  const withOptionalFields = {
     ...SAMPLE,
-    members: [{ ...ONE, version: 3 }, TWO],
+    members: [{ ...MEMBER_1, version: 3 }, MEMBER_2],
     version: 3,
     history: 2 ** 48 - 1,
   };
-  for (const one of [SAMPLE, known])
-    t.deepEqual(decodeConfiguration(encodeConfiguration(one)), one);
-  const withUnknownFields = { ...SAMPLE, other: 1, members: [{ ...ONE, other: 2 }, TWO] };
+  for (const config of [SAMPLE, withOptionalFields])
+    t.deepEqual(decodeConfiguration(encodeConfiguration(config)), config);
+  const withUnknownFields = { ...SAMPLE, other: 1, members: [{ ...MEMBER_1, other: 2 }, MEMBER_2] };
   t.deepEqual(decodeConfiguration(Buffer.from(JSON.stringify(withUnknownFields))), SAMPLE);
 });
 
@@ -341,10 +352,10 @@ const INVALID: readonly [description: string, overrides: object][] = [
   ['no learners field', { learners: undefined }],
   ['a promotion of a non-learner', { promoting: [1] }],
   ['a voter that is also a learner', { learners: [1] }],
-  ['a member without an address', { members: [{ ...ONE, peer: 1 }] }],
+  ['a member without an address', { members: [{ ...MEMBER_1, peer: 1 }] }],
   ['a members field that is not a list', { members: {} }],
-  ['a duplicate member', { members: [ONE, ONE] }],
-  ['an invalid member version', { members: [{ ...ONE, version: 'x' }] }],
+  ['a duplicate member', { members: [MEMBER_1, MEMBER_1] }],
+  ['an invalid member version', { members: [{ ...MEMBER_1, version: 'x' }] }],
   ['an invalid cluster version', { version: 0 }],
   ['an invalid cluster ID', { version: 3, history: 2 ** 48 }],
 ];

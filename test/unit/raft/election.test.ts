@@ -9,7 +9,7 @@ import { leader, TestNode } from './test-node.ts';
 /** Tests of pre-votes, votes and terms (thesis §3.4, §9.6). */
 
 const EMPTY_LOG = entryId('0/0');
-const FIVE: readonly NodeId[] = [1, 2, 3, 4, 5];
+const FIVE_VOTERS: readonly NodeId[] = [1, 2, 3, 4, 5];
 
 const requestVote = (term: Term, last = '0/0'): Message => {
   return { kind: 'RequestVote', term, last: entryId(last) };
@@ -33,7 +33,7 @@ function candidate(voters: readonly NodeId[]): TestNode {
 }
 
 test('a candidate counts duplicate votes once and ignores votes from non-members', (t) => {
-  const n1 = candidate(FIVE);
+  const n1 = candidate(FIVE_VOTERS);
   n1.receive(2, voteReply(1), voteReply(1), voteReply(1));
   n1.receive(8, voteReply(1));
   t.is(n1.receive(9, voteReply(1)).status.role, 'candidate');
@@ -51,10 +51,10 @@ test('a candidate counts its own vote only once it is durable', (t) => {
   );
   t.is(n1.sync().status.role, 'leader');
 
-  const alone = new TestNode(1, { voters: [1] });
-  t.is(alone.timeout().status.role, 'candidate');
-  t.like(alone.sync().status, { role: 'leader', commit: 0 });
-  t.is(alone.sync().status.commit, 1);
+  const soleVoter = new TestNode(1, { voters: [1] });
+  t.is(soleVoter.timeout().status.role, 'candidate');
+  t.like(soleVoter.sync().status, { role: 'leader', commit: 0 });
+  t.is(soleVoter.sync().status.commit, 1);
 });
 
 test('a candidate that has become a follower ignores its own vote when the write completes', (t) => {
@@ -82,8 +82,8 @@ const VOTES: readonly [vote: NodeId | null, candidate: NodeId, granted: boolean]
   [3, 2, false],
 ];
 for (const [vote, candidate, granted] of VOTES) {
-  const does = granted ? 'votes' : 'does not vote';
-  test(`a node that voted for ${vote ?? 'no candidate'} ${does} for ${candidate} in the same term`, (t) => {
+  const verb = granted ? 'votes' : 'does not vote';
+  test(`a node that voted for ${vote ?? 'no candidate'} ${verb} for ${candidate} in the same term`, (t) => {
     const n1 = new TestNode(1, { term: 1, vote });
     t.like(n1.repliesTo(candidate, requestVote(1)), [{ term: 1, granted }]);
     t.is(n1.output.write !== null, granted && vote === null, 'the same vote is not written twice');
@@ -102,8 +102,8 @@ const LOG_COMPARISONS: readonly [log: string, last: string, granted: boolean][] 
   ['1', '0/0', false],
 ];
 for (const [log, last, granted] of LOG_COMPARISONS) {
-  const does = granted ? 'votes' : 'does not vote';
-  test(`a voter with [${log}] ${does} for a log that ends at ${last}`, (t) => {
+  const verb = granted ? 'votes' : 'does not vote';
+  test(`a voter with [${log}] ${verb} for a log that ends at ${last}`, (t) => {
     for (const request of [requestVote(3, last), preVote(3, last)]) {
       t.like(new TestNode(1, { log, term: 2 }).repliesTo(2, request), [{ granted }]);
     }
@@ -149,21 +149,21 @@ test('a learner never campaigns, but grants votes because its configuration may 
 });
 
 test('election timeouts are spread evenly over their range, so nodes rarely time out together', (t) => {
-  const waits = Array.from({ length: 5000 }, (_, seed) => {
+  const timeouts = Array.from({ length: 5000 }, (_, seed) => {
     return new TestNode(1, { seed: seed + 1 }).output.wakeAt;
   });
-  const tenths = waits.map((ms) => Math.floor((ms - 300) / 30));
-  for (let tenth = 0; tenth < 10; tenth += 1) {
-    const count = tenths.filter((one) => one === tenth).length;
+  const deciles = timeouts.map((ms) => Math.floor((ms - 300) / 30));
+  for (let decile = 0; decile < 10; decile += 1) {
+    const count = deciles.filter((value) => value === decile).length;
     t.true(
       count > 400 && count < 600,
-      `${count} of 5000 timeouts fall in tenth ${tenth} of the range`,
+      `${count} of 5000 timeouts fall in decile ${decile} of the range`,
     );
   }
-  t.true(tenths.every((tenth) => tenth >= 0 && tenth < 10));
+  t.true(deciles.every((decile) => decile >= 0 && decile < 10));
   let collisions = 0;
-  for (let i = 0; i < tenths.length; i += 5) {
-    const [first, second] = tenths.slice(i, i + 5).sort((a, b) => a - b);
+  for (let i = 0; i < deciles.length; i += 5) {
+    const [first, second] = deciles.slice(i, i + 5).sort((a, b) => a - b);
     if (first === second) collisions += 1;
   }
   t.true(collisions < 300, `the first two of five nodes collide in ${collisions} of 1000 trials`);
@@ -222,7 +222,7 @@ test('of two simultaneous pre-candidates, the one with the higher ID yields', (t
   }
 });
 
-test('the election timer restarts when the own vote is durable, and backs off after failed elections', (t) => {
+test('a candidate restarts its election timer when its own vote is durable, and backs off after failed elections', (t) => {
   const n1 = new TestNode(1);
   n1.campaign();
   n1.after(290);
@@ -258,22 +258,22 @@ test('a leader grants neither pre-votes nor votes', (t) => {
   t.like(n1.status, { role: 'leader', term: 1 });
 });
 
-const CAMPAIGNS: readonly [log: string, term: Term, end: string][] = [
+const CAMPAIGNS: readonly [log: string, term: Term, lastEntry: string][] = [
   ['1', 2, '1/1'],
   ['1 2', 3, '2/2'],
   ['1 1 4', 6, '3/4'],
 ];
-for (const [log, term, end] of CAMPAIGNS) {
-  test(`a node with log [${log}] requests votes in term ${term} with last entry ${end}`, (t) => {
+for (const [log, term, lastEntry] of CAMPAIGNS) {
+  test(`a node with log [${log}] requests votes in term ${term} with last entry ${lastEntry}`, (t) => {
     const n1 = new TestNode(1);
     n1.receive(2, append(term - 1, '0/0', log));
     n1.campaign();
-    t.like(n1.sentTo(2), [{ kind: 'RequestVote', term, last: entryId(end) }]);
+    t.like(n1.sentTo(2), [{ kind: 'RequestVote', term, last: entryId(lastEntry) }]);
   });
 }
 
 /** Creates node 1 in `role` with the given log. A candidate or leader is in the next term. */
-function inRole(role: RoleName, log = ''): TestNode {
+function createNodeInRole(role: RoleName, log = ''): TestNode {
   if (role === 'leader') return leader({ log });
   const n1 = new TestNode(1, { log });
   if (role === 'precandidate') n1.timeout();
@@ -286,7 +286,7 @@ const ROLES: readonly RoleName[] = ['follower', 'precandidate', 'candidate', 'le
 for (const role of ROLES) {
   test(`a ${role} follows a leader of a higher term, or of the same term unless it is the leader`, (t) => {
     for (const term of role === 'leader' ? [2, 7] : [1, 2, 7]) {
-      const n1 = inRole(role);
+      const n1 = createNodeInRole(role);
       const isHigherTerm = n1.status.term < term;
       const { write, messages, status } = n1.receive(2, append(term, '0/0', '1'));
       t.like(status, { role: 'follower', leader: 2, term });
@@ -315,7 +315,7 @@ const STALE_MESSAGES: readonly Message[] = [
 for (const role of ROLES) {
   test(`a ${role} ignores messages from an earlier term and replies only with its own term`, (t) => {
     for (const message of STALE_MESSAGES) {
-      const n1 = inRole(role, '2');
+      const n1 = createNodeInRole(role, '2');
       const { status } = n1;
       const { write, snapshotActions, messages, messagesAfterSync, wakeAt } = n1.receive(
         2,

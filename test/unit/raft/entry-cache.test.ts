@@ -11,8 +11,8 @@ test('the entry cache matches a plain array under random appends, truncations an
   };
   for (let round = 0; round < 40; round += 1) {
     const cache = new EntryCache(1, []);
-    let [first, next, packed] = [1, 1, 0];
-    let list: Entry[] = [];
+    let [first, next, packedUpTo] = [1, 1, 0];
+    let model: Entry[] = [];
     for (let i = 0; i < 60; i += 1) {
       const size = randomBelow(10) === 0 ? 20_000 : 50;
       const payloads = Array.from({ length: 1 + randomBelow(9) }, () => {
@@ -20,30 +20,30 @@ test('the entry cache matches a plain array under random appends, truncations an
       });
       const appended = makeEntries(next, 1, 'command', payloads);
       cache.push(appended);
-      list.push(...appended);
+      model.push(...appended);
       next += appended.length;
       if (randomBelow(4) === 0) {
-        next = packed + 1 + randomBelow(next - packed);
+        next = packedUpTo + 1 + randomBelow(next - packedUpTo);
         cache.truncate(next);
-        list = list.filter(({ index }) => index < next);
+        model = model.filter(({ index }) => index < next);
       }
-      packed += randomBelow(next - packed);
-      cache.pack(packed);
+      packedUpTo += randomBelow(next - packedUpTo);
+      cache.pack(packedUpTo);
       if (randomBelow(3) === 0) {
         const bytesMax = randomBelow(100_000);
-        cache.evict(packed, bytesMax);
-        if (recordBytes(list) * 4 > bytesMax * 5) {
-          while (recordBytes(list) > bytesMax && first <= packed)
-            first = list.splice(0, 1).length + first;
+        cache.evict(packedUpTo, bytesMax);
+        if (recordBytes(model) * 4 > bytesMax * 5) {
+          while (recordBytes(model) > bytesMax && first <= packedUpTo)
+            first = model.splice(0, 1).length + first;
         }
       }
       const [from, to] = [randomBelow(next + 2), randomBelow(next + 2)];
-      const expected = list.filter(({ index }) => index >= from && index <= to);
+      const expected = model.filter(({ index }) => index >= from && index <= to);
       const records = (entries: readonly Entry[]): unknown =>
         entries.map(({ index, term, kind, record }) => [index, term, kind, record.toString('hex')]);
       t.deepEqual(records(cache.between(from, to)), records(expected));
       t.is(cache.bytesBetween(from, to), recordBytes(expected));
-      t.deepEqual([cache.first, cache.bytes], [first, recordBytes(list)]);
+      t.deepEqual([cache.first, cache.bytes], [first, recordBytes(model)]);
     }
   }
 });

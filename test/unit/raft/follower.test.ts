@@ -17,34 +17,38 @@ function expectedHint(
   index: number,
   term: Term,
 ): { index: number; term: Term } {
-  const at = log.slice(0, index).findLastIndex((one) => one <= term);
-  return { index: at + 1, term: log[at] ?? 0 };
+  const position = log.slice(0, index).findLastIndex((entryTerm) => entryTerm <= term);
+  return { index: position + 1, term: log[position] ?? 0 };
 }
 
-const message = fc.record({
-  back: fc.integer({ min: -2, max: 5 }),
-  isSame: fc.boolean(),
-  rises: fc.array(fc.integer({ min: 0, max: 2 }), { maxLength: 5 }),
+/**
+ * A random AppendEntries. Its `prev` is `offsetFromEnd` entries before the end of the log, and each
+ * of `termIncrements` adds one entry.
+ */
+const randomAppend = fc.record({
+  offsetFromEnd: fc.integer({ min: -2, max: 5 }),
+  isPrevTermEqual: fc.boolean(),
+  termIncrements: fc.array(fc.integer({ min: 0, max: 2 }), { maxLength: 5 }),
 });
 
 test('a follower log matches a reference model under random AppendEntries messages', (t) => {
   fc.assert(
-    fc.property(fc.array(message, { maxLength: 30 }), (messages) => {
+    fc.property(fc.array(randomAppend, { maxLength: 30 }), (messages) => {
       const n2 = new TestNode(2, { term: TERM });
       const model: Term[] = [];
-      for (const { back, isSame, rises } of messages) {
-        const index = Math.max(0, model.length - back);
-        const here = model[index - 1] ?? 0;
-        let term = index === 0 ? 0 : Math.max(1, isSame ? here : here - 1);
+      for (const { offsetFromEnd, isPrevTermEqual, termIncrements } of messages) {
+        const index = Math.max(0, model.length - offsetFromEnd);
+        const termInLog = model[index - 1] ?? 0;
+        let term = index === 0 ? 0 : Math.max(1, isPrevTermEqual ? termInLog : termInLog - 1);
         const prev = `${index}/${term}`;
-        const terms = rises.map((by) => {
-          term = Math.min(TERM, Math.max(1, term + by));
+        const terms = termIncrements.map((increment) => {
+          term = Math.min(TERM, Math.max(1, term + increment));
           return term;
         });
-        const holds = index <= model.length && entryId(prev).term === here;
+        const hasPrev = index <= model.length && entryId(prev).term === termInLog;
         const [reply] = n2.repliesTo(1, append(TERM, prev, terms.join(' ')));
-        if (holds) {
-          const conflictAt = terms.findIndex((one, i) => model[index + i] !== one);
+        if (hasPrev) {
+          const conflictAt = terms.findIndex((entryTerm, i) => model[index + i] !== entryTerm);
           if (conflictAt >= 0)
             model.splice(index + conflictAt, Infinity, ...terms.slice(conflictAt));
           t.like(reply, { result: 'matched', index: index + terms.length });
@@ -66,10 +70,10 @@ test('a follower log matches a reference model under random AppendEntries messag
 test('a follower acknowledges duplicate entries without writing them again', (t) => {
   const n2 = new TestNode(2, { term: 1 });
   const first = n2.receive(1, append(1, '0/0', '1 1 1 1 1', 4));
-  const again = n2.receive(1, append(1, '0/0', '1 1 1 1 1', 4));
-  t.is(again.write, null);
+  const duplicate = n2.receive(1, append(1, '0/0', '1 1 1 1 1', 4));
+  t.is(duplicate.write, null);
   t.deepEqual(
-    again.messagesAfterSync,
+    duplicate.messagesAfterSync,
     first.messagesAfterSync,
     'the reply waits for the write in progress',
   );
@@ -84,12 +88,12 @@ test('messages that are delivered again after a restart change nothing', (t) => 
     append(2, '2/2', '2', 2),
     heartbeat(2, 3, '3/2'),
   ] as const;
-  const before = new TestNode(2);
-  for (const message of messages) before.receive(1, message);
-  const { log, vote } = before;
-  const after = new TestNode(2, { log, vote });
+  const beforeRestart = new TestNode(2);
+  for (const message of messages) beforeRestart.receive(1, message);
+  const { log, vote } = beforeRestart;
+  const afterRestart = new TestNode(2, { log, vote });
   for (const message of messages) {
-    t.like(after.receive(1, message), {
+    t.like(afterRestart.receive(1, message), {
       write: null,
       protocolErrors: [],
       status: { term: 2, last: 3 },
@@ -201,14 +205,14 @@ for (const message of [append(1, '0/0', '1'), heartbeat(1, 5, '0/0')]) {
   test(`a node reports a protocol error and ignores ${message.kind} from a second leader in a term`, (t) => {
     const n2 = new TestNode(2, { term: 1 });
     n2.receive(1, heartbeat(1, 1));
-    for (const one of [n2, leader()]) {
-      const { status } = one;
-      const { protocolErrors, messages, messagesAfterSync, write } = one.receive(3, message);
+    for (const node of [n2, leader()]) {
+      const { status } = node;
+      const { protocolErrors, messages, messagesAfterSync, write } = node.receive(3, message);
       t.deepEqual(protocolErrors, [
         'node 3 claims to be the leader of term 1, but node 1 is the leader of that term',
       ]);
       t.deepEqual([messages, messagesAfterSync, write], [[], [], null]);
-      t.is(one.status, status);
+      t.is(node.status, status);
     }
   });
 }
@@ -248,11 +252,11 @@ test('a follower acknowledges its commit index when a message starts in its comp
 /** Elects node 1 in `term` and replicates its log to node 2, counting the rejections. */
 function converge(
   log: string,
-  other: string,
+  followerLog: string,
   term: Term,
 ): { rejections: number; isEqual: boolean } {
   const n1 = new TestNode(1, { log, term: term - 1 });
-  const n2 = new TestNode(2, { log: other, term: term - 1 });
+  const n2 = new TestNode(2, { log: followerLog, term: term - 1 });
   n1.winElection();
   let rejections = 0;
   for (let round = 0; round < 20 && n1.sentTo(2).length > 0; round += 1) {
@@ -267,7 +271,7 @@ function isRejection(message: Message): boolean {
   return message.kind === 'AppendEntriesReply' && message.result === 'conflict';
 }
 
-const PAIRS: readonly [log: string, other: string, rejections: number][] = [
+const DIVERGENT_LOGS: readonly [log: string, followerLog: string, rejections: number][] = [
   ['1 3 3 3 5 5 5 5', '1 1 1 1 2 2', 1],
   ['1 2 2 4 4 4 4', '1 2 2 3 3 3 3 3', 1],
   ['1 1 1 4 5', '1 1 1 4 4 4 4', 1],
@@ -276,9 +280,10 @@ const PAIRS: readonly [log: string, other: string, rejections: number][] = [
   // The logs have alternating terms that the other one lacks.
   ['1 1 2 2 5 5 7 7 7 7 7 7', '1 1 2 3 4 4 6 6', 3],
 ];
-for (const [log, other, rejections] of PAIRS) {
-  test(`a follower with [${other}] converges to [${log}] after ${rejections} rejections`, (t) => {
-    t.deepEqual(converge(log, other, 9), { rejections, isEqual: true });
+for (const [log, followerLog, rejections] of DIVERGENT_LOGS) {
+  const noun = rejections === 1 ? 'rejection' : 'rejections';
+  test(`a follower with [${followerLog}] converges to [${log}] after ${rejections} ${noun}`, (t) => {
+    t.deepEqual(converge(log, followerLog, 9), { rejections, isEqual: true });
   });
 }
 
@@ -288,16 +293,16 @@ function logsUpTo(length: number, term: Term): readonly (readonly Term[])[] {
   const shorter = logsUpTo(length - 1, term);
   const longest = shorter.filter((log) => log.length === length - 1);
   const longer = longest.flatMap((log) => {
-    const least = log.at(-1) ?? 1;
-    return Array.from({ length: term - least + 1 }, (_, i) => [...log, least + i]);
+    const lowestTerm = log.at(-1) ?? 1;
+    return Array.from({ length: term - lowestTerm + 1 }, (_, i) => [...log, lowestTerm + i]);
   });
   return [...shorter, ...longer];
 }
 
 /** Returns true if two logs satisfy the Log Matching Property. */
-function canBeInOneCluster(a: readonly Term[], b: readonly Term[]): boolean {
-  const shared = a.findLastIndex((term, i) => b[i] === term);
-  return a.slice(0, shared + 1).every((term, i) => b[i] === term);
+function satisfiesLogMatching(a: readonly Term[], b: readonly Term[]): boolean {
+  const lastSharedPosition = a.findLastIndex((term, i) => b[i] === term);
+  return a.slice(0, lastSharedPosition + 1).every((term, i) => b[i] === term);
 }
 
 test('resolving a conflict takes at most one rejection per divergent term, plus one', (t) => {
@@ -305,13 +310,14 @@ test('resolving a conflict takes at most one rejection per divergent term, plus 
   const logs = logsUpTo(4, 4);
   let pairs = 0;
   for (const log of logs) {
-    for (const other of logs) {
-      if (!canBeInOneCluster(log, other) || !isUpToDate(end(log), end(other))) continue;
+    for (const followerLog of logs) {
+      if (!satisfiesLogMatching(log, followerLog) || !isUpToDate(end(log), end(followerLog)))
+        continue;
       pairs += 1;
-      const { rejections, isEqual } = converge(log.join(' '), other.join(' '), 5);
-      const differing = new Set(other.filter((term, i) => log[i] !== term)).size;
-      if (!isEqual || rejections > differing + 1) {
-        return t.fail(`replicating [${log}] over [${other}] took ${rejections} rejections`);
+      const { rejections, isEqual } = converge(log.join(' '), followerLog.join(' '), 5);
+      const divergentTerms = new Set(followerLog.filter((term, i) => log[i] !== term)).size;
+      if (!isEqual || rejections > divergentTerms + 1) {
+        return t.fail(`replicating [${log}] over [${followerLog}] took ${rejections} rejections`);
       }
     }
   }
@@ -320,11 +326,11 @@ test('resolving a conflict takes at most one rejection per divergent term, plus 
 
 // Log regression: a follower loses durable entries through a restored copy or a power failure.
 
-/** Runs heartbeat rounds to which node `by` replies with a log that ends with `last`. */
-function replyWithLog(n1: TestNode, by: NodeId, last: string, rounds = 5): Output {
+/** Runs heartbeat rounds to which `follower` replies with a log that ends with `last`. */
+function replyWithLog(n1: TestNode, follower: NodeId, last: string, rounds = 5): Output {
   for (let i = 0; i < rounds; i += 1) {
     n1.after(50);
-    n1.receiveHeartbeatReply(by, entryId(last));
+    n1.receiveHeartbeatReply(follower, entryId(last));
   }
   return n1.output;
 }

@@ -13,7 +13,7 @@ import { leader, stableLeader, TestNode } from './test-node.ts';
 
 /** Tests of commits, proposals, heartbeats and stepping down (thesis §3.6, §6.2). */
 
-const FIVE = [1, 2, 3, 4, 5];
+const FIVE_VOTERS = [1, 2, 3, 4, 5];
 
 const COMMITS: readonly [log: string, acked: readonly number[], commit: number][] = [
   ['', [], 0],
@@ -27,7 +27,7 @@ const COMMITS: readonly [log: string, acked: readonly number[], commit: number][
 ];
 for (const [log, acked, commit] of COMMITS) {
   test(`a leader of five voters with log [${log}] has commit index ${commit} after acknowledgements of [${acked.join(' ')}]`, (t) => {
-    const n1 = leader({ log, voters: FIVE });
+    const n1 = leader({ log, voters: FIVE_VOTERS });
     for (const [i, index] of acked.entries()) n1.receiveAck(i + 2, index);
     t.is(n1.status.commit, commit);
   });
@@ -41,7 +41,7 @@ test('entries of earlier terms are committed in order together with entries of t
 });
 
 test('duplicate acknowledgements count once, and those from learners do not count', (t) => {
-  const n1 = leader({ voters: FIVE, learners: [6, 7] });
+  const n1 = leader({ voters: FIVE_VOTERS, learners: [6, 7] });
   for (const id of [2, 2, 2, 6, 7]) t.is(n1.receiveAck(id).status.commit, 0);
   t.is(n1.receiveAck(3).status.commit, 1);
 });
@@ -105,10 +105,10 @@ test("an earlier leader's commands count toward the uncommitted limit, but inter
   n1.receiveAck(2);
   t.is(proposeBytes(n1, 24).accepted.length, 1);
 
-  const fresh = leader({ settings });
-  fresh.turn({ kind: 'ExpiryDue' });
-  t.is(proposeBytes(fresh, 500).accepted.length, 1);
-  t.is(proposeBytes(fresh, 24).accepted.length, 0);
+  const leaderWithoutCommands = leader({ settings });
+  leaderWithoutCommands.turn({ kind: 'ExpiryDue' });
+  t.is(proposeBytes(leaderWithoutCommands, 500).accepted.length, 1);
+  t.is(proposeBytes(leaderWithoutCommands, 24).accepted.length, 0);
 });
 
 test('a follower rejects proposals and names its leader', (t) => {
@@ -137,19 +137,19 @@ test('a proposal stays accepted if the leader is deposed in the same turn', (t) 
 test('packed commands produce the same entries as separate proposals', (t) => {
   const texts = ['a', 'bc', '', 'x'.repeat(100), 'd'];
   const ends = texts.map((_, i) => texts.slice(0, i + 1).join('').length);
-  const alone = { requestId: 3, payload: Buffer.from('alone') };
+  const standalone = { requestId: 3, payload: Buffer.from('alone') };
   const packed = { requestId: 7, payload: Buffer.from(texts.join('')), ends };
   const singles = texts.map((text, i) => ({ requestId: 7 + i, payload: Buffer.from(text) }));
-  const [together, apart] = [
-    [alone, packed, alone],
-    [alone, ...singles, alone],
+  const [packedOutput, separateOutput] = [
+    [standalone, packed, standalone],
+    [standalone, ...singles, standalone],
   ].map((proposals) => stableLeader().turn({ kind: 'Proposed', proposals }));
-  t.deepEqual(together?.accepted, apart?.accepted);
+  t.deepEqual(packedOutput?.accepted, separateOutput?.accepted);
   const records = ({ write }: Output) => write?.entries.map(({ record }) => record);
-  t.deepEqual(records(together as Output), records(apart as Output));
+  t.deepEqual(records(packedOutput as Output), records(separateOutput as Output));
 });
 
-test('a leader broadcasts one heartbeat per interval with the committed entry, and no direct messages', (t) => {
+test('a leader broadcasts one heartbeat per interval that names the last committed entry, and sends no direct messages', (t) => {
   const n1 = stableLeader({ log: '1 2' });
   n1.propose(1, 2, 3, 4, 5, 6, 7, 8, 9, 10);
   n1.after(10);
@@ -174,8 +174,8 @@ test('sequential writes each carry the previous commit, and a heartbeat announce
   const n1 = stableLeader({ log: '1' });
   n1.after(50);
   n1.after(10);
-  for (let put = 1; put < 10; put += 1) {
-    n1.propose(put);
+  for (let requestId = 1; requestId < 10; requestId += 1) {
+    n1.propose(requestId);
     n1.after(1);
     n1.sync();
     t.is(n1.receiveAck(2).heartbeat, null);
@@ -187,9 +187,9 @@ test('sequential writes each carry the previous commit, and a heartbeat announce
 test('under load, a heartbeat announces the commit only a fifth of an interval after the last entries', (t) => {
   const n1 = stableLeader({ log: '1' });
   n1.after(50);
-  const load = Array.from({ length: 20 }, (_, i) => i + 1);
-  for (let sent = 0; sent < 3; sent += 1) {
-    n1.propose(...load);
+  const requestIds = Array.from({ length: 20 }, (_, i) => i + 1);
+  for (let batch = 0; batch < 3; batch += 1) {
+    n1.propose(...requestIds);
     t.is(n1.after(9).heartbeat, null);
     n1.sync();
     n1.receiveAck(2);
@@ -219,14 +219,14 @@ test('a reply to a heartbeat round that was never sent is a protocol error', (t)
 
 /** Sends a heartbeat every 50 ms for `ms`. The given nodes reply immediately. */
 function runHeartbeats(n1: TestNode, ms: number, ...responsive: readonly number[]): void {
-  for (let left = ms; left > 0 && n1.status.role === 'leader'; left -= 50) {
-    n1.after(Math.min(left, 50));
+  for (let remainingMs = ms; remainingMs > 0 && n1.status.role === 'leader'; remainingMs -= 50) {
+    n1.after(Math.min(remainingMs, 50));
     for (const id of responsive) if (n1.status.role === 'leader') n1.receiveHeartbeatReply(id);
   }
 }
 
 test('a leader steps down in the same term when no quorum replies for the maximum election timeout', (t) => {
-  const n1 = leader({ voters: FIVE, learners: [6] });
+  const n1 = leader({ voters: FIVE_VOTERS, learners: [6] });
   runHeartbeats(n1, 1000, 2, 3);
   runHeartbeats(n1, 550, 2, 6);
   t.is(n1.status.role, 'leader');
@@ -375,7 +375,7 @@ function receiveEntries(
 /** Elects `n1` and returns the time from which its first clock entry measures. */
 function clockStart(n1: TestNode): number {
   n1.winElection();
-  const ms = appended(expiryDue(n1, 10)).find((one) => typeof one === 'number');
+  const ms = appended(expiryDue(n1, 10)).find((entry) => typeof entry === 'number');
   return n1.now - Number(ms);
 }
 
@@ -383,7 +383,7 @@ const CLOCK_STARTS: readonly [
   description: string,
   prev: number,
   kinds: readonly EntryKind[],
-  since: number,
+  expectedStart: number,
 ][] = [
   ['a clock entry', 1, ['clock'], 1000],
   ['a no-op entry', 1, ['noop'], 1000],
@@ -391,12 +391,12 @@ const CLOCK_STARTS: readonly [
   ['the last no-op entry, ignoring later commands', 1, ['command'], 400],
   ['the last no-op entry, ignoring a duplicate of it', 0, ['noop'], 400],
 ];
-for (const [description, prev, kinds, since] of CLOCK_STARTS) {
+for (const [description, prev, kinds, expectedStart] of CLOCK_STARTS) {
   test(`a new leader measures log time from when it received ${description}`, (t) => {
     const n1 = new TestNode(1);
     receiveEntries(n1, 400, 0, 'noop');
     receiveEntries(n1, 1000, prev, ...kinds);
-    t.true(Math.abs(clockStart(n1) - since) < 1);
+    t.true(Math.abs(clockStart(n1) - expectedStart) < 1);
   });
 }
 

@@ -42,8 +42,8 @@ function ackAll(n1: TestNode, ...ids: readonly NodeId[]): Output {
 
 /** Advances time while n2 replies to every heartbeat. */
 function advance(n1: TestNode, ms: number): void {
-  for (let left = ms; left > 0; left -= 50) {
-    n1.after(Math.min(left, 50));
+  for (let remainingMs = ms; remainingMs > 0; remainingMs -= 50) {
+    n1.after(Math.min(remainingMs, 50));
     n1.receiveHeartbeatReply(2);
   }
 }
@@ -245,11 +245,13 @@ test('the status lists all configurations from the base of the log onward', (t) 
   change(n1, 8, remove(3));
   ackAll(n1, 2, 3, 2);
   const listed = (): readonly string[] =>
-    n1.status.configurations.map((one) => `${one.index} ${formatConfiguration(one.configuration)}`);
-  const later = ['3 n1,n2<n1,n2,n3+n4', '4 n1,n2+n4'];
-  t.deepEqual(listed(), ['0 n1,n2,n3', '2 n1,n2,n3+n4', ...later]);
+    n1.status.configurations.map(
+      (logged) => `${logged.index} ${formatConfiguration(logged.configuration)}`,
+    );
+  const afterCompaction = ['3 n1,n2<n1,n2,n3+n4', '4 n1,n2+n4'];
+  t.deepEqual(listed(), ['0 n1,n2,n3', '2 n1,n2,n3+n4', ...afterCompaction]);
   n1.turn(snapshotCreated('3/1'));
-  t.deepEqual(listed(), later);
+  t.deepEqual(listed(), afterCompaction);
 });
 
 /** Updates the supported version of each member, starting with node 1. */

@@ -5,11 +5,11 @@ import { leader, stableLeader, TestNode } from './test-node.ts';
 
 /** Tests of linearizable reads, by heartbeat round (thesis §6.4) and by lease (§6.4.1). */
 
-const FIVE = [1, 2, 3, 4, 5];
+const FIVE_VOTERS = [1, 2, 3, 4, 5];
 const { leaseMs, electionMsMin } = SETTINGS;
 
 test('a read starts a new heartbeat round and is served once a quorum acknowledges it', (t) => {
-  const n1 = stableLeader({ voters: FIVE, learners: [6] });
+  const n1 = stableLeader({ voters: FIVE_VOTERS, learners: [6] });
   t.like(n1.read(7).heartbeat, { kind: 'Heartbeat' });
   for (const id of [2, 2, 6]) t.deepEqual(n1.receiveHeartbeatReply(id).readable, []);
   t.deepEqual(n1.receiveHeartbeatReply(3).readable, [{ requestIds: [7], index: 1 }]);
@@ -32,8 +32,8 @@ test('reads that arrive during a round share the next round', (t) => {
   t.deepEqual(n1.receiveHeartbeatReply(2).readable, [{ requestIds: [2, 3], index: 1 }]);
 });
 
-test('a read round goes to the previous quorum first, and is broadcast if they are slow or unreachable', (t) => {
-  const n1 = stableLeader({ voters: FIVE, learners: [6] });
+test('a read round goes to the previous quorum first, and is broadcast if a member of it is slow or unreachable', (t) => {
+  const n1 = stableLeader({ voters: FIVE_VOTERS, learners: [6] });
   const recipients = ({ messages, heartbeat }: Output): unknown =>
     heartbeat?.kind ?? messages.map(({ to }) => to);
   t.is(recipients(n1.read(7)), 'Heartbeat');
@@ -164,11 +164,11 @@ test('an idle leader repeats an acknowledged round once, and the repeat does not
 test('replies that were queued during a pause do not grant a lease', (t) => {
   const n1 = afterHeartbeat();
   const { round, end } = n1;
-  const waiting = [2, 3].map((id) =>
+  const queuedReplies = [2, 3].map((id) =>
     from(id, { kind: 'HeartbeatReply', term: 1, round, last: end }),
   );
   const leaseRead = { kind: 'ReadIndexRequested', requestIds: [7], byLease: true } as const;
-  t.deepEqual(n1.after(500, ...waiting, leaseRead).readable, []);
+  t.deepEqual(n1.after(500, ...queuedReplies, leaseRead).readable, []);
 });
 
 test('a lease is not granted by an election, a minority or learners', (t) => {
@@ -177,7 +177,7 @@ test('a lease is not granted by an election, a minority or learners', (t) => {
     [],
     'no voter has acknowledged a heartbeat yet',
   );
-  const n1 = afterHeartbeat({ voters: FIVE, learners: [6] });
+  const n1 = afterHeartbeat({ voters: FIVE_VOTERS, learners: [6] });
   for (const id of [2, 6]) n1.receiveHeartbeatReply(id);
   t.deepEqual(n1.readByLease(7).readable, []);
 });

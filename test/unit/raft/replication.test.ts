@@ -8,7 +8,7 @@ import { leader, stableLeader, type TestNode } from './test-node.ts';
 /** Tests of replication, flow control and retransmission (thesis §3.5, §10.2). */
 
 /** Formats the last turn's AppendEntries messages to node 2, such as `after 1: 2 3`. */
-function sent(n1: TestNode): readonly string[] {
+function sentAppends(n1: TestNode): readonly string[] {
   return n1.sentTo(2).flatMap((m) => {
     if (m.kind !== 'AppendEntries') return [];
     return `after ${m.prev.index}: ${m.entries.map(({ index }) => index).join(' ') || 'nothing'}`;
@@ -18,9 +18,9 @@ function sent(n1: TestNode): readonly string[] {
 test('a new leader probes each follower, including learners, with one message at a time', (t) => {
   const n1 = leader({ log: '1 1 2', voters: [1, 3], learners: [2] });
   n1.propose(7);
-  t.deepEqual(sent(n1), [], 'the first probe has not been answered yet');
+  t.deepEqual(sentAppends(n1), [], 'the first probe has not been answered yet');
   n1.receiveAck(2, 4);
-  t.deepEqual(sent(n1), ['after 4: 5']);
+  t.deepEqual(sentAppends(n1), ['after 4: 5']);
 });
 
 test('a leader writes and sends commands in the turn in which they are proposed', (t) => {
@@ -32,10 +32,10 @@ test('a leader writes and sends commands in the turn in which they are proposed'
     messages.map(({ to }) => to),
     [2, 3],
   );
-  t.deepEqual(sent(n1), ['after 1: 2 3']);
+  t.deepEqual(sentAppends(n1), ['after 1: 2 3']);
   t.is(n1.status.commit, 1);
   n1.receiveAck(2, 3);
-  t.deepEqual(sent(n1), [], 'the entries are sent only once');
+  t.deepEqual(sentAppends(n1), [], 'the entries are sent only once');
 });
 
 test('followers that need the same entries share one array, so it is encoded once', (t) => {
@@ -46,57 +46,57 @@ test('followers that need the same entries share one array, so it is encoded onc
 });
 
 /** Proposes five commands in separate turns and reports which were sent to node 2 immediately. */
-function streaming(settings: Record<string, number>): {
+function proposeInSeparateTurns(settings: Record<string, number>): {
   n1: TestNode;
   isSent: readonly boolean[];
 } {
   const n1 = stableLeader({ settings });
   const isSent = [1, 2, 3, 4, 5].map((requestId) => {
     n1.propose(requestId);
-    return sent(n1).length > 0;
+    return sentAppends(n1).length > 0;
   });
   return { n1, isSent };
 }
 
-const [RECORD] = entries('1');
-const BYTES = RECORD?.record.length ?? 0;
+const [SAMPLE_ENTRY] = entries('1');
+const RECORD_BYTES = SAMPLE_ENTRY?.record.length ?? 0;
 
 const LIMITS: readonly [description: string, settings: Record<string, number>, inFlight: number][] =
   [
     ['message limit', { inflightMessagesMax: 2 }, 2],
-    ['byte limit', { inflightBytesMax: 3 * BYTES }, 3],
+    ['byte limit', { inflightBytesMax: 3 * RECORD_BYTES }, 3],
   ];
 for (const [description, settings, inFlight] of LIMITS) {
   test(`a leader pipelines entries until it reaches the in-flight ${description}`, (t) => {
     t.deepEqual(
-      streaming(settings).isSent,
+      proposeInSeparateTurns(settings).isSent,
       [0, 1, 2, 3, 4].map((i) => i < inFlight),
     );
   });
 }
 
-const FREED: readonly [acked: number, messages: number][] = [
+const SENDS_AFTER_ACK: readonly [acked: number, messages: number][] = [
   [1, 0],
   [2, 1],
   [3, 2],
   [4, 3],
 ];
-for (const [acked, messages] of FREED) {
-  test(`with entries 2 to 4 in flight at the limit, acknowledging ${acked} lets the leader send ${messages} more`, (t) => {
-    const { n1 } = streaming({ inflightMessagesMax: 3, messageBytesMax: 1 });
+for (const [acked, messages] of SENDS_AFTER_ACK) {
+  test(`with entries 2 to 4 in flight at the limit, acknowledging index ${acked} lets the leader send ${messages} more`, (t) => {
+    const { n1 } = proposeInSeparateTurns({ inflightMessagesMax: 3, messageBytesMax: 1 });
     n1.propose(6, 7);
     n1.receiveAck(2, acked);
-    t.deepEqual(sent(n1), ['after 4: 5', 'after 5: 6', 'after 6: 7'].slice(0, messages));
+    t.deepEqual(sentAppends(n1), ['after 4: 5', 'after 5: 6', 'after 6: 7'].slice(0, messages));
   });
 }
 
 test('a leader sends a backlog in as few messages as the size limit allows', (t) => {
-  const n1 = stableLeader({ settings: { messageBytesMax: 2 * BYTES } });
+  const n1 = stableLeader({ settings: { messageBytesMax: 2 * RECORD_BYTES } });
   n1.propose(1, 2, 3, 4, 5);
-  t.deepEqual(sent(n1), ['after 1: 2 3', 'after 3: 4 5', 'after 5: 6']);
+  t.deepEqual(sentAppends(n1), ['after 1: 2 3', 'after 3: 4 5', 'after 5: 6']);
 });
 
-const HINTS: readonly [hint: string, after: number][] = [
+const HINTS: readonly [hint: string, prevIndex: number][] = [
   ['9/6', 9],
   ['4/4', 4],
   ['7/4', 5],
@@ -105,11 +105,11 @@ const HINTS: readonly [hint: string, after: number][] = [
   ['0/0', 0],
   ['99/99', 9],
 ];
-for (const [hint, after] of HINTS) {
-  test(`a leader with [1 1 1 4 4 5 5 6 6 6] probes after index ${after} given the hint ${hint}`, (t) => {
+for (const [hint, prevIndex] of HINTS) {
+  test(`a leader with [1 1 1 4 4 5 5 6 6 6] probes after index ${prevIndex} given the hint ${hint}`, (t) => {
     const n1 = leader({ log: '1 1 1 4 4 5 5 6 6 6' });
     n1.receiveConflict(2, 10, hint);
-    t.regex(sent(n1).join(), new RegExp(`^after ${after}: `));
+    t.regex(sentAppends(n1).join(), new RegExp(`^after ${prevIndex}: `));
   });
 }
 
@@ -118,11 +118,11 @@ test('a leader ignores stale rejections', (t) => {
   n1.propose(1);
   n1.propose(2);
   n1.receiveConflict(2, 4, '1/1');
-  t.deepEqual(sent(n1), [], 'that index has been acknowledged since');
+  t.deepEqual(sentAppends(n1), [], 'that index has been acknowledged since');
   n1.receiveConflict(2, 6, '1/1');
-  t.deepEqual(sent(n1), ['after 5: 6 7'], 'a message was lost');
+  t.deepEqual(sentAppends(n1), ['after 5: 6 7'], 'a message was lost');
   n1.receiveConflict(2, 6, '1/1');
-  t.deepEqual(sent(n1), [], 'the rejection does not answer the current probe');
+  t.deepEqual(sentAppends(n1), [], 'the rejection does not answer the current probe');
 });
 
 test('an acknowledgement of an unsent index is a protocol error and commits nothing', (t) => {
@@ -156,7 +156,7 @@ test('a leader recovers a lost acknowledgement with an empty AppendEntries', (t)
   n1.sync();
   n1.after(50);
   n1.receiveHeartbeatReply(2);
-  t.deepEqual(sent(n1), ['after 2: nothing']);
+  t.deepEqual(sentAppends(n1), ['after 2: nothing']);
   t.is(n1.receiveAck(2, 2).status.commit, 2);
 });
 
@@ -167,12 +167,12 @@ test('a leader resends entries that are missing from the reply to a later heartb
   n1.after(49);
   n1.read(8);
   n1.receiveHeartbeatReply(2, entryId('1/1'));
-  t.deepEqual(sent(n1), [], 'the entries may still be in flight within one interval');
+  t.deepEqual(sentAppends(n1), [], 'the entries may still be in flight within one interval');
   n1.after(31);
   n1.receiveHeartbeatReply(2, entryId('1/1'), round);
-  t.deepEqual(sent(n1), [], 'a reply to an earlier heartbeat proves nothing');
+  t.deepEqual(sentAppends(n1), [], 'a reply to an earlier heartbeat proves nothing');
   n1.receiveHeartbeatReply(2, entryId('1/1'));
-  t.deepEqual(sent(n1), ['after 1: 2']);
+  t.deepEqual(sentAppends(n1), ['after 1: 2']);
 });
 
 test('a leader pauses replication to an unreachable follower until it replies to a heartbeat', (t) => {
@@ -180,10 +180,10 @@ test('a leader pauses replication to an unreachable follower until it replies to
   n1.propose(7);
   n1.turn({ kind: 'Unreachable', peer: 2 });
   n1.propose(8);
-  t.deepEqual(sent(n1), []);
+  t.deepEqual(sentAppends(n1), []);
   n1.after(50);
   n1.receiveHeartbeatReply(2, entryId('1/1'));
-  t.deepEqual(sent(n1), ['after 1: 2 3']);
+  t.deepEqual(sentAppends(n1), ['after 1: 2 3']);
 });
 
 test('a leader repeats a lost probe at the same index', (t) => {
@@ -191,11 +191,11 @@ test('a leader repeats a lost probe at the same index', (t) => {
   n1.turn({ kind: 'Unreachable', peer: 2 });
   n1.after(50);
   n1.receiveHeartbeatReply(2, entryId('5/1'));
-  t.deepEqual(sent(n1), ['after 5: 6']);
+  t.deepEqual(sentAppends(n1), ['after 5: 6']);
 });
 
-function loaded(all: readonly Entry[]): Input {
-  return { kind: 'EntriesLoaded', to: 2, entries: all };
+function loaded(loadedEntries: readonly Entry[]): Input {
+  return { kind: 'EntriesLoaded', to: 2, entries: loadedEntries };
 }
 
 /** Creates a leader with eight entries, only the last few cached, and an empty follower 2. */
@@ -208,32 +208,32 @@ function leaderWithUncachedLog(): TestNode {
 test('a leader loads uncached entries from disk once and then sends them', (t) => {
   const n1 = leaderWithUncachedLog();
   t.like(n1.output.loads, [{ to: 2, from: 1 }]);
-  t.deepEqual(sent(n1), []);
+  t.deepEqual(sentAppends(n1), []);
   t.deepEqual(n1.propose(7).loads, [], 'no second load starts while one is in progress');
   n1.turn(loaded(entries('1 1 1')));
-  t.deepEqual(sent(n1), ['after 0: 1 2 3']);
+  t.deepEqual(sentAppends(n1), ['after 0: 1 2 3']);
 });
 
-const STALE_LOADS: readonly [description: string, all: readonly Entry[]][] = [
+const STALE_LOADS: readonly [description: string, loadedEntries: readonly Entry[]][] = [
   ['starts at the wrong index', entries('1 1', 3)],
   ['has overwritten entries', entries('9 9')],
   ['is empty', []],
 ];
-for (const [description, all] of STALE_LOADS) {
+for (const [description, loadedEntries] of STALE_LOADS) {
   test(`a leader discards and repeats a load that ${description}`, (t) => {
     const n1 = leaderWithUncachedLog();
-    t.is(n1.turn(loaded(all)).loads.length, 1);
-    t.deepEqual(sent(n1), []);
+    t.is(n1.turn(loaded(loadedEntries)).loads.length, 1);
+    t.deepEqual(sentAppends(n1), []);
   });
 }
 
 test('a leader does not send loaded entries to a follower that has become unreachable', (t) => {
   const n1 = leaderWithUncachedLog();
   t.deepEqual(n1.turn({ kind: 'Unreachable', peer: 2 }, loaded(entries('1 1 1'))).loads, []);
-  t.deepEqual(sent(n1), []);
+  t.deepEqual(sentAppends(n1), []);
 });
 
-test('a node that is elected and deposed in one turn persists both and sends nothing', (t) => {
+test('a node that is elected and deposed in one turn persists its no-op entry and the new term, and sends nothing', (t) => {
   const n1 = leader();
   n1.after(600);
   n1.campaign();

@@ -6,29 +6,32 @@ import { entryId } from './builders.ts';
 
 /** Creates snapshot metadata: `snapshot('7/2')` ends at index 7, term 2. */
 export function snapshot(
-  end: string,
+  lastEntry: string,
   configuration: Configuration = votersOnly([1, 2, 3]),
 ): Snapshot {
-  return { ...entryId(end), configuration, rev: 0, bytes: 100, checksum: 7 };
+  return { ...entryId(lastEntry), configuration, rev: 0, bytes: 100, checksum: 7 };
 }
 
 /** Creates the input for a received snapshot that records the index of its configuration. */
 export function receivedWithConfigurationIndex(
-  end: string,
+  lastEntry: string,
   configurationIndex: Index,
   configuration: Partial<Configuration>,
 ): Input<'SnapshotReceived'> {
-  const members = { ...votersOnly([1, 2]), ...configuration, version: 2 };
-  return { kind: 'SnapshotReceived', snapshot: { ...snapshot(end, members), configurationIndex } };
+  const fullConfiguration = { ...votersOnly([1, 2]), ...configuration, version: 2 };
+  return {
+    kind: 'SnapshotReceived',
+    snapshot: { ...snapshot(lastEntry, fullConfiguration), configurationIndex },
+  };
 }
 
-export function snapshotCreated(end: string): Input<'SnapshotCreated'> {
-  return { kind: 'SnapshotCreated', snapshot: snapshot(end) };
+export function snapshotCreated(lastEntry: string): Input<'SnapshotCreated'> {
+  return { kind: 'SnapshotCreated', snapshot: snapshot(lastEntry) };
 }
 
 export function snapshotReceived(
-  end: string,
+  lastEntry: string,
   configuration?: Configuration,
 ): Input<'SnapshotReceived'> {
-  return { kind: 'SnapshotReceived', snapshot: snapshot(end, configuration) };
+  return { kind: 'SnapshotReceived', snapshot: snapshot(lastEntry, configuration) };
 }

@@ -21,7 +21,7 @@ function sendFinished(to: number, index: number, ok: boolean, term = 2): Input {
 }
 
 /** Creates a leader of term 2 whose log is committed with node 2 and has a snapshot up to `end`. */
-function compacted(end: string, recovered: Recovered = {}): TestNode {
+function compactedLeader(end: string, recovered: Recovered = {}): TestNode {
   const n1 = leader({ log: '1 1 1 1 1', ...recovered });
   n1.receiveAck(2);
   n1.turn(snapshotCreated(end));
@@ -30,13 +30,13 @@ function compacted(end: string, recovered: Recovered = {}): TestNode {
 
 /** Has node 3 report an empty log, and returns the resulting snapshot sends. */
 function reportEmptyLog(n1: TestNode): readonly string[] {
-  return sent(n1.receiveConflict(3, 5, '0/0'));
+  return snapshotSends(n1.receiveConflict(3, 5, '0/0'));
 }
 
 /** Formats the snapshot sends of an output as `INDEX to NODE, ATTEMPT`. */
-function sent({ snapshotActions }: Output): readonly string[] {
-  return snapshotActions.flatMap((one) =>
-    one.kind === 'send' ? `${one.snapshot.index} to ${one.to}, ${one.attempt}` : [],
+function snapshotSends({ snapshotActions }: Output): readonly string[] {
+  return snapshotActions.flatMap((action) =>
+    action.kind === 'send' ? `${action.snapshot.index} to ${action.to}, ${action.attempt}` : [],
   );
 }
 
@@ -67,7 +67,7 @@ test('compaction waits until the entries have been passed on for applying', (t) 
 });
 
 test('a follower that needs compacted entries receives the snapshot and then the rest of the log', (t) => {
-  const n1 = compacted('5/1');
+  const n1 = compactedLeader('5/1');
   t.deepEqual(reportEmptyLog(n1), ['5 to 3, 1']);
   n1.propose(7);
   t.deepEqual(n1.sentTo(3), [], 'no entries are sent during the snapshot');
@@ -76,14 +76,14 @@ test('a follower that needs compacted entries receives the snapshot and then the
 });
 
 test('a follower needs a snapshot only if it lacks the last compacted entry', (t) => {
-  const holds = compacted('5/1');
-  holds.receiveAck(3, 5);
-  t.like(holds.sentTo(3), [{ prev: entryId('5/1') }]);
-  t.deepEqual(sent(compacted('5/1').receiveAck(3, 4)), ['5 to 3, 1']);
+  const n1 = compactedLeader('5/1');
+  n1.receiveAck(3, 5);
+  t.like(n1.sentTo(3), [{ prev: entryId('5/1') }]);
+  t.deepEqual(snapshotSends(compactedLeader('5/1').receiveAck(3, 4)), ['5 to 3, 1']);
 });
 
 test('replication resumes immediately after a snapshot that covers the whole log', (t) => {
-  const n1 = compacted('6/2');
+  const n1 = compactedLeader('6/2');
   reportEmptyLog(n1);
   n1.receiveAck(3, 6);
   t.deepEqual(n1.sentTo(3), []);
@@ -92,7 +92,7 @@ test('replication resumes immediately after a snapshot that covers the whole log
 });
 
 test('replication resumes when a follower reaches the base of the log, even below the snapshot index', (t) => {
-  const n1 = compacted('6/2', { settings: { keepEntries: 1 } });
+  const n1 = compactedLeader('6/2', { settings: { keepEntries: 1 } });
   reportEmptyLog(n1);
   n1.receiveAck(3, 4);
   t.deepEqual(n1.sentTo(3), [], 'the log starts after index 5');
@@ -101,29 +101,29 @@ test('replication resumes when a follower reaches the base of the log, even belo
 });
 
 test('a leader probes after a successful snapshot send and retries after a failed one', (t) => {
-  const ok = compacted('5/1');
-  reportEmptyLog(ok);
-  ok.turn(sendFinished(3, 5, true));
-  t.like(ok.sentTo(3), [{ kind: 'AppendEntries', prev: entryId('5/1') }]);
+  const afterSuccess = compactedLeader('5/1');
+  reportEmptyLog(afterSuccess);
+  afterSuccess.turn(sendFinished(3, 5, true));
+  t.like(afterSuccess.sentTo(3), [{ kind: 'AppendEntries', prev: entryId('5/1') }]);
 
-  const lost = compacted('5/1');
-  reportEmptyLog(lost);
+  const afterFailure = compactedLeader('5/1');
+  reportEmptyLog(afterFailure);
   t.deepEqual(
-    sent(lost.turn(sendFinished(3, 5, false))),
+    snapshotSends(afterFailure.turn(sendFinished(3, 5, false))),
     [],
     'the retry waits for a heartbeat reply',
   );
-  lost.after(50);
-  t.deepEqual(sent(lost.receiveHeartbeatReply(3, entryId('0/0'))), ['5 to 3, 2']);
+  afterFailure.after(50);
+  t.deepEqual(snapshotSends(afterFailure.receiveHeartbeatReply(3, entryId('0/0'))), ['5 to 3, 2']);
 });
 
 test('snapshot mode is not ended by the result of another send or by an unreachable peer', (t) => {
-  const n1 = compacted('5/1');
+  const n1 = compactedLeader('5/1');
   reportEmptyLog(n1);
   n1.turn(sendFinished(3, 4, true), sendFinished(3, 5, true, 1), sendFinished(2, 5, true));
   n1.turn({ kind: 'Unreachable', peer: 3 });
   n1.after(50);
-  t.deepEqual(sent(n1.receiveHeartbeatReply(3, entryId('0/0'))), []);
+  t.deepEqual(snapshotSends(n1.receiveHeartbeatReply(3, entryId('0/0'))), []);
   t.deepEqual(n1.sentTo(3), []);
 });
 
@@ -131,42 +131,42 @@ test('an empty learner receives the snapshot even without new writes', (t) => {
   const n1 = leader({ log: '1 1 1', voters: [1, 2], learners: [3] });
   n1.receiveAck(2);
   t.is(n1.turn(snapshotCreated('4/2')).status.first, 5);
-  t.deepEqual(sent(n1.receiveConflict(3, 3, '0/0')), ['4 to 3, 1']);
+  t.deepEqual(snapshotSends(n1.receiveConflict(3, 3, '0/0')), ['4 to 3, 1']);
 });
 
 test('a follower within keepEntries of the snapshot receives entries instead', (t) => {
-  const n1 = compacted('5/1', { settings: { keepEntries: 3 } });
-  t.deepEqual(sent(n1.receiveConflict(3, 5, '2/1')), []);
+  const n1 = compactedLeader('5/1', { settings: { keepEntries: 3 } });
+  t.deepEqual(snapshotSends(n1.receiveConflict(3, 5, '2/1')), []);
   t.like(n1.sentTo(3), [{ kind: 'AppendEntries', prev: entryId('2/1') }]);
 });
 
 test('a leader keeps the entries after a snapshot in transit while the follower is responsive', (t) => {
-  const n1 = compacted('5/1');
+  const n1 = compactedLeader('5/1');
   reportEmptyLog(n1);
   n1.propose(1, 2, 3);
   n1.sync();
   n1.receiveAck(2);
   let output = n1.turn(snapshotCreated('9/2'));
-  let ms = 0;
-  for (; output.compact === null && ms < 2000; ms += 50) {
+  let elapsedMs = 0;
+  for (; output.compact === null && elapsedMs < 2000; elapsedMs += 50) {
     n1.receiveHeartbeatReply(2);
     output = n1.after(50);
   }
-  t.true(ms >= 600);
+  t.true(elapsedMs >= 600);
   t.deepEqual(output.compact, entryId('9/2'), 'an unresponsive follower does not delay compaction');
-  t.deepEqual(sent(output), ['9 to 3, 2'], 'it gets the newer snapshot instead');
+  t.deepEqual(snapshotSends(output), ['9 to 3, 2'], 'it gets the newer snapshot instead');
 });
 
 test('a follower catches up from the log after a snapshot, even if a newer snapshot exists', (t) => {
   for (const isSendReported of [true, false]) {
-    const n1 = compacted('5/1');
+    const n1 = compactedLeader('5/1');
     reportEmptyLog(n1);
     n1.propose(1, 2, 3);
     n1.sync();
     n1.receiveAck(2);
     n1.turn(snapshotCreated('9/2'));
     const output = isSendReported ? n1.turn(sendFinished(3, 5, true)) : n1.receiveAck(3, 5);
-    t.deepEqual(sent(output), []);
+    t.deepEqual(snapshotSends(output), []);
     t.like(n1.sentTo(3), [{ kind: 'AppendEntries', prev: entryId('5/1') }]);
     t.is(output.status.first, 6);
     t.is(
@@ -178,18 +178,18 @@ test('a follower catches up from the log after a snapshot, even if a newer snaps
 });
 
 test('compaction stops waiting for a follower once the retained log has doubled', (t) => {
-  const n1 = compacted('5/1');
+  const n1 = compactedLeader('5/1');
   reportEmptyLog(n1);
   n1.propose(1, 2, 3);
   n1.receiveAck(2);
   n1.turn(sendFinished(3, 5, true));
-  const firsts = [9, 13, 14].map((end) => {
+  const firstIndexes = [9, 13, 14].map((end) => {
     while (n1.end.index < end) n1.propose(1);
     n1.sync();
     n1.receiveAck(2);
     return n1.turn(snapshotCreated(`${end}/2`)).status.first;
   });
-  t.deepEqual(firsts, [6, 6, 15]);
+  t.deepEqual(firstIndexes, [6, 6, 15]);
 });
 
 test('a snapshot chunk from the leader ends a candidacy and restarts the election timer', (t) => {
@@ -206,11 +206,11 @@ test('a snapshot chunk from the leader ends a candidacy and restarts the electio
 test('a snapshot that conflicts with the log replaces the log and the configuration', (t) => {
   const n2 = new TestNode(2, { log: '1 1 2 2 2', term: 3 });
   n2.receive(1, heartbeat(3, 1));
-  const other = { ...votersOnly([1, 2]), learners: [4] };
-  const { write, applyBatch, status } = n2.turn(snapshotReceived('4/3', other));
+  const newConfiguration = { ...votersOnly([1, 2]), learners: [4] };
+  const { write, applyBatch, status } = n2.turn(snapshotReceived('4/3', newConfiguration));
   t.deepEqual(write?.base, entryId('4/3'));
   t.like(applyBatch, { upTo: 4, entries: [], install: { index: 4 } });
-  t.like(status, { first: 5, last: 4, configuration: other });
+  t.like(status, { first: 5, last: 4, configuration: newConfiguration });
   t.like(n2.sentTo(1), [{ result: 'matched', index: 4 }]);
   t.like(n2.repliesTo(1, append(3, '4/3', '3 3', 5)), [{ result: 'matched', index: 6 }]);
 });
@@ -254,8 +254,8 @@ test('a leader does not install a received snapshot', (t) => {
 test('installing a snapshot restores its configuration, including outgoing voters and learners', (t) => {
   const joint = { ...votersOnly([2, 3, 4]), outgoing: [1, 2, 3], learners: [5] };
   for (const id of [2, 9]) {
-    const one = new TestNode(id, { term: 1 });
-    t.deepEqual(one.turn(snapshotReceived('8/1', joint)).status.configuration, joint);
+    const node = new TestNode(id, { term: 1 });
+    t.deepEqual(node.turn(snapshotReceived('8/1', joint)).status.configuration, joint);
   }
 });
 
@@ -270,32 +270,35 @@ test('a snapshot configuration has its recorded index, or else the index of the 
     { configuration },
     'the index is omitted before version 2',
   );
-  const later = { ...configuration, version: 2 };
-  const named = toSnapshotMembership({ index: 5, configuration: later });
-  t.deepEqual(snapshotConfiguration({ index: 9, ...named }), { index: 5, configuration: later });
+  const version2 = { ...configuration, version: 2 };
+  const membership = toSnapshotMembership({ index: 5, configuration: version2 });
+  t.deepEqual(snapshotConfiguration({ index: 9, ...membership }), {
+    index: 5,
+    configuration: version2,
+  });
 });
 
 test('a node learns of its removal from a snapshot that excludes it', (t) => {
-  for (const without of [
+  for (const excludingSnapshot of [
     snapshotReceived('8/1', votersOnly([1, 2])),
     receivedWithConfigurationIndex('8/1', 5, {}),
   ]) {
     const n3 = new TestNode(3, { term: 1 });
     t.false(n3.status.isRemoved);
-    t.true(n3.turn(without).status.isRemoved);
+    t.true(n3.turn(excludingSnapshot).status.isRemoved);
     t.true(
       n3.turn(receivedWithConfigurationIndex('20/1', 15, {})).status.isRemoved,
       'it stays removed after later snapshots',
     );
-    const back = n3.turn(receivedWithConfigurationIndex('30/1', 25, { learners: [3] }));
-    t.false(back.status.isRemoved, 'it is a member again');
+    const readded = n3.turn(receivedWithConfigurationIndex('30/1', 25, { learners: [3] }));
+    t.false(readded.status.isRemoved, 'it is a member again');
   }
 });
 
 test('a node whose addition was never committed is not removed by a snapshot that excludes it', (t) => {
   const n9 = new TestNode(9, { voters: [] });
-  const learning = { ...votersOnly([1, 2]), learners: [9] };
-  const entry = makeEntry(1, 1, 'config', encodeConfiguration(learning));
+  const withLearner = { ...votersOnly([1, 2]), learners: [9] };
+  const entry = makeEntry(1, 1, 'config', encodeConfiguration(withLearner));
   n9.receive(1, { ...append(1, '0/0'), entries: [entry] });
   t.false(n9.turn(snapshotReceived('8/1', votersOnly([1, 2]))).status.isRemoved);
 });

@@ -27,6 +27,7 @@ export class TestNode {
   #state: ReturnType<typeof createNode>;
   #now = 0;
   #pendingWrites: Input<'LogPersisted'>[] = [];
+  /** The term of each written entry, starting at index 1. */
   #terms: Term[];
   #round = 0;
   /** The output of the last turn. */
@@ -65,6 +66,7 @@ export class TestNode {
     return this.#round;
   }
 
+  /** Runs one turn without advancing the clock. */
   turn(...inputs: readonly Input[]): Output {
     const output = step(this.#state, { now: this.#now, inputs });
     this.#state = output.state;
@@ -101,14 +103,14 @@ export class TestNode {
     return this.turn(...this.#pendingWrites.splice(0, count));
   }
 
-  receive(by: NodeId, ...messages: readonly Message[]): Output {
-    return this.turn(...messages.map((message) => from(by, message)));
+  receive(sender: NodeId, ...messages: readonly Message[]): Output {
+    return this.turn(...messages.map((message) => from(sender, message)));
   }
 
   /** Delivers a message and returns the node's replies to its sender. */
-  repliesTo(by: NodeId, message: Message): readonly Message[] {
-    this.receive(by, message);
-    return this.sentTo(by);
+  repliesTo(sender: NodeId, message: Message): readonly Message[] {
+    this.receive(sender, message);
+    return this.sentTo(sender);
   }
 
   /** Returns the last turn's messages to `to`, including those that wait for a write. */
@@ -148,21 +150,21 @@ export class TestNode {
   }
 
   /** Delivers a follower's acknowledgement of all entries up to `index`. */
-  receiveAck(by: NodeId, index = this.status.last): Output {
+  receiveAck(sender: NodeId, index = this.status.last): Output {
     const { term } = this.status;
-    return this.receive(by, { kind: 'AppendEntriesReply', term, result: 'matched', index });
+    return this.receive(sender, { kind: 'AppendEntriesReply', term, result: 'matched', index });
   }
 
   /** Delivers a follower's rejection of the entries after `rejected`, with a conflict hint. */
-  receiveConflict(by: NodeId, rejected: number, hint: string): Output {
+  receiveConflict(sender: NodeId, rejected: number, hint: string): Output {
     const { term } = this.status;
     const conflict = { result: 'conflict', rejected, hint: entryId(hint) } as const;
-    return this.receive(by, { kind: 'AppendEntriesReply', term, ...conflict });
+    return this.receive(sender, { kind: 'AppendEntriesReply', term, ...conflict });
   }
 
   /** Delivers a heartbeat reply from a follower whose log ends with `last`. */
-  receiveHeartbeatReply(by: NodeId, last: EntryId = this.end, round = this.#round): Output {
-    return this.receive(by, { kind: 'HeartbeatReply', term: this.status.term, round, last });
+  receiveHeartbeatReply(sender: NodeId, last: EntryId = this.end, round = this.#round): Output {
+    return this.receive(sender, { kind: 'HeartbeatReply', term: this.status.term, round, last });
   }
 
   propose(...requestIds: readonly number[]): Output {
@@ -194,7 +196,7 @@ export function proposed(requestIds: readonly number[]): Input<'Proposed'> {
   };
 }
 
-/** Creates node 1 as the leader of the term after its log's last, with its no-op entry durable. */
+/** Creates node 1 as a newly elected leader whose no-op entry is durable but not committed. */
 export function leader(recovered: Recovered = {}): TestNode {
   const n1 = new TestNode(1, recovered);
   n1.winElection();

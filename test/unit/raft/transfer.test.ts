@@ -19,7 +19,7 @@ test('a leader sends TimeoutNow to an up-to-date target and reports success when
   n1.receiveHeartbeatReply(2);
   t.like(n1.sentTo(2), TIMEOUT_NOW);
   n1.receiveHeartbeatReply(2);
-  t.deepEqual(n1.sentTo(2), [], 'once');
+  t.deepEqual(n1.sentTo(2), [], 'TimeoutNow is sent only once');
   const request = { kind: 'RequestVote', term: 2, last: n1.end, isTransfer: true } as const;
   t.like(n1.repliesTo(2, request), [{ kind: 'RequestVoteReply', granted: true }]);
   const { transferred } = n1.receive(2, heartbeat(2, 1));
@@ -48,9 +48,9 @@ test('a follower with a recent leader votes only for an up-to-date transfer cand
   n3.receive(1, heartbeat(1, 1));
   const request = { kind: 'RequestVote', term: 2, last: entryId('2/1') } as const;
   t.deepEqual(n3.repliesTo(2, request), []);
-  const forTransfer = { ...request, isTransfer: true } as const;
-  t.like(n3.repliesTo(2, { ...forTransfer, last: entryId('1/1') }), [{ granted: false }]);
-  t.like(n3.repliesTo(2, forTransfer), [{ granted: true }]);
+  const transferRequest = { ...request, isTransfer: true } as const;
+  t.like(n3.repliesTo(2, { ...transferRequest, last: entryId('1/1') }), [{ granted: false }]);
+  t.like(n3.repliesTo(2, transferRequest), [{ granted: true }]);
 });
 
 test('leader stickiness still applies after a follower learns of a higher term', (t) => {
@@ -129,8 +129,8 @@ function afterTimeoutNow(): TestNode {
 test('a transfer that fails after TimeoutNow has an unknown result', (t) => {
   const unreachable = afterTimeoutNow().turn({ kind: 'Unreachable', peer: 2 });
   t.like(unreachable.rejected, [{ reason: 'TransferUnknown' }]);
-  const another = afterTimeoutNow().receive(3, heartbeat(2, 1));
-  t.like(another.rejected, [{ reason: 'TransferUnknown', leader: 3 }]);
+  const otherNodeElected = afterTimeoutNow().receive(3, heartbeat(2, 1));
+  t.like(otherNodeElected.rejected, [{ reason: 'TransferUnknown', leader: 3 }]);
   const n1 = afterTimeoutNow();
   n1.receive(2, { kind: 'RequestVote', term: 2, last: n1.end, isTransfer: true });
   t.deepEqual(n1.after(599).rejected, []);
@@ -183,12 +183,12 @@ test('a request for another target, including the leader itself, replaces the tr
   t.is(n1.propose(7).accepted.length, 1);
 });
 
-const IGNORED: readonly [title: string, recovered: Recovered, term: number][] = [
+const IGNORED_TIMEOUT_NOW: readonly [title: string, recovered: Recovered, term: number][] = [
   ['a removed node ignores TimeoutNow', { voters: [1, 3] }, 2],
   ['a learner ignores TimeoutNow', { voters: [1, 3], learners: [2] }, 2],
   ['a follower ignores TimeoutNow from an earlier term', {}, 1],
 ];
-for (const [title, recovered, term] of IGNORED) {
+for (const [title, recovered, term] of IGNORED_TIMEOUT_NOW) {
   test(`${title} and stays a follower`, (t) => {
     const n2 = new TestNode(2, recovered);
     n2.receive(1, heartbeat(2, 1));

@@ -33,9 +33,12 @@ export function checkSafety(
   let { leaders, committed } = history;
   if (after.role.name === 'leader') {
     const { term } = after.hard;
-    const other = leaders[term - 1] ?? 0;
-    if (other !== after.id) {
-      invariant(other === 0, `election safety: n${other} and n${after.id} both lead term ${term}`);
+    const knownLeader = leaders[term - 1] ?? 0;
+    if (knownLeader !== after.id) {
+      invariant(
+        knownLeader === 0,
+        `election safety: n${knownLeader} and n${after.id} both lead term ${term}`,
+      );
       checkLeaderCompleteness(after, committed);
       leaders = Array.from({ length: Math.max(term, leaders.length) }, (_, i) =>
         i === term - 1 ? after.id : (leaders[i] ?? 0),
@@ -68,7 +71,7 @@ function checkLogMatching(a: NodeState, b: NodeState): void {
   let index = Math.min(a.log.length, b.log.length);
   while (index > 0 && termAt(a.log, index) !== termAt(b.log, index)) index -= 1;
   for (; index > 0; index -= 1) {
-    const isEqual = isSame(a, b, index);
+    const isEqual = haveSameEntry(a, b, index);
     invariant(
       isEqual,
       `log matching: n${a.id} and n${b.id} differ at ${index}, before an equal entry`,
@@ -76,10 +79,12 @@ function checkLogMatching(a: NodeState, b: NodeState): void {
   }
 }
 
-function isSame(a: NodeState, b: NodeState, index: number): boolean {
-  const [mine, other] = [a.log[index - 1], b.log[index - 1]];
-  if (mine === other) return true;
-  return !!mine && !!other && mine.term === other.term && commandOf(mine) === commandOf(other);
+function haveSameEntry(a: NodeState, b: NodeState, index: number): boolean {
+  const [entryA, entryB] = [a.log[index - 1], b.log[index - 1]];
+  if (entryA === entryB) return true;
+  return (
+    !!entryA && !!entryB && entryA.term === entryB.term && commandOf(entryA) === commandOf(entryB)
+  );
 }
 
 /** Checks that a new leader has every entry that was committed in an earlier term. */
@@ -98,21 +103,21 @@ function checkCommitQuorum(leader: NodeState, nodes: readonly NodeState[]): void
     role.name === 'leader',
     `n${id} commits ${commit} before any leader did, although it is a ${role.name}`,
   );
-  const holders = nodes.filter(({ disk }) =>
+  const nodesWithEntries = nodes.filter(({ disk }) =>
     log.slice(0, commit).every(({ term }, i) => termAt(disk.log, i + 1) === term),
   );
   invariant(
-    2 * holders.length > nodes.length,
+    2 * nodesWithEntries.length > nodes.length,
     `n${id} commits ${commit}, which is not on the disks of a quorum`,
   );
 }
 
 function newlyCommitted(
   { log, commit, hard }: NodeState,
-  known: number,
+  knownCommit: number,
 ): readonly CommittedEntry[] {
   return log
-    .slice(known, commit)
+    .slice(knownCommit, commit)
     .map((entry) => ({ term: entry.term, value: commandOf(entry), by: hard.term }));
 }
 
@@ -123,10 +128,14 @@ function checkHasCommitted(
   committed: readonly CommittedEntry[],
   source: string,
 ): void {
-  const known = committed[index - 1];
+  const expected = committed[index - 1];
   const entry = log[index - 1];
-  const holds = !!known && !!entry && entry.term === known.term && commandOf(entry) === known.value;
-  invariant(holds, `n${id}: ${source} does not hold the committed entry ${index}/${known?.term}`);
+  const hasEntry =
+    !!expected && !!entry && entry.term === expected.term && commandOf(entry) === expected.value;
+  invariant(
+    hasEntry,
+    `n${id}: ${source} does not hold the committed entry ${index}/${expected?.term}`,
+  );
 }
 
 /** Returns the value that a client proposed, or 0 for a no-op entry. */

@@ -7,12 +7,12 @@ import { explore } from './explore.ts';
 import { keyOf, StateSpace } from './global-state.ts';
 import { freeze, thaw } from './node-state.ts';
 
-const NONE: Bounds = { ...BOUNDS, terms: 1, values: 0, crashes: 0 };
+const MINIMAL_BOUNDS: Bounds = { ...BOUNDS, terms: 1, values: 0, crashes: 0 };
 const LIMITS = { states: 1_000_000, seconds: 60 };
-const timeless = (): number => 0;
+const stoppedClock = (): number => 0;
 
 /** Bounds that are explored exhaustively, with the highest commit index that each can reach. */
-const EXHAUSTED: readonly (readonly [string, Partial<Bounds>, committed: number])[] = [
+const EXHAUSTIVE_CASES: readonly (readonly [string, Partial<Bounds>, committed: number])[] = [
   ['a single node', { nodes: 1, terms: 2, values: 2, crashes: 2 }, 4],
   ['two nodes, two terms and one crash per node', { nodes: 2, terms: 2, crashes: 1 }, 2],
   ['one election and one crash per node', { crashes: 1 }, 1],
@@ -22,26 +22,26 @@ const EXHAUSTED: readonly (readonly [string, Partial<Bounds>, committed: number]
   ['a duplicated message', { duplicates: 1 }, 1],
 ];
 
-for (const [name, some, committed] of EXHAUSTED) {
+for (const [name, overrides, committed] of EXHAUSTIVE_CASES) {
   test(`the model checker finds no safety violation with ${name}`, (t) => {
-    const space = new StateSpace({ ...NONE, ...some });
-    const { found, isExhausted, states } = explore(space, LIMITS, timeless);
+    const space = new StateSpace({ ...MINIMAL_BOUNDS, ...overrides });
+    const { found, isExhausted, states } = explore(space, LIMITS, stoppedClock);
     t.is(found, null);
     t.true(isExhausted, `${states} states`);
-    const most = (field: 'committed' | 'leaders'): number =>
+    const maxLength = (field: 'committed' | 'leaders'): number =>
       Math.max(...space.histories.all.map((history) => history[field].length));
-    t.is(most('committed'), committed, 'the highest possible commit index is reached');
-    t.is(most('leaders'), some.terms ?? 1, 'the last term has a leader');
+    t.is(maxLength('committed'), committed, 'the highest possible commit index is reached');
+    t.is(maxLength('leaders'), overrides.terms ?? 1, 'the last term has a leader');
   });
 }
 
 test('thawing and freezing a node state gives the same state', (t) => {
-  const space = new StateSpace({ ...NONE, nodes: 2, terms: 2, values: 1, crashes: 1 });
-  explore(space, { ...LIMITS, states: 20_000 }, timeless);
+  const space = new StateSpace({ ...MINIMAL_BOUNDS, nodes: 2, terms: 2, values: 1, crashes: 1 });
+  explore(space, { ...LIMITS, states: 20_000 }, stoppedClock);
   const { all } = space.nodeStates;
   t.true(all.length > 100);
-  const again = all.map((nodeState) => freeze(thaw(nodeState, space.configuration), nodeState));
-  t.deepEqual(again.map(keyOf), all.map(keyOf));
+  const refrozen = all.map((nodeState) => freeze(thaw(nodeState, space.configuration), nodeState));
+  t.deepEqual(refrozen.map(keyOf), all.map(keyOf));
 });
 
 test('the search stops at its time limit and reports that it is incomplete', (t) => {

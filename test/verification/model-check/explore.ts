@@ -16,6 +16,7 @@ export type SearchResult = {
   readonly depth: number;
   /** True if every state within the bounds was visited. */
   readonly isExhausted: boolean;
+  /** The first violation found, or null. */
   readonly found: Counterexample | null;
 };
 
@@ -40,7 +41,7 @@ export function explore(
   { states, seconds }: SearchLimits,
   clock: () => number,
 ): SearchResult {
-  const end = clock() + seconds;
+  const deadline = clock() + seconds;
   const seen = new Set([hashState(space.initial)]);
   // For each state, in order of discovery: its parent, and which of the parent's steps led to it.
   const parents = [-1];
@@ -50,10 +51,10 @@ export function explore(
     return { states: seen.size, transitions, depth, isExhausted, found };
   };
   for (let layer = [space.initial]; layer.length > 0; depth += 1) {
-    const next: GlobalState[] = [];
+    const nextLayer: GlobalState[] = [];
     for (const state of layer) {
       if (seen.size >= states) return report(false, null);
-      if (stateId % CLOCK_CHECK_INTERVAL === 0 && clock() > end) return report(false, null);
+      if (stateId % CLOCK_CHECK_INTERVAL === 0 && clock() > deadline) return report(false, null);
       for (const [choice, step] of space.steps(state).entries()) {
         let after = state;
         try {
@@ -66,15 +67,15 @@ export function explore(
         }
         if (after === state) continue;
         transitions += 1;
-        const known = seen.size;
-        if (seen.add(hashState(after)).size === known) continue;
+        const seenBefore = seen.size;
+        if (seen.add(hashState(after)).size === seenBefore) continue;
         parents.push(stateId);
         choices.push(choice);
-        next.push(after);
+        nextLayer.push(after);
       }
       stateId += 1;
     }
-    layer = next;
+    layer = nextLayer;
   }
   return report(true, null);
 }
@@ -86,7 +87,8 @@ function pathTo(
   choices: readonly number[],
 ): readonly number[] {
   const path: number[] = [];
-  for (let at = state; at > 0; at = parents[at] as number) path.unshift(choices[at] as number);
+  for (let stateId = state; stateId > 0; stateId = parents[stateId] as number)
+    path.unshift(choices[stateId] as number);
   return path;
 }
 
@@ -94,12 +96,12 @@ function pathTo(
 function buildCounterexample(
   space: StateSpace,
   path: readonly number[],
-  last: number,
+  failingChoice: number,
   error: unknown,
 ): Counterexample {
   const lines: string[] = [];
   let state = space.initial;
-  for (const choice of [...path, last]) {
+  for (const choice of [...path, failingChoice]) {
     const step = space.steps(state)[choice] as ReturnType<StateSpace['steps']>[number];
     const { node, action, budget } = step;
     const duplicateNote = budget === 'duplicates' ? ', and a duplicate stays in flight' : '';
@@ -153,9 +155,9 @@ function hashState(state: GlobalState): number {
 }
 
 /** Mixes the bits of `number`, in the style of the MurmurHash3 finalizer. */
-function mix(number: number, by: number): number {
+function mix(number: number, multiplier: number): number {
   let h = number ^ (number >>> 16);
-  h = Math.imul(h, by);
+  h = Math.imul(h, multiplier);
   h ^= h >>> 13;
   h = Math.imul(h, 0x9e3779b1);
   return h ^ (h >>> 16);

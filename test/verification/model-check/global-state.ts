@@ -99,9 +99,9 @@ export class StateSpace {
           budget: BUDGET_BY_ACTION[action.kind],
         });
     }
-    for (let at = this.#messagesOffset; at < state.length; at += 1) {
-      const action = state[at] as number;
-      if (action !== state[at - 1]) this.#addMessageSteps(steps, state, action);
+    for (let position = this.#messagesOffset; position < state.length; position += 1) {
+      const action = state[position] as number;
+      if (action !== state[position - 1]) this.#addMessageSteps(steps, state, action);
     }
     return steps;
   }
@@ -139,9 +139,10 @@ export class StateSpace {
   #mayAct(state: GlobalState, node: number): boolean {
     if (state[node] !== this.initial[node]) return true;
     const { disks = [] } = this.bounds;
-    const isAlike = (other: number): boolean => (disks[other] ?? '') === (disks[node] ?? '');
+    const hasSameInitialLog = (other: number): boolean =>
+      (disks[other] ?? '') === (disks[node] ?? '');
     for (let other = 0; other < node; other += 1)
-      if (state[other] === this.initial[other] && isAlike(other)) return false;
+      if (state[other] === this.initial[other] && hasSameInitialLog(other)) return false;
     return true;
   }
 
@@ -186,7 +187,7 @@ export class StateSpace {
     for (const message of transition.envelopes) this.#send(next, message);
     const isOutOfHeartbeats = budget === 'beats' && !this.#hasBudget(next, 'beats');
     return isOutOfHeartbeats
-      ? next.filter((id, at) => at < this.#messagesOffset || !this.#isHeartbeat(id))
+      ? next.filter((id, position) => position < this.#messagesOffset || !this.#isHeartbeat(id))
       : next;
   }
 
@@ -198,25 +199,26 @@ export class StateSpace {
     const isNew = (): boolean =>
       this.#hasBudget(state, 'beats') && !state.includes(message, this.#messagesOffset);
     if (this.#isHeartbeat(message) && !isNew()) return;
-    let at = state.length;
-    while (at > this.#messagesOffset && (state[at - 1] as number) > message) at -= 1;
-    state.splice(at, 0, message);
+    let position = state.length;
+    while (position > this.#messagesOffset && (state[position - 1] as number) > message)
+      position -= 1;
+    state.splice(position, 0, message);
   }
 
   #transition(nodeState: number, action: number): Transition {
     this.#transitions[nodeState] ??= new Map();
-    const known = this.#transitions[nodeState].get(action);
-    if (known) return known;
+    const memoized = this.#transitions[nodeState].get(action);
+    if (memoized) return memoized;
     this.turns += 1;
-    const done = applyAction(
+    const result = applyAction(
       this.nodeStates.get(nodeState),
       this.actions.get(action),
       this.configuration,
     );
-    const envelopes = done.envelopes.map((envelope) =>
+    const envelopes = result.envelopes.map((envelope) =>
       this.actions.intern({ kind: 'receive', envelope }),
     );
-    const transition = { next: this.nodeStates.intern(done.nodeState), envelopes };
+    const transition = { next: this.nodeStates.intern(result.nodeState), envelopes };
     this.#transitions[nodeState].set(action, transition);
     return transition;
   }
@@ -224,8 +226,13 @@ export class StateSpace {
   #checkSafety(state: GlobalState, before: number, after: number): number {
     const historyId = state[this.#historyOffset] as number;
     const history = this.histories.get(historyId);
-    const all = this.configuration.voters.map((_, i) => this.nodeState(state, i));
-    const next = checkSafety(history, this.nodeStates.get(before), this.nodeStates.get(after), all);
+    const nodes = this.configuration.voters.map((_, i) => this.nodeState(state, i));
+    const next = checkSafety(
+      history,
+      this.nodeStates.get(before),
+      this.nodeStates.get(after),
+      nodes,
+    );
     return next === history ? historyId : this.histories.intern(next);
   }
 }

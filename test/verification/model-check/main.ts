@@ -65,12 +65,12 @@ function parseNumberOption(name: string): readonly [string, number] {
 function formatReport(bounds: Bounds, explored: SearchResult): readonly string[] {
   const { transitions, depth, isExhausted } = explored;
   const coverage = isExhausted ? 'exhaustive within' : 'incomplete within';
-  const count = (number: number): string => Math.round(number).toLocaleString('en');
+  const formatCount = (number: number): string => Math.round(number).toLocaleString('en');
   return [
     `bounds       ${JSON.stringify(bounds).replaceAll(/[{}"]/g, '').replaceAll(',', ' ')}`,
-    `states       ${count(explored.states)} distinct states, ${explored.found ? 'violation found within' : coverage} these bounds`,
-    `transitions  ${count(transitions)}, to a depth of ${depth} steps`,
-    `core         ${count(space.turns)} distinct turns from ${count(space.nodeStates.all.length)} node states`,
-    `speed        ${count(explored.states / cpuSeconds)} states per CPU second, ${cpuSeconds.toFixed(1)} s in total`,
+    `states       ${formatCount(explored.states)} distinct states, ${explored.found ? 'violation found within' : coverage} these bounds`,
+    `transitions  ${formatCount(transitions)}, to a depth of ${depth} steps`,
+    `core         ${formatCount(space.turns)} distinct turns from ${formatCount(space.nodeStates.all.length)} node states`,
+    `speed        ${formatCount(explored.states / cpuSeconds)} states per CPU second, ${cpuSeconds.toFixed(1)} s in total`,
   ];
 }

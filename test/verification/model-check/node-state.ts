@@ -100,7 +100,7 @@ function thawRole({ role }: NodeState, state: RaftState): RaftRole {
     case 'leader':
       return {
         ...createLeaderState(state),
-        progress: new Map(role.progress.map(([id, one]) => [id, thawProgress(one)])),
+        progress: new Map(role.progress.map(([id, follower]) => [id, thawProgress(follower)])),
         round: ROUND,
         nextHeartbeatAt: NOW + SETTINGS.heartbeatMs,
         uncommittedBytes: role.uncommittedBytes,
@@ -145,7 +145,9 @@ function freezeRole(role: RaftRole): NodeRole {
       return { name: role.name, votes: [...role.votes].sort(([a], [b]) => a - b) };
     case 'leader': {
       const { uncommittedBytes } = role;
-      const progress = [...role.progress].map(([id, one]) => [id, freezeProgress(one)] as const);
+      const progress = [...role.progress].map(
+        ([id, follower]) => [id, freezeProgress(follower)] as const,
+      );
       return { name: 'leader', progress, uncommittedBytes };
     }
   }

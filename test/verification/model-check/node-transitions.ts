@@ -173,8 +173,8 @@ class NodeRunner {
 
   #rebaseEpochs(): void {
     const { epoch } = this.#state.log;
-    const epochs = epoch - this.#epoch;
-    if (epochs > 0) this.#jobs = this.#jobs.map((job) => rebaseEpoch(job, epochs));
+    const epochIncrease = epoch - this.#epoch;
+    if (epochIncrease > 0) this.#jobs = this.#jobs.map((job) => rebaseEpoch(job, epochIncrease));
     this.#epoch = epoch;
   }
 
@@ -194,8 +194,9 @@ class NodeRunner {
       this.#jobs.push(rebaseEpoch({ write, deferred }, this.#epoch));
       return;
     }
-    const last = this.#jobs.pop();
-    if (last) this.#jobs.push({ write: last.write, deferred: [...last.deferred, ...deferred] });
+    const lastJob = this.#jobs.pop();
+    if (lastJob)
+      this.#jobs.push({ write: lastJob.write, deferred: [...lastJob.deferred, ...deferred] });
     else for (const outgoing of deferred) this.#send(outgoing);
   }
 

@@ -11,11 +11,13 @@ import { CONFIG_OPTIONS, type OptionSpec, type OptionTable } from './options.ts'
 export type ParsedArgs = {
   /** The command's own options, by name. A boolean flag has the value ''. */
   readonly options: Readonly<Record<string, string>>;
+  /** The settings given as options, by path, such as `raft.heartbeat`. */
   readonly settings: Readonly<Record<string, string>>;
   readonly configFile: string | null;
   readonly positionals: readonly string[];
 };
 
+/** Short option names and the setting paths that they stand for. */
 const ALIASES: Readonly<Record<string, string>> = { log: 'log.level', record: 'record.bytes' };
 
 /**
@@ -35,8 +37,8 @@ export function parseCommandLine(
   const settings: Record<string, string> = {};
   let configFile = process.env['RAFTMQ_CONFIG'] || null;
   const problems: string[] = [];
-  const common = allowSettings ? [...Object.keys(CONFIG_OPTIONS), ...PATHS] : [];
-  const names = [...Object.keys(commandOptions), ...common];
+  const sharedNames = allowSettings ? [...Object.keys(CONFIG_OPTIONS), ...PATHS] : [];
+  const names = [...Object.keys(commandOptions), ...sharedNames];
   const seen = new Set<string>();
 
   for (const arg of argv) {
@@ -45,7 +47,7 @@ export function parseCommandLine(
   let followsUnknown = false;
   let isAfterTerminator = false;
   for (const token of tokenize(argv, commandOptions, names)) {
-    const maybeValue = followsUnknown;
+    const mayBeUnknownOptionValue = followsUnknown;
     followsUnknown = false;
     isAfterTerminator ||= token.kind === 'option-terminator';
     if (token.kind === 'positional' && !isAfterTerminator && TYPOGRAPHIC_DASH.test(token.value)) {
@@ -54,7 +56,7 @@ export function parseCommandLine(
       );
       continue;
     }
-    if (token.kind === 'positional' && !maybeValue) {
+    if (token.kind === 'positional' && !mayBeUnknownOptionValue) {
       if (allowPositionals) positionals.push(token.value);
       else problems.push(`unexpected argument ${quote(token.value)}`);
     }
@@ -104,12 +106,12 @@ const NUMBER_MARKER = '\0';
 
 function validateOption(
   token: OptionToken,
-  commandOptions: OptionSpec | null,
+  spec: OptionSpec | null,
   isRepeated: boolean,
 ): string | null {
   const { rawName, value, inlineValue } = token;
   if (isRepeated) return `${rawName} is specified more than once`;
-  const [expected = 'VALUE', , extra] = commandOptions ?? [];
+  const [expected = 'VALUE', , extra] = spec ?? [];
   if (expected === null) {
     return value === undefined ? null : `${rawName} does not take a value; found ${quote(value)}`;
   }
@@ -132,17 +134,18 @@ function formatUnknownOption(rawName: string, names: readonly string[]): string 
 export function inlinePipedConfig(args: ParsedArgs, config: Config): ParsedArgs {
   const { configFile } = args;
   if (configFile === null || !isPipe(configFile)) return args;
-  const tree = readConfigFile(configFile);
+  const fileSettings = readConfigFile(configFile);
   const settings = { ...args.settings };
   for (const path of PATHS) {
     const value = valueAt(config, path);
-    if (valueAt(tree, path) !== undefined) {
+    if (valueAt(fileSettings, path) !== undefined) {
       settings[path] = typeof value === 'string' ? value : JSON.stringify(value);
     }
   }
   return { ...args, configFile: null, settings };
 }
 
+/** Converts the settings and the config file back to arguments, for a child process. */
 export function toArgv(
   { settings, configFile }: Pick<ParsedArgs, 'settings' | 'configFile'>,
   overrides: Readonly<Record<string, string>> = {},
@@ -155,10 +158,13 @@ export function toArgv(
 
 /** Returns only the arguments that a client needs: the node list and the credentials. */
 export function toClientArgv({ settings, configFile }: ParsedArgs): readonly string[] {
-  const needed = Object.entries(settings).filter(([path]) => /^(?:nodes$|access\.)/.test(path));
-  return toArgv({ settings: Object.fromEntries(needed), configFile });
+  const clientSettings = Object.entries(settings).filter(([path]) =>
+    /^(?:nodes$|access\.)/.test(path),
+  );
+  return toArgv({ settings: Object.fromEntries(clientSettings), configFile });
 }
 
+/** Loads the configuration. `--nodes` is either a JSON node list or a count of configured nodes. */
 export function resolveConfig(args: ParsedArgs): Config {
   const { nodes, ...others } = args.settings;
   const isCount = nodes !== undefined && !/^\s*[[{]/.test(nodes);

@@ -25,11 +25,13 @@ import { formatListing } from './terminal.ts';
 /** A subcommand of `raftmq`. Its module is loaded on demand, which keeps startup fast. */
 export type Subcommand = {
   readonly name: string;
+  /** The arguments shown after the command name in the usage line. */
   readonly synopsis: string;
   readonly summary: string;
   readonly options: OptionTable;
   /** True if the command accepts neither settings nor `--config`. */
   readonly isStandalone?: true;
+  /** Additional help text, printed between the usage line and the options. */
   readonly manual?: string;
   /** Loads the command's module, whose `run` function returns the exit code. */
   load(): Promise<{ readonly run: (args: ParsedArgs) => Promise<number> }>;
@@ -76,7 +78,7 @@ const NEW_NAME_MANUAL = `
 The new cluster must have a different name from the old one. Set it with --cluster NAME.
 `;
 
-const TABLE: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
+const COMMANDS_BY_NAME: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
   start: {
     synopsis: '[--nodes K]',
     summary: 'start all configured nodes on this host',
@@ -234,9 +236,11 @@ const TABLE: Readonly<Record<string, Omit<Subcommand, 'name'>>> = {
   },
 };
 
-export const COMMANDS: readonly Subcommand[] = Object.entries(TABLE).map(([name, command]) => {
-  return { name, ...command };
-});
+export const COMMANDS: readonly Subcommand[] = Object.entries(COMMANDS_BY_NAME).map(
+  ([name, command]) => {
+    return { name, ...command };
+  },
+);
 
 export const REQUEST_COMMANDS: readonly Subcommand[] = LINE_COMMANDS.filter(
   ({ op }) => op !== WATCH,

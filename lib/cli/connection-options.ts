@@ -11,10 +11,10 @@ import { type ParsedArgs, resolveConfig } from './arguments.ts';
  * then the given port of every configured node.
  */
 export function resolveEndpoints(args: ParsedArgs, port: 'client' | 'events'): readonly string[] {
-  const listed =
+  const endpointList =
     args.options['endpoints'] ?? (port === 'client' ? endpointsFromEnvironment() : undefined);
-  if (listed === undefined) return resolveConfig(args).nodes.map((node) => node[port]);
-  return checkEndpoints(listed.split(',').map((endpoint) => endpoint.trim()));
+  if (endpointList === undefined) return resolveConfig(args).nodes.map((node) => node[port]);
+  return checkEndpoints(endpointList.split(',').map((endpoint) => endpoint.trim()));
 }
 
 function endpointsFromEnvironment(): string | undefined {

@@ -34,12 +34,12 @@ export function subscribeToEvents(
     onEvent(decoded);
   };
   return new Promise((resolve) => {
-    let isUp = false;
+    let hasConnected = false;
     const rejections = new Map<string, string>();
     const prefixes = topics.length === 0 ? [''] : topics; // The empty prefix matches every topic.
     const sources = endpoints.map((endpoint) => {
       const onUp = (): void => {
-        isUp = true;
+        hasConnected = true;
       };
       const onAuthRejected = (cause: string): void => {
         rejections.set(endpoint, cause);
@@ -56,7 +56,7 @@ export function subscribeToEvents(
     // the nodes may just be down.
     const checkConnected = (): void => {
       const [rejection] = rejections.values();
-      if (isUp) return;
+      if (hasConnected) return;
       if (!rejection) {
         return warn(`cannot reach any node at ${endpoints.join(', ')}; still trying`);
       }
@@ -129,7 +129,7 @@ function formatFields(event: Event): string {
  */
 export class EventDeduplicator {
   /** The last reported revision, term and configuration index, and the last state of each peer. */
-  readonly #last = new Map<unknown, number | string>();
+  readonly #lastReported = new Map<unknown, number | string>();
 
   isNew({ topic, event }: DecodedEvent): boolean {
     const { rev, term, leader, index, peer } = event;
@@ -138,14 +138,14 @@ export class EventDeduplicator {
     if (topic === 'raft.leader') return leader !== null && this.#isLater('term', term);
     if (topic === 'raft.members') return this.#isLater('members', index);
     if (!/^peer\.(?:up|down)$/.test(topic)) return /^node\.(?:start|stop)$/.test(topic);
-    const previous = this.#last.get(peer);
-    this.#last.set(peer, topic);
+    const previous = this.#lastReported.get(peer);
+    this.#lastReported.set(peer, topic);
     return previous !== topic;
   }
 
-  #isLater(kind: string, number: unknown): boolean {
-    if (Number(number) <= Number(this.#last.get(kind) ?? -1)) return false;
-    this.#last.set(kind, Number(number));
+  #isLater(kind: string, position: unknown): boolean {
+    if (Number(position) <= Number(this.#lastReported.get(kind) ?? -1)) return false;
+    this.#lastReported.set(kind, Number(position));
     return true;
   }
 }

@@ -1,13 +1,13 @@
 #!/usr/bin/env node
 import { runCommand } from './run-command.ts';
 
-let code: number | undefined;
+let exitCode: number | undefined;
 // It is not an error if the reader, such as head, closes the pipe early.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  process.exit(code ?? (error.code === 'EPIPE' ? 0 : 1));
+  process.exit(exitCode ?? (error.code === 'EPIPE' ? 0 : 1));
 });
 // A failure to write diagnostics is not a reason to exit.
 process.stderr.on('error', () => {});
-code = await runCommand(process.argv.slice(2));
+exitCode = await runCommand(process.argv.slice(2));
 // Exit explicitly, because handles left open by a forced shutdown would keep the process alive.
-process.stdout.write('', () => process.exit(code));
+process.stdout.write('', () => process.exit(exitCode));

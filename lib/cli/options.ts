@@ -17,8 +17,8 @@ export type OptionTable = Readonly<Record<string, OptionSpec>>;
 
 /**
  * Describes one option. `value` is the placeholder shown in the help, or null for a boolean flag.
- * If `extra` is a type, it parses and validates the value. If it is a string, the option may be
- * given without a value and then has that one; any other value must be written as `--name=VALUE`.
+ * If `extra` is a ValueType, that type parses and validates the value. If `extra` is a string, it
+ * is the value of a bare `--name`, and any other value must be written as `--name=VALUE`.
  */
 export type OptionSpec = readonly [
   value: string | null,
@@ -47,13 +47,13 @@ export function parseOptionValues<Table extends OptionTable>(
   table: Table,
 ): OptionValues<Table> {
   const problems: string[] = [];
-  const values = Object.entries(table).flatMap(([name, [value, , kind]]) => {
+  const values = Object.entries(table).flatMap(([name, [value, , valueType]]) => {
     const text = options[name];
     if (text === undefined) return [];
-    if (typeof kind !== 'object') return [[name, value === null || text]];
-    const parsed = kind.parse(text);
-    if (kind.validate(parsed).length > 0) {
-      problems.push(`--${name} ${text}: expected ${kind.expected}`);
+    if (typeof valueType !== 'object') return [[name, value === null || text]];
+    const parsed = valueType.parse(text);
+    if (valueType.validate(parsed).length > 0) {
+      problems.push(`--${name} ${text}: expected ${valueType.expected}`);
     }
     return [[name, parsed]];
   });

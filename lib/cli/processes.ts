@@ -51,7 +51,7 @@ export function listenForStop(
     stoppingSince = now();
     if (timeoutMs < Infinity) {
       timer = setTimeout(
-        () => emitter.emit('end', `shutdown timed out after ${timeoutMs / 1000} s`),
+        () => emitter.emit('forceExit', `shutdown timed out after ${timeoutMs / 1000} s`),
         timeoutMs,
       );
     }
@@ -59,7 +59,7 @@ export function listenForStop(
   };
   const onSignal = (signal: string): void => {
     const isRepeated = stoppingSince !== null && now() - stoppingSince > DUPLICATE_SIGNAL_MS;
-    if (isRepeated) emitter.emit('end', `second ${signal}`);
+    if (isRepeated) emitter.emit('forceExit', `second ${signal}`);
     else requestStop(signal);
   };
   const listeners: readonly (readonly [string, (value: string) => void])[] = [
@@ -71,7 +71,7 @@ export function listenForStop(
     ],
     ['disconnect', () => requestStop('the parent process exited')],
   ];
-  const [stopRequested, exitForced] = [reasonFor('stop'), reasonFor('end')];
+  const [stopRequested, exitForced] = [reasonFor('stop'), reasonFor('forceExit')];
   for (const [name, listener] of listeners) source.on(name, listener);
   // If the parent died while this process was loading, the disconnect event has already fired.
   if (source.connected === false) requestStop('the parent process exited');
@@ -87,9 +87,9 @@ export function listenForStop(
 
 /** Calls `stop` on the first stop signal, and exits the process on the second. */
 export function onStopSignal(stop: () => void): void {
-  const emitter = listenForStop(process, Infinity);
-  void emitter.stopRequested.then(stop);
-  void emitter.exitForced.then(() => process.exit(1));
+  const signals = listenForStop(process, Infinity);
+  void signals.stopRequested.then(stop);
+  void signals.exitForced.then(() => process.exit(1));
 }
 
 export type NodeProcess = {

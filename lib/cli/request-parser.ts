@@ -35,6 +35,7 @@ export type LineCommand = {
   readonly parameters: readonly Parameter[];
   readonly help: string;
   readonly op: OperationName | typeof WATCH;
+  /** Builds the request arguments from the parsed parameters. */
   readonly args: (...values: readonly unknown[]) => RequestArgs;
 };
 
@@ -82,20 +83,20 @@ const READERS = {
  * name, and its parameters are the required arguments and any member ID.
  */
 function deriveCommand(op: OperationName, args: ArgumentTable, help: string): LineCommand {
-  const needed = Object.entries(args).filter(
+  const positionalArgs = Object.entries(args).filter(
     ([, argument]) => !argument.optional || argument.type === 'member',
   );
   return {
     op,
     help,
     name: op.slice(op.lastIndexOf('.') + 1),
-    parameters: needed.map(([name, { type, optional, defaultFrom }]) => ({
+    parameters: positionalArgs.map(([name, { type, optional, defaultFrom }]) => ({
       name: type === 'member' ? 'ID' : name.toUpperCase(),
       optional: optional === true && defaultFrom === undefined,
       type: type as Parameter['type'],
     })),
     args: (...values) => {
-      const named = needed.map(([name], index) => [name, values[index]] as const);
+      const named = positionalArgs.map(([name], index) => [name, values[index]] as const);
       return Object.fromEntries(named.filter(([, argument]) => argument !== undefined));
     },
   };
@@ -154,8 +155,8 @@ function toParameters(types: Readonly<Record<string, Parameter['type']>>, option
 }
 
 /**
- * The operation after which the help lists a custom command, if that differs from the command's
- * own.
+ * The help lists a custom command after the operation that it sends, unless this table names
+ * another operation.
  */
 const LISTED_AFTER: Readonly<Record<string, OperationName>> = {
   watch: 'changes',
@@ -165,8 +166,12 @@ const LISTED_AFTER: Readonly<Record<string, OperationName>> = {
 export const LINE_COMMANDS: readonly LineCommand[] = Object.entries(
   OPERATIONS as Readonly<Record<string, OperationSpec>>,
 ).flatMap(([op, { args, help }]) => {
-  const others = CUSTOM_COMMANDS.filter((other) => (LISTED_AFTER[other.name] ?? other.op) === op);
-  return help === undefined ? others : [deriveCommand(op as OperationName, args, help), ...others];
+  const customCommands = CUSTOM_COMMANDS.filter(
+    (custom) => (LISTED_AFTER[custom.name] ?? custom.op) === op,
+  );
+  return help === undefined
+    ? customCommands
+    : [deriveCommand(op as OperationName, args, help), ...customCommands];
 });
 
 export function findCommand(name: string): LineCommand | null {
@@ -244,11 +249,11 @@ function readArguments(command: LineCommand, words: WordSource, isTyped: boolean
 export function parseRaw(line: string, isTyped = false): Request {
   // JSON allows only a few whitespace characters. Replace the others with spaces to preserve
   // columns.
-  const read = readJson(line.trimEnd().replace(/^\s+/, (space) => ' '.repeat(space.length)));
-  if ('problem' in read) {
-    return throwConfigError(`a line that starts with { must be a JSON request: ${read.problem}`);
+  const parsed = readJson(line.trimEnd().replace(/^\s+/, (space) => ' '.repeat(space.length)));
+  if ('problem' in parsed) {
+    return throwConfigError(`a line that starts with { must be a JSON request: ${parsed.problem}`);
   }
-  const request = read.value as Record<string, unknown>;
+  const request = parsed.value as Record<string, unknown>;
   const { op, id, ...others } = isTyped ? convertTypedFields(request) : request;
   if (typeof op !== 'string')
     return throwConfigError('a JSON request requires an "op" field, such as "get"');

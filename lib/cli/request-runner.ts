@@ -65,12 +65,12 @@ export async function runLines(
   const queue = new KeyedSerialQueue();
   const unprinted: Promise<void>[] = [];
   let printed = Promise.resolve();
-  let count = 0;
+  let commandNumber = 0;
   let allSucceeded = true;
   for await (const line of lines) {
     const command = parseLine(line, isTyped);
     if (command.kind === 'Blank') continue;
-    const pending = runLine(client, queue, command, ++count);
+    const pending = runLine(client, queue, command, ++commandNumber);
     printed = printed.then(async () => {
       const result = await pending;
       if (result.reply['ok'] !== true) allSucceeded = false;
@@ -86,10 +86,10 @@ async function runLine(
   client: Client,
   queue: KeyedSerialQueue,
   command: Exclude<ParsedLine, { kind: 'Blank' }>,
-  count: number,
+  commandNumber: number,
 ): Promise<LineResult> {
-  if (command.kind === 'Invalid') return badRequest(count, '', command.message);
-  const { op, args, id = count } = command;
+  if (command.kind === 'Invalid') return badRequest(commandNumber, '', command.message);
+  const { op, args, id = commandNumber } = command;
   if (op === WATCH)
     return badRequest(
       id,

@@ -11,9 +11,8 @@ export type Word = {
 };
 
 /**
- * Splits a line into words. A word ends at whitespace, except inside quotes or JSON brackets: `"a
- * \"b\""`, `'a b'`, `{"a": 1}`. Like the rest of this file, it throws a ConfigError for invalid
- * input.
+ * Splits a line into words. A word ends at whitespace, except inside quotes or JSON brackets:
+ * `"a \"b\""`, `'a b'`, `{"a": 1}`. Invalid input causes a ConfigError.
  */
 export class Tokenizer {
   readonly #line: string;
@@ -66,9 +65,9 @@ function scanWord(line: string, start: number): readonly [word: Word, end: numbe
   if (first === '"') {
     const end = stringEnd(line, start) ?? throwConfigError('unterminated double quote');
     // A double-quoted word follows the JSON rules for escapes.
-    const read = readJson(line.slice(start, end), start);
-    if ('problem' in read) throwConfigError(read.problem);
-    return [{ text: read.value as string, quote: '"', column: start + 1 }, end];
+    const json = readJson(line.slice(start, end), start);
+    if ('problem' in json) throwConfigError(json.problem);
+    return [{ text: json.value as string, quote: '"', column: start + 1 }, end];
   }
   // U+2019 is allowed, because it is also the apostrophe and can start a word.
   if (TYPOGRAPHIC_QUOTE.test(first) && first !== '\u2019') {
@@ -90,12 +89,12 @@ function searchFrom(pattern: RegExp, line: string, from: number): number {
  */
 function bracketsEnd(line: string, start: number): number {
   let depth = 0;
-  for (let at = start; at < line.length; at++) {
-    const char = line[at];
+  for (let offset = start; offset < line.length; offset++) {
+    const char = line[offset];
     if (char === '"')
-      at = (stringEnd(line, at) ?? throwConfigError('unterminated double quote')) - 1;
+      offset = (stringEnd(line, offset) ?? throwConfigError('unterminated double quote')) - 1;
     else if (char === '{' || char === '[') depth++;
-    else if ((char === '}' || char === ']') && --depth === 0) return at + 1;
+    else if ((char === '}' || char === ']') && --depth === 0) return offset + 1;
   }
   return throwConfigError('unclosed bracket');
 }
@@ -105,9 +104,9 @@ function bracketsEnd(line: string, start: number): number {
  * overflow its backtracking stack on a string of several megabytes.
  */
 function stringEnd(line: string, start: number): number | null {
-  for (let at = start + 1; at < line.length; at++) {
-    if (line[at] === '"') return at + 1;
-    if (line[at] === '\\') at++;
+  for (let offset = start + 1; offset < line.length; offset++) {
+    if (line[offset] === '"') return offset + 1;
+    if (line[offset] === '\\') offset++;
   }
   return null;
 }
@@ -117,10 +116,10 @@ function stringEnd(line: string, start: number): number | null {
  * is an error, so that a typo is not silently stored as a string.
  */
 export function parseJsonOrText({ text: source, column }: Word): unknown {
-  const read = readJson(source, column - 1);
-  if ('value' in read) return read.value;
+  const json = readJson(source, column - 1);
+  if ('value' in json) return json.value;
   if (!looksLikeJson(source)) return source;
-  const { problem } = read;
+  const { problem } = json;
   if (NUMBER.test(source)) return throwConfigError(problem);
   const asText = JSON.stringify(source);
   const remedy = asText.length > 60 ? 'quote it as a JSON string' : `use ${asText}`;

@@ -11,10 +11,10 @@ import { parseExpectation, type Word } from './tokenizer.ts';
 /** Parses a VALUE under `--typed`. Unlike a plain value, it never falls back to text. */
 export function parseTypedValue({ text, quote, column }: Word, name = 'VALUE'): Raw {
   if (quote === '"') return new Raw(fromTypedJson(text, name));
-  const read = readJson(text, column - 1);
-  if ('value' in read) return new Raw(fromTypedJson(read.value, name));
+  const json = readJson(text, column - 1);
+  if ('value' in json) return new Raw(fromTypedJson(json.value, name));
   return throwConfigError(
-    `with --typed, ${name} must be JSON (a string needs double quotes): ${read.problem}`,
+    `with --typed, ${name} must be JSON (a string needs double quotes): ${json.problem}`,
   );
 }
 
@@ -35,14 +35,14 @@ export function convertTypedFields(
   request: Readonly<Record<string, unknown>>,
   path = '',
 ): Record<string, unknown> {
-  const convert = (part: unknown, at: string): unknown =>
-    isObject(part) ? convertTypedFields(part, `${at}.`) : part;
+  const convert = (part: unknown, fieldPath: string): unknown =>
+    isObject(part) ? convertTypedFields(part, `${fieldPath}.`) : part;
   const fields = Object.entries(request).map(([name, field]) => {
-    const at = path + name;
-    if (name === 'value') return [name, new Raw(fromTypedJson(field, at))];
+    const fieldPath = path + name;
+    if (name === 'value') return [name, new Raw(fromTypedJson(field, fieldPath))];
     if (!NESTED_FIELDS.includes(name)) return [name, field];
-    if (!Array.isArray(field)) return [name, convert(field, at)];
-    return [name, field.map((item, i) => convert(item, `${at}[${i}]`))];
+    if (!Array.isArray(field)) return [name, convert(field, fieldPath)];
+    return [name, field.map((item, i) => convert(item, `${fieldPath}[${i}]`))];
   });
   return Object.fromEntries(fields);
 }

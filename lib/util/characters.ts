@@ -33,7 +33,7 @@ export function unicodeEscape(characters: string): string {
     .join('');
 }
 
-const NAMES: Readonly<Record<string, string>> = {
+const CHARACTER_NAMES: Readonly<Record<string, string>> = {
   '\0': 'a NUL character',
   '\t': 'a tab',
   '\n': 'a newline',
@@ -55,7 +55,7 @@ const NAMES: Readonly<Record<string, string>> = {
 export function describeCharacter(character: string): string {
   if (/^[!-~]$/.test(character)) return character;
   const code = `U+${(character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0')}`;
-  const name = NAMES[character];
+  const name = CHARACTER_NAMES[character];
   if (name !== undefined) return `${name} (${code})`;
   if (/\p{Zs}/u.test(character)) return `a non-ASCII space (${code})`;
   return unambiguous(character) === character ? `${character} (${code})` : code;

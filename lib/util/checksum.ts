@@ -13,35 +13,35 @@ const SHORT_BYTES = 256;
  */
 export function checksumRange(bytes: Uint8Array, start: number, end: number): number {
   if (end - start > SHORT_BYTES) return crc32(bytes.subarray(start, end));
-  let sum = -1;
-  let at = start;
-  for (const last = end - 8; at <= last; at += 8) {
-    sum ^= (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
-    sum ^= ((bytes[at + 2] as number) << 16) | ((bytes[at + 3] as number) << 24);
-    const bytes01 = (T7[sum & 0xff] as number) ^ (T6[(sum >>> 8) & 0xff] as number);
-    const bytes23 = (T5[(sum >>> 16) & 0xff] as number) ^ (T4[sum >>> 24] as number);
+  let crc = -1;
+  let offset = start;
+  for (const last = end - 8; offset <= last; offset += 8) {
+    crc ^= (bytes[offset] as number) | ((bytes[offset + 1] as number) << 8);
+    crc ^= ((bytes[offset + 2] as number) << 16) | ((bytes[offset + 3] as number) << 24);
+    const bytes01 = (T7[crc & 0xff] as number) ^ (T6[(crc >>> 8) & 0xff] as number);
+    const bytes23 = (T5[(crc >>> 16) & 0xff] as number) ^ (T4[crc >>> 24] as number);
     const bytes45 =
-      (T3[bytes[at + 4] as number] as number) ^ (T2[bytes[at + 5] as number] as number);
+      (T3[bytes[offset + 4] as number] as number) ^ (T2[bytes[offset + 5] as number] as number);
     const bytes67 =
-      (T1[bytes[at + 6] as number] as number) ^ (T0[bytes[at + 7] as number] as number);
-    sum = bytes01 ^ bytes23 ^ bytes45 ^ bytes67;
+      (T1[bytes[offset + 6] as number] as number) ^ (T0[bytes[offset + 7] as number] as number);
+    crc = bytes01 ^ bytes23 ^ bytes45 ^ bytes67;
   }
-  for (; at < end; at += 1) {
-    sum = (sum >>> 8) ^ (T0[(sum ^ (bytes[at] as number)) & 0xff] as number);
+  for (; offset < end; offset += 1) {
+    crc = (crc >>> 8) ^ (T0[(crc ^ (bytes[offset] as number)) & 0xff] as number);
   }
-  return ~sum >>> 0;
+  return ~crc >>> 0;
 }
 
 /**
- * Builds the lookup table for a byte that is followed by `after` more bytes in its group of eight.
+ * Builds the lookup table for a byte that is followed by `bytesAfter` more bytes in its group of eight.
  */
-function createTable(after: number): Int32Array {
+function createTable(bytesAfter: number): Int32Array {
   return Int32Array.from({ length: 256 }, (_, value) => {
-    let sum = value;
-    for (let bit = 8 * (after + 1); bit > 0; bit -= 1) {
-      sum = (sum & 1) === 1 ? (sum >>> 1) ^ 0xedb8_8320 : sum >>> 1;
+    let crc = value;
+    for (let bit = 8 * (bytesAfter + 1); bit > 0; bit -= 1) {
+      crc = (crc & 1) === 1 ? (crc >>> 1) ^ 0xedb8_8320 : crc >>> 1;
     }
-    return sum;
+    return crc;
   });
 }
 

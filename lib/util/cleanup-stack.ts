@@ -24,8 +24,8 @@ export class CleanupStack {
   }
 
   /**
-   * Closes all resources and throws `reason`. Errors from closing are ignored, so that they do not
-   * hide it.
+   * Closes all resources and throws `reason`. Errors from closing are ignored, so that the caller
+   * sees the original failure.
    */
   async closeAfter(reason: unknown): Promise<never> {
     await this.close().catch(() => {});

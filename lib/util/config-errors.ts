@@ -25,13 +25,13 @@ const UNREADABLE_REASONS: Readonly<Record<string, string>> = {
 /**
  * Runs every parser and returns the results by name. It combines their errors into one ConfigError.
  */
-export function parseAll<const Parts extends Readonly<Record<string, () => unknown>>>(
-  parts: Parts,
+export function parseAll<const Parsers extends Readonly<Record<string, () => unknown>>>(
+  parsers: Parsers,
 ) {
   const problems: string[] = [];
-  const results = Object.entries(parts).map(([name, part]) => {
+  const results = Object.entries(parsers).map(([name, parse]) => {
     try {
-      return [name, part()];
+      return [name, parse()];
     } catch (reason) {
       if (!(reason instanceof ConfigError)) throw reason;
       problems.push(...reason.problems);
@@ -39,5 +39,7 @@ export function parseAll<const Parts extends Readonly<Record<string, () => unkno
     }
   });
   if (problems.length > 0) throwConfigError(...problems);
-  return Object.fromEntries(results) as { readonly [Name in keyof Parts]: ReturnType<Parts[Name]> };
+  return Object.fromEntries(results) as {
+    readonly [Name in keyof Parsers]: ReturnType<Parsers[Name]>;
+  };
 }

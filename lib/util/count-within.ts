@@ -1,6 +1,6 @@
 /**
- * Returns the length of the longest prefix of `values` that weighs at most `weightMax`. The first
- * value always counts, however heavy it is.
+ * Returns the length of the longest prefix of `values` whose total weight is at most `weightMax`.
+ * The prefix always includes the first value, even if that value alone exceeds the limit.
  */
 export function countWithin<T>(
   values: readonly T[],

@@ -30,10 +30,10 @@ export function decodeText(bytes: Uint8Array): DecodedText {
  * UTF-16.
  */
 function sniffEncoding([a, b, c, d]: Uint8Array): string {
-  const first = Buffer.from([a ?? 1, b ?? 1, c ?? 1, d ?? 1]).toString('hex');
-  if (first === 'fffe0000' || first === '0000feff') return 'UTF-32';
-  if (first.startsWith('fffe') || /^(?!00)..00/.test(first)) return 'UTF-16LE';
-  return first.startsWith('feff') || /^00(?!00)/.test(first) ? 'UTF-16BE' : 'UTF-8';
+  const prefixHex = Buffer.from([a ?? 1, b ?? 1, c ?? 1, d ?? 1]).toString('hex');
+  if (prefixHex === 'fffe0000' || prefixHex === '0000feff') return 'UTF-32';
+  if (prefixHex.startsWith('fffe') || /^(?!00)..00/.test(prefixHex)) return 'UTF-16LE';
+  return prefixHex.startsWith('feff') || /^00(?!00)/.test(prefixHex) ? 'UTF-16BE' : 'UTF-8';
 }
 
 function decodeUtf8(bytes: Uint8Array): string {
@@ -50,7 +50,7 @@ export async function* readLines(
 ): AsyncGenerator<string | Undecodable> {
   let encoding: string | null = null;
   let pending: Uint8Array[] = [];
-  let count = 0;
+  let lineCount = 0;
   for await (const chunk of input) {
     pending.push(chunk);
     const wasKnown = encoding !== null;
@@ -59,12 +59,12 @@ export async function* readLines(
     const bytes = Buffer.concat(pending);
     const end = bytes.lastIndexOf(NEWLINE) + 1;
     pending = [bytes.subarray(end)];
-    const lines = decodeLines(bytes.subarray(0, end), count);
-    count += lines.length;
+    const lines = decodeLines(bytes.subarray(0, end), lineCount);
+    lineCount += lines.length;
     yield* lines;
   }
   const rest = Buffer.concat(pending);
-  if ((encoding ?? sniffEncoding(rest)) === 'UTF-8') return yield* decodeLines(rest, count);
+  if ((encoding ?? sniffEncoding(rest)) === 'UTF-8') return yield* decodeLines(rest, lineCount);
   const decoded = decodeText(rest);
   if ('problem' in decoded) yield decoded;
   else yield* splitLines(decoded.text);

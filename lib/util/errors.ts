@@ -21,10 +21,13 @@ export type StorageCode =
   | 'IO'
   | 'FULL'
   | 'LOCKED'
+  /** The data belongs to another node, cluster or program. */
   | 'FOREIGN'
+  /** The node was removed from the cluster. */
   | 'REMOVED'
   /** Acknowledged data cannot be read back as it was written. */
   | 'CORRUPT'
+  /** The data needs a newer version of raftmq. */
   | 'TOO_NEW';
 
 /**

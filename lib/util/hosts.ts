@@ -15,7 +15,9 @@ type Host = {
   addresses: readonly string[];
   /** The address that has been unreachable since the last lookup, if any. */
   failed: string | null;
+  /** The lookup in progress, including the pause that follows it. */
   lookup: Promise<void> | null;
+  /** The sockets that are waiting for a first address, with their endpoints. */
   readonly waiting: Map<Connectable, string>;
 };
 
@@ -25,11 +27,11 @@ type Host = {
  */
 export class HostResolver {
   readonly #hosts = new Map<string, Host>();
-  readonly #dialed = new WeakMap<Connectable, string>();
+  readonly #dialedAddresses = new WeakMap<Connectable, string>();
   readonly #lookup: Lookup;
   readonly #intervalMs: number;
   #freeSlots: number;
-  readonly #queue: (() => void)[] = [];
+  readonly #slotWaiters: (() => void)[] = [];
 
   /**
    * @param concurrency the limit on parallel lookups. Each occupies one of the four libuv threads
@@ -70,7 +72,7 @@ export class HostResolver {
   async hasMoved(socket: Connectable, endpoint: string): Promise<boolean> {
     const name = parseHostName(endpoint);
     const host = name === null ? undefined : this.#hosts.get(name);
-    const dialed = this.#dialed.get(socket);
+    const dialed = this.#dialedAddresses.get(socket);
     if (name === null || host === undefined || dialed === undefined) return false;
     if (host.addresses[0] === dialed) {
       host.failed = dialed;
@@ -80,8 +82,8 @@ export class HostResolver {
   }
 
   #dial(socket: Connectable, endpoint: string, address: string): void {
-    retryOnEintr(() => socket.connect(endpoint.replace(HOST, `//${address}:`)));
-    this.#dialed.set(socket, address);
+    retryOnEintr(() => socket.connect(endpoint.replace(HOST_PATTERN, `//${address}:`)));
+    this.#dialedAddresses.set(socket, address);
   }
 
   #refresh(name: string, host: Host): Promise<void> {
@@ -96,7 +98,7 @@ export class HostResolver {
       await this.#acquireSlot();
       const found = await this.#lookup(name).catch(() => []);
       this.#freeSlots++;
-      this.#queue.shift()?.();
+      this.#slotWaiters.shift()?.();
       if (found.length > 0) host.addresses = rankAddresses(found, host);
       this.#dialWaiting(host);
       await setTimeout(this.#intervalMs, undefined, { ref: false });
@@ -108,7 +110,8 @@ export class HostResolver {
    * others.
    */
   async #acquireSlot(): Promise<void> {
-    while (this.#freeSlots === 0) await new Promise<void>((resume) => this.#queue.push(resume));
+    while (this.#freeSlots === 0)
+      await new Promise<void>((resume) => this.#slotWaiters.push(resume));
     this.#freeSlots--;
   }
 
@@ -126,10 +129,10 @@ export class HostResolver {
   }
 }
 
-const HOST = /\/\/[^/]*:/;
+const HOST_PATTERN = /\/\/[^/]*:/;
 
 function parseHostName(endpoint: string): string | null {
-  const host = HOST.exec(endpoint)?.[0].slice(2, -1) ?? '';
+  const host = HOST_PATTERN.exec(endpoint)?.[0].slice(2, -1) ?? '';
   return isAddress(host) ? null : host;
 }
 

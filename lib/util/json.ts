@@ -11,11 +11,11 @@ const DEPTH_MAX = 1000;
 
 type Token = Partial<Record<'punctuation' | 'text' | 'number' | 'word', string>>;
 
-const VALUE = 'a value';
-const VALUE_OR_END = 'a value or "]"';
-const NAME = 'a double-quoted name';
-const NAME_OR_END = 'a double-quoted name or "}"';
-const END = 'the end of the text';
+const EXPECT_VALUE = 'a value';
+const EXPECT_VALUE_OR_END = 'a value or "]"';
+const EXPECT_NAME = 'a double-quoted name';
+const EXPECT_NAME_OR_END = 'a double-quoted name or "}"';
+const EXPECT_END = 'the end of the text';
 
 /** Matches text that may contain a number that JSON.parse would round. */
 const LONG_NUMBER = /\d{16}|\d[eE]/;
@@ -95,9 +95,9 @@ class Reader {
   }
 
   read(): unknown {
-    const value = this.#value(VALUE);
+    const value = this.#value(EXPECT_VALUE);
     this.#skipWhitespace();
-    return this.#start < this.#text.length ? this.#fail(END) : value;
+    return this.#start < this.#text.length ? this.#fail(EXPECT_END) : value;
   }
 
   #skipWhitespace(): void {
@@ -149,12 +149,12 @@ class Reader {
 
   #array(): unknown[] {
     const items: unknown[] = [];
-    let token = this.#next(VALUE_OR_END);
+    let token = this.#next(EXPECT_VALUE_OR_END);
     if (token.punctuation === ']') return items;
-    for (let expected = VALUE_OR_END; ; expected = VALUE) {
+    for (let expected = EXPECT_VALUE_OR_END; ; expected = EXPECT_VALUE) {
       items.push(this.#value(expected, token));
       if (this.#readSeparator(']')) return items;
-      token = this.#next(VALUE);
+      token = this.#next(EXPECT_VALUE);
     }
   }
 
@@ -162,9 +162,9 @@ class Reader {
     const fields: Record<string, unknown> = {};
     /** The offset of each field name, for reporting duplicates. */
     const offsets = new Map<string, number>();
-    let token = this.#next(NAME_OR_END);
+    let token = this.#next(EXPECT_NAME_OR_END);
     if (token.punctuation === '}') return fields;
-    for (let expected = NAME_OR_END; ; expected = NAME) {
+    for (let expected = EXPECT_NAME_OR_END; ; expected = EXPECT_NAME) {
       const name = token.text === undefined ? this.#fail(expected) : JSON.parse(token.text);
       const first = offsets.get(name);
       if (first !== undefined) this.#failDuplicate(name, first);
@@ -172,9 +172,9 @@ class Reader {
       if (this.#next('":"').punctuation !== ':') this.#fail('":"');
       const attributes = { writable: true, enumerable: true, configurable: true };
       // A plain assignment to `__proto__` would set the prototype.
-      Object.defineProperty(fields, name, { value: this.#value(VALUE), ...attributes });
+      Object.defineProperty(fields, name, { value: this.#value(EXPECT_VALUE), ...attributes });
       if (this.#readSeparator('}')) return fields;
-      token = this.#next(NAME);
+      token = this.#next(EXPECT_NAME);
     }
   }
 
@@ -229,17 +229,18 @@ function diagnose(text: string, at: number, expected: string): JsonSyntaxError {
   if (first === "'") return fail(first, 'JSON requires double quotes');
   if (/^(?:\/[/*]|#)/.test(rest)) return fail('a comment', 'JSON does not allow comments');
   if (rest.startsWith('```')) return fail('```', 'remove the code fence');
-  if ('}]'.includes(first) && (expected === NAME || expected === VALUE)) {
+  if ('}]'.includes(first) && (expected === EXPECT_NAME || expected === EXPECT_VALUE)) {
     const isAfterComma = text.slice(0, at).trimEnd().endsWith(',');
     return fail(first, isAfterComma ? 'remove the trailing comma' : '');
   }
-  if (first === ',' && expected === END) return fail(first, 'remove it');
+  if (first === ',' && expected === EXPECT_END) return fail(first, 'remove it');
   const word = /^[\p{L}\p{N}_$.+-]{1,30}/u.exec(rest)?.[0];
   if (word === undefined) {
     if (/[!-~]/.test(first)) return fail(/^"[^"\n]{0,30}"?/.exec(rest)?.[0] ?? first);
     return fail(describeCharacter([...rest][0] ?? ''), 'remove it');
   }
-  if (expected === NAME || expected === NAME_OR_END) return fail(word, `use "${word}"`);
+  if (expected === EXPECT_NAME || expected === EXPECT_NAME_OR_END)
+    return fail(word, `use "${word}"`);
   const replacement = Object.hasOwn(FOREIGN_LITERALS, word) ? FOREIGN_LITERALS[word] : undefined;
   return fail(word, replacement === undefined ? '' : `use ${replacement}`);
 }

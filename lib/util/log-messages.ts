@@ -248,8 +248,8 @@ export type LogMessage = {
 };
 
 export function formatLogMessage(event: string, fields: LogFields): LogMessage {
-  const known = TEMPLATES[event] ?? event;
-  const entry = typeof known === 'function' ? known(fields) : known;
+  const definition = TEMPLATES[event] ?? event;
+  const entry = typeof definition === 'function' ? definition(fields) : definition;
   const isPlain = typeof entry === 'string';
   const template = isPlain ? entry : (entry[String(fields[entry.by])] ?? entry.otherwise);
   const usedFields = new Set(isPlain ? [] : [entry.by]);

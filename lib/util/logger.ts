@@ -24,11 +24,16 @@ export const RESERVED_FIELDS = ['level', 'time', 'node', 'event', 'msg'] as cons
 export function createLogger(
   write: (level: LogLevel, event: string, fields: LogFields) => void,
 ): Logger {
-  const at =
+  const forLevel =
     (level: LogLevel) =>
     (event: string, fields: LogFields = {}): void =>
       write(level, event, fields);
-  return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
+  return {
+    debug: forLevel('debug'),
+    info: forLevel('info'),
+    warn: forLevel('warn'),
+    error: forLevel('error'),
+  };
 }
 
 export const SILENT = createLogger(() => {});

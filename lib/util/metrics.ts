@@ -112,6 +112,7 @@ export type HistogramData = ReturnType<typeof Histogram.read>;
 
 /** A histogram of durations. One thread records values, and any thread can read them. */
 export class Histogram {
+  /** The storage size: one slot per bucket, one for the +Inf bucket and one for the sum. */
   static readonly SLOTS = BUCKET_BOUNDS.length + 2;
   readonly #slots: Float64Array;
 
@@ -120,14 +121,14 @@ export class Histogram {
     this.#slots = slots;
   }
 
-  /** @param times the number of observations with this duration, so that a batch takes one call. */
-  add(ms: number, times = 1): void {
+  /** @param observations the number of observations with this duration, so that a batch takes one call. */
+  add(ms: number, observations = 1): void {
     const seconds = ms / 1000;
     let bucket = 0;
     while (bucket < BUCKET_BOUNDS.length && seconds > (BUCKET_BOUNDS[bucket] as number))
       bucket += 1;
-    (this.#slots[bucket] as number) += times;
-    (this.#slots[SUM_INDEX] as number) += seconds * times;
+    (this.#slots[bucket] as number) += observations;
+    (this.#slots[SUM_INDEX] as number) += seconds * observations;
   }
 
   get count(): number {
@@ -140,7 +141,7 @@ export class Histogram {
       parts.reduce((sum, part) => sum + (part.#slots[index] as number), 0),
     );
     const counts = slots.slice(0, SUM_INDEX);
-    const count = counts.reduce((sum, times) => sum + times, 0);
+    const count = counts.reduce((sum, observations) => sum + observations, 0);
     return { count, sum: slots[SUM_INDEX] as number, bounds: BUCKET_BOUNDS, counts };
   }
 

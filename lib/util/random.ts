@@ -7,6 +7,7 @@ export function nextRandom(state: number): number {
   return x >>> 0;
 }
 
+/** Maps a generator state to a number in [0, 1). */
 export function fraction(state: number): number {
   return (Math.imul(state, 0x9e3779bb) >>> 0) / 0x1_0000_0000;
 }

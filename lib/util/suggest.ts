@@ -3,11 +3,11 @@ export function nearest(word: string, names: Iterable<string>): string | null {
   let best: string | null = null;
   let bestDistance = Number.POSITIVE_INFINITY;
   for (const name of names) {
-    const allowed = Math.max(1, Math.ceil(name.length / 3));
+    const maxDistance = Math.max(1, Math.ceil(name.length / 3));
     // A much longer word cannot match, and comparing it would take seconds if it is a pasted file.
-    if (word.length > name.length + allowed) continue;
+    if (word.length > name.length + maxDistance) continue;
     const distance = editDistance(word.toLowerCase(), name.toLowerCase());
-    if (distance < bestDistance && distance <= allowed) {
+    if (distance < bestDistance && distance <= maxDistance) {
       best = name;
       bestDistance = distance;
     }
@@ -38,15 +38,15 @@ function editDistance(a: string, b: string): number {
   for (let i = 1; i <= a.length; i++) {
     const row = [i];
     for (let j = 1; j <= b.length; j++) {
-      const substitution = at(previousRow, j - 1) + (a[i - 1] === b[j - 1] ? 0 : 1);
+      const substitution = cell(previousRow, j - 1) + (a[i - 1] === b[j - 1] ? 0 : 1);
       const swapped = i > 1 && j > 1 && a[i - 1] === b[j - 2] && a[i - 2] === b[j - 1];
-      const swap = swapped ? at(twoRowsUp, j - 2) + 1 : substitution;
-      row.push(Math.min(at(row, j - 1) + 1, at(previousRow, j) + 1, substitution, swap));
+      const swap = swapped ? cell(twoRowsUp, j - 2) + 1 : substitution;
+      row.push(Math.min(cell(row, j - 1) + 1, cell(previousRow, j) + 1, substitution, swap));
     }
     twoRowsUp = previousRow;
     previousRow = row;
   }
-  return at(previousRow, b.length);
+  return cell(previousRow, b.length);
 }
 
-const at = (row: readonly number[], index: number): number => row[index] ?? 0;
+const cell = (row: readonly number[], index: number): number => row[index] ?? 0;

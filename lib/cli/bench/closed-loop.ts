@@ -26,6 +26,7 @@ export class ClosedLoop {
   /** The ID of each slot's in-flight request, or IDLE. An ID modulo the slot count is its slot. */
   readonly #ids: Float64Array;
   readonly #sentAt: Float64Array;
+  /** The number of batches sent, which makes the request IDs of a slot unique. */
   #generation = 0;
   readonly #readySlots: number[] = [];
   #inFlight = 0;

@@ -6,7 +6,7 @@ import { type NodeProcess, spawnNode } from '../processes.ts';
 import { BenchError } from './errors.ts';
 import { freePorts } from './ports.ts';
 
-/** Generous, so that only a hang exceeds it, even on a busy host. */
+/** The timeout is generous, so that only a hung cluster exceeds it, even on a busy host. */
 const READY_TIMEOUT_MS = 60_000;
 const STOP_TIMEOUT_MS = 5_000;
 const MAX_OUTPUT_LINES = 12;
@@ -50,8 +50,8 @@ export class RaftmqCluster implements BenchCluster {
   private constructor(addresses: readonly NodeAddress[], options: RaftmqClusterOptions) {
     this.addresses = addresses;
     this.#options = options;
-    const keys = options.settings['access.keys'];
-    this.keyFile = keys && join(keys, 'cluster.key_secret');
+    const keyDirectory = options.settings['access.keys'];
+    this.keyFile = keyDirectory && join(keyDirectory, 'cluster.key_secret');
     this.#client = connect({
       endpoints: addresses.map(({ client }) => client),
       keys: this.keyFile,

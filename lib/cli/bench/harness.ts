@@ -21,7 +21,10 @@ export type LoadSpec = LoadOverrides & Pick<DriverJob, 'concurrency' | 'timing' 
 /** A driver's report and the endpoint that received the load. */
 export type LoadResult = DriverReport & Pick<DriverJob, 'endpoint'>;
 
-type LoadedCluster = Pick<BenchCluster, 'leaderEndpoint' | 'crashed' | 'keyFile' | 'targetModule'>;
+type ClusterUnderLoad = Pick<
+  BenchCluster,
+  'leaderEndpoint' | 'crashed' | 'keyFile' | 'targetModule'
+>;
 
 const PRELOAD_CONCURRENCY = 500;
 
@@ -103,7 +106,7 @@ export class Harness {
    *
    * @throws {BenchError} if the driver fails or a node exits.
    */
-  async runLoad(cluster: LoadedCluster, spec: LoadSpec): Promise<LoadResult> {
+  async runLoad(cluster: ClusterUnderLoad, spec: LoadSpec): Promise<LoadResult> {
     const { op, keys, size, library } = this.options;
     const { keyFile, targetModule } = cluster;
     // Leadership may have changed since the previous load.
@@ -116,7 +119,7 @@ export class Harness {
   }
 
   /** Writes every key once, so that each get finds a value. */
-  async preload(cluster: LoadedCluster, overrides: LoadOverrides): Promise<void> {
+  async preload(cluster: ClusterUnderLoad, overrides: LoadOverrides): Promise<void> {
     const { keys = this.options.keys } = overrides.workload ?? {};
     const concurrency = Math.min(PRELOAD_CONCURRENCY, keys);
     const { stats } = await this.runLoad(cluster, { ...overrides, concurrency, timing: null });

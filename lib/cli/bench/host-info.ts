@@ -13,10 +13,12 @@ import { cpus, release, type } from 'node:os';
 import { join } from 'node:path';
 
 const BLOCK_BYTES = 4096;
-const BLOCKS = 256;
-const SYNCS = 200;
+const PROBE_FILE_BLOCKS = 256;
+const SYNC_SAMPLES = 200;
 
-/** Describes the host and the disk that holds `directory`. It measures fsync latency, and blocks meanwhile. */
+/**
+ * Describes the host and the disk that holds `directory`. Blocks while it measures fsync latency.
+ */
 export function describeHost(directory: string): string {
   const cores = cpus();
   return [
@@ -49,15 +51,16 @@ function measureSyncLatency(path: string): number {
   const block = Buffer.alloc(BLOCK_BYTES, 'x');
   const fd = openSync(path, 'wx');
   try {
-    for (let i = 0; i < BLOCKS; i++) writeSync(fd, block, 0, BLOCK_BYTES, i * BLOCK_BYTES);
+    for (let i = 0; i < PROBE_FILE_BLOCKS; i++)
+      writeSync(fd, block, 0, BLOCK_BYTES, i * BLOCK_BYTES);
     fsyncSync(fd);
-    const times = Array.from({ length: SYNCS }, (_, i) => {
+    const latenciesMs = Array.from({ length: SYNC_SAMPLES }, (_, i) => {
       const startedAt = performance.now();
-      writeSync(fd, block, 0, BLOCK_BYTES, (i % BLOCKS) * BLOCK_BYTES);
+      writeSync(fd, block, 0, BLOCK_BYTES, (i % PROBE_FILE_BLOCKS) * BLOCK_BYTES);
       fdatasyncSync(fd);
       return performance.now() - startedAt;
     });
-    return times.sort((a, b) => a - b)[SYNCS / 2] as number;
+    return latenciesMs.sort((a, b) => a - b)[SYNC_SAMPLES / 2] as number;
   } finally {
     closeSync(fd);
     rmSync(path);

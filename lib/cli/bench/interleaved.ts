@@ -37,7 +37,7 @@ const TABLE = createTable(
   'load_us',
 );
 
-/** One measurement of one side, which is one of the two clusters being compared. */
+/** One measurement of one cluster. */
 type Sample = LevelResult & {
   readonly operations: number;
   readonly cpuMicros: Readonly<Record<'leader' | 'followers' | 'driver', number>>;

@@ -45,11 +45,11 @@ export function parseBenchOptions(args: ParsedArgs, defaults: OptionValues<typeo
   const maxSize = client.valueBytes - 5; // A msgpack string has a header of up to 5 bytes.
   const comparisons = findComparisons(runtime, keys, curve);
   const [comparison = null] = comparisons;
-  const requested = comparisons.map(({ option }) => option).join(' and ');
+  const comparisonOptions = comparisons.map(({ option }) => option).join(' and ');
   const problems = [
     rest.size > maxSize &&
       `--size ${rest.size}: the maximum is ${maxSize} bytes; raise client.valueBytes for larger values`,
-    comparisons.length > 1 && `${requested}: only one comparison can run at a time`,
+    comparisons.length > 1 && `${comparisonOptions}: only one comparison can run at a time`,
     curve &&
       access.keys !== '' &&
       '--curve cannot be combined with access.keys, because it generates its own keys',

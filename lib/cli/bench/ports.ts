@@ -13,7 +13,7 @@ const PORT_COUNT = 22_000;
 /** Spreads out the starting points of processes with consecutive PIDs. */
 const STRIDE = 211;
 
-let next = (process.pid * STRIDE) % PORT_COUNT;
+let nextOffset = (process.pid * STRIDE) % PORT_COUNT;
 
 /**
  * Returns unused loopback TCP ports. They stay reserved until this process exits, so no other
@@ -23,8 +23,8 @@ export async function freePorts(count: number): Promise<readonly number[]> {
   const ports: number[] = [];
   for (let tried = 0; ports.length < count; tried++) {
     if (tried === PORT_COUNT) throw new BenchError(`cannot find ${count} free ports on 127.0.0.1`);
-    const port = FIRST_PORT + next;
-    next = (next + 1) % PORT_COUNT;
+    const port = FIRST_PORT + nextOffset;
+    nextOffset = (nextOffset + 1) % PORT_COUNT;
     if (await reserve(port)) ports.push(port);
   }
   return ports;

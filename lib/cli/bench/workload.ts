@@ -36,9 +36,9 @@ export function randomOperations(workload: Workload): OperationSource {
 /** Generates one put for each key, so that every later get finds a value. */
 export function preloadOperations({ keys }: Workload): OperationSource {
   const names = precomputeKeyNames(keys);
-  let next = 0;
+  let nextIndex = 0;
   return () => {
-    const key = names[next++];
+    const key = names[nextIndex++];
     return key === undefined ? null : { op: 'put', key };
   };
 }

@@ -15,7 +15,7 @@ export async function run(args: ParsedArgs): Promise<number> {
   const { paths, expected, json } = parseOptions(args);
   const out = new BufferedOutput();
   const paint = paintFor(process.stdout);
-  let code = 0;
+  let exitCode = 0;
   for (const path of paths) {
     const levels: FindingLevel[] = [];
     if (!json) await out.line(paint('bold', path));
@@ -30,10 +30,10 @@ export async function run(args: ParsedArgs): Promise<number> {
       levels.includes(level as FindingLevel),
     );
     if (!json) await out.line(`  ${verdict?.[1] ?? 'healthy'}`);
-    if (verdict) code = 1;
+    if (verdict) exitCode = 1;
   }
   await out.flush();
-  return code;
+  return exitCode;
 }
 
 /** The verdicts for the levels that need attention, most severe first. */

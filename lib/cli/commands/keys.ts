@@ -41,10 +41,10 @@ export async function run(args: ParsedArgs): Promise<number> {
     );
   }
   const { access } = resolveConfig(args);
-  const configured = access.keys;
+  const configuredDirectory = access.keys;
   const context = {
-    directory: configured || DEFAULT_DIRECTORY,
-    isConfigured: configured !== '',
+    directory: configuredDirectory || DEFAULT_DIRECTORY,
+    isConfigured: configuredDirectory !== '',
     names,
     args,
   };
@@ -57,7 +57,7 @@ export async function run(args: ParsedArgs): Promise<number> {
     throw reason;
   }
   if (action !== 'list' || args.options['endpoints'] === undefined) return 0;
-  const nodeAccess = { ...access, keys: configured || DEFAULT_DIRECTORY };
+  const nodeAccess = { ...access, keys: configuredDirectory || DEFAULT_DIRECTORY };
   return await compareWithNodes(resolveEndpoints(args, 'client'), nodeAccess);
 }
 
@@ -155,7 +155,7 @@ const COPY_ADVICE = 'Copy the first file to the same path on every node.';
 
 function listKeys(directory: string) {
   const { cluster, clients } = readKeyring(directory);
-  const others = ROTATION_KEY_NAMES.map((name) => ({
+  const rotationKeys = ROTATION_KEY_NAMES.map((name) => ({
     name,
     path: join(directory, `${name}.key_secret`),
   }))
@@ -163,7 +163,7 @@ function listKeys(directory: string) {
     .map(({ name, path }) => ({ name, role: 'node', key: readKeyFile(path).publicKey }));
   return [
     { name: CLUSTER_KEY_NAME, role: 'node', key: cluster.publicKey },
-    ...others,
+    ...rotationKeys,
     ...[...clients].map(([key, { name, role }]) => ({ name, role, key })),
   ];
 }

@@ -27,7 +27,7 @@ type LogOptions = ReturnType<typeof parseOptions>;
  */
 export async function run(args: ParsedArgs): Promise<number> {
   const options = parseOptions(args);
-  let code = 0;
+  let exitCode = 0;
   for (const path of options.paths) {
     const problem = await printLog(path, options).catch((reason: unknown) => {
       if (reason instanceof StorageError) return reason.message;
@@ -35,9 +35,9 @@ export async function run(args: ParsedArgs): Promise<number> {
     });
     if (problem === null) continue;
     warn(`raftmq: ${problem}`);
-    code = 1;
+    exitCode = 1;
   }
-  return code;
+  return exitCode;
 }
 
 /** Prints one log. Returns the reason why it could not be read to the end, or null. */
@@ -83,9 +83,12 @@ function selectRange({ entryIndex }: LogScan, { from, to, term, limit }: LogOpti
   const termIndex = terms.findIndex((start) => term === 0 || start.term === term);
   const start = terms[termIndex];
   if (start === undefined) return [1, 0] as const;
-  const next = term === 0 ? undefined : terms[termIndex + 1]?.first;
+  const nextTermFirstIndex = term === 0 ? undefined : terms[termIndex + 1]?.first;
   const first = Math.max(from, base.index + 1, start.first);
-  return [first, Math.min(to, (next ?? last.index + 1) - 1, first + limit - 1)] as const;
+  return [
+    first,
+    Math.min(to, (nextTermFirstIndex ?? last.index + 1) - 1, first + limit - 1),
+  ] as const;
 }
 
 function parseOptions({ positionals, options }: ParsedArgs) {
@@ -174,8 +177,8 @@ function summarizeSnapshot({
 
 function formatSnapshot(summary: ReturnType<typeof summarizeSnapshot>): string {
   const { index, term, rev, bytes, received, members } = summary;
-  const from = received ? 'received' : 'taken locally';
-  return `  snapshot  entry ${index} of term ${term}, rev ${rev}, ${bytes} bytes, ${from}; ${members}`;
+  const origin = received ? 'received' : 'taken locally';
+  return `  snapshot  entry ${index} of term ${term}, rev ${rev}, ${bytes} bytes, ${origin}; ${members}`;
 }
 
 const EMPTY_LOG = { base: { index: 0 }, last: { index: 0, term: 0 }, terms: [] };

@@ -24,7 +24,7 @@ const SHUTDOWN_TIMEOUT_MS = 10_000;
 export async function run(args: ParsedArgs): Promise<number> {
   const config = resolveConfig(args);
   const id = parseNodeId(args, config);
-  const { join: members, listens } = parseEndpointOptions(args);
+  const { join: joinEndpoints, listens } = parseEndpointOptions(args);
   const logger = openLogger(config.log, id);
   const onError = (error: unknown): void => {
     const report = toErrorReport(error);
@@ -43,13 +43,13 @@ export async function run(args: ParsedArgs): Promise<number> {
   const start = async () => {
     setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`);
     preloadRxjsBundle();
-    // The server code is slow to load, so import it only after the arguments are validated.
+    // The node's modules are slow to load, so import them only after the arguments are validated.
     const { runNode } = await import('../../../streams/run-node.ts');
-    if (members === null) return await runNode(config, id, logger, undefined, { listens });
+    if (joinEndpoints === null) return await runNode(config, id, logger, undefined, { listens });
     const { connect } = await import('../../client/client.ts');
     const { runJoiningNode } = await import('../../../streams/join.ts');
-    const client = connect({ endpoints: members, ...nodeCredentials(config) });
-    const joining = { config, id, client, endpoints: members, listens, logger };
+    const client = connect({ endpoints: joinEndpoints, ...nodeCredentials(config) });
+    const joining = { config, id, client, endpoints: joinEndpoints, listens, logger };
     return await runJoiningNode(joining, signals.stopRequested);
   };
   return await serve(start, logger, signals, onError);
@@ -75,17 +75,17 @@ function preloadRxjsBundle(): void {
 }
 
 function parseNodeId({ options }: ParsedArgs, config: Config): number {
-  const { id, join: members } = options;
-  const number = Number(id);
+  const { id, join: joinOption } = options;
+  const nodeId = Number(id);
   const ids = config.nodes.map((node) => node.id);
   if (id === undefined)
     throwConfigError(`--id is required; the configured nodes are ${ids.join(', ')}`);
-  if (!Number.isInteger(number) || number < 1 || number > NODE_MAX) {
+  if (!Number.isInteger(nodeId) || nodeId < 1 || nodeId > NODE_MAX) {
     throwConfigError(`--id ${id}: expected an integer from 1 to ${NODE_MAX}`);
   }
   // A node that joined later is not in the configuration, but its data directory identifies it.
-  const isKnown = ids.includes(number) || existsSync(join(config.data, id, 'identity.json'));
-  if (isKnown || members !== undefined) return number;
+  const isKnown = ids.includes(nodeId) || existsSync(join(config.data, id, 'identity.json'));
+  if (isKnown || joinOption !== undefined) return nodeId;
   return throwConfigError(
     `--id ${id}: unknown node; the configured nodes are ${ids.join(', ')}. ` +
       'To add a node to a running cluster, use --join with the client endpoint of a member',
@@ -93,7 +93,7 @@ function parseNodeId({ options }: ParsedArgs, config: Config): number {
 }
 
 function parseEndpointOptions({ options }: ParsedArgs) {
-  const { join: members, peer, client, events } = options;
+  const { join: joinOption, peer, client, events } = options;
   const ports = { peer, client, events };
   const problems: string[] = [];
   for (const [name, endpoint] of Object.entries(ports)) {
@@ -106,7 +106,7 @@ function parseEndpointOptions({ options }: ParsedArgs) {
     problems.push(`missing ${names}; --peer, --client and --events must be specified together`);
   }
   if (problems.length > 0) throwConfigError(...problems);
-  const join = members?.split(',').map((endpoint) => endpoint.trim());
+  const join = joinOption?.split(',').map((endpoint) => endpoint.trim());
   return {
     join: join ? checkEndpoints(join) : null,
     listens: missing.length === 0 ? (ports as Endpoints) : null,

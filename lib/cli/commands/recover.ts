@@ -25,8 +25,8 @@ export async function run(args: ParsedArgs): Promise<number> {
   const root = findNodeDirectory(args.positionals, missingMessage, advice);
 
   const source = await inspectRecoverySource(root);
-  const self = config.nodes.filter(({ id }) => id === source.node);
-  if (self.length === 0) {
+  const survivorAddresses = config.nodes.filter(({ id }) => id === source.node);
+  if (survivorAddresses.length === 0) {
     throwConfigError(
       `node ${source.node} is not in the configuration; add it with the endpoints it should listen on`,
     );
@@ -41,7 +41,7 @@ export async function run(args: ParsedArgs): Promise<number> {
     return 0;
   }
   const { cluster, clusterVersion: maxSupportedVersion } = config;
-  const newCluster = { cluster, members: toInitialMembers(self), maxSupportedVersion };
+  const newCluster = { cluster, members: toInitialMembers(survivorAddresses), maxSupportedVersion };
   const limits = computeDatabaseLimits(config);
   const { snapshot } = await forceNewCluster(source, config.data, newCluster, limits);
   printLine(`Recovered: ${target} starts at entry ${snapshot.index}, rev ${snapshot.rev}.`);

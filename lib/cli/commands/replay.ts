@@ -68,15 +68,15 @@ function* addSegmentsTo(
 }
 
 async function printTurn({ path, json, out }: QueryContext, turn: number): Promise<number> {
-  let last = 0;
+  let lastTurn = 0;
   for (const { replayed, startTime } of replayWithStartTime(path)) {
-    last = replayed.number;
-    if (last !== turn) continue;
+    lastTurn = replayed.number;
+    if (lastTurn !== turn) continue;
     const summary = summarizeTurn(replayed, startTime);
     await out.line(json ? JSON.stringify(summary) : formatTurn(summary, paintFor(process.stdout)));
     return 0;
   }
-  return fail(`turn ${turn} not found: ${path} has ${plural(last, 'turn')}`);
+  return fail(`turn ${turn} not found: ${path} has ${plural(lastTurn, 'turn')}`);
 }
 
 /** Returns the last turn at or before the given time, or the first turn if all are later. */
@@ -85,9 +85,9 @@ function findTurnAt(path: string, ms: number, isWallTime: boolean): number {
   let turn = 0;
   for (const segment of readRecording(path)) {
     for (const { turn: recorded } of segment.turns) {
-      const at = toWallTime(segment, recorded.now);
-      startTime ??= at;
-      if (turn > 0 && (isWallTime ? at : elapsed(at, startTime)) > ms) return turn;
+      const wallTime = toWallTime(segment, recorded.now);
+      startTime ??= wallTime;
+      if (turn > 0 && (isWallTime ? wallTime : elapsed(wallTime, startTime)) > ms) return turn;
       turn += 1;
     }
   }

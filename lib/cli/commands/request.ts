@@ -22,12 +22,15 @@ import { loadTypedArguments } from '../typed-input.ts';
 /**
  * Runs a one-line command such as `raftmq put a 1`, and prints the result.
  *
- * @param line a command, or a raw request as JSON.
+ * @param command a command, or a raw request as JSON.
  * @returns 1 if the key is missing, a `cas` did not match, or the request failed.
  */
-export async function runRequest(line: LineCommand | string, cliArgs: ParsedArgs): Promise<number> {
+export async function runRequest(
+  command: LineCommand | string,
+  cliArgs: ParsedArgs,
+): Promise<number> {
   const { ttl } = parseOptionValues(cliArgs.options, { ttl: TTL });
-  const request = await readRequest(line, cliArgs);
+  const request = await readRequest(command, cliArgs);
   const { op, args } = request;
   const endpoints = resolveEndpoints(cliArgs, 'client');
   const connection = { ...resolveCredentials(cliArgs), ...parseTimeout(cliArgs) };
@@ -43,9 +46,9 @@ export async function runRequest(line: LineCommand | string, cliArgs: ParsedArgs
       ? await client.put(String(args['key']), args['value'], { ttlMs: ttl })
       : await client.request(op, args);
     // A raw request is sent exactly as written, so it returns a single page.
-    const pages = typeof line === 'string' ? [reply] : fetchPages(client, request, reply);
+    const pages = typeof command === 'string' ? [reply] : fetchPages(client, request, reply);
     if (isJson) print(toJson({ id: 1, ...(await mergePages(op, pages)) }));
-    else if (typeof line !== 'string' && 'more' in reply) await printItems(op, pages);
+    else if (typeof command !== 'string' && 'more' in reply) await printItems(op, pages);
     else printReply(request, reply, cliArgs.options['bytes'] !== undefined);
     return isSuccess(reply) ? 0 : 1;
   } catch (reason) {
@@ -81,17 +84,18 @@ async function readRequest(
   const isTyped = options['typed'] !== undefined;
   const isBytes = options['bytes'] !== undefined;
   if (isTyped && isBytes) throwConfigError('--typed and --bytes cannot be combined; choose one');
-  const line = isRaw
+  const request = isRaw
     ? parseRaw(command, isTyped)
     : await parseArguments(command, positionals, isTyped);
-  if (options['stale'] !== undefined) return { op: line.op, args: { ...line.args, read: 'stale' } };
-  if (isRaw || isTyped || !takesValue(command)) return line;
+  if (options['stale'] !== undefined)
+    return { op: request.op, args: { ...request.args, read: 'stale' } };
+  if (isRaw || isTyped || !takesValue(command)) return request;
   if (positionals.at(-1) === '-') {
-    return { op: line.op, args: { ...line.args, value: await readValue(isBytes) } };
+    return { op: request.op, args: { ...request.args, value: await readValue(isBytes) } };
   }
   if (isBytes)
     throwConfigError('--bytes requires - as VALUE, to read the value from standard input');
-  return line;
+  return request;
 }
 
 async function parseArguments(
@@ -159,8 +163,8 @@ async function* fetchPages(client: Client, { op, args }: CliRequest, first: Resu
     yield page;
     const { more, entries, changes } = page as Partial<RangeResult & ChangesResult>;
     if (more !== true) return;
-    const rest = entries ? { from: `${entries.at(-1)?.key}\0` } : { since: changes?.at(-1)?.rev };
-    page = await client.request(op, { ...args, ...rest });
+    const cursor = entries ? { from: `${entries.at(-1)?.key}\0` } : { since: changes?.at(-1)?.rev };
+    page = await client.request(op, { ...args, ...cursor });
   }
 }
 
@@ -173,11 +177,11 @@ async function mergePages(op: string, pages: AsyncIterable<Result> | readonly Re
   for await (const page of pages) replies.push(page);
   const [first = {}, last = first] = [replies[0], replies.at(-1)];
   if (replies.length < 2) return first;
-  const list = op === 'range' ? 'entries' : 'changes';
+  const listField = op === 'range' ? 'entries' : 'changes';
   return {
     ...(op === 'range' ? first : last),
     more: false,
-    [list]: replies.flatMap((page) => page[list]),
+    [listField]: replies.flatMap((page) => page[listField]),
   };
 }
 
@@ -202,11 +206,13 @@ async function formatMemberTable(client: Client, connection: ConnectionOptions):
   const { joint, members: unsorted } = await client.members();
   const members = [...unsorted].sort((a, b) => a.id - b.id);
   const statuses = await Promise.all(members.map((member) => fetchStatus(member, connection)));
-  const leaderLast = statuses.find((status) => status?.role === 'leader')?.last;
+  const leaderLastIndex = statuses.find((status) => status?.role === 'leader')?.last;
   const rows = members.map(({ id, role, client: endpoint }, index) => {
     const status = statuses[index] ?? null;
     const behind =
-      status === null || leaderLast === undefined ? '-' : Math.max(0, leaderLast - status.last);
+      status === null || leaderLastIndex === undefined
+        ? '-'
+        : Math.max(0, leaderLastIndex - status.last);
     return [`${id}`, role, describeState(status), `${behind}`, printable(endpoint)];
   });
   const lines = formatTable([['NODE', 'ROLE', 'STATE', 'BEHIND', 'CLIENTS'], ...rows]);

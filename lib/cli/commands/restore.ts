@@ -9,15 +9,15 @@ import { printLine } from '../terminal.ts';
 export async function run(args: ParsedArgs): Promise<number> {
   const config = resolveConfig(args);
   const { id, json } = args.options;
-  const ids = config.nodes.map((node) => node.id);
-  const { file, wanted: nodeIds } = parseAll({
+  const configuredIds = config.nodes.map((node) => node.id);
+  const { file, nodeIds } = parseAll({
     file: () =>
       args.options['in'] ??
       throwConfigError('--in is required; specify the backup file to restore'),
-    wanted: () => {
-      if (id === undefined) return ids;
-      if (ids.includes(Number(id))) return [Number(id)];
-      const names = ids.join(', ');
+    nodeIds: () => {
+      if (id === undefined) return configuredIds;
+      if (configuredIds.includes(Number(id))) return [Number(id)];
+      const names = configuredIds.join(', ');
       return throwConfigError(`--id ${id}: unknown node; the configured nodes are ${names}`);
     },
   });

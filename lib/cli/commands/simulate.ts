@@ -40,13 +40,13 @@ export async function run(args: ParsedArgs): Promise<number> {
 async function simulate(options: SimulateOptions): Promise<number> {
   const { json } = options;
   const campaign = new Campaign();
-  let progressMs = performance.now();
+  let lastProgressAt = performance.now();
   const failed = await campaign.run(kvSystem, options, ({ seed, violation }) => {
     if (json) return;
     if (violation)
       return printLine(`seed ${seed} violates an invariant: ${violation.message}\nshrinking…`);
-    if (performance.now() - progressMs < PROGRESS_INTERVAL_MS) return;
-    progressMs = performance.now();
+    if (performance.now() - lastProgressAt < PROGRESS_INTERVAL_MS) return;
+    lastProgressAt = performance.now();
     printLine(`seed ${seed}: ${formatTotals(campaign)}`);
   });
   if (failed) {
@@ -88,8 +88,9 @@ Add --watch transcript, story, diagram or svg to inspect it. To reproduce the or
 function formatTotals({ total, seconds }: Campaign): string {
   const { seeds, events, operations, elections, simulatedMs } = total;
   const hours = (simulatedMs / 3_600_000).toFixed(2);
-  const counted = (count: number, noun: string): string => plural(count, noun, formatCount(count));
-  return `${plural(seeds, 'run')}, ${counted(events, 'event')}, ${counted(operations, 'request')}, ${counted(elections, 'leader')}, ${hours} simulated hours in ${seconds.toFixed(1)} s`;
+  const formatWithNoun = (count: number, noun: string): string =>
+    plural(count, noun, formatCount(count));
+  return `${plural(seeds, 'run')}, ${formatWithNoun(events, 'event')}, ${formatWithNoun(operations, 'request')}, ${formatWithNoun(elections, 'leader')}, ${hours} simulated hours in ${seconds.toFixed(1)} s`;
 }
 
 function formatSummary(campaign: Campaign): string {

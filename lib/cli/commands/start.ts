@@ -51,18 +51,18 @@ export async function run(parsed: ParsedArgs): Promise<number> {
 
 function nothingToStartError({ data }: Config, args: ParsedArgs, plan: StartPlan): StorageError {
   const { running, removed } = plan;
-  const where = resolve(data);
+  const dataPath = resolve(data);
   if (running.size === 0) {
     const message =
       `no node can start: all of them (${removed.join(', ')}) were removed from the cluster; ` +
-      `move ${where} aside to create a new cluster`;
+      `move ${dataPath} aside to create a new cluster`;
     return new StorageError('REMOVED', message);
   }
   const ids = [...running.keys()];
   const subject = ids.length === 1 ? `node ${ids[0]}` : `nodes ${ids.join(', ')}`;
   return new StorageError(
     'LOCKED',
-    `the cluster in ${where} is already running (${subject}). ` +
+    `the cluster in ${dataPath} is already running (${subject}). ` +
       `To check its state, run: ${formatInvocation('members', toClientArgv(args))}. ` +
       `To stop it, press Ctrl-C in its terminal, or run: kill ${[...running.values()].join(' ')}`,
   );
@@ -85,14 +85,14 @@ type StartContext = {
 
 /** Runs the nodes until all have exited, and stops them on a signal. */
 async function runNodes(
-  { starting, running: others }: StartPlan,
+  { starting, running: alreadyRunning }: StartPlan,
   nodeArgv: (id: number) => readonly string[],
   { args, output, progress }: StartContext,
 ): Promise<number> {
   const signals = listenForStop(process, SHUTDOWN_TIMEOUT_MS);
-  const present = new Set([...starting, ...others.keys()]);
+  const present = new Set([...starting, ...alreadyRunning.keys()]);
   const removed = new Set<number>();
-  let running = starting.length;
+  let runningCount = starting.length;
   let isStopping = false;
   let hasFailed = false;
 
@@ -119,14 +119,14 @@ async function runNodes(
   });
   const exits = children.map(async ({ id, exited }) => {
     const exit = await exited;
-    running--;
+    runningCount--;
     present.delete(id);
     hasFailed ||= isFailure(exit);
     if (isStopping && !isFailure(exit)) return;
     const summary = `node ${id} ${describeExit(exit)}`;
-    if (isStopping || running === 0) return output.print(summary);
-    const start = formatInvocation('node', ['--id', String(id), ...toArgv(args)]);
-    const advice = removed.has(id) ? '' : `. To restart it, run: ${start}`;
+    if (isStopping || runningCount === 0) return output.print(summary);
+    const restartCommand = formatInvocation('node', ['--id', String(id), ...toArgv(args)]);
+    const advice = removed.has(id) ? '' : `. To restart it, run: ${restartCommand}`;
     output.print(`${summary}; ${progress.describeQuorum(present)}${advice}`);
   });
   await Promise.all(exits);

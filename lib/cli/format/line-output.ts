@@ -20,8 +20,8 @@ export class LineOutput {
   readonly #onDropped: (dropped: DroppedLines) => void;
   readonly #queue: Buffer[] = [];
   #queuedBytes = 0;
-  #dropped = 0;
-  #reason = '';
+  #droppedLines = 0;
+  #lastWriteError = '';
   #timer: NodeJS.Timeout | undefined;
 
   /** @param onDropped reports the dropped lines, once writing is possible again. */
@@ -35,9 +35,10 @@ export class LineOutput {
     this.#flush();
     const bytes = Buffer.from(sanitize(text));
     const isFull = this.#queuedBytes > 0 && this.#queuedBytes + bytes.length > QUEUED_BYTES_MAX;
-    // After a drop, keep dropping until it is reported, so that the report appears at the gap.
-    if (isFull || this.#dropped > 0) {
-      this.#dropped += 1;
+    // After dropping a line, keep dropping lines until the loss is reported, so that the report
+    // marks the gap in the log.
+    if (isFull || this.#droppedLines > 0) {
+      this.#droppedLines += 1;
       return;
     }
     this.#queue.push(bytes);
@@ -47,9 +48,9 @@ export class LineOutput {
 
   #flush(): void {
     while (this.#queue.length > 0) if (!this.#writeSome()) return this.#scheduleRetry();
-    if (this.#dropped === 0) return;
-    const dropped = { lines: this.#dropped, reason: this.#reason };
-    this.#dropped = 0;
+    if (this.#droppedLines === 0) return;
+    const dropped = { lines: this.#droppedLines, reason: this.#lastWriteError };
+    this.#droppedLines = 0;
     this.#onDropped(dropped);
   }
 
@@ -64,7 +65,7 @@ export class LineOutput {
       return true;
     } catch (error) {
       const { code = '', message } = error as NodeJS.ErrnoException;
-      this.#reason = REASONS[code] ?? message;
+      this.#lastWriteError = WRITE_ERROR_REASONS[code] ?? message;
       return false;
     }
   }
@@ -78,16 +79,17 @@ export class LineOutput {
 
   #flushOnExit(): void {
     const deadline = performance.now() + EXIT_FLUSH_TIMEOUT_MS;
-    const clock = new Int32Array(new SharedArrayBuffer(4));
+    const sleepCell = new Int32Array(new SharedArrayBuffer(4));
     while (this.#queue.length > 0) {
       if (this.#writeSome()) continue;
-      if (this.#reason !== REASONS['EAGAIN'] || performance.now() > deadline) return;
-      Atomics.wait(clock, 0, 0, 10);
+      if (this.#lastWriteError !== WRITE_ERROR_REASONS['EAGAIN'] || performance.now() > deadline)
+        return;
+      Atomics.wait(sleepCell, 0, 0, 10);
     }
   }
 }
 
-const REASONS: Readonly<Record<string, string>> = {
+const WRITE_ERROR_REASONS: Readonly<Record<string, string>> = {
   EAGAIN: 'the log reader did not keep up',
   EPIPE: 'the log reader closed the pipe',
   ENOSPC: 'the disk that holds the log was full',

@@ -18,11 +18,11 @@ export function openLogger(
     timestamp: pino.stdTimeFunctions.isoTime,
     formatters: { level: (level: string) => ({ level }) },
   };
-  const log = pino(options, output);
+  const pinoLogger = pino(options, output);
   const logger = createLogger((level, event, fields) => {
-    if (!log.isLevelEnabled(level)) return;
+    if (!pinoLogger.isLevelEnabled(level)) return;
     if (paint === null)
-      return log[level]({ event, ...fields }, formatLogMessage(event, fields).text);
+      return pinoLogger[level]({ event, ...fields }, formatLogMessage(event, fields).text);
     const record = { level, time: new Date().toISOString(), node, event, fields };
     output.write(`${formatLogRecord(record, paint, true)}\n`);
   });

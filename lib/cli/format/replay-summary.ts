@@ -62,19 +62,20 @@ function createRunSummary({ start, turns, isOlder }: RecordingSegment, firstTurn
 export class RecordingSummary {
   readonly runs: RunSummary[] = [];
   #startTime: number | null = null;
-  #segment: RecordingSegment | null = null;
-  #turns = 0;
-  #role = '';
+  #lastSegment: RecordingSegment | null = null;
+  #lastTurnNumber = 0;
+  #lastRole = '';
 
   addSegment(segment: RecordingSegment): void {
     const { start, turns, bytes, end } = segment;
-    const previous = this.#segment?.start.startedAt === start.startedAt ? this.#segment : null;
-    this.#segment = segment;
+    const previous =
+      this.#lastSegment?.start.startedAt === start.startedAt ? this.#lastSegment : null;
+    this.#lastSegment = segment;
     if (!previous) {
-      this.runs.push(createRunSummary(segment, this.#turns + 1));
-      this.#role = '';
+      this.runs.push(createRunSummary(segment, this.#lastTurnNumber + 1));
+      this.#lastRole = '';
     }
-    const run = this.#run;
+    const run = this.#currentRun;
     run.segments += 1;
     run.bytes += bytes;
     run.end = describeEnd(end);
@@ -84,7 +85,7 @@ export class RecordingSummary {
     }
   }
 
-  get #run(): RunSummary {
+  get #currentRun(): RunSummary {
     return this.runs.at(-1) as RunSummary;
   }
 
@@ -92,16 +93,16 @@ export class RecordingSummary {
     const at = toWallTime(segment, turn.now);
     this.#startTime ??= at;
     const ms = Math.round(at - this.#startTime);
-    const run = this.#run;
+    const run = this.#currentRun;
     run.turns += 1;
-    this.#turns = number;
+    this.#lastTurnNumber = number;
     for (const input of turn.inputs) {
       const kind = input.kind === 'Received' ? input.message.kind : INPUT_LABELS[input.kind];
       run.inputs[kind] = (run.inputs[kind] ?? 0) + 1;
     }
     const role = `${state.role.name} in term ${state.hard.term}`;
-    if (role !== this.#role) run.roles.push({ turn: number, ms, what: role });
-    this.#role = role;
+    if (role !== this.#lastRole) run.roles.push({ turn: number, ms, what: role });
+    this.#lastRole = role;
     const alarms = 'outcome' in result ? result.outcome.protocolErrors : [String(result.thrown)];
     for (const what of alarms) run.alarms.push({ turn: number, ms, what });
     if ('thrown' in result) {
@@ -181,6 +182,7 @@ export function summarizeTurn(replayed: ReplayedTurn, startTime: number) {
 
 type TurnSummary = ReturnType<typeof summarizeTurn>;
 
+/** Returns the milliseconds from `startTime` to `at`, rounded to microseconds. */
 export function elapsed(at: number, startTime: number): number {
   return Math.round((at - startTime) * 1000) / 1000;
 }

@@ -40,19 +40,19 @@ export function formatFailure(
 }
 
 const FORMATTERS: Readonly<Partial<Record<OperationName, Formatter>>> = {
-  put: ({ rev }, paint) => line(`ok  ${paint('dim', `rev ${rev}`)}`),
+  put: ({ rev }, paint) => singleLineReply(`ok  ${paint('dim', `rev ${rev}`)}`),
   delete: ({ deleted, rev }, paint) =>
-    line(deleted === true ? `deleted  ${paint('dim', `rev ${rev}`)}` : 'absent'),
+    singleLineReply(deleted === true ? `deleted  ${paint('dim', `rev ${rev}`)}` : 'absent'),
   get: (reply, paint) => {
     const { found, value, rev, version } = reply as Partial<Op.GetResult>;
-    if (found !== true) return line('absent');
-    return line(`${toText(value)}  ${paint('dim', `rev ${rev}, version ${version}`)}`);
+    if (found !== true) return singleLineReply('absent');
+    return singleLineReply(`${toText(value)}  ${paint('dim', `rev ${rev}, version ${version}`)}`);
   },
   cas: (reply, paint) => {
     const { swapped, rev } = reply;
-    if (swapped === true) return line(`swapped  ${paint('dim', `rev ${rev}`)}`);
+    if (swapped === true) return singleLineReply(`swapped  ${paint('dim', `rev ${rev}`)}`);
     const current = 'current' in reply ? toText(reply['current']) : 'absent';
-    return line(`not swapped, it is ${current}`);
+    return singleLineReply(`not swapped, it is ${current}`);
   },
   range: (reply, paint) => {
     const { entries, more } = reply as Partial<Op.RangeResult>;
@@ -60,66 +60,70 @@ const FORMATTERS: Readonly<Partial<Record<OperationName, Formatter>>> = {
       const { key, value, rev } = entry as Op.KeyValue;
       return `${formatKey(key)} = ${toText(value)}  ${paint('dim', `rev ${rev}`)}`;
     });
-    return list(items, 'key', more);
+    return listReply(items, 'key', more);
   },
   changes: (reply, paint) => {
     const { changes, more } = reply as Partial<Op.ChangesResult>;
     const items = asArray(changes).map((change) => formatChange(change as Op.Change, paint));
-    return list(items, 'change', more);
+    return listReply(items, 'change', more);
   },
   'lease.grant': formatLease,
   'lease.keep': formatLease,
   'lease.revoke': ({ lease, rev }, paint) =>
-    line(`revoked lease ${lease}  ${paint('dim', `rev ${rev}`)}`),
+    singleLineReply(`revoked lease ${lease}  ${paint('dim', `rev ${rev}`)}`),
   status: (reply, paint) => {
     const { node, cluster, role, term, leader, commit, applied, uptime } = reply;
     const { version, clusterVersion = OLDEST_VERSION } = reply;
     const state =
       role === 'leader' ? 'leads' : leader ? `follows node ${leader}` : 'knows no leader';
-    const rest = printable(
+    const details = printable(
       `commit ${commit}, applied ${applied}, up ${formatSeconds(uptime)}, version ${version}, cluster version ${clusterVersion}`,
     );
-    return line(
-      `node ${node} of ${toText(cluster)} ${state} in term ${term}  ${paint('dim', rest)}`,
+    return singleLineReply(
+      `node ${node} of ${toText(cluster)} ${state} in term ${term}  ${paint('dim', details)}`,
     );
   },
-  page: ({ link }) => line(String(link)),
+  page: ({ link }) => singleLineReply(String(link)),
   snapshot: ({ index, bytes }, paint) =>
-    line(`snapshot up to entry ${index}  ${paint('dim', `${bytes} bytes`)}`),
+    singleLineReply(`snapshot up to entry ${index}  ${paint('dim', `${bytes} bytes`)}`),
   members: formatMembership,
   transfer: ({ leader, term }, paint) =>
-    line(`node ${leader} leads  ${paint('dim', `term ${term}`)}`),
+    singleLineReply(`node ${leader} leads  ${paint('dim', `term ${term}`)}`),
 };
 
 function formatMembership(reply: Reply, paint: Paint): FormattedReply {
   const { members, joint, catchingUp } = reply as Partial<Op.MembersResult>;
   const items = asArray(members).map((member) => {
     const { id, role, client, version = OLDEST_VERSION } = member as Op.Member;
-    const behind = asArray(catchingUp).find((entry) => (entry as Op.LearnerProgress).id === id);
-    const rest = printable(`${client}, speaks version ${version}`);
-    return `${id} ${role}${behind ? ', catches up' : ''}  ${paint('dim', rest)}`;
+    const catchUpProgress = asArray(catchingUp).find(
+      (entry) => (entry as Op.LearnerProgress).id === id,
+    );
+    const details = printable(`${client}, speaks version ${version}`);
+    return `${id} ${role}${catchUpProgress ? ', catches up' : ''}  ${paint('dim', details)}`;
   });
-  const { head } = list(items, 'member', false);
+  const { head } = listReply(items, 'member', false);
   return { head: joint === true ? `${head} (changing)` : head, items };
 }
 
 function formatFields(reply: Reply, paint: Paint): FormattedReply {
   const fields = Object.entries(reply).filter(([name]) => name !== 'ok');
-  if (fields.length === 0) return line('ok');
-  return line(fields.map(([name, value]) => `${paint('dim', name)} ${toText(value)}`).join('  '));
+  if (fields.length === 0) return singleLineReply('ok');
+  return singleLineReply(
+    fields.map(([name, value]) => `${paint('dim', name)} ${toText(value)}`).join('  '),
+  );
 }
 
 function formatLease({ lease, ttl }: Reply, paint: Paint): FormattedReply {
-  return line(
+  return singleLineReply(
     `lease ${lease}  ${paint('dim', `lives for ${formatSeconds(ttl)} unless it is kept`)}`,
   );
 }
 
-function line(head: string): FormattedReply {
+function singleLineReply(head: string): FormattedReply {
   return { head, items: [] };
 }
 
-function list(items: readonly string[], noun: string, more: unknown): FormattedReply {
+function listReply(items: readonly string[], noun: string, more: unknown): FormattedReply {
   const count = plural(items.length, noun);
   return { head: more === true ? `${count}, and more` : count, items };
 }

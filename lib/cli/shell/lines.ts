@@ -68,7 +68,7 @@ function writeHistory(file: string, lines: readonly string[]): string | null {
 /** A readline completion: the candidates, and the part of the line that they replace. */
 type Completion = [candidates: string[], replaced: string];
 
-const KEYS_MAX = 50;
+const KEY_CANDIDATES_MAX = 50;
 /** The timeout is short, because a stalled prompt is worse than missing completions. */
 const COMPLETION_TIMEOUT_MS = 500;
 
@@ -83,7 +83,11 @@ export async function complete(line: string, client: Client): Promise<Completion
   const type = findCommand(command)?.parameters[0]?.type;
   try {
     if (type === 'key') {
-      const options = { limit: KEYS_MAX, read: 'stale', timeoutMs: COMPLETION_TIMEOUT_MS } as const;
+      const options = {
+        limit: KEY_CANDIDATES_MAX,
+        read: 'stale',
+        timeoutMs: COMPLETION_TIMEOUT_MS,
+      } as const;
       const { entries } = await client.prefix(word, options);
       // Skip keys that need quotes, because they cannot be appended to the unquoted prefix.
       return [entries.map(({ key }) => key).filter((key) => formatKey(key) === key), word];

@@ -100,10 +100,10 @@ async function runRepl(
   for await (const [line] of on(lines, 'line', { close: ['close'] })) {
     handled += 1;
     if (handled <= discardUpTo) continue;
-    const [first = '', topic] = typeof line === 'string' ? line.trim().split(/\s+/) : [];
-    if (first === 'exit' || first === 'quit') return lines.close();
+    const [firstWord = '', topic] = typeof line === 'string' ? line.trim().split(/\s+/) : [];
+    if (firstWord === 'exit' || firstWord === 'quit') return lines.close();
     const command = parseLine(line, hasTypedValues);
-    if (first === 'help' || first === '?') printLine(formatHelp(topic));
+    if (firstWord === 'help' || firstWord === '?') printLine(formatHelp(topic));
     else if (command.kind === 'Invalid') printLine(paint('red', command.message));
     else if (command.kind === 'Request') {
       running = { abort: new AbortController(), isWatch: command.op === WATCH };
@@ -206,9 +206,9 @@ function describeJoinState({ members, catchingUp, joint }: MembersResult, id: nu
   if (member.role === 'voter') {
     return joint ? [`node ${id} is being promoted to voter`] : [`node ${id} is a voter`, true];
   }
-  const behind = catchingUp.find((entry) => entry.id === id);
-  if (!behind) return [`node ${id} is a learner`];
-  const { match, target, round } = behind;
+  const progress = catchingUp.find((entry) => entry.id === id);
+  if (!progress) return [`node ${id} is a learner`];
+  const { match, target, round } = progress;
   return match === 0
     ? [`node ${id} is a learner and has not replied yet (press Ctrl-C to stop waiting)`]
     : [`node ${id} is catching up: ${match} of ${target} entries (round ${round})`];

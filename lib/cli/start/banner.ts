@@ -12,19 +12,19 @@ export function formatBanner(config: Config, plan: StartPlan, paint: Paint): str
   const { cluster, nodes } = config;
   const { starting, joining, running, removed } = plan;
   const count = plural(starting.length, 'node');
-  const title = nodes.some(({ http }) => http !== undefined) ? 'dashboard' : '';
+  const dashboardHeader = nodes.some(({ http }) => http !== undefined) ? 'dashboard' : '';
   const [head = '', ...lines] = formatTable([
-    ['node', 'client', 'events', title],
+    ['node', 'client', 'events', dashboardHeader],
     ...nodes.map(({ id, client, events, http = '' }) => [`${id}`, client, events, http]),
   ]);
-  const others = starting.filter((id) => !nodes.some((node) => node.id === id));
+  const unconfiguredIds = starting.filter((id) => !nodes.some((node) => node.id === id));
   return [
     `${paint('bold', `cluster ${cluster}`)}: ${count}, ${describeDataDirectory(config, starting)}`,
     '',
     paint('dim', head),
     ...lines,
     '',
-    ...others.map((id) => `node ${id} joined the cluster earlier and is started too`),
+    ...unconfiguredIds.map((id) => `node ${id} joined the cluster earlier and is started too`),
     ...joining.map((id) => `node ${id} is new and will join the cluster`),
     ...[...running].map(([id, pid]) => `node ${id} is already running (pid ${pid})`),
     ...removed.map((id) => `node ${id} is not started because it was removed from the cluster`),
@@ -37,11 +37,11 @@ export function formatBanner(config: Config, plan: StartPlan, paint: Paint): str
  */
 function describeDataDirectory({ data }: Config, ids: readonly number[]): string {
   const path = resolve(data);
-  const fresh = ids.filter((id) => !existsSync(join(path, `${id}`, 'identity.json')));
-  if (fresh.length === 0) return `data in ${path}`;
+  const emptyIds = ids.filter((id) => !existsSync(join(path, `${id}`, 'identity.json')));
+  if (emptyIds.length === 0) return `data in ${path}`;
   const subject =
-    fresh.length === 1 ? `node ${fresh[0]} starts` : `nodes ${fresh.join(', ')} start`;
-  return `data in ${path} (${fresh.length === ids.length ? 'all nodes start' : subject} empty)`;
+    emptyIds.length === 1 ? `node ${emptyIds[0]} starts` : `nodes ${emptyIds.join(', ')} start`;
+  return `data in ${path} (${emptyIds.length === ids.length ? 'all nodes start' : subject} empty)`;
 }
 
 export function formatUsageHints(

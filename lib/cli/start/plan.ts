@@ -41,12 +41,14 @@ export async function planStart(config: Config, includeJoined: boolean): Promise
   const configured = config.nodes.map(({ id }) => id);
   const identities = await readIdentities(data, config.cluster);
   const isMember = (id: number): boolean => identities.get(id)?.removed === null;
-  const others = [...identities.keys()].filter((id) => !configured.includes(id) && isMember(id));
-  const wanted = includeJoined ? [...configured, ...others] : configured;
+  const joinedLater = [...identities.keys()].filter(
+    (id) => !configured.includes(id) && isMember(id),
+  );
+  const candidates = includeJoined ? [...configured, ...joinedLater] : configured;
 
-  const removed = wanted.filter((id) => identities.has(id) && !isMember(id));
-  const running = await findRunningNodes(data, wanted);
-  const starting = wanted.filter((id) => !running.has(id) && !removed.includes(id));
+  const removed = candidates.filter((id) => identities.has(id) && !isMember(id));
+  const running = await findRunningNodes(data, candidates);
+  const starting = candidates.filter((id) => !running.has(id) && !removed.includes(id));
   return { starting, joining: findJoiningNodes(data, starting, identities), running, removed };
 }
 

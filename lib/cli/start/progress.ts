@@ -17,7 +17,7 @@ export function trackProgress(
    */
   let voters = present;
   let newestTerm = -1;
-  let missing = '';
+  let lastReportedAbsent = '';
   return {
     onRecord({ event, fields, node }: LogRecord): void {
       const { role, leader = node, term, members } = fields;
@@ -34,8 +34,8 @@ export function trackProgress(
       if (event !== 'members.differ' || !Array.isArray(members)) return;
       voters = members;
       const absent = voters.filter((id) => !present.includes(id));
-      if (absent.length === 0 || missing === `${absent}`) return;
-      missing = `${absent}`;
+      if (absent.length === 0 || lastReportedAbsent === `${absent}`) return;
+      lastReportedAbsent = `${absent}`;
       print(describeMissing(voters.length, absent));
     },
     /** Describes whether the remaining nodes still form a quorum. */
@@ -49,12 +49,12 @@ export function trackProgress(
 }
 
 function describeMissing(members: number, absent: readonly number[]): string {
-  const spare = members - absent.length - majority(members);
+  const failuresTolerated = members - absent.length - majority(members);
   const subject = absent.length === 1 ? `node ${absent[0]} is` : `nodes ${absent.join(', ')} are`;
-  const most = spare === 0 ? 'None' : `At most ${spare}`;
+  const toleratedText = failuresTolerated === 0 ? 'None' : `At most ${failuresTolerated}`;
   const effect =
-    spare < 0
-      ? `Writes will fail until ${-spare} more ${spare === -1 ? 'is' : 'are'} running`
-      : `${most} of the others can fail without losing the quorum`;
+    failuresTolerated < 0
+      ? `Writes will fail until ${-failuresTolerated} more ${failuresTolerated === -1 ? 'is' : 'are'} running`
+      : `${toleratedText} of the others can fail without losing the quorum`;
   return `the cluster has ${plural(members, 'member')}, but ${subject} not running here. ${effect}`;
 }

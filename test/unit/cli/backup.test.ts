@@ -29,12 +29,12 @@ import { recoverDirectory } from '../tools/node-directory.ts';
 import { command } from './command.ts';
 import { raftmqWithFileLimit } from './process.ts';
 
-const OLD = { cluster: 'old', node: 1, members: initialMembers([1, 2, 3]) };
+const OLD_NODE = { cluster: 'old', node: 1, members: initialMembers([1, 2, 3]) };
 /** The index of the entry that enabled cluster version 2 in the old cluster. */
-const VERSION_ENTRY = 17;
-const CONFIGURATION = { ...bootstrapConfiguration(OLD.members), version: 2 };
-const SNAPSHOT = 60;
-const LAST = 100;
+const VERSION_ENTRY_INDEX = 17;
+const CONFIGURATION = { ...bootstrapConfiguration(OLD_NODE.members), version: 2 };
+const SNAPSHOT_INDEX = 60;
+const LAST_INDEX = 100;
 
 function initialMembers(ids: readonly number[]) {
   return toInitialMembers(ids.map(addressOf));
@@ -45,14 +45,14 @@ function addressOf(id: number) {
 }
 
 /** A request with an incompressible value. */
-const LARGE = encodeRequest(1, 'put', { key: 'large', value: randomBytes(200_000) });
+const LARGE_REQUEST = encodeRequest(1, 'put', { key: 'large', value: randomBytes(200_000) });
 
 /** Returns the committed entries of the old cluster. */
 function committedEntries(from: number, to: number) {
   return generatedEntries(from, to).map((entry) => {
-    if (entry.index === 1) return makeEntry(1, 1, 'command', LARGE);
-    if (entry.index !== VERSION_ENTRY) return entry;
-    return makeEntry(VERSION_ENTRY, 1, 'config', encodeConfiguration(CONFIGURATION));
+    if (entry.index === 1) return makeEntry(1, 1, 'command', LARGE_REQUEST);
+    if (entry.index !== VERSION_ENTRY_INDEX) return entry;
+    return makeEntry(VERSION_ENTRY_INDEX, 1, 'config', encodeConfiguration(CONFIGURATION));
   });
 }
 
@@ -60,24 +60,24 @@ function committedEntries(from: number, to: number) {
  * Creates a node of the old cluster that has stored and applied all entries, optionally with a
  * snapshot.
  */
-async function oldNode(t: ExecutionContext, takesSnapshot = true): Promise<string> {
+async function createOldNode(t: ExecutionContext, takesSnapshot = true): Promise<string> {
   const root = join(temporaryDirectory(t), 'data', '1');
-  const opened = new CleanupStack();
-  const directory = opened.add(await openDataDirectory(root, OLD));
-  const owner = { ...OLD, incarnation: directory.incarnation };
+  const resources = new CleanupStack();
+  const directory = resources.add(await openDataDirectory(root, OLD_NODE));
+  const owner = { ...OLD_NODE, incarnation: directory.incarnation };
   const { log, stateMachine, snapshots } = await recoverDirectory(directory, owner);
-  opened.add(log.store);
-  opened.add(stateMachine);
+  resources.add(log.store);
+  resources.add(stateMachine);
   await log.store.commit([write([], hard(1))]);
-  for (let first = 1; first <= LAST; first += 20) {
+  for (let first = 1; first <= LAST_INDEX; first += 20) {
     const entries = committedEntries(first, first + 19);
     await log.store.commit([write(entries)]);
     stateMachine.apply(entries);
-    if (takesSnapshot && first + 19 === SNAPSHOT) {
-      await snapshots.create(() => ({ index: VERSION_ENTRY, configuration: CONFIGURATION }));
+    if (takesSnapshot && first + 19 === SNAPSHOT_INDEX) {
+      await snapshots.create(() => ({ index: VERSION_ENTRY_INDEX, configuration: CONFIGURATION }));
     }
   }
-  await opened.close();
+  await resources.close();
   return root;
 }
 
@@ -94,18 +94,18 @@ function newCluster(t: ExecutionContext, ids: readonly number[], cluster = 'new'
 /** Opens a node of the new cluster and returns the state that it recovers. */
 async function recoverNode(data: string, node: number, voters: readonly number[]) {
   const root = join(data, `${node}`);
-  const opened = new CleanupStack();
+  const resources = new CleanupStack();
   const identity = { cluster: 'new', node, members: initialMembers(voters) };
-  const directory = opened.add(await openDataDirectory(root, identity));
+  const directory = resources.add(await openDataDirectory(root, identity));
   const owner = { ...identity, incarnation: directory.incarnation };
   const { log, stateMachine, snapshot } = await recoverDirectory(directory, owner);
-  opened.add(log.store);
-  opened.add(stateMachine);
+  resources.add(log.store);
+  resources.add(stateMachine);
   const digest = stateMachine instanceof SnapshottableKvStateMachine ? stateMachine.digest() : '';
-  await opened.close();
+  await resources.close();
   const { configuration, configurationIndex } = snapshot ?? {};
-  const { voters: found, version } = configuration ?? {};
-  return { last: log.last.index, voters: found, version, configurationIndex, digest };
+  const { voters: recoveredVoters, version } = configuration ?? {};
+  return { last: log.last.index, voters: recoveredVoters, version, configurationIndex, digest };
 }
 
 /** Returns the expected state: the keys as of entry `last`, and the newest cluster version. */
@@ -130,22 +130,25 @@ async function backUp(t: ExecutionContext, root: string): Promise<string> {
 }
 
 test('restoring a backup gives every node of the new cluster the same state', async (t) => {
-  const root = await oldNode(t);
+  const root = await createOldNode(t);
   const before = fingerprint(root);
   const out = await backUp(t, root);
   t.is(fingerprint(root), before);
 
   const { file, data } = newCluster(t, [1, 2]);
   const restore = ['restore', '--in', out, '--config', file];
-  const older = await command(...restore, '--clusterVersion', '1').finish();
-  t.is(older.code, 1);
-  t.regex(older.stderr, /requires cluster version 2, but this node supports at most version 1/);
+  const withOlderVersion = await command(...restore, '--clusterVersion', '1').finish();
+  t.is(withOlderVersion.code, 1);
+  t.regex(
+    withOlderVersion.stderr,
+    /requires cluster version 2, but this node supports at most version 1/,
+  );
   t.false(existsSync(data));
 
   const { code, stderr, lines } = await command(...restore).finish();
   t.deepEqual([code, stderr, lines.length], [0, '', 2]);
   for (const id of [1, 2]) {
-    t.deepEqual(await recoverNode(data, id, [1, 2]), expectedState(SNAPSHOT, [1, 2]));
+    t.deepEqual(await recoverNode(data, id, [1, 2]), expectedState(SNAPSHOT_INDEX, [1, 2]));
   }
   const [first, second] = [1, 2].map((id) => {
     return JSON.parse(readFileSync(join(data, `${id}`, 'identity.json'), 'utf8')).origin;
@@ -155,7 +158,7 @@ test('restoring a backup gives every node of the new cluster the same state', as
 });
 
 test('recover creates a single-node cluster with --yes, and only prints the plan without it', async (t) => {
-  const root = await oldNode(t);
+  const root = await createOldNode(t);
   const before = fingerprint(root);
   const { file, data } = newCluster(t, [1]);
   const dryRun = await command('recover', root, '--config', file).finish();
@@ -164,8 +167,8 @@ test('recover creates a single-node cluster with --yes, and only prints the plan
   t.regex(dryRun.stdout, /May be lost: .*\n.*\n.*\nNothing was changed/);
   t.false(existsSync(data));
 
-  const done = await command('recover', root, '--config', file, '--yes').finish();
-  t.deepEqual([done.code, done.stderr], [0, '']);
+  const recovery = await command('recover', root, '--config', file, '--yes').finish();
+  t.deepEqual([recovery.code, recovery.stderr], [0, '']);
   t.is(fingerprint(root), before);
   t.deepEqual(readdirSync(data), ['1']);
 
@@ -174,25 +177,28 @@ test('recover creates a single-node cluster with --yes, and only prints the plan
   const pinned = await command('doctor', join(data, '1'), '--clusterVersion', '1').finish();
   t.is(pinned.code, 1);
   t.regex(pinned.stdout, /refuses +identity .*version 4, but this node supports at most version 1/);
-  t.deepEqual(await recoverNode(data, 1, [1]), expectedState(LAST, [1]));
+  t.deepEqual(await recoverNode(data, 1, [1]), expectedState(LAST_INDEX, [1]));
 });
 
-for (const [what, damage] of [
+for (const [condition, damage] of [
   ['is damaged', corruptSnapshot],
   ['was never taken', null],
 ] as const) {
-  test(`recover uses the complete log of a node whose snapshot ${what}`, async (t) => {
-    const root = await oldNode(t, damage !== null);
+  test(`recover uses the complete log of a node whose snapshot ${condition}`, async (t) => {
+    const root = await createOldNode(t, damage !== null);
     damage?.(root);
     const { file, data } = newCluster(t, [1]);
     const recover = ['recover', root, '--yes', '--config', file];
-    const older = await command(...recover, '--clusterVersion', '1').finish();
-    t.is(older.code, 1);
-    t.regex(older.stderr, /requires cluster version 2, but this node supports at most version 1/);
-    const done = await command(...recover).finish();
-    t.deepEqual([done.code, done.stderr], [0, '']);
-    t.regex(done.stdout, /the complete log, up to entry 100/);
-    t.deepEqual(await recoverNode(data, 1, [1]), expectedState(LAST, [1]));
+    const withOlderVersion = await command(...recover, '--clusterVersion', '1').finish();
+    t.is(withOlderVersion.code, 1);
+    t.regex(
+      withOlderVersion.stderr,
+      /requires cluster version 2, but this node supports at most version 1/,
+    );
+    const recovery = await command(...recover).finish();
+    t.deepEqual([recovery.code, recovery.stderr], [0, '']);
+    t.regex(recovery.stdout, /the complete log, up to entry 100/);
+    t.deepEqual(await recoverNode(data, 1, [1]), expectedState(LAST_INDEX, [1]));
   });
 }
 
@@ -209,18 +215,20 @@ function flipBit(path: string, at: number): void {
 }
 
 test('backup, restore and recover report invalid input and change no files', async (t) => {
-  const root = await oldNode(t);
+  const root = await createOldNode(t);
   const out = await backUp(t, root);
   const folder = dirname(out);
   const damaged = join(folder, 'corrupt');
   writeFileSync(damaged, readFileSync(out));
   flipBit(damaged, 100);
   const { file, data } = newCluster(t, [1, 2]);
-  const same = newCluster(t, [1, 2], 'old');
-  const full = newCluster(t, [1, 2]);
-  mkdirSync(join(full.data, '2', 'wal'), { recursive: true });
-  const other = newCluster(t, [7]);
-  const before = [dirname(root), folder, dirname(file), dirname(full.file)].map(fingerprint);
+  const sameNameCluster = newCluster(t, [1, 2], 'old');
+  const nonEmptyCluster = newCluster(t, [1, 2]);
+  mkdirSync(join(nonEmptyCluster.data, '2', 'wal'), { recursive: true });
+  const unrelatedCluster = newCluster(t, [7]);
+  const before = [dirname(root), folder, dirname(file), dirname(nonEmptyCluster.file)].map(
+    fingerprint,
+  );
   const nowhere = join(folder, 'no', 'where');
   for (const [argv, code, message] of [
     [['backup', root, '--out', out], 1, /already exists/],
@@ -228,33 +236,36 @@ test('backup, restore and recover report invalid input and change no files', asy
     [['restore', '--in', nowhere, '--config', file], 1, /no such file.*; correct the path/],
     [['restore', '--in', damaged, '--config', file], 1, /corrupt is damaged: use another copy/],
     [['restore', '--in', file, '--config', file], 1, /has no snapshot footer; specify a file/],
-    [['restore', '--in', out, '--config', same.file], 1, /needs a different name/],
+    [['restore', '--in', out, '--config', sameNameCluster.file], 1, /needs a different name/],
     [
-      ['restore', '--in', out, '--config', full.file],
+      ['restore', '--in', out, '--config', nonEmptyCluster.file],
       1,
       /is not empty .*: specify an empty directory/,
     ],
-    [['recover', root, '--config', other.file], 2, /node 1 is not in the configuration/],
-    [['recover', root, '--yes', '--config', same.file], 1, /needs a different name/],
+    [['recover', root, '--config', unrelatedCluster.file], 2, /node 1 is not in the configuration/],
+    [['recover', root, '--yes', '--config', sameNameCluster.file], 1, /needs a different name/],
   ] as const) {
     const result = await command(...argv).finish();
     t.is(result.code, code, argv.join(' '));
     t.regex(result.stderr, message, argv.join(' '));
   }
-  t.deepEqual([dirname(root), folder, dirname(file), dirname(full.file)].map(fingerprint), before);
+  t.deepEqual(
+    [dirname(root), folder, dirname(file), dirname(nonEmptyCluster.file)].map(fingerprint),
+    before,
+  );
   t.false(existsSync(data));
 });
 
 test('restore creates either all data directories or none', async (t) => {
-  const out = await backUp(t, await oldNode(t));
+  const out = await backUp(t, await createOldNode(t));
   const { file, data } = newCluster(t, [1, 2, 3]);
   mkdirSync(join(data, '3'), { recursive: true });
   const obstacle = join(data, '2');
-  for (const [make, message] of [
+  for (const [createObstacle, message] of [
     [() => writeFileSync(obstacle, ''), /2 is not a directory/],
     [() => symlinkSync(join(data, 'nowhere'), obstacle), /cannot create .*2/],
   ] as const) {
-    make();
+    createObstacle();
     const before = readdirSync(data, { recursive: true });
     const result = await command('restore', '--in', out, '--config', file).finish();
     t.deepEqual([result.code, result.stdout], [1, '']);
@@ -266,8 +277,8 @@ test('restore creates either all data directories or none', async (t) => {
 });
 
 test('recover rejects a running node, and backup needs its configuration or --as-is', async (t) => {
-  const root = await oldNode(t);
-  const directory = await openDataDirectory(root, OLD);
+  const root = await createOldNode(t);
+  const directory = await openDataDirectory(root, OLD_NODE);
   const recover = ['recover', root, '--yes', '--config', newCluster(t, [1]).file];
   const [otherNode] = (await fakeCluster(1)) as [FakeNode];
   t.teardown(() => otherNode.close());
@@ -295,7 +306,7 @@ test('recover rejects a running node, and backup needs its configuration or --as
 });
 
 test('backup, restore and recover fail and clean up when the disk is full', async (t) => {
-  const root = await oldNode(t);
+  const root = await createOldNode(t);
   const out = await backUp(t, root);
   const { file } = newCluster(t, [1]);
   const folders = [dirname(dirname(root)), dirname(out), dirname(file)];

@@ -10,7 +10,7 @@ import { type FakeNode, fakeCluster, fakeErrorReply, unusedEndpoint } from '../c
 import { command } from './command.ts';
 import { raftmq } from './process.ts';
 
-async function start(t: ExecutionContext) {
+async function startFakeNode(t: ExecutionContext) {
   const nodes = await fakeCluster(1);
   const [node] = nodes as [FakeNode];
   t.teardown(() => node.close());
@@ -23,12 +23,12 @@ async function start(t: ExecutionContext) {
   };
 }
 
-const parsed = (lines: string[]) => lines.map((line) => JSON.parse(line));
+const parseJsonLines = (lines: string[]) => lines.map((line) => JSON.parse(line));
 
 test('client --json prints one numbered reply per command and exits with 0 if all succeed', async (t) => {
-  const { client } = await start(t);
+  const { client } = await startFakeNode(t);
   const { code, lines } = await client('--json').finish('put a 1\n\n# comment\nget a\nprefix b');
-  t.deepEqual(parsed(lines), [
+  t.deepEqual(parseJsonLines(lines), [
     { id: 1, ok: true, rev: 1, index: 1 },
     { id: 2, ok: true, found: true, value: 1, rev: 1, created: 1, version: 1, at: 1 },
     { id: 3, ok: true, entries: [], more: false, at: 1 },
@@ -38,20 +38,20 @@ test('client --json prints one numbered reply per command and exits with 0 if al
 });
 
 test('client prints short text replies without --json', async (t) => {
-  const { client } = await start(t);
+  const { client } = await startFakeNode(t);
   const { stdout } = await client().finish('put a {"b":1}\nget a\nnonsense\n');
   t.regex(stdout, /^ok {2}rev 1\n\{"b":1\} {2}rev 1, version 1\nerror BAD_REQUEST .*\n$/);
 });
 
 test('client shows the code points of a missing non-ASCII key', async (t) => {
-  const { client } = await start(t);
+  const { client } = await startFakeNode(t);
   const { lines } = await client().finish('put cafe\u0301 1\nget café\nget cafe\nprefix c\n');
-  const held = '1 key: "cafe\\u0301" = 1  rev 1';
-  t.deepEqual(lines.slice(1), ['absent under "caf\\u00e9"', 'absent', held]);
+  const expectedListing = '1 key: "cafe\\u0301" = 1  rev 1';
+  t.deepEqual(lines.slice(1), ['absent under "caf\\u00e9"', 'absent', expectedListing]);
 });
 
 test('client points out an option or comment that became part of a value', async (t) => {
-  const { client } = await start(t);
+  const { client } = await startFakeNode(t);
   const { lines } = await client().finish('put a 1 --ttl 10\nput a tea # mine\nput a #1 --\n');
   t.deepEqual(lines, [
     'ok  rev 1; all of this is the value: "1 --ttl 10"',
@@ -61,35 +61,40 @@ test('client points out an option or comment that became part of a value', async
 });
 
 test('client reports an invalid line in order, runs the other lines and exits with 1', async (t) => {
-  const { client } = await start(t);
+  const { client } = await startFakeNode(t);
   const { code, lines } = await client('--json').finish('put a 1\nput a\nwatch a\nget a\n');
-  const [, bad, endless, good] = parsed(lines);
-  t.like(bad, { id: 2, ok: false, code: 'BAD_REQUEST', outcome: 'rejected' });
-  t.regex(bad.message, /usage: put KEY VALUE/);
-  t.regex(endless.message, /watch is not supported here because it never ends/);
-  t.like(good, { id: 4, found: true });
+  const [, usageError, watchError, getReply] = parseJsonLines(lines);
+  t.like(usageError, { id: 2, ok: false, code: 'BAD_REQUEST', outcome: 'rejected' });
+  t.regex(usageError.message, /usage: put KEY VALUE/);
+  t.regex(watchError.message, /watch is not supported here because it never ends/);
+  t.like(getReply, { id: 4, found: true });
   t.is(code, 1);
 });
 
 test('client prints an error reply unchanged and exits with 1', async (t) => {
-  const { node, client } = await start(t);
+  const { node, client } = await startFakeNode(t);
   node.behaviour = ({ op }) =>
     op === 'changes' ? { ...fakeErrorReply('COMPACTED', 'gone'), oldest: 5 } : undefined;
   const { code, lines } = await client('--json').finish('changes 1\nsnapshot\n');
-  t.like(parsed(lines)[0], { ok: false, code: 'COMPACTED', outcome: 'rejected', oldest: 5 });
-  t.like(parsed(lines)[1], { ok: false, code: 'UNKNOWN_OP' });
+  t.like(parseJsonLines(lines)[0], {
+    ok: false,
+    code: 'COMPACTED',
+    outcome: 'rejected',
+    oldest: 5,
+  });
+  t.like(parseJsonLines(lines)[1], { ok: false, code: 'UNKNOWN_OP' });
   t.is(code, 1);
 });
 
 test('client pipelines commands, and keeps replies and writes to the same key in order', async (t) => {
-  const { node, client } = await start(t);
+  const { node, client } = await startFakeNode(t);
   let delayed = 0;
   node.behaviour = ({ op, key }) =>
     op === 'put' && key === 'k3' && delayed++ < 3 ? fakeErrorReply('BUSY') : undefined;
   const puts = Array.from({ length: 1000 }, (_, i) => `put k${i % 100} ${i}\n`);
   const gets = Array.from({ length: 100 }, (_, i) => `get k${i}\n`);
   const { code, lines } = await client('--json').finish([...puts, ...gets].join(''));
-  const replies = parsed(lines);
+  const replies = parseJsonLines(lines);
   t.deepEqual(
     replies.map(({ id }) => id),
     Array.from({ length: 1100 }, (_, i) => i + 1),
@@ -103,7 +108,7 @@ test('client pipelines commands, and keeps replies and writes to the same key in
 });
 
 test('client prints replies while stdin is open, and exits quietly when stdout closes', async (t) => {
-  const { connection } = await start(t);
+  const { connection } = await startFakeNode(t);
   const { child, waitForStdout, finish } = raftmq(t, 'client', ...connection, '--json');
   child.stdin.write('put a 1\n');
   await waitForStdout('"id":1');
@@ -126,16 +131,16 @@ test('client fails every command at its timeout if the cluster is unreachable', 
     '200',
   );
   const { code, lines } = await client.finish('put a 1\nget a\n');
-  t.like(parsed(lines)[0], { code: 'UNREACHABLE', outcome: 'rejected' });
+  t.like(parseJsonLines(lines)[0], { code: 'UNREACHABLE', outcome: 'rejected' });
   t.deepEqual([lines.length, code], [2, 1]);
 });
 
 test('shell replies to each line in order, continues after errors and exits with 0', async (t) => {
-  const { node, shell } = await start(t);
+  const { node, shell } = await startFakeNode(t);
   node.behaviour = ({ op }) =>
     op === 'snapshot' ? fakeErrorReply('UNKNOWN_OP', 'not yet') : undefined;
-  const typed = ['put a 1', 'get a', 'put', 'snapshot', '', 'prefix a', 'exit', 'put b 1'];
-  const { code, lines } = await shell(`${typed.join('\n')}\n`);
+  const inputLines = ['put a 1', 'get a', 'put', 'snapshot', '', 'prefix a', 'exit', 'put b 1'];
+  const { code, lines } = await shell(`${inputLines.join('\n')}\n`);
   t.deepEqual(lines, [
     'ok  rev 1',
     '1  rev 1, version 1',
@@ -149,7 +154,7 @@ test('shell replies to each line in order, continues after errors and exits with
 });
 
 test('shell reports a line with invalid UTF-8 and runs the remaining lines', async (t) => {
-  const { node, shell } = await start(t);
+  const { node, shell } = await startFakeNode(t);
   const { code, lines } = await shell(Buffer.from('get a\nput Müller 1\nget a', 'latin1'));
   t.deepEqual(lines, [
     'absent',
@@ -164,14 +169,14 @@ test('shell reports a line with invalid UTF-8 and runs the remaining lines', asy
 });
 
 test('shell help lists all commands or describes one', async (t) => {
-  const { shell } = await start(t);
+  const { shell } = await startFakeNode(t);
   const { stdout } = await shell('help\nhelp cas\n');
   t.regex(stdout, /^put KEY VALUE {2,}set KEY to VALUE/);
   t.regex(stdout, /\ncas KEY EXPECT VALUE: set KEY to VALUE if/);
 });
 
 test('shell completes command names, and completes keys if the cluster is reachable', async (t) => {
-  const { node } = await start(t);
+  const { node } = await startFakeNode(t);
   const client = connect({ endpoints: [node.endpoint] });
   const unreachable = connect({ endpoints: [await unusedEndpoint()] });
   t.teardown(() => Promise.all([client.close(), unreachable.close()]));

@@ -4,10 +4,10 @@ import { runCommand } from '../../../lib/cli/run-command.ts';
 
 process.env['NO_COLOR'] = '1';
 
-type Output = 'stdout' | 'stderr';
+type StreamName = 'stdout' | 'stderr';
 
 /** Commands share the streams of this process, so they must run one at a time. */
-let previous: Promise<unknown> = Promise.resolve();
+let previousCommand: Promise<unknown> = Promise.resolve();
 
 /**
  * Runs a `raftmq` command in this process with captured streams. This is much faster than spawning
@@ -17,13 +17,13 @@ export function command(...argv: readonly string[]) {
   const stdin = new PassThrough();
   const printed = { stdout: '', stderr: '' };
   const emitter = new EventEmitter();
-  const onOutput = (output: Output, text: string): void => {
+  const onOutput = (output: StreamName, text: string): void => {
     printed[output] += text;
     emitter.emit(output);
   };
-  const exitCode = previous.then(() => withStreams(stdin, onOutput, () => runCommand(argv)));
-  previous = exitCode.catch(() => {});
-  const until = async (output: Output, text: string): Promise<void> => {
+  const exitCode = previousCommand.then(() => withStreams(stdin, onOutput, () => runCommand(argv)));
+  previousCommand = exitCode.catch(() => {});
+  const waitForText = async (output: StreamName, text: string): Promise<void> => {
     while (!printed[output].includes(text)) await once(emitter, output);
   };
   return {
@@ -35,8 +35,8 @@ export function command(...argv: readonly string[]) {
       return { code, ...printed, lines: printed.stdout.split('\n').slice(0, -1) };
     },
     /** Waits until standard output contains `text`. */
-    waitForStdout: (text: string) => until('stdout', text),
-    waitForStderr: (text: string) => until('stderr', text),
+    waitForStdout: (text: string) => waitForText('stdout', text),
+    waitForStderr: (text: string) => waitForText('stderr', text),
     /** Emits a signal event, as if this process had received the signal. */
     signal: (name: NodeJS.Signals) => process.emit(name, name),
   };
@@ -44,10 +44,10 @@ export function command(...argv: readonly string[]) {
 
 async function withStreams(
   stdin: PassThrough,
-  onOutput: (output: Output, text: string) => void,
+  onOutput: (output: StreamName, text: string) => void,
   run: () => Promise<number>,
 ): Promise<number> {
-  const ownStdin = Object.getOwnPropertyDescriptor(process, 'stdin') ?? {};
+  const originalStdin = Object.getOwnPropertyDescriptor(process, 'stdin') ?? {};
   const restorers = [
     capture('stdout', onOutput),
     capture('stderr', onOutput),
@@ -58,12 +58,15 @@ async function withStreams(
   try {
     return await run();
   } finally {
-    Object.defineProperty(process, 'stdin', ownStdin);
+    Object.defineProperty(process, 'stdin', originalStdin);
     for (const undo of restorers) undo();
   }
 }
 
-function capture(output: Output, onOutput: (output: Output, text: string) => void): () => void {
+function capture(
+  output: StreamName,
+  onOutput: (output: StreamName, text: string) => void,
+): () => void {
   const stream = process[output];
   const { write } = stream;
   stream.write = (text: string | Uint8Array): boolean => {
@@ -80,10 +83,10 @@ function capture(output: Output, onOutput: (output: Output, text: string) => voi
  * their own, because they expect the process to exit.
  */
 function saveListeners(signal: 'SIGINT' | 'SIGTERM'): () => void {
-  const own = process.listeners(signal);
+  const originalListeners = process.listeners(signal);
   return () => {
     for (const listener of process.listeners(signal)) {
-      if (!own.includes(listener)) process.off(signal, listener);
+      if (!originalListeners.includes(listener)) process.off(signal, listener);
     }
   };
 }

@@ -36,51 +36,61 @@ import { formatLogMessage, LOG_EVENTS } from '../../../lib/util/log-messages.ts'
 import type { LogFields } from '../../../lib/util/logger.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
-const json = test.macro({
+const printsJson = test.macro({
   exec(t, value: unknown, expected: string) {
     t.is(toJson(value), expected);
   },
   title: (_, __, expected) => `toJson prints ${expected}`,
 });
 
-test(json, { a: [1, 'two', null, true] }, '{"a":[1,"two",null,true]}');
-test(json, undefined, 'null');
-test(json, 2n ** 60n, '"1152921504606846976"');
-test(json, { a: Number.NaN, b: -Infinity }, '{"a":"NaN","b":"-Infinity"}');
-test(json, { b: Buffer.from([1, 2, 3]) }, '{"b":{"$bytes":"AQID"}}');
-test(json, new Uint8Array([1, 2, 3]).subarray(1), '{"$bytes":"AgM="}');
-test(json, new Map([[1, 'a']]), '{"$map":[[1,"a"]]}');
-test(json, new Date(0), '"1970-01-01T00:00:00.000Z"');
-test(json, [new Raw(Buffer.from([0xc1]))], '[{"$msgpack":"wQ=="}]');
+test(printsJson, { a: [1, 'two', null, true] }, '{"a":[1,"two",null,true]}');
+test(printsJson, undefined, 'null');
+test(printsJson, 2n ** 60n, '"1152921504606846976"');
+test(printsJson, { a: Number.NaN, b: -Infinity }, '{"a":"NaN","b":"-Infinity"}');
+test(printsJson, { b: Buffer.from([1, 2, 3]) }, '{"b":{"$bytes":"AQID"}}');
+test(printsJson, new Uint8Array([1, 2, 3]).subarray(1), '{"$bytes":"AgM="}');
+test(printsJson, new Map([[1, 'a']]), '{"$map":[[1,"a"]]}');
+test(printsJson, new Date(0), '"1970-01-01T00:00:00.000Z"');
+test(printsJson, [new Raw(Buffer.from([0xc1]))], '[{"$msgpack":"wQ=="}]');
 
-const formats = test.macro({
+const formatsReply = test.macro({
   exec(t, op: string, reply: object, expected: string) {
     t.is(toSingleLine(formatReply(op, { ok: true, ...reply }, plain)), expected);
   },
   title: (_, op, __, expected) => `${op}: ${expected}`,
 });
 
-test(formats, 'put', { rev: 3, index: 9 }, 'ok  rev 3');
-test(formats, 'get', { found: true, value: 'x', rev: 3, version: 1 }, '"x"  rev 3, version 1');
-test(formats, 'get', { found: false, at: 3 }, 'absent');
+test(formatsReply, 'put', { rev: 3, index: 9 }, 'ok  rev 3');
+test(formatsReply, 'get', { found: true, value: 'x', rev: 3, version: 1 }, '"x"  rev 3, version 1');
+test(formatsReply, 'get', { found: false, at: 3 }, 'absent');
 test(
-  formats,
+  formatsReply,
   'cas',
   { swapped: false, current: [2n ** 60n, Number.NaN, -0, Infinity, 'Infinity'] },
   'not swapped, it is [1152921504606846976,NaN,-0,Infinity,"Infinity"]',
 );
-test(formats, 'transfer', { leader: 2, term: 5 }, 'node 2 leads  term 5');
-test(formats, 'lease.grant', { lease: 7, ttl: 5000 }, 'lease 7  lives for 5.0 s unless it is kept');
-test(formats, 'lease.keep', { lease: 7, ttl: 500 }, 'lease 7  lives for 0.5 s unless it is kept');
-test(formats, 'lease.revoke', { lease: 7, ttl: 5000, rev: 4 }, 'revoked lease 7  rev 4');
-test(formats, 'delete', { deleted: true, rev: 4 }, 'deleted  rev 4');
-test(formats, 'delete', { deleted: false, rev: 4 }, 'absent');
-test(formats, 'cas', { swapped: true, rev: 5 }, 'swapped  rev 5');
-test(formats, 'cas', { swapped: false, current: [1], rev: 5 }, 'not swapped, it is [1]');
-test(formats, 'cas', { swapped: false, rev: 5 }, 'not swapped, it is absent');
-test(formats, 'range', { entries: [], more: false }, '0 keys');
+test(formatsReply, 'transfer', { leader: 2, term: 5 }, 'node 2 leads  term 5');
 test(
-  formats,
+  formatsReply,
+  'lease.grant',
+  { lease: 7, ttl: 5000 },
+  'lease 7  lives for 5.0 s unless it is kept',
+);
+test(
+  formatsReply,
+  'lease.keep',
+  { lease: 7, ttl: 500 },
+  'lease 7  lives for 0.5 s unless it is kept',
+);
+test(formatsReply, 'lease.revoke', { lease: 7, ttl: 5000, rev: 4 }, 'revoked lease 7  rev 4');
+test(formatsReply, 'delete', { deleted: true, rev: 4 }, 'deleted  rev 4');
+test(formatsReply, 'delete', { deleted: false, rev: 4 }, 'absent');
+test(formatsReply, 'cas', { swapped: true, rev: 5 }, 'swapped  rev 5');
+test(formatsReply, 'cas', { swapped: false, current: [1], rev: 5 }, 'not swapped, it is [1]');
+test(formatsReply, 'cas', { swapped: false, rev: 5 }, 'not swapped, it is absent');
+test(formatsReply, 'range', { entries: [], more: false }, '0 keys');
+test(
+  formatsReply,
   'range',
   {
     entries: [
@@ -92,19 +102,19 @@ test(
   '2 keys, and more: a = 1  rev 1, "b c" = 2  rev 2',
 );
 test(
-  formats,
+  formatsReply,
   'changes',
   { changes: [{ rev: 7, key: 'a', deleted: true }], more: false },
   '1 change: a deleted  rev 7',
 );
 test(
-  formats,
+  formatsReply,
   'members',
   { members: [{ id: 1, role: 'voter', client: 'tcp://h:1' }], joint: true },
   '1 member (changing): 1 voter  tcp://h:1, speaks version 1',
 );
 test(
-  formats,
+  formatsReply,
   'status',
   {
     node: 2,
@@ -119,19 +129,24 @@ test(
   },
   'node 2 of "local" follows node 1 in term 4  commit 9, applied 8, up 1.2 s, version 0.1.0, cluster version 1',
 );
-test(formats, 'snapshot', { index: 7, bytes: 4096 }, 'snapshot up to entry 7  4096 bytes');
-test(formats, 'txn', { succeeded: true, results: [], rev: 1 }, 'succeeded true  results []  rev 1');
-test(formats, 'something.new', {}, 'ok');
-test(formats, 'changes', { changes: 'not a list' }, '0 changes');
+test(formatsReply, 'snapshot', { index: 7, bytes: 4096 }, 'snapshot up to entry 7  4096 bytes');
+test(
+  formatsReply,
+  'txn',
+  { succeeded: true, results: [], rev: 1 },
+  'succeeded true  results []  rev 1',
+);
+test(formatsReply, 'something.new', {}, 'ok');
+test(formatsReply, 'changes', { changes: 'not a list' }, '0 changes');
 
 test(
-  formats,
+  formatsReply,
   'get',
   { found: true, value: 2n ** 60n, rev: 1, version: 1 },
   `${2n ** 60n}  rev 1, version 1`,
 );
 test(
-  formats,
+  formatsReply,
   'get',
   { found: true, value: { id: -(2n ** 60n), as: `${2n ** 60n}` }, rev: 1, version: 1 },
   `{"id":-${2n ** 60n},"as":"${2n ** 60n}"}  rev 1, version 1`,
@@ -170,18 +185,18 @@ test('the start banner names the data directory and the nodes that start empty',
   const data = temporaryDirectory(t);
   const args = parseCommandLine(['--nodes', '3', '--data', relative('', data)], {});
   const plan = { starting: [1, 2, 3], joining: [], running: new Map(), removed: [] };
-  const first = () => formatBanner(resolveConfig(args), plan, plain).split('\n')[0];
-  const keep = (id: number): void => {
+  const firstLine = () => formatBanner(resolveConfig(args), plan, plain).split('\n')[0];
+  const createNodeData = (id: number): void => {
     mkdirSync(join(data, `${id}`));
     writeFileSync(join(data, `${id}`, 'identity.json'), '');
   };
-  t.is(first(), `cluster local: 3 nodes, data in ${data} (all nodes start empty)`);
-  keep(1);
-  t.is(first(), `cluster local: 3 nodes, data in ${data} (nodes 2, 3 start empty)`);
-  keep(2);
-  t.is(first(), `cluster local: 3 nodes, data in ${data} (node 3 starts empty)`);
-  keep(3);
-  t.is(first(), `cluster local: 3 nodes, data in ${data}`);
+  t.is(firstLine(), `cluster local: 3 nodes, data in ${data} (all nodes start empty)`);
+  createNodeData(1);
+  t.is(firstLine(), `cluster local: 3 nodes, data in ${data} (nodes 2, 3 start empty)`);
+  createNodeData(2);
+  t.is(firstLine(), `cluster local: 3 nodes, data in ${data} (node 3 starts empty)`);
+  createNodeData(3);
+  t.is(firstLine(), `cluster local: 3 nodes, data in ${data}`);
   const message = formatLogMessage('node.start', {
     version: '1',
     isNew: true,
@@ -241,46 +256,63 @@ test('formatCommand prints the session of a request and the duration of a clock 
   t.is(formatCommand(makeEntry(12, 1, 'clock', encodeClock(150))), 'log time +150 ms');
 });
 
-const logs = test.macro({
+const formatsLogMessage = test.macro({
   exec(t, event: string, fields: LogFields, text: string, rest?: string) {
-    const found = formatLogMessage(event, fields);
-    t.is(found.text, text);
-    t.is(found.rest.map(([name, value]) => `${name}=${String(value)}`).join(' '), rest ?? '');
+    const message = formatLogMessage(event, fields);
+    t.is(message.text, text);
+    t.is(message.rest.map(([name, value]) => `${name}=${String(value)}`).join(' '), rest ?? '');
   },
   title: (_, event, fields, text) =>
     `formatLogMessage prints ${event} ${JSON.stringify(fields)} as "${text}"`,
 });
 
-test(logs, 'role', { role: 'leader', term: 3, last: 9 }, 'became leader of term 3', 'last=9');
-test(logs, 'role', { role: 'follower', term: 3 }, 'became follower in term 3');
-test(logs, 'role', { role: 'candidate', term: 4 }, 'starting an election in term 4');
-test(logs, 'role', { role: 'regent', term: 4 }, 'became regent in term 4');
-test(logs, 'leader', { leader: 2, term: 3 }, 'following node 2, the leader of term 3');
-test(logs, 'leader.lost', { former: 2, term: 3 }, 'lost leader node 2 in term 3');
-test(logs, 'leader.lost', { former: null, term: 3 }, 'no known leader in term 3');
 test(
-  logs,
+  formatsLogMessage,
+  'role',
+  { role: 'leader', term: 3, last: 9 },
+  'became leader of term 3',
+  'last=9',
+);
+test(formatsLogMessage, 'role', { role: 'follower', term: 3 }, 'became follower in term 3');
+test(formatsLogMessage, 'role', { role: 'candidate', term: 4 }, 'starting an election in term 4');
+test(formatsLogMessage, 'role', { role: 'regent', term: 4 }, 'became regent in term 4');
+test(formatsLogMessage, 'leader', { leader: 2, term: 3 }, 'following node 2, the leader of term 3');
+test(formatsLogMessage, 'leader.lost', { former: 2, term: 3 }, 'lost leader node 2 in term 3');
+test(formatsLogMessage, 'leader.lost', { former: null, term: 3 }, 'no known leader in term 3');
+test(
+  formatsLogMessage,
   'leader.left',
   { term: 3, why: 'paused', pausedMs: 700 },
   'stepped down as leader of term 3: process was paused for 700 ms',
 );
 test(
-  logs,
+  formatsLogMessage,
   'peer.down',
   { peer: 3, suppressed: 120 },
   'link to node 3 is down (120 similar messages suppressed)',
 );
 test(
-  logs,
+  formatsLogMessage,
   'peer.down',
   { peer: 3, suppressed: 1 },
   'link to node 3 is down (1 similar message suppressed)',
 );
-test(logs, 'log.lost', { lines: 1, reason: 'EPIPE' }, 'dropped 1 log line: EPIPE');
-test(logs, 'log.lost', { lines: 2, reason: 'EPIPE' }, 'dropped 2 log lines: EPIPE');
-test(logs, 'something.new', { a: 1, b: 'x', c: undefined }, 'something.new', 'a=1 b=x');
-test(logs, 'alarm', { alarm: 'line\n\u001b[2J' }, 'line\\u000a\\u001b[2J');
-test(logs, 'alarm', { alarm: 'two leaders in term {term}' }, 'two leaders in term {term}');
+test(formatsLogMessage, 'log.lost', { lines: 1, reason: 'EPIPE' }, 'dropped 1 log line: EPIPE');
+test(formatsLogMessage, 'log.lost', { lines: 2, reason: 'EPIPE' }, 'dropped 2 log lines: EPIPE');
+test(
+  formatsLogMessage,
+  'something.new',
+  { a: 1, b: 'x', c: undefined },
+  'something.new',
+  'a=1 b=x',
+);
+test(formatsLogMessage, 'alarm', { alarm: 'line\n\u001b[2J' }, 'line\\u000a\\u001b[2J');
+test(
+  formatsLogMessage,
+  'alarm',
+  { alarm: 'two leaders in term {term}' },
+  'two leaders in term {term}',
+);
 
 test('every event that the source code logs has a message template', (t) => {
   const sources = ['lib', 'streams'].flatMap((folder) =>
@@ -299,7 +331,7 @@ test('every event that the source code logs has a message template', (t) => {
   );
 });
 
-function logged(level: 'debug' | 'warn', format: 'json' | 'pretty'): readonly string[] {
+function captureLogLines(level: 'debug' | 'warn', format: 'json' | 'pretty'): readonly string[] {
   const lines: string[] = [];
   const logger = openLogger({ level, format }, 2, { write: (line) => void lines.push(line) });
   logger.debug('peer.up', { peer: 1 });
@@ -308,7 +340,7 @@ function logged(level: 'debug' | 'warn', format: 'json' | 'pretty'): readonly st
 }
 
 test('a JSON log line has the level, time, node, event, fields and message', (t) => {
-  const [first = '', second = ''] = logged('debug', 'json');
+  const [first = '', second = ''] = captureLogLines('debug', 'json');
   const { time, ...rest } = JSON.parse(first);
   t.regex(time, /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/);
   const msg = 'link to node 1 is up';
@@ -317,12 +349,12 @@ test('a JSON log line has the level, time, node, event, fields and message', (t)
 });
 
 test('the logger omits events below the configured level', (t) => {
-  t.is(logged('warn', 'json').length, 1);
-  t.is(logged('debug', 'json').length, 2);
+  t.is(captureLogLines('warn', 'json').length, 1);
+  t.is(captureLogLines('debug', 'json').length, 2);
 });
 
 test('a pretty log line has the time, level, node and message', (t) => {
-  const [first] = logged('debug', 'pretty');
+  const [first] = captureLogLines('debug', 'pretty');
   t.regex(first ?? '', /^\d\d:\d\d:\d\d\.\d{3} debug node 2 {2}link to node 1 is up\n$/);
 });
 
@@ -347,14 +379,14 @@ test('formatLogRecord prints a stack trace below the message', (t) => {
 });
 
 test('parseLogRecord parses a JSON log line and returns null for other lines', (t) => {
-  const [line = ''] = logged('debug', 'json');
+  const [line = ''] = captureLogLines('debug', 'json');
   t.like(parseLogRecord(line), { level: 'debug', node: 2, event: 'peer.up', fields: { peer: 1 } });
   for (const other of ['', 'Segmentation fault', '{', '{"level":"info"}', '[1]', 'null']) {
     t.is(parseLogRecord(other), null);
   }
 });
 
-const LINES = 3000;
+const LINE_COUNT = 3000;
 
 /** Reads all available data without blocking. */
 function drain(fd: number): string {
@@ -381,7 +413,7 @@ test('LineOutput queues and then drops lines for a stalled reader, and reports t
     drops.push(lost);
     output.write(`lost ${lost.lines}\n`);
   }, writer);
-  for (let line = 0; line < LINES; line += 1) output.write(`${line} ${'x'.repeat(1000)}\n`);
+  for (let line = 0; line < LINE_COUNT; line += 1) output.write(`${line} ${'x'.repeat(1000)}\n`);
   t.deepEqual(drops, []);
 
   let text = '';
@@ -395,7 +427,10 @@ test('LineOutput queues and then drops lines for a stalled reader, and reports t
   const lost = drops[0]?.lines ?? 0;
   t.true(lost > 0);
   t.regex(drops[0]?.reason ?? '', /did not keep up/);
-  const kept = Array.from({ length: LINES - lost }, (_, line) => `${line} ${'x'.repeat(1000)}`);
+  const kept = Array.from(
+    { length: LINE_COUNT - lost },
+    (_, line) => `${line} ${'x'.repeat(1000)}`,
+  );
   t.deepEqual(lines, [...kept, `lost ${lost}`, 'after']);
   closeSync(reader);
   closeSync(writer);
@@ -404,10 +439,10 @@ test('LineOutput queues and then drops lines for a stalled reader, and reports t
 (existsSync('/dev/full') ? test : test.skip)(
   'LineOutput does not throw when the disk is full',
   (t) => {
-    const full = openSync('/dev/full', 'w');
-    const output = new LineOutput(() => t.fail(), full);
+    const fullDeviceFd = openSync('/dev/full', 'w');
+    const output = new LineOutput(() => t.fail(), fullDeviceFd);
     t.notThrows(() => {
-      for (let line = 0; line < LINES; line += 1) output.write(`${'x'.repeat(1000)}\n`);
+      for (let line = 0; line < LINE_COUNT; line += 1) output.write(`${'x'.repeat(1000)}\n`);
     });
   },
 );

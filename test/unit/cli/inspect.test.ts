@@ -88,8 +88,8 @@ test('doctor compares the cluster name and node ID with the configuration', asyn
     t.is(code, expected);
     t.regex(stdout, message);
   }
-  const named = await command('doctor', '--config', config('test', [1, 2, 3])).finish();
-  t.is(named.code, 0, 'doctor defaults to the configured data directory');
+  const withoutPath = await command('doctor', '--config', config('test', [1, 2, 3])).finish();
+  t.is(withoutPath.code, 0, 'doctor defaults to the configured data directory');
 });
 
 test('doctor and log work on a running node and report its PID', async (t) => {
@@ -98,7 +98,7 @@ test('doctor and log work on a running node and report its PID', async (t) => {
   const doctor = await inspect(t, 'doctor', root);
   const log = await inspect(t, 'log', root);
   writeFileSync(join(root, 'lock'), '');
-  const nameless = await inspect(t, 'log', root);
+  const withoutPid = await inspect(t, 'log', root);
   await directory.close();
   t.deepEqual([doctor.code, log.code], [0, 0]);
   t.true(
@@ -107,7 +107,7 @@ test('doctor and log work on a running node and report its PID', async (t) => {
     ),
   );
   t.true(log.stdout.includes(`running   locked by pid ${process.pid}; the tail may still change`));
-  t.regex(nameless.stdout, /running {3}locked by pid unknown; the tail may still change/);
+  t.regex(withoutPid.stdout, /running {3}locked by pid unknown; the tail may still change/);
 });
 
 const request = (index: number, term: number, op: string, args: Record<string, unknown>) =>
@@ -238,15 +238,15 @@ test('log reports a torn tail and exits with 0', async (t) => {
 test('log prints everything before a damaged or missing segment, and reports the location', async (t) => {
   const root = await copyTemplate(t, 'closed');
   changeLog(root, (files) => flipBit(files, THIRD, (SECOND_BATCH + 900) * 8));
-  for (const [lines, last] of [
+  for (const [option, lastLine] of [
     ['--entries', /^14\/1 .*\n$/m],
     ['--batches', /batch 17 .* entry 14\n$/],
   ] as const) {
-    const { code, stdout, stderr } = await inspect(t, 'log', root, lines);
+    const { code, stdout, stderr } = await inspect(t, 'log', root, option);
     t.is(code, 1);
     t.regex(stderr, /^raftmq: \S+000000000003\.wal at offset \d+: no intact batch/);
     t.regex(stdout, /end {7}damaged: the rest of the log cannot be read/);
-    t.regex(stdout, last);
+    t.regex(stdout, lastLine);
   }
   rmSync(join(root, 'wal', THIRD));
   const missing = await inspect(t, 'log', root, '--entries');
@@ -254,18 +254,18 @@ test('log prints everything before a damaged or missing segment, and reports the
   t.regex(missing.stderr, /000000000003\.wal at offset 0: the file is missing/);
   t.regex(missing.stdout, /^13\/1 .*$/m);
   rmSync(join(root, 'wal'), { recursive: true });
-  const none = await inspect(t, 'log', root);
-  t.is(none.code, 1);
-  t.regex(none.stderr, /no log found in \S+wal\n$/);
+  const withoutLog = await inspect(t, 'log', root);
+  t.is(withoutLog.code, 1);
+  t.regex(withoutLog.stderr, /no log found in \S+wal\n$/);
 });
 
 test('log prints a log without identity.json, but rejects the log of another node', async (t) => {
   const root = await copyTemplate(t, 'closed');
   const copy = join(temporaryDirectory(t), 'copy');
   cpSync(join(root, 'wal'), copy, { recursive: true });
-  const alone = await inspect(t, 'log', copy);
-  t.is(alone.code, 0);
-  t.regex(alone.stdout, /log of an unknown node/);
+  const withoutIdentity = await inspect(t, 'log', copy);
+  t.is(withoutIdentity.code, 0);
+  t.regex(withoutIdentity.stdout, /log of an unknown node/);
   const identity = join(root, 'identity.json');
   writeFileSync(identity, readFileSync(identity, 'utf8').replace('"test"', '"other"'));
   const { code, stderr } = await inspect(t, 'log', root);
@@ -302,18 +302,18 @@ test.serial(
     const owner = { ...NODE, incarnation: directory.incarnation };
     const { store } = await openLog(realDisk(directory.walPath), { owner });
     for (let first = 1; first <= 3000; first += 100) {
-      const run = Array.from({ length: 100 }, (_, i) =>
+      const puts = Array.from({ length: 100 }, (_, i) =>
         request(first + i, 1, 'put', { key: 'k', value: 'x'.repeat(700) }),
       );
-      await store.commit([write(run, first === 1 ? hard(1) : null)]);
+      await store.commit([write(puts, first === 1 ? hard(1) : null)]);
     }
     await store.close();
     await directory.close();
 
     const { stdout, stderr } = process;
-    const own = [stdout.write, stderr.write] as const;
+    const originalWrites = [stdout.write, stderr.write] as const;
     t.teardown(() => {
-      [stdout.write, stderr.write] = own;
+      [stdout.write, stderr.write] = originalWrites;
     });
     const blocks: string[] = [];
     const errors: string[] = [];
@@ -325,31 +325,31 @@ test.serial(
     t.is(blocks.length, 1);
     // Damage a later segment to show that it has not been read yet.
     changeFile(join(root, 'wal', THIRD), (bytes) => bytes.fill(0));
-    const reading = setInterval(() => stdout.emit('drain'), 1);
-    t.teardown(() => clearInterval(reading));
+    const drainTimer = setInterval(() => stdout.emit('drain'), 1);
+    t.teardown(() => clearInterval(drainTimer));
     t.is(await printing, 1);
     t.regex(errors.join(''), /000000000003\.wal .* is damaged/);
   },
 );
 
-const TAPES = recordSeed(6);
+const RECORDINGS = recordSeed(6);
 
 /** Writes a recording file without running a node. */
-async function recording(t: ExecutionContext): Promise<string> {
+async function writeRecording(t: ExecutionContext): Promise<string> {
   const file = join(temporaryDirectory(t), '0000000001.flight');
-  writeFileSync(file, findLongest(await TAPES).bytes);
+  writeFileSync(file, findLongest(await RECORDINGS).bytes);
   return file;
 }
 
 const replay = (...argv: readonly string[]) => command('replay', ...argv).finish();
 
 test('replay uses the singular for a recording of one file', async (t) => {
-  const { stdout } = await replay(await recording(t));
+  const { stdout } = await replay(await writeRecording(t));
   t.regex(stdout, /, 1 file, \d+ bytes$/m);
 });
 
 test('replay selects turns by --from and --to, and lines by --find', async (t) => {
-  const file = await recording(t);
+  const file = await writeRecording(t);
   const { lines } = await replay(file, '--from', '2', '--to', '4');
   t.deepEqual([...new Set(lines.map((line) => line.split(' ')[0]))], ['2', '3', '4']);
   const found = await replay(file, '--find', '> messagesAfterSync');
@@ -358,17 +358,17 @@ test('replay selects turns by --from and --to, and lines by --find', async (t) =
 });
 
 test('replay --at shows the last turn before an offset or a timestamp', async (t) => {
-  const file = await recording(t);
-  const all = (await replay(file, '--from', '1', '--json')).lines.map((line) => JSON.parse(line));
-  const printed = all[20];
+  const file = await writeRecording(t);
+  const turns = (await replay(file, '--from', '1', '--json')).lines.map((line) => JSON.parse(line));
+  const printed = turns[20];
   t.deepEqual(JSON.parse((await replay(file, '--turn', '21', '--json')).stdout), printed);
   t.is(JSON.parse((await replay(file, '--at', `${printed.ms}`, '--json')).stdout).ms, printed.ms);
-  const late = JSON.parse((await replay(file, '--at', '2100-01-01', '--json')).stdout);
-  t.is(late.turn, all.length);
+  const afterEnd = JSON.parse((await replay(file, '--at', '2100-01-01', '--json')).stdout);
+  t.is(afterEnd.turn, turns.length);
 });
 
 test('replay exits with 1 if the turn, text or recording is not found', async (t) => {
-  const file = await recording(t);
+  const file = await writeRecording(t);
   for (const [argv, problem] of [
     [[file, '--turn', '99999'], /turn 99999 not found/],
     [[file, '--find', 'no such words'], /no turn in .* contains "no such words"/],
@@ -382,7 +382,7 @@ test('replay exits with 1 if the turn, text or recording is not found', async (t
 });
 
 test('replay reports a diverging turn and the version that recorded it', async (t) => {
-  const file = await recording(t);
+  const file = await writeRecording(t);
   const bytes = readFileSync(file);
   const blocks: Buffer[] = [];
   for (let at = MAGIC_BYTES, block = readBlock(bytes, at); block; block = readBlock(bytes, at)) {

@@ -59,7 +59,10 @@ export function startProcess(
     }
   };
   t.teardown(() => signal('SIGKILL'));
-  const until = async (output: 'stdout' | 'stderr', pattern: string | RegExp): Promise<string> => {
+  const waitForLine = async (
+    output: 'stdout' | 'stderr',
+    pattern: string | RegExp,
+  ): Promise<string> => {
     const matches = (line: string): boolean =>
       typeof pattern === 'string' ? line.includes(pattern) : pattern.test(line);
     for (;;) {
@@ -69,8 +72,8 @@ export function startProcess(
         throw new Error(
           `the process exited without printing ${pattern}:\n${printed.stdout}${printed.stderr}`,
         );
-      const more = once(child[output], 'data', { signal: AbortSignal.timeout(TIMEOUT_MS) });
-      await Promise.race([more, closed]);
+      const nextChunk = once(child[output], 'data', { signal: AbortSignal.timeout(TIMEOUT_MS) });
+      await Promise.race([nextChunk, closed]);
     }
   };
   return {
@@ -83,7 +86,7 @@ export function startProcess(
       return { code, ...printed, lines: printed.stdout.split('\n').slice(0, -1) };
     },
     /** Waits for a matching line on standard output, and returns it. */
-    waitForStdout: (pattern: string | RegExp) => until('stdout', pattern),
-    waitForStderr: (pattern: string | RegExp) => until('stderr', pattern),
+    waitForStdout: (pattern: string | RegExp) => waitForLine('stdout', pattern),
+    waitForStderr: (pattern: string | RegExp) => waitForLine('stderr', pattern),
   };
 }

@@ -156,12 +156,13 @@ test(rejects, '{"op":"get","id":-1}', /"id" of a request must be a non-negative 
 
 test('every documented command exists exactly once', (t) => {
   const usages = LINE_COMMANDS.map(usage);
-  const known = [
+  const documented = [
     'put KEY VALUE|get KEY|delete KEY|cas KEY EXPECT VALUE|range FROM TO|prefix P|changes SINCE',
     'watch [PREFIX] [SINCE]|grant TTL|lease LEASE KEY VALUE|keep LEASE|revoke LEASE|demote ID',
     'status|page|members|add ID PEER CLIENT EVENTS|promote ID|remove ID|transfer [ID]|snapshot',
   ];
-  for (const synopsis of known.join('|').split('|')) t.true(usages.includes(synopsis), synopsis);
+  for (const synopsis of documented.join('|').split('|'))
+    t.true(usages.includes(synopsis), synopsis);
   t.is(new Set(LINE_COMMANDS.map(({ name }) => name)).size, usages.length);
 });
 
@@ -173,9 +174,9 @@ const OPTIONS = {
 
 const parsesOptions = test.macro({
   exec(t, argv: string, expected: object) {
-    const none = { options: {}, settings: {}, configFile: null, positionals: [] };
-    const typed = argv.split(' ').filter(Boolean);
-    t.deepEqual(parseCommandLine(typed, OPTIONS), { ...none, ...expected });
+    const emptyArgs = { options: {}, settings: {}, configFile: null, positionals: [] };
+    const words = argv.split(' ').filter(Boolean);
+    t.deepEqual(parseCommandLine(words, OPTIONS), { ...emptyArgs, ...expected });
   },
   title: (_, argv) => `parseCommandLine accepts "${argv}"`,
 });
@@ -292,7 +293,7 @@ test('a config file that is a pipe is read once and passed on as settings', (t) 
   const args = parseCommandLine(['--config', pipe, '--nodes', '1', '--raft.heartbeat', '30'], {});
   const config = resolveConfig(args);
   t.like(config, { cluster: 'piped', nodes: nodes.slice(0, 1), raft: { heartbeat: 30 } });
-  const again = parseCommandLine(toArgv(inlinePipedConfig(args, config)), {});
-  t.is(again.configFile, null);
-  t.deepEqual(resolveConfig(again), config);
+  const childArgs = parseCommandLine(toArgv(inlinePipedConfig(args, config)), {});
+  t.is(childArgs.configFile, null);
+  t.deepEqual(resolveConfig(childArgs), config);
 });

@@ -2,7 +2,7 @@ import test, { type ExecutionContext } from 'ava';
 import { type FakeNode, fakeCluster } from '../client/fake-node.ts';
 import { command } from './command.ts';
 
-type Row = readonly [
+type CommandCase = readonly [
   argv: string,
   stdin: string | Buffer,
   code: number,
@@ -13,7 +13,7 @@ type Row = readonly [
 const BYTES = Buffer.from([255, 0, 10]);
 
 /** The commands to run, in order. `_` stands for a space inside an argument. */
-const ROWS: readonly Row[] = [
+const CASES: readonly CommandCase[] = [
   ['put greeting hello_there', '', 0, 'ok  rev 1\n'],
   ['get greeting', '', 0, 'hello there\n'],
   ['get greeting --json', '', 0, /^\{"id":1,"ok":true,"found":true,"value":"hello there",.*\}\n$/],
@@ -54,7 +54,7 @@ const ROWS: readonly Row[] = [
   ['set a 1', '', 2, '', /did you mean put\?/],
 ];
 
-const start = async (t: ExecutionContext) => {
+const startFakeNode = async (t: ExecutionContext) => {
   const nodes = await fakeCluster(1);
   const node = nodes[0] as FakeNode;
   t.teardown(() => node.close());
@@ -62,37 +62,37 @@ const start = async (t: ExecutionContext) => {
 };
 
 test('a one-line command prints only its result and reports success in its exit code', async (t) => {
-  process.env['RAFTMQ_ENDPOINTS'] = (await start(t)).endpoint;
+  process.env['RAFTMQ_ENDPOINTS'] = (await startFakeNode(t)).endpoint;
   t.teardown(() => delete process.env['RAFTMQ_ENDPOINTS']);
-  for (const [typed, stdin, code, stdout, stderr = /^$/] of ROWS) {
-    const argv = typed.split(' ').map((word) => word.replaceAll('_', ' '));
+  for (const [commandLine, stdin, code, stdout, stderr = /^$/] of CASES) {
+    const argv = commandLine.split(' ').map((word) => word.replaceAll('_', ' '));
     const result = await command(...argv).finish(stdin);
-    t.is(result.code, code, typed);
-    if (typeof stdout === 'string') t.is(result.stdout, stdout, typed);
-    else t.regex(result.stdout, stdout, typed);
-    t.regex(result.stderr, stderr, typed);
+    t.is(result.code, code, commandLine);
+    if (typeof stdout === 'string') t.is(result.stdout, stdout, commandLine);
+    else t.regex(result.stdout, stdout, commandLine);
+    t.regex(result.stderr, stderr, commandLine);
   }
 });
 
 test('range and changes print every page of a paginated result', async (t) => {
-  const node = await start(t);
+  const node = await startFakeNode(t);
   const items = ['a', 'b', 'c'].map((key, index) => ({ key, value: 1, rev: index + 1 }));
   node.behaviour = ({ op, from = '', since = 0 }) => {
     if (op !== 'range' && op !== 'changes') return undefined;
-    const [next, ...left] = items.filter(({ key, rev }) =>
+    const [next, ...remaining] = items.filter(({ key, rev }) =>
       op === 'range' ? key >= String(from) : rev > Number(since),
     );
-    const list = op === 'range' ? 'entries' : 'changes';
-    return { ok: true, [list]: [next], more: left.length > 0, at: next?.rev };
+    const listField = op === 'range' ? 'entries' : 'changes';
+    return { ok: true, [listField]: [next], more: remaining.length > 0, at: next?.rev };
   };
   const run = (...argv: string[]) => command(...argv, '--endpoints', node.endpoint).finish();
-  for (const [argv, list, at] of [
+  for (const [argv, listField, at] of [
     [['range', '', ''], 'entries', 1],
     [['changes', '0'], 'changes', 3],
   ] as const) {
     t.deepEqual((await run(...argv)).lines, ['a = 1  rev 1', 'b = 1  rev 2', 'c = 1  rev 3']);
     const { stdout } = await run(...argv, '--json');
-    t.deepEqual(JSON.parse(stdout), { id: 1, ok: true, more: false, at, [list]: items });
+    t.deepEqual(JSON.parse(stdout), { id: 1, ok: true, more: false, at, [listField]: items });
   }
   const { stdout } = await run('{"op":"range","limit":1}', '--json');
   t.like(JSON.parse(stdout), { more: true, entries: [{ key: 'a' }] });

@@ -49,9 +49,12 @@ test.serial(
     await waitForStdout(/^raftmq │ node \d leads; the cluster is ready after \d+\.\d s$/);
     const client = connect({ endpoints: config.nodes.map((node) => node.client) });
     t.teardown(() => client.close());
-    const second = await again().finish();
-    t.deepEqual([second.code, second.stdout], [1, '']);
-    t.regex(second.stderr, /^raftmq: .* already running \(nodes 1, 2, 3, 4\)\. .* kill \d+.*\n$/);
+    const secondStart = await again().finish();
+    t.deepEqual([secondStart.code, secondStart.stdout], [1, '']);
+    t.regex(
+      secondStart.stderr,
+      /^raftmq: .* already running \(nodes 1, 2, 3, 4\)\. .* kill \d+.*\n$/,
+    );
     await client.removeMember(4);
     t.regex(
       await waitForStdout(/^raftmq │ node 4 has stopped/),
@@ -59,10 +62,10 @@ test.serial(
       'a removed node gets no restart hint',
     );
     process.kill(pidOf(2), 'SIGKILL');
-    const killed = await waitForStdout(
+    const exitMessage = await waitForStdout(
       /^raftmq │ node 2 was killed by SIGKILL; the cluster still has a quorum/,
     );
-    t.regex(killed, /To restart it, run: .*node .*--id 2 --config=/);
+    t.regex(exitMessage, /To restart it, run: .*node .*--id 2 --config=/);
 
     signal('SIGINT'); // A terminal signals the whole process group.
     const { code, stdout } = await finish();
@@ -108,22 +111,22 @@ test.serial(
     t.teardown(() => listener.close());
     await once(listener, 'listening');
     const { port } = listener.address() as AddressInfo;
-    const taken = {
+    const nodeOnUsedPort = {
       id: 1,
       peer: `tcp://127.0.0.1:${port}`,
       client: 'tcp://127.0.0.1:1',
       events: 'tcp://127.0.0.1:2',
     };
-    const { finish, again } = await start(t, 1, '--nodes', JSON.stringify([taken]));
+    const { finish, again } = await start(t, 1, '--nodes', JSON.stringify([nodeOnUsedPort]));
     const { code, stdout, stderr } = await finish();
     t.deepEqual([code, stdout], [1, '']);
     t.regex(
       stderr,
       new RegExp(`^raftmq: .*:${port} \\(peer of node 1\\): the port is in use; stop .*\\n$`),
     );
-    const elsewhere = await again('--data', '/dev/null').finish();
-    t.deepEqual([elsewhere.code, elsewhere.stdout], [1, '']);
-    t.regex(elsewhere.stderr, /^raftmq: .*cannot write to \/dev\/null: .*--data DIR\n$/);
+    const unwritable = await again('--data', '/dev/null').finish();
+    t.deepEqual([unwritable.code, unwritable.stdout], [1, '']);
+    t.regex(unwritable.stderr, /^raftmq: .*cannot write to \/dev\/null: .*--data DIR\n$/);
   },
 );
 

@@ -15,25 +15,30 @@ async function startSubscriber(t: ExecutionContext, run: typeof command, ...argv
   socket.linger = 0;
   await socket.bind('tcp://127.0.0.1:*');
   t.teardown(() => socket.close());
-  const script = run('events', '--endpoints', socket.lastEndpoint ?? '', ...argv);
+  const cli = run('events', '--endpoints', socket.lastEndpoint ?? '', ...argv);
   const subscriptions = [];
   do {
     const [message] = await socket.receive();
     subscriptions.push(message?.subarray(1).toString());
   } while (subscriptions.length < Math.max(1, argv.filter((word) => !word.startsWith('-')).length));
   const publish = (topic: string, event: object) => socket.send([topic, packr.pack(event)]);
-  return { script, publish, socket, subscriptions };
+  return { script: cli, publish, socket, subscriptions };
 }
 
 test('events --json prints one object per event with its topic, and warns about invalid events', async (t) => {
-  const { script, publish, socket, subscriptions } = await startSubscriber(t, command, '--json');
+  const {
+    script: cli,
+    publish,
+    socket,
+    subscriptions,
+  } = await startSubscriber(t, command, '--json');
   await publish('raft.role', { node: 1, at: 5, seq: 1, role: 'leader', term: 2 });
   await socket.send(['kv.a', Buffer.from([0xc1])]);
   await socket.send('alone');
   await publish('kv.a', { node: 1, at: 6, seq: 2, rev: 1, key: 'a', value: { b: [1] } });
-  await script.waitForStdout('kv.a');
-  script.signal('SIGINT');
-  const { code, lines, stderr } = await script.finish();
+  await cli.waitForStdout('kv.a');
+  cli.signal('SIGINT');
+  const { code, lines, stderr } = await cli.finish();
   t.deepEqual(subscriptions, ['']);
   t.deepEqual(
     lines.map((line) => JSON.parse(line)),
@@ -47,13 +52,17 @@ test('events --json prints one object per event with its topic, and warns about 
 });
 
 test('events subscribes to topic prefixes and does not report gaps when filtering', async (t) => {
-  const { script, publish, subscriptions } = await startSubscriber(t, command, 'raft.', 'kv.a');
+  const {
+    script: cli,
+    publish,
+    subscriptions,
+  } = await startSubscriber(t, command, 'raft.', 'kv.a');
   await publish('peer.up', { node: 1, at: 0, seq: 1, peer: 2 });
   await publish('kv.a1', { node: 1, at: 0, seq: 5, rev: 1, key: 'a1', deleted: true });
   await publish('raft.leader', { node: 1, at: 0, seq: 9, leader: 1, term: 1 });
-  await script.waitForStdout('raft.leader');
-  script.signal('SIGTERM');
-  const { lines, stderr, code } = await script.finish();
+  await cli.waitForStdout('raft.leader');
+  cli.signal('SIGTERM');
+  const { lines, stderr, code } = await cli.finish();
   t.deepEqual(subscriptions.sort(), ['kv.a', 'raft.']);
   t.deepEqual(
     lines.map((line) => line.split('  ')[1]),
@@ -63,7 +72,7 @@ test('events subscribes to topic prefixes and does not report gaps when filterin
 });
 
 test('events reports missed events, but not the sequence reset of a restarted node', async (t) => {
-  const { script, publish } = await startSubscriber(t, command);
+  const { script: cli, publish } = await startSubscriber(t, command);
   for (const [node, seq] of [
     [1, 7],
     [2, 1],
@@ -76,9 +85,9 @@ test('events reports missed events, but not the sequence reset of a restarted no
     await publish('peer.up', { node, at: 0, seq, peer: 3 });
   }
   await publish('node.stop', { node: 1, at: 0, seq: 3, version: '1' });
-  await script.waitForStdout('node.stop');
-  script.signal('SIGINT');
-  const { stderr, lines } = await script.finish();
+  await cli.waitForStdout('node.stop');
+  cli.signal('SIGINT');
+  const { stderr, lines } = await cli.finish();
   t.is(stderr, 'node 1: missed 3 events (9 to 11)\n');
   t.is(lines.length, 2, 'duplicate events are printed once');
 });
@@ -87,10 +96,10 @@ for (const name of ['events', 'watch']) {
   test(`${name} warns if no node is reachable and keeps trying`, async (t) => {
     const endpoint = await unusedEndpoint();
     // Use a separate process, so that the wait does not block the in-process commands.
-    const script = raftmq(t, name, '--endpoints', endpoint);
-    await script.waitForStderr(`cannot reach any node at ${endpoint}; still trying`);
-    script.child.kill('SIGINT');
-    t.is((await script.finish()).code, 0);
+    const cli = raftmq(t, name, '--endpoints', endpoint);
+    await cli.waitForStderr(`cannot reach any node at ${endpoint}; still trying`);
+    cli.child.kill('SIGINT');
+    t.is((await cli.finish()).code, 0);
   });
 }
 
@@ -109,14 +118,14 @@ test.serial(
     const { client, connection } = await connectToNode();
     await client.put('orders/1', { apples: 3 });
     await client.put('other', 1);
-    const script = command('watch', 'orders/', '--since', '0', '--json', ...connection);
-    await script.waitForStdout('"rev":1');
+    const cli = command('watch', 'orders/', '--since', '0', '--json', ...connection);
+    await cli.waitForStdout('"rev":1');
     await client.delete('orders/1');
-    await script.waitForStdout('"rev":3');
-    script.signal('SIGINT');
+    await cli.waitForStdout('"rev":3');
+    cli.signal('SIGINT');
     // npm forwards the signal that the terminal has already sent to the whole group.
-    script.signal('SIGINT');
-    const { code, lines, stderr } = await script.finish();
+    cli.signal('SIGINT');
+    const { code, lines, stderr } = await cli.finish();
     t.deepEqual(
       lines.map((line) => JSON.parse(line)),
       [
@@ -141,10 +150,10 @@ test.serial('watch in the shell runs until the input ends', async (t) => {
   await shell.waitForStdout('rev 2');
   await client.put('other', 2);
   await shell.waitForStdout('rev 4');
-  const [tooLong, since, ...changes] = (await shell.finish()).lines;
-  t.regex(tooLong ?? '', /prefix must be a string of at most 1024 bytes/);
+  const [tooLongError, sinceError, ...changes] = (await shell.finish()).lines;
+  t.regex(tooLongError ?? '', /prefix must be a string of at most 1024 bytes/);
   t.is(
-    since,
+    sinceError,
     'watch: SINCE must be a non-negative integer, found "b"; usage: watch [PREFIX] [SINCE]',
   );
   t.deepEqual(changes, ['other = 1  rev 2', 'other = 2  rev 4']);
@@ -164,10 +173,10 @@ test.serial(
       /have been compacted.* use --since \d+ for the oldest retained changes, or --reread/,
     );
 
-    const script = command('watch', 'o', '--since', '0', '--reread', ...connection);
-    await script.waitForStdout('changes after rev 1004:');
-    script.signal('SIGINT');
-    const [first, key] = (await script.finish()).lines;
+    const cli = command('watch', 'o', '--since', '0', '--reread', ...connection);
+    await cli.waitForStdout('changes after rev 1004:');
+    cli.signal('SIGINT');
+    const [first, key] = (await cli.finish()).lines;
     t.regex(first ?? '', /changes up to rev \d+ were compacted; all keys as of rev 1004:/);
     t.is(key, 'other = 2  rev 4');
   },

@@ -112,13 +112,13 @@ test('rateLimited limits each level separately, so a warning does not suppress a
   const logged: string[] = [];
   const logger: Logger = {
     ...SILENT,
-    warn: (e) => logged.push(`warn ${e}`),
-    error: (e) => logged.push(`error ${e}`),
+    warn: (event) => logged.push(`warn ${event}`),
+    error: (event) => logged.push(`error ${event}`),
   };
-  const both = rateLimited(logger, { by: [], now: () => 0 });
-  both.warn('disk');
-  both.error('disk');
-  both.error('disk');
+  const limited = rateLimited(logger, { by: [], now: () => 0 });
+  limited.warn('disk');
+  limited.error('disk');
+  limited.error('disk');
   t.deepEqual(logged, ['warn disk', 'error disk']);
 });
 
@@ -198,10 +198,10 @@ const bigEndian = (text: string): Buffer => Buffer.from(text, 'utf16le').swap16(
 
 test('decodeText reads UTF-8 and UTF-16 with and without a byte-order mark', (t) => {
   const text = '{ "a": "é€😀" }\r\n';
-  for (const mark of ['', '\ufeff']) {
-    t.deepEqual(decodeText(Buffer.from(mark + text)), { text });
-    t.deepEqual(decodeText(Buffer.from(mark + text, 'utf16le')), { text });
-    t.deepEqual(decodeText(bigEndian(mark + text)), { text });
+  for (const byteOrderMark of ['', '\ufeff']) {
+    t.deepEqual(decodeText(Buffer.from(byteOrderMark + text)), { text });
+    t.deepEqual(decodeText(Buffer.from(byteOrderMark + text, 'utf16le')), { text });
+    t.deepEqual(decodeText(bigEndian(byteOrderMark + text)), { text });
   }
 });
 
@@ -259,27 +259,31 @@ test('readLines continues after a line with invalid UTF-8', async (t) => {
   t.deepEqual(await readChunked(bytes, [6]), ['get a', { problem }, 'get b']);
 });
 
-const OR_END = 'where a double-quoted name or "}" is expected';
-const VALUE = 'where a value is expected';
+const EXPECTED_NAME = 'where a double-quoted name or "}" is expected';
+const EXPECTED_VALUE = 'where a value is expected';
 
 /** Invalid JSON texts, with the position and the message of the expected error. */
 const SYNTAX_ERRORS: readonly (readonly [text: string, position: string, message: string])[] = [
-  ['', '1:1', `found the end of the text ${VALUE}`],
-  ['{', '1:2', `found the end of the text ${OR_END}`],
+  ['', '1:1', `found the end of the text ${EXPECTED_VALUE}`],
+  ['{', '1:2', `found the end of the text ${EXPECTED_NAME}`],
   ['{"a" 1}', '1:6', 'found 1 where ":" is expected'],
-  ['{"a": 01}', '1:7', `found 01 ${VALUE}`],
+  ['{"a": 01}', '1:7', `found 01 ${EXPECTED_VALUE}`],
   ['[1, 2', '1:6', 'found the end of the text where "," or "]" is expected'],
   ['[1]]', '1:4', 'found ] where the end of the text is expected'],
   ['{\n  "a": 1\n  "b": 2\n}', '3:3', 'found "b" where "," or "}" is expected'],
   // Syntax from other languages
   ['{"a":1,}', '1:8', 'remove the trailing comma'],
-  ['[1, ]', '1:5', `found ] ${VALUE}; remove the trailing comma`],
+  ['[1, ]', '1:5', `found ] ${EXPECTED_VALUE}; remove the trailing comma`],
   ['{"a":1},', '1:8', 'found , where the end of the text is expected; remove it'],
-  ["{'a': 1}", '1:2', `found ' ${OR_END}; JSON requires double quotes`],
-  ['{a: 1}', '1:2', `found a ${OR_END}; use "a"`],
-  ['{"a": True}', '1:7', `found True ${VALUE}; use true`],
-  ['{\r\n\t"a": // why\r\n1}', '2:7', `found a comment ${VALUE}; JSON does not allow comments`],
-  ['{\u201ca\u201d: 1}', '1:2', `found \u201c (U+201C) ${OR_END}; use "`],
+  ["{'a': 1}", '1:2', `found ' ${EXPECTED_NAME}; JSON requires double quotes`],
+  ['{a: 1}', '1:2', `found a ${EXPECTED_NAME}; use "a"`],
+  ['{"a": True}', '1:7', `found True ${EXPECTED_VALUE}; use true`],
+  [
+    '{\r\n\t"a": // why\r\n1}',
+    '2:7',
+    `found a comment ${EXPECTED_VALUE}; JSON does not allow comments`,
+  ],
+  ['{\u201ca\u201d: 1}', '1:2', `found \u201c (U+201C) ${EXPECTED_NAME}; use "`],
   ['[\u00a01]', '1:2', 'found a no-break space (U+00A0)'],
   // Strings
   ['["a\tb"]', '1:4', 'found a tab (U+0009) inside a string; use \\t'],
@@ -294,12 +298,12 @@ const SYNTAX_ERRORS: readonly (readonly [text: string, position: string, message
 
 test('readJson reports the position of a syntax error and suggests a fix', (t) => {
   for (const [text, position, message] of SYNTAX_ERRORS) {
-    const read = readJson(text);
-    if (!('problem' in read)) return t.fail(text);
+    const result = readJson(text);
+    if (!('problem' in result)) return t.fail(text);
     const [line, column] = position.split(':');
-    const where = `${text.includes('\n') ? `line ${line}, ` : ''}column ${column}: `;
-    t.is(read.problem.slice(0, where.length), where, text);
-    t.true(read.problem.includes(message), read.problem);
+    const location = `${text.includes('\n') ? `line ${line}, ` : ''}column ${column}: `;
+    t.is(result.problem.slice(0, location.length), location, text);
+    t.true(result.problem.includes(message), result.problem);
   }
 });
 
@@ -311,9 +315,9 @@ test('readJson parses large integers exactly', (t) => {
 });
 
 test('readJson does not let a __proto__ field set the prototype', (t) => {
-  const read = readJson('{"__proto__": {"polluted": 1}}') as { value: object };
-  t.deepEqual(Object.keys(read.value), ['__proto__']);
-  t.false('polluted' in read.value);
+  const result = readJson('{"__proto__": {"polluted": 1}}') as { value: object };
+  t.deepEqual(Object.keys(result.value), ['__proto__']);
+  t.false('polluted' in result.value);
 });
 
 test('readJson accepts the same texts as JSON.parse and returns the same values', (t) => {
@@ -333,16 +337,17 @@ test('readJson accepts the same texts as JSON.parse and returns the same values'
   );
   fc.assert(
     fc.property(texts, (text) => {
-      const read = readJson(text);
-      if ('value' in read) t.is(rounded(read.value), JSON.stringify(JSON.parse(text)), text);
-      else if (!/duplicate field|does not fit in 64 bits|too large/.test(read.problem))
+      const result = readJson(text);
+      if ('value' in result)
+        t.is(stringifyRounded(result.value), JSON.stringify(JSON.parse(text)), text);
+      else if (!/duplicate field|does not fit in 64 bits|too large/.test(result.problem))
         t.throws(() => JSON.parse(text), undefined, text);
     }),
     { numRuns: 5000 },
   );
 });
 
-function rounded(value: unknown): string {
+function stringifyRounded(value: unknown): string {
   return JSON.stringify(value, (_, part) => (typeof part === 'bigint' ? Number(part) : part));
 }
 
